@@ -1,7 +1,7 @@
-//! What the pages show is so: their commands print it, and the code of `docs/processors.md`
-//! compiles as it stands there and does what the page says.
+//! Tests the documentation: its commands print the output shown, its code compiles and behaves as
+//! described, and its links and paths exist.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
@@ -9,6 +9,7 @@ use proc_macro2::TokenStream;
 use seedlog::op::SendRecord;
 use seedlog_sim::Simulation;
 use seedlog_sim::app::{Feed, keyed};
+use seedlog_sim::check::Check;
 use seedlog_sim::run::Verdict;
 use seedlog_sim::world::Draw;
 
@@ -17,75 +18,42 @@ use crate::released::sim_in;
 
 #[path = "guide/clerk.rs"]
 mod clerk;
+#[path = "guide/links.rs"]
+mod links;
 #[path = "guide/seats.rs"]
 mod seats;
 
+const PROCESSOR_GUIDE: &str = "docs/how-to/test-a-processor.md";
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}
+
 fn read(path: &str) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
+    let path = root().join(path);
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// Code without its comments and its layout.
-fn code(text: &str) -> String {
-    let text = text.lines().filter(|line| !line.starts_with("//!")).collect::<Vec<_>>().join("\n");
-    text.parse::<TokenStream>().unwrap_or_else(|error| panic!("{error}: {text}")).to_string()
-}
-
-#[test]
-fn the_page_has_the_code_that_is_compiled_here() {
-    let page = read("docs/processors.md");
-    let blocks = page.split("```rust\n").skip(1).map(|rest| rest.split("```").next());
-    let blocks: Vec<&str> = blocks.map(|block| block.expect("it ends")).collect();
-    let [library, test, mended, program] = &blocks[..] else { panic!("four: {blocks:?}") };
-    assert_eq!(code(library), code(&read("tests/guide/seats.rs")));
-    let deployed = read("crates/services/tests/clerk.rs").replace("super::seats::", "seats::");
-    assert_eq!(code(program), code(&deployed));
-    // Here it is a module of this program, and meant to fail.
-    let test = test.replace("use seats::Clerk;", "");
-    let mut own = read("tests/guide/clerk.rs")
-        .replace("use super::seats::Clerk;", "")
-        .replace("sim/examples/seats.toml", "tests/seats.toml");
-    let expected = own.find("#[should_panic").expect("it fails on purpose");
-    let line = own[expected..].find('\n').expect("a line");
-    let found = own[expected..].split('"').nth(1).expect("what it finds");
-    assert!(page.contains(found), "{found}");
-    own.replace_range(expected..expected + line, "");
-    assert_eq!(code(&test), code(&own));
-    let example = code(&read("sim/examples/seats.rs"));
-    assert!(example.contains(&code(mended)), "{mended}");
-}
-
-#[derive(Clone, Default)]
-struct Requests(u64);
-
-impl Feed for Requests {
-    fn next(&mut self, dice: &mut dyn Draw) -> Option<SendRecord> {
-        self.0 += 1;
-        Some(keyed(format!("seat {}", dice.under(100)), format!("buyer {}", self.0)))
+/// Returns the path of every page of the manual, relative to the repository root.
+fn pages() -> Vec<String> {
+    let mut pages = vec!["README.md".to_owned(), "CONTRIBUTING.md".to_owned()];
+    let mut folders = vec!["docs".to_owned()];
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(root().join(&folder)).expect("the directory is readable") {
+            let entry = entry.expect("the directory is readable");
+            let path = format!("{folder}/{}", entry.file_name().to_string_lossy());
+            if entry.path().is_dir() {
+                folders.push(path);
+            } else if path.ends_with(".md") {
+                pages.push(path);
+            }
+        }
     }
+    pages.sort();
+    pages
 }
 
-#[test]
-fn the_pages_own_scenario_runs() {
-    let page = read("docs/processors.md");
-    let scenario = blocks(&page).into_iter().find(|(_, text)| text.contains("[[app]]"));
-    let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join("own-seats.toml");
-    fs::write(&file, scenario.expect("the page has one").1).expect("it is written");
-    let report = Simulation::of(file)
-        .processor("clerk", |setup| Clerk { sales: setup.output(), sold: BTreeSet::new() })
-        .feed("requests", Requests::default())
-        .run(1);
-    assert_eq!(report.verdict, Verdict::Held, "{}", report.why);
-}
-
-/// A command that a page shows, with what it prints. `..` stands for lines that are left out.
-struct Sample {
-    page: String,
-    command: String,
-    shown: Vec<String>,
-}
-
-/// The text between two fences, and what stands behind the first of them.
+/// Returns the language and the text of each fenced code block that is not indented.
 fn blocks(text: &str) -> Vec<(String, String)> {
     let mut blocks = Vec::new();
     let mut lines = text.lines();
@@ -96,21 +64,93 @@ fn blocks(text: &str) -> Vec<(String, String)> {
     blocks
 }
 
+/// Returns the code blocks of a page that are in the given language.
+fn blocks_of(page: &str, language: &str) -> Vec<String> {
+    let blocks = blocks(&read(page)).into_iter();
+    blocks.filter(|(kind, _)| kind == language).map(|(_, text)| text).collect()
+}
+
+/// Normalizes Rust code by removing its formatting, plain comments and module documentation.
+fn code(text: &str) -> String {
+    let text = text.lines().filter(|line| !line.starts_with("//!")).collect::<Vec<_>>().join("\n");
+    text.parse::<TokenStream>().unwrap_or_else(|error| panic!("{error}: {text}")).to_string()
+}
+
+#[test]
+fn the_processor_guide_shows_the_code_that_is_compiled() {
+    let blocks = blocks_of(PROCESSOR_GUIDE, "rust");
+    let [library, test, fix, program] = &blocks[..] else {
+        panic!("expected four code blocks: {blocks:?}")
+    };
+    assert_eq!(code(library), code(&read("tests/guide/seats.rs")));
+    let deployed = read("crates/services/tests/clerk.rs").replace("super::seats::", "seats::");
+    assert_eq!(code(program), code(&deployed));
+    // The compiled copy is a module of this test binary, and is expected to fail.
+    let test = test.replace("use seats::Clerk;", "");
+    let mut compiled = read("tests/guide/clerk.rs")
+        .replace("use super::seats::Clerk;", "")
+        .replace("sim/examples/seats.toml", "tests/seats.toml");
+    let start = compiled.find("#[should_panic").expect("the test is expected to fail");
+    let length = compiled[start..].find('\n').expect("the attribute ends its line");
+    let message = compiled[start..].split('"').nth(1).expect("the attribute has a message");
+    assert!(read(PROCESSOR_GUIDE).contains(message), "{message}");
+    compiled.replace_range(start..start + length, "");
+    assert_eq!(code(&test), code(&compiled));
+    let example = code(&read("sim/examples/seats.rs"));
+    assert!(example.contains(&code(fix)), "{fix}");
+}
+
+#[derive(Clone, Default)]
+struct Requests(u64);
+
+impl Feed for Requests {
+    fn next(&mut self, rng: &mut dyn Draw) -> Option<SendRecord> {
+        self.0 += 1;
+        Some(keyed(format!("seat {}", rng.under(100)), format!("buyer {}", self.0)))
+    }
+}
+
+#[test]
+fn the_minimal_scenario_of_the_processor_guide_holds() {
+    let blocks = blocks_of(PROCESSOR_GUIDE, "toml");
+    let scenario = blocks.iter().find(|text| text.contains("[[app]]"));
+    let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join("own-seats.toml");
+    fs::write(&file, scenario.expect("the guide has a scenario")).expect("the file is written");
+    let report = Simulation::of(file)
+        .processor("clerk", |setup| Clerk { sales: setup.output(), sold: BTreeSet::new() })
+        .feed("requests", Requests::default())
+        .run(1);
+    assert_eq!(report.verdict, Verdict::Held, "{}", report.why);
+}
+
+#[test]
+fn the_output_reference_lists_every_check() {
+    let page = read("docs/reference/output.md");
+    for check in Check::ALL {
+        let row = format!("| {} | {} | {} |", check.code(), check.name(), check.claim());
+        assert!(page.contains(&row), "docs/reference/output.md needs this row:\n{row}");
+    }
+}
+
+/// The arguments of a `sim` command on a page, and the output shown. `..` marks omitted lines.
+struct Sample {
+    command: String,
+    shown: Vec<String>,
+}
+
 fn samples(page: &str) -> Vec<Sample> {
     let mut samples: Vec<Sample> = Vec::new();
     for (_, block) in blocks(&read(page)) {
-        let mut is_ours = false;
+        let mut is_sample = false;
         for line in block.lines() {
-            if let Some(command) = line.strip_prefix("$ ") {
-                let command = command.strip_prefix("cargo sim ");
-                is_ours = command.is_some();
-                samples.extend(command.map(|command| Sample {
-                    page: page.to_owned(),
-                    command: command.to_owned(),
-                    shown: Vec::new(),
-                }));
-            } else if is_ours {
-                samples.last_mut().expect("a command").shown.push(line.to_owned());
+            if let Some(line) = line.strip_prefix("$ ") {
+                let command = line.strip_prefix("cargo ").unwrap_or(line).strip_prefix("sim ");
+                // A node recording needs a real server, which `runtime/tests/recordings.rs` covers.
+                let command = command.filter(|command| !command.ends_with(".rec"));
+                is_sample = command.is_some();
+                samples.extend(command.map(|it| Sample { command: it.into(), shown: Vec::new() }));
+            } else if is_sample {
+                samples.last_mut().expect("a command precedes it").shown.push(line.to_owned());
             }
         }
     }
@@ -118,8 +158,8 @@ fn samples(page: &str) -> Vec<Sample> {
 }
 
 impl Sample {
-    /// The first line that is shown and not printed there.
-    fn wrong(&self, printed: &str) -> Option<&str> {
+    /// Returns the first line of the sample that does not match the actual output.
+    fn mismatch(&self, printed: &str) -> Option<&str> {
         let (mut printed, mut skips) = (printed.trim_end().lines(), false);
         for line in &self.shown {
             let found = match &**line {
@@ -132,40 +172,33 @@ impl Sample {
             }
             skips = line == "..";
         }
-        (!skips && !self.shown.is_empty() && printed.next().is_some()).then_some("more is printed")
+        (!skips && !self.shown.is_empty() && printed.next().is_some()).then_some("(end of sample)")
     }
 }
 
-const PAGES: [&str; 7] = [
-    "README.md",
-    "docs/failures.md",
-    "docs/found.md",
-    "docs/processors.md",
-    "docs/reading-a-run.md",
-    "docs/scenarios.md",
-    "docs/sweeps.md",
-];
-
 #[test]
-fn the_commands_of_the_pages_print_what_is_shown() {
+fn commands_print_the_output_that_the_pages_show() {
     let folder = crate::shrink::folder("pages");
-    let first = blocks(&read("README.md")).into_iter().find(|(kind, _)| kind == "toml");
-    let (_, scenario) = first.expect("README has a scenario");
-    fs::write(folder.join("orders.toml"), scenario).expect("it is written");
+    let scenario = &blocks_of("README.md", "toml")[0];
+    assert_eq!(scenario, &blocks_of("docs/getting-started.md", "toml")[0]);
+    fs::write(folder.join("orders.toml"), scenario).expect("the file is written");
+    // Some commands appear on several pages, and are run only once.
+    let mut outputs: BTreeMap<String, String> = BTreeMap::new();
     let mut broken = Vec::new();
-    for page in PAGES {
-        for sample in samples(page) {
-            // The first 170 of README's seeds are held, and would take a minute.
+    for page in pages() {
+        for sample in samples(&page) {
+            // The first 170 seeds of `orders.toml` hold, and would take a minute.
             let command = sample.command.replace("--seeds 0..200", "--seeds 170..200");
-            // No search may be cut short on a busy machine.
+            // The time limit must not stop a search on a busy machine.
             let searches = command.starts_with("explain") || command.starts_with("shrink");
             let command = command + if searches { " --budget 1h" } else { "" };
-            let (_, printed) = sim_in(&folder, &command);
-            if let Some(line) = sample.wrong(&printed) {
-                let Sample { page, command, .. } = &sample;
-                broken.push(format!("{page}: $ cargo sim {command}\n{line}\n-- is:\n{printed}"));
+            let printed = outputs.entry(command).or_insert_with_key(|it| sim_in(&folder, it).1);
+            if let Some(line) = sample.mismatch(printed) {
+                let command = &sample.command;
+                broken.push(format!("{page}: $ sim {command}\n{line}\n-- actual:\n{printed}"));
             }
         }
     }
+    assert!(outputs.len() > 15, "too few samples were found: {:?}", outputs.keys());
     assert!(broken.is_empty(), "{}", broken.join("\n"));
 }

@@ -1,4 +1,4 @@
-//! `tests/clerk.rs` of `docs/processors.md`. Its test finds the bug that the page shows.
+//! The example `tests/clerk.rs` from `docs/how-to/test-a-processor.md`. It finds the guide's bug.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,20 +10,20 @@ use seedlog_sim::app::{Feed, keyed};
 use seedlog_sim::check::{Invariant, Visible};
 use seedlog_sim::world::Draw;
 
-/// What the clerk has to do: buyers who ask for one of a hundred seats.
+/// Generates the input: each buyer requests one of 100 seats.
 #[derive(Clone, Default)]
 struct Requests {
     buyers: u64,
 }
 
 impl Feed for Requests {
-    fn next(&mut self, dice: &mut dyn Draw) -> Option<SendRecord> {
+    fn next(&mut self, rng: &mut dyn Draw) -> Option<SendRecord> {
         self.buyers += 1;
-        Some(keyed(format!("seat {}", dice.under(100)), format!("buyer {}", self.buyers)))
+        Some(keyed(format!("seat {}", rng.under(100)), format!("buyer {}", self.buyers)))
     }
 }
 
-/// What must stay true: no seat has two buyers.
+/// Checks that no seat has two buyers.
 #[derive(Clone, Default)]
 struct SoldOnce {
     buyers: BTreeMap<Bytes, Bytes>,
@@ -34,7 +34,7 @@ impl Invariant for SoldOnce {
         "SoldOnce"
     }
 
-    /// Called with each record that readers of committed data may see.
+    /// Checks each record that becomes visible to `read_committed` consumers.
     fn visible(&mut self, visible: &Visible<'_>) -> Result<(), String> {
         let (Some(seat), Some(buyer)) = (&visible.record.key, &visible.record.value) else {
             return Ok(());
@@ -48,7 +48,7 @@ impl Invariant for SoldOnce {
         }
     }
 
-    /// Called at the end, when faults are over and everybody had time to catch up.
+    /// Checks the final state, after faults have ended and all clients have caught up.
     fn ended(&mut self) -> Result<(), String> {
         if self.buyers.is_empty() { Err("nothing was sold".into()) } else { Ok(()) }
     }

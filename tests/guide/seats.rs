@@ -1,4 +1,4 @@
-//! `src/lib.rs` of `docs/processors.md`.
+//! The example `src/lib.rs` from `docs/how-to/test-a-processor.md`.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use seedlog::client::app::{Context, Processor};
 use seedlog::ids::TopicName;
 use seedlog::op::{ConsumedRecord, SendRecord};
 
-/// Sells each seat to whoever asks first.
+/// Sells each seat to the first buyer who requests it.
 #[derive(Clone)]
 pub struct Clerk {
     pub sales: TopicName,
@@ -36,14 +36,14 @@ fn sale(topic: &TopicName, seat: &Bytes, buyer: &Bytes) -> SendRecord {
 
 #[cfg(test)]
 mod tests {
-    use seedlog::client::app::trial::Trial;
+    use seedlog::client::app::test_driver::TestDriver;
 
     use super::*;
 
     #[test]
     fn the_second_buyer_gets_nothing() {
-        let mut trial = Trial::new(Clerk { sales: "sales".into(), sold: BTreeSet::new() });
-        assert_eq!(trial.process("requests", "seat 1", "Ann").emitted.len(), 1);
-        assert_eq!(trial.process("requests", "seat 1", "Bob").emitted.len(), 0);
+        let mut driver = TestDriver::new(Clerk { sales: "sales".into(), sold: BTreeSet::new() });
+        assert_eq!(driver.process("requests", "seat 1", "Ann").emitted.len(), 1);
+        assert_eq!(driver.process("requests", "seat 1", "Bob").emitted.len(), 0);
     }
 }

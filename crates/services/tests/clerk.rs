@@ -1,4 +1,5 @@
-//! The example `src/main.rs` from the guide to processors. `tests/guide.rs` checks that they match.
+//! The example `src/main.rs` from `docs/how-to/test-a-processor.md`. `tests/guide.rs` checks that
+//! they match.
 
 use std::collections::BTreeSet;
 
