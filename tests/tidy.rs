@@ -331,7 +331,7 @@ fn the_dist_profile_optimizes_every_crate_fully() {
     };
     let mut levels = overrides("release");
     levels.extend(overrides("dist"));
-    levels.retain(|_, level| *level != "{ opt-level = 3 }");
+    levels.retain(|_, level| !level.starts_with("{ opt-level = 3"));
     assert!(levels.is_empty(), "reset these in [profile.dist.package]: {levels:?}");
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The checkers observe every effect of every process and keep shadow state that no process can
 //! see: the contents of each replica's disk, and everything that was ever committed. Every check is
-//! incremental, so all checks run after every event. `docs/reading-a-run.md` explains the codes: R
+//! incremental, so all checks run after every event. `docs/reference/output.md` explains the codes: R
 //! (replication), K (metadata quorum), P (producers), T (transactions), G (groups), A and L
 //! (applications), J (the Jepsen Kafka anomalies) and D (conformance).
 //!
