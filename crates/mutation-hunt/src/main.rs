@@ -98,7 +98,7 @@ fn main() -> ExitCode {
 }
 
 fn run(command: Command) -> Result<u8, String> {
-    let catalog = format!("{}/../../../{CATALOG}", env!("CARGO_MANIFEST_DIR"));
+    let catalog = format!("{}/../../{CATALOG}", env!("CARGO_MANIFEST_DIR"));
     let all: Vec<Mutant> = read(&catalog, |text| serde_json::from_str(text))
         .map_err(|error| format!("{error}; start this with `cargo mutation`"))?;
     match command {

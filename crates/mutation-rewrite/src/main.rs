@@ -24,8 +24,8 @@ fn run() -> Result<ExitCode, String> {
         .ancestors()
         .nth(2)
         .expect("the crate is two levels below the workspace root");
-    // `check` runs so few events that optimizing would take longer than it saves.
-    let is_long = args.first().is_some_and(|word| word != "check");
+    // These run so few events that optimizing would take longer than it saves.
+    let is_long = args.first().is_some_and(|word| word != "check" && word != "page");
     let runner = build::runner(root, if is_long { tree::OPTIMIZED } else { tree::PLAIN })?;
     let status = Command::new(&runner).args(args).current_dir(root).status();
     let status = status.map_err(|error| format!("{}: {error}", runner.display()))?;

@@ -51,11 +51,13 @@ pub fn write(root: &Path, tree: &Path, rejected: &BTreeSet<String>) -> Result<Ve
 
 fn manifest(text: &str) -> String {
     let with_switch = "\n[dependencies]\nseedlog-mutation-switch.workspace = true";
+    // Drop the workspace's profiles: their package overrides would be inherited.
+    let text = text.split("\n[profile.").next().unwrap_or(text);
     let mut text = text.replace("\n[dependencies]", with_switch);
     for (profile, level) in [(OPTIMIZED, 2), (PLAIN, 0)] {
         text += &format!(
             "\n[profile.{profile}]\ninherits = \"release\"\nopt-level = {level}\nlto = false\n\
-             debug = false\nincremental = true\ncodegen-units = 256\n"
+             overflow-checks = true\nincremental = true\ncodegen-units = 256\n"
         );
     }
     text
