@@ -63,7 +63,7 @@ fn a_restarted_broker_keeps_its_records() {
 }
 
 #[test]
-fn a_broker_that_cannot_start_keeps_what_it_has_in_memory() {
+fn a_failed_broker_start_keeps_its_in_memory_data() {
     let records = Directory::new("unrecorded");
     let (_cluster, at) =
         alone(&["--record", records.0.to_str().expect("valid UTF-8")], Stdio::null());

@@ -180,7 +180,8 @@ fn answer(replicas: &Replicas<'_>, client: Requester, request: &Request, out: &m
             Err(error) => *to = refused(replicas, ask, error),
         }
     });
-    // KAFKA-5376: the response to a delayed fetch must also list the aborted transactions.
+    // KAFKA-5376: the response to a delayed fetch must also list the aborted transactions. The
+    // defect ignores this.
     if ctx.defects.has(Defect::AbortedListDropped) {
         answer.partitions.iter_mut().for_each(|partition| partition.aborted.clear());
     }

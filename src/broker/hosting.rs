@@ -49,7 +49,8 @@ impl Partitions {
         config.codecs = node.codecs;
         let log_name = LogName::Partition { topic: topic.name.clone(), id };
         let survived = self.found.take(|log| match log {
-            // KIP-516: a topic that was deleted and created again is a different topic.
+            // KIP-516: a topic that was deleted and created again is a different topic. The defect
+            // ignores this.
             LogName::Partition { topic: name, id: old } if defects.has(Defect::NoTopicIdCheck) => {
                 *name == topic.name && old.partition == id.partition
             }

@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leaving_broker_loses_all_and_only_that_moves() {
+    fn only_the_replicas_of_a_leaving_broker_are_moved() {
         let mut image = fixture::image(&[1, 2, 3]);
         fixture::topic(&mut image, "t", SPREAD);
         fixture::broker(&mut image, 4);

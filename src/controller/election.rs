@@ -75,7 +75,8 @@ impl Proposal {
     ) -> Option<PartitionChange> {
         let partition = image.partition(id)?;
         let config = image.topic_config(id.topic)?;
-        // KIP-106: an unclean election may lose records, so the topic must allow it.
+        // KIP-106: an unclean election may lose records, so the topic must allow it. The defect
+        // ignores this.
         self.allow_unclean |= if rules.defects.has(Defect::UncleanElectionOn) {
             true
         } else {
@@ -122,7 +123,7 @@ impl Proposal {
             return;
         }
         // KIP-966, "last replica standing": with an ELR, the ISR may become empty, because the last
-        // member may also have lost records.
+        // member may also have lost records. The defect ignores this.
         let keep = if rules.defects.has(Defect::ReelectLastIsr) {
             true
         } else {

@@ -93,7 +93,8 @@ fn validate<'a>(
     if sender != partition.leader {
         return Err(ErrorCode::InvalidRequest);
     }
-    // KIP-497, KAFKA-12367: the proposal must be based on the current partition epoch.
+    // KIP-497, KAFKA-12367: the proposal must be based on the current partition epoch. The defect
+    // ignores this.
     let stale = if rules.defects.has(Defect::AlterPartitionNoCas) {
         false
     } else {
@@ -137,7 +138,7 @@ fn is_eligible(image: &Image, rules: Rules<'_>, node: NodeId, fetched_in: Broker
     let serving =
         if rules.defects.has(Defect::IsrRejoinFenced) { true } else { broker.is_active() };
     // KIP-903, KAFKA-14617: a restarted broker may have lost records that its earlier incarnation
-    // had fetched.
+    // had fetched. The defect ignores this.
     let same = if rules.defects.has(Defect::IsrRejoinStaleBrokerEpoch) {
         true
     } else {

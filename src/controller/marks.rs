@@ -54,7 +54,7 @@ mod tests {
     use crate::metadata::record::PartitionChange;
 
     #[test]
-    fn an_election_is_classified_by_the_new_leader_s_previous_state() {
+    fn an_election_is_classified_by_the_previous_state_of_the_new_leader() {
         let mut image = fixture::image(&[1, 2, 3]);
         let id = fixture::topic(&mut image, "t", &[&[1, 2, 3]]);
         let elect = |image: &Image, leader: NodeId, recovery: LeaderRecovery| {

@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_reassignment_still_waits_for_what_the_first_was_adding() {
+    fn a_second_reassignment_waits_for_replicas_that_the_first_was_adding() {
         let mut image = fixture::image(&[1, 2, 3, 4]);
         let id = fixture::topic(&mut image, "t", &[&[1, 2]]);
         assert_eq!(reassign(&mut image, Some(&[3, 2])), ErrorCode::None);

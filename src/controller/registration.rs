@@ -29,7 +29,7 @@ pub(super) fn register(
         let alive = sessions.is_valid(request.node, old.epoch, now);
         // KIP-631, KAFKA-16952: only one incarnation may be registered at a time. A new one must
         // wait until the previous session expires, even after a clean shutdown. A retried request
-        // changes nothing.
+        // changes nothing. The defect ignores this.
         let (repeated, alive) = if rules.defects.has(Defect::BrokerDoubleRegistration) {
             (false, false)
         } else {
@@ -66,7 +66,8 @@ pub(super) fn register(
 /// Returns whether a new incarnation's log is known to be complete: it uses the same disk, and the
 /// previously registered incarnation shut down cleanly.
 fn is_clean(old: &BrokerImage, request: &BrokerRegistrationRequest, rules: Rules<'_>) -> bool {
-    // KIP-966, KAFKA-15586: otherwise it may have lost records, and must not stay in the ELR.
+    // KIP-966, KAFKA-15586: otherwise it may have lost records, and must not stay in the ELR. The
+    // defect ignores this.
     if rules.defects.has(Defect::UncleanRestartKeepsElr) {
         true
     } else {

@@ -23,7 +23,7 @@ pub(super) struct PendingResponse {
 impl Controller {
     /// Sends the response once all decisions so far are committed.
     pub(super) fn answer(&mut self, answer: PendingResponse, out: &mut Effects) {
-        // KIP-631: an uncommitted decision may still be lost.
+        // KIP-631: an uncommitted decision may still be lost. The defect ignores this.
         if self.setup.server.defects.has(Defect::ControllerReplyBeforeCommit) {
             let end = self.timeline.end();
             self.respond(end, answer, out);

@@ -411,7 +411,7 @@ fn a_broker_of_another_cluster_is_rejected() {
 }
 
 #[test]
-fn reassignments_are_listed_from_what_is_committed() {
+fn reassignments_are_listed_from_committed_metadata() {
     let mut harness = Harness::active(&setup(Defects::NONE, 100_000));
     harness.serve(1);
     let list = ListReassignmentsRequest { partitions: None };

@@ -248,7 +248,8 @@ impl Log {
         let number = self.index.end();
         self.index.push(meta);
         self.end = meta.last.next();
-        // KAFKA-5249: followers must also track producer state, because they may become leader.
+        // KAFKA-5249: followers must also track producer state, because they may become leader. The
+        // defect ignores this.
         if self.config().defects.has(Defect::ProducerStateNotReplicated) && origin == Origin::Copy {
             return;
         }

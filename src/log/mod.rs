@@ -273,7 +273,7 @@ impl Log {
             return;
         }
         self.history_mut().epochs.assign(epoch, start);
-        // KAFKA-16541: the checkpoint must be written immediately.
+        // KAFKA-16541: the checkpoint must be written immediately. The defect ignores this.
         if self.config().defects.has(Defect::CheckpointNotFsynced) {
             return;
         }
@@ -316,7 +316,8 @@ impl Log {
 
     /// Handles a disk failure on this log.
     pub fn lost(&mut self) {
-        // KAFKA-10778: after a failed write the end of the file is unknown.
+        // KAFKA-10778: after a failed write the end of the file is unknown. The defect ignores
+        // this.
         if self.config().defects.has(Defect::AppendAfterIoError) {
             return;
         }
@@ -334,7 +335,7 @@ impl Log {
     /// `high_watermark`. If there is no such transaction, it is the high watermark.
     #[must_use]
     pub fn last_stable_offset(&self, high_watermark: Offset) -> Offset {
-        // KIP-98: an open transaction may still be aborted.
+        // KIP-98: an open transaction may still be aborted. The defect ignores this.
         if self.config().defects.has(Defect::LsoIgnoresOpen) {
             return high_watermark;
         }

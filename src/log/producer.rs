@@ -156,13 +156,15 @@ impl Producers {
         if producer.epoch == header.producer_epoch {
             let first_sequence = header.base_sequence;
             let last_sequence = header.last_sequence(max, defects);
-            // KAFKA-5494: check all batches that may be in flight, not only the last one.
+            // KAFKA-5494: check all batches that may be in flight, not only the last one. The
+            // defect ignores this.
             let window = if defects.has(Defect::DedupeWindowOne) { 1 } else { WINDOW };
             let duplicate = producer.batches().iter().rev().take(window).find(|batch| {
                 (batch.first_sequence, batch.last_sequence) == (first_sequence, last_sequence)
             });
             if let Some(duplicate) = duplicate {
-                // KIP-98: a duplicate is acknowledged again, with its old offset.
+                // KIP-98: a duplicate is acknowledged again, with its old offset. The defect
+                // ignores this.
                 if defects.has(Defect::DedupeReturnsOos) {
                     return Err(ErrorCode::OutOfOrderSequenceNumber);
                 }
@@ -183,7 +185,7 @@ impl Producers {
                 .last()
                 .map_or(0, |batch| advance_sequence(batch.last_sequence, 1, max, defects))
         };
-        // KIP-98: a producer's sequence numbers must have no gaps.
+        // KIP-98: a producer's sequence numbers must have no gaps. The defect ignores this.
         let in_sequence = if defects.has(Defect::SeqGapAccepted) {
             header.base_sequence >= expected
         } else {

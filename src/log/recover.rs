@@ -232,6 +232,7 @@ impl Log {
     /// Validates the first batch in `bytes`. `next` is the following chunk.
     fn scan_batch(&self, bytes: &[u8], next: &[u8]) -> Result<BatchHeader, BatchError> {
         // As in Kafka's `analyzeAndValidateRecords`, the log ends before the first invalid batch.
+        // The defect ignores this.
         let header = if self.config().defects.has(Defect::TornTailNoCrc) {
             BatchHeader::parse_torn(bytes)?
         } else {
@@ -266,7 +267,7 @@ impl Log {
     fn restore_epochs(&mut self, files: &Survived) {
         let file = files.file(FileKey::LeaderEpochs(self.id));
         let saved = file.and_then(|file| Epochs::decode(file));
-        // KAFKA-16541: the checkpoint may be lost, or older than the log.
+        // KAFKA-16541: the checkpoint may be lost, or older than the log. The defect ignores this.
         if self.config().defects.has(Defect::CheckpointNotFsynced) {
             let epochs = &mut Arc::make_mut(&mut self.history).epochs;
             *epochs = saved.unwrap_or_default();
@@ -335,7 +336,7 @@ impl Log {
     /// Rebuilds the producer state from the batches. The snapshot adds producers whose batches were
     /// removed.
     fn restore_producers(&mut self, snapshot: Option<(LogPoint, Producers)>) {
-        // KAFKA-9892: the snapshot may be lost, or older than the log.
+        // KAFKA-9892: the snapshot may be lost, or older than the log. The defect ignores this.
         if self.config().defects.has(Defect::CheckpointNotFsynced) {
             self.producers = snapshot.map(|(_, saved)| saved).unwrap_or_default();
             return;
@@ -345,7 +346,7 @@ impl Log {
             self.producers = saved.below(first, at.offset);
             self.history_mut().marks = Arc::new(alloc::vec![(first, self.producers.clone())]);
         }
-        // KAFKA-5249: recovery must restore the producers of all batches.
+        // KAFKA-5249: recovery must restore the producers of all batches. The defect ignores this.
         if self.config().defects.has(Defect::ProducerStateNotReplicated) {
             return;
         }

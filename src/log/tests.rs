@@ -169,7 +169,7 @@ fn a_leader_assigns_offsets_and_its_epoch() {
 }
 
 #[test]
-fn replication_and_recovery_restore_the_leader_s_state() {
+fn replication_and_recovery_restore_the_state_of_the_leader() {
     let (mut leader, mut disk, mut out) = (new(config(&[])), Disk::default(), Effects::new());
     for sequence in 0..3 {
         let batch = sent(0, sequence, 1);
@@ -335,7 +335,7 @@ fn record_marker(commit: bool) -> Bytes {
 }
 
 #[test]
-fn log_append_time_is_the_broker_s_clock() {
+fn log_append_time_uses_the_broker_clock() {
     let mut log = new(config(&[("message.timestamp.type", "LogAppendTime")]));
     let mut out = Effects::new();
     let appended = log.append_as_leader(now(77), LeaderEpoch(0), &data(1, 5), &mut out).unwrap();
@@ -395,7 +395,7 @@ fn a_follower_rejects_batches_that_do_not_continue_its_log() {
 }
 
 #[test]
-fn an_empty_follower_takes_the_whole_batch_that_holds_the_leader_s_start() {
+fn an_empty_follower_accepts_the_whole_batch_that_spans_the_log_start_offset() {
     let mut out = Effects::new();
     let mut log = new(config(&[]));
     log.reset(Offset(11), &mut out);
@@ -406,7 +406,7 @@ fn an_empty_follower_takes_the_whole_batch_that_holds_the_leader_s_start() {
 }
 
 #[test]
-fn the_producer_of_a_batch_that_holds_the_log_s_start_outlives_a_truncation() {
+fn truncation_keeps_the_producer_of_a_batch_that_spans_the_log_start_offset() {
     let mut out = Effects::new();
     let mut leader = new(config(&[]));
     lead(&mut leader, 1, &sent(0, 0, 1)).unwrap();

@@ -70,7 +70,7 @@ impl Raft {
     /// watermark.
     pub(super) fn durable_end(&self) -> Offset {
         // KAFKA-10533: records must be flushed before the fetch offset passes them, and before the
-        // leader counts them for itself.
+        // leader counts them for itself. The defect ignores this.
         if self.defects().has(Defect::KraftNoFlush) {
             self.log.end()
         } else {

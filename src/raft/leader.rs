@@ -173,7 +173,7 @@ impl Raft {
         let Role::Leader(leader) = &self.role else { return };
         let end = leader.majority_end(self.me.expect("a leader is a voter"), own);
         // KAFKA-12619, Raft figure 8: records of older epochs are committed only together with one
-        // of the leader's own epoch.
+        // of the leader's own epoch. The defect ignores this.
         let exposed = if self.defects().has(Defect::KraftCommitPriorEpoch) {
             end >= leader.epoch_start
         } else {
@@ -287,7 +287,7 @@ impl Raft {
 
     fn start_check_quorum(&mut self, now: Now) {
         // KAFKA-15489: a leader must resign if a majority stops fetching, even if its own messages
-        // still reach the voters.
+        // still reach the voters. The defect ignores this.
         if self.defects().has(Defect::KraftNoCheckQuorum) {
             return;
         }

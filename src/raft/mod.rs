@@ -266,7 +266,7 @@ impl Raft {
 
     /// Returns whether two keys identify the same voter.
     fn same_replica(&self, a: ReplicaKey, b: ReplicaKey) -> bool {
-        // KIP-853: a node with a new disk has lost its votes and its log.
+        // KIP-853: a node with a new disk has lost its votes and its log. The defect ignores this.
         if self.defects().has(Defect::KraftAmnesiacVoter) {
             return a.node == b.node;
         }

@@ -157,7 +157,7 @@ impl Raft {
             self.become_unattached(now, logged, out);
         } else if saved.leads && self.me.is_some() {
             // KAFKA-10527: a restarted leader may have lost records that other nodes have, so it
-            // must not continue as leader.
+            // must not continue as leader. The defect ignores this.
             if self.defects().has(Defect::KraftLeaderResumesEpoch) {
                 self.become_leader(now, out);
             } else {

@@ -279,7 +279,7 @@ impl BatchHeader {
 /// Returns the sequence number `by` records after `sequence` (KIP-98). Wraps to 0 after `max`.
 #[must_use]
 pub fn advance_sequence(sequence: i32, by: i32, max: i32, defects: Defects) -> i32 {
-    // KAFKA-7692: the sequence number after the maximum is 0.
+    // KAFKA-7692: the sequence number after the maximum is 0. The defect ignores this.
     if defects.has(Defect::SeqWrap) {
         return sequence.wrapping_add(by);
     }

@@ -216,7 +216,7 @@ fn control_batches_are_kafkas_byte_for_byte() {
 }
 
 #[test]
-fn a_stamp_changes_what_the_crc_does_not_cover() {
+fn setting_base_offset_and_leader_epoch_keeps_the_crc_valid() {
     let (batch, _) = both(&sample(), Some((1, 0, 0)), false);
     let before = verify(&batch).unwrap();
     let after = verify(&stamp(&batch, Offset(500), LeaderEpoch(9))).unwrap();

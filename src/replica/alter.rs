@@ -121,7 +121,7 @@ impl Replica {
         let Role::Leader(leader) = &mut self.role else { return };
         let broker_epoch = |node: NodeId| {
             // KIP-903: include the broker epoch from the follower's fetch, for the controller to
-            // check.
+            // check. The defect ignores this.
             if ctx.defects.has(Defect::IsrRejoinStaleBrokerEpoch) {
                 BrokerEpoch::NONE
             } else if node == ctx.node {

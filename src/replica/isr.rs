@@ -113,7 +113,8 @@ impl Isr {
             if pending.joins == Some(node) {
                 return true;
             }
-            // KAFKA-13091: a removal that is only proposed must not count yet.
+            // KAFKA-13091: a removal that is only proposed must not count yet. The defect ignores
+            // this.
             if defects.has(Defect::HwOptimisticShrink) {
                 return pending.proposal.new_isr.iter().any(|(member, _)| *member == node);
             }

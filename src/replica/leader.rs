@@ -79,7 +79,7 @@ impl Leader {
     pub fn is_eligible(&self, ctx: &Context<'_>, remote: &Remote) -> bool {
         let Some(broker) = ctx.image.brokers.get(&remote.node) else { return false };
         // KIP-841: the controller does not elect a broker that is not active, so it must not count
-        // as in sync.
+        // as in sync. The defect ignores this.
         let serves = if ctx.defects.has(Defect::IsrRejoinFenced) {
             true
         } else {
@@ -95,7 +95,8 @@ impl Leader {
 
     /// Returns whether a follower has caught up enough to join the ISR.
     pub fn is_in_sync(&self, ctx: &Context<'_>, remote: &Remote, high_watermark: Offset) -> bool {
-        // KIP-966: any member of the ISR can be elected, so it must have all committed records.
+        // KIP-966: any member of the ISR can be elected, so it must have all committed records. The
+        // defect ignores this.
         if ctx.defects.has(Defect::IsrJoinBelowHw) {
             return true;
         }
@@ -120,6 +121,7 @@ impl Leader {
 
     fn counts(&self, ctx: &Context<'_>, remote: &Remote, end: Offset) -> bool {
         // KIP-497: a replica that the controller may have added counts before the response arrives.
+        // The defect ignores this.
         if ctx.defects.has(Defect::HwCommittedIsrOnExpand) {
             return self.isr.committed().contains(&remote.node);
         }
@@ -256,7 +258,8 @@ impl Replica {
 
     /// Returns the minimum ISR size for `acks=all`.
     fn acks_min_isr(&self, ctx: &Context<'_>) -> usize {
-        // With an ISR of one, a single crash loses acknowledged records (found by Jepsen).
+        // With an ISR of one, a single crash loses acknowledged records (found by Jepsen). The
+        // defect ignores this.
         if ctx.defects.has(Defect::MinIsrOne) { 1 } else { self.min_isr() }
     }
 

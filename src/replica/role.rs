@@ -76,7 +76,8 @@ impl Replica {
             self.changes.role = true;
             let (partition, leader_epoch) = (self.id, self.leader_epoch);
             out.note(Event::LeaderStarted { partition, leader_epoch, start });
-            // Redpanda #5090: records are not committed just because a new leader has them.
+            // Redpanda #5090: records are not committed just because a new leader has them. The
+            // defect ignores this.
             if ctx.defects.has(Defect::LeaderServesBeforeBarrier) {
                 self.set_high_watermark(start, out);
             }
@@ -97,7 +98,7 @@ impl Replica {
             leader: self.leader,
         });
         // KIP-101: a follower must not truncate to its high watermark, which may be stale. The
-        // leader reports where the logs diverge.
+        // leader reports where the logs diverge. The defect ignores this.
         if ctx.defects.has(Defect::TruncateToHw) {
             self.truncate(self.high_watermark, out);
         }

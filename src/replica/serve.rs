@@ -1,4 +1,4 @@
-//! Reads: fetches of consumers and followers, offsets by time and by epoch, and deletions.
+//! Serves Fetch, ListOffsets, OffsetForLeaderEpoch and DeleteRecords for one partition.
 
 use alloc::vec::Vec;
 
@@ -31,14 +31,14 @@ enum Position {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Arrival {
     position: Result<Position, ErrorCode>,
-    /// The high watermark before this fetch was recorded. As in Kafka, a follower therefore sees
-    /// what this fetch committed only in its next response.
+    /// The high watermark before this fetch was recorded. If this fetch advances the high
+    /// watermark, the follower receives the new value only in its next response, as in Kafka.
     high_watermark: Offset,
 }
 
-/// Returns whether a follower's fetch is only a divergence check. Since KIP-595 every fetch is
-/// checked, so this exists only for the defect, which restores the separate lookup once per leader
-/// epoch.
+/// Returns whether a follower's fetch is only a divergence check. This is true only with
+/// [`Defect::UnfencedTruncationLookup`], which restores the separate lookup that followers made
+/// once per leader epoch before KIP-595.
 pub(super) fn is_lookup(ctx: &Context<'_>, ask: &FetchPartition) -> bool {
     ctx.defects.has(Defect::UnfencedTruncationLookup) && ask.last_fetched_epoch != LeaderEpoch::NONE
 }
@@ -115,8 +115,8 @@ impl Replica {
         answer
     }
 
-    /// The second half of [`Self::fetch`]. Fills in a blank response, which is too large to copy
-    /// for every partition of every fetch.
+    /// The second half of [`Self::fetch`]: fills in a blank response. It writes in place, because
+    /// the response is too large to copy for every partition of every fetch.
     pub(crate) fn answer(
         &self,
         ctx: &Context<'_>,
@@ -163,7 +163,7 @@ impl Replica {
             Isolation::ReadCommitted => {
                 let stable = self.last_stable_offset();
                 // The record at the LSO is the first unstable one and must not be read (Redpanda
-                // #3036).
+                // #3036). The defect ignores this.
                 if self.log.config().defects.has(Defect::LsoOffByOne) {
                     return stable.next().min(self.high_watermark);
                 }
@@ -197,7 +197,8 @@ impl Replica {
         }
         if error == ErrorCode::OffsetOutOfRange {
             answer.high_watermark = self.high_watermark;
-            // Include this log's end. Kafka's followers request it with ListOffsets instead.
+            // Send the follower this log's end offset. Kafka's followers request it with
+            // ListOffsets instead.
             if matches!(reader, Reader::Replica(..)) {
                 answer.diverging = Some(self.log.end_point());
                 if ctx.config.replica_fetch_producer_state {
@@ -219,7 +220,7 @@ impl Replica {
         reader: Reader,
     ) -> Result<Position, ErrorCode> {
         let follows = matches!(reader, Reader::Replica(..));
-        // KIP-320: a follower must fetch in the current leader epoch.
+        // KIP-320: a follower must fetch in the current leader epoch. The defect ignores this.
         let current = if follows && ctx.defects.has(Defect::HwNoFollowerEpoch) {
             LeaderEpoch::NONE
         } else {
@@ -234,7 +235,8 @@ impl Replica {
         if let Reader::Replica(node, _) = reader
             && leader.follower(node).is_none()
         {
-            // The fetcher's metadata or this broker's is out of date.
+            // The fetcher is not a known follower, so either its metadata or this broker's is
+            // stale.
             return Err(if ask.current_leader_epoch == LeaderEpoch::NONE {
                 ErrorCode::NotLeaderOrFollower
             } else {
@@ -260,9 +262,9 @@ impl Replica {
         })
     }
 
-    /// Returns whether a follower's log ends where this log starts, in an epoch that was deleted
-    /// here. Divergence can then no longer be detected. A diverged follower would keep wrong
-    /// producer state, such as a transaction that no marker will end.
+    /// Returns whether the follower's log ends at this log's start offset, in an epoch whose
+    /// records this replica has deleted. The leader then cannot detect divergence. A diverged
+    /// follower would keep wrong producer state, such as a transaction that no marker will end.
     fn cannot_compare(&self, ask: &FetchPartition) -> bool {
         ask.fetch_offset == self.log.start_offset()
             && ask.log_start_offset < ask.fetch_offset
@@ -296,13 +298,15 @@ impl Replica {
         current: LeaderEpoch,
         asked: LeaderEpoch,
     ) -> Result<LogPoint, ErrorCode> {
-        // KIP-320: a deposed leader may still have to truncate its own log.
+        // KIP-320: a former leader must not serve the lookup, because its own log may still be
+        // truncated.
         if !ctx.defects.has(Defect::UnfencedTruncationLookup) {
             self.fence(current)?;
         }
         self.leading()?;
         let end = self.log.end_offset_for(asked);
-        // KIP-279: if this log lacks the epoch, return the next lower one.
+        // KIP-279: if this log lacks the requested epoch, the response must name the next lower
+        // one. The defect names the requested epoch.
         if ctx.defects.has(Defect::TruncateSingleEpochLookup) {
             return Ok(LogPoint { epoch: asked, offset: end.offset });
         }
@@ -344,8 +348,8 @@ impl Replica {
     }
 
     /// Serves ListOffsets. A timestamp search starts at the batch that contains `from` and uses
-    /// only the index. It returns a batch's maximum timestamp and base offset, not the exact
-    /// record.
+    /// only the index. It returns a batch's maximum timestamp and base offset instead of those of
+    /// the exact record.
     #[must_use]
     pub fn list_offset(
         &self,

@@ -240,7 +240,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn garbage_is_refused_without_panic(
+        fn garbage_is_rejected_without_panic(
             bytes in proptest::collection::vec(any::<u8>(), 0..300), framed: bool,
         ) {
             let bytes = if framed { [&XERIAL[..], &bytes].concat() } else { bytes };

@@ -71,7 +71,7 @@ structs! {
 }
 
 #[test]
-fn an_older_recording_is_read_without_what_came_later() {
+fn fields_missing_from_an_older_recording_get_defaults() {
     let grown = Grown { old: 7, new: 8 };
     let mut from = Source::new(written(&grown, 1), 1);
     assert_eq!(Grown::read(&mut from), Ok(Grown { old: 7, new: 0 }));

@@ -1,4 +1,5 @@
-//! D9: a client completes each application call once and in time, and follows its settings.
+//! Conformance check D9: a client completes each application call once and in time, and follows its
+//! settings.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

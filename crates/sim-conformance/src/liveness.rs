@@ -1,5 +1,5 @@
-//! D1, D2: a process clears expired deadlines when it wakes, and drops the requests of closed
-//! connections.
+//! Conformance checks D1 and D2: a process clears expired deadlines when it wakes, and drops the
+//! requests of closed connections.
 
 use seedlog::machine::{Effect, Input, Machine as _};
 use seedlog::message::Response;

@@ -1,5 +1,5 @@
-//! D1, D2: each request gets exactly one response in time, and no process floods another with
-//! requests.
+//! Conformance checks D1 and D2: each request gets exactly one response in time, and no process
+//! floods another with requests.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

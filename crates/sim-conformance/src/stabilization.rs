@@ -1,4 +1,5 @@
-//! D10: after the last fault ends, the cluster stabilizes and works as if there had been no faults.
+//! Conformance check D10: after the last fault ends, the cluster stabilizes and works as if there
+//! had been no faults.
 
 use seedlog::error::ErrorCode;
 use seedlog::event::Event;

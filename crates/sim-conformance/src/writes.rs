@@ -1,4 +1,5 @@
-//! D5, D6: batches that a broker appends can be read back, and logs are rolled and flushed on time.
+//! Conformance checks D5 and D6: batches that a broker appends can be read back, and logs are
+//! rolled and flushed on time.
 
 use std::collections::BTreeMap;
 

@@ -12,7 +12,7 @@ use super::{Node, ProcessId, World};
 pub struct CrashPoint {
     /// The crash happens before this disk write, counted from 0 across all processes.
     pub write: u64,
-    /// The disk state after the crash: a number below [`Crashed::images`].
+    /// The index of the disk state that the crash leaves behind. It is below [`Crashed::images`].
     pub image: u64,
 }
 
@@ -51,14 +51,15 @@ impl<N: Node> World<N> {
         self.crashed.as_deref()
     }
 
-    /// Returns whether the effects that observers currently see were truncated by the crash point.
+    /// Returns whether the crash point dropped some effects of the current step. Observers then see
+    /// only the effects before the crash.
     #[must_use]
     pub fn is_cut_short(&self) -> bool {
         self.is_cut_short
     }
 
-    /// If `out` contains the crash point, drops the effects from there on. Returns the first
-    /// dropped effect and the image number.
+    /// Drops the effects in `out` from the crash point on, if `out` contains it. Returns the first
+    /// dropped effect and the index of the disk image.
     pub(super) fn cut_short(&mut self, out: &mut Effects) -> Option<(Effect, u64)> {
         let CrashPoint { write, image } = self.crash_point?;
         let mut writes = out.as_slice().iter().enumerate().filter(|(_, effect)| is_write(effect));

@@ -35,7 +35,7 @@ pub struct Topics {
     bootstrap: Arc<[Endpoint]>,
     connector: Connector,
     timeout: Duration,
-    /// Whether connection errors are reported immediately.
+    /// Whether connection errors are logged immediately as warnings. False for background requests.
     is_awaited: bool,
 }
 
@@ -57,7 +57,8 @@ impl Topics {
         Topics { bootstrap: Arc::clone(bootstrap), connector, timeout, is_awaited: true }
     }
 
-    /// Disables immediate warnings, for periodic requests. Other clients report the same errors.
+    /// Disables immediate warnings about connection errors. Use this for periodic requests, because
+    /// the application's other clients already report the same errors.
     pub(crate) fn in_background(self) -> Self {
         Topics { is_awaited: false, ..self }
     }

@@ -455,7 +455,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
 
     #[test]
-    fn files_keep_what_memory_keeps(acts in prop::collection::vec(act(), 1..60)) {
+    fn file_storage_matches_in_memory_storage(acts in prop::collection::vec(act(), 1..60)) {
         let mut bench = Bench::new();
         for act in &acts {
             bench.act(act);

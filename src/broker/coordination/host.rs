@@ -155,7 +155,7 @@ impl<C: Coordinator> Host<C> {
         let hosted = self.shards.get_mut(&id).expect("a loading coordinator is hosted");
         let Stage::Loading { next, end } = hosted.stage else { return };
         // KAFKA-16030: the whole log must be loaded, because records that are not loaded yet were
-        // also acknowledged to clients.
+        // also acknowledged to clients. The defect ignores this.
         if ctx.defects.has(Defect::LoadPartial) {
             hosted.stage = Stage::Replayed { end: Offset::ZERO };
             return self.high_watermark_moved(ctx, writer, out);

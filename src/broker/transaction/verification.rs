@@ -136,7 +136,7 @@ pub(in crate::broker) fn is_enrolled(
     (producer, epoch): (ProducerId, ProducerEpoch),
 ) -> bool {
     // KAFKA-14402: without verification, a record that arrives after its marker opens a transaction
-    // that never ends.
+    // that never ends. The defect ignores this.
     if replicas.node.setup.server.defects.has(Defect::ProduceAfterMarker) {
         return true;
     }

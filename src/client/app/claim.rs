@@ -92,7 +92,7 @@ fn scope(setup: &AppSetup, (topic, partition): &Partition) -> Arc<str> {
 /// partition.
 pub(super) fn fence(setup: &AppSetup, partition: &Partition, right: WriteAccess) -> Option<Fence> {
     // A member may not have detected yet that it lost its partitions, and must not write. KIP-447
-    // applies the same rule to commits.
+    // applies the same rule to commits. The defect ignores this.
     if setup.defects.has(Defect::ZombieConsumerEffect) {
         return None;
     }

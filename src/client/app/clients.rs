@@ -458,7 +458,7 @@ fn admin_setup(setup: &AppSetup) -> AdminSetup {
 
 fn restorer_setup(setup: &AppSetup) -> ConsumerSetup {
     let mut config = setup.consumer.clone();
-    // Records of aborted transactions must not be restored (KIP-98).
+    // Records of aborted transactions must not be restored (KIP-98). The defect ignores this.
     config.isolation_level = if setup.defects.has(Defect::ReadUncommittedLedger) {
         IsolationLevel::ReadUncommitted
     } else {

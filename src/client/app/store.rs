@@ -105,7 +105,7 @@ impl Store {
     /// `None` if the id is unknown or has expired.
     fn decided(&self, now: Instant, id: &Arc<str>) -> Option<bool> {
         // An id must be kept for longer than its request can be retried, including all delivery
-        // timeouts. KIP-854 applies the same rule to producer ids.
+        // timeouts. KIP-854 applies the same rule to producer ids. The defect ignores this.
         let ttl = if self.setup.defects.has(Defect::DedupeKeyExpiry) {
             DEFECTIVE_TTL
         } else {

@@ -156,7 +156,7 @@ impl<P: Processor> Engine<P> {
             }
         }
         // The store may or may not have applied the request ("indeterminate" in Jepsen's terms), so
-        // the retry must use the same id.
+        // the retry must use the same id. The defect ignores this.
         let request = if self.setup.defects.has(Defect::RetryFreshId) {
             with_fresh_id(request, self.rng.next_u64())
         } else {

@@ -235,7 +235,8 @@ impl<P: Processor> Engine<P> {
             generation: -1,
         };
         // KIP-447: the coordinator rejects offsets from a member that has lost its partitions.
-        // Before KIP-447, only a stable transactional id could fence such a member.
+        // Before KIP-447, only a stable transactional id could fence such a member. The defect
+        // ignores this.
         if self.setup.defects.has(Defect::RandomTransactionalId) {
             return bare();
         }
@@ -342,7 +343,8 @@ impl<P: Processor> Engine<P> {
     /// Arranges for the records of a failed transaction to be processed again.
     fn start_over(&mut self, now: Instant, todo: &mut TurnOutput) {
         self.claim_transacted(now, false, todo);
-        // An abort discards the output, so the consumer must rewind too (KAFKA-17582).
+        // An abort discards the output, so the consumer must rewind too (KAFKA-17582). The defect
+        // ignores this.
         if self.setup.defects.has(Defect::NoRewindOnAbort) {
             for lane in self.lanes.values_mut() {
                 lane.entries.iter_mut().for_each(|entry| {

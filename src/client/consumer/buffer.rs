@@ -184,7 +184,8 @@ impl Filter {
     }
 
     fn hides(&mut self, header: &BatchHeader, bytes: &[u8]) -> bool {
-        // The same producer's earlier and later committed transactions must stay visible.
+        // The same producer's earlier and later committed transactions must stay visible. The
+        // defect ignores this.
         if self.defects.has(Defect::ClientAbortFilterLoose) {
             self.active.extend(self.pending.iter().map(|aborted| aborted.producer_id));
         } else {

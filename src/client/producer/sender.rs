@@ -44,7 +44,7 @@ impl Producer {
             // Without sequence numbers, later in-flight batches overtake a retry.
             Identity::NotNeeded if in_flight > 1 => Order::Unordered,
             // KAFKA-3197: with one batch in flight per connection, a partition whose leader has
-            // moved can have two in flight.
+            // moved can have two in flight. The defect ignores this.
             Identity::NotNeeded if self.setup.defects.has(Defect::ReorderInflight) => {
                 Order::Unordered
             }

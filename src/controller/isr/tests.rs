@@ -139,7 +139,7 @@ fn a_fenced_or_leaving_replica_does_not_join_unless_isr_rejoin_fenced() {
 }
 
 #[test]
-fn a_later_incarnation_does_not_join_for_what_an_earlier_one_fetched() {
+fn isr_expansion_with_a_stale_broker_epoch_is_rejected() {
     let (mut image, id) = cluster();
     let stale = AlterPartition { new_isr: isr(&[(1, 1), (2, 2), (3, 2)]), ..wanted(id) };
     let result = ask(&mut image, Defects::NONE, 1, stale.clone());

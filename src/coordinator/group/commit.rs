@@ -50,7 +50,8 @@ impl Groups {
         asked: &OffsetCommitRequest,
     ) {
         let by = &asked.committer;
-        // KAFKA-2555: a member that has lost its partitions must not commit offsets for them.
+        // KAFKA-2555: a member that has lost its partitions must not commit offsets for them. The
+        // defect ignores this.
         let allowed = if step.ctx.defects.has(Defect::CommitNoGenerationCheck) {
             Ok(())
         } else {
@@ -79,7 +80,7 @@ impl Groups {
     ) {
         let by = &asked.committer;
         // KIP-447: a consumer that has lost its partitions must not commit offsets for them, even
-        // if its producer is not fenced.
+        // if its producer is not fenced. The defect ignores this.
         let allowed = if step.ctx.defects.has(Defect::TxnCommitNoFencing) {
             Ok(())
         } else {

@@ -87,7 +87,8 @@ fn fetched_offset(
     stable: bool,
 ) -> FetchedOffset {
     let Some(group) = group else { return none(topic, partition.1, ErrorCode::None) };
-    // KIP-447: a new owner must wait until the previous owner's transaction has ended.
+    // KIP-447: a new owner must wait until the previous owner's transaction has ended. The defect
+    // ignores this.
     let unstable = if ctx.defects.has(Defect::OffsetFetchUnstable) {
         false
     } else {

@@ -98,7 +98,7 @@ impl Offsets {
         for (partition, staged) in staged.into_iter().filter(|_| commit) {
             let newer = self.committed.get(&partition).is_some_and(|old| old.at > staged.at);
             // KAFKA-14505: the offset whose record is later in the log wins, regardless of the
-            // position of the marker.
+            // position of the marker. The defect ignores this.
             if defects.has(Defect::TxnOffsetLastWins) || !newer {
                 self.commit(partition.clone(), staged.clone());
                 applied.push((partition, staged));

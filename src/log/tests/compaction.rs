@@ -155,7 +155,7 @@ fn a_tombstone_is_kept_until_its_delete_horizon() {
 }
 
 #[test]
-fn a_producer_s_newest_batch_stays_without_records() {
+fn the_newest_batch_of_a_producer_is_kept_even_without_records() {
     let own = |sequence| {
         let mut builder = Builder::new().producer(ProducerId(1), ProducerEpoch(0), sequence);
         builder.append(Timestamp(5), Some(b"a"), Some(b"x"));

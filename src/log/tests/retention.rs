@@ -2,7 +2,8 @@
 
 use super::*;
 
-/// Segments of two batches with timestamps 10, 20, 30, ..; the last one is active.
+/// Returns a log with two batches per segment and batch timestamps 10, 20, 30 and so on. The last
+/// segment is active.
 fn filled(set: &[(&str, &str)], batches: i64) -> (Log, Disk) {
     let mut all = vec![("segment.records", "2")];
     all.extend_from_slice(set);
@@ -38,7 +39,7 @@ fn only_whole_segments_below_the_high_watermark_expire() {
 }
 
 #[test]
-fn a_log_that_is_too_large_loses_its_oldest_segments() {
+fn retention_bytes_deletes_the_oldest_segments() {
     let size = u64::try_from(data(1, 10).len()).unwrap();
     for (limit, start) in [(7 * size, 0), (5 * size + 1, 0), (5 * size, 2), (1, 6), (0, 7)] {
         let limit = alloc::format!("{limit}");
@@ -120,7 +121,7 @@ fn retention_bounds_memory_use() {
 }
 
 #[test]
-fn a_fully_trimmed_follower_accepts_the_batch_that_spans_the_leader_s_start() {
+fn fully_trimmed_follower_accepts_a_batch_that_spans_the_log_start_offset() {
     let (mut log, mut out) = (new(config(&[])), Effects::new());
     lead(&mut log, 0, &data(3, 5)).unwrap();
     let leaders = [stamp(&data(4, 5), Offset(2), LeaderEpoch(1))];

@@ -29,7 +29,7 @@ pub fn log(set: &[(&str, &str)]) -> Log {
     new(LogConfig { codecs: Some(CODECS), ..config(set) })
 }
 
-/// Three records, a second apart.
+/// Returns a batch of three records with the timestamps 1000, 3000 and 2000.
 fn three() -> Bytes {
     let mut builder = Builder::new();
     for timestamp in [1_000, 3_000, 2_000] {
@@ -64,7 +64,7 @@ fn stored(log: &mut Log, wall: i64, batch: &Bytes) -> Result<(BatchHeader, Bytes
 }
 
 #[test]
-fn the_greatest_timestamp_is_that_of_the_records() {
+fn max_timestamp_is_recomputed_from_the_records() {
     for claimed in [-1, 0, 1_000, i64::MAX] {
         let forged = with_header(&three(), |header| header.max_timestamp = Timestamp(claimed));
         for batch in [forged.clone(), packed(&forged, Compression::Lz4)] {
@@ -75,7 +75,7 @@ fn the_greatest_timestamp_is_that_of_the_records() {
 }
 
 #[test]
-fn timestamps_must_be_near_the_broker_s_clock_unless_it_sets_them() {
+fn timestamp_limits_apply_only_to_create_time() {
     let hour = 3_600_000;
     let before = ("message.timestamp.before.max.ms", "500");
     let by_broker = ("message.timestamp.type", "LogAppendTime");
@@ -97,7 +97,7 @@ fn timestamps_must_be_near_the_broker_s_clock_unless_it_sets_them() {
 }
 
 #[test]
-fn non_retriable_errors_are_invalid_record() {
+fn malformed_batches_are_rejected_with_the_right_error() {
     let good = three();
     let mut old = good.to_vec();
     old[16] = 1;
@@ -125,7 +125,7 @@ fn non_retriable_errors_are_invalid_record() {
 }
 
 #[test]
-fn a_batch_has_to_fit_a_segment() {
+fn a_batch_larger_than_a_segment_is_rejected() {
     let result = stored(&mut log(&[("segment.bytes", "80")]), 5_000, &three());
     assert_eq!(result.err(), Some(ErrorCode::RecordListTooLarge));
 }

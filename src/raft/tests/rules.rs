@@ -159,7 +159,7 @@ fn a_node_takes_a_snapshot_whenever_its_log_has_grown_enough_and_drops_the_log_b
 
 #[cfg(feature = "defects")]
 #[test]
-fn without_flush_what_is_in_the_page_cache_counts() {
+fn kraft_no_flush_commits_unflushed_records() {
     let mut raft = leading(1, Defects::NONE.with(Defect::KraftNoFlush));
     let mut out = Effects::new();
     raft.append(now(), &[record("a")], &mut out);
@@ -241,7 +241,7 @@ fn a_fetch_with_nothing_new_is_delayed_until_it_times_out() {
 }
 
 #[test]
-fn a_parked_voter_gets_what_is_durable_and_an_observer_what_is_committed() {
+fn delayed_fetches_return_durable_records_to_voters_and_committed_to_observers() {
     let mut raft = leading(3, Defects::NONE);
     settle(&mut raft);
     ask(&mut raft, &fetch_request(1, 1, point(1, 1), 0));

@@ -215,7 +215,7 @@ fn a_voter_with_a_new_disk_votes_no_more() {
 
 #[cfg(feature = "defects")]
 #[test]
-fn an_amnesiac_voter_elects_a_leader_without_what_is_committed() {
+fn an_amnesiac_voter_elects_a_leader_that_lacks_committed_records() {
     let cluster = amnesia(Defects::NONE.with(Defect::KraftAmnesiacVoter));
     assert!(cluster.violations.iter().any(|text| text.starts_with("K2")), "KIP-853");
 }

@@ -1,5 +1,5 @@
-//! Each test checks one rule, using replicas of one partition on brokers 1 to 3. The tests deliver
-//! messages manually.
+//! Replica tests and their fixtures. Each test checks one rule, using replicas of one partition on
+//! brokers 1 to 3. The tests deliver messages manually.
 
 mod alter;
 mod following;
@@ -280,7 +280,8 @@ impl Host {
         self.replica.isr_proposal(&ctx)
     }
 
-    /// Delivers the controller's response: accepted with the next partition epoch, or rejected.
+    /// Delivers the controller's AlterPartition response, with `error` and the next partition
+    /// epoch.
     fn answer(&mut self, world: &World, sent: &AlterPartition, error: ErrorCode) {
         let altered = AlteredPartition {
             partition: ID,

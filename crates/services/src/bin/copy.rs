@@ -69,7 +69,7 @@ mod tests {
             .processor("copier", move |setup| copier(Copier { output: setup.output() }))
             .promise("copier", |record| {
                 let (key, value) = (record.key.clone(), record.value.clone());
-                vec![keyed(key.expect("the feed sets it"), value.expect("the feed sets it"))]
+                vec![keyed(key.expect("orders have keys"), value.expect("orders have values"))]
             })
             .feed("orders", Orders::default())
     }

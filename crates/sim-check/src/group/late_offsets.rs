@@ -1,8 +1,8 @@
 //! Detects offsets that were sent for one transaction but become part of a later one.
 //!
 //! Before KIP-890, all transactions of a producer share one epoch, and TxnOffsetCommit has no
-//! sequence number. So a coordinator treats an abandoned request as a current one:
-//! [`KnownIssue::LateCommit`](crate::KnownIssue).
+//! sequence number. A coordinator therefore cannot distinguish a delayed request of an earlier
+//! transaction from a current one. See [`KnownIssue::LateCommit`](crate::KnownIssue).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,8 +16,8 @@ use super::is_fuzz_client;
 use super::offsets::Key;
 use super::requests::topic_name;
 
-/// The number of remembered offsets. An offset that more than this many overtake is not detected as
-/// late.
+/// How many sent offsets are kept. A late offset is not detected if this many newer ones were sent
+/// before it is committed.
 const REMEMBERED: usize = 256;
 
 /// The most recent offsets sent by producers without KIP-890, oldest first.

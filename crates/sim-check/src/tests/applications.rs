@@ -373,7 +373,7 @@ fn u1_user_invariant_sees_read_committed_records() {
     assert_eq!(fork.violations(), [], "a fork has its own invariants");
 }
 
-/// An invariant that every cut has records of both partitions or of neither.
+/// An invariant: at every consistent cut, records of both partitions are visible, or of neither.
 #[derive(Clone, Default)]
 struct Both {
     partitions: Vec<i32>,

@@ -178,7 +178,7 @@ fn r12_the_superseding_record_must_be_committed() {
 }
 
 #[test]
-fn r12_a_transaction_that_all_had_deleted_may_have_been_aborted() {
+fn r12_transaction_deleted_from_all_replicas_may_have_been_aborted() {
     for (deleted, is_transactional, is_owed) in
         [(2, true, true), (3, false, true), (3, true, false)]
     {

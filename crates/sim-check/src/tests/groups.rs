@@ -198,7 +198,7 @@ fn g3_member_continues_from_an_unreported_commit() {
 }
 
 #[test]
-fn g3_a_marker_brings_back_an_older_record() {
+fn g3_marker_restores_an_older_offset() {
     let mut t = Cluster::new();
     t.begin(0);
     let staged = t.offset(5, Some((PRODUCER, 0)));
@@ -239,7 +239,7 @@ fn g3_g4_paused_coordinator_reports_logged_commits_late() {
 
 /// A late report is checked in log order, against the reports before and after it.
 #[test]
-fn g3_an_offset_falls_from_one_coordinator_to_the_next() {
+fn g3_offset_decreases_after_a_coordinator_change() {
     // The offsets in log order, each from a different member, and the one that decreases.
     let table = [
         ([5, 6, 8], true, None),
@@ -271,7 +271,7 @@ fn g3_an_offset_falls_from_one_coordinator_to_the_next() {
 /// KAFKA-14505 across a coordinator change: the coordinator that ends the transaction has loaded
 /// its predecessor's record, which follows the pending one and is reported late.
 #[test]
-fn g3_a_successor_brings_back_an_older_record() {
+fn g3_new_coordinator_restores_an_older_offset() {
     for late in [false, true] {
         let mut t = Cluster::new();
         t.begin(0);
@@ -355,7 +355,7 @@ fn g4_earlier_epoch_is_valid_for_partitions_owned_since_then() {
 }
 
 #[test]
-fn g4_an_offset_of_a_member_that_the_group_does_not_have() {
+fn g4_offset_from_an_unknown_member() {
     for by in [("c", 2), ("b", 3), ("b", 1), ("", 2), ("", -1)] {
         let mut t = Cluster::new();
         t.group(2, &[("b", 2, &[0])]);
@@ -397,7 +397,7 @@ fn g4_replaced_coordinator_reports_an_overwritten_commit() {
 
 /// The successor has not reported the group, which is unchanged.
 #[test]
-fn g4_a_successor_takes_offsets_of_a_member_that_it_does_not_have() {
+fn g4_new_coordinator_accepts_offsets_from_an_unknown_member() {
     for (by, codes) in [(("a", 1), &[][..]), (("b", 1), &["G4"])] {
         let mut t = Cluster::new();
         t.group(1, &[("a", 1, &[0])]);
@@ -462,7 +462,7 @@ fn g4_commit_from_a_fenced_member_is_accepted() {
 }
 
 #[test]
-fn g4_a_join_that_is_reported_after_the_commit_has_arrived_may_give_its_epoch() {
+fn g4_commit_may_use_the_epoch_of_a_join_that_is_reported_later() {
     let (alone, old) = (&[("b", 1, &[0][..])][..], &[("a", 1, &[][..]), ("b", 1, &[0])][..]);
     let new = &[("a", 2, &[][..]), ("b", 1, &[0])][..];
     for (first, then, codes) in [(alone, old, &[][..]), (alone, new, &["G4"]), (old, new, &["G4"])]

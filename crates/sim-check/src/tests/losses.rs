@@ -195,7 +195,7 @@ fn more_lossy_crashes_than_the_protocol_survives_are_excused() {
 }
 
 #[test]
-fn losses_after_an_unclean_election_that_was_asked_for_are_excused() {
+fn losses_after_a_requested_unclean_election_are_allowed() {
     let mut t = Script::new();
     t.append(&[B1, B2], 0, &batch(0, 0, &records(1, 1)));
     t.change(isr(&[B1, B2]));

@@ -37,7 +37,7 @@ fn p1_sequences_wrap_at_their_maximum() {
 }
 
 #[test]
-fn p2_a_sequence_twice() {
+fn p2_duplicate_sequence_number() {
     let t = committed(&[batch(0, 0, &records(1, 1)), batch_of(1, 0, 0, 0, &records(2, 1))]);
     assert_eq!(t.codes(), ["P2"]);
 }
@@ -56,7 +56,7 @@ fn p4_an_acknowledged_offset_with_another_record() {
 }
 
 #[test]
-fn p5_a_producer_epoch_that_falls() {
+fn p5_producer_epoch_decreases() {
     let t =
         committed(&[batch_of(0, 0, 1, 0, &records(1, 1)), batch_of(1, 0, 0, 0, &records(2, 1))]);
     t.expect("P5");
@@ -123,7 +123,7 @@ fn j2_a_record_at_two_offsets() {
 }
 
 #[test]
-fn j2_a_request_that_came_twice_excuses_its_own_records_only() {
+fn j2_duplicated_request_exempts_only_its_own_records() {
     for (copied, expected) in [(1, &[][..]), (2, &["J2"])] {
         let mut t = Script::new();
         t.checkers.excuse_second_copies();
@@ -139,7 +139,7 @@ fn j2_a_request_that_came_twice_excuses_its_own_records_only() {
 }
 
 #[test]
-fn j3_a_failed_send_that_is_committed_after_all() {
+fn j3_failed_send_is_committed() {
     let mut t = committed(&[batch(0, 0, &records(1, 1))]);
     t.checkers.send_failed(records(1, 1)[0]);
     assert_eq!(t.codes(), ["J3"]);
@@ -161,7 +161,7 @@ fn j4_consumer_reads_past_a_missing_acknowledged_record() {
 }
 
 #[test]
-fn j5_a_poll_that_leaves_a_record_out() {
+fn j5_poll_skips_a_record() {
     let mut t = committed(&[batch(0, 0, &records(1, 3))]);
     t.poll(0, records(1, 1)[0]);
     t.poll(2, records(3, 1)[0]);
@@ -169,7 +169,7 @@ fn j5_a_poll_that_leaves_a_record_out() {
 }
 
 #[test]
-fn j5_a_consumer_that_moved_may_leave_records_out() {
+fn j5_consumer_may_skip_records_after_a_seek() {
     let mut t = committed(&[batch(0, 0, &records(1, 3))]);
     t.poll(0, records(1, 1)[0]);
     t.checkers.consumer_moved(1, &"orders".into(), 0);
@@ -178,7 +178,7 @@ fn j5_a_consumer_that_moved_may_leave_records_out() {
 }
 
 #[test]
-fn j5_only_what_is_deleted_may_be_left_out() {
+fn j5_only_deleted_records_may_be_skipped() {
     for (deleted, codes) in [(2, &[][..]), (1, &["J5"])] {
         let place = |(base, number)| batch(base, 0, &records(number, 1));
         let mut t = committed(&[(0, 1), (1, 2), (2, 3)].map(place));
@@ -200,7 +200,7 @@ fn j5_records_below_the_log_start_are_deleted_even_if_their_batch_remains() {
 }
 
 #[test]
-fn j6_a_poll_that_goes_back() {
+fn j6_poll_returns_an_earlier_offset() {
     let mut t = committed(&[batch(0, 0, &records(1, 3))]);
     t.poll(0, records(1, 1)[0]);
     t.poll(0, records(1, 1)[0]);

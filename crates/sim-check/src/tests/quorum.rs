@@ -24,7 +24,7 @@ fn k2_a_quorum_leader_without_a_committed_record() {
 
 /// A leader is elected, paused and resumed. Meanwhile, the next epoch has committed more records.
 #[test]
-fn a_quorum_leader_that_was_replaced_lacks_what_came_after_it() {
+fn a_replaced_quorum_leader_lacks_later_records() {
     for (epoch, late) in [(QuorumEpoch(2), true), (QuorumEpoch(4), false)] {
         let mut t = Script::new();
         let (known, newer) = (t.metadata_end, QuorumEpoch(3));
@@ -40,7 +40,7 @@ fn a_quorum_leader_that_was_replaced_lacks_what_came_after_it() {
 }
 
 #[test]
-fn k3_two_contents_at_one_place_of_the_metadata_log() {
+fn k3_different_records_at_one_metadata_offset() {
     let mut t = Script::new();
     let base = t.metadata_end;
     t.effect(C1, Effect::Append { log: META, base, batch: batch(base.0, 2, &records(1, 1)) });
@@ -49,7 +49,7 @@ fn k3_two_contents_at_one_place_of_the_metadata_log() {
 }
 
 #[test]
-fn k4_a_quorum_high_watermark_that_falls() {
+fn k4_quorum_high_watermark_decreases() {
     let mut t = Script::new();
     t.quorum_mark(C1, Offset(1));
     assert_eq!(t.codes(), ["K4"]);
@@ -84,7 +84,7 @@ fn k5_a_high_watermark_that_no_majority_has_flushed() {
 }
 
 #[test]
-fn k5_a_flush_that_was_asked_for_before_the_batch_was_truncated_and_came_again() {
+fn k5_flush_requested_before_a_truncation_does_not_cover_the_rewritten_batch() {
     let mut t = Script::new();
     let base = t.metadata_end;
     let append = Effect::Append { log: META, base, batch: batch(base.0, 1, &records(1, 1)) };
@@ -139,7 +139,7 @@ fn k8_leader_loads_a_snapshot_or_snapshot_is_uncommitted() {
 }
 
 #[test]
-fn k9_a_reply_ahead_of_its_commit() {
+fn k9_response_is_sent_before_the_commit() {
     let mut t = Script::new();
     let end = t.metadata_end;
     t.note(C1, Event::ControllerReplied { offset: end, committed: end });

@@ -35,7 +35,7 @@ fn r1_a_follower_with_other_content_below_its_high_watermark() {
 }
 
 #[test]
-fn r2_two_contents_at_one_epoch_and_offset() {
+fn r2_different_records_at_one_epoch_and_offset() {
     let mut t = Script::new();
     t.append(&[B1], 0, &batch(0, 0, &records(1, 1)));
     t.append(&[B2], 0, &batch(0, 0, &records(2, 1)));
@@ -125,7 +125,7 @@ fn r6_replaced_leader_after_a_duplicated_alter_partition() {
 }
 
 #[test]
-fn r6_a_leaders_high_watermark_that_falls() {
+fn r6_leader_high_watermark_decreases() {
     let mut t = Script::new();
     t.append(&[B1, B2, B3], 0, &batch(0, 0, &records(1, 2)));
     t.mark(B1, 0, 2, true);
@@ -134,7 +134,7 @@ fn r6_a_leaders_high_watermark_that_falls() {
 }
 
 #[test]
-fn r6_a_followers_high_watermark_may_fall() {
+fn r6_follower_high_watermark_may_decrease() {
     let mut t = Script::new();
     t.append(&[B1, B2, B3], 0, &batch(0, 0, &records(1, 2)));
     t.mark(B1, 0, 2, true);
@@ -182,7 +182,7 @@ fn r9_two_leaders_in_one_epoch() {
 }
 
 #[test]
-fn r10_a_partition_epoch_that_falls() {
+fn r10_partition_epoch_decreases() {
     let mut t = Script::new();
     let next = PartitionId { partition: 1, ..P0 };
     let mut state = registration();

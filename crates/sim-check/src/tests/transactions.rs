@@ -143,7 +143,7 @@ fn t2_a_marker_before_anything_is_decided() {
 }
 
 #[test]
-fn t2_a_late_marker_of_the_transaction_before() {
+fn t2_late_marker_of_the_previous_transaction() {
     let mut t = Cluster::new();
     committed(&mut t);
     t.begin(1);
@@ -177,7 +177,7 @@ fn t2_partition_was_not_added_to_the_transaction() {
 }
 
 #[test]
-fn t2_a_marker_that_comes_again_ends_nothing() {
+fn t2_duplicate_marker_ends_no_transaction() {
     let mut t = Cluster::new();
     committed(&mut t);
     t.marker(P0, 1, true);
@@ -185,7 +185,7 @@ fn t2_a_marker_that_comes_again_ends_nothing() {
 }
 
 #[test]
-fn t3_a_transaction_that_is_committed_here_and_aborted_there() {
+fn t3_transaction_is_committed_in_one_partition_and_aborted_in_another() {
     let mut t = Cluster::new();
     decided(&mut t);
     t.marker(P0, 1, true);
@@ -335,7 +335,7 @@ fn respond(response: Response) -> Effect {
 }
 
 #[test]
-fn t7_a_decision_that_counts_before_it_is_committed() {
+fn t7_decision_takes_effect_before_it_is_committed() {
     let mut t = Cluster::new();
     t.begin(0);
     t.write(1, TransactionState::PrepareCommit);
@@ -375,7 +375,7 @@ fn t8_a_zombies_transaction_is_decided() {
 }
 
 #[test]
-fn t8_a_zombie_goes_on_after_its_name_has_another_producer_id() {
+fn t8_zombie_continues_after_its_transactional_id_gets_a_new_producer_id() {
     let mut t = Cluster::new();
     committed(&mut t);
     t.producer = ProducerId(71);
@@ -460,7 +460,7 @@ fn lose(t: &mut Cluster, id: PartitionId, log: LogId, topic: &str) {
 }
 
 #[test]
-fn t9_a_partition_that_lost_too_much_excuses_its_own_records_only() {
+fn t9_partition_with_data_loss_exempts_only_its_own_records() {
     for at in [0, 1] {
         let mut t = Cluster::new();
         t.begin(0);
@@ -475,7 +475,7 @@ fn t9_a_partition_that_lost_too_much_excuses_its_own_records_only() {
 }
 
 #[test]
-fn t2_a_coordinator_whose_log_is_lost_excuses_its_own_producers_only() {
+fn t2_lost_coordinator_log_exempts_only_its_own_producers() {
     for producer in [PRODUCER, ProducerId(71)] {
         let mut t = Cluster::new();
         t.begin(0);
@@ -554,7 +554,7 @@ fn j9_a_transaction_that_becomes_visible_in_two_parts() {
 }
 
 #[test]
-fn j10_a_transaction_reads_what_it_wrote() {
+fn j10_transaction_reads_its_own_write() {
     let mut t = Cluster::new();
     t.begin(0);
     t.data(P0, 0, 0, &ids(&[1]));
@@ -567,7 +567,7 @@ fn j10_a_transaction_reads_what_it_wrote() {
 }
 
 #[test]
-fn j11_two_transactions_read_what_the_other_one_wrote() {
+fn j11_two_transactions_read_the_writes_of_each_other() {
     for circular in [false, true] {
         let mut t = Cluster::new();
         t.begin(0);

@@ -16,7 +16,7 @@ use super::super::shadow::ShadowBatch;
 pub enum Fate {
     Visible,
     Aborted,
-    /// Its transaction is open.
+    /// The record's transaction is still open.
     Undecided,
 }
 

@@ -1,5 +1,5 @@
-//! D8, broker side: a broker registers, sends heartbeats and shuts down as KIP-631 specifies, using
-//! the controller that the quorum elected.
+//! Conformance check D8, broker side: a broker registers, sends heartbeats and shuts down as
+//! KIP-631 specifies, using the controller that the quorum elected.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! D11: only the leader of an internal partition has a coordinator for it. The coordinator starts
-//! serving exactly when it has loaded the log and the whole log is committed.
+//! Conformance check D11: only the leader of an internal partition has a coordinator for it. The
+//! coordinator starts serving exactly when it has loaded the log and the whole log is committed.
 
 use std::sync::Arc;
 

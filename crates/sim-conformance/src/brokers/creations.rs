@@ -1,5 +1,6 @@
-//! D3: a broker forwards a request to the controller only while a client waits for it. It requests
-//! the creation of a missing topic once, if a client needs the topic and the settings allow it.
+//! Conformance check D3: a broker forwards a request to the controller only while a client waits
+//! for it. It requests the creation of a missing topic once, if a client needs the topic and the
+//! settings allow it.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! D4: a broker always has one fetch in flight to each leader that it follows. The fetch covers all
-//! replicas that are not backing off after a failed fetch.
+//! Conformance check D4: a broker always has one fetch in flight to each leader that it follows.
+//! The fetch covers all replicas that are not backing off after a failed fetch.
 
 use std::collections::BTreeMap;
 

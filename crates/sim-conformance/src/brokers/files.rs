@@ -1,5 +1,6 @@
-//! D6: a broker checkpoints its high watermarks periodically, at shutdown, and when the saved ones
-//! are wrong. It never reuses a log id, and it deletes all files of a removed log.
+//! Conformance check D6: a broker checkpoints its high watermarks periodically, at shutdown, and
+//! when the saved ones are wrong. It never reuses a log id, and it deletes all files of a removed
+//! log.
 
 use bytes::Bytes;
 use seedlog::broker::Broker;

@@ -1,5 +1,5 @@
-//! D1: a broker forwards client requests to the controller, and retries until the controller
-//! responds or the request times out (KIP-590, KIP-730).
+//! Conformance check D1: a broker forwards client requests to the controller, and retries until the
+//! controller responds or the request times out (KIP-590, KIP-730).
 
 use std::sync::Arc;
 
@@ -49,7 +49,8 @@ impl Attempts {
         self.in_flight.is_none() && now >= self.due
     }
 
-    /// Ends the in-flight attempt if `is_meant` matches it, and returns whether it did.
+    /// Ends the in-flight attempt if `is_meant` accepts its connection and correlation id. Returns
+    /// whether the attempt ended.
     fn ends(&mut self, is_meant: impl Fn((ConnId, CorrelationId)) -> bool, now: Instant) -> bool {
         let ends = self.in_flight.take_if(|id| is_meant(*id)).is_some();
         if ends {
@@ -142,15 +143,17 @@ impl Forwards {
         self.waiting.iter().filter(|it| matches!(*it.request, Request::InitProducerId(_))).count()
     }
 
-    /// Checks that a new block goes to the waiting producers, and that another block is requested
-    /// only if some are `left`.
+    /// Checks that the ids of a new block go to the waiting producers. `left` is the number of
+    /// producers that the block cannot serve. The broker may request another block only if `left`
+    /// is above 0.
     fn uses_block(&self, left: usize, step: &Step<'_>, cx: &mut CheckContext<'_>) {
         let asks = step.sent().any(|it| matches!(it, Request::AllocateProducerIds(_)));
         let may = self.wanted_ids() == left && (left > 0 || !asks);
         rule!(cx, AnsweredInTime, may, "did not use its new block of producer ids");
     }
 
-    /// Processes a controller response, and returns it if it is final for a forwarded request.
+    /// Processes a controller response. Returns it if it completes a forwarded request, which means
+    /// that the broker must not retry.
     fn on_response<'a>(&mut self, step: &Step<'a>) -> Option<(Turn, &'a Response)> {
         let Input::Response { conn, correlation, response } = step.input else { return None };
         let (is_meant, now) = (|id| id == (*conn, *correlation), step.now.mono);

@@ -1,6 +1,6 @@
-//! D6, D8: a broker reports correctly whether its previous incarnation shut down cleanly (KIP-966).
-//! It does not act on metadata from before its registration, and it opens its port once it is
-//! unfenced (KIP-631).
+//! Conformance checks D6 and D8: a broker reports correctly whether its previous incarnation shut
+//! down cleanly (KIP-966). It does not act on metadata from before its registration, and it opens
+//! its port once it is unfenced (KIP-631).
 
 use seedlog::broker::Broker;
 use seedlog::event::Event;

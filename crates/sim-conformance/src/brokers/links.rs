@@ -1,5 +1,5 @@
-//! D1, D2: a broker keeps a connection to another server while it needs it, and closes it when a
-//! response is overdue.
+//! Conformance checks D1 and D2: a broker keeps a connection to another server while it needs it,
+//! and closes it when a response is overdue.
 
 use std::sync::Arc;
 

@@ -1,5 +1,6 @@
-//! D11: a broker sends the markers of its coordinators' decisions to the partition leaders. It
-//! retries until each marker is written or fenced, or its partition is deleted (KIP-98).
+//! Conformance check D11: a broker sends the markers of its coordinators' decisions to the
+//! partition leaders. It retries until each marker is written or fenced, or its partition is
+//! deleted (KIP-98).
 
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
-//! D6, D8: a controlled shutdown waits for the controller up to a timeout. The broker then flushes
-//! its logs, stops changing them, writes the clean shutdown marker if they are clean, and exits
-//! (KIP-631, KIP-966).
+//! Conformance checks D6 and D8: a controlled shutdown waits for the controller up to a timeout.
+//! The broker then flushes its logs, stops changing them, writes the clean shutdown marker if they
+//! are clean, and exits (KIP-631, KIP-966).
 
 use seedlog::error::ErrorCode;
 use seedlog::ids::{BrokerEpoch, CallId, LogId, LogPoint};

@@ -1,4 +1,5 @@
-//! D1: a broker responds to a request at its timeout, and never responds on a closed connection.
+//! Conformance check D1: a broker responds to a request at its timeout, and never responds on a
+//! closed connection.
 
 use seedlog::message::Request;
 use seedlog::time::{Duration, Instant};

@@ -1,5 +1,5 @@
-//! D9: a client sends the requests that its calls and its received responses allow and require, and
-//! reports the results to its application.
+//! Conformance check D9: a client sends the requests that its calls and its received responses
+//! allow and require, and reports the results to its application.
 //!
 //! Each submodule keeps a small model that observes only the client's inputs and effects. Calls to
 //! the clients inside an application are not observable. Those clients are checked by their

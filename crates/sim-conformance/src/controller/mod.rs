@@ -1,4 +1,5 @@
-//! D8: the active controller makes exactly the metadata changes that requests and timers require.
+//! Conformance check D8: the active controller makes exactly the metadata changes that requests and
+//! timers require.
 
 mod brokers;
 mod fuzzed;

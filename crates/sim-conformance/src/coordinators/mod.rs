@@ -1,4 +1,4 @@
-//! D11: a coordinator does exactly what the protocol specifies.
+//! Conformance check D11: a coordinator does exactly what the protocol specifies.
 //!
 //! Each step is checked on its own. From the previous state and the step's cause (a request or a
 //! timer), a `model` computes the next state and the responses. A step that serves several requests

@@ -1,5 +1,5 @@
-//! D5: compaction keeps the newest record of each key, and the batches that restarts and replicas
-//! depend on.
+//! Conformance check D5: compaction keeps the newest record of each key, and the batches that
+//! restarts and replicas depend on.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

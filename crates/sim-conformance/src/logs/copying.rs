@@ -1,4 +1,5 @@
-//! D4, D5: how a follower must process its leader's fetch response (KIP-101, KIP-279, KIP-595).
+//! Conformance checks D4 and D5: how a follower must process its leader's fetch response (KIP-101,
+//! KIP-279, KIP-595).
 
 use bytes::Bytes;
 use seedlog::config::BrokerConfig;

@@ -1,4 +1,4 @@
-//! D6: a replica starts with the high watermark that its broker checkpointed.
+//! Conformance check D6: a replica starts with the high watermark that its broker checkpointed.
 
 use std::collections::BTreeMap;
 

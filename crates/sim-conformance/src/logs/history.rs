@@ -1,4 +1,5 @@
-//! D5, D6: the history of one log in one broker incarnation, based on its disk effects.
+//! Conformance checks D5 and D6: the history of one log in one broker incarnation, based on its
+//! disk effects.
 
 use std::collections::{BTreeSet, VecDeque};
 

@@ -1,5 +1,5 @@
-//! D5, D6: a log's derived state matches its batches, and it deletes only what its settings
-//! require.
+//! Conformance checks D5 and D6: a log's derived state matches its batches, and it deletes only
+//! what its settings require.
 
 mod cleaner;
 mod copying;

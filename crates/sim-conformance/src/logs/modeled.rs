@@ -1,5 +1,5 @@
-//! D5, D6: a replica paired with a reference model of its log. Both go through the same changes,
-//! and must agree after each one, including the order of their writes.
+//! Conformance checks D5 and D6: a replica paired with a reference model of its log. Both go
+//! through the same changes, and must agree after each one, including the order of their writes.
 
 use seedlog::ids::{LogId, Offset};
 use seedlog::log::{Log, Producers};

@@ -1,4 +1,5 @@
-//! D5: a reopened log contains what is on its disk, up to the first corrupt batch.
+//! Conformance check D5: a reopened log contains what is on its disk, up to the first corrupt
+//! batch.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! D6: a log deletes and compacts exactly what its settings require, and does so in time.
+//! Conformance check D6: a log deletes and compacts exactly what its settings require, and does so
+//! in time.
 
 use seedlog::broker::Broker;
 use seedlog::config::CleanupPolicy;

@@ -1,4 +1,4 @@
-//! D8: the controller executes valid admin requests and rejects invalid ones.
+//! Conformance check D8: the controller executes valid admin requests and rejects invalid ones.
 
 mod configs;
 mod fuzzed;

@@ -1,4 +1,5 @@
-//! D7: a node of the metadata quorum votes, leads and resigns as KIP-595 and KIP-996 specify.
+//! Conformance check D7: a node of the metadata quorum votes, leads and resigns as KIP-595 and
+//! KIP-996 specify.
 //!
 //! A reference model receives the same inputs as the node. It computes the next role, the
 //! responses, and the requests that must be sent with their deadlines.

@@ -1,5 +1,5 @@
-//! D4: a follower reports its log end to its leader, applies only responses from its current
-//! leader, and backs off after an error.
+//! Conformance check D4: a follower reports its log end to its leader, applies only responses from
+//! its current leader, and backs off after an error.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! D4: a leader proposes an ISR change when one is due, and keeps the proposal until the controller
-//! has decided (KIP-497).
+//! Conformance check D4: a leader proposes an ISR change when one is due, and keeps the proposal
+//! until the controller has decided (KIP-497).
 
 use seedlog::broker::Broker;
 use seedlog::error::ErrorCode;

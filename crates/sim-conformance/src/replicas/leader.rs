@@ -1,5 +1,5 @@
-//! D4: the model of one leader epoch. From the followers' fetches, it derives which followers are
-//! in sync and what is committed.
+//! Conformance check D4: the model of one leader epoch. From the followers' fetches, it derives
+//! which followers are in sync and what is committed.
 
 use std::collections::BTreeMap;
 

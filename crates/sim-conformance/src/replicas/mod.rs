@@ -1,5 +1,5 @@
-//! D4: a replica has the role that the metadata assigns. A leader acts on its followers' fetches,
-//! and a follower on its leader's responses.
+//! Conformance check D4: a replica has the role that the metadata assigns. A leader acts on its
+//! followers' fetches, and a follower on its leader's responses.
 
 mod follower;
 mod isr;

@@ -1,4 +1,4 @@
-//! D1, D3: checks Fetch responses.
+//! Conformance checks D1 and D3 for Fetch responses.
 
 use seedlog::broker::Broker;
 use seedlog::error::ErrorCode;

@@ -1,4 +1,4 @@
-//! D3: metadata responses match the broker's metadata image.
+//! Conformance check D3: metadata responses match the broker's metadata image.
 
 use seedlog::broker::Broker;
 use seedlog::coordinator::shard_of;

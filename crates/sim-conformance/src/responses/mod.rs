@@ -1,5 +1,5 @@
-//! D1, D3: a broker's responses match the state of its replicas, each error has a cause, and no
-//! response is delayed needlessly.
+//! Conformance checks D1 and D3: a broker's responses match the state of its replicas, each error
+//! has a cause, and no response is delayed needlessly.
 
 mod fetch;
 pub mod fuzzed;

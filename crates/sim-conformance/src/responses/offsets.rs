@@ -1,4 +1,4 @@
-//! D3: checks ListOffsets, OffsetForLeaderEpoch and DeleteRecords responses.
+//! Conformance check D3 for ListOffsets, OffsetForLeaderEpoch and DeleteRecords responses.
 
 use seedlog::broker::Broker;
 use seedlog::config::CleanupPolicy;

@@ -1,4 +1,4 @@
-//! D3: checks Produce responses.
+//! Conformance check D3 for Produce responses.
 
 use bytes::Bytes;
 use seedlog::broker::Broker;

@@ -51,7 +51,7 @@ fn a_process_crash_keeps_the_page_cache_and_a_later_power_loss_does_not() {
 }
 
 #[test]
-fn a_power_loss_keeps_any_prefix_of_what_was_not_flushed() {
+fn a_power_loss_keeps_any_prefix_of_the_unflushed_writes() {
     let mut outcomes = std::collections::BTreeSet::new();
     let mut faults = [0; 3];
     for seed in 0..200 {

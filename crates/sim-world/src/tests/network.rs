@@ -67,7 +67,7 @@ fn reordered_messages_all_arrive_some_after_later_ones() {
 }
 
 #[test]
-fn a_delayed_message_holds_up_what_follows() {
+fn a_delayed_message_delays_later_messages() {
     let (mut world, server, client) = to_server(|faults| {
         faults.delay = HALF;
         faults.delay_by = Span::exactly(millis(50));

@@ -30,7 +30,7 @@ impl Ledger {
     fn units(&self, request: &LedgerRequest) -> Vec<Vec<Change>> {
         let mut legs = legs(request, self.setup.limit, false);
         // The debit and the credit must be atomic. Otherwise a crash between them creates or loses
-        // money.
+        // money. The defect ignores this.
         if self.setup.defects.has(Defect::LedgerSplitLegs) {
             let rest = legs.split_off(1);
             [legs, rest].into()
@@ -53,7 +53,8 @@ impl Ledger {
     /// Returns the id that the store uses to deduplicate the request.
     fn once(&self, request: &LedgerRequest, part: usize) -> Option<Arc<str>> {
         // If the process crashes after the store applies a request but before the offset commit,
-        // the record is redelivered. The store must therefore record the id in the same step.
+        // the record is redelivered. The store must therefore record the id in the same step. The
+        // defect ignores this.
         if self.setup.defects.has(Defect::ProcessThenCommitNoDedupe) {
             return None;
         }

@@ -103,7 +103,8 @@ impl Ledger {
     fn design(&self) -> Design {
         match self.setup.design {
             // A balance can change between the read and the write (write skew). The check must
-            // therefore run where the change is applied, or in the account's single writer.
+            // therefore run where the change is applied, or in the account's single writer. The
+            // defect ignores this.
             Design::AtomicApply if self.setup.defects.has(Defect::LedgerCheckThenAct) => {
                 Design::CheckThenAct
             }

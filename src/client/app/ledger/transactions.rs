@@ -52,7 +52,7 @@ impl Ledger {
             postings.extend(self.posting(request, leg, balance));
         }
         // The debit and the credit must be in one transaction. Otherwise an abort between them
-        // creates or loses money.
+        // creates or loses money. The defect ignores this.
         if self.setup.defects.has(Defect::LedgerSplitLegs) {
             self.held = postings.split_off(1);
         }

@@ -304,7 +304,7 @@ fn eager_member_revokes_all_and_commits_before_it_rejoins() {
 }
 
 #[test]
-fn a_cooperative_member_keeps_what_does_not_move() {
+fn a_cooperative_member_keeps_partitions_that_are_not_reassigned() {
     let name = "cooperative-sticky";
     let mut script = holding(member(AssignmentStrategy::CooperativeSticky), name, &[0, 1]);
     beat(&mut script, ErrorCode::RebalanceInProgress);
@@ -644,7 +644,7 @@ fn auto_committed(defects: Defects) -> (Option<i64>, Option<i64>) {
 }
 
 #[test]
-fn a_poll_commits_what_earlier_polls_have_delivered() {
+fn a_poll_commits_the_offsets_of_earlier_polls() {
     assert_eq!(auto_committed(Defects::NONE), (Some(7), Some(5)));
 }
 

@@ -201,7 +201,7 @@ fn empty_transaction_sends_no_requests() {
 }
 
 #[test]
-fn an_abort_drops_what_was_never_sent() {
+fn an_abort_drops_unsent_records() {
     let (mut script, produce) = open(V2, Defects::NONE);
     script.call(2, record("b"));
     script.call(102, Op::AbortTransaction);

@@ -242,7 +242,7 @@ impl Producer {
             }
             TransactionVersion::V1 if transaction.spoilt => {
                 // KIP-360: if a sequence number of this epoch is in a log, the broker would drop a
-                // new record with that number as a duplicate.
+                // new record with that number as a duplicate. The defect ignores this.
                 if defects.has(Defect::SeqReuseAfterAbort) {
                     transaction.ended(out);
                     let max = self.setup.config.sequence_max;

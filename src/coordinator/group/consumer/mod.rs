@@ -175,7 +175,7 @@ impl ConsumerGroup {
         }
         // KAFKA-16147: a partition may return to a member's target while the member is still
         // revoking it. The member remains the owner until it acknowledges the revocation, and the
-        // partition must not be assigned to another member before then.
+        // partition must not be assigned to another member before then. The defect ignores this.
         if defects.has(Defect::DoubleAssign848) {
             let revoking = &self.member_mut(id).current.revoking;
             let again = revoking.keys().filter(|partition| target.contains(*partition));

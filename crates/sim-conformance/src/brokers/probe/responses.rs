@@ -1,4 +1,5 @@
-//! Responses from other servers to a probed broker, including ones that no correct server sends.
+//! Generates the responses that a broker under test receives from other servers, including
+//! responses that no correct server sends.
 
 use seedlog::error::ErrorCode;
 use seedlog::ids::{BrokerEpoch, ProducerId};
@@ -15,7 +16,7 @@ use seedlog::message::{Request, Response, error_response};
 use super::Probe;
 
 impl Probe {
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the controller rejects the other requests")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "all other requests get an error response")]
     pub(super) fn answer(&mut self, request: &Request) -> Option<Response> {
         let error = self.rng.pick(&[ErrorCode::None, ErrorCode::None, ErrorCode::NotController]);
         Some(match request {

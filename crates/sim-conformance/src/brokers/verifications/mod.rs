@@ -1,7 +1,7 @@
-//! D11: a transaction's first write to a partition waits until the coordinator has added or
-//! verified the partition (KIP-890). The write is rejected if the coordinator rejects it or is
-//! unreachable. It is also rejected if a marker arrived in the meantime, or may have arrived at
-//! another leader.
+//! Conformance check D11: a transaction's first write to a partition waits until the coordinator
+//! has added or verified the partition (KIP-890). The write is rejected if the coordinator rejects
+//! it or is unreachable. It is also rejected if a marker arrived in the meantime, or may have
+//! arrived at another leader.
 
 mod txn_write;
 

@@ -1,5 +1,5 @@
-//! A transaction coordinator sweeps for timed-out transactions and for expired ids, each at its own
-//! interval.
+//! Checks that a transaction coordinator scans for timed-out transactions and for expired
+//! transactional ids, each at its configured interval.
 
 use seedlog::coordinator::Coordinator as _;
 use seedlog::coordinator::transaction::TransactionCoordinator;
@@ -20,8 +20,8 @@ impl Sweeps {
         Sweeps(intervals.map(|interval| (step.now.mono + interval, interval)))
     }
 
-    /// Checks the sweep deadlines. An early sweep postpones the next one, and so is detected as
-    /// late.
+    /// Checks that the coordinator's next wake-up is no later than either sweep's due time. An
+    /// early sweep also fails this check, because it moves the next sweep past the due time.
     pub fn step(
         &mut self,
         step: &Step<'_>,

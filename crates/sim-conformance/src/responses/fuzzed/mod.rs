@@ -1,5 +1,6 @@
-//! D1, D3: a fuzzing client sends a clone of a broker requests that no client of the run would
-//! send. Each response must match the protocol. Writes and deletions are discarded with the clone.
+//! Conformance checks D1 and D3: a fuzzing client sends a clone of a broker requests that no client
+//! of the run would send. Each response must match the protocol. Writes and deletions are discarded
+//! with the clone.
 
 mod batch;
 mod deletion;
