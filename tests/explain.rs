@@ -53,10 +53,12 @@ fn explain_shows_required_faults_point_of_no_return_and_rule() {
 #[test]
 fn branches_hold_without_the_crash_and_fail_after_it() {
     let fork = |more: &str| sim(&format!("fork scenarios/zoo/truncate-to-hw.toml {more}"));
+    let violated = "4 violated  every running member of the ISR and ELR holds every committed \
+                    record (check R4)";
     let table = [
-        ("--at 1 --futures 4", 1, "4 violated  R4"),
+        ("--at 1 --futures 4", 1, violated),
         ("--at 1 --futures 4 --no-more-faults", 0, "4 held"),
-        ("--when epoch(orders-0)>=1 --futures 4 --no-more-faults", 1, "4 violated  R4"),
+        ("--when epoch(orders-0)>=1 --futures 4 --no-more-faults", 1, violated),
         ("--at 1 --futures 2..3", 1, "truncates its log"),
         ("--at 1000000", 2, ""),
     ];

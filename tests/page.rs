@@ -57,7 +57,7 @@ fn a_page_is_small_and_everything_on_it_works() {
         assert_eq!(code, Some(verdict), "{text}");
         let page = fs::read_to_string(folder.join("page.html")).unwrap();
         assert!(page.len() < 5_000_000, "{run}: {} bytes", page.len());
-        assert!(page.contains("\"without\":\"held\""), "{run}: no fault has a toggle");
+        assert!(page.contains("\"without\":\"no violation\""), "{run}: no fault has a toggle");
         if let Some(browser) = browser {
             assert_eq!(click_through(browser, &page, &folder), "ok", "{run}");
         }

@@ -65,14 +65,14 @@ pub fn in_full(report: &Report, timeline: &[String]) -> String {
     let Report { ok, fail, info, leaders, controllers, .. } = report;
     let checks = check_counts(report);
     let mut text = heading(report) + &records(report) + &latencies(report);
-    text += &faults(&report.faults);
+    text += &all_faults(&report.faults);
     text += &fault_budget(report);
     text += &known_issues::of_run(report);
     text += &checked(&checks);
     text += &row("digest", &report.digest);
     text += &row("operations", &format!("{ok} ok, {fail} failed, {info} unknown"));
-    text +=
-        &row("elections", &format!("{leaders} partition leaders, {controllers} quorum leaders"));
+    let elected = [counted(*leaders, "partition leader"), counted(*controllers, "quorum leader")];
+    text += &list_row("elections", elected);
     text += &list_row("drawn", report.drawn.iter().map(|(key, value)| format!("{key}={value}")));
     // These are the names that `require` accepts.
     let faults = report.faults.iter().map(|(name, count)| format!("fault.{name} {count}"));
@@ -112,10 +112,21 @@ fn heading(report: &Report) -> String {
     text
 }
 
-/// Describes the violated property in words, followed by its code and name for look-up.
+/// Describes the violated property in words, followed by its code for look-up.
 #[must_use]
 pub fn property(finding: &Finding) -> String {
-    format!("{} ({} {})", finding.claim, finding.code, finding.name)
+    format!("{} ({})", finding.claim, check_label(&finding.code))
+}
+
+/// Formats the code of a check for text output, such as `check R4`.
+#[must_use]
+pub fn check_label(code: &str) -> String {
+    match code {
+        // Users' tests match this text.
+        "U1" => "U1 user".into(),
+        "panic" => code.into(),
+        _ => format!("check {code}"),
+    }
 }
 
 /// Suggests commands for a run that did not hold. The last one reproduces the run.
@@ -152,9 +163,17 @@ fn fault_budget(report: &Report) -> String {
     text
 }
 
-/// Describes the injected faults, given their names and counts.
+/// Describes the injected faults, given their names and counts. Omits messages that arrived on a
+/// closed connection, which are only a consequence of other faults.
 #[must_use]
 pub fn faults(counts: &[(String, u64)]) -> String {
+    let injected = counts.iter().filter(|(name, _)| name != Fault::OldConnection.name());
+    all_faults(&injected.cloned().collect::<Vec<_>>())
+}
+
+/// Describes the injected faults and their consequences, given their names and counts.
+#[must_use]
+pub fn all_faults(counts: &[(String, u64)]) -> String {
     if counts.is_empty() {
         return row("faults", "none");
     }
@@ -217,16 +236,22 @@ pub fn check_counts(report: &Report) -> Vec<(String, u64)> {
 }
 
 /// Lists the checked properties by group, given how often each check ran, by code. Groups that had
-/// nothing to check are named in one last row.
+/// nothing to check are named in one last row, except those that a scenario must opt in to.
 #[must_use]
 pub fn checked(counts: &[(String, u64)]) -> String {
     if counts.is_empty() {
         return row("checked", "nothing");
     }
+    let count_of = |check: Check| {
+        counts.iter().find(|(code, _)| code == check.code()).map_or(0, |(_, count)| *count)
+    };
+    // Some transaction checks also run without transactions, and then hold trivially.
+    let transactional = [Check::MarkerAttribution, Check::AtomicVisibility];
+    let has_transactions = transactional.into_iter().any(|check| count_of(check) > 0);
     let mut groups: Vec<(&str, u64)> = Vec::new();
     for check in Check::ALL {
-        let count = counts.iter().find(|(code, _)| code == check.code());
-        let count = count.map_or(0, |(_, count)| *count);
+        let applies = has_transactions || !transactional.map(Check::group).contains(&check.group());
+        let count = if applies { count_of(*check) } else { 0 };
         match groups.iter_mut().find(|(group, _)| *group == check.group()) {
             Some((_, total)) => *total += count,
             None => groups.push((check.group(), count)),
@@ -238,7 +263,9 @@ pub fn checked(counts: &[(String, u64)]) -> String {
         let label = if text.is_empty() { "checked" } else { "" };
         text += &row(label, &format!("{group}: {}", counted(count, "check")));
     }
-    text + &list_row("not tested", unused.into_iter().map(|(group, _)| group.to_owned()))
+    let opt_in = [Check::Conservation, Check::UserInvariant, Check::NoFlood].map(Check::group);
+    let untested = unused.into_iter().filter(|(group, _)| !opt_in.contains(group));
+    text + &list_row("not tested", untested.map(|(group, _)| group.to_owned()))
 }
 
 /// Lists how often each check ran, and the checks that never ran, by code.
@@ -262,7 +289,7 @@ fn records(report: &Report) -> String {
     // These two count the workload's producers and consumers, not applications or feeds.
     if report.acked > 0 || report.consumed > 0 {
         totals.push(format!("{} acknowledged", thousands(report.acked)));
-        totals.push(format!("{} consumed", thousands(report.consumed)));
+        totals.push(format!("{} by consumers", counted(report.consumed, "read")));
     }
     // There is no delivery report without checkers, or if a violation stopped the run.
     if !report.checks.is_empty() && report.findings.iter().all(Finding::is_of_claims) {
@@ -406,6 +433,23 @@ mod tests {
                         ordering per partition: 3,562 checks\n";
         assert_eq!(used, expected);
         assert!(unused.contains("consumer group ownership"), "{unused}");
+        assert!(!unused.contains("ledger") && !unused.contains("conformance"), "{unused}");
+    }
+
+    #[test]
+    fn transaction_groups_are_not_tested_without_a_transaction() {
+        let text = |markers| {
+            let counts = [("R1", 1), ("T2", markers), ("T5", 1), ("T6", 9)];
+            checked(&counts.map(|(code, count)| (code.to_owned(), count)))
+        };
+        let untested = "not tested  no loss of acknowledged records";
+        let (none, some) = (text(0), text(2));
+        assert!(
+            none.find(untested).is_some_and(|at| Some(at) < none.find("transaction")),
+            "{none}"
+        );
+        assert!(some.contains("atomic visibility of transactions: 9 checks"), "{some}");
+        assert!(some.contains("transaction completion and fencing: 3 checks"), "{some}");
     }
 
     #[test]
@@ -414,5 +458,8 @@ mod tests {
         let text = faults(&counts.map(|(fault, count)| (fault.name().to_owned(), count)));
         assert_eq!(text, "faults      2 crashes, 1 power loss, 1,234,567 lost messages\n");
         assert_eq!(faults(&[]), "faults      none\n");
+        let consequence = [(Fault::OldConnection.name().to_owned(), 1)];
+        assert_eq!(faults(&consequence), "faults      none\n");
+        assert_eq!(all_faults(&consequence), "faults      1 closed-connection message\n");
     }
 }

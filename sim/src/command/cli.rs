@@ -47,7 +47,7 @@ pub enum Command {
     /// Combine the results of a sweep that was split with `--shard`.
     ///
     /// Reads the output of `sim sweep --json`. Exit codes are those of `sim sweep`. If any runs are
-    /// missing, the result is undecided at best.
+    /// missing, the result is undecided, or violated if a run that is present was violated.
     #[command(after_help = "Example:\n  sim merge shard-*.jsonl --junit results.xml")]
     Merge(MergeArgs),
     /// List the built-in scenarios, or copy one to a file to edit.
@@ -71,8 +71,9 @@ pub enum Command {
     ///
     /// A simulation recording (`sim run --record`) contains every fault and send with its time, the
     /// faults of individual messages (by link, API and occurrence), the data that failing disks
-    /// kept, clock errors, and which processes were healed. Normal network and disk delays and the
-    /// random choices of processes (backoff, election timeouts, IDs) come from the recorded seed.
+    /// kept, clock errors, and which processes recovered when the faults ended. Normal network and
+    /// disk delays and the random choices of processes (backoff, election timeouts, IDs) come from
+    /// the recorded seed.
     ///
     /// A node recording (`seedlog broker --record`) contains every input of the node. The replay
     /// feeds them to the same state machine, and checks its internal invariants after every step.
@@ -102,7 +103,7 @@ pub enum Command {
     /// prints the protocol rule that was broken and a setting that prevents the failure.
     ///
     /// `--html` writes the same information and every event to a page. It also works for a run that
-    /// holds.
+    /// has no violation.
     #[command(after_help = "Example:\n  sim explain my-scenario.toml --seed 42 --html why.html")]
     Explain(ExplainArgs),
     /// Fork a run at an event, continue each branch with different timing, and count the results.
@@ -156,7 +157,7 @@ pub struct RunArgs {
     /// Print the result as one JSON object.
     #[arg(long)]
     pub json: bool,
-    /// Also print the digest, counters, drawn values, coverage points and checks by code.
+    /// Also print the digest, counters, randomized settings, coverage points and check counts.
     #[arg(short, long)]
     pub verbose: bool,
     /// Record the run to a file for `sim replay`.
@@ -199,7 +200,7 @@ pub struct SweepArgs {
     /// `auto/8` reads I from a Kubernetes indexed job or an AWS Batch array.
     #[arg(long, value_name = "I/N", value_parser = shard)]
     pub shard: Option<ShardChoice>,
-    /// Offset the seeds by a hash of this text.
+    /// Use a different range of seeds, derived from this text.
     ///
     /// `--fresh $(git rev-parse HEAD)` tests new seeds for each commit, and the same seeds on every
     /// machine.
@@ -221,7 +222,7 @@ pub struct SweepArgs {
     /// Write a JUnit XML report.
     #[arg(long, value_name = "FILE")]
     pub junit: Option<PathBuf>,
-    /// Stop at the first run that does not hold.
+    /// Stop at the first run that is violated or undecided.
     #[arg(long, conflicts_with = "undecided")]
     pub fail_fast: bool,
     #[command(flatten)]
@@ -232,7 +233,7 @@ pub struct SweepArgs {
 pub struct Tolerance {
     /// The percentage of each scenario's runs that may be undecided without failing the sweep.
     ///
-    /// In a large sweep, a few seeds usually miss what their scenario requires.
+    /// In a large sweep, a few seeds usually do not reach the situation that the scenario tests.
     #[arg(long, value_name = "PERCENT", default_value_t = 0)]
     #[arg(value_parser = clap::value_parser!(u8).range(0..=100))]
     pub undecided: u8,
@@ -269,7 +270,7 @@ pub struct CrashesArgs {
     /// Test only this disk image. If a single crash is selected and fails, its timeline is printed.
     #[arg(long, requires = "writes", conflicts_with = "images", value_parser = number)]
     pub image: Option<u64>,
-    /// How long clients keep running after the crash before the cluster heals, in simulated time.
+    /// How long clients keep running after the crash before all faults end, in simulated time.
     #[arg(long = "for", value_name = "TIME", default_value = "1s", value_parser = duration)]
     pub lasts: Duration,
     /// The number of threads [default: one per core].
@@ -371,7 +372,7 @@ pub struct ReplayArgs {
     /// Print the result as one JSON object.
     #[arg(long)]
     pub json: bool,
-    /// Also print the digest, counters, drawn values, coverage points and checks by code.
+    /// Also print the digest, counters, randomized settings, coverage points and check counts.
     #[arg(short, long)]
     pub verbose: bool,
 }

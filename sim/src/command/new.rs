@@ -40,8 +40,8 @@ fn listed() -> String {
     let first = Starter::ALL[0].name;
     let _ = write!(
         text,
-        "\nsim run {first:<14} runs a scenario; every command accepts these names\nsim new \
-         {first:<14} copies it to {first}.toml, with comments, for you to edit\n"
+        "\nEvery command accepts these names. To run a scenario:\n  sim run {first}\nTo copy it to \
+         {first}.toml for editing:\n  sim new {first}\n"
     );
     text
 }

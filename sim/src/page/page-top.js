@@ -21,7 +21,7 @@ function headingParts() {
   const { rule, prevent } = data;
   return [
     broken && ["Violated", element("p", { class: "claim" }, broken.claim, " ",
-      element("span", { class: "soft" }, `${broken.code} ${broken.name}`))],
+      element("span", { class: "soft" }, broken.code))],
     broken && ["Observed", element("p", {}, broken.detail)],
     happened.length > 0 && ["Records", listOf(happened)],
     rule && ["Broken rule", ruleText(rule)],

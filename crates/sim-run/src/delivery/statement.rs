@@ -1,12 +1,10 @@
 //! The entries of a delivery report, and their comparison with the scenario's claims.
 
-use std::fmt::Write as _;
-
 use seedlog::time::Instant;
 use seedlog_sim_cluster::scenario::claims::{Claim, ClaimKind, Scope};
 use serde_json::{Value, json};
 
-use super::{ms, seconds};
+use super::{ms, seconds, thousands};
 
 /// One delivery problem, with its cause and its mitigation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,9 +69,10 @@ pub fn broken(
         return None;
     }
     let worst = matching.max_by_key(|statement| statement.count)?;
-    let is_time = claim.harm == ClaimKind::Blocked;
-    let most = if is_time { seconds(claim.most) } else { claim.most.to_string() };
-    let mut text = format!("{}: {}", worst.what, worst.why);
-    let _ = write!(text, " (the limit for {} is {most})", claim.harm.key());
-    Some((text, worst.at))
+    let allowed = match claim.most {
+        0 => "none".into(),
+        most if claim.harm == ClaimKind::Blocked => format!("at most {}", seconds(most)),
+        most => format!("at most {}", thousands(most)),
+    };
+    Some((format!("{}: {} (the scenario allows {allowed})", worst.what, worst.why), worst.at))
 }

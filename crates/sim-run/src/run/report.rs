@@ -274,7 +274,7 @@ impl Judge<'_> {
             if count < requirement.at_least {
                 report.verdict = Verdict::Undecided;
                 report.why = format!(
-                    "required {} >= {}, found {count}",
+                    "the scenario requires {} >= {}, but the run has {count}",
                     requirement.name, requirement.at_least
                 );
                 return;

@@ -131,9 +131,9 @@ fn faults(run: &Run, ended: &Run, finding: Option<&Finding>) -> Vec<Fault> {
         let is_same = other.zip(finding).is_some_and(|(other, finding)| other.is_like(finding));
         let without = match other {
             _ if is_same => "still violated".into(),
-            Some(other) => format!("different violation ({} {})", other.code, other.name),
-            None if report.why.is_empty() => "held".into(),
-            None => "no violation".into(),
+            Some(other) => format!("a different violation ({})", print::check_label(&other.code)),
+            None if report.why.is_empty() => "no violation".into(),
+            None => "no violation, but undecided".into(),
         };
         Fault { number, line: line.clone(), without, is_needed: finding.is_some() && !is_same }
     });
@@ -153,7 +153,7 @@ impl Explained {
         }
         for line in story {
             let fault = faults.iter().find(|it| Some(it.number) == line.fault && report.is_red());
-            let without = fault.map(|fault| format!("  <- without this: {}", fault.without));
+            let without = fault.map(|fault| format!("  <- without this fault: {}", fault.without));
             let _ = writeln!(text, "{}{}", line.print(), without.unwrap_or_default());
         }
         text.extend(self.inevitable_from().map(|turn| row("inevitable", &turn)));
@@ -183,6 +183,9 @@ impl Explained {
         let what = lines.max_by_key(|line| line.fault)?.sentence();
         let what = what.split([';', ':', '(']).next()?.trim_end();
         let (at, before) = (print::seconds(at.ms()), BRANCHES - before);
-        Some(format!("from {at} ({what}): {fail} with no further faults, up from {before}"))
+        Some(format!(
+            "from {at} ({what}): with no further faults, {fail} from here, compared with {before} \
+             before"
+        ))
     }
 }

@@ -34,6 +34,7 @@ use self::trial::{Goal, Trial};
 use super::cli::{ShrinkArgs, Which};
 use super::progress::{INTERRUPTED, catch_ctrl_c, is_interrupted};
 use super::{execute, parallel, print};
+use crate::delivery::{counted, thousands};
 use crate::run::{Finding, Recording, Report, Size, shell_word};
 use crate::scenario::Scenario;
 use crate::scenario::starter::read_scenario;
@@ -117,12 +118,14 @@ pub fn measure(recording: &Recording) -> (Report, Size) {
     (execute::advance(&mut run, |_| true), run.size())
 }
 
-/// Formats two sizes as `2 of 63 faults and 5 of 1411 client operations`.
+/// Formats two sizes as `2 faults (from 63) and 5 client operations (from 1,411)`.
 pub fn left(small: Size, whole: Size) -> String {
-    format!(
-        "{} of {} faults and {} of {} client operations",
-        small.faults, whole.faults, small.operations, whole.operations
-    )
+    let describe = |small, whole, noun| match small == whole {
+        true => counted(small, noun),
+        false => format!("{} (from {})", counted(small, noun), thousands(whole)),
+    };
+    let faults = describe(small.faults, whole.faults, "fault");
+    format!("{faults} and {}", describe(small.operations, whole.operations, "client operation"))
 }
 
 fn describe(small: &Smallest, whole: Size) -> String {

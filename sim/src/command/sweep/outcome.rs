@@ -7,6 +7,7 @@ use serde::Deserialize;
 
 use super::plan::SweepPosition;
 use crate::command::cli::Tolerance;
+use crate::command::print;
 use crate::delivery::counted;
 use crate::run::Verdict;
 
@@ -31,7 +32,6 @@ pub struct Outcome {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 struct Violation {
     code: String,
-    name: String,
     claim: String,
     detail: String,
 }
@@ -56,8 +56,8 @@ impl Outcome {
     /// Describes a failed run in two lines. The second is the command that reproduces it.
     pub fn describe_failure(&self) -> String {
         let Outcome { scenario, seed, verdict, repro, .. } = self;
-        let describe = |Violation { code, name, claim, detail }: &Violation| {
-            format!("{claim} ({code} {name}); observed: {detail}")
+        let describe = |Violation { code, claim, detail }: &Violation| {
+            format!("{claim} ({}); observed: {detail}", print::check_label(code))
         };
         let what = self.violations.first().map_or_else(|| self.why.clone(), describe);
         format!("{scenario} seed {seed}: {verdict}: {what}\n{repro}\n")

@@ -55,7 +55,8 @@ impl Totals {
     /// code, and the coverage points.
     pub fn print(&self, verbose: bool) -> String {
         let checks = Vec::from_iter(self.checks.clone());
-        let text = print::faults(&Vec::from_iter(self.faults.clone())) + &print::checked(&checks);
+        let faults = if verbose { print::all_faults } else { print::faults };
+        let text = faults(&Vec::from_iter(self.faults.clone())) + &print::checked(&checks);
         if verbose { text + &print::checks_by_code(&checks) + &self.coverage() } else { text }
     }
 

@@ -41,7 +41,7 @@ pub fn describe_event(event: &ClientEvent) -> (Option<Who>, Vec<Description>) {
         ClientEvent::Ended(transaction, decided, outcome) => {
             let (kind, number) = (decision(*decided == Decision::Commit), transaction.number);
             let how = failure(outcome).unwrap_or_else(|| "has succeeded".into());
-            let what = format!("sees that the {kind} of its transaction {number} {how}");
+            let what = format!("reports that the {kind} of its transaction {number} {how}");
             transacts(transaction.source, Weight::Routine, what)
         }
         ClientEvent::Rebalanced { consumer, group, change } => {
@@ -59,11 +59,11 @@ pub fn describe_event(event: &ClientEvent) -> (Option<Who>, Vec<Description>) {
 
 fn ended(Sent { record, topic, outcome, .. }: &Sent) -> Option<Description> {
     let Outcome::Sent { partition, offset, .. } = outcome else {
-        let what = format!("sees that the send of {record} {}", failure(outcome)?);
+        let what = format!("reports that the send of {record} {}", failure(outcome)?);
         return Some(About::Everything.describe(Weight::Minor, what));
     };
     let part = format!("{topic}-{partition}");
-    let what = format!("has {record} acknowledged at {part} offset {offset}");
+    let what = format!("receives an acknowledgment for {record} at {part} offset {offset}");
     let described = About::Records(part).describe(Weight::Routine, what);
     Some(described.shaped(Shape::FollowUp("acknowledged to", format!(" up to {offset}"))))
 }
@@ -89,7 +89,7 @@ fn ranges(records: &[ConsumedRecord]) -> impl Iterator<Item = (String, String)> 
 
 pub fn moved(change: &Rebalance) -> String {
     match change {
-        Rebalance::Revoked(all) => format!("has {} revoked", partitions(all)),
+        Rebalance::Revoked(all) => format!("gives up {}", partitions(all)),
         Rebalance::Lost(all) => format!("has lost {}", partitions(all)),
         Rebalance::Assigned(all, metadata) => {
             format!("is assigned {} (generation {})", partitions(all), metadata.generation)

@@ -123,5 +123,9 @@ fn messages(hold: &MessageHold) -> (&'static str, String) {
         false => format!(" {word} {who}"),
     };
     let (which, plural) = if hold.count == 1 { ("one ", "") } else { ("", "s") };
-    (which, format!("{api}{kind}{plural}{}{}", end("from", &hold.from), end("to", &hold.to)))
+    let ends = match hold.from == hold.to {
+        true => end("between", &hold.from),
+        false => end("from", &hold.from) + &end("to", &hold.to),
+    };
+    (which, format!("{api}{kind}{plural}{ends}"))
 }

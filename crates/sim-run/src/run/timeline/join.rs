@@ -109,9 +109,14 @@ impl Joined {
             } else {
                 rest
             };
+            // On a line about a read or a copy, the acknowledgment needs its own subject.
+            let subject = match (&self.first.shape, *verb) {
+                (Shape::FollowUp(..), "acknowledged to") => "the write is ",
+                _ => "",
+            };
             let _ = match verb.strip_suffix(" by").filter(|_| who == [&*line.who]) {
                 Some(verb) => write!(line.what, "; {verb}{rest}"),
-                None => write!(line.what, "; {verb} {}{rest}", who.join(", ")),
+                None => write!(line.what, "; {subject}{verb} {}{rest}", who.join(", ")),
             };
         }
         line

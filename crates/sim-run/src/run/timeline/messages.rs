@@ -155,13 +155,13 @@ pub fn answered(
             let places = group.partitions.iter().map(|it| {
                 let part = partition(&it.topic, it.partition);
                 match it.offset {
-                    Offset::NONE => format!("nothing in {part}"),
+                    Offset::NONE => format!("none for {part}"),
                     offset => format!("{part} offset {offset}"),
                 }
             });
             let what = format!(
-                "reports to {peer} that its group has committed {}",
-                list(places, "nothing")
+                "returns the group's committed offsets to {peer}: {}",
+                list(places, "none")
             );
             About::Group(group.group.to_string()).describe(Weight::Routine, what)
         });

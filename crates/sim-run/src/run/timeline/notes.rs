@@ -10,7 +10,7 @@ pub fn noted(event: &Event, server: Server<'_>) -> Option<Description> {
     if let Event::Transaction(note) = event {
         Some(transaction(note))
     } else if let Event::Group(note) = event {
-        let what = format!("has group {} in {}", note.group, members(note));
+        let what = format!("coordinates group {}, now in {}", note.group, members(note));
         Some(About::Group(note.group.to_string()).describe(Weight::Change, what))
     } else if let Event::OffsetCommitted(note) = event {
         let OffsetNote { group, offset, producer, .. } = &**note;
@@ -109,13 +109,16 @@ fn transaction(note: &TransactionNote) -> Description {
     about.describe(weight, what).shaped(Shape::Write)
 }
 
-/// Formats a group as `generation 2: k1 with [orders-0], k2 with [orders-1]`.
+/// Formats a group as `generation 2: k1 owns [orders-0], k2 owns no partitions`.
 pub fn members(note: &GroupNote) -> String {
     let members = note.members.iter().map(|member| {
-        let has = format!("{} with [{}]", member.member, partitions(&member.assigned));
+        let has = match member.assigned.is_empty() {
+            true => format!("{} owns no partitions", member.member),
+            false => format!("{} owns [{}]", member.member, partitions(&member.assigned)),
+        };
         match member.revoking.is_empty() {
             true => has,
-            false => format!("{has} and revoking [{}]", partitions(&member.revoking)),
+            false => format!("{has} and is giving up [{}]", partitions(&member.revoking)),
         }
     });
     format!("generation {}: {}", note.generation, list(members, "no members"))
