@@ -164,7 +164,8 @@ struct Slot {
     connection: Option<Connection>,
 }
 
-fn wide(index: u32) -> usize {
+/// Converts a table index to `usize`.
+pub fn wide(index: u32) -> usize {
     usize::try_from(index).expect("an index fits")
 }
 

@@ -8,7 +8,7 @@ use rustc_hash::FxBuildHasher;
 use seedlog::time::{Duration, nanos};
 
 use super::ProcessId;
-use super::connection::{ConnectionRef, Message, Side};
+use super::connection::{ConnectionRef, Message, Side, wide};
 use super::message_faults::MessageFaults;
 use super::seed::{Seed, SmallStream};
 use crate::value::{Ratio, Span};
@@ -254,8 +254,4 @@ impl Links {
         let Link { stream, own, .. } = &mut self.links[wide(index)];
         draw(own.as_ref().unwrap_or(&self.common), stream)
     }
-}
-
-fn wide(index: u32) -> usize {
-    usize::try_from(index).expect("an index fits")
 }

@@ -77,13 +77,7 @@ impl Counted {
 }
 
 impl Invariant for Counted {
-    fn name(&self) -> &str {
-        "Counted"
-    }
-
-    fn judged(&self) -> Option<u64> {
-        Some(self.judged)
-    }
+    common_methods!(Counted, UserInvariant);
 
     fn visible(&mut self, _: &Visible<'_>) -> Result<(), String> {
         Ok(())
@@ -119,14 +113,6 @@ impl Invariant for Counted {
             | ApplicationNote::Worked(_) => {}
         }
         Ok(())
-    }
-
-    fn follows_replication(&self) -> bool {
-        false
-    }
-
-    fn clone_box(&self) -> Box<dyn Invariant> {
-        Box::new(self.clone())
     }
 }
 

@@ -9,6 +9,32 @@
 //! [`Described`]. A processor gets its format from [`HostSetup::format`], a feed from
 //! [`Feed::write_in`], and a custom invariant from [`ValueFormat::of`].
 
+/// Implements the `Invariant` methods that all built-in invariants share. `$check` is the check
+/// that violations are reported under. The type must have a `judged` counter.
+macro_rules! common_methods {
+    ($name:ident, $check:ident) => {
+        fn name(&self) -> &str {
+            stringify!($name)
+        }
+
+        fn promise(&self) -> seedlog_sim_check::Check {
+            seedlog_sim_check::Check::$check
+        }
+
+        fn judged(&self) -> Option<u64> {
+            Some(self.judged)
+        }
+
+        fn follows_replication(&self) -> bool {
+            false
+        }
+
+        fn clone_box(&self) -> Box<dyn Invariant> {
+            Box::new(self.clone())
+        }
+    };
+}
+
 mod avro;
 mod copy;
 mod counted;

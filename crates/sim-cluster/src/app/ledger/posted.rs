@@ -206,36 +206,10 @@ impl LedgerReader {
     }
 }
 
-/// Implements the `Invariant` methods that all ledger invariants share.
-macro_rules! identity {
-    ($name:ident, $check:ident) => {
-        fn name(&self) -> &str {
-            stringify!($name)
-        }
-
-        fn promise(&self) -> Check {
-            Check::$check
-        }
-
-        fn judged(&self) -> Option<u64> {
-            Some(self.judged)
-        }
-
-        fn follows_replication(&self) -> bool {
-            false
-        }
-
-        fn clone_box(&self) -> Box<dyn Invariant> {
-            Box::new(self.clone())
-        }
-    };
-}
-pub(super) use identity;
-
 /// Implements `Invariant` for a type whose `moved` method checks each balance change separately.
 macro_rules! claim {
     ($name:ident, $check:ident) => {
-        $crate::app::ledger::posted::identity!($name, $check);
+        common_methods!($name, $check);
 
         fn visible(&mut self, visible: &Visible<'_>) -> Result<(), String> {
             self.reader.visible(visible).map_or(Ok(()), |posted| self.moved(&posted))

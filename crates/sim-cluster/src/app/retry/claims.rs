@@ -200,9 +200,7 @@ fn header(record: &Record) -> Option<usize> {
 }
 
 impl Invariant for EachEndsOnce {
-    fn name(&self) -> &str {
-        "EachEndsOnce"
-    }
+    common_methods!(EachEndsOnce, UserInvariant);
 
     fn visible(&mut self, visible: &Visible<'_>) -> Result<(), String> {
         let Visible { topic, partition, record, .. } = visible;
@@ -246,18 +244,6 @@ impl Invariant for EachEndsOnce {
             }
             None => Ok(()),
         }
-    }
-
-    fn judged(&self) -> Option<u64> {
-        Some(self.judged)
-    }
-
-    fn follows_replication(&self) -> bool {
-        false
-    }
-
-    fn clone_box(&self) -> Box<dyn Invariant> {
-        Box::new(self.clone())
     }
 }
 

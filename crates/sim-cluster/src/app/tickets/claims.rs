@@ -116,9 +116,7 @@ impl InOrder {
 }
 
 impl Invariant for InOrder {
-    fn name(&self) -> &str {
-        "InOrder"
-    }
+    common_methods!(InOrder, UserInvariant);
 
     fn visible(&mut self, visible: &Visible<'_>) -> Result<(), String> {
         // A malformed ticket is a violation, because it cannot be handled.
@@ -144,18 +142,6 @@ impl Invariant for InOrder {
             )),
             None => Ok(()),
         }
-    }
-
-    fn judged(&self) -> Option<u64> {
-        Some(self.judged)
-    }
-
-    fn follows_replication(&self) -> bool {
-        false
-    }
-
-    fn clone_box(&self) -> Box<dyn Invariant> {
-        Box::new(self.clone())
     }
 }
 

@@ -7,9 +7,9 @@ use seedlog::client::app::ledger::EXTERNAL;
 use seedlog::client::app::ledger::format::Action;
 use seedlog::event::Event;
 use seedlog::time::Instant;
-use seedlog_sim_check::{Check, Invariant, Visible};
+use seedlog_sim_check::{Invariant, Visible};
 
-use crate::app::ledger::posted::{LedgerReader, Posted, identity};
+use crate::app::ledger::posted::{LedgerReader, Posted};
 
 /// The maximum number of changes in a violation message.
 const MAX_REPORTED: usize = 8;
@@ -87,7 +87,7 @@ impl Conservation {
 }
 
 impl Invariant for Conservation {
-    identity!(Conservation, Conservation);
+    common_methods!(Conservation, Conservation);
 
     fn visible(&mut self, visible: &Visible<'_>) -> Result<(), String> {
         if let Some(posted) = self.reader.visible(visible) {

@@ -8,7 +8,7 @@ use seedlog::client::app::processor::{State, entry_digest};
 use seedlog::event::{ApplicationNote, Event, RestoredNote};
 use seedlog::ids::{Offset, TopicName};
 use seedlog::time::Instant;
-use seedlog_sim_check::{Check, Invariant, Visible};
+use seedlog_sim_check::{Invariant, Visible};
 
 use crate::app::ledger::posted::{LedgerReader, Posted};
 
@@ -119,17 +119,7 @@ impl DeterministicFold {
 }
 
 impl Invariant for DeterministicFold {
-    fn name(&self) -> &str {
-        "DeterministicFold"
-    }
-
-    fn promise(&self) -> Check {
-        Check::DeterministicFold
-    }
-
-    fn judged(&self) -> Option<u64> {
-        Some(self.judged)
-    }
+    common_methods!(DeterministicFold, DeterministicFold);
 
     fn visible(&mut self, visible: &Visible<'_>) -> Result<(), String> {
         let Visible { topic, partition, record, .. } = *visible;
@@ -146,14 +136,6 @@ impl Invariant for DeterministicFold {
         let Event::Application(note) = event else { return Ok(()) };
         let ApplicationNote::Restored(note) = &**note else { return Ok(()) };
         self.restored(note)
-    }
-
-    fn follows_replication(&self) -> bool {
-        false
-    }
-
-    fn clone_box(&self) -> Box<dyn Invariant> {
-        Box::new(self.clone())
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use seedlog::client::app::ledger::{EXTERNAL, TRANSIT};
 use seedlog::event::Event;
 use seedlog::time::Instant;
-use seedlog_sim_check::{Check, Invariant, Visible};
+use seedlog_sim_check::{Invariant, Visible};
 
 use crate::app::ledger::posted::{LedgerReader, Posted, claim};
 

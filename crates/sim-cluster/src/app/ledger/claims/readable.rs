@@ -18,26 +18,12 @@ impl Readable {
 }
 
 impl Invariant for Readable {
-    fn name(&self) -> &str {
-        "Readable"
-    }
-
-    fn judged(&self) -> Option<u64> {
-        Some(self.judged)
-    }
+    common_methods!(Readable, UserInvariant);
 
     fn visible(&mut self, visible: &Visible<'_>) -> Result<(), String> {
         let is_request = self.requests.expect(visible)?.is_some();
         let is_posting = self.postings.expect(visible)?.is_some();
         self.judged += u64::from(is_request || is_posting);
         Ok(())
-    }
-
-    fn follows_replication(&self) -> bool {
-        false
-    }
-
-    fn clone_box(&self) -> Box<dyn Invariant> {
-        Box::new(self.clone())
     }
 }

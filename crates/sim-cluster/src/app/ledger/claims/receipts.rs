@@ -8,9 +8,9 @@ use seedlog::client::app::ledger::{EXTERNAL, TRANSIT};
 use seedlog::event::{Event, OffsetNote};
 use seedlog::ids::{Offset, TopicName};
 use seedlog::time::Instant;
-use seedlog_sim_check::{Check, Invariant, Values, Visible};
+use seedlog_sim_check::{Invariant, Values, Visible};
 
-use crate::app::ledger::posted::{LedgerReader, Posted, identity};
+use crate::app::ledger::posted::{LedgerReader, Posted};
 
 /// The guarantees of a ledger's receipts.
 #[derive(Clone)]
@@ -215,7 +215,7 @@ impl Receipts {
 }
 
 impl Invariant for Receipts {
-    identity!(Receipts, ExactlyOnce);
+    common_methods!(Receipts, ExactlyOnce);
 
     fn visible(&mut self, visible: &Visible<'_>) -> Result<(), String> {
         if let Some(posted) = self.reader.visible(visible) {

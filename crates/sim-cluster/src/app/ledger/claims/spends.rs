@@ -8,7 +8,7 @@ use seedlog::client::app::ledger::EXTERNAL;
 use seedlog::client::app::ledger::format::Action;
 use seedlog::event::Event;
 use seedlog::time::Instant;
-use seedlog_sim_check::{Check, Invariant, Visible};
+use seedlog_sim_check::{Invariant, Visible};
 
 use crate::app::ledger::posted::{LedgerReader, Posted, claim};
 

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use seedlog::client::app::ledger::{EXTERNAL, TRANSIT};
 use seedlog::event::Event;
 use seedlog::time::Instant;
-use seedlog_sim_check::{Check, Cycle, Dependency, Graph, Invariant, Visible};
+use seedlog_sim_check::{Cycle, Dependency, Graph, Invariant, Visible};
 
 use crate::app::ledger::posted::{LedgerReader, Posted};
 
@@ -149,17 +149,7 @@ fn describe(
 }
 
 impl Invariant for LedgerCycles {
-    fn name(&self) -> &str {
-        "LedgerCycles"
-    }
-
-    fn promise(&self) -> Check {
-        Check::StaleRead
-    }
-
-    fn judged(&self) -> Option<u64> {
-        Some(self.judged)
-    }
+    common_methods!(LedgerCycles, StaleRead);
 
     fn visible(&mut self, visible: &Visible<'_>) -> Result<(), String> {
         if let Some(posted) = self.reader.visible(visible) {
@@ -175,14 +165,6 @@ impl Invariant for LedgerCycles {
 
     fn ended(&mut self) -> Result<(), String> {
         self.found.take().map_or(Ok(()), Err)
-    }
-
-    fn follows_replication(&self) -> bool {
-        false
-    }
-
-    fn clone_box(&self) -> Box<dyn Invariant> {
-        Box::new(self.clone())
     }
 }
 

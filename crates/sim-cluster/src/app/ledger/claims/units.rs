@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use seedlog::client::app::ledger::format::Action;
 use seedlog::client::app::ledger::{EXTERNAL, TRANSIT};
-use seedlog_sim_check::{Check, Invariant, Visible};
+use seedlog_sim_check::{Invariant, Visible};
 
-use crate::app::ledger::posted::{LedgerReader, Posted, identity};
+use crate::app::ledger::posted::{LedgerReader, Posted};
 
 /// An account and its change.
 type Leg = (Arc<str>, i64);
@@ -94,7 +94,7 @@ impl WholeUnits {
 }
 
 impl Invariant for WholeUnits {
-    identity!(WholeUnits, Conservation);
+    common_methods!(WholeUnits, Conservation);
 
     fn visible(&mut self, visible: &Visible<'_>) -> Result<(), String> {
         if let Some(posted) = self.reader.visible(visible) {
