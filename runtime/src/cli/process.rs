@@ -221,7 +221,8 @@ pub async fn broker(args: BrokerArgs) -> Result<(), Error> {
     Ok(())
 }
 
-/// Handles stdin commands until shutdown. Prints `ready` once the node is serving.
+/// Handles stdin commands until shutdown. Prints the text in `ready` as soon as the node accepts
+/// requests.
 async fn supervise(running: &mut Running, mut ready: Option<String>) -> Result<End, String> {
     let mut control = ControlInput::listen()?;
     let mut ready_poll = tokio::time::interval(READY_POLL_INTERVAL);

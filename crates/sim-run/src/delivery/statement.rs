@@ -12,7 +12,7 @@ pub struct Statement {
     pub harm: ClaimKind,
     pub topic: Option<String>,
     pub group: Option<String>,
-    /// The number of records, or milliseconds for [`ClaimKind::Blocked`].
+    /// The number of affected records, or the duration in milliseconds for [`ClaimKind::Blocked`].
     pub count: u64,
     /// When the problem began, if known.
     pub at: Option<Instant>,
@@ -56,7 +56,7 @@ pub fn broken(
     all: &[Claim],
     account: &[Statement],
 ) -> Option<(String, Option<Instant>)> {
-    // A claim about one topic or group replaces the general one there.
+    // A claim for a specific topic or group overrides the general claim for that topic or group.
     let has_own = |it: &Statement| {
         let mut own =
             all.iter().filter(|own| own.harm == it.harm && own.whose != Scope::Everybodys);

@@ -46,7 +46,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn only_what_is_needed_is_left(mut needed in prop::collection::vec(0_u32..60, 0..6)) {
+        fn only_the_required_parts_remain(mut needed in prop::collection::vec(0_u32..60, 0..6)) {
             needed.sort_unstable();
             needed.dedup();
             prop_assert_eq!(&left(1, 60, &needed), &needed);

@@ -23,9 +23,10 @@ pub struct RetryTopics {
     pub delivery: Delivery,
 }
 
-/// Every message ends up in exactly one place: in the output if it was handled, or in the
-/// dead-letter topic if all attempts fail. Until then, it passes unchanged through the retry topics
-/// in order, and waits for the backoff in each.
+/// Checks that every message ends up in exactly one place: in the output if it was handled, or in
+/// the dead-letter topic if all attempts fail. Until then, the message must pass unchanged through
+/// the retry topics in order, and wait for the backoff in each. At-least-once delivery allows
+/// duplicates, and at-most-once delivery allows loss.
 #[derive(Clone)]
 pub struct EachEndsOnce {
     asked: RetryTopics,
@@ -38,15 +39,16 @@ pub struct EachEndsOnce {
 struct MessageState {
     /// The digest of its content.
     digest: u64,
-    /// The number of attempts that fail. `None` means all, because the message is malformed.
+    /// The number of attempts that fail. `None` if the message is malformed, so that no attempt can
+    /// succeed.
     fails: Option<usize>,
-    /// Its number of copies in the input.
+    /// The number of copies of the message in the input topic.
     sent: u64,
     /// The earliest allowed time of each attempt.
     due: Vec<Timestamp>,
-    /// Its number of copies in each retry topic.
+    /// The number of copies of the message in each retry topic.
     rounds: Vec<u64>,
-    /// Its number of copies in the output or the dead-letter topic.
+    /// The number of copies of the message in the output topic or the dead-letter topic.
     ends: u64,
     is_handled: bool,
 }
@@ -185,10 +187,10 @@ impl MessageState {
     }
 }
 
-/// The prefix of the substitute id of a malformed message. Its digest follows.
+/// A malformed message has no id, so it is identified by this prefix followed by its digest.
 const UNREADABLE: &str = "without a name ";
 
-/// Names a message in a violation, without the digest of a malformed one.
+/// Returns the name of a message for use in a violation. Omits the digest of a malformed message.
 fn display_name(id: &str) -> String {
     if id.starts_with(UNREADABLE) { "a malformed message".into() } else { format!("message {id}") }
 }
@@ -373,12 +375,14 @@ mod tests {
             let found = judge(Delivery::AtLeastOnce, history, "hello").expect_err(expected);
             assert!(found.contains(expected), "{found}: {expected}");
         }
-        let other = judge(Delivery::AtLeastOnce, HANDLED, "good bye").expect_err("another body");
+        let other = judge(Delivery::AtLeastOnce, HANDLED, "good bye")
+            .expect_err("a changed body should be reported");
         assert!(other.contains("its content differs"), "{other}");
         for delivery in [Delivery::AtMostOnce, Delivery::ExactlyOnce] {
             for history in [HANDLED, DEAD] {
                 let twice = [history, &history[history.len() - 1..]].concat();
-                let found = judge(delivery, &twice, "hello").expect_err("it ends twice");
+                let found =
+                    judge(delivery, &twice, "hello").expect_err("a duplicate should be reported");
                 assert!(found.contains("it appears once in the input, but twice here"), "{found}");
             }
         }

@@ -32,7 +32,7 @@ struct TicketSeen {
     ticket: Ticket,
     partition: i32,
     offset: i64,
-    /// Its number of copies in the input.
+    /// The number of copies of the ticket in the input topic.
     sent: u64,
     /// How often it was handled.
     handled: u64,

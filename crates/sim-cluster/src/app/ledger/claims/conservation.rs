@@ -1,4 +1,4 @@
-//! L1: money is neither created nor lost.
+//! Invariant L1: money is neither created nor lost.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

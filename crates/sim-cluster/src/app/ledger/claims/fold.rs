@@ -1,4 +1,4 @@
-//! L4: the balance of an account equals the sum of its postings.
+//! Invariant L4: the balance of an account equals the sum of its postings.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn l4_a_balance_that_the_postings_do_not_add_up_to() {
+    fn l4_balance_differs_from_the_sum_of_postings() {
         let mut fold = DeterministicFold::new(reader(), None);
         let mut post = |delta: i64, left: Option<i64>| {
             fold.posted(&Posted { left, ..posting("x", "a", delta) })
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn l4_a_restored_state_that_the_committed_changelog_does_not_add_up_to() {
+    fn l4_restored_state_differs_from_the_committed_changelog() {
         let mut harness = Harness::new(DeterministicFold::new(reader(), Some("balances".into())));
         let changes = [("a", Some("1")), ("b", Some("2")), ("a", None), ("b", Some("3"))];
         for (key, value) in changes {

@@ -1,4 +1,4 @@
-//! L2: no account falls below its limit.
+//! Invariant L2: no account falls below its limit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn l2_a_posting_that_takes_more_than_there_is() {
+    fn l2_posting_overdraws_an_account() {
         let mut harness = harness();
         assert_eq!(harness.posts("f", "a", 100), Ok(()));
         assert_eq!(harness.posts("f", EXTERNAL, -100), Ok(()));

@@ -1,4 +1,5 @@
-//! A2 for a ledger: every request gets a receipt that matches what was done.
+//! Invariant A2 for a ledger: every request gets a receipt that reports correctly whether the
+//! request was applied.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use crate::app::ledger::posted::{LedgerReader, Posted};
 /// The guarantees of a ledger's receipts.
 #[derive(Clone)]
 pub struct ReceiptGuarantees {
-    /// The consumer group, whose offsets show which requests it has processed.
+    /// The ledger's consumer group. Its committed offsets show which requests have been processed.
     pub group: Arc<str>,
     /// How far an account may be overdrawn.
     pub limit: i64,
@@ -23,8 +24,9 @@ pub struct ReceiptGuarantees {
     pub once: bool,
 }
 
-/// Every request gets a receipt, which accepts it if and only if it was applied. A valid request
-/// can be rejected only if its account or funding could not pay it at some time after it was sent.
+/// Checks that every request gets a receipt, and that the receipt accepts the request if and only
+/// if it was applied. A valid request may be rejected only if its account or funding had too little
+/// money at some time after the request was sent.
 #[derive(Clone)]
 pub struct Receipts {
     reader: LedgerReader,
@@ -35,10 +37,11 @@ pub struct Receipts {
     balances: BTreeMap<Arc<str>, i64>,
     /// The remaining amount of each funding, by account and request id.
     left: BTreeMap<(Arc<str>, Arc<str>), i64>,
-    /// The open requests of each account that were payable the whole time since they were sent.
+    /// For each account, the unapplied requests that it could have paid at all times since they
+    /// were sent.
     payable: BTreeMap<Arc<str>, BTreeSet<Arc<str>>>,
-    /// Requests with new receipts. They are checked at the next cut, when their postings are
-    /// visible.
+    /// Requests with new receipts. They are checked at the next consistent cut (see
+    /// [`Invariant::cut`]), when their postings are visible.
     fresh: BTreeSet<Arc<str>>,
     /// The committed offset of each request partition.
     committed: BTreeMap<i32, Offset>,
@@ -57,7 +60,8 @@ struct RequestSeen {
     refused: u64,
 }
 
-/// Returns the account, funding and amount that a request withdraws.
+/// Returns the account and the funding that a request withdraws from, and the amount. Returns
+/// `None` for a deposit.
 fn taken(action: &Action) -> Option<(&str, Option<&str>, i64)> {
     match action {
         Action::Spend { account, amount, funding } => Some((account, funding.as_deref(), *amount)),
@@ -331,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn a2_a_request_without_a_receipt_and_one_with_two() {
+    fn a2_a_missing_or_duplicate_receipt() {
         let mut harness = harness();
         assert_eq!(harness.posts("f", "a", 100), Ok(()));
         assert_eq!(receipt(&mut harness, "f", true), Ok(()));

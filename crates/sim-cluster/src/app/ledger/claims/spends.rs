@@ -1,4 +1,4 @@
-//! L3: no request moves its money twice, and no funding pays for more than its amount.
+//! Invariant L3: no request moves its money twice, and no funding pays for more than its amount.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -1,4 +1,4 @@
-//! L1: the postings of a request match the request, and no money stays in transit.
+//! Invariant L1: the postings of a request match the request, and no money stays in transit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ pub struct WholeUnits {
     reader: LedgerReader,
     /// The postings of requests that are only partly posted.
     open: BTreeMap<Arc<str>, Vec<Posted>>,
-    /// Requests with postings since the last cut.
+    /// Requests with postings since the last consistent cut.
     fresh: BTreeSet<Arc<str>>,
     judged: u64,
 }
