@@ -168,13 +168,13 @@ const RULES: [(Defect, &str); Defect::ALL.len()] = [
     (Defect::SeqWrap, "Sequence numbers wrap to 0 (KAFKA-7692, KAFKA-7693)."),
     (
         Defect::ReorderInflight,
-        "The limit of one request in flight holds per partition across leader changes, or the \
-         next request overtakes a retry (KAFKA-3197).",
+        "A limit of one in-flight request applies per partition, even when the leader changes. \
+         Otherwise the next request can overtake a retry (KAFKA-3197).",
     ),
     (
         Defect::SeqReuseAfterAbort,
-        "After an abort, sequence numbers restart in a new epoch, or a record is mistaken for an \
-         aborted one (Redpanda 5026).",
+        "After an abort, sequence numbers restart only in a new epoch. Otherwise a new record is \
+         mistaken for a duplicate of an aborted one (Redpanda 5026).",
     ),
     (
         Defect::DelayedEndtxn,
@@ -184,7 +184,8 @@ const RULES: [(Defect, &str); Defect::ALL.len()] = [
     (
         Defect::ProduceAfterMarker,
         "A partition accepts a transaction's first record only after the coordinator has added \
-         it, or no marker ever ends it (KAFKA-14402).",
+         the partition to the transaction. Otherwise no marker ends the transaction there \
+         (KAFKA-14402).",
     ),
     (
         Defect::TimeoutNoBump,
@@ -207,18 +208,18 @@ const RULES: [(Defect, &str); Defect::ALL.len()] = [
     ),
     (
         Defect::TcLoadDropsPrepare,
-        "A new coordinator completes decided transactions, or their markers are never written \
-         (KoP 1412).",
+        "A new coordinator completes decided transactions. Otherwise their markers are never \
+         written (KoP 1412).",
     ),
     (
         Defect::TcLoadUncommittedPrepare,
-        "A new coordinator acts only on committed decisions, or a transaction is committed in \
-         one partition and aborted in another, as in Apache Kafka 4.3.0.",
+        "A new coordinator acts only on committed decisions. Otherwise a transaction can commit \
+         in one partition and abort in another, as in Apache Kafka 4.3.0.",
     ),
     (
         Defect::TcForgetsLateAppend,
-        "A coordinator does not continue from a state that its log may have left, because a \
-         decision whose write timed out may be committed later.",
+        "After a write to its log times out, a coordinator does not continue from the previous \
+         state, because the write may still be committed.",
     ),
     (Defect::Tv2MarkerSameEpochOk, "A late marker does not end another transaction (KIP-1228)."),
     (
@@ -328,7 +329,7 @@ const RULES: [(Defect, &str); Defect::ALL.len()] = [
     ),
     (
         Defect::LedgerSplitLegs,
-        "Debit and credit are one transaction, or a crash between them loses money.",
+        "Debit and credit are one transaction. Otherwise a crash between them loses money.",
     ),
     (
         Defect::DedupeKeyExpiry,

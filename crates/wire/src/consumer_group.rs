@@ -45,15 +45,15 @@ fields!(ConsumerGroupHeartbeatResponse = wire::ConsumerGroupHeartbeatResponse {
 
 /// The default error messages, which clients show to users.
 const EXPLAINED: [(ErrorCode, &str); 9] = [
-    (ErrorCode::InvalidRequest, "The heartbeat lacks what it needs, or contradicts itself."),
+    (ErrorCode::InvalidRequest, "The heartbeat has missing or conflicting fields."),
     (ErrorCode::UnknownMemberId, "The group has no such member."),
-    (ErrorCode::FencedMemberEpoch, "The member's epoch is not the group's: join again."),
+    (ErrorCode::FencedMemberEpoch, "The member epoch is fenced. Rejoin the group."),
     (ErrorCode::UnreleasedInstanceId, "Another member has this group.instance.id."),
     (ErrorCode::FencedInstanceId, "Another member took over this group.instance.id."),
     (ErrorCode::UnsupportedAssignor, "The assignors are uniform and range."),
-    (ErrorCode::GroupIdNotFound, "There is no such group of the consumer protocol."),
+    (ErrorCode::GroupIdNotFound, "The group does not exist or is not a consumer group."),
     (ErrorCode::GroupMaxSizeReached, "The group is full (group.consumer.max.size)."),
-    (ErrorCode::InvalidRegularExpression, "The subscription's pattern is not RE2's."),
+    (ErrorCode::InvalidRegularExpression, "The subscription pattern is not valid RE2 syntax."),
 ];
 
 pub const CONSUMER_GROUP_DESCRIBE: Shape = &[TEXTS, I8];

@@ -191,16 +191,20 @@ impl Receipts {
         if refused == 0 || !is_payable {
             return Ok(());
         }
-        let (account, funding, amount) = match (action, taken(action)) {
-            (_, Some(taken)) => taken,
-            (Action::Fund { account, amount }, None) => (&**account, None, -amount),
+        let (account, change) = match (action, taken(action)) {
+            (_, Some((account, funding, amount))) => {
+                let of = funding.map_or_else(String::new, |id| format!(", out of funding {id}"));
+                (account, format!("withdraws {amount} from {account}{of}"))
+            }
+            (Action::Fund { account, amount }, None) => {
+                (&**account, format!("deposits {amount} into {account}"))
+            }
             (_, None) => return Ok(()),
         };
         let has = self.balances.get(account).copied().unwrap_or(0);
-        let of = funding.map_or_else(String::new, |id| format!(", out of funding {id}"));
         Err(format!(
             "request {id} was rejected, but was payable the whole time since it was sent: it \
-             withdraws {amount} from {account}{of}, and the balance is now {has}"
+             {change}, and the balance is now {has}"
         ))
     }
 
@@ -311,7 +315,7 @@ mod tests {
         assert_eq!(receipt(&mut harness.clone(), "f", true), Err(expected.into()));
         assert_eq!(harness.posts("f", "a", 100), Ok(()));
         let expected = "request f was rejected, but was payable the whole time since it was \
-                        sent: it withdraws -100 from a, and the balance is now 100";
+                        sent: it deposits 100 into a, and the balance is now 100";
         assert_eq!(receipt(&mut harness, "f", false), Err(expected.into()));
     }
 
