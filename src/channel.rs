@@ -2,12 +2,12 @@
 //!
 //! Modeled on Kafka's `NetworkClient`. There is one connection per peer. It can have several
 //! requests in flight, whose responses arrive in order. If the connection breaks or a request times
-//! out, all its in-flight requests fail and the owner decides which to retry. [`Turns`] handles the
-//! server side of a connection.
+//! out, all its in-flight requests fail and the owner decides which to retry. [`RequestQueues`]
+//! handles the server side of a connection.
 
-mod turns;
+mod request_queues;
 
-pub use turns::Turns;
+pub use request_queues::RequestQueues;
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -18,6 +18,10 @@ use crate::machine::{Effect, Effects};
 use crate::message::Request;
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, earliest};
+
+/// Former name of [`RequestQueues`].
+#[doc(hidden)]
+pub use RequestQueues as Turns;
 
 /// One component's connections, in their own connection id space (see [`ConnId::outbound`]). `P`
 /// identifies a peer. `T` is a tag that is passed with each request and returned with its response.

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use crate::address::LOOPBACK;
-use crate::cluster::{Cluster, Home, Ports, defaults};
+use crate::cluster::{Cluster, Hosting, Ports, defaults};
 use crate::config::Config;
 use crate::settings::Settings;
 
@@ -25,7 +25,8 @@ impl Brokers {
     pub async fn start(count: u16) -> Result<Self, String> {
         let ports = Ports { first: free(count)?, http: None };
         let config = (defaults(count), Settings::default());
-        let mut cluster = Cluster::start(count, 1, ports, config, Home::Shared, None, None).await?;
+        let mut cluster =
+            Cluster::start(count, 1, ports, config, Hosting::Shared, None, None).await?;
         match tokio::time::timeout(STARTUP_TIMEOUT, cluster.ready()).await {
             Ok(ready) => ready.map(|()| Brokers(cluster)),
             Err(_) => Err("timed out waiting for the brokers to start".to_owned()),

@@ -35,7 +35,7 @@ const BEFORE_CONTROLLERS: i32 = 1_000_000;
 
 /// Where the nodes of a cluster run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Home {
+pub enum Hosting {
     /// In this process.
     Shared,
     /// In one child process each. If `temporary` is set, the data directory is removed on exit.
@@ -63,7 +63,7 @@ impl Ports {
 
 /// Runs brokers 1..=n, on consecutive ports, and their controllers.
 pub struct Cluster {
-    home: Home,
+    home: Hosting,
     at: Ports,
     nodes: Arc<Mutex<BTreeMap<Endpoint, Handle>>>,
     clock: Clock,
@@ -148,7 +148,7 @@ impl Cluster {
         controllers: u16,
         at: Ports,
         (config, settings): (BrokerConfig, Settings),
-        home: Home,
+        home: Hosting,
         data: Option<PathBuf>,
         record: Option<PathBuf>,
     ) -> Result<Cluster, String> {
@@ -157,8 +157,8 @@ impl Cluster {
             made.map_err(|error| format!("{}: {error}", dir.display()))?;
         }
         let ports = match home {
-            Home::Shared => vec![0; controllers.into()],
-            Home::Own { .. } => free_ports(controllers)?,
+            Hosting::Shared => vec![0; controllers.into()],
+            Hosting::Own { .. } => free_ports(controllers)?,
         };
         let voters = ports.into_iter().zip(1..).map(|(port, number)| {
             let name = || format!("controller-{number}");
@@ -192,8 +192,8 @@ impl Cluster {
         }
         for number in 1..=brokers {
             let slot = match home {
-                Home::Shared => Slot::Down { disk: None, why: None },
-                Home::Own { .. } => Slot::Process(cluster.broker_process(number.into())),
+                Hosting::Shared => Slot::Down { disk: None, why: None },
+                Hosting::Own { .. } => Slot::Process(cluster.broker_process(number.into())),
             };
             cluster.brokers.push(slot);
         }
@@ -208,11 +208,11 @@ impl Cluster {
     }
 
     fn is_temporary(&self) -> bool {
-        matches!(self.home, Home::Own { temporary: true, .. })
+        matches!(self.home, Hosting::Own { temporary: true, .. })
     }
 
     fn has_services(&self) -> bool {
-        matches!(self.home, Home::Own { with_services: true, .. })
+        matches!(self.home, Hosting::Own { with_services: true, .. })
     }
 
     /// Returns the path of a node's recording.
@@ -300,7 +300,7 @@ impl Cluster {
 
     fn start_controller(&mut self, index: usize) -> Result<(), String> {
         let own = &self.voters[index];
-        if let Home::Own { .. } = self.home {
+        if let Hosting::Own { .. } = self.home {
             let mut controller =
                 self.child_process("controller", index + 1, own.key.node, &own.endpoint, None);
             controller.start(&["--with-brokers"]);

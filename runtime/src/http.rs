@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 
-use crate::mailbox::{Handle, Mail};
+use crate::mailbox::{Handle, NodeMessage};
 use crate::signal::shutdown_signal;
 use crate::socket;
 
@@ -84,21 +84,24 @@ pub async fn is_healthy(at: &Endpoint) -> bool {
     matches!(tokio::time::timeout(RESPONSE_TIMEOUT * 2, ask).await, Ok(Ok(true)))
 }
 
-pub async fn ask<T>(node: &Handle, request: impl FnOnce(oneshot::Sender<T>) -> Mail) -> Option<T> {
+pub async fn ask<T>(
+    node: &Handle,
+    request: impl FnOnce(oneshot::Sender<T>) -> NodeMessage,
+) -> Option<T> {
     let (ask, response) = oneshot::channel();
     node.mail.send(request(ask)).ok()?;
     tokio::time::timeout(RESPONSE_TIMEOUT, response).await.ok()?.ok()
 }
 
 async fn health(State(node): State<Handle>) -> (StatusCode, &'static str) {
-    match ask(&node, Mail::Inspect).await {
+    match ask(&node, NodeMessage::Inspect).await {
         Some(_) => (StatusCode::OK, "ok\n"),
         None => (StatusCode::SERVICE_UNAVAILABLE, "the node is not responding\n"),
     }
 }
 
 async fn readiness(State(node): State<Handle>) -> (StatusCode, String) {
-    match ask(&node, Mail::Inspect).await {
+    match ask(&node, NodeMessage::Inspect).await {
         Some((true, text)) => (StatusCode::OK, text + "\n"),
         Some((false, text)) => (StatusCode::SERVICE_UNAVAILABLE, text + "\n"),
         None => (StatusCode::SERVICE_UNAVAILABLE, "the node is not responding\n".to_owned()),
@@ -108,6 +111,6 @@ async fn readiness(State(node): State<Handle>) -> (StatusCode, String) {
 async fn metrics(
     State(node): State<Handle>,
 ) -> Result<([(HeaderName, &'static str); 1], String), StatusCode> {
-    let metrics = ask(&node, Mail::Measure).await.ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
+    let metrics = ask(&node, NodeMessage::Measure).await.ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
     Ok(([(header::CONTENT_TYPE, OPENMETRICS)], metrics.page()))
 }

@@ -54,4 +54,8 @@ pub use crate::client::topics::{Topic, Topics};
 pub use crate::config::Config;
 pub use crate::http::serve_until_shutdown as serve;
 pub use crate::log::open_once as open_log;
-pub use crate::store::{Answer, Memory, Store};
+pub use crate::store::{Memory, Store, StoreFuture};
+
+/// Former name of [`StoreFuture`].
+#[doc(hidden)]
+pub use StoreFuture as Answer;

@@ -14,7 +14,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::metrics::Metrics;
 
 /// A message to a node's driver.
-pub enum Mail {
+pub enum NodeMessage {
     Input(Input),
     /// A new inbound connection.
     Accepted(ConnId, Peer),
@@ -28,7 +28,7 @@ pub enum Mail {
     Stop,
 }
 
-pub type Mailbox = mpsc::UnboundedSender<Mail>;
+pub type Mailbox = mpsc::UnboundedSender<NodeMessage>;
 
 /// The other end of a connection.
 pub enum Peer {
@@ -56,7 +56,7 @@ impl Handle {
     pub fn accept(&self, peer: Peer) -> ConnId {
         let conn = ConnId::inbound(self.conns.fetch_add(1, Ordering::Relaxed));
         // A node that stopped meanwhile drops the peer, which closes it.
-        let _ = self.mail.send(Mail::Accepted(conn, peer));
+        let _ = self.mail.send(NodeMessage::Accepted(conn, peer));
         conn
     }
 
@@ -67,7 +67,7 @@ impl Handle {
         mechanism: ScramMechanism,
     ) -> Option<ScramCredential> {
         let (sender, reply) = oneshot::channel();
-        self.mail.send(Mail::Credential(user.to_owned(), mechanism, sender)).ok()?;
+        self.mail.send(NodeMessage::Credential(user.to_owned(), mechanism, sender)).ok()?;
         reply.await.ok()?
     }
 }

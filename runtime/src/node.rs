@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 
 use crate::disk::Disk;
 use crate::log::{self, warn};
-use crate::mailbox::{Clock, Handle, Mail, Mailbox, Peer};
+use crate::mailbox::{Clock, Handle, Mailbox, NodeMessage, Peer};
 use crate::metrics::Metrics;
 use crate::recorder::Recorder;
 use crate::socket::{self, ConnectionContext};
@@ -84,7 +84,7 @@ impl<M: Machine> Node<M> {
     pub async fn run(
         mut self,
         start: impl FnOnce(Now, &mut Effects) -> M,
-        mut inbox: mpsc::UnboundedReceiver<Mail>,
+        mut inbox: mpsc::UnboundedReceiver<NodeMessage>,
     ) -> (Disk, M) {
         let mut out = Effects::new();
         let now = self.clock.now();
@@ -112,25 +112,26 @@ impl<M: Machine> Node<M> {
             tokio::select! {
                 mail = inbox.recv() => match mail {
                     // Drop input from a connection that has already been closed.
-                    Some(Mail::Input(Input::Request { from, .. } | Input::Identified { from, .. }))
-                        if !self.peers.contains_key(&from) => {}
-                    Some(Mail::Input(input)) => self.local.push_back(input),
-                    Some(Mail::Accepted(_, peer)) if !machine.listens() => disconnect(peer),
-                    Some(Mail::Accepted(conn, peer)) => {
+                    Some(NodeMessage::Input(
+                        Input::Request { from, .. } | Input::Identified { from, .. },
+                    )) if !self.peers.contains_key(&from) => {}
+                    Some(NodeMessage::Input(input)) => self.local.push_back(input),
+                    Some(NodeMessage::Accepted(_, peer)) if !machine.listens() => disconnect(peer),
+                    Some(NodeMessage::Accepted(conn, peer)) => {
                         self.peers.insert(conn, peer);
                     }
-                    Some(Mail::Inspect(reply)) => {
+                    Some(NodeMessage::Inspect(reply)) => {
                         let _ = reply.send((self.view.status)(&machine));
                     }
-                    Some(Mail::Measure(reply)) => {
+                    Some(NodeMessage::Measure(reply)) => {
                         let mut metrics = (self.view.metrics)(&machine);
                         metrics.add_traffic(self.peers.len(), &self.requests);
                         let _ = reply.send(metrics);
                     }
-                    Some(Mail::Credential(user, mechanism, reply)) => {
+                    Some(NodeMessage::Credential(user, mechanism, reply)) => {
                         let _ = reply.send((self.view.credential)(&machine, &user, mechanism));
                     }
-                    Some(Mail::Stop) | None => break,
+                    Some(NodeMessage::Stop) | None => break,
                 },
                 () = wake => self.local.push_back(Input::Wake),
             }
@@ -163,7 +164,7 @@ impl<M: Machine> Node<M> {
                 let sent = match self.peers.get(&conn) {
                     Some(Peer::Node(mail, from)) => {
                         let input = Input::Request { from: *from, correlation, request };
-                        mail.send(Mail::Input(input)).is_ok()
+                        mail.send(NodeMessage::Input(input)).is_ok()
                     }
                     Some(Peer::Dialled(requests)) => requests.send((correlation, request)).is_ok(),
                     Some(Peer::Accepted(_)) | None => false,
@@ -229,7 +230,7 @@ impl<M: Machine> Node<M> {
         match self.peers.get(&to) {
             Some(Peer::Node(mail, conn)) => {
                 let input = Input::Response { conn: *conn, correlation, response };
-                let _ = mail.send(Mail::Input(input));
+                let _ = mail.send(NodeMessage::Input(input));
             }
             Some(Peer::Accepted(responses)) => {
                 let _ = responses.send((correlation, Some(response)));
@@ -259,6 +260,6 @@ impl<M: Machine> Node<M> {
 /// close.
 fn disconnect(peer: Peer) {
     if let Peer::Node(mail, conn) = peer {
-        let _ = mail.send(Mail::Input(Input::Closed { conn }));
+        let _ = mail.send(NodeMessage::Input(Input::Closed { conn }));
     }
 }

@@ -20,11 +20,11 @@ use crate::entropy::random_bytes;
 pub struct ControllerDirectories {
     voters: Vec<(Endpoint, NodeId)>,
     file: PathBuf,
-    seen: Mutex<Seen>,
+    seen: Mutex<KnownDirectories>,
 }
 
 #[derive(Default)]
-struct Seen {
+struct KnownDirectories {
     directories: BTreeMap<NodeId, String>,
     /// The controllers whose directory ID has been confirmed since this process started.
     same: BTreeSet<NodeId>,
@@ -58,7 +58,10 @@ impl ControllerDirectories {
             let (node, id) = line.split_once(' ')?;
             Some((NodeId(node.parse().ok()?), id.to_owned()))
         };
-        let seen = Seen { directories: text.lines().filter_map(line).collect(), ..Seen::default() };
+        let seen = KnownDirectories {
+            directories: text.lines().filter_map(line).collect(),
+            ..KnownDirectories::default()
+        };
         let voters = voters.iter().map(|voter| (voter.endpoint.clone(), voter.key.node));
         Ok(ControllerDirectories { voters: voters.collect(), file, seen: Mutex::new(seen) })
     }
@@ -77,7 +80,7 @@ impl ControllerDirectories {
             return Ok(());
         };
         let mut seen = self.seen.lock().expect("the lock should not be poisoned");
-        let Seen { directories, same } = &mut *seen;
+        let KnownDirectories { directories, same } = &mut *seen;
         let known = directories.get(node);
         if known.is_some_and(|known| known == id) {
             same.insert(*node);

@@ -19,7 +19,7 @@ use tokio::task::JoinHandle;
 
 use crate::disk::Disk;
 use crate::entropy::seed;
-use crate::mailbox::{Clock, Handle, Mail};
+use crate::mailbox::{Clock, Handle, NodeMessage};
 use crate::metrics::Metrics;
 use crate::node::{Network, Node, View};
 use crate::recorder::Recorder;
@@ -229,19 +229,19 @@ impl Running {
     /// Returns whether the node is serving, and its status line.
     pub async fn status(&self) -> (bool, String) {
         let (sender, reply) = oneshot::channel();
-        let _ = self.handle.mail.send(Mail::Inspect(sender));
+        let _ = self.handle.mail.send(NodeMessage::Inspect(sender));
         reply.await.unwrap_or((false, "failed".to_owned()))
     }
 
     /// Starts a broker's controlled shutdown.
     pub fn close(&self) {
         let close = Input::Call { call: CallId(0), op: Arc::new(Op::Close) };
-        let _ = self.handle.mail.send(Mail::Input(close));
+        let _ = self.handle.mail.send(NodeMessage::Input(close));
     }
 
     /// Stops the node immediately, like a crash.
     pub fn stop(&self) {
-        let _ = self.handle.mail.send(Mail::Stop);
+        let _ = self.handle.mail.send(NodeMessage::Stop);
     }
 
     /// Waits for the node to stop, and forces it after a timeout. Returns its disk unless it

@@ -89,12 +89,12 @@ pub fn argument(text: &str) -> Result<Pair, String> {
 
 /// A setting's value and its source.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Given {
+pub struct SourcedValue {
     pub value: String,
     pub place: String,
 }
 
-impl Given {
+impl SourcedValue {
     pub fn parse<T>(&self, read: impl FnOnce(&str) -> Result<T, String>) -> Result<T, String> {
         read(&self.value).map_err(|why| self.wrong(why))
     }
@@ -114,13 +114,13 @@ pub struct Scope<'a> {
 
 impl<'a> Scope<'a> {
     /// Returns the listener-specific value of a setting.
-    pub fn own(self, name: &str) -> Option<&'a Given> {
+    pub fn own(self, name: &str) -> Option<&'a SourcedValue> {
         let listener = self.listener.to_lowercase();
         self.settings.get(&format!("{LISTENER_PREFIX}{listener}.{name}"))
     }
 
     /// Returns the listener-specific value, or else the general one.
-    pub fn get(self, name: &str) -> Option<&'a Given> {
+    pub fn get(self, name: &str) -> Option<&'a SourcedValue> {
         self.own(name).or_else(|| self.settings.get(name))
     }
 
@@ -152,7 +152,7 @@ const JAAS: &str = "sasl.jaas.config";
 
 /// Settings by name.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Settings(BTreeMap<String, Given>);
+pub struct Settings(BTreeMap<String, SourcedValue>);
 
 impl Settings {
     /// Merges the file, the environment and the `--set` arguments. Later sources take precedence.
@@ -168,11 +168,11 @@ impl Settings {
     }
 
     /// Removes and returns a setting.
-    pub fn take(&mut self, name: &str) -> Option<Given> {
+    pub fn take(&mut self, name: &str) -> Option<SourcedValue> {
         self.0.remove(name)
     }
 
-    pub fn get(&self, name: &str) -> Option<&Given> {
+    pub fn get(&self, name: &str) -> Option<&SourcedValue> {
         self.0.get(name)
     }
 
@@ -183,7 +183,7 @@ impl Settings {
 
     /// Inserts a setting without validating it.
     pub fn put(&mut self, name: &str, value: &str, place: String) {
-        self.0.insert(name.to_owned(), Given { value: value.trim().to_owned(), place });
+        self.0.insert(name.to_owned(), SourcedValue { value: value.trim().to_owned(), place });
     }
 
     /// Applies the settings to the core's configuration, except for per-listener ones.
@@ -204,7 +204,7 @@ impl Settings {
         let (name, value) = pair(&format!("{name}={value}"))
             .map_err(|why| if why.contains(name) { why } else { format!("{name}: {why}") })
             .map_err(|why| format!("{place}: {why}"))?;
-        self.0.insert(name, Given { value, place });
+        self.0.insert(name, SourcedValue { value, place });
         Ok(())
     }
 

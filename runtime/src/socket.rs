@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use crate::disk::RELEASE_TIMEOUT;
 use crate::entropy::random_bytes;
 use crate::log::warn;
-use crate::mailbox::{Handle, Mail, Mailbox, Peer};
+use crate::mailbox::{Handle, Mailbox, NodeMessage, Peer};
 use crate::quorum::ControllerDirectories;
 use crate::security::{
     Acceptor, AuthenticatedConnection, CLIENT_ID, ConnectionPermit, Connectors, Failure, Frames,
@@ -85,11 +85,11 @@ async fn serve(stream: TcpStream, node: Handle, acceptor: Arc<Acceptor>, permit:
     let (sender, responses) = mpsc::unbounded_channel();
     let conn = node.accept(Peer::Accepted(sender));
     let who = Arc::clone(&authenticated.who);
-    let _ = node.mail.send(Mail::Input(Input::Identified { from: conn, who }));
+    let _ = node.mail.send(NodeMessage::Input(Input::Identified { from: conn, who }));
     if let Err(why) = handle_requests(authenticated, responses, conn, &node, &acceptor).await {
         acceptor.warn(permit.from, &format!("{why}; closing the connection"));
     }
-    let _ = node.mail.send(Mail::Input(Input::Closed { conn }));
+    let _ = node.mail.send(NodeMessage::Input(Input::Closed { conn }));
 }
 
 /// Reads requests and writes their responses in order. Returns an error on a protocol violation.
@@ -141,7 +141,7 @@ async fn handle_requests(
         }
         while let Some((correlation, request)) = pending.next_request() {
             let input = Input::Request { from: conn, correlation, request };
-            if node.mail.send(Mail::Input(input)).is_err() {
+            if node.mail.send(NodeMessage::Input(input)).is_err() {
                 return Ok(());
             }
         }
@@ -211,7 +211,7 @@ pub async fn dial(
     if let Err(error) = forward_requests(&to, conn, &context, requests, &mail).await {
         context.warn(to, error.to_string());
     }
-    let _ = mail.send(Mail::Input(Input::Closed { conn }));
+    let _ = mail.send(NodeMessage::Input(Input::Closed { conn }));
 }
 
 /// A connection that has completed authentication and ApiVersions.
@@ -267,7 +267,7 @@ async fn forward_requests(
             Ok(())
         };
     };
-    let _ = mail.send(Mail::Input(Input::Opened { conn }));
+    let _ = mail.send(NodeMessage::Input(Input::Opened { conn }));
     let mut in_flight: BTreeMap<i32, (CorrelationId, Arc<Request>, i16)> = BTreeMap::new();
     let mut next: i32 = 0;
     loop {
@@ -304,7 +304,8 @@ async fn forward_requests(
                 {
                     let _ = context.unreadable.set(unreadable);
                 }
-                let _ = mail.send(Mail::Input(Input::Response { conn, correlation, response }));
+                let input = Input::Response { conn, correlation, response };
+                let _ = mail.send(NodeMessage::Input(input));
             }
         }
     }

@@ -13,10 +13,10 @@ use seedlog::message::{Request, Response};
 use tokio::sync::mpsc;
 
 use crate::log::warn;
-use crate::mailbox::{Clock, Mail, Mailbox};
+use crate::mailbox::{Clock, Mailbox, NodeMessage};
 
 /// The future response to a request. After an error, the request may or may not have been applied.
-pub type Answer<'a> = Pin<Box<dyn Future<Output = Result<StoreResponse, String>> + Send + 'a>>;
+pub type StoreFuture<'a> = Pin<Box<dyn Future<Output = Result<StoreResponse, String>> + Send + 'a>>;
 
 /// A store of numbers with atomic conditional updates.
 ///
@@ -24,7 +24,7 @@ pub type Answer<'a> = Pin<Box<dyn Future<Output = Result<StoreResponse, String>>
 /// A request ID ([`Apply::once`](seedlog::message::store::Apply::once)) is stored atomically with
 /// the request's effect. A request that gets no response is retried.
 pub trait Store: Send + Sync + 'static {
-    fn ask(&self, request: StoreRequest) -> Answer<'_>;
+    fn ask(&self, request: StoreRequest) -> StoreFuture<'_>;
 }
 
 /// The simulator's store, in memory, for tests and experiments. It is private to this process and
@@ -39,7 +39,7 @@ impl Default for Memory {
 }
 
 impl Store for Memory {
-    fn ask(&self, request: StoreRequest) -> Answer<'_> {
+    fn ask(&self, request: StoreRequest) -> StoreFuture<'_> {
         let (from, correlation) = (ConnId::inbound(0), CorrelationId(0));
         let request = Arc::new(Request::Store(request));
         let mut out = Effects::new();
@@ -66,7 +66,7 @@ pub async fn carry(
     mut requests: mpsc::UnboundedReceiver<(CorrelationId, Arc<Request>)>,
     mail: Mailbox,
 ) {
-    let _ = mail.send(Mail::Input(Input::Opened { conn }));
+    let _ = mail.send(NodeMessage::Input(Input::Opened { conn }));
     let mut in_flight = tokio::task::JoinSet::new();
     loop {
         tokio::select! {
@@ -80,7 +80,7 @@ pub async fn carry(
                 Ok((correlation, Ok(response))) => {
                     let response = Arc::new(Response::Store(response));
                     let input = Input::Response { conn, correlation, response };
-                    let _ = mail.send(Mail::Input(input));
+                    let _ = mail.send(NodeMessage::Input(input));
                 }
                 Ok((_, Err(why))) => {
                     warn(format_args!("store request failed: {why}"));
@@ -90,5 +90,5 @@ pub async fn carry(
             },
         }
     }
-    let _ = mail.send(Mail::Input(Input::Closed { conn }));
+    let _ = mail.send(NodeMessage::Input(Input::Closed { conn }));
 }

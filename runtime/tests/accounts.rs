@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 use seedlog::client::app::ledger::format::{Action, LedgerRequest, Receipt};
 
 use crate::applications::{Replace, create, member, storm};
+use crate::broker_kills::random_index;
 use crate::data::{Directory, seedlog};
 use crate::pages::try_request;
 use crate::processes::{Nodes, REPLICAS};
-use crate::storm::random_index;
 use crate::support::{FAST_SETTINGS, TestProcess, free_ports, skipped_without, succeeds};
 use crate::transactions::SetOnDrop;
 

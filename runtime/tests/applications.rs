@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::broker_kills::{duration, kill, random_index};
 use crate::data::seedlog;
 use crate::processes::{Nodes, REPLICAS};
-use crate::storm::{duration, kill, random_index};
 use crate::support::{FAST_SETTINGS, TestProcess, run, skipped};
 use crate::transactions::SetOnDrop;
 

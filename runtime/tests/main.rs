@@ -6,6 +6,7 @@
 mod access;
 mod accounts;
 mod applications;
+mod broker_kills;
 mod command;
 mod connect;
 mod console;
@@ -29,7 +30,6 @@ mod recordings;
 mod security;
 mod services;
 mod stock_clients;
-mod storm;
 mod streams;
 mod support;
 mod tools;

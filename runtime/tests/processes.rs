@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::broker_kills::{kill, random_index};
 use crate::data::{Directory, seedlog};
 #[cfg(target_os = "linux")]
 use crate::services::signal;
-use crate::storm::{kill, random_index};
 use crate::support::{FAST_SETTINGS, TestProcess, free_ports};
 
 /// How long the test keeps killing brokers.

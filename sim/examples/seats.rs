@@ -19,12 +19,12 @@ const SCENARIO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/seats.toml
 
 /// Tracks the sold seats in memory only.
 #[derive(Clone)]
-struct Forgetful {
+struct InMemory {
     sales: TopicName,
     sold: BTreeSet<Bytes>,
 }
 
-impl Processor for Forgetful {
+impl Processor for InMemory {
     fn process(&mut self, request: &ConsumedRecord, context: &mut Context<'_>) {
         let (Some(seat), Some(buyer)) = (&request.key, &request.value) else { return };
         // The bug: in-memory state is lost in a crash, and is not available to the instance that
@@ -37,11 +37,11 @@ impl Processor for Forgetful {
 
 /// Stores each sold seat in the state store, in the same transaction as the sale.
 #[derive(Clone)]
-struct Careful {
+struct Stateful {
     sales: TopicName,
 }
 
-impl Processor for Careful {
+impl Processor for Stateful {
     fn process(&mut self, request: &ConsumedRecord, context: &mut Context<'_>) {
         let (Some(seat), Some(buyer)) = (&request.key, &request.value) else { return };
         if context.get(seat).is_none() {
@@ -109,12 +109,12 @@ where
         .invariant(SoldOnce::default())
 }
 
-fn forgetful() -> Simulation {
-    simulation(|setup| Forgetful { sales: setup.output(), sold: BTreeSet::new() })
+fn in_memory() -> Simulation {
+    simulation(|setup| InMemory { sales: setup.output(), sold: BTreeSet::new() })
 }
 
-fn careful() -> Simulation {
-    simulation(|setup| Careful { sales: setup.output() })
+fn stateful() -> Simulation {
+    simulation(|setup| Stateful { sales: setup.output() })
 }
 
 fn describe(report: Option<Report>) -> String {
@@ -128,8 +128,8 @@ fn describe(report: Option<Report>) -> String {
 }
 
 fn main() {
-    println!("the forgetful clerk: {}", describe(forgetful().first_failure(0..20)));
-    println!("the careful clerk:   {}", describe(careful().first_failure(0..20)));
+    println!("the in-memory clerk: {}", describe(in_memory().first_failure(0..20)));
+    println!("the stateful clerk:  {}", describe(stateful().first_failure(0..20)));
 }
 
 #[cfg(test)]
@@ -137,14 +137,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_forgetful_clerk_sells_a_seat_twice() {
-        let report = forgetful().first_failure(0..20).expect("it is found within 20 seeds");
+    fn the_in_memory_clerk_sells_a_seat_twice() {
+        let report = in_memory().first_failure(0..20).expect("it is found within 20 seeds");
         assert_eq!(report.broken(), ["U1"], "{report:?}");
         assert!(report.findings[0].detail.starts_with("SoldOnce: "), "{report:?}");
     }
 
     #[test]
-    fn the_careful_clerk_sells_each_seat_once() {
-        careful().check(0..20);
+    fn the_stateful_clerk_sells_each_seat_once() {
+        stateful().check(0..20);
     }
 }

@@ -167,7 +167,7 @@ fn broker(setup: &BrokerSetup, image: &Image) -> Vec<ConfigEntry> {
 
 /// Returns the static value of a setting that has its own `BrokerConfig` field or is derived from
 /// the server configuration. The image provides the other static values
-/// ([`Home`](crate::metadata::Home)).
+/// ([`LocalNode`](crate::metadata::LocalNode)).
 fn started_with(setup: &BrokerSetup, known: &Known) -> Option<String> {
     let server = &setup.server;
     let listener = || format!("PLAINTEXT://{}:{}", server.endpoint.host, server.endpoint.port);

@@ -12,7 +12,7 @@ use crate::event::Event;
 use crate::ids::{BrokerEpoch, NodeId, Offset, PartitionId};
 use crate::machine::Effects;
 use crate::message::admin::ConfigResource;
-use crate::metadata::{Changed, Home, Image, MetadataRecord};
+use crate::metadata::{Changed, Image, LocalNode, MetadataRecord};
 
 /// The metadata image, and the changes that the broker has not acted on yet.
 #[derive(Clone, Debug)]
@@ -43,7 +43,7 @@ pub(super) struct Changes {
 }
 
 impl Metadata {
-    pub(super) fn new(home: Home) -> Self {
+    pub(super) fn new(home: LocalNode) -> Self {
         let image = Image::default().at(&Arc::new(home));
         Metadata {
             digest: image.digest(),

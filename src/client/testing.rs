@@ -81,14 +81,14 @@ pub struct Script<M> {
     pub machine: M,
     pub now: Now,
     pub metadata: MetadataResponse,
-    pub unanswered: VecDeque<Asked>,
+    pub unanswered: VecDeque<PendingRequest>,
     pub returned: Vec<(u64, Outcome)>,
     ports: BTreeMap<ConnId, u16>,
 }
 
 /// A request that the test must respond to.
 #[derive(Clone, Debug)]
-pub struct Asked {
+pub struct PendingRequest {
     pub conn: ConnId,
     pub correlation: CorrelationId,
     /// The broker that received the request.
@@ -147,7 +147,7 @@ impl<M: Machine> Script<M> {
             })
         } else {
             let node = i32::from(self.ports[&conn]) - 9090;
-            self.unanswered.push_back(Asked { conn, correlation, node, request });
+            self.unanswered.push_back(PendingRequest { conn, correlation, node, request });
             return None;
         };
         Some(Input::Response { conn, correlation, response: Arc::new(response) })
@@ -180,12 +180,12 @@ impl<M: Machine> Script<M> {
     }
 
     /// Removes and returns the oldest pending request.
-    pub fn asked(&mut self) -> Asked {
+    pub fn asked(&mut self) -> PendingRequest {
         self.unanswered.pop_front().expect("a request is pending")
     }
 
-    pub fn answer(&mut self, asked: &Asked, response: Response) {
-        let Asked { conn, correlation, .. } = *asked;
+    pub fn answer(&mut self, asked: &PendingRequest, response: Response) {
+        let PendingRequest { conn, correlation, .. } = *asked;
         self.step(Input::Response { conn, correlation, response: Arc::new(response) });
     }
 

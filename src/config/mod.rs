@@ -23,7 +23,11 @@ pub use known::{Known, topic_setting};
 pub use server::{
     BrokerConfig, ControllerConfig, MigrationPolicy, QuorumConfig, ServerConfig, Voter,
 };
-pub use setting::{Given, Pair, Setting, suggestion};
+pub use setting::{ExtraSettings, Pair, Setting, suggestion};
 pub use topic::{
     BrokerCompression, CleanupPolicy, GzipLevel, Lz4Level, TimestampType, TopicConfig, ZstdLevel,
 };
+
+/// Former name of [`ExtraSettings`].
+#[doc(hidden)]
+pub use ExtraSettings as Given;

@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::sync::Arc;
 
-use super::{AuthorizerClass, Given, Setting, SuperUsers, known};
+use super::{AuthorizerClass, ExtraSettings, Setting, SuperUsers, known};
 use crate::defect::Defects;
 use crate::time::Duration;
 
@@ -35,7 +35,7 @@ impl MigrationPolicy {
 
 settings! {
     /// Settings of a broker.
-    BrokerConfig, others: Given = known::of_broker, known::of_brokers {
+    BrokerConfig, others: ExtraSettings = known::of_broker, known::of_brokers {
         default_replication_factor: i16 = 1, "default.replication.factor", 1;
         num_partitions: i32 = 1, "num.partitions", 1;
         auto_create_topics: bool = false, "auto.create.topics.enable";
@@ -143,7 +143,7 @@ impl BrokerConfig {
 
 settings! {
     /// Settings of a controller.
-    ControllerConfig, others: Given = known::of_broker, known::of_brokers {
+    ControllerConfig, others: ExtraSettings = known::of_broker, known::of_brokers {
         broker_session_timeout: Duration = Duration::from_millis(9_000),
             "broker.session.timeout.ms", 1;
         /// Whether partitions keep eligible leader replicas (KIP-966).

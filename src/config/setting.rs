@@ -133,11 +133,11 @@ pub(super) fn pair(
 }
 
 /// The Kafka settings that were specified but have no dedicated field, by name.
-pub type Given = BTreeMap<&'static str, Arc<str>>;
+pub type ExtraSettings = BTreeMap<&'static str, Arc<str>>;
 
 /// Validates and stores a setting that has no dedicated field.
 pub(super) fn give(
-    others: &mut Given,
+    others: &mut ExtraSettings,
     known: Option<&'static Known>,
     name: &str,
     value: &str,

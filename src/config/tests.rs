@@ -82,7 +82,7 @@ fn every_kafka_setting_accepts_its_default() {
         let value = known.default.expect("every topic setting has a default");
         assert_eq!(topic.set(known.name, value), Ok(()), "{}", known.name);
     }
-    assert_eq!(TopicConfig { others: Given::new(), ..topic }, TopicConfig::default());
+    assert_eq!(TopicConfig { others: ExtraSettings::new(), ..topic }, TopicConfig::default());
 }
 
 #[test]

@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 
 use super::known::{self, items};
-use super::{Given, Setting};
+use super::{ExtraSettings, Setting};
 use crate::time::Duration;
 
 /// `cleanup.policy`: a list, in any order.
@@ -66,7 +66,7 @@ level_setting!(
 );
 settings! {
     /// Settings of a topic.
-    TopicConfig, others: Given = known::of_topic, known::of_topics {
+    TopicConfig, others: ExtraSettings = known::of_topic, known::of_topics {
         cleanup_policy: CleanupPolicy = CleanupPolicy::Delete, "cleanup.policy";
         compression_gzip_level: GzipLevel = GzipLevel(-1), "compression.gzip.level";
         compression_lz4_level: Lz4Level = Lz4Level(9), "compression.lz4.level";

@@ -22,6 +22,7 @@ mod access;
 mod active;
 mod balance;
 mod configs;
+mod coverage;
 mod election;
 #[cfg(test)]
 mod fixture;
@@ -29,7 +30,6 @@ mod guard;
 mod heartbeat;
 mod isr;
 mod leaders;
-mod marks;
 mod placement;
 mod producer_ids;
 mod quotas;
@@ -44,7 +44,7 @@ mod topics;
 
 use alloc::sync::Arc;
 
-use crate::channel::Turns;
+use crate::channel::RequestQueues;
 use crate::config::{ControllerConfig, ServerConfig};
 use crate::controller::guard::Guard;
 use crate::controller::response::PendingResponse;
@@ -56,7 +56,7 @@ use crate::ids::{BrokerEpoch, LogId, NodeId, Offset};
 use crate::machine::{Effect, Effects, FileKey, Input, LogName, Machine, Survived};
 use crate::message::raft::ReplicaKey;
 use crate::metadata::timeline::Timeline;
-use crate::metadata::{Home, Image, MetadataRecord};
+use crate::metadata::{Image, LocalNode, MetadataRecord};
 use crate::raft::{Raft, RaftEvent};
 use crate::rng::Rng;
 use crate::time::{Instant, Now, Timers, earliest};
@@ -88,7 +88,7 @@ enum Timer {
 #[derive(Clone, Debug)]
 pub struct Controller {
     setup: Arc<ControllerSetup>,
-    turns: Turns,
+    turns: RequestQueues,
     raft: Raft,
     timeline: Timeline<Image, PendingResponse>,
     /// A hash of the committed image.
@@ -128,11 +128,11 @@ impl Controller {
         let raft = Raft::start(&server, key, raft_rng, now, &survived, log, out);
         let oldest =
             if setup.with_brokers { BrokerEpoch(raft.end_offset().0) } else { BrokerEpoch::NONE };
-        let home = Home { node: server.node, given: setup.controller.others.clone() };
+        let home = LocalNode { node: server.node, given: setup.controller.others.clone() };
         let image = Image::default().at(&Arc::new(home));
         let mut controller = Controller {
             setup: Arc::clone(setup),
-            turns: Turns::default(),
+            turns: RequestQueues::default(),
             raft,
             digest: image.digest(),
             timeline: Timeline::new(image, Offset::ZERO),
@@ -235,7 +235,7 @@ impl Controller {
             "a committed batch is incomplete"
         );
         for (offset, record) in &records {
-            let mark = marks::of_record(self.timeline.committed(), record);
+            let mark = coverage::of_record(self.timeline.committed(), record);
             // Only the active controller reports the coverage point, so that it is counted once.
             if let Some(mark) = mark.filter(|_| self.timeline.is_leading()) {
                 out.note(Event::Sometimes(mark));

@@ -3,7 +3,7 @@
 
 use alloc::sync::Arc;
 
-use crate::controller::{Controller, marks};
+use crate::controller::{Controller, coverage};
 use crate::defect::Defect;
 use crate::error::ErrorCode;
 use crate::event::Event;
@@ -44,7 +44,7 @@ impl Controller {
     pub(super) fn respond(&self, end: Offset, answer: PendingResponse, out: &mut Effects) {
         let committed = self.raft.high_watermark();
         out.note(Event::ControllerReplied { offset: end, committed });
-        if let Some(mark) = marks::of_response(&answer.response) {
+        if let Some(mark) = coverage::of_response(&answer.response) {
             out.note(Event::Sometimes(mark));
         }
         let response = Arc::new(answer.response);

@@ -10,8 +10,8 @@ use crate::error::ErrorCode;
 use crate::ids::{LeaderEpoch, Offset};
 use crate::log::Log;
 use crate::record::{
-    BatchHeader, Compression, Demands, MAGIC_AT, Survey, number, open, repack, stamp, stamp_times,
-    survey, verify,
+    BatchHeader, Compression, MAGIC_AT, RecordRequirements, RecordSummary, number, open, repack,
+    stamp, stamp_times, survey, verify,
 };
 use crate::time::Now;
 
@@ -50,7 +50,7 @@ impl Log {
         Ok((header, stored))
     }
 
-    fn demands(&self, now: Now) -> Demands {
+    fn demands(&self, now: Now) -> RecordRequirements {
         let topic = &self.config().topic;
         let timestamps = match topic.message_timestamp_type {
             TimestampType::LogAppendTime => None,
@@ -59,7 +59,7 @@ impl Log {
                 Some(first..=now.wall.0.saturating_add(topic.message_timestamp_after_max_ms))
             }
         };
-        Demands { keyed: self.config().compacts(), timestamps }
+        RecordRequirements { keyed: self.config().compacts(), timestamps }
     }
 
     /// Rebuilds the batch with consecutive offsets and the topic's compression.
@@ -68,7 +68,7 @@ impl Log {
         claimed: &BatchHeader,
         header: &BatchHeader,
         target: Compression,
-        (mut records, found): (Cow<'_, [u8]>, Survey),
+        (mut records, found): (Cow<'_, [u8]>, RecordSummary),
     ) -> Result<Bytes, ErrorCode> {
         if !found.is_numbered {
             records = number(claimed, &records).into();

@@ -17,7 +17,7 @@ use crate::ids::{
 use crate::message::admin::ConfigResource;
 use crate::message::partition::LeaderRecovery;
 use crate::message::quota::QuotaEntity;
-use crate::metadata::Home;
+use crate::metadata::LocalNode;
 
 /// The cluster metadata. Holders keep it in an `Arc`, so that forked simulations share it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -29,7 +29,7 @@ pub struct Image {
     pub quotas: BTreeMap<QuotaEntity, BTreeMap<Arc<str>, Arc<str>>>,
     pub next_producer_id: ProducerId,
     /// The local process and its static settings. Not part of the cluster state.
-    pub home: Arc<Home>,
+    pub home: Arc<LocalNode>,
     /// The original partition count of each internal topic that has grown. Keys stay in the
     /// original partitions.
     pub shards: BTreeMap<TopicId, i32>,

@@ -18,4 +18,8 @@ pub use apply::Changed;
 pub use codec::Corrupt;
 pub use image::{BrokerImage, Image, PartitionImage, TopicImage};
 pub use record::MetadataRecord;
-pub use settings::{AGREED, Home, config_entry};
+pub use settings::{AGREED, LocalNode, config_entry};
+
+/// Former name of [`LocalNode`].
+#[doc(hidden)]
+pub use LocalNode as Home;

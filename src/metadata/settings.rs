@@ -7,7 +7,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::config::known::{self, Unit, broker_settings};
-use crate::config::{Given, Known, TopicConfig};
+use crate::config::{ExtraSettings, Known, TopicConfig};
 use crate::ids::{NodeId, TopicId, TopicName};
 use crate::message::admin::{
     ConfigDetail, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym,
@@ -19,21 +19,21 @@ pub const AGREED: &str = "min.insync.replicas";
 
 /// The process that holds an image, and its static settings.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Home {
+pub struct LocalNode {
     pub node: NodeId,
-    pub given: Given,
+    pub given: ExtraSettings,
 }
 
-impl Default for Home {
+impl Default for LocalNode {
     fn default() -> Self {
-        Home { node: NodeId::NONE, given: Given::new() }
+        LocalNode { node: NodeId::NONE, given: ExtraSettings::new() }
     }
 }
 
 impl Image {
     /// Returns the image with the static settings of `home` applied.
     #[must_use]
-    pub fn at(mut self, home: &Arc<Home>) -> Image {
+    pub fn at(mut self, home: &Arc<LocalNode>) -> Image {
         if self.home != *home {
             self.home = Arc::clone(home);
             for id in self.names.values().copied().collect::<Vec<_>>() {

@@ -1,7 +1,7 @@
 mod cluster;
+mod randomized;
 mod recovery;
 mod rules;
-mod storm;
 mod table;
 
 use alloc::vec::Vec;

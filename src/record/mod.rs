@@ -16,7 +16,7 @@ mod error;
 mod header;
 mod item;
 pub mod schema;
-mod survey;
+mod summary;
 #[cfg(test)]
 mod tests;
 pub mod varint;
@@ -28,6 +28,14 @@ pub use control::{Control, LeaderChange, leader_change, marker};
 pub use error::BatchError;
 pub use header::{BatchHeader, Compression, HEADER_BYTES, advance_sequence, crc32c, verify};
 pub use item::{Record, RecordHeader, RecordView, Records, check_records, records};
-pub use survey::{Demands, Survey, number, survey};
+pub use summary::{RecordRequirements, RecordSummary, number, survey};
 
 pub(crate) use header::MAGIC_AT;
+
+/// Former name of [`RecordRequirements`].
+#[doc(hidden)]
+pub use RecordRequirements as Demands;
+
+/// Former name of [`RecordSummary`].
+#[doc(hidden)]
+pub use RecordSummary as Survey;

@@ -22,7 +22,7 @@ const NOT_SIMULATED: [&str; 9] = [
 
 /// Names of files and directories that contain tests, or data that only checkers read.
 const TEST_FILES: [&str; 7] =
-    ["tests", "tests.rs", "testing.rs", "table.rs", "fixture.rs", "marks.rs", "journal.rs"];
+    ["tests", "tests.rs", "testing.rs", "table.rs", "fixture.rs", "coverage.rs", "journal.rs"];
 
 /// Returns whether to mutate a file, given its path relative to `src/`.
 pub fn has_file(file: &str) -> bool {

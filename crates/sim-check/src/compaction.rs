@@ -16,7 +16,7 @@ use super::naming;
 use super::partition::Partition;
 use super::server::ShadowName;
 use super::shadow::{ShadowBatch, ShadowLog};
-use super::transaction::Fate;
+use super::transaction::TransactionOutcome;
 use crate::subject::{Detail, detail};
 
 /// The base offset and leader epoch of a batch.
@@ -69,7 +69,7 @@ struct Rules<'a> {
     deleted: Offset,
     /// The offset below which all records are committed.
     committed: Offset,
-    fate: &'a dyn Fn(&ShadowBatch) -> Fate,
+    fate: &'a dyn Fn(&ShadowBatch) -> TransactionOutcome,
     /// Returns whether the tombstones of the batch at this base offset may be removed.
     expired: &'a dyn Fn(Offset) -> bool,
 }
@@ -118,7 +118,10 @@ impl Rules<'_> {
     ) -> Option<String> {
         let header = BatchHeader::parse(&old.bytes).ok()?;
         let fate = (self.fate)(old);
-        if header.is_control() || fate == Fate::Undecided || old.last >= self.committed {
+        if header.is_control()
+            || fate == TransactionOutcome::Undecided
+            || old.last >= self.committed
+        {
             return Some(
                 "removes a transaction marker or an undecided or uncommitted record".into(),
             );
@@ -128,7 +131,7 @@ impl Rules<'_> {
             return Some("changes the offsets or the leader epoch".into());
         }
         let may_be_aborted = header.is_transactional() && old.last < self.deleted;
-        let is_owed = fate == Fate::Visible && !may_be_aborted;
+        let is_owed = fate == TransactionOutcome::Visible && !may_be_aborted;
         let left = kept.map(records_of).unwrap_or_default();
         let mut left = left.iter().peekable();
         for record in records_of(old) {
@@ -156,7 +159,7 @@ impl Rules<'_> {
             }
             let is_data = |header: BatchHeader| !header.is_control();
             if !BatchHeader::parse(&batch.bytes).is_ok_and(is_data)
-                || (self.fate)(batch) != Fate::Visible
+                || (self.fate)(batch) != TransactionOutcome::Visible
             {
                 continue;
             }

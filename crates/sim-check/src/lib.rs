@@ -2,8 +2,8 @@
 //!
 //! The checkers observe every effect of every process and keep shadow state that no process can
 //! see: the contents of each replica's disk, and everything that was ever committed. Every check is
-//! incremental, so all checks run after every event. `docs/reference/output.md` explains the codes: R
-//! (replication), K (metadata quorum), P (producers), T (transactions), G (groups), A and L
+//! incremental, so all checks run after every event. `docs/reference/output.md` explains the codes:
+//! R (replication), K (metadata quorum), P (producers), T (transactions), G (groups), A and L
 //! (applications), J (the Jepsen Kafka anomalies) and D (conformance).
 //!
 //! Observations enter through three modules: `server` (effects of brokers and controllers),
@@ -17,7 +17,6 @@ pub mod codecs;
 mod committed;
 mod compaction;
 mod cycle;
-mod found;
 mod group;
 mod known_issue;
 mod metadata;
@@ -29,6 +28,7 @@ mod payload;
 mod producer;
 mod proposals;
 mod quorum;
+mod readable;
 mod retry;
 mod rule;
 mod server;
@@ -59,19 +59,19 @@ use client::RecordHistory;
 pub use client::{Misplaced, ProducerGuarantees};
 use cycle::Cycles;
 pub use cycle::{Cycle, Dependency, Graph};
-pub use found::Found;
 use group::Groups;
 pub use group::is_fuzz_client;
 pub use known_issue::KnownIssue;
 use partition::{Partition, PartitionContext};
 pub use payload::{RecordId, Tag};
 use quorum::Quorum;
+pub use readable::ReadableRecords;
 pub use rule::rule;
 use server::Server;
 use shadow::ShadowLog;
 pub use subject::{Subject, mentions};
 use transaction::Transactions;
-pub use transaction::{Decision, Fate, TransactionRef};
+pub use transaction::{Decision, TransactionOutcome, TransactionRef};
 
 /// Former name of [`DeliveryGuarantee`].
 #[doc(hidden)]
@@ -88,6 +88,14 @@ pub use ProcessingSpec as Duty;
 /// Former name of [`ProducerGuarantees`].
 #[doc(hidden)]
 pub use ProducerGuarantees as Promises;
+
+/// Former name of [`TransactionOutcome`].
+#[doc(hidden)]
+pub use TransactionOutcome as Fate;
+
+/// Former name of [`ReadableRecords`].
+#[doc(hidden)]
+pub use ReadableRecords as Found;
 
 /// The settings that the checkers need before a run starts.
 #[derive(Clone, Debug)]
@@ -126,7 +134,7 @@ pub struct Checkers {
     names: BTreeSet<TopicName>,
     /// The topics that were deleted.
     removed: BTreeSet<TopicId>,
-    reborn: BTreeMap<TopicId, Birth>,
+    reborn: BTreeMap<TopicId, TopicRecreation>,
     /// The metadata offset at which each topic's `min.insync.replicas` was last raised.
     raised: BTreeMap<TopicId, Offset>,
     /// The partitions for which an operator requested an unclean election.
@@ -144,7 +152,7 @@ pub struct Checkers {
 
 /// When a topic with a previously used name was created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Birth {
+struct TopicRecreation {
     /// The number of the event.
     event: u64,
     /// The offset in the metadata log.

@@ -10,7 +10,7 @@ use seedlog::record;
 use super::checks::Check;
 use super::naming;
 use super::shadow::ShadowBatch;
-use super::{Birth, Checkers};
+use super::{Checkers, TopicRecreation};
 use crate::subject::{Detail, detail};
 
 /// The change that one record made to a partition. A batch may have several: a controller that
@@ -160,7 +160,7 @@ impl Checkers {
             }
             MetadataRecord::Topic { name, id } => {
                 if !self.names.insert(name.clone()) {
-                    self.reborn.insert(*id, Birth { event: self.checks.event(), at });
+                    self.reborn.insert(*id, TopicRecreation { event: self.checks.event(), at });
                 }
             }
             MetadataRecord::RemoveTopic { id } => {

@@ -17,7 +17,7 @@ use super::naming;
 use super::producer::Sessions;
 use super::proposals::Proposals;
 use super::shadow::{Mismatch, RecoveredLog, Replica, ShadowBatch, ShadowLog};
-use super::transaction::{Fate, PartitionTransactions};
+use super::transaction::{PartitionTransactions, TransactionOutcome};
 use crate::subject::{Detail, detail};
 
 /// The checkers' state for one partition.
@@ -203,7 +203,7 @@ impl Partition {
         }
         let is_open = |batch: &&ShadowBatch| {
             let header = BatchHeader::parse(&batch.bytes);
-            header.is_ok_and(|header| view.fate(&header) == Fate::Undecided)
+            header.is_ok_and(|header| view.fate(&header) == TransactionOutcome::Undecided)
         };
         let left = self.committed.holding(self.deleted).find(is_open);
         left.map(|batch| batch.base.max(self.deleted))

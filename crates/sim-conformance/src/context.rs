@@ -24,7 +24,7 @@ pub struct Step<'a> {
     pub is_audit: bool,
     /// The requests that the process began to serve in this step.
     pub begun: Vec<Arc<Request>>,
-    pub answers: Vec<Answer<'a>>,
+    pub answers: Vec<SentResponse<'a>>,
     /// If the input is a response, the request that it belongs to.
     pub asked: Option<Arc<Request>>,
     /// The longest duration among the calls that complete in this step, excluding polls.
@@ -34,7 +34,7 @@ pub struct Step<'a> {
 }
 
 /// A response sent in a step, with its request.
-pub struct Answer<'a> {
+pub struct SentResponse<'a> {
     pub request: Arc<Request>,
     pub response: &'a Response,
     /// The time since the process began to serve the request, or `None` if it began in this step.

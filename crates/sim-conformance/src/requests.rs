@@ -11,7 +11,7 @@ use seedlog::message::{Api, Request};
 use seedlog::op::Op;
 use seedlog::time::{Duration, Instant};
 
-use super::context::{Answer, CheckContext, Step};
+use super::context::{CheckContext, SentResponse, Step};
 use super::stabilization::error_of;
 
 /// The requests that a process has received or sent and that have no response yet.
@@ -30,8 +30,8 @@ pub struct Requests {
     /// The open calls of an admin client. Each call retries with its own backoff.
     admin_calls: BTreeSet<CallId>,
     /// The ids of the requests in the step's `begun` and `answers`.
-    begun: Vec<Turn>,
-    answered: Vec<Turn>,
+    begun: Vec<AttemptId>,
+    answered: Vec<AttemptId>,
     turns: u64,
     /// Whether the broker is flushing its logs to shut down. It then serves no requests, however
     /// long the flush takes.
@@ -40,14 +40,14 @@ pub struct Requests {
 
 /// Identifies one attempt to serve a request. A request that is sent again gets a new id.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Turn(u64);
+pub struct AttemptId(u64);
 
 #[derive(Clone, Default)]
 struct RequestQueue {
     requests: VecDeque<(CorrelationId, Arc<Request>)>,
     /// When the process began to serve the first request.
     since: Instant,
-    turn: Turn,
+    turn: AttemptId,
     /// Whether the first request needs no response.
     is_dropped: bool,
     /// Whether a log was created after the first request began. The request does not wait on that
@@ -73,19 +73,22 @@ impl Requests {
             .filter_map(|(conn, queue)| Some((*conn, &queue.requests.front()?.1)))
     }
 
-    pub fn is_waiting(&self, turn: Turn) -> bool {
+    pub fn is_waiting(&self, turn: AttemptId) -> bool {
         self.queues.values().any(|queue| queue.turn == turn && !queue.requests.is_empty())
     }
 
     /// Returns the requests that the process began to serve in this step.
-    pub fn begun<'a>(&self, step: &'a Step<'_>) -> impl Iterator<Item = (Turn, &'a Arc<Request>)> {
+    pub fn begun<'a>(
+        &self,
+        step: &'a Step<'_>,
+    ) -> impl Iterator<Item = (AttemptId, &'a Arc<Request>)> {
         self.begun.iter().copied().zip(&step.begun)
     }
 
     pub fn answers<'a, 'b>(
         &self,
         step: &'a Step<'b>,
-    ) -> impl Iterator<Item = (Turn, &'a Answer<'b>)> {
+    ) -> impl Iterator<Item = (AttemptId, &'a SentResponse<'b>)> {
         self.answered.iter().copied().zip(&step.answers)
     }
 
@@ -177,7 +180,7 @@ impl Requests {
         let Some(queue) = self.queues.get_mut(&conn) else { return };
         let Some((_, request)) = queue.requests.front() else { return };
         self.turns += 1;
-        (queue.since, queue.turn) = (step.now.mono, Turn(self.turns));
+        (queue.since, queue.turn) = (step.now.mono, AttemptId(self.turns));
         self.begun.push(queue.turn);
         step.begun.push(Arc::clone(request));
     }
@@ -213,7 +216,7 @@ impl Requests {
             let is_new = self.begun.contains(&queue.turn);
             let waited = (!is_new).then(|| step.now.mono.since(queue.since));
             self.answered.push(queue.turn);
-            step.answers.push(Answer { request, response, waited });
+            step.answers.push(SentResponse { request, response, waited });
         }
         (queue.is_dropped, queue.has_new_log) = (false, false);
         self.begin(conn, step);

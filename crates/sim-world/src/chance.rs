@@ -46,7 +46,7 @@ impl Subject {
 
 /// Identifies a decision: its subject, and its one-based number within that subject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Occasion {
+pub struct DecisionId {
     pub subject: Subject,
     pub number: u64,
 }
@@ -60,7 +60,7 @@ pub enum Chance {
 }
 
 /// Decisions by identifier. Messages and closes without a fault are omitted.
-pub type Chances = BTreeMap<Occasion, Chance>;
+pub type Chances = BTreeMap<DecisionId, Chance>;
 
 /// The decisions of a world, if they are recorded or replayed.
 #[derive(Clone, Debug, Default)]
@@ -77,10 +77,10 @@ struct ChanceEntries {
 
 impl ChanceEntries {
     /// Advances to the next decision about `subject`, and returns its recorded outcome, if any.
-    fn next(&mut self, subject: Subject) -> (Occasion, Option<Chance>) {
+    fn next(&mut self, subject: Subject) -> (DecisionId, Option<Chance>) {
         let number = self.counts.entry(subject).or_default();
         *number += 1;
-        let occasion = Occasion { subject, number: *number };
+        let occasion = DecisionId { subject, number: *number };
         let chance = self.recorded.as_ref().and_then(|recorded| recorded.get(&occasion)).cloned();
         self.taken += u64::from(chance.is_some());
         (occasion, chance)
@@ -138,7 +138,7 @@ impl ChanceLog {
     }
 
     /// Returns the random source for one decision.
-    pub(super) fn dice<'a>(&'a mut self, subject: Subject, rng: &'a mut Rng) -> Dice<'a> {
+    pub(super) fn dice<'a>(&'a mut self, subject: Subject, rng: &'a mut Rng) -> DecisionRng<'a> {
         let entry = self.0.as_deref_mut().map(|entries| {
             let (occasion, chance) = entries.next(subject);
             let recorded = match chance {
@@ -147,25 +147,25 @@ impl ChanceLog {
             };
             ChanceEntry { occasion, recorded, entries }
         });
-        Dice { rng, position: 0, entry }
+        DecisionRng { rng, position: 0, entry }
     }
 }
 
 /// The random source of one decision. It draws numbers, or reads them from a recording. If changed
 /// code needs more numbers than were recorded, the rest are drawn.
-pub struct Dice<'a> {
+pub struct DecisionRng<'a> {
     rng: &'a mut Rng,
     position: usize,
     entry: Option<ChanceEntry<'a>>,
 }
 
 struct ChanceEntry<'a> {
-    occasion: Occasion,
+    occasion: DecisionId,
     recorded: Vec<u64>,
     entries: &'a mut ChanceEntries,
 }
 
-impl Dice<'_> {
+impl DecisionRng<'_> {
     fn record_or_replay(&mut self, drawn: u64, highest: u64) -> u64 {
         let Some(ChanceEntry { occasion, recorded, entries }) = &mut self.entry else {
             return drawn;
@@ -182,7 +182,7 @@ impl Dice<'_> {
     }
 }
 
-impl Draw for Dice<'_> {
+impl Draw for DecisionRng<'_> {
     fn next(&mut self) -> u64 {
         let drawn = self.rng.next_u64();
         self.record_or_replay(drawn, u64::MAX)
@@ -220,14 +220,14 @@ impl<N: Node> World<N> {
 
     /// Returns whether a recorded or replayed run has reached this decision.
     #[must_use]
-    pub fn has_met(&self, occasion: Occasion) -> bool {
+    pub fn has_met(&self, occasion: DecisionId) -> bool {
         let count =
             self.chance_log.0.as_ref().and_then(|entries| entries.counts.get(&occasion.subject));
         count.is_some_and(|count| *count >= occasion.number)
     }
 
     /// Returns the random source for a decision of the caller, backed by the caller's stream.
-    pub fn dice<'a>(&'a mut self, subject: Subject, rng: &'a mut Rng) -> Dice<'a> {
+    pub fn dice<'a>(&'a mut self, subject: Subject, rng: &'a mut Rng) -> DecisionRng<'a> {
         self.chance_log.dice(subject, rng)
     }
 }

@@ -58,7 +58,7 @@ use seedlog::op::Op;
 use seedlog::time::{Duration, Instant, Now};
 
 use self::chance::ChanceLog;
-pub use self::chance::{Chance, Chances, Dice, Occasion, Subject};
+pub use self::chance::{Chance, Chances, DecisionId, DecisionRng, Subject};
 pub use self::clock::EPOCH_MS;
 use self::connection::Connections;
 pub use self::crash_point::{CrashPoint, Crashed};
@@ -76,6 +76,14 @@ use self::process::Process;
 use self::queue::Queue;
 pub use self::seed::Seed;
 pub use crate::value::Draw;
+
+/// Former name of [`DecisionId`].
+#[doc(hidden)]
+pub use DecisionId as Occasion;
+
+/// Former name of [`DecisionRng`].
+#[doc(hidden)]
+pub use DecisionRng as Dice;
 
 /// A state machine that a world can start, and restart after a crash.
 pub trait Node: Machine {

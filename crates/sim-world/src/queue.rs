@@ -40,14 +40,14 @@ pub(super) struct Queue<T> {
     /// The following days, indexed modulo [`DAYS`]. `occupied` has a bit for each day with events.
     ring: Vec<List<T>>,
     occupied: u128,
-    far: Far<T>,
+    far: Overflow<T>,
     /// Empty lists of past days, kept for reuse.
     spare: Vec<List<T>>,
 }
 
 /// The events beyond the ring. They stay in their slots, and only their keys move in the heap.
 #[derive(Clone, Debug)]
-struct Far<T> {
+struct Overflow<T> {
     keys: BinaryHeap<FarKey>,
     slots: Vec<Option<T>>,
     free: Vec<usize>,
@@ -77,7 +77,7 @@ impl PartialOrd for FarKey {
     }
 }
 
-impl<T> Far<T> {
+impl<T> Overflow<T> {
     fn push(&mut self, at: u64, item: T) {
         let slot = self.free.pop().unwrap_or_else(|| {
             self.slots.push(None);
@@ -126,7 +126,12 @@ impl<T> Queue<T> {
             order: Vec::new(),
             ring: (0..DAYS).map(|_| Vec::new()).collect(),
             occupied: 0,
-            far: Far { keys: BinaryHeap::new(), slots: Vec::new(), free: Vec::new(), pushes: 0 },
+            far: Overflow {
+                keys: BinaryHeap::new(),
+                slots: Vec::new(),
+                free: Vec::new(),
+                pushes: 0,
+            },
             spare: Vec::new(),
         }
     }

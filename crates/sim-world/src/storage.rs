@@ -8,7 +8,7 @@ use seedlog::message::{Records, Response};
 use seedlog::rng::Rng;
 use seedlog::time::Duration;
 
-use super::chance::{Dice, Subject};
+use super::chance::{DecisionRng, Subject};
 use super::disk::{Disk, DiskFaults};
 use super::event::{Event, IncarnationId};
 use super::fault::Fault;
@@ -79,7 +79,7 @@ impl<N: Node> World<N> {
     pub(super) fn disk_and_dice(
         &mut self,
         process: ProcessId,
-    ) -> (&mut Disk, &DiskFaults, Dice<'_>) {
+    ) -> (&mut Disk, &DiskFaults, DecisionRng<'_>) {
         let moment = if self.has_timed_delays { self.time.as_nanos() } else { 0 };
         let World { processes, disk_faults, delays, chance_log, .. } = self;
         let slot = &mut processes[process.index()];

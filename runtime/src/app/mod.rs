@@ -32,7 +32,7 @@ use crate::disk::Disk;
 use crate::entropy::seed;
 use crate::http;
 use crate::log::warn;
-use crate::mailbox::{Clock, Handle, Mail, Mailbox};
+use crate::mailbox::{Clock, Handle, Mailbox, NodeMessage};
 use crate::metrics::Metrics;
 use crate::node::{Network, Node, View};
 use crate::security::Connectors;
@@ -293,7 +293,7 @@ impl Running {
     pub async fn stop(mut self) {
         for member in &self.members {
             let close = Input::Call { call: CallId(0), op: Arc::new(Op::Close) };
-            let _ = member.mail.send(Mail::Input(close));
+            let _ = member.mail.send(NodeMessage::Input(close));
         }
         let closed = async {
             for member in &mut self.members {
@@ -320,12 +320,14 @@ impl Running {
         tokio::spawn(async move {
             while let Some(mail) = inbox.recv().await {
                 service_topics.refresh().await;
-                if let Mail::Inspect(reply) = mail {
+                if let NodeMessage::Inspect(reply) = mail {
                     let _ = reply.send(status(&members).await);
-                } else if let Mail::Measure(reply) = mail {
+                } else if let NodeMessage::Measure(reply) = mail {
                     let mut all = Metrics::default();
                     for member in &members {
-                        all.absorb(http::ask(member, Mail::Measure).await.unwrap_or_default());
+                        all.absorb(
+                            http::ask(member, NodeMessage::Measure).await.unwrap_or_default(),
+                        );
                     }
                     let help =
                         "Time from a record's first attempt until it is processed, sampled 1 in 16";
@@ -365,7 +367,7 @@ impl Running {
 async fn status(members: &[Handle]) -> (bool, String) {
     let (mut all, mut texts) = (true, Vec::new());
     for member in members {
-        let status = http::ask(member, Mail::Inspect).await;
+        let status = http::ask(member, NodeMessage::Inspect).await;
         let (serves, text) = status.unwrap_or_else(|| (false, "does not answer".to_owned()));
         all &= serves;
         texts.push(text);

@@ -8,7 +8,7 @@ use redis::{Client, Script, ScriptInvocation};
 use seedlog::message::store::{Apply, Change, Fence, StoreRequest, StoreResponse};
 
 use crate::log::warn;
-use crate::store::{Answer, Memory, Store};
+use crate::store::{Memory, Store, StoreFuture};
 
 /// How long a request ID is kept, in seconds. One day is far longer than any client retries.
 const ID_TTL_SECONDS: u64 = 86_400;
@@ -191,7 +191,7 @@ fn token(fence: Option<&Fence>) -> String {
 }
 
 impl Store for Redis {
-    fn ask(&self, request: StoreRequest) -> Answer<'_> {
+    fn ask(&self, request: StoreRequest) -> StoreFuture<'_> {
         Box::pin(self.serve(request))
     }
 }

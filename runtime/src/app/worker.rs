@@ -20,13 +20,13 @@ use crate::metrics::Metrics;
 const SAMPLE_INTERVAL: i64 = 16;
 
 /// The start times of the sampled records that are in progress.
-type Begun = Arc<Mutex<BTreeMap<(TopicName, i32, Offset), Instant>>>;
+type StartTimes = Arc<Mutex<BTreeMap<(TopicName, i32, Offset), Instant>>>;
 
 /// Wraps the user's processor to record start times.
 #[derive(Clone)]
 struct Timed<P> {
     processor: P,
-    begun: Begun,
+    begun: StartTimes,
 }
 
 impl<P: Processor> Processor for Timed<P> {
@@ -75,7 +75,7 @@ impl<P: Processor> Processor for Timed<P> {
 #[derive(Clone)]
 pub struct Worker<P> {
     app: App<Timed<P>>,
-    begun: Begun,
+    begun: StartTimes,
     counters: Counters,
     malformed: u64,
     times: Histogram,
@@ -91,7 +91,7 @@ impl<P: Processor> Worker<P> {
         now: Now,
         out: &mut Effects,
     ) -> Self {
-        let begun = Begun::default();
+        let begun = StartTimes::default();
         let timed = Timed { processor, begun: Arc::clone(&begun) };
         let app = App::start(setup, timed, seed, now, out);
         Worker { app, begun, counters: Counters::default(), malformed: 0, times, ends }

@@ -10,7 +10,7 @@ use super::console::Console;
 use super::error::Error;
 use super::settings::{SettingsArgs, warn_about_ignored};
 use super::terminal::{print, warn_if_slow};
-use crate::cluster::{self, Cluster, Home, Ports};
+use crate::cluster::{self, Cluster, Hosting, Ports};
 use crate::entropy::random_bytes;
 use crate::log::warn;
 use crate::security;
@@ -80,9 +80,9 @@ pub async fn up(args: UpArgs) -> Result<(), Error> {
         }
     };
     let home = if processes {
-        Home::Own { temporary: temporary.is_some(), with_services: services }
+        Hosting::Own { temporary: temporary.is_some(), with_services: services }
     } else {
-        Home::Shared
+        Hosting::Shared
     };
     let data = data.or_else(|| temporary.clone());
     // Liveness checks need the brokers' HTTP endpoints. These use the ports after the services.

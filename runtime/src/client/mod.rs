@@ -18,7 +18,7 @@ use tokio::sync::mpsc;
 
 use crate::disk::Disk;
 use crate::entropy::seed;
-use crate::mailbox::{Clock, Mail, Mailbox};
+use crate::mailbox::{Clock, Mailbox, NodeMessage};
 use crate::metrics::Metrics;
 use crate::node::{Network, Node, View};
 use crate::security::{CLIENT_ID, Connector, Connectors};
@@ -100,7 +100,7 @@ impl Client {
     pub fn send(&mut self, op: Op) {
         let call = CallId(self.calls);
         self.calls += 1;
-        let _ = self.mail.send(Mail::Input(Input::Call { call, op: Arc::new(op) }));
+        let _ = self.mail.send(NodeMessage::Input(Input::Call { call, op: Arc::new(op) }));
     }
 
     pub async fn outcome(&mut self) -> (CallId, Outcome) {
@@ -115,6 +115,6 @@ impl Client {
 
 impl Drop for Client {
     fn drop(&mut self) {
-        let _ = self.mail.send(Mail::Stop);
+        let _ = self.mail.send(NodeMessage::Stop);
     }
 }

@@ -21,7 +21,7 @@ use super::change::Change;
 use super::log::{FoundLog, LogFiles};
 use super::worker::{self, Job};
 use crate::log::warn;
-use crate::mailbox::{Mail, Mailbox};
+use crate::mailbox::{Mailbox, NodeMessage};
 
 /// The version of the layout, stored in the file `format`.
 const FORMAT: &str = "1";
@@ -183,7 +183,7 @@ impl Files {
             let is_damage = error.kind() == io::ErrorKind::Other;
             warn(at(&log.dir)(error));
             if !is_damage {
-                let _ = self.mail().send(Mail::Input(Input::Lost { log: range.log }));
+                let _ = self.mail().send(NodeMessage::Input(Input::Lost { log: range.log }));
             }
             Vec::new()
         })

@@ -43,7 +43,7 @@ pub struct Segment {
 }
 
 /// The contents of a segment at startup.
-pub struct Found {
+pub struct RecoveredSegment {
     /// The summaries of the durable batches.
     pub essences: Bytes,
     /// All bytes after those batches.
@@ -80,7 +80,7 @@ impl Segment {
     }
 
     /// Opens a segment, ignoring the batches below `from`.
-    pub fn open(dir: &Path, base: Offset, from: Offset) -> io::Result<(Segment, Found)> {
+    pub fn open(dir: &Path, base: Offset, from: Offset) -> io::Result<(Segment, RecoveredSegment)> {
         let log = File::options().read(true).write(true).open(dir.join(file_name(base, "log")))?;
         let size = log.metadata()?.len();
         let (known, covered) = BatchIndex::open(&dir.join(file_name(base, "batches")), size)?;
@@ -96,7 +96,7 @@ impl Segment {
             below += if header.base_offset < first { batch.len() } else { 0 };
         }
         let essences = Bytes::copy_from_slice(since(&covered.essences, first));
-        Ok((segment, Found { essences, rest: rest.slice(below..) }))
+        Ok((segment, RecoveredSegment { essences, rest: rest.slice(below..) }))
     }
 
     fn count(&mut self, header: &BatchHeader) {

@@ -24,7 +24,7 @@ use seedlog::time::{Instant, Now, Timestamp};
 use tokio::sync::mpsc;
 
 use super::{Files, Memory};
-use crate::mailbox::{Mail, Mailbox};
+use crate::mailbox::{Mailbox, NodeMessage};
 
 const LOG: LogId = LogId(1);
 
@@ -103,8 +103,8 @@ fn recover(survived: &Survived) -> (Log, Effects) {
     (log, out)
 }
 
-fn fails(mail: &Mail) -> bool {
-    matches!(mail, Mail::Input(Input::Lost { .. } | Input::LostFile { .. }))
+fn fails(mail: &NodeMessage) -> bool {
+    matches!(mail, NodeMessage::Input(Input::Lost { .. } | Input::LostFile { .. }))
 }
 
 /// Returns the stored keys and values by offset.
@@ -126,7 +126,7 @@ struct Bench {
     memory: Memory,
     log: Log,
     mail: Mailbox,
-    inbox: mpsc::UnboundedReceiver<Mail>,
+    inbox: mpsc::UnboundedReceiver<NodeMessage>,
     /// The in-memory results of the loads that the file disk has not finished.
     loading: VecDeque<Arc<[Bytes]>>,
     producer: ProducerId,
@@ -175,9 +175,9 @@ impl Bench {
     }
 
     /// Handles a completion from the disk worker.
-    fn handle(&mut self, mail: Mail) {
+    fn handle(&mut self, mail: NodeMessage) {
         assert!(!fails(&mail), "unexpected disk failure");
-        if let Mail::Input(Input::Loaded { from, batches, .. }) = mail {
+        if let NodeMessage::Input(Input::Loaded { from, batches, .. }) = mail {
             let all = self.loading.pop_front().unwrap();
             assert!(all.starts_with(&batches) && !batches.is_empty());
             let mut out = Effects::new();

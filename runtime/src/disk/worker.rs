@@ -14,7 +14,7 @@ use seedlog::record::batches;
 use super::change::{Change, LogDir};
 use super::log::{Dirty, Stored};
 use crate::log::warn;
-use crate::mailbox::{Mail, Mailbox};
+use crate::mailbox::{Mailbox, NodeMessage};
 
 pub enum Job {
     Flush {
@@ -81,25 +81,25 @@ fn work(queue: &Receiver<Job>) {
         match job {
             Job::Flush { log, upto, dirty, mail } => {
                 let input = flushed(log, &dirty).unwrap_or(Input::Flushed { log, upto });
-                let _ = mail.send(Mail::Input(input));
+                let _ = mail.send(NodeMessage::Input(input));
             }
             // The kernel reports a sync error only once, so it must not be dropped here.
             Job::Settle { log, dirty, mail } => {
                 flushed(log, &dirty)
                     .into_iter()
-                    .for_each(|lost| drop(mail.send(Mail::Input(lost))));
+                    .for_each(|lost| drop(mail.send(NodeMessage::Input(lost))));
             }
             Job::Load { log, from, stored, mail } => {
                 let loaded = stored.map_or_else(|| Ok([].into()), |stored| load(log, &stored));
                 let input = loaded.map(|batches| Input::Loaded { log, from, batches });
-                let _ = mail.send(Mail::Input(input.unwrap_or_else(|lost| lost)));
+                let _ = mail.send(NodeMessage::Input(input.unwrap_or_else(|lost| lost)));
             }
             // The failed save may have held the only other copy of these batches' producer state.
             Job::Change { change: Change::Trim(_), .. } if has_lost_save => {}
             Job::Change { log, dir, place, change, mail } => {
                 if let Err(error) = place.apply(&change) {
                     let lost = lost(log, &dir, "changed", &error);
-                    let _ = mail.send(Mail::Input(lost));
+                    let _ = mail.send(NodeMessage::Input(lost));
                 }
             }
             Job::Save { file, path, value, place, mail } => {
@@ -118,7 +118,7 @@ fn work(queue: &Receiver<Job>) {
                         Input::LostFile { file }
                     }
                 };
-                let _ = mail.send(Mail::Input(input));
+                let _ = mail.send(NodeMessage::Input(input));
             }
             Job::Delete(path) => {
                 let _ = std::fs::remove_file(&path);

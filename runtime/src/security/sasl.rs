@@ -237,7 +237,7 @@ mod tests {
     use super::super::scram::ClientExchange;
     use super::super::scram::tests::credential;
     use super::*;
-    use crate::mailbox::Mail;
+    use crate::mailbox::NodeMessage;
     use seedlog_wire::sasl::{
         decode_authenticate_response, decode_handshake_response, encode_authenticate_request,
         encode_handshake_request,
@@ -248,7 +248,7 @@ mod tests {
         let (mail, mut inbox) = mpsc::unbounded_channel();
         tokio::spawn(async move {
             while let Some(mail) = inbox.recv().await {
-                let Mail::Credential(user, mechanism, response) = mail else { continue };
+                let NodeMessage::Credential(user, mechanism, response) = mail else { continue };
                 let _ = response.send((user == "ann").then(|| credential(mechanism, "right")));
             }
         });

@@ -139,7 +139,7 @@ pub enum Command {
 
 /// The arguments that select one run.
 #[derive(Args, Debug, Clone)]
-pub struct Which {
+pub struct RunSelector {
     /// A scenario file, the name of a built-in scenario (see `sim new`), or `-` for stdin.
     pub scenario: PathBuf,
     /// The seed [default: the scenario's `seed`].
@@ -153,7 +153,7 @@ pub struct Which {
 #[derive(Args, Debug)]
 pub struct RunArgs {
     #[command(flatten)]
-    pub which: Which,
+    pub which: RunSelector,
     /// Print the result as one JSON object.
     #[arg(long)]
     pub json: bool,
@@ -260,7 +260,7 @@ pub struct MergeArgs {
 #[derive(Args, Debug)]
 pub struct CrashesArgs {
     #[command(flatten)]
-    pub which: Which,
+    pub which: RunSelector,
     /// Test only the first N writes, or a range of writes: `100`, `700..800`.
     #[arg(long, value_parser = count_or_range)]
     pub writes: Option<Seeds>,
@@ -281,7 +281,7 @@ pub struct CrashesArgs {
 #[derive(Args, Debug)]
 pub struct TraceArgs {
     #[command(flatten)]
-    pub which: Which,
+    pub which: RunSelector,
     /// The output format.
     #[arg(long, default_value = "text")]
     pub format: TraceFormat,
@@ -381,7 +381,7 @@ pub struct ReplayArgs {
 pub struct ShrinkArgs {
     /// The run. The scenario may also be a file written by `sim run --record`.
     #[command(flatten)]
-    pub which: Which,
+    pub which: RunSelector,
     /// The time limit for the search, such as `60s` or `5m`.
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = duration)]
     pub budget: Duration,
@@ -402,7 +402,7 @@ pub struct ShrinkArgs {
 pub struct ExplainArgs {
     /// The run. The scenario may also be a file written by `sim run --record`.
     #[command(flatten)]
-    pub which: Which,
+    pub which: RunSelector,
     /// Write a self-contained HTML page, which works offline.
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
@@ -420,7 +420,7 @@ pub struct ExplainArgs {
 #[derive(Args, Debug)]
 pub struct ForkArgs {
     #[command(flatten)]
-    pub which: Which,
+    pub which: RunSelector,
     /// Fork before this event.
     #[arg(long, value_name = "EVENT", value_parser = number, required_unless_present = "when")]
     #[arg(default_value_t = 0, conflicts_with = "when")]

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use seedlog::config::known;
 pub use seedlog_sim_run::execute::*;
 
-use super::cli::{RunArgs, Which};
+use super::cli::{RunArgs, RunSelector};
 use super::print;
 use super::progress::Simulated;
 use crate::run::Run;
@@ -21,7 +21,7 @@ use crate::scenario::text::read_file;
 ///
 /// # Errors
 /// Returns a one-line message for the user.
-pub fn load(which: &Which) -> Result<(Arc<Scenario>, u64), String> {
+pub fn load(which: &RunSelector) -> Result<(Arc<Scenario>, u64), String> {
     load_file(&which.scenario, &which.set, which.seed)
 }
 

@@ -9,7 +9,7 @@ use indicatif::ProgressBar;
 use super::cli::{ForkArgs, Seeds};
 use super::progress::{INTERRUPTED, bar, catch_ctrl_c, is_interrupted};
 use super::{execute, parallel, print, sweep};
-use crate::run::{Phase, Recording, Report, Run, Spare, Verdict, shell_word};
+use crate::run::{Phase, Recording, Report, Run, SuppressedFaults, Verdict, shell_word};
 use crate::scenario::script::condition::condition;
 use crate::world::Seed;
 
@@ -32,7 +32,7 @@ pub fn command(args: &ForkArgs) -> Result<u8, String> {
     }
     advance(&mut run, args)?;
     if args.no_more_faults {
-        run = run.spared(Spare::Rest);
+        run = run.spared(SuppressedFaults::Rest);
     }
     if let Some(time) = args.lasts {
         run.heal_within(time);

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::cli::{ReportArgs, Which};
+use super::cli::{ReportArgs, RunSelector};
 use super::shrink::{self, ENOUGH, PROOF};
 use super::{execute, parallel, print, sweep};
 use crate::run::{Report, Size};
@@ -137,7 +137,7 @@ fn found_as(report: &Report) -> String {
 /// Generates the table of the minimal reproductions that `sim shrink` produced for the zoo.
 fn repros(folder: &Path) -> Result<String, String> {
     let rows = rows(folder, |path| {
-        let which = Which { scenario: path.into(), seed: None, set: Vec::new() };
+        let which = RunSelector { scenario: path.into(), seed: None, set: Vec::new() };
         let recording = shrink::whole(&which)?;
         let (report, size) = shrink::measure(&recording);
         let scenario = Arc::new(recording.scenario().map_err(|error| error.to_string())?);

@@ -1,6 +1,6 @@
 //! [`Simulation`]: runs a scenario with your own processors, feeds and invariants in a `#[test]`.
 
-mod again;
+mod reproduce;
 #[cfg(test)]
 mod tests;
 
@@ -21,7 +21,7 @@ use crate::scenario::Scenario;
 use seedlog_sim_run::execute::{around, finish, trace};
 use seedlog_sim_run::print::{out as print_out, report as print_report};
 
-use again::{again, env_var};
+use reproduce::{again, env_var};
 
 /// A scenario together with your own processors, feeds and invariants. See
 /// `docs/how-to/test-a-processor.md`.

@@ -1,6 +1,6 @@
 //! Tests [`Simulation`] with correct and incorrect user code.
 
-mod own;
+mod custom_processors;
 
 use seedlog::client::app::Context;
 use seedlog::client::app::tickets::Tickets;
@@ -9,7 +9,7 @@ use seedlog::op::ConsumedRecord;
 
 use std::path::Path;
 
-use super::again::command;
+use super::reproduce::command;
 use super::*;
 use crate::app::keyed;
 
@@ -102,8 +102,8 @@ fn a_setup_that_would_test_nothing_is_rejected() {
              tested; set kind = \"clerk\" in one, or remove this call"
         )
     };
-    let promise = || lost().promise("clerk", |_| Vec::new());
-    assert_eq!(why(|| drop(promise().run(7))), unnamed("expect_output", "app"));
+    let expecting = || lost().expect_output("clerk", |_| Vec::new());
+    assert_eq!(why(|| drop(expecting().run(7))), unnamed("expect_output", "app"));
     assert_eq!(why(|| lost().processor("clerk", |_| Lost).check(7..8)), unnamed("app", "app"));
     assert_eq!(why(|| lost().key("clerk", "queue").check(7..8)), unnamed("key", "app"));
     assert_eq!(why(|| lost().feed("clerk", Clocked).check(7..8)), unnamed("feed", "feed"));
@@ -123,7 +123,7 @@ fn a_run_with_an_idle_application_is_undecided() {
             .replace("[[feed]]", "[[topics]]\nname = \"other\"\n[[feed]]")
             .replace("topic = \"in\"", &format!("topic = {topic:?}"));
         std::fs::write(&path, text).expect("the temporary directory is writable");
-        simulation.processor("idle", |_| Does(|_, context| context.ack())).run(7)
+        simulation.processor("idle", |_| FnProcessor(|_, context| context.ack())).run(7)
     };
     let why = "application idle processed nothing: its input in is empty";
     let idle = fed("other", "leaders >= 1");
@@ -136,9 +136,9 @@ fn a_run_with_an_idle_application_is_undecided() {
 
 /// A processor that calls a function.
 #[derive(Clone)]
-struct Does(fn(&ConsumedRecord, &mut Context<'_>));
+struct FnProcessor(fn(&ConsumedRecord, &mut Context<'_>));
 
-impl Processor for Does {
+impl Processor for FnProcessor {
     fn process(&mut self, record: &ConsumedRecord, context: &mut Context<'_>) {
         (self.0)(record, context);
     }
@@ -169,7 +169,7 @@ fn copying(delivery: &str, does: fn(&ConsumedRecord, &mut Context<'_>)) -> Simul
     let path = std::env::temp_dir().join(name);
     std::fs::write(&path, text).expect("the temporary directory is writable");
     Simulation::of(&path)
-        .processor("mine", move |_| Does(does))
+        .processor("mine", move |_| FnProcessor(does))
         .expect_output("mine", |record| vec![SendRecord { topic: "".into(), ..copied(record) }])
 }
 
@@ -210,7 +210,7 @@ fn expected_output_is_checked_according_to_the_delivery_mode() {
 fn a_commit_past_unprocessed_records_is_found_without_expected_output() {
     let wrong = copying("at-least-once", |_, _| {}).set("defects=commit-then-process");
     let wrong = Simulation { registry: Registry::built_in(), ..wrong }
-        .processor("mine", |_| Does(|record, context| context.emit(copied(record))));
+        .processor("mine", |_| FnProcessor(|record, context| context.emit(copied(record))));
     let report = wrong.first_failure(0..10).expect("a crash occurs between commit and processing");
     assert_eq!(report.broken(), ["A1"], "{report:?}");
     let detail = &report.findings[0].detail;

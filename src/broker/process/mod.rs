@@ -27,7 +27,7 @@ use crate::broker::recovery::{RecoveredLogs, last_clean_epoch};
 use crate::broker::shutdown::Shutdown;
 use crate::broker::transaction::{self, Transactions, WaitingMarkers};
 use crate::broker::{BrokerSetup, controller_channel, lookup};
-use crate::channel::Turns;
+use crate::channel::RequestQueues;
 use crate::coordinator::group::GroupCoordinator;
 use crate::coordinator::transaction::TransactionCoordinator;
 use crate::error::ErrorCode;
@@ -35,7 +35,7 @@ use crate::format;
 use crate::ids::{BrokerEpoch, CallId, ConnId, LogId, Offset, PartitionId, TopicName, Uuid};
 use crate::machine::{Effect, Effects, FileKey, Input, Machine, Survived};
 use crate::message::raft::ReplicaKey;
-use crate::metadata::{Home, Image};
+use crate::metadata::{Image, LocalNode};
 use crate::op::{Op, Outcome};
 use crate::raft::Raft;
 use crate::record::Codecs;
@@ -60,7 +60,7 @@ enum Timer {
 /// A Kafka broker as a deterministic state machine.
 #[derive(Clone, Debug)]
 pub struct Broker {
-    turns: Turns,
+    turns: RequestQueues,
     raft: Raft,
     node: Node,
     errands: ControllerRequests,
@@ -126,7 +126,7 @@ impl Broker {
         timers.set(Timer::Checkpoint, now.mono + every);
         let every = setup.broker.log_retention_check_interval;
         timers.set(Timer::Retention, now.mono + every);
-        let home = Home { node: server.node, given: setup.broker.others.clone() };
+        let home = LocalNode { node: server.node, given: setup.broker.others.clone() };
         let node = Node {
             setup: Arc::clone(setup),
             codecs: None,
@@ -135,7 +135,7 @@ impl Broker {
             metadata: Metadata::new(home),
         };
         let mut broker = Broker {
-            turns: Turns::default(),
+            turns: RequestQueues::default(),
             raft,
             node,
             errands: ControllerRequests::new(),

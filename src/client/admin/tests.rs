@@ -3,7 +3,7 @@
 use alloc::vec;
 
 use super::*;
-use crate::client::testing::{Asked as Sent, Script, endpoint, secs};
+use crate::client::testing::{PendingRequest as Sent, Script, endpoint, secs};
 use crate::ids::{LeaderEpoch, Offset, TopicRef};
 use crate::message::admin::{DeleteTopicsRequest, DeleteTopicsResponse, DeletedTopic};
 use crate::message::coordinator::{FindCoordinatorResponse, FoundCoordinator};

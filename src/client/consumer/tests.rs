@@ -13,7 +13,7 @@ use bytes::Bytes;
 
 use super::*;
 use crate::client::testing::{
-    Asked as Sent, Script, endpoint, metadata, ms, secs, topic_ref, with_topic,
+    PendingRequest as Sent, Script, endpoint, metadata, ms, secs, topic_ref, with_topic,
 };
 use crate::config::{IsolationLevel, OffsetReset};
 use crate::defect::Defect;

@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::*;
-use crate::client::testing::{Asked, Script, endpoint, ms, secs, topic_ref};
+use crate::client::testing::{PendingRequest, Script, endpoint, ms, secs, topic_ref};
 use crate::ids::{LeaderEpoch, NodeId, Offset};
 use crate::message::produce::{ProduceResponse, ProducedPartition};
 use crate::message::{Request, Response};
@@ -69,7 +69,7 @@ fn to_partition(partition: i32, value: &'static str) -> Op {
 
 /// Returns the partition, producer epoch, base sequence and record count of each batch in a Produce
 /// request.
-fn batches(asked: &Asked) -> Vec<(i32, i16, i32, i32)> {
+fn batches(asked: &PendingRequest) -> Vec<(i32, i16, i32, i32)> {
     let Request::Produce(request) = &*asked.request else { panic!("{:?}", asked.request) };
     let batch = |partition: &crate::message::produce::ProducePartition| {
         let [bytes] = partition.records.chunks() else { panic!("expected one batch") };
@@ -107,7 +107,7 @@ fn sent(offset: i64) -> Outcome {
 }
 
 /// Sends one record in a batch of its own.
-fn send_alone(script: &mut Script<Producer>, call: u64) -> Asked {
+fn send_alone(script: &mut Script<Producer>, call: u64) -> PendingRequest {
     script.call(call, record("x"));
     script.pass(ms(5));
     script.machine.check();
@@ -190,7 +190,7 @@ fn small_sequence_range_limits_the_batch_size() {
 #[test]
 fn five_requests_are_in_flight_and_numbered_without_a_gap() {
     let mut script = known(config());
-    let mut asked: Vec<Asked> = (1..6).map(|call| send_alone(&mut script, call)).collect();
+    let mut asked: Vec<PendingRequest> = (1..6).map(|call| send_alone(&mut script, call)).collect();
     let bases: Vec<i32> = asked.iter().map(|asked| batches(asked)[0].2).collect();
     assert_eq!(bases, [1, 2, 3, 4, 5]);
     script.call(6, record("x"));

@@ -21,7 +21,6 @@ mod embedded;
 mod expire;
 mod fetch;
 mod groups;
-pub mod inside;
 mod log;
 mod offsets;
 mod read;
@@ -30,6 +29,7 @@ mod remove;
 mod response;
 #[cfg(test)]
 pub(crate) mod tests;
+pub mod view;
 mod waiting;
 
 pub use record::reads_back;
@@ -51,6 +51,10 @@ use crate::message::Request;
 use crate::message::coordinator::CoordinatorKind;
 use crate::record::{BatchHeader, Control, Records};
 use crate::time::Instant;
+
+/// Former name of [`view`].
+#[doc(hidden)]
+pub use view as inside;
 
 /// The coordinator of the groups in one partition of `__consumer_offsets`.
 #[derive(Clone, Debug)]

@@ -67,7 +67,7 @@ mod tests {
     {
         Simulation::of(SCENARIO)
             .processor("copier", move |setup| copier(Copier { output: setup.output() }))
-            .promise("copier", |record| {
+            .expect_output("copier", |record| {
                 let (key, value) = (record.key.clone(), record.value.clone());
                 vec![keyed(key.expect("orders have keys"), value.expect("orders have values"))]
             })

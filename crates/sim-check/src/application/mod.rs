@@ -14,7 +14,7 @@ use seedlog::time::Instant;
 
 use super::Checkers;
 use super::shadow::ShadowBatch;
-use super::transaction::Fate;
+use super::transaction::TransactionOutcome;
 pub use invariant::{Invariant, Invariants};
 use pipeline::Pipelines;
 pub use pipeline::{Content, DeliveryGuarantee, Function, Pipeline};
@@ -141,7 +141,7 @@ impl Checkers {
         let mut is_new = false;
         for batch in log.holding(shown).take_while(|batch| batch.base < stable) {
             let Ok(header) = BatchHeader::parse(&batch.bytes) else { continue };
-            if header.is_control() || transactions.fate(id, batch) != Fate::Visible {
+            if header.is_control() || transactions.fate(id, batch) != TransactionOutcome::Visible {
                 continue;
             }
             for record in &records(&batch.bytes).unwrap_or_default() {
@@ -188,7 +188,7 @@ impl Checkers {
         let is_data = |batch: &&ShadowBatch| {
             let header = BatchHeader::parse(&batch.bytes);
             header.is_ok_and(|header| !header.is_control() && header.record_count > 0)
-                && self.transactions.fate(id, batch) == Fate::Visible
+                && self.transactions.fate(id, batch) == TransactionOutcome::Visible
         };
         let mut left = partition.committed.latest().take_while(|it| it.last >= partition.deleted);
         left.find(|batch| batch.last < end && is_data(batch)).map(|batch| batch.last)

@@ -9,7 +9,7 @@ mod membership;
 mod offsets;
 mod requests;
 mod resets;
-mod set_back;
+mod rewinds;
 
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ use membership::Membership;
 use offsets::Offsets;
 use requests::Requests;
 use resets::Resets;
-use set_back::SetBacks;
+use rewinds::Rewinds;
 
 /// The last character of the names that fuzzing clients use. It is a Unicode noncharacter, so it
 /// does not occur in users' names.
@@ -55,7 +55,7 @@ pub struct Groups {
     requests: Requests,
     generations: Generations,
     resets: Resets,
-    set_backs: SetBacks,
+    set_backs: Rewinds,
     sent_offsets: SentOffsets,
 }
 

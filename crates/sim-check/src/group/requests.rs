@@ -18,7 +18,7 @@ use super::super::Checkers;
 use super::super::checks::Check;
 use super::super::naming;
 use super::late::Claim;
-use super::set_back::AskedCommit;
+use super::rewinds::RequestedCommit;
 use crate::subject::{Subject, detail};
 
 /// The number of pending requests that are remembered. The oldest are evicted first.
@@ -143,7 +143,8 @@ impl Checkers {
         }
         for asked in &commit.partitions {
             let Some(topic) = topic_name(&self.image, &asked.topic) else { continue };
-            let commit = AskedCommit { member: Arc::clone(member), number, offset: asked.offset };
+            let commit =
+                RequestedCommit { member: Arc::clone(member), number, offset: asked.offset };
             self.groups.set_backs.asked((Arc::clone(group), (topic, asked.partition)), commit);
         }
     }

@@ -231,12 +231,12 @@ pub fn processed(t: &mut Cluster, offset: i64) {
     t.checkers.client_effect(None, &Effect::Note(Event::Application(Arc::new(note))));
 }
 
-const PROMISES: [DeliveryGuarantee; 3] =
+const GUARANTEES: [DeliveryGuarantee; 3] =
     [DeliveryGuarantee::AtMostOnce, DeliveryGuarantee::AtLeastOnce, DeliveryGuarantee::ExactlyOnce];
 
 #[test]
 fn a1_group_commits_a_record_that_the_processor_never_received() {
-    for promise in PROMISES {
+    for promise in GUARANTEES {
         let mut t = spec(promise, None);
         plain(&mut t, P0, &[1, 2, 3]);
         processed(&mut t, 0);
@@ -251,7 +251,7 @@ fn a1_group_commits_a_record_that_the_processor_never_received() {
 
 #[test]
 fn a1_processor_drops_an_expected_output() {
-    for promise in PROMISES {
+    for promise in GUARANTEES {
         let mut t = spec(promise, same());
         plain(&mut t, P0, &[1, 2, 3]);
         processed(&mut t, 0);
@@ -266,7 +266,7 @@ fn a1_processor_drops_an_expected_output() {
 
 #[test]
 fn a2_a_processor_that_emits_twice() {
-    for promise in PROMISES {
+    for promise in GUARANTEES {
         let mut t = spec(promise, same());
         plain(&mut t, P0, &[1, 2]);
         plain(&mut t, COPIES, &[1, 2]);
@@ -279,7 +279,7 @@ fn a2_a_processor_that_emits_twice() {
 
 #[test]
 fn a2_processor_emits_an_unexpected_output() {
-    for promise in PROMISES {
+    for promise in GUARANTEES {
         let mut t = spec(promise, same());
         plain(&mut t, P0, &[1]);
         plain(&mut t, COPIES, &[9]);
@@ -320,7 +320,7 @@ fn a2_equal_outputs_are_expected_once_per_input() {
 
 #[test]
 fn a2_at_most_once_nothing_is_processed_twice() {
-    for promise in PROMISES {
+    for promise in GUARANTEES {
         let mut t = spec(promise, None);
         plain(&mut t, P0, &[1]);
         processed(&mut t, 0);

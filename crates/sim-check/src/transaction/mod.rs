@@ -39,7 +39,7 @@ use super::shadow::{ShadowBatch, ShadowLog};
 use crate::subject::{Detail, detail};
 pub use client::{Decision, TransactionRef};
 use coordinator::Committed;
-pub use view::{Closed, Fate, PartitionTransactions};
+pub use view::{Closed, PartitionTransactions, TransactionOutcome};
 
 /// How long coordinators may take to find each other and the partition leaders when there are no
 /// faults.
@@ -108,10 +108,10 @@ impl Transactions {
 
     /// Returns the fate of a batch's records.
     #[must_use]
-    pub fn fate(&self, id: PartitionId, batch: &ShadowBatch) -> Fate {
-        let Some(view) = self.views.get(&id) else { return Fate::Visible };
+    pub fn fate(&self, id: PartitionId, batch: &ShadowBatch) -> TransactionOutcome {
+        let Some(view) = self.views.get(&id) else { return TransactionOutcome::Visible };
         let header = BatchHeader::parse(&batch.bytes);
-        header.map_or(Fate::Visible, |header| view.fate(&header))
+        header.map_or(TransactionOutcome::Visible, |header| view.fate(&header))
     }
 
     /// Returns whether consumers with this isolation level should receive a batch's records.
@@ -119,7 +119,7 @@ impl Transactions {
     pub fn is_readable(&self, id: PartitionId, batch: &ShadowBatch, by: IsolationLevel) -> bool {
         match by {
             IsolationLevel::ReadUncommitted => true,
-            IsolationLevel::ReadCommitted => self.fate(id, batch) == Fate::Visible,
+            IsolationLevel::ReadCommitted => self.fate(id, batch) == TransactionOutcome::Visible,
         }
     }
 
@@ -138,11 +138,11 @@ impl Transactions {
             return;
         }
         let fate = view.fate(&header);
-        checks.expect(Check::NoAbortedRead, fate == Fate::Visible, || {
+        checks.expect(Check::NoAbortedRead, fate == TransactionOutcome::Visible, || {
             let what = match fate {
-                Fate::Visible => "committed",
-                Fate::Aborted => "aborted",
-                Fate::Undecided => "still open",
+                TransactionOutcome::Visible => "committed",
+                TransactionOutcome::Aborted => "aborted",
+                TransactionOutcome::Undecided => "still open",
             };
             detail!(
                 [consumer(consumer), at(id, offset)],

@@ -13,7 +13,7 @@ use super::super::shadow::ShadowBatch;
 
 /// The transaction outcome of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum TransactionOutcome {
     Visible,
     Aborted,
     /// The record's transaction is still open.
@@ -101,18 +101,18 @@ impl PartitionTransactions {
 
     /// Returns the fate of a batch's records.
     #[must_use]
-    pub fn fate(&self, header: &BatchHeader) -> Fate {
+    pub fn fate(&self, header: &BatchHeader) -> TransactionOutcome {
         if !header.is_transactional() {
-            return Fate::Visible;
+            return TransactionOutcome::Visible;
         }
         let (producer, offset) = (header.producer_id, header.base_offset);
         if self.open.get(&producer).is_some_and(|open| open.first <= offset) {
-            return Fate::Undecided;
+            return TransactionOutcome::Undecided;
         }
         let before = self.aborted.range((producer, Offset(i64::MIN))..=(producer, offset));
         match before.last() {
-            Some((_, marker)) if *marker >= offset => Fate::Aborted,
-            Some(_) | None => Fate::Visible,
+            Some((_, marker)) if *marker >= offset => TransactionOutcome::Aborted,
+            Some(_) | None => TransactionOutcome::Visible,
         }
     }
 

@@ -17,7 +17,7 @@ use seedlog_sim_world::{NetworkFaults, ProcessId, Seed, World, WorldConfig};
 
 use super::{Process, Setup};
 use crate::app::HostSetup;
-use crate::scenario::script::{Names, NodeExpr, ProcessSet, Role, Who};
+use crate::scenario::script::{Names, NodeExpr, ProcessName, ProcessSet, Role};
 use crate::scenario::{CONTROLLER_BASE, Scenario};
 
 /// The number of processes of each role. It determines the id and name of every process.
@@ -92,12 +92,12 @@ impl Cluster {
     }
 
     #[must_use]
-    pub fn process(&self, who: Who) -> ProcessId {
+    pub fn process(&self, who: ProcessName) -> ProcessId {
         ProcessId(self.base(who.role) + who.number - 1)
     }
 
     #[must_use]
-    pub fn who(&self, process: ProcessId) -> Who {
+    pub fn who(&self, process: ProcessId) -> ProcessName {
         let mut number = process.0;
         for role in [
             Role::Broker,
@@ -110,11 +110,11 @@ impl Cluster {
         ] {
             let count = self.count(role);
             if number < count {
-                return Who { role, number: number + 1 };
+                return ProcessName { role, number: number + 1 };
             }
             number -= count;
         }
-        Who { role: Role::App, number: number + 1 }
+        ProcessName { role: Role::App, number: number + 1 }
     }
 
     /// Returns the script expression for a process.
@@ -179,8 +179,8 @@ impl Cluster {
     pub fn of_node(&self, node: NodeId) -> Option<ProcessId> {
         let number = |id: i32| u32::try_from(id).ok().filter(|number| *number > 0);
         let who = match number(node.0 - CONTROLLER_BASE) {
-            Some(number) => Who { role: Role::Controller, number },
-            None => Who { role: Role::Broker, number: number(node.0)? },
+            Some(number) => ProcessName { role: Role::Controller, number },
+            None => ProcessName { role: Role::Broker, number: number(node.0)? },
         };
         (who.number <= self.count(who.role)).then(|| self.process(who))
     }
@@ -295,7 +295,7 @@ fn setup(scenario: &Scenario, cluster: &Cluster, seed: Seed, process: ProcessId)
 }
 
 /// Returns the settings of a producer, which may use the transaction protocol before KIP-890.
-fn producer(scenario: &Scenario, who: Who) -> ProducerConfig {
+fn producer(scenario: &Scenario, who: ProcessName) -> ProducerConfig {
     let mut config = scenario.producer.clone();
     if scenario.transactions.as_ref().is_some_and(|transactions| who.number <= transactions.old) {
         config.transaction_protocol = TransactionVersion::V1;
@@ -304,13 +304,13 @@ fn producer(scenario: &Scenario, who: Who) -> ProducerConfig {
 }
 
 /// Returns the transactional id of a producer, if it has one.
-fn transactional_id(scenario: &Scenario, who: Who) -> Option<Arc<str>> {
+fn transactional_id(scenario: &Scenario, who: ProcessName) -> Option<Arc<str>> {
     let transactions = scenario.transactions.as_ref()?;
     if who.role == Role::Producer { transactions.id(who.number - 1) } else { None }
 }
 
 /// Returns the settings of a consumer, including a member-specific group protocol.
-fn consumer(scenario: &Scenario, who: Who) -> ConsumerConfig {
+fn consumer(scenario: &Scenario, who: ProcessName) -> ConsumerConfig {
     let mut config = scenario.consumer.clone();
     let group = scenario.group.as_ref().filter(|group| who.number <= group.members);
     if let Some(protocol) = group.and_then(|group| group.protocol(who.number - 1)) {
@@ -320,7 +320,7 @@ fn consumer(scenario: &Scenario, who: Who) -> ConsumerConfig {
 }
 
 /// Returns the group of a consumer, if it is a member.
-fn group(scenario: &Scenario, who: Who) -> Option<GroupSetup> {
+fn group(scenario: &Scenario, who: ProcessName) -> Option<GroupSetup> {
     let group = scenario.group.as_ref().filter(|group| who.number <= group.members)?;
     let instance = group.instance(who.number - 1, &who.to_string());
     Some(GroupSetup { id: Arc::clone(&group.id), instance, assignor: scenario.assignor })

@@ -16,7 +16,7 @@ use super::faults::FaultSource;
 use super::group::GroupWork;
 use super::phases::Phases;
 use super::require::{Limit, Requirement};
-use super::script::{Role, Step, Who};
+use super::script::{ProcessName, Role, Step};
 use super::servers::Servers;
 use super::topics::Topic;
 use super::transactions::TransactionSettings;
@@ -97,7 +97,7 @@ impl Scenario {
 
     /// Returns the `[[app]]` (or the store) that a process runs, and its one-based instance number.
     #[must_use]
-    pub fn cast(&self, who: Who) -> Option<(&Arc<AppTable>, u32)> {
+    pub fn cast(&self, who: ProcessName) -> Option<(&Arc<AppTable>, u32)> {
         if who.role == Role::Store {
             return Some((self.store.as_ref()?, who.number));
         }

@@ -10,9 +10,9 @@ use seedlog::message::error_response::error_of;
 use seedlog::message::{Request, Response};
 use seedlog::time::{Duration, Instant};
 
-use crate::context::{Answer, CheckContext, Step};
+use crate::context::{CheckContext, SentResponse, Step};
 use crate::quorum::closed;
-use crate::requests::{Requests, Turn};
+use crate::requests::{AttemptId, Requests};
 
 /// The backoff between two attempts.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
@@ -32,7 +32,7 @@ pub struct Forwards {
 
 #[derive(Clone)]
 struct Waiting {
-    turn: Turn,
+    turn: AttemptId,
     request: Arc<Request>,
     until: Instant,
     attempts: Attempts,
@@ -154,7 +154,7 @@ impl Forwards {
 
     /// Processes a controller response. Returns it if it completes a forwarded request, which means
     /// that the broker must not retry.
-    fn on_response<'a>(&mut self, step: &Step<'a>) -> Option<(Turn, &'a Response)> {
+    fn on_response<'a>(&mut self, step: &Step<'a>) -> Option<(AttemptId, &'a Response)> {
         let Input::Response { conn, correlation, response } = step.input else { return None };
         let (is_meant, now) = (|id| id == (*conn, *correlation), step.now.mono);
         if self.block.ends(is_meant, now)
@@ -173,7 +173,7 @@ impl Forwards {
 
     /// Returns whether a response has an unused id from the block. Coordinators also take ids, so
     /// there may be gaps.
-    fn gives_id(&mut self, answer: &Answer<'_>) -> bool {
+    fn gives_id(&mut self, answer: &SentResponse<'_>) -> bool {
         let Response::InitProducerId(reply) = answer.response else { return false };
         let is_new = (self.ids.0..self.ids.1).contains(&reply.producer_id);
         self.ids.0 = self.ids.0.max(ProducerId(reply.producer_id.0 + 1));

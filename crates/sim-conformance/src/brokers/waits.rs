@@ -7,12 +7,12 @@ use seedlog::time::{Duration, Instant};
 use super::StepView;
 use crate::context::CheckContext;
 use crate::liveness::check_no_response_after_close;
-use crate::requests::Turn;
+use crate::requests::AttemptId;
 
 #[derive(Clone, Default)]
 pub struct Waits {
     /// The requests that rarely reach their timeout, each with its deadline.
-    timed: Vec<(Turn, Instant)>,
+    timed: Vec<(AttemptId, Instant)>,
 }
 
 impl Waits {

@@ -29,13 +29,13 @@ struct Topic {
     id: TopicId,
     /// Whether the last metadata response had an error for the topic.
     is_missing: bool,
-    partitions: Vec<Led>,
+    partitions: Vec<KnownLeaders>,
     /// The range of partition counts in all responses so far.
     counts: RangeInclusive<usize>,
 }
 
 #[derive(Clone)]
-struct Led {
+struct KnownLeaders {
     /// The newest epoch that the client has certainly seen.
     epoch: LeaderEpoch,
     /// The leaders reported to the client for this epoch and later ones.
@@ -148,7 +148,9 @@ impl Leaders {
         if std::mem::replace(&mut topic.id, info.id) != info.id {
             topic.partitions.clear();
         }
-        topic.partitions.resize(count, Led { epoch: LeaderEpoch::NONE, reported: Vec::new() });
+        topic
+            .partitions
+            .resize(count, KnownLeaders { epoch: LeaderEpoch::NONE, reported: Vec::new() });
         for (led, info) in topic.partitions.iter_mut().zip(&info.partitions) {
             if info.leader_epoch >= led.epoch {
                 led.epoch = info.leader_epoch;
@@ -223,7 +225,7 @@ impl Leaders {
     /// Returns whether the client's metadata has all brokers, and a leader for each partition of
     /// its topics.
     pub fn is_complete(&self, turn: &ClientContext<'_, '_>) -> bool {
-        let has_leader = |led: &Led| {
+        let has_leader = |led: &KnownLeaders| {
             led.reported.iter().any(|(epoch, node)| *epoch == led.epoch && self.knows(*node))
         };
         // A lagging broker may have omitted a new partition for which records are waiting.
@@ -259,11 +261,11 @@ impl Leaders {
         self.led(partition)?.reported.iter().map(|(epoch, _)| *epoch).max()
     }
 
-    fn led(&self, (topic, partition): &Partition) -> Option<&Led> {
+    fn led(&self, (topic, partition): &Partition) -> Option<&KnownLeaders> {
         self.topics.get(topic)?.partitions.get(usize::try_from(*partition).ok()?)
     }
 
-    fn led_mut(&mut self, (topic, partition): &Partition) -> Option<&mut Led> {
+    fn led_mut(&mut self, (topic, partition): &Partition) -> Option<&mut KnownLeaders> {
         let topic = self.topics.get_mut(topic).filter(|topic| !topic.is_missing)?;
         topic.partitions.get_mut(usize::try_from(*partition).ok()?)
     }

@@ -36,7 +36,7 @@ use seedlog::time::Instant;
 use seedlog_sim_cluster::app::AppTable;
 use seedlog_sim_cluster::cluster::Process;
 use seedlog_sim_cluster::cluster::fuzz::{self, Operator};
-use seedlog_sim_cluster::scenario::script::{Role, Who};
+use seedlog_sim_cluster::scenario::script::{ProcessName, Role};
 
 use self::admin::Admin;
 use self::application::Application;
@@ -119,7 +119,7 @@ impl Clients {
     pub fn step(
         &mut self,
         step: &Step<'_>,
-        (who, machine): (Who, &Process),
+        (who, machine): (ProcessName, &Process),
         calls: &Calls,
         cx: &mut CheckContext<'_>,
     ) {

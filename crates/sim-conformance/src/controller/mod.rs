@@ -22,7 +22,7 @@ use self::brokers::Sessions;
 use self::periodic::{Due, PeriodicTasks};
 use super::context::{CheckContext, Step};
 use super::operators::{self, Errors};
-use super::requests::{Requests, Turn};
+use super::requests::{AttemptId, Requests};
 
 #[derive(Clone, Default)]
 pub struct ControllerModel {
@@ -41,7 +41,7 @@ struct Term {
     sessions: Sessions,
     periodic: PeriodicTasks,
     /// The expected responses to pending requests.
-    expected_responses: Vec<(Turn, ExpectedResponse)>,
+    expected_responses: Vec<(AttemptId, ExpectedResponse)>,
 }
 
 /// An expected response.

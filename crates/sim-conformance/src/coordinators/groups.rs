@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use seedlog::coordinator::group::GroupCoordinator;
-use seedlog::coordinator::group::inside::{Inside, Timer, Waiting};
+use seedlog::coordinator::group::view::{CoordinatorView, Timer, Waiting};
 use seedlog::coordinator::{Coordinator as _, Requester};
 use seedlog::error::ErrorCode;
 use seedlog::ids::{LeaderEpoch, Offset, TopicId};
@@ -109,7 +109,12 @@ impl GroupShard {
     }
 
     /// Checks that the offsets of a deleted topic are deleted too.
-    fn follow_topics(&mut self, turn: ShardStep<'_>, after: Inside<'_>, cx: &mut CheckContext<'_>) {
+    fn follow_topics(
+        &mut self,
+        turn: ShardStep<'_>,
+        after: CoordinatorView<'_>,
+        cx: &mut CheckContext<'_>,
+    ) {
         let (image, node) = (turn.broker.image(), turn.context().node);
         let mut known = std::mem::replace(&mut self.topics, topics(turn));
         known.retain(|topic| !image.topics.contains_key(topic));
@@ -141,7 +146,7 @@ fn topics(turn: ShardStep<'_>) -> Vec<TopicId> {
 
 fn check_prediction(
     turn: ShardStep<'_>,
-    (before, after): (Inside<'_>, Inside<'_>),
+    (before, after): (CoordinatorView<'_>, CoordinatorView<'_>),
     has_changed: bool,
     cx: &mut CheckContext<'_>,
 ) {
@@ -188,8 +193,8 @@ fn check_prediction(
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other requests do not change a group")]
 fn asked<'a>(
     turn: ShardStep<'a>,
-    before: Inside<'_>,
-    after: Inside<'a>,
+    before: CoordinatorView<'_>,
+    after: CoordinatorView<'a>,
 ) -> Option<ServedRequest<'a>> {
     let mut waiting = after.waiting.iter().filter(|(key, _)| !before.waiting.contains_key(key));
     let waiting = || {
@@ -224,7 +229,10 @@ fn asked<'a>(
 
 /// Returns the TxnOffsetCommit that got its response immediately after verification. Its record may
 /// advance the high watermark, and so release the responses to earlier requests.
-fn verified_commit<'a>(turn: ShardStep<'a>, before: Inside<'_>) -> Option<ServedRequest<'a>> {
+fn verified_commit<'a>(
+    turn: ShardStep<'a>,
+    before: CoordinatorView<'_>,
+) -> Option<ServedRequest<'a>> {
     let has_waited = |client: Requester| {
         before.waiting.values().any(|it| matches!(it, Waiting::Answer { to, .. } if *to == client))
     };

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use seedlog::coordinator::group::inside::{ClassicGroup, Group, Inside, Kind, State, Waiting};
+use seedlog::coordinator::group::view::{
+    ClassicGroup, CoordinatorView, Group, Kind, State, Waiting,
+};
 
 use super::model::subscription;
 
@@ -10,9 +12,9 @@ use super::model::subscription;
 /// It is given only if the group cannot have changed after this step's records.
 pub fn difference(
     name: &Arc<str>,
-    live: Inside<'_>,
-    replayed: Inside<'_>,
-    was: Option<Inside<'_>>,
+    live: CoordinatorView<'_>,
+    replayed: CoordinatorView<'_>,
+    was: Option<CoordinatorView<'_>>,
 ) -> Option<&'static str> {
     let none = Arc::<Group>::default();
     let (own, read) = (live.groups.get(name), replayed.groups.get(name));
@@ -33,7 +35,7 @@ pub fn difference(
 }
 
 /// Returns a classic group as its record must store it.
-fn stored(name: &Arc<str>, group: &ClassicGroup, live: Inside<'_>) -> ClassicGroup {
+fn stored(name: &Arc<str>, group: &ClassicGroup, live: CoordinatorView<'_>) -> ClassicGroup {
     let parts = live.waiting.values().find_map(|waiting| match waiting {
         Waiting::Assigned { group: its, generation, assignments } => {
             (its == name && *generation == group.generation).then_some(assignments)

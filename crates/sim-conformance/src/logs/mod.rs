@@ -4,7 +4,6 @@
 mod cleaner;
 mod copying;
 mod flushes;
-mod found;
 mod history;
 mod model;
 #[cfg(test)]
@@ -14,6 +13,7 @@ mod probe;
 mod restart;
 mod retention;
 mod sessions;
+mod startup;
 mod walk;
 
 use std::collections::BTreeMap;
@@ -28,9 +28,9 @@ use seedlog::replica::Replica;
 use seedlog::time::{Duration, Timestamp};
 
 use self::copying::Exchange;
-pub use self::found::StartupCheckpoints;
 use self::history::History;
 use self::modeled::ModeledReplica;
+pub use self::startup::StartupCheckpoints;
 use super::context::{CheckContext, Step};
 use super::responses::{replica, replica_of};
 

@@ -15,9 +15,9 @@ use seedlog_sim_check::Checkers;
 use seedlog_sim_cluster::cluster::Process;
 use seedlog_sim_world::{Disk, ProcessId, World};
 
-use super::found::StartupCheckpoints;
 use super::history::History;
 use super::modeled::ModeledReplica;
+use super::startup::StartupCheckpoints;
 use super::{Logs, cleaner, walk};
 use crate::context::CheckContext;
 use crate::replicas::is_registered;

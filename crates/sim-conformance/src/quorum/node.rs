@@ -16,7 +16,7 @@ use super::links::{Links, SentRequest};
 use super::storage::Storage;
 use super::{StepView, is_role_change, serving};
 use crate::context::CheckContext;
-use crate::requests::Turn;
+use crate::requests::AttemptId;
 
 /// The reference model of a node.
 #[derive(Clone)]
@@ -33,7 +33,7 @@ pub struct Node {
     /// The other voters, as far as elections have revealed them.
     pub voters: BTreeSet<ReplicaKey>,
     /// The expected responses.
-    expected_responses: Vec<(Turn, Response)>,
+    expected_responses: Vec<(AttemptId, Response)>,
 }
 
 impl Node {
@@ -165,7 +165,7 @@ impl Node {
     )]
     fn is_asked(
         &mut self,
-        turn: Turn,
+        turn: AttemptId,
         request: &Request,
         at: StepView<'_>,
         cx: &mut CheckContext<'_>,

@@ -19,7 +19,7 @@ use seedlog::message::produce::ProduceRequest;
 use seedlog::message::{Request, Response};
 use seedlog::replica::Replica;
 
-use super::context::{Answer, CheckContext, Step};
+use super::context::{CheckContext, SentResponse, Step};
 use super::requests::Requests;
 use super::stabilization::error_of;
 
@@ -159,8 +159,8 @@ fn has_to_wait(request: &Request, broker: &Broker) -> bool {
     }
 }
 
-fn judge(answer: &Answer<'_>, broker: &Broker, cx: &mut CheckContext<'_>) {
-    let Answer { request, response, waited } = answer;
+fn judge(answer: &SentResponse<'_>, broker: &Broker, cx: &mut CheckContext<'_>) {
+    let SentResponse { request, response, waited } = answer;
     match (&**request, response) {
         (Request::Fetch(asked), Response::Fetch(reply)) => {
             fetch::judge(asked, reply, *waited, broker, cx)

@@ -9,7 +9,7 @@ use seedlog_sim_world::{Lifecycle, ProcessId};
 
 /// Why a process was unavailable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Away {
+pub enum AbsenceCause {
     Crashed,
     PowerLost,
     Stopped,
@@ -17,15 +17,15 @@ pub enum Away {
     CutOff,
 }
 
-impl Away {
+impl AbsenceCause {
     /// Returns the kind of outage that a lifecycle change starts, if any.
     #[must_use]
     pub const fn of(change: Lifecycle) -> Option<Self> {
         match change {
-            Lifecycle::Crashed => Some(Away::Crashed),
-            Lifecycle::PowerLost => Some(Away::PowerLost),
-            Lifecycle::Halted => Some(Away::Stopped),
-            Lifecycle::Paused => Some(Away::Paused),
+            Lifecycle::Crashed => Some(AbsenceCause::Crashed),
+            Lifecycle::PowerLost => Some(AbsenceCause::PowerLost),
+            Lifecycle::Halted => Some(AbsenceCause::Stopped),
+            Lifecycle::Paused => Some(AbsenceCause::Paused),
             Lifecycle::Started | Lifecycle::Resumed | Lifecycle::Wiped => None,
         }
     }
@@ -33,11 +33,11 @@ impl Away {
     /// Returns the verb phrase that follows the process name.
     const fn words(self) -> &'static str {
         match self {
-            Away::Crashed => "crashed",
-            Away::PowerLost => "lost power",
-            Away::Stopped => "was stopped",
-            Away::Paused => "was paused",
-            Away::CutOff => "was partitioned from the network",
+            AbsenceCause::Crashed => "crashed",
+            AbsenceCause::PowerLost => "lost power",
+            AbsenceCause::Stopped => "was stopped",
+            AbsenceCause::Paused => "was paused",
+            AbsenceCause::CutOff => "was partitioned from the network",
         }
     }
 }
@@ -47,7 +47,7 @@ impl Away {
 pub struct Absence {
     pub who: ProcessId,
     name: Arc<str>,
-    how: Away,
+    how: AbsenceCause,
     pub from: Instant,
     /// `None` while the outage lasts.
     pub to: Option<Instant>,
@@ -84,7 +84,7 @@ const REMEMBERED: usize = 1 << 12;
 const MOMENT: Duration = Duration::from_secs(1);
 
 impl Absences {
-    pub fn begins(&mut self, who: ProcessId, name: &Arc<str>, how: Away, now: Instant) {
+    pub fn begins(&mut self, who: ProcessId, name: &Arc<str>, how: AbsenceCause, now: Instant) {
         if self.0.len() == REMEMBERED {
             self.0.pop_front();
         }
@@ -94,7 +94,7 @@ impl Absences {
     /// Ends a process's network isolation if `was_cut_off` is set, and its other outages otherwise.
     pub fn ends(&mut self, who: ProcessId, was_cut_off: bool, now: Instant) {
         for absence in self.0.iter_mut().rev().filter(|absence| absence.who == who) {
-            if absence.to.is_none() && (absence.how == Away::CutOff) == was_cut_off {
+            if absence.to.is_none() && (absence.how == AbsenceCause::CutOff) == was_cut_off {
                 absence.to = Some(now);
             }
         }
@@ -103,7 +103,7 @@ impl Absences {
     /// Ends all network isolations.
     pub fn all_connected(&mut self, now: Instant) {
         for absence in &mut self.0 {
-            if absence.how == Away::CutOff && absence.to.is_none() {
+            if absence.how == AbsenceCause::CutOff && absence.to.is_none() {
                 absence.to = Some(now);
             }
         }
@@ -155,7 +155,7 @@ impl Absences {
     pub fn ended(&self, during: (Instant, Instant), is_one: impl Fn(ProcessId) -> bool) -> usize {
         let counts = |absence: &&Absence| {
             let in_time = absence.from + MOMENT >= during.0 && absence.from <= during.1;
-            let is_end = !matches!(absence.how, Away::Paused | Away::CutOff);
+            let is_end = !matches!(absence.how, AbsenceCause::Paused | AbsenceCause::CutOff);
             in_time && is_end && is_one(absence.who)
         };
         self.0.iter().filter(counts).count()
@@ -167,7 +167,7 @@ impl Absences {
         from: Instant,
         is_one: impl Fn(ProcessId) -> bool,
     ) -> Option<&Absence> {
-        let mut lost = self.0.iter().filter(|absence| absence.how == Away::PowerLost);
+        let mut lost = self.0.iter().filter(|absence| absence.how == AbsenceCause::PowerLost);
         lost.find(|absence| absence.from >= from && is_one(absence.who))
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use seedlog::config::ConsumerConfig;
 use seedlog::ids::{Offset, PartitionId};
 use seedlog::time::{Duration, Instant};
-use seedlog_sim_check::{Checkers, Found};
+use seedlog_sim_check::{Checkers, ReadableRecords};
 use seedlog_sim_cluster::scenario::Scenario;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_world::ProcessId;
@@ -63,7 +63,7 @@ impl DeliveryReport {
             let found = end.checkers.found(self.id(place)?)?;
             Some((place.clone(), found))
         });
-        let found: BTreeMap<TopicPartition, Found> = found.collect();
+        let found: BTreeMap<TopicPartition, ReadableRecords> = found.collect();
         let mut statements = self.lost(end, &found);
         statements.extend(self.given_up(end));
         statements.extend(self.skipped(end, &found));

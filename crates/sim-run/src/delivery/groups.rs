@@ -6,7 +6,7 @@ use std::sync::Arc;
 use seedlog::config::IsolationLevel;
 use seedlog::ids::{Offset, TopicName};
 use seedlog::time::{Duration, Instant};
-use seedlog_sim_check::{Fate, Found};
+use seedlog_sim_check::{ReadableRecords, TransactionOutcome};
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_cluster::scenario::{CommitPosition, GroupWork};
 
@@ -38,7 +38,7 @@ impl DeliveryReport {
     pub(super) fn skipped(
         &self,
         end: &EndOfRun<'_>,
-        found: &BTreeMap<TopicPartition, Found>,
+        found: &BTreeMap<TopicPartition, ReadableRecords>,
     ) -> Vec<Statement> {
         let mut statements = Vec::new();
         let is_compacted = |id, offset| end.checkers.is_compacted(id, offset);
@@ -138,10 +138,10 @@ impl DeliveryReport {
 }
 
 /// Returns whether consumers can read a record with their `isolation.level`.
-pub(super) fn is_there(end: &EndOfRun<'_>, found: &Found, acked: &Acked) -> bool {
+pub(super) fn is_there(end: &EndOfRun<'_>, found: &ReadableRecords, acked: &Acked) -> bool {
     match found.fate(acked.offset, acked.tag) {
-        Some(Fate::Visible) => true,
-        Some(Fate::Aborted | Fate::Undecided) => {
+        Some(TransactionOutcome::Visible) => true,
+        Some(TransactionOutcome::Aborted | TransactionOutcome::Undecided) => {
             end.scenario.consumer.isolation_level == IsolationLevel::ReadUncommitted
         }
         None => false,

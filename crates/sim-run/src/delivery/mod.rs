@@ -12,11 +12,11 @@
 mod absences;
 mod end;
 mod groups;
+mod latency;
 mod readers;
 mod records;
 mod standalone;
 mod statement;
-mod stretch;
 #[cfg(test)]
 mod tests;
 mod transactions;
@@ -39,19 +39,19 @@ use seedlog_sim_cluster::scenario::Scenario;
 use seedlog_sim_cluster::scenario::script::Role;
 use seedlog_sim_world::{EPOCH_MS, Lifecycle, ProcessId};
 
-use crate::workload::{ClientEvent, Fed, Sent};
+use crate::workload::{ClientEvent, FeedSend, Sent};
 
 /// Former name of [`DeliveryReport`].
 #[doc(hidden)]
 pub use DeliveryReport as Account;
 pub use end::{EndOfRun, Shared};
+pub use latency::Percentiles;
 pub use statement::{Statement, broken};
-pub use stretch::Percentiles;
 
-use absences::{Absences, Away};
+use absences::{AbsenceCause, Absences};
+use latency::Latency;
 use readers::{Group, ReprocessCause};
 use standalone::StandaloneConsumer;
-use stretch::Latency;
 use transactions::LongTransactions;
 use written::{Acked, Written};
 
@@ -200,7 +200,7 @@ impl DeliveryReport {
                 let Some(by) = by.and_then(|by| self.producers.get(by)).cloned() else { return };
                 self.sent(&by, (topic, (*record).into()), outcome, (*since, now));
             }
-            ClientEvent::Fed(Fed { by, topic, tag, outcome, since }) => {
+            ClientEvent::Fed(FeedSend { by, topic, tag, outcome, since }) => {
                 self.sent(by, (topic, *tag), outcome, (*since, now));
             }
             ClientEvent::Polled { consumer, records } => {
@@ -342,7 +342,7 @@ impl DeliveryReport {
         now: Instant,
     ) {
         let standalone = self.standalone.iter_mut().find(|it| it.process == process);
-        let Some(away) = Away::of(change) else {
+        let Some(away) = AbsenceCause::of(change) else {
             if change != Lifecycle::Wiped {
                 self.absences.ends(process, false, now);
                 standalone.into_iter().for_each(|it| it.started(now));
@@ -350,7 +350,7 @@ impl DeliveryReport {
             return;
         };
         self.absences.begins(process, name, away, now);
-        if away == Away::Paused {
+        if away == AbsenceCause::Paused {
             return;
         }
         self.written.gone(name);
@@ -364,7 +364,7 @@ impl DeliveryReport {
     /// Records that a process was isolated from all others, or was reconnected.
     pub fn cut_off(&mut self, who: (ProcessId, &Arc<str>), is_cut: bool, now: Instant) {
         match is_cut {
-            true => self.absences.begins(who.0, who.1, Away::CutOff, now),
+            true => self.absences.begins(who.0, who.1, AbsenceCause::CutOff, now),
             false => self.absences.ends(who.0, true, now),
         }
     }

@@ -11,7 +11,7 @@ use seedlog::time::{Duration, Instant};
 use seedlog_sim_check::Tag;
 use seedlog_sim_world::ProcessId;
 
-use super::stretch::{Latency, Stretch};
+use super::latency::{Latency, LongestStall};
 use super::written::{Acked, Written};
 use super::{ByPartition, TopicPartition};
 
@@ -52,7 +52,7 @@ pub struct GroupPosition {
     done: VecDeque<u32>,
     last: Instant,
     /// The longest interval in which records were available but none was read.
-    waited: Stretch,
+    waited: LongestStall,
     owner: Option<Owner>,
     /// When the partition was first assigned to a member.
     pub taken: Option<Instant>,
@@ -141,7 +141,7 @@ impl GroupPosition {
 
     /// Returns the longest wait, including an ongoing one for a record that is unread since `left`.
     #[must_use]
-    pub fn longest(&self, left: Option<Instant>, now: Instant) -> Stretch {
+    pub fn longest(&self, left: Option<Instant>, now: Instant) -> LongestStall {
         let mut longest = self.waited;
         if let Some(since) = left {
             longest.waited(since.max(self.last), now);

@@ -6,7 +6,7 @@ use seedlog::config::{AcksSetting, ProducerConfig, SequenceRestart};
 use seedlog::error::ErrorCode;
 use seedlog::ids::{Offset, PartitionId, TopicName};
 use seedlog::time::{Duration, Instant};
-use seedlog_sim_check::{Found, Misplaced};
+use seedlog_sim_check::{Misplaced, ReadableRecords};
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 
 use super::waits::Reason;
@@ -25,7 +25,7 @@ impl DeliveryReport {
     pub(super) fn lost(
         &self,
         end: &EndOfRun<'_>,
-        found: &BTreeMap<TopicPartition, Found>,
+        found: &BTreeMap<TopicPartition, ReadableRecords>,
     ) -> Vec<Statement> {
         let mut topics: BTreeMap<&TopicName, Vec<LostRecords>> = BTreeMap::new();
         for (place, part) in &self.written.parts {
@@ -113,7 +113,7 @@ impl DeliveryReport {
     fn lost_without_acks(
         &self,
         end: &EndOfRun<'_>,
-        found: &BTreeMap<TopicPartition, Found>,
+        found: &BTreeMap<TopicPartition, ReadableRecords>,
     ) -> Option<Statement> {
         if end.scenario.producer.acks != AcksSetting::None
             || found.values().any(|found| found.start > Offset::ZERO)
@@ -258,7 +258,7 @@ impl DeliveryReport {
 /// compacted.
 fn gone(
     part: &WrittenPartition,
-    found: &Found,
+    found: &ReadableRecords,
     is_compacted: impl Fn(Offset) -> bool,
 ) -> Vec<Acked> {
     let is_gone = |acked: &&Acked| {

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use seedlog::ids::Offset;
 use seedlog::op::ConsumedRecord;
 use seedlog::time::Instant;
-use seedlog_sim_check::Found;
+use seedlog_sim_check::ReadableRecords;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_world::ProcessId;
 
 use super::groups::is_there;
-use super::stretch::{Latency, Stretch};
+use super::latency::{Latency, LongestStall};
 use super::written::Written;
 use super::{ByPartition, DeliveryReport, EndOfRun, Statement, TopicPartition, counted};
 
@@ -24,7 +24,7 @@ pub struct StandaloneConsumer {
     up: Option<Instant>,
     /// The longest interval in which it read none of a partition's available records, and the
     /// partition.
-    longest: Option<(Stretch, TopicPartition)>,
+    longest: Option<(LongestStall, TopicPartition)>,
     /// The time from the creation of a record until the consumer gets it.
     pub latency: Latency,
     /// The highest position that it has reached in each partition, across restarts.
@@ -80,7 +80,7 @@ impl StandaloneConsumer {
             }
             *furthest = (*furthest).max(last.offset.next());
             let part = self.parts.entry(place.clone()).or_default();
-            let wait = Stretch { from: since.max(part.last).min(now), to: now };
+            let wait = LongestStall { from: since.max(part.last).min(now), to: now };
             *part = Position { next: last.offset + 1, last: now };
             keep_longest(&mut self.longest, wait, &place);
         }
@@ -113,13 +113,13 @@ impl StandaloneConsumer {
         places: impl Iterator<Item = &'a TopicPartition>,
         left: impl Fn(&TopicPartition, Offset) -> Option<Instant>,
         now: Instant,
-    ) -> Option<(Stretch, TopicPartition)> {
+    ) -> Option<(LongestStall, TopicPartition)> {
         let mut longest = self.longest.clone();
         let Some(up) = self.up else { return longest };
         for place in places {
             let part = self.parts.get(place).copied().unwrap_or_default();
             if let Some(since) = left(place, part.next) {
-                let wait = Stretch { from: since.max(part.last).max(up).min(now), to: now };
+                let wait = LongestStall { from: since.max(part.last).max(up).min(now), to: now };
                 keep_longest(&mut longest, wait, place);
             }
         }
@@ -133,7 +133,7 @@ impl DeliveryReport {
     pub(super) fn without_offsets(
         &self,
         end: &EndOfRun<'_>,
-        found: &BTreeMap<TopicPartition, Found>,
+        found: &BTreeMap<TopicPartition, ReadableRecords>,
     ) -> Vec<Statement> {
         let left_out = |(place, from, to): &(TopicPartition, Offset, Offset)| {
             let (part, found) = (self.written.parts.get(place)?, found.get(place)?);
@@ -174,8 +174,8 @@ impl DeliveryReport {
 }
 
 fn keep_longest(
-    longest: &mut Option<(Stretch, TopicPartition)>,
-    wait: Stretch,
+    longest: &mut Option<(LongestStall, TopicPartition)>,
+    wait: LongestStall,
     place: &TopicPartition,
 ) {
     if longest.as_ref().is_none_or(|(longest, _)| longest.length() < wait.length()) {

@@ -6,15 +6,15 @@ use seedlog::config::{GroupProtocol, IsolationLevel};
 use seedlog::coordinator::kind_of;
 use seedlog::ids::PartitionId;
 use seedlog::time::{Duration, Instant};
-use seedlog_sim_check::Found;
+use seedlog_sim_check::ReadableRecords;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_world::ProcessId;
 use seedlog_sim_world::value::print_duration;
 
 use super::absences::Absence;
 use super::groups::{is_there, removed};
+use super::latency::LongestStall;
 use super::readers::{Group, GroupPosition, ReprocessCause};
-use super::stretch::Stretch;
 use super::{DeliveryReport, EndOfRun, Statement, TopicPartition, at, ms, seconds};
 
 /// Shorter waits are not reported, unless a `blocked` claim sets a lower limit.
@@ -29,7 +29,7 @@ impl DeliveryReport {
     pub(super) fn blocked(
         &self,
         end: &EndOfRun<'_>,
-        found: &BTreeMap<TopicPartition, Found>,
+        found: &BTreeMap<TopicPartition, ReadableRecords>,
     ) -> Vec<Statement> {
         let least = end.least.min(LONG);
         let mut statements = Vec::new();
@@ -82,7 +82,7 @@ impl DeliveryReport {
     fn unread(
         &self,
         end: &EndOfRun<'_>,
-        found: &BTreeMap<TopicPartition, Found>,
+        found: &BTreeMap<TopicPartition, ReadableRecords>,
         least: Duration,
     ) -> Option<Statement> {
         let left = |place: &TopicPartition, next| {
@@ -114,7 +114,7 @@ impl DeliveryReport {
         &self,
         end: &EndOfRun<'_>,
         place: &TopicPartition,
-        wait: Stretch,
+        wait: LongestStall,
     ) -> Option<Reason> {
         if end.scenario.consumer.isolation_level != IsolationLevel::ReadCommitted {
             return None;
@@ -168,7 +168,7 @@ impl DeliveryReport {
     }
 
     /// Explains a wait by server outages or, if there were none, by the network.
-    fn absent(&self, end: &EndOfRun<'_>, wait: Stretch) -> String {
+    fn absent(&self, end: &EndOfRun<'_>, wait: LongestStall) -> String {
         let away = self.absences.all_during((wait.from, wait.to), end.is_server);
         match away.is_empty() {
             true if end.network => "the network lost or delayed messages".into(),
@@ -185,7 +185,12 @@ impl DeliveryReport {
         leaders.iter().rfind(|(since, _)| *since <= when).map(|(_, process)| *process)
     }
 
-    fn why_unwritten(&self, end: &EndOfRun<'_>, place: &TopicPartition, wait: Stretch) -> Reason {
+    fn why_unwritten(
+        &self,
+        end: &EndOfRun<'_>,
+        place: &TopicPartition,
+        wait: LongestStall,
+    ) -> Reason {
         let id = self.id(place);
         let leader = id.and_then(|id| self.leader_at(id, wait.from));
         let replicas = id.map(end.replicas).unwrap_or_default();
@@ -230,7 +235,7 @@ impl DeliveryReport {
     }
 
     /// Returns whether another broker became leader during the first half of the wait.
-    fn led_within(&self, id: Option<PartitionId>, gone: &Absence, wait: Stretch) -> bool {
+    fn led_within(&self, id: Option<PartitionId>, gone: &Absence, wait: LongestStall) -> bool {
         let leaders = id.and_then(|id| self.leaders.get(&id));
         let middle = wait.from + wait.length() / 2;
         let mut leaders = leaders.into_iter().flatten();
@@ -243,7 +248,7 @@ impl DeliveryReport {
         end: &EndOfRun<'_>,
         (name, group): (&str, &Group),
         place: &TopicPartition,
-        wait: Stretch,
+        wait: LongestStall,
     ) -> Reason {
         let during = (wait.from, wait.to);
         if let Some(reason) = self.why_uncommitted_data(end, place, wait) {
@@ -273,7 +278,7 @@ impl DeliveryReport {
     }
 
     /// Explains a wait by membership changes that lasted for at least half of it.
-    fn why_unstable(&self, group: &Group, wait: Stretch) -> Option<Reason> {
+    fn why_unstable(&self, group: &Group, wait: LongestStall) -> Option<Reason> {
         if group.since.is_some_and(|since| since < wait.from + wait.length() / 2) {
             return None;
         }
@@ -294,7 +299,7 @@ impl DeliveryReport {
         end: &EndOfRun<'_>,
         group_id: &str,
         reader: &GroupPosition,
-        wait: Stretch,
+        wait: LongestStall,
     ) -> Option<Reason> {
         let change = reader.change.as_ref().filter(|change| change.how == ReprocessCause::Crash)?;
         let (who, when) = (&change.who, at(change.at));
@@ -325,7 +330,7 @@ impl DeliveryReport {
         &self,
         end: &EndOfRun<'_>,
         (group_id, group): (&str, &Group),
-        wait: Stretch,
+        wait: LongestStall,
     ) -> Option<Reason> {
         let is_member = |who| self.is_member(group, who);
         let times = self.absences.ended((wait.from, wait.to), is_member);
@@ -340,7 +345,7 @@ impl DeliveryReport {
     }
 
     /// Explains a wait by any outage of the group's members.
-    fn why_without(&self, group: &Group, wait: Stretch) -> Option<Reason> {
+    fn why_without(&self, group: &Group, wait: LongestStall) -> Option<Reason> {
         let is_member = |who| self.is_member(group, who);
         let away = self.absences.all_during((wait.from, wait.to), is_member);
         (!away.is_empty()).then(|| (describe_all(&away), String::new()))
@@ -381,7 +386,7 @@ fn session(end: &EndOfRun<'_>, group: &str) -> (&'static str, Duration) {
 
 /// Explains a wait by members that were repeatedly removed, so that others restarted at the same
 /// records.
-fn why_again(end: &EndOfRun<'_>, group: &Group, wait: Stretch) -> Option<Reason> {
+fn why_again(end: &EndOfRun<'_>, group: &Group, wait: LongestStall) -> Option<Reason> {
     let times = group.removals.range(wait.from..=wait.to).count();
     let (why, cure) = removed(end);
     let why = format!("members were removed from the group {times} times in that period: {why}");
@@ -394,7 +399,7 @@ fn why_held(
     end: &EndOfRun<'_>,
     group: &Group,
     reader: Option<&GroupPosition>,
-    wait: Stretch,
+    wait: LongestStall,
 ) -> Option<Reason> {
     let others = group.since.is_some_and(|since| since <= wait.from + MARGIN);
     let taken = reader.and_then(|reader| reader.taken);
@@ -430,7 +435,7 @@ fn why_slow(end: &EndOfRun<'_>, group_id: &str) -> Option<Reason> {
 }
 
 fn waited(
-    wait: Stretch,
+    wait: LongestStall,
     what: &str,
     (topic, group): (Option<&std::sync::Arc<str>>, Option<&std::sync::Arc<str>>),
     (why, cure): Reason,

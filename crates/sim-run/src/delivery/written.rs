@@ -8,7 +8,7 @@ use seedlog::ids::{Offset, TopicName};
 use seedlog::time::{Duration, Instant, millis};
 use seedlog_sim_check::Tag;
 
-use super::stretch::{Latency, Stretch};
+use super::latency::{Latency, LongestStall};
 use super::{ByPartition, TopicPartition};
 
 /// An acknowledged record.
@@ -27,7 +27,7 @@ pub struct WrittenPartition {
     pub acked: VecDeque<Acked>,
     last: Instant,
     /// The longest interval in which sends to the partition were pending and none was acknowledged.
-    pub waited: Stretch,
+    pub waited: LongestStall,
 }
 
 /// One producer or feed.
@@ -37,7 +37,7 @@ pub struct Sender {
     /// The start of the current series of failed sends.
     failing: Option<Instant>,
     /// The longest interval in which its sends were pending and none was acknowledged.
-    waited: Stretch,
+    waited: LongestStall,
     /// The number of failed sends, and how many of them may have been written.
     pub given_up: (u64, u64),
     /// The error of the last failed send, and how long that send took.
@@ -111,7 +111,7 @@ impl Written {
 impl Sender {
     /// Returns the longest wait, including an ongoing one for a send that is pending since `open`.
     #[must_use]
-    pub fn longest(&self, open: Option<Instant>, now: Instant) -> Stretch {
+    pub fn longest(&self, open: Option<Instant>, now: Instant) -> LongestStall {
         let mut longest = self.waited;
         let open = open.map(|since| since.max(self.last));
         if let Some(from) = self.failing.into_iter().chain(open).min() {

@@ -5,8 +5,8 @@ use seedlog::time::millis;
 use seedlog_sim_check::Decision;
 use seedlog_sim_cluster::cluster::Timer;
 use seedlog_sim_cluster::scenario::script::{
-    Action, ClockAct, LinkAct, MessageHold, NodeExpr, Number, ProcessAct, ProcessSet, Role, Step,
-    TransactAct, Unflushed, Who,
+    Action, ClockAct, LinkAct, MessageHold, NodeExpr, Number, ProcessAct, ProcessName, ProcessSet,
+    Role, Step, TransactAct, Unflushed,
 };
 use seedlog_sim_world::{Fault, PowerLoss, ProcessId};
 
@@ -74,7 +74,7 @@ impl Run {
 
     fn transact(&mut self, producer: usize, act: TransactAct) {
         let number = u32::try_from(producer + 1).expect("the producer number fits u32");
-        let node = NodeExpr::Who(Who { role: Role::Producer, number });
+        let node = NodeExpr::Who(ProcessName { role: Role::Producer, number });
         self.decided(&Action::Transact(act, node));
     }
 

@@ -13,7 +13,7 @@ pub struct Size {
 
 /// The faults to suppress. Repairs and client operations still happen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Spare {
+pub enum SuppressedFaults {
     #[default]
     Nothing,
     /// The fault with this index, counted from 0.
@@ -25,7 +25,7 @@ pub enum Spare {
 /// Counts actions, and suppresses the selected faults.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ActionFilter {
-    pub spare: Spare,
+    pub spare: SuppressedFaults,
     /// The number of faults so far, including suppressed ones.
     pub faults: usize,
     /// The number of client operations other than sends, which producers count themselves.
@@ -42,7 +42,8 @@ impl ActionFilter {
         if action.doing() != ActionClass::Fault {
             return true;
         }
-        let is_spared = self.spare == Spare::Rest || self.spare == Spare::One(self.faults);
+        let is_spared = self.spare == SuppressedFaults::Rest
+            || self.spare == SuppressedFaults::One(self.faults);
         self.faults += 1;
         self.has_spared |= is_spared;
         !is_spared

@@ -14,12 +14,12 @@ use seedlog::machine::{Effect, Input};
 use seedlog::op::{Outcome, SendRecord};
 use seedlog_sim_check::{RecordId, Subject};
 use seedlog_sim_cluster::cluster::Process;
-use seedlog_sim_cluster::scenario::script::{Role, Who};
+use seedlog_sim_cluster::scenario::script::{ProcessName, Role};
 use seedlog_sim_world::{Lifecycle, ProcessId, World};
 
 use super::Finding;
 use super::line::{Line, Moment};
-use super::refused::refused;
+use super::response_error::refused;
 use super::timeline::{Part, moved, offset_committed};
 
 /// The maximum number of lines of each kind. The newest lines are kept.
@@ -135,7 +135,7 @@ impl AppTimeline {
         &mut self,
         world: &World<Process>,
         process: ProcessId,
-        who: Who,
+        who: ProcessName,
         input: &Input,
     ) {
         let Input::Response { response, .. } = input else { return };
@@ -152,7 +152,7 @@ impl AppTimeline {
         &mut self,
         world: &World<Process>,
         process: ProcessId,
-        who: Who,
+        who: ProcessName,
         effects: &[Effect],
     ) {
         let is_app = who.role == Role::App || who.role == Role::Store;

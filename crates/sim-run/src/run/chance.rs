@@ -4,7 +4,7 @@ use seedlog::message::Api;
 use seedlog_sim_cluster::cluster::Cluster;
 use seedlog_sim_cluster::scenario::script::Names;
 use seedlog_sim_world::{
-    Chance, Chances, MessageFaults, MessageKind, Occasion, ProcessId, Subject,
+    Chance, Chances, DecisionId, MessageFaults, MessageKind, ProcessId, Subject,
 };
 
 /// The maximum number of outcomes per line.
@@ -13,7 +13,7 @@ const PER_LINE: usize = 12;
 /// Formats all outcomes, grouped by subject.
 #[must_use]
 pub fn lines(chances: &Chances, cluster: &Cluster) -> Vec<String> {
-    let all: Vec<(&Occasion, &Chance)> = chances.iter().collect();
+    let all: Vec<(&DecisionId, &Chance)> = chances.iter().collect();
     let mut lines = Vec::new();
     for about in all.chunk_by(|(one, _), (other, _)| one.subject == other.subject) {
         let subject = subject(about[0].0.subject, cluster);
@@ -26,7 +26,7 @@ pub fn lines(chances: &Chances, cluster: &Cluster) -> Vec<String> {
     lines
 }
 
-fn one(occasion: &Occasion, chance: &Chance) -> String {
+fn one(occasion: &DecisionId, chance: &Chance) -> String {
     match chance {
         Chance::MessageFaults(trouble) => format!("{} {trouble}", occasion.number),
         Chance::Numbers(numbers) => {
@@ -77,7 +77,7 @@ pub fn parse(line: &str, names: &Names, cluster: &Cluster) -> Option<Chances> {
                 Chance::Numbers(numbers.collect::<Option<Vec<u64>>>()?)
             }
         };
-        Some((Occasion { subject, number: number.parse().ok()? }, chance))
+        Some((DecisionId { subject, number: number.parse().ok()? }, chance))
     };
     list.split(';').map(read).collect()
 }

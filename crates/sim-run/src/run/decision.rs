@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use seedlog::ids::TopicName;
 use seedlog::time::Instant;
-use seedlog_sim_cluster::scenario::script::{Action, NodeExpr, Role, Who};
+use seedlog_sim_cluster::scenario::script::{Action, NodeExpr, ProcessName, Role};
 
 use super::Recording;
 
@@ -56,7 +56,7 @@ impl Decisions {
     pub(super) fn note_send(&mut self, at: Instant, producer: usize, topic: &TopicName) {
         if self.log.is_some() {
             let number = u32::try_from(producer + 1).expect("the producer number fits u32");
-            let node = NodeExpr::Who(Who { role: Role::Producer, number });
+            let node = NodeExpr::Who(ProcessName { role: Role::Producer, number });
             self.note(at, &Action::Send(node, topic.clone(), None, 1));
         }
     }

@@ -9,7 +9,7 @@ use seedlog::time::Duration;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_world::{Fault, ProcessId};
 
-use super::Judge;
+use super::RunView;
 use crate::delivery::{EndOfRun, Shared, Statement};
 
 /// Faults that delay or lose messages.
@@ -27,7 +27,7 @@ const NETWORK: [Fault; 8] = [
 /// The clients that share an ID, and how often one of them was fenced.
 type SharingClients = (Vec<String>, u64);
 
-impl Judge<'_> {
+impl RunView<'_> {
     /// Returns the statements of the delivery report. Empty if the run has no checkers.
     #[must_use]
     pub fn account(&self) -> Vec<Statement> {

@@ -2,8 +2,8 @@
 //!
 //! A run is plain data, so a clone is an independent fork. Three modules can modify all of it: this
 //! one steps through events, `phase` drives boot, faults, healing and drain, and `act` executes
-//! actions. The other modules modify only their own part, or only read ([`Judge`], [`Evaluator`]).
-//! Commands select what is observed through [`Watch`].
+//! actions. The other modules modify only their own part, or only read ([`RunView`],
+//! [`Evaluator`]). Commands select what is observed through [`Watch`].
 
 mod act;
 mod action_filter;
@@ -19,20 +19,20 @@ mod evaluate;
 mod flight;
 mod guarantees;
 mod held;
-mod judge;
 pub mod known_issues;
 mod line;
 mod links;
 mod metadata;
 mod names;
 mod narrate;
+mod outstanding;
 mod phase;
 mod processes;
 mod recording;
 mod recover;
-mod refused;
 mod report;
 mod requests;
+mod response_error;
 mod script;
 #[cfg(test)]
 mod tests;
@@ -61,20 +61,20 @@ pub use AppTimeline as Story;
 #[doc(hidden)]
 pub use Timeline as Chronicle;
 use action_filter::ActionFilter;
-pub use action_filter::{Size, Spare};
+pub use action_filter::{Size, SuppressedFaults};
 pub use app_timeline::AppTimeline;
 pub use decision::Decisions;
 pub use diagram::Diagram;
 use disks::Disks;
 pub use evaluate::Evaluator;
 use held::HeldMessages;
-pub use judge::Judge;
 /// Former name of [`known_issues`].
 #[doc(hidden)]
 pub use known_issues as holes;
 pub use line::{Line, Moment, mentions};
 use links::LinkFaults;
 use metadata::Metadata;
+pub use outstanding::RunView;
 pub use phase::{Phase, TICK};
 use processes::Shutdowns;
 pub use recording::Recording;
@@ -86,6 +86,14 @@ pub use trace::{Format, Trace, shorten};
 #[doc(hidden)]
 pub use watch::Coverage as Marks;
 pub use watch::{Coverage, Watch};
+
+/// Former name of [`SuppressedFaults`].
+#[doc(hidden)]
+pub use SuppressedFaults as Spare;
+
+/// Former name of [`RunView`].
+#[doc(hidden)]
+pub use RunView as Judge;
 
 /// Why a run ended early.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -202,7 +210,7 @@ impl Run {
 
     /// Returns the same run with the selected faults suppressed.
     #[must_use]
-    pub fn spared(mut self, spare: Spare) -> Run {
+    pub fn spared(mut self, spare: SuppressedFaults) -> Run {
         self.action_filter.spare = spare;
         self.spare_messages();
         self
@@ -210,7 +218,7 @@ impl Run {
 
     /// Disables message faults if all remaining faults are suppressed.
     fn spare_messages(&mut self) {
-        if self.action_filter.spare == Spare::Rest {
+        if self.action_filter.spare == SuppressedFaults::Rest {
             self.links.calm(&mut self.world);
         }
     }
@@ -255,8 +263,8 @@ impl Run {
     }
 
     #[must_use]
-    pub fn judge(&self) -> Judge<'_> {
-        Judge {
+    pub fn judge(&self) -> RunView<'_> {
+        RunView {
             view: self.view(),
             survivors: self.survivors(),
             workload: &self.workload,

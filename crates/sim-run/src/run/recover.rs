@@ -5,7 +5,7 @@ use std::sync::Arc;
 use seedlog::time::Duration;
 use seedlog_sim_world::Crashed;
 
-use super::{Phase, Run, Script, Spare, processes};
+use super::{Phase, Run, Script, SuppressedFaults, processes};
 
 impl Run {
     /// Restarts the crashed process. Clients continue for `time`, without a script or new faults.
@@ -26,7 +26,7 @@ impl Run {
             scenario.claims.clear();
         }
         self.script = Script::new(&[]);
-        self.action_filter.spare = Spare::Rest;
+        self.action_filter.spare = SuppressedFaults::Rest;
         if self.has_booted() {
             self.phase = Phase::Safety { until: self.world.now() + time };
         }

@@ -10,8 +10,8 @@ use seedlog_sim_cluster::scenario::require::{RUN_INVARIANTS, is_counter};
 use seedlog_sim_cluster::scenario::{Limit, Requirement, Scenario};
 use seedlog_sim_world::Fault;
 
-use super::{Ending, Judge, Stop};
-use crate::delivery::{self, Account, Percentiles, Statement};
+use super::{Ending, RunView, Stop};
+use crate::delivery::{self, DeliveryReport, Percentiles, Statement};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verdict {
@@ -128,7 +128,7 @@ pub struct Report {
     pub is_scripted: bool,
 }
 
-impl Judge<'_> {
+impl RunView<'_> {
     #[must_use]
     pub fn report(&self, ending: &Ending) -> Report {
         let (scenario, world) = (self.view.scenario, self.view.world);
@@ -217,7 +217,7 @@ impl Judge<'_> {
     }
 
     fn latencies(&self) -> Vec<(&'static str, Percentiles)> {
-        let all = self.watch.account.iter().flat_map(Account::latencies);
+        let all = self.watch.account.iter().flat_map(DeliveryReport::latencies);
         all.filter_map(|(name, percentiles)| Some((name, percentiles?))).collect()
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use seedlog::time::Instant;
 use seedlog_sim_cluster::cluster::{Cluster, Process, Timer};
-use seedlog_sim_cluster::scenario::script::{Otherwise, Step};
+use seedlog_sim_cluster::scenario::script::{OnTimeout, Step};
 use seedlog_sim_world::World;
 
 use super::TICK;
@@ -137,10 +137,10 @@ impl Script {
             return StepDue::Nothing;
         }
         match step.otherwise {
-            Otherwise::GoOn => StepDue::Act,
-            Otherwise::Skip => StepDue::Skip,
-            Otherwise::End => StepDue::End,
-            Otherwise::Undecided => StepDue::GiveUp(missing.to_string()),
+            OnTimeout::GoOn => StepDue::Act,
+            OnTimeout::Skip => StepDue::Skip,
+            OnTimeout::End => StepDue::End,
+            OnTimeout::Undecided => StepDue::GiveUp(missing.to_string()),
         }
     }
 }

@@ -7,7 +7,7 @@ use seedlog::op::{ConsumedRecord, Outcome, Position, Rebalance};
 use seedlog::time::Instant;
 use seedlog_sim_check::{Decision, RecordId, TransactionRef};
 
-use super::Fed;
+use super::FeedSend;
 
 /// A completed send.
 #[derive(Clone, Debug)]
@@ -23,7 +23,7 @@ pub struct Sent {
 #[derive(Clone, Debug)]
 pub enum ClientEvent {
     Sent(Sent),
-    Fed(Fed),
+    Fed(FeedSend),
     Polled {
         consumer: u32,
         records: Arc<[ConsumedRecord]>,

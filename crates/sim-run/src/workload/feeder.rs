@@ -40,7 +40,7 @@ pub struct Feeder {
 
 /// A completed send of a feed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fed {
+pub struct FeedSend {
     /// The process that sent it.
     pub by: Arc<str>,
     pub topic: TopicName,
@@ -139,7 +139,7 @@ impl Feeder {
     }
 
     /// Handles the result of a call. Returns `None` if the call is from an earlier incarnation.
-    pub fn returned(&mut self, by: &Arc<str>, call: CallId, outcome: &Outcome) -> Option<Fed> {
+    pub fn returned(&mut self, by: &Arc<str>, call: CallId, outcome: &Outcome) -> Option<FeedSend> {
         let (record, since) = self.pending.remove(&call)?;
         self.feed.answered(&record, outcome);
         let tag = Tag::of(record.key.as_ref(), record.value.as_ref());
@@ -159,6 +159,6 @@ impl Feeder {
             | Outcome::Committed(_)
             | Outcome::Answered(_) => self.again.push_back(record),
         }
-        Some(Fed { by, topic, tag, outcome: outcome.clone(), since })
+        Some(FeedSend { by, topic, tag, outcome: outcome.clone(), since })
     }
 }

@@ -34,10 +34,14 @@ use self::rare_calls::RareCalls;
 pub use admin::{AdminClient, created};
 pub use consumer::ConsumerClient;
 pub use event::{ClientEvent, Sent};
-pub use feeder::{Fed, Feeder};
+pub use feeder::{FeedSend, Feeder};
 pub use member::MemberClient;
 pub use producer::{ProducerClient, source};
 pub use transactor::{Due, Next, TransactionTotals, Transactor};
+
+/// Former name of [`FeedSend`].
+#[doc(hidden)]
+pub use FeedSend as Fed;
 
 /// The number of operations by result.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

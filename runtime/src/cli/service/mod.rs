@@ -22,7 +22,7 @@ use crate::cli::control::{ControlInput, End};
 use crate::cli::error::Error;
 use crate::cli::terminal::print;
 use crate::client::Client;
-use crate::mailbox::{Handle, Mail};
+use crate::mailbox::{Handle, NodeMessage};
 use crate::metrics::Metrics;
 use crate::security::listeners::is_loopback;
 use crate::socket::{ConnectionContext, bind};
@@ -125,10 +125,10 @@ impl ServiceHost {
                     client.send(Op::Close);
                 }
                 Some(mail) = inbox.recv() => {
-                    if let Mail::Inspect(reply) = mail {
+                    if let NodeMessage::Inspect(reply) = mail {
                         let ready = check_readiness(Arc::clone(&self.bootstrap), service.status());
                         tokio::spawn(async { reply.send(ready.await) });
-                    } else if let Mail::Measure(reply) = mail {
+                    } else if let NodeMessage::Measure(reply) = mail {
                         let _ = reply.send(service.metrics());
                     }
                 }

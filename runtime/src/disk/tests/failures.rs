@@ -23,7 +23,7 @@ use tokio::task::JoinHandle;
 use self::own_disk::mount_small;
 use super::*;
 use crate::disk::Disk;
-use crate::mailbox::{Clock, Mail};
+use crate::mailbox::{Clock, NodeMessage};
 use crate::metrics::Metrics;
 use crate::node::{Network, Node, View};
 
@@ -240,7 +240,7 @@ impl Bench for InFiles<'_> {
     fn call(&mut self, call: CallId) {
         let Running { mail, outcomes, .. } =
             self.node.as_mut().expect("the process should be running");
-        let _ = mail.send(Mail::Input(Input::Call { call, op: Arc::new(Op::Flush) }));
+        let _ = mail.send(NodeMessage::Input(Input::Call { call, op: Arc::new(Op::Flush) }));
         self.threads.block_on(async {
             while outcomes.recv().await.is_some_and(|(completed, _)| completed != call) {}
         });
@@ -248,7 +248,7 @@ impl Bench for InFiles<'_> {
 
     fn kill(&mut self) {
         if let Some(Running { mail, ends, .. }) = self.node.take() {
-            let _ = mail.send(Mail::Stop);
+            let _ = mail.send(NodeMessage::Stop);
             drop(self.threads.block_on(ends).expect("no thread should panic"));
         }
     }
@@ -496,7 +496,7 @@ fn read_and_delete_errors_are_reported_as_disk_failures() {
     let log = fs::File::options().write(true).open(directory.newest("log")).unwrap();
     log.set_len(100).unwrap();
     assert!(files.read(range).is_empty());
-    assert!(matches!(inbox.try_recv(), Ok(Mail::Input(Input::Lost { log: LOG }))));
+    assert!(matches!(inbox.try_recv(), Ok(NodeMessage::Input(Input::Lost { log: LOG }))));
     let load = Effect::Load { log: LOG, from, max_bytes: 1 };
     assert_eq!(files.carry_out(load), Ok(LOST));
     fs::create_dir(directory.0.join(".kafka_cleanshutdown")).unwrap();

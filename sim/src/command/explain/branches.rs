@@ -7,7 +7,7 @@ use indicatif::ProgressBar;
 use crate::command::cli::Seeds;
 use crate::command::execute;
 use crate::command::fork::run_branches;
-use crate::run::{Finding, Line, Moment, Run, Spare};
+use crate::run::{Finding, Line, Moment, Run, SuppressedFaults};
 
 /// The number of branches forked at each point.
 pub const BRANCHES: u64 = 16;
@@ -46,7 +46,8 @@ impl Curve {
                 return Some((at, 0));
             }
             let which = Seeds { first: 0, end: BRANCHES };
-            let reports = run_branches(&run.clone().spared(Spare::Rest), which, threads, bar);
+            let reports =
+                run_branches(&run.clone().spared(SuppressedFaults::Rest), which, threads, bar);
             // After Ctrl-C, some branches are missing.
             let is_whole = u64::try_from(reports.len()) == Ok(BRANCHES);
             is_whole.then(|| {

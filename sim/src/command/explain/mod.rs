@@ -2,12 +2,12 @@
 //!
 //! - `branches` finds the point at which the failure became inevitable.
 //! - `mitigation` finds settings that prevent it.
-//! - `page` writes the HTML page, and `shown` collects the events of one run for it.
+//! - `page` writes the HTML page, and `run_data` collects the events of one run for it.
 
 mod branches;
 mod mitigation;
 mod page;
-mod shown;
+mod run_data;
 
 use std::fmt::Write as _;
 
@@ -19,7 +19,7 @@ use super::progress::{INTERRUPTED, bar, catch_ctrl_c, is_interrupted};
 use super::shrink::{self, Effort, replay, word};
 use super::{execute, print};
 use crate::check::rule;
-use crate::run::{Finding, Line, Recording, Report, Run, Spare, shell_word};
+use crate::run::{Finding, Line, Recording, Report, Run, SuppressedFaults, shell_word};
 
 /// The maximum number of lines printed.
 const LINES: usize = 25;
@@ -126,7 +126,7 @@ fn faults(run: &Run, ended: &Run, finding: Option<&Finding>) -> Vec<Fault> {
     tried.truncate(FAULTS);
     tried.sort_by_key(|(number, _)| *number);
     let tried = tried.into_iter().map(|(number, line)| {
-        let report = execute::finish(run.clone().spared(Spare::One(number)));
+        let report = execute::finish(run.clone().spared(SuppressedFaults::One(number)));
         let other = report.findings.first();
         let is_same = other.zip(finding).is_some_and(|(other, finding)| other.is_like(finding));
         let without = match other {

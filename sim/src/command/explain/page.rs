@@ -3,10 +3,10 @@
 use serde::Serialize;
 
 use super::branches::BRANCHES;
-use super::shown::Shown;
+use super::run_data::RunData;
 use super::{Explained, Fault};
 use crate::command::print;
-use crate::run::Spare;
+use crate::run::SuppressedFaults;
 
 const HTML: &str = include_str!("../../page/page.html");
 const STYLE: &str = include_str!("../../page/page.css");
@@ -34,7 +34,7 @@ struct Page<'a> {
     prevent: &'a [String],
     faults: Vec<Switch<'a>>,
     branches: Option<Branches>,
-    runs: Vec<Shown>,
+    runs: Vec<RunData>,
 }
 
 #[derive(Serialize)]
@@ -63,7 +63,7 @@ struct Point {
 pub fn page(explained: &Explained, command: &str) -> String {
     let Explained { run, report, heading, story, faults, curve, rule, mitigations } = explained;
     let finding = report.findings.first();
-    let mut own = Shown::of(run.clone(), Some(story), finding);
+    let mut own = RunData::of(run.clone(), Some(story), finding);
     own.fit(BYTES);
     let branches = curve.as_ref().map(|curve| {
         let points = curve.points.iter();
@@ -72,7 +72,8 @@ pub fn page(explained: &Explained, command: &str) -> String {
         Branches { of: BRANCHES, points: points.collect(), turn: curve.turn() }
     });
     let others = faults.iter().map(|fault| {
-        let mut other = Shown::of(run.clone().spared(Spare::One(fault.number)), None, finding);
+        let mut other =
+            RunData::of(run.clone().spared(SuppressedFaults::One(fault.number)), None, finding);
         other.fit(BYTES / faults.len());
         other
     });

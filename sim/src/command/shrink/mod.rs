@@ -2,25 +2,25 @@
 //!
 //! 1. `recorded` removes decisions from the recorded run. `parts` defines what can be removed.
 //! 2. `script` converts the rest to a `draft` script that uses only times and process names.
-//! 3. `climb` edits the draft while it gets `simpler` or more `reliable`, as measured by a `trial`
-//!    with several seeds. Conditions (`terms`) that were `seen` in a failing run replace times, and
-//!    `roles` replace process names.
+//! 3. `hill_climb` edits the draft while it gets `simpler` or more `reliable`, as measured by runs
+//!    with several seeds (`variants`). Conditions (`terms`) from a failing run (`observations`)
+//!    replace times, and `roles` replace process names.
 //!
 //! `search` implements delta debugging, and `effort` enforces the time budget.
 
-mod climb;
 mod draft;
 mod effort;
+mod hill_climb;
+mod observations;
 mod parts;
 mod recorded;
 mod reliable;
 mod roles;
 mod script;
 mod search;
-mod seen;
 mod simpler;
 mod terms;
-mod trial;
+mod variants;
 
 use std::fmt::Write as _;
 use std::ops::Range;
@@ -30,8 +30,8 @@ use std::sync::Arc;
 use self::draft::Draft;
 pub use self::effort::Effort;
 pub use self::recorded::replay;
-use self::trial::{Goal, Trial};
-use super::cli::{ShrinkArgs, Which};
+use self::variants::{Goal, RunVariant};
+use super::cli::{RunSelector, ShrinkArgs};
 use super::progress::{INTERRUPTED, catch_ctrl_c, is_interrupted};
 use super::{execute, parallel, print};
 use crate::delivery::{counted, thousands};
@@ -160,7 +160,7 @@ fn describe(small: &Smallest, whole: Size) -> String {
 ///
 /// # Errors
 /// Returns a one-line message for the user.
-pub fn whole(which: &Which) -> Result<Recording, String> {
+pub fn whole(which: &RunSelector) -> Result<Recording, String> {
     let path = &which.scenario;
     let text = read_scenario(path).map_err(|error| error.to_string())?;
     if Recording::is_one(&text) {
@@ -193,7 +193,7 @@ pub fn smallest(whole: &Recording, finding: &Finding, effort: &Effort) -> Result
     // Removing the steps before a script assertion makes it fail for that reason alone. Only a run
     // without the injected bug can distinguish the two cases.
     let may_change = finding.code != "S1" || goal.has_defect();
-    let best = if may_change { climb::best(&goal, &first) } else { Some(first) };
+    let best = if may_change { hill_climb::best(&goal, &first) } else { Some(first) };
     let cut_short = effort.end();
     let (breaks, script) = best.map(|best| validate(&goal, &goal.ended(&best))).unwrap_or_default();
     let (report, recording) = match script {
@@ -227,7 +227,7 @@ fn validate(goal: &Goal<'_>, draft: &Draft) -> (usize, Option<String>) {
     }
     let own = (0..PROOF.end).filter(|seed| is_broken(&scenario, *seed, goal.finding));
     let is_held =
-        |seed: &u64| !goal.has_defect() || goal.is_held_without(draft, Trial::Seed(*seed));
+        |seed: &u64| !goal.has_defect() || goal.is_held_without(draft, RunVariant::Seed(*seed));
     let seed = own.clone().take(ENOUGH).find(is_held).or_else(|| own.clone().next());
     let note = format!("The same violation occurs with {breaks} of {} other seeds.", PROOF.count());
     (breaks, seed.map(|seed| goal.text(draft, seed, &note)))

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::cluster::Cluster;
 use crate::run::Recording;
-use crate::scenario::script::{Action, ActionClass, NodeExpr, Role, Who};
-use crate::world::{Chance, Occasion, Subject};
+use crate::scenario::script::{Action, ActionClass, NodeExpr, ProcessName, Role};
+use crate::world::{Chance, DecisionId, Subject};
 
 /// One recorded decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -14,7 +14,7 @@ pub enum Part {
     /// The fault or client operation at this index.
     Decision(usize),
     /// The fault of a single message.
-    Message(Occasion),
+    Message(DecisionId),
 }
 
 /// The kind of a part, in the order in which the search tries to remove them.
@@ -65,7 +65,7 @@ pub fn only(recording: &Recording, cluster: &Cluster, kept: &[Part]) -> Recordin
     let kept: BTreeSet<Part> = kept.iter().copied().collect();
     let decisions = recording.decisions.iter().enumerate();
     let decisions = decisions.filter(|(at, _)| kept.contains(&Part::Decision(*at)));
-    let of_messages = |occasion: &Occasion| {
+    let of_messages = |occasion: &DecisionId| {
         !occasion.subject.is_of_messages() || kept.contains(&Part::Message(*occasion))
     };
     let mut chances = (*recording.chances).clone();
@@ -84,22 +84,23 @@ fn renumber(
     recording: &Recording,
     cluster: &Cluster,
     kept: &BTreeSet<Part>,
-    chances: &mut BTreeMap<Occasion, Chance>,
+    chances: &mut BTreeMap<DecisionId, Chance>,
 ) {
     let mut sends: BTreeMap<u32, (u64, u64)> = BTreeMap::new();
     for (at, (_, action)) in recording.decisions.iter().enumerate() {
-        let Action::Send(NodeExpr::Who(who @ Who { role: Role::Producer, number }), ..) = action
+        let Action::Send(NodeExpr::Who(who @ ProcessName { role: Role::Producer, number }), ..) =
+            action
         else {
             continue;
         };
         let subject = Subject::Send(cluster.process(*who));
         let (before, after) = sends.entry(*number).or_default();
         *before += 1;
-        let drawn = chances.remove(&Occasion { subject, number: *before });
+        let drawn = chances.remove(&DecisionId { subject, number: *before });
         if kept.contains(&Part::Decision(at)) {
             *after += 1;
             if let Some(drawn) = drawn {
-                chances.insert(Occasion { subject, number: *after }, drawn);
+                chances.insert(DecisionId { subject, number: *after }, drawn);
             }
         }
     }

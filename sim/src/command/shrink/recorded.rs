@@ -13,7 +13,7 @@ use crate::command::execute;
 use crate::command::parallel::until;
 use crate::run::{Finding, Recording, Run};
 use crate::scenario::script::{Action, MessageHold, ProcessAct};
-use crate::world::{Chance, Occasion, Subject};
+use crate::world::{Chance, DecisionId, Subject};
 
 /// The maximum number of delay seeds that `fix_delays` tries, and the maximum total of their
 /// events.
@@ -101,7 +101,7 @@ impl Shrinking<'_> {
     /// express it.
     fn hold_messages(&mut self) {
         let all = self.small.chances.keys().filter(|it| matches!(it.subject, Subject::Message(..)));
-        let mut waiting: Vec<Occasion> = all.copied().collect();
+        let mut waiting: Vec<DecisionId> = all.copied().collect();
         if waiting.is_empty() || waiting.len() > FEW_MESSAGES {
             return;
         }
@@ -121,7 +121,7 @@ impl Shrinking<'_> {
 
     /// Returns the recording with a message fault replaced by a hold at time `at`, or `None` if no
     /// hold has the same effect.
-    fn held(&self, occasion: Occasion, at: Instant) -> Option<Recording> {
+    fn held(&self, occasion: DecisionId, at: Instant) -> Option<Recording> {
         let mut held = self.small.clone();
         let chance = Arc::make_mut(&mut held.chances).remove(&occasion)?;
         let (Subject::Message(from, to, api, kind), Chance::MessageFaults(trouble)) =

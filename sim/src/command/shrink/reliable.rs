@@ -4,8 +4,8 @@ use seedlog::rng::Rng;
 use seedlog::time::Duration;
 
 use super::draft::{Draft, Step, quoted, verb};
+use super::observations::{Observations, StepState};
 use super::roles;
-use super::seen::{Seen, Sight};
 use super::simpler::{fewer_steps, round};
 use crate::scenario::script::NodeExpr;
 
@@ -20,7 +20,11 @@ const REPAIRS: [&str; 6] = ["start", "resume", "heal", "release", "drop", "workl
 const UNREPLICATED: &str = "hold late Fetch response brokers -> brokers";
 
 /// Makes a step wait for conditions, with a timeout: without the bug they may never become true.
-pub fn awaiting<'a>(step: &mut Step, news: impl IntoIterator<Item = &'a String>, sight: &Sight) {
+pub fn awaiting<'a>(
+    step: &mut Step,
+    news: impl IntoIterator<Item = &'a String>,
+    sight: &StepState,
+) {
     for condition in news {
         if !step.when.contains(condition) {
             step.when.push(condition.clone());
@@ -32,7 +36,7 @@ pub fn awaiting<'a>(step: &mut Step, news: impl IntoIterator<Item = &'a String>,
 
 /// Makes every step wait for the conditions that had just become true when it ran, in addition to
 /// its fixed wait or instead of it.
-pub fn all_by_state(draft: &Draft, seen: &Seen) -> Vec<Draft> {
+pub fn all_by_state(draft: &Draft, seen: &Observations) -> Vec<Draft> {
     let ways = [(1, false), (1, true), (usize::MAX, true)].map(|(most, keeps_time)| {
         draft.with(|draft| {
             for (step, sight) in draft.steps.iter_mut().zip(&seen.steps) {
@@ -47,7 +51,7 @@ pub fn all_by_state(draft: &Draft, seen: &Seen) -> Vec<Draft> {
 }
 
 /// Triggers one step on a condition, either immediately or after the originally observed delay.
-pub fn each_by_state(draft: &Draft, seen: &Seen) -> Vec<Draft> {
+pub fn each_by_state(draft: &Draft, seen: &Observations) -> Vec<Draft> {
     let mut drafts = Vec::new();
     for (at, sight) in seen.steps.iter().enumerate() {
         for (news, ago) in sight.news.iter().take(CONDITIONS) {
@@ -92,7 +96,7 @@ pub fn other_times(draft: &Draft) -> Vec<Draft> {
 }
 
 /// Reduces randomness in the network, the disks, and the initial leaders.
-pub fn less_chance(draft: &Draft, seen: &Seen) -> Vec<Draft> {
+pub fn less_chance(draft: &Draft, seen: &Observations) -> Vec<Draft> {
     let mut drafts: Vec<Draft> =
         ["lost", "torn", "kept"].map(|fate| draft.with(|draft| draft.rename("some", fate))).into();
     drafts.extend(["1ms", "5ms", "20ms"].map(|delay| {
@@ -124,7 +128,7 @@ pub fn less_chance(draft: &Draft, seen: &Seen) -> Vec<Draft> {
 
 /// Makes a server slow or unresponsive from some step on, so that it always loses a race that it
 /// lost by chance.
-pub fn slower(draft: &Draft, seen: &Seen) -> Vec<Draft> {
+pub fn slower(draft: &Draft, seen: &Observations) -> Vec<Draft> {
     let mut acts = vec![
         "hold late AlterPartition response controllers -> brokers".to_owned(),
         UNREPLICATED.to_owned(),
@@ -148,7 +152,7 @@ pub fn slower(draft: &Draft, seen: &Seen) -> Vec<Draft> {
 }
 
 /// Applies random pairs of edits, which may help only in combination.
-pub fn pairs(draft: &Draft, seen: &Seen, round: u64) -> Vec<Draft> {
+pub fn pairs(draft: &Draft, seen: &Observations, round: u64) -> Vec<Draft> {
     const PAIRS: usize = 48;
     let mut rng = Rng::from_number(round);
     let mut change = |draft: &Draft| {
@@ -189,7 +193,7 @@ pub fn busy(draft: &Draft) -> Vec<Draft> {
 
 /// Keeps only the last faults, and replaces the earlier ones with traffic or stalled replication.
 /// Earlier faults often only set up a rare coincidence.
-pub fn endings(draft: &Draft, seen: &Seen) -> Vec<Draft> {
+pub fn endings(draft: &Draft, seen: &Observations) -> Vec<Draft> {
     let is_fault = |act: &String| !OPERATIONS.contains(&verb(act)) && !REPAIRS.contains(&verb(act));
     let faults = (0..seen.steps.len()).filter(|at| draft.steps[*at].acts.iter().any(is_fault));
     let ends = faults.rev().skip(1).take(3).flat_map(|last_gone| {
@@ -212,7 +216,7 @@ pub fn endings(draft: &Draft, seen: &Seen) -> Vec<Draft> {
 }
 
 /// Inserts a step that sends more records.
-pub fn more_records(draft: &Draft, seen: &Seen) -> Vec<Draft> {
+pub fn more_records(draft: &Draft, seen: &Observations) -> Vec<Draft> {
     let sends = || seen.sends.iter().cloned();
     let steps = (0..draft.steps.len()).rev().take(FEW_STEPS);
     let once = steps.flat_map(|at| {

@@ -4,17 +4,17 @@
 use std::collections::BTreeSet;
 
 use super::draft::{Draft, rename, verb};
-use super::seen::{Played, Seen};
+use super::observations::{Observations, ServerRole};
 use crate::run::mentions;
 use crate::scenario::script::NodeExpr;
 
 /// Returns drafts in which all servers are named by role. The roles are bound at the start or at
 /// first use, and prefer either replicas or coordinators.
-pub fn all(draft: &Draft, seen: &Seen) -> Vec<Draft> {
+pub fn all(draft: &Draft, seen: &Observations) -> Vec<Draft> {
     let ways = [(false, false), (true, true), (true, false)].map(|(is_late, coordinates)| {
         draft.with(|draft| {
             for (at, sight) in seen.steps.iter().enumerate() {
-                let mut roles: Vec<&Played> = sight.roles.iter().collect();
+                let mut roles: Vec<&ServerRole> = sight.roles.iter().collect();
                 roles.sort_by_key(|it| matches!(it.part, NodeExpr::Coordinator(..)) != coordinates);
                 for played in roles.into_iter().filter(|it| !it.word.starts_with('$')) {
                     if !is_late || first_use(draft, &played.word) == Some(at) {
@@ -29,7 +29,7 @@ pub fn all(draft: &Draft, seen: &Seen) -> Vec<Draft> {
 
 /// Like [`all`], but also pins the replica assignment, so that a broker that is still named
 /// directly cannot become a replica by chance.
-pub fn placed(draft: &Draft, seen: &Seen) -> Vec<Draft> {
+pub fn placed(draft: &Draft, seen: &Observations) -> Vec<Draft> {
     let Some(part) = seen.parts.first() else { return Vec::new() };
     let placed = draft.with(|draft| {
         draft
@@ -40,10 +40,10 @@ pub fn placed(draft: &Draft, seen: &Seen) -> Vec<Draft> {
 }
 
 /// Returns drafts in which one server is named by a role that it has when an action targets it.
-pub fn each(draft: &Draft, seen: &Seen) -> Vec<Draft> {
+pub fn each(draft: &Draft, seen: &Observations) -> Vec<Draft> {
     let steps = draft.steps.iter().zip(&seen.steps).enumerate();
     let casts = steps.flat_map(|(at, (step, sight))| {
-        let is_new = move |played: &&Played| {
+        let is_new = move |played: &&ServerRole| {
             let is_struck = |act: &String| verb(act) != "start" && mentions(act, &played.word);
             let part = played.part.to_string();
             step.acts.iter().any(is_struck) && !step.bind.iter().any(|bind| bind.ends_with(&part))
@@ -56,7 +56,7 @@ pub fn each(draft: &Draft, seen: &Seen) -> Vec<Draft> {
 
 /// Returns drafts in which a fault targets a server with a different role. The original target may
 /// have mattered because of a role that scripts cannot express.
-pub fn others(draft: &Draft, seen: &Seen) -> Vec<Draft> {
+pub fn others(draft: &Draft, seen: &Observations) -> Vec<Draft> {
     let is_server = |word: &&str| {
         word.starts_with('$') || word.strip_prefix('b').is_some_and(|it| it.parse::<u32>().is_ok())
     };
@@ -65,7 +65,7 @@ pub fn others(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     let uses = words.into_iter().filter_map(|word| Some((word, first_use(draft, word)?)));
     let casts = uses.flat_map(|(word, at)| {
         seen.roles.iter().map(move |(name, part)| {
-            let played = Played { word: word.into(), name, part: part.clone() };
+            let played = ServerRole { word: word.into(), name, part: part.clone() };
             draft.with(|draft| bind_role(draft, at, &played))
         })
     });
@@ -77,7 +77,7 @@ fn first_use(draft: &Draft, word: &str) -> Option<usize> {
 }
 
 /// Names a server by its role from step `at` on.
-fn bind_role(draft: &mut Draft, at: usize, Played { word, name, part }: &Played) {
+fn bind_role(draft: &mut Draft, at: usize, ServerRole { word, name, part }: &ServerRole) {
     let binds = || draft.steps.iter().flat_map(|step| &step.bind);
     let names = std::iter::once((*name).to_owned()).chain((2..).map(|n| format!("{name}{n}")));
     let name = names.into_iter().find(|name| binds().all(|bind| verb(bind) != name));

@@ -11,7 +11,7 @@ use crate::command::execute;
 use crate::run::{Phase, Recording, Run};
 use crate::scenario::Error;
 use crate::scenario::script::{Action, NodeExpr};
-use crate::world::{Chance, Occasion, Subject};
+use crate::world::{Chance, DecisionId, Subject};
 
 /// Extra time at the end of the script, because other seeds can fail slightly later.
 const LATER: Duration = Duration::from_secs(10);
@@ -96,7 +96,7 @@ fn placed(action: &Action, small: &Recording, run: &Run, sends: &mut BTreeMap<u3
     let number = sends.entry(who.number).or_default();
     *number += 1;
     let subject = Subject::Send(run.cluster.process(*who));
-    let drawn = match small.chances.get(&Occasion { subject, number: *number }) {
+    let drawn = match small.chances.get(&DecisionId { subject, number: *number }) {
         Some(Chance::Numbers(numbers)) => numbers.first(),
         Some(Chance::MessageFaults(_)) | None => None,
     };

@@ -3,9 +3,9 @@
 use seedlog::time::Duration;
 
 use super::draft::{Draft, Step, verb};
+use super::observations::Observations;
 use super::reliable::awaiting;
 use super::search::halves;
-use super::seen::Seen;
 use crate::run::mentions;
 
 /// Keys whose value is a count that can be lowered.
@@ -100,7 +100,7 @@ pub fn first_clients(draft: &Draft) -> Vec<Draft> {
 }
 
 /// Directs all sends to the affected partition, and removes the topic's other partitions.
-pub fn one_partition(draft: &Draft, seen: &Seen) -> Vec<Draft> {
+pub fn one_partition(draft: &Draft, seen: &Observations) -> Vec<Draft> {
     let Some(part) = seen.parts.first() else { return Vec::new() };
     let aimed = draft.with(|draft| {
         for act in draft.steps.iter_mut().flat_map(|step| &mut step.acts) {
@@ -125,7 +125,7 @@ pub fn one_partition(draft: &Draft, seen: &Seen) -> Vec<Draft> {
 }
 
 /// Replaces continuous producers with a few scripted sends, or limits their record count.
-pub fn quiet(draft: &Draft, seen: &Seen) -> Vec<Draft> {
+pub fn quiet(draft: &Draft, seen: &Observations) -> Vec<Draft> {
     let is_on = draft.acts().any(|act| act == "workload on");
     let is_quiet = draft.get("workload", "automatic") == Some("false")
         || draft.steps.first().is_some_and(|step| step.acts.iter().any(|it| it == "workload off"));
@@ -177,7 +177,7 @@ pub fn shorter_end(draft: &Draft, is_broken_before: bool) -> Vec<Draft> {
 }
 
 /// Replaces a step's fixed wait with a condition on the cluster state.
-pub fn states_for_waits(draft: &Draft, seen: &Seen) -> Vec<Draft> {
+pub fn states_for_waits(draft: &Draft, seen: &Observations) -> Vec<Draft> {
     let sights = waits(draft).filter_map(|(at, _)| Some((at, seen.steps.get(at)?)));
     let drafts = sights.flat_map(|(at, sight)| {
         let news = sight.news.iter().take(CONDITIONS);

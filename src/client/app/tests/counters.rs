@@ -10,9 +10,9 @@ use crate::time::Duration;
 
 /// Emits each record twice.
 #[derive(Clone)]
-struct Twice;
+struct Duplicating;
 
-impl Processor for Twice {
+impl Processor for Duplicating {
     fn process(&mut self, record: &ConsumedRecord, context: &mut Context<'_>) {
         for _ in 0..2 {
             context.emit(SendRecord {
@@ -34,8 +34,8 @@ fn refuse<P: Processor>(rig: &mut Rig<P>) {
 
 #[test]
 fn published_counts_acknowledged_sends_even_of_lost_partitions() {
-    let mut rig = Rig::new(setup(Delivery::AtLeastOnce), Twice);
-    let published = |rig: &Rig<Twice>| rig.engine.counters.published;
+    let mut rig = Rig::new(setup(Delivery::AtLeastOnce), Duplicating);
+    let published = |rig: &Rig<Duplicating>| rig.engine.counters.published;
     rig.assigned(&[0]);
     rig.polled([record(0, 5, "a", "1"), record(0, 6, "b", "2")].into());
     assert_eq!(published(&rig), 0);

@@ -7,14 +7,14 @@ fn plain(max_in_flight: u32) -> ProducerConfig {
 }
 
 /// Returns the record values in a Produce request.
-fn values(asked: &Asked) -> Vec<Bytes> {
+fn values(asked: &PendingRequest) -> Vec<Bytes> {
     let Request::Produce(request) = &*asked.request else { panic!("{:?}", asked.request) };
     let [bytes] = request.partitions[0].records.chunks() else { panic!("expected one batch") };
     let records = crate::record::records(bytes).expect("the batch is valid");
     records.into_iter().filter_map(|record| record.value).collect()
 }
 
-fn send_value(script: &mut Script<Producer>, call: u64, value: &'static str) -> Asked {
+fn send_value(script: &mut Script<Producer>, call: u64, value: &'static str) -> PendingRequest {
     script.call(call, record(value));
     script.pass(ms(5));
     script.machine.check();

@@ -8,9 +8,9 @@ use std::string::String;
 use super::*;
 use crate::client::producer::batch::State;
 
-type Trigger = (&'static str, fn(&mut Script<Producer>, &Asked));
+type Trigger = (&'static str, fn(&mut Script<Producer>, &PendingRequest));
 
-fn refuse(error: ErrorCode) -> impl Fn(&mut Script<Producer>, &Asked) {
+fn refuse(error: ErrorCode) -> impl Fn(&mut Script<Producer>, &PendingRequest) {
     move |script, asked| script.answer(asked, no(error))
 }
 
@@ -31,7 +31,7 @@ const TRIGGERS: &[Trigger] = &[
 ];
 
 /// Returns the start states, each with its oldest in-flight request.
-fn starts() -> Vec<(&'static str, Script<Producer>, Asked)> {
+fn starts() -> Vec<(&'static str, Script<Producer>, PendingRequest)> {
     let mut first = producer(config(), &[(1, 3)]);
     let asked_first = send_alone(&mut first, 1);
     let mut one = known(config());

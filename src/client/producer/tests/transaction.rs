@@ -63,7 +63,7 @@ pub(super) fn ended(error: ErrorCode, epoch: i16) -> Response {
 
 /// Returns the broker and a label for a request. EndTxn and InitProducerId labels include the
 /// epoch.
-pub(super) fn name(asked: &Asked) -> (i32, String) {
+pub(super) fn name(asked: &PendingRequest) -> (i32, String) {
     let what = if let Request::EndTxn(end) = &*asked.request {
         let what = if end.commit { "commit" } else { "abort" };
         format!("{what} {}", end.producer_epoch.0)
@@ -83,7 +83,7 @@ pub(super) fn look_up(script: &mut Script<Producer>, key: &str) {
 }
 
 /// Removes the oldest pending request and asserts its broker and label.
-pub(super) fn next(script: &mut Script<Producer>, expected: (i32, &str)) -> Asked {
+pub(super) fn next(script: &mut Script<Producer>, expected: (i32, &str)) -> PendingRequest {
     let asked = script.asked();
     assert_eq!(name(&asked), (expected.0, expected.1.into()));
     asked
@@ -101,7 +101,10 @@ pub(super) fn ready(version: TransactionVersion, defects: Defects) -> Script<Pro
 }
 
 /// Returns a producer with an open transaction and one record in flight.
-pub(super) fn open(version: TransactionVersion, defects: Defects) -> (Script<Producer>, Asked) {
+pub(super) fn open(
+    version: TransactionVersion,
+    defects: Defects,
+) -> (Script<Producer>, PendingRequest) {
     let mut script = ready(version, defects);
     script.call(101, Op::BeginTransaction);
     script.call(1, record("a"));

@@ -1,6 +1,6 @@
+pub mod randomized;
 mod round;
-mod statics;
-pub mod storm;
+mod static_members;
 
 use bytes::Bytes;
 

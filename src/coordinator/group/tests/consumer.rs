@@ -2,8 +2,8 @@ mod cooperative;
 mod fencing;
 mod migration;
 mod pattern;
+mod randomized;
 mod reconcile;
-mod storm;
 
 use super::*;
 use crate::message::consumer_group::{

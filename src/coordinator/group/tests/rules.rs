@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::classic::storm::Client as Old;
+use super::classic::randomized::Client as Old;
 use super::*;
 use crate::coordinator::group::embedded;
 use crate::event::Event;

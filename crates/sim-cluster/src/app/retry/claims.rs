@@ -259,7 +259,7 @@ mod tests {
     use super::*;
 
     /// One history entry: a topic (or `store`), the message's `fails`, and the time.
-    type Seen = (&'static str, u32, i64);
+    type ObservedCopy = (&'static str, u32, i64);
 
     fn asked(delivery: Delivery) -> RetryTopics {
         let wait =
@@ -274,7 +274,7 @@ mod tests {
         }
     }
 
-    fn judge(delivery: Delivery, history: &[Seen], body: &str) -> Result<(), String> {
+    fn judge(delivery: Delivery, history: &[ObservedCopy], body: &str) -> Result<(), String> {
         let mut claim = EachEndsOnce::new(asked(delivery));
         for (offset, (place, fails, time)) in (0..).zip(history) {
             if *place == "store" {
@@ -312,14 +312,14 @@ mod tests {
         claim.ended()
     }
 
-    const HANDLED: &[Seen] = &[
+    const HANDLED: &[ObservedCopy] = &[
         ("in", 2, 1_000),
         ("in-retry-1", 2, 1_010),
         ("in-retry-2", 2, 1_110),
         ("store", 2, 1_310),
         ("out", 2, 1_310),
     ];
-    const DEAD: &[Seen] = &[
+    const DEAD: &[ObservedCopy] = &[
         ("in", 4, 1_000),
         ("in-retry-1", 4, 1_000),
         ("in-retry-2", 4, 1_100),
@@ -333,13 +333,13 @@ mod tests {
             assert_eq!(judge(delivery, HANDLED, "hello"), Ok(()));
             assert_eq!(judge(delivery, DEAD, "hello"), Ok(()));
         }
-        let twice: Vec<Seen> = HANDLED.iter().chain(&HANDLED[4..]).copied().collect();
+        let twice: Vec<ObservedCopy> = HANDLED.iter().chain(&HANDLED[4..]).copied().collect();
         assert_eq!(judge(Delivery::AtLeastOnce, &twice, "hello"), Ok(()));
         assert_eq!(judge(Delivery::AtMostOnce, &HANDLED[..2], "hello"), Ok(()), "it may be lost");
     }
 
     /// Returns a history with the entry at `at` removed or replaced.
-    fn changed(history: &[Seen], at: usize, by: Option<Seen>) -> Vec<Seen> {
+    fn changed(history: &[ObservedCopy], at: usize, by: Option<ObservedCopy>) -> Vec<ObservedCopy> {
         let mut history = history.to_vec();
         history.splice(at..=at, by);
         history
@@ -347,7 +347,7 @@ mod tests {
 
     #[test]
     fn every_violation_is_reported() {
-        let table: &[(Vec<Seen>, &str)] = &[
+        let table: &[(Vec<ObservedCopy>, &str)] = &[
             // The backoff is too short.
             (changed(HANDLED, 2, Some(("in-retry-2", 2, 1_109))), "made 1 ms too early"),
             (changed(DEAD, 4, Some(("in-dlt", 4, 1_699))), "made 1 ms too early"),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use seedlog::coordinator::group::inside::{ClassicGroup, Kind, State};
+use seedlog::coordinator::group::view::{ClassicGroup, Kind, State};
 use seedlog::ids::TopicName;
 use seedlog::message::Request;
 use seedlog::message::group::{

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use seedlog::coordinator::group::inside::{CurrentValue, Kind};
+use seedlog::coordinator::group::view::{CurrentValue, Kind};
 use seedlog::message::Request;
 use seedlog::message::consumer_group::{ConsumerGroupHeartbeatRequest, TopicPartitions};
 

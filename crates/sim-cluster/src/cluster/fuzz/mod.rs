@@ -16,7 +16,7 @@ mod transactions;
 use std::sync::Arc;
 
 use seedlog::broker::Broker;
-use seedlog::coordinator::group::inside::{Group, Kind};
+use seedlog::coordinator::group::view::{Group, Kind};
 use seedlog::coordinator::shard_of;
 use seedlog::ids::{PartitionId, TopicName, TopicRef};
 use seedlog::message::coordinator::CoordinatorKind;

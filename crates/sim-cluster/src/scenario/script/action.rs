@@ -10,7 +10,7 @@ use seedlog_sim_world::value::{Span, parse_duration};
 use super::super::read::suggestion;
 use super::condition::{self, Number};
 use super::lex::{Cursor, Token};
-use super::names::{Names, NodeExpr, Part, ProcessSet, Role, Who, number, part};
+use super::names::{Names, NodeExpr, Part, ProcessName, ProcessSet, Role, number, part};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
@@ -319,7 +319,7 @@ fn parse(names: &Names, cursor: &mut Cursor, verb: &str) -> Result<Action, Strin
 
 /// Commits the offsets of a consumer, or the transaction of any other process.
 fn commit(node: NodeExpr) -> Action {
-    if matches!(node, NodeExpr::Who(Who { role: Role::Consumer, .. })) {
+    if matches!(node, NodeExpr::Who(ProcessName { role: Role::Consumer, .. })) {
         Action::Member(MemberAct::Commit, node)
     } else {
         Action::Transact(TransactAct::Commit, node)
@@ -518,7 +518,7 @@ mod tests {
     use super::*;
 
     fn b(number: u32) -> ProcessSet {
-        ProcessSet::Nodes(vec![NodeExpr::Who(Who { role: Role::Broker, number })])
+        ProcessSet::Nodes(vec![NodeExpr::Who(ProcessName { role: Role::Broker, number })])
     }
 
     #[test]

@@ -470,10 +470,10 @@ impl<T> fmt::Display for Written<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::script::names::{Role, Who};
+    use crate::scenario::script::names::{ProcessName, Role};
 
     fn b(number: u32) -> NodeExpr {
-        NodeExpr::Who(Who { role: Role::Broker, number })
+        NodeExpr::Who(ProcessName { role: Role::Broker, number })
     }
 
     #[test]
@@ -518,7 +518,7 @@ mod tests {
                 Condition::Compare(
                     Number::Committed("g".into(), part.clone()),
                     Comparison::Equal,
-                    Number::Owned(NodeExpr::Who(Who { role: Role::Consumer, number: 1 })),
+                    Number::Owned(NodeExpr::Who(ProcessName { role: Role::Consumer, number: 1 })),
                 ),
             ),
             (

@@ -17,7 +17,7 @@ pub use action::{
     TransactAct, Unflushed,
 };
 pub use condition::{ClientCount, Comparison, Condition, Fact, Number, SetOf, SetTest, Written};
-pub use names::{Names, NodeExpr, Part, ProcessSet, Role, Who};
+pub use names::{Names, NodeExpr, Part, ProcessName, ProcessSet, Role};
 
 /// One step of a script: it waits, checks conditions, and then runs actions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub struct Step {
     pub when: Vec<Written<Condition>>,
     /// The timeout for `when`.
     pub within: Duration,
-    pub otherwise: Otherwise,
+    pub otherwise: OnTimeout,
     /// Variables for nodes and numbers, evaluated when the wait ends.
     pub bind: Vec<(String, Binding)>,
     /// If one is false, the intended schedule did not occur and the run is undecided.
@@ -50,7 +50,7 @@ pub enum Binding {
 
 /// What happens when the wait of a step times out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Otherwise {
+pub enum OnTimeout {
     /// The run is undecided.
     Undecided,
     /// The script continues with the next step.
@@ -60,6 +60,10 @@ pub enum Otherwise {
     /// The script ends here.
     End,
 }
+
+/// Former name of [`OnTimeout`].
+#[doc(hidden)]
+pub use OnTimeout as Otherwise;
 
 /// Reads all `[[step]]` tables.
 ///
@@ -122,10 +126,10 @@ fn step(mut table: Table<'_>, names: &Names, known: &mut Definitions) -> Result<
     };
     let at = table.place_of("or");
     let otherwise = match table.string("or")?.as_deref() {
-        None | Some("undecided") => Otherwise::Undecided,
-        Some("skip") => Otherwise::Skip,
-        Some("go on") => Otherwise::GoOn,
-        Some("end") => Otherwise::End,
+        None | Some("undecided") => OnTimeout::Undecided,
+        Some("skip") => OnTimeout::Skip,
+        Some("go on") => OnTimeout::GoOn,
+        Some("end") => OnTimeout::End,
         Some(other) => {
             let what = format!("unknown timeout action {other:?}");
             return Err(table.error("or", at, what, "one of: undecided, skip, go on, end"));
@@ -206,3 +210,7 @@ fn binding(text: &str, names: &Names) -> Result<(String, Binding), String> {
 /// Former name of [`ActionClass`].
 #[doc(hidden)]
 pub use ActionClass as Doing;
+
+/// Former name of [`ProcessName`].
+#[doc(hidden)]
+pub use ProcessName as Who;

@@ -50,7 +50,7 @@ pub enum Role {
 
 /// The name of a process, such as b1, c2, p1, k1, a1, s1, f1 or x1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Who {
+pub struct ProcessName {
     pub role: Role,
     /// One-based.
     pub number: u32,
@@ -72,7 +72,7 @@ impl Role {
     }
 }
 
-impl fmt::Display for Who {
+impl fmt::Display for ProcessName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}{}", self.role.letter(), self.number)
     }
@@ -94,7 +94,7 @@ impl fmt::Display for Part {
 /// One process, selected by name or by its current role.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NodeExpr {
-    Who(Who),
+    Who(ProcessName),
     /// The leader as seen by the most up-to-date controller, or by the given node.
     Leader(Part, Option<Box<NodeExpr>>),
     /// The first replica.
@@ -129,7 +129,7 @@ impl Names {
     ///
     /// # Errors
     /// If the scenario has no such process.
-    pub fn who(&self, word: &str) -> Option<Result<Who, String>> {
+    pub fn who(&self, word: &str) -> Option<Result<ProcessName, String>> {
         let mut chars = word.chars();
         let (role, count, kind) = match chars.next()? {
             'b' => (Role::Broker, self.brokers, "brokers"),
@@ -144,7 +144,7 @@ impl Names {
         };
         let number: u32 = chars.as_str().parse().ok()?;
         if (1..=count).contains(&number) {
-            return Some(Ok(Who { role, number }));
+            return Some(Ok(ProcessName { role, number }));
         }
         Some(Err(format!("there is no {word}: the scenario has {count} {kind}")))
     }

@@ -23,7 +23,7 @@ use super::StepView;
 use super::links::{Links, Purpose};
 use super::peers::Attempt;
 use crate::context::CheckContext;
-use crate::requests::Turn;
+use crate::requests::AttemptId;
 use crate::responses::replica;
 
 /// How long a request waits for the coordinator.
@@ -42,7 +42,7 @@ pub struct Verifications {
 
 #[derive(Clone)]
 struct Verification {
-    turn: Turn,
+    turn: AttemptId,
     request: Arc<Request>,
     txn_write: TxnWrite,
     attempt: Attempt,
@@ -202,7 +202,7 @@ impl Verifications {
         }
     }
 
-    fn begins(&mut self, turn: Turn, request: &Arc<Request>, at: StepView<'_>) {
+    fn begins(&mut self, turn: AttemptId, request: &Arc<Request>, at: StepView<'_>) {
         if let Request::WriteTxnMarkers(write) = &**request {
             for marker in &write.markers {
                 self.waiting.iter_mut().for_each(|verification| verification.meets(marker, at));
@@ -240,7 +240,7 @@ impl Verifications {
     }
 }
 
-fn refuses_mixed(turn: Turn, at: StepView<'_>, cx: &mut CheckContext<'_>) {
+fn refuses_mixed(turn: AttemptId, at: StepView<'_>, cx: &mut CheckContext<'_>) {
     let refuses = at.requests.answers(at.step).any(|(its, answer)| {
         let Response::Produce(reply) = answer.response else { return false };
         its == turn

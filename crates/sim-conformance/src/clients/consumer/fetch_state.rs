@@ -20,7 +20,7 @@ use crate::clients::context::{ClientContext, Retry, is_outdated, is_passing};
 pub struct FetchState {
     pub place: FetchPosition,
     pub is_paused: bool,
-    pub asked: Option<Asked>,
+    pub asked: Option<InFlightRequest>,
     pub retry: Retry,
     pub fetched: VecDeque<Buffered>,
     /// After a seek to a timestamp, records are skipped until one is at least this recent.
@@ -29,7 +29,7 @@ pub struct FetchState {
 
 /// The in-flight request for a partition. Responses to other requests are ignored.
 #[derive(Clone, Copy)]
-pub struct Asked {
+pub struct InFlightRequest {
     pub correlation: CorrelationId,
     /// The index of the partition in the request and in the response.
     pub index: usize,

@@ -8,7 +8,7 @@ use seedlog::message::commit::{FetchedOffset, OffsetFetchGroup, OffsetFetchReque
 use seedlog::op::{Outcome, Position};
 use seedlog::time::Instant;
 
-use super::fetch_state::{Asked, FetchPosition, FetchState};
+use super::fetch_state::{FetchPosition, FetchState, InFlightRequest};
 use super::{Consumer, Reply};
 use crate::clients::context::{Bound, ClientContext, Partition, Retry, passes};
 use crate::clients::links::InFlight;
@@ -80,7 +80,7 @@ impl Consumer {
         let waiting: Vec<Partition> = waiting.map(|(partition, _)| partition.clone()).collect();
         if self.starts_due(Bound::Earliest).is_some_and(|at| at <= now) && is_for(&waiting) {
             for (index, it) in self.readings.values_mut().filter(|it| waits(it)).enumerate() {
-                it.asked = Some(Asked { correlation, index, epoch: LeaderEpoch::NONE });
+                it.asked = Some(InFlightRequest { correlation, index, epoch: LeaderEpoch::NONE });
             }
             return true;
         }

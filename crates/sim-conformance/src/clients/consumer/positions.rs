@@ -11,7 +11,7 @@ use seedlog::message::offsets::{EpochEnd, ListedOffset, OffsetSpec};
 use seedlog::message::{Api, Request, Response};
 use seedlog::time::Instant;
 
-use super::fetch_state::{Asked, At, FetchPosition, FetchState};
+use super::fetch_state::{At, FetchPosition, FetchState, InFlightRequest};
 use super::view::View;
 use super::{Consumer, Reply};
 use crate::clients::context::{ClientContext, Partition, Retry};
@@ -103,7 +103,8 @@ impl Consumer {
             let part = (topic, partition.1, epoch, question);
             if let Some(index) = sent.iter().position(|it| *it == part) {
                 reading.retry.tries(api.name(), turn);
-                reading.asked = Some(Asked { correlation: flight.correlation, index, epoch });
+                reading.asked =
+                    Some(InFlightRequest { correlation: flight.correlation, index, epoch });
             }
             if reading.asked.is_some() || reading.retry.latest <= turn.now {
                 due.push(part);

@@ -18,13 +18,13 @@ use crate::clients::context::Partition;
 pub struct Claims {
     stage: Stage,
     not_before: Instant,
-    wanted: Vec<Wanted>,
+    wanted: Vec<PendingClaim>,
     /// The offsets of the commit that proves ownership.
     reached: Vec<Reached>,
 }
 
 #[derive(Clone)]
-struct Wanted {
+struct PendingClaim {
     partition: Partition,
     ownership: u64,
     fence: Fence,
@@ -84,7 +84,7 @@ impl Engine {
         } else if expected.app.store && self.claims.stage == Stage::Idle {
             let wanted =
                 self.partitions.iter().filter_map(|(it, lane)| self.wants(it, lane, expected));
-            let wanted: Vec<Wanted> = wanted.collect();
+            let wanted: Vec<PendingClaim> = wanted.collect();
             let may = !wanted.is_empty() && !self.commits.is_rewinding();
             if may && expected.has_come(self.claims.not_before) {
                 let scopes = wanted.iter().map(|it| Arc::clone(&it.fence.scope)).collect();
@@ -99,20 +99,20 @@ impl Engine {
         partition: &Partition,
         lane: &PartitionState,
         expected: &Expectation<'_>,
-    ) -> Option<Wanted> {
+    ) -> Option<PendingClaim> {
         let has_work = !lane.held.is_empty()
             && (!self.leaves(partition) || lane.has_unfinished_work(expected));
         (has_work && lane.is_restored && lane.token.is_none()).then(|| {
             let scope = format!("{}/{}-{}", expected.app.group, partition.0, partition.1).into();
             let fence = Fence { scope, token: 0 };
-            Wanted { partition: partition.clone(), ownership: lane.ownership, fence }
+            PendingClaim { partition: partition.clone(), ownership: lane.ownership, fence }
         })
     }
 
     /// Returns the offsets that prove ownership. They are the current positions, so the commit
     /// moves nothing.
     pub(super) fn confirms(&mut self, expected: &Expectation<'_>) -> Vec<Reached> {
-        let stands = |it: &Wanted| {
+        let stands = |it: &PendingClaim| {
             let lane =
                 self.partitions.get(&it.partition).filter(|own| own.ownership == it.ownership)?;
             let offset = if expected.commits_first() { lane.committed } else { lane.done };
@@ -134,7 +134,7 @@ impl Engine {
             self.committed(&reached, true, expected);
         }
         // A partition that is being released is not retried.
-        for Wanted { partition, .. } in self.claims.wanted.iter().filter(|_| !is_done) {
+        for PendingClaim { partition, .. } in self.claims.wanted.iter().filter(|_| !is_done) {
             let lacks = self.partitions.get(partition).is_some_and(|lane| lane.token.is_none());
             if lacks && self.leaves(partition) {
                 self.partitions.remove(partition);

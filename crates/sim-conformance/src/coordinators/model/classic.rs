@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use seedlog::coordinator::Requester;
-use seedlog::coordinator::group::inside::{ClassicMember, State, Timer, Waiting};
+use seedlog::coordinator::group::view::{ClassicMember, State, Timer, Waiting};
 use seedlog::error::ErrorCode;
 use seedlog::message::Response;
 use seedlog::message::group::{

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use seedlog::coordinator::group::inside::{
+use seedlog::coordinator::group::view::{
     ConsumerGroup, CurrentValue, MemberState, MemberValue, PatternValue, Timer,
 };
 use seedlog::error::ErrorCode;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use seedlog::config::MigrationPolicy;
-use seedlog::coordinator::group::inside::{
+use seedlog::coordinator::group::view::{
     ClassicGroup, ClassicMember, ClassicMetadata, ConsumerGroup, ConsumerMember, MemberState,
     MemberValue, State, Timer,
 };

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use seedlog::coordinator::group::inside::{
+use seedlog::coordinator::group::view::{
     ClassicMetadata, ConsumerGroup, ConsumerMember, MemberState, MemberValue,
 };
 use seedlog::error::ErrorCode;

@@ -18,8 +18,8 @@ use std::sync::Arc;
 
 use seedlog::config::BrokerConfig;
 use seedlog::coordinator::Requester;
-use seedlog::coordinator::group::inside::{
-    ClassicGroup, ConsumerGroup, Group, Inside, Kind, MemberState, Offsets, Timer, Waiting,
+use seedlog::coordinator::group::view::{
+    ClassicGroup, ConsumerGroup, CoordinatorView, Group, Kind, MemberState, Offsets, Timer, Waiting,
 };
 use seedlog::error::ErrorCode;
 use seedlog::ids::{Offset, TopicId};
@@ -45,7 +45,7 @@ pub struct Model<'a> {
     config: &'a BrokerConfig,
     image: &'a Image,
     /// The coordinator after the step.
-    after: Inside<'a>,
+    after: CoordinatorView<'a>,
     /// Empty while the group uses KIP-848.
     classic: ClassicGroup,
     consumer: Option<ConsumerGroup>,
@@ -83,7 +83,7 @@ fn owner<'a>(timer: &'a Timer, name: &str) -> Option<Option<&'a Id>> {
     }
 }
 
-fn assigning(inside: Inside<'_>, name: &Id) -> BTreeMap<(Offset, u64), Waiting> {
+fn assigning(inside: CoordinatorView<'_>, name: &Id) -> BTreeMap<(Offset, u64), Waiting> {
     let is_own = |it: &Waiting| matches!(it, Waiting::Assigned { group, .. } if group == name);
     inside.waiting.iter().filter(|(_, it)| is_own(it)).map(|(key, it)| (*key, it.clone())).collect()
 }
@@ -103,8 +103,8 @@ impl<'a> Model<'a> {
     pub(super) fn of(
         name: &'a Id,
         turn: ShardStep<'a>,
-        before: Inside<'_>,
-        after: Inside<'a>,
+        before: CoordinatorView<'_>,
+        after: CoordinatorView<'a>,
     ) -> Self {
         let known = before.groups.get(name);
         let group = known.map(|group| Group::clone(group)).unwrap_or_default();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use seedlog::coordinator::group::inside::{Commit, ConsumerGroup, Offsets, State};
+use seedlog::coordinator::group::view::{Commit, ConsumerGroup, Offsets, State};
 use seedlog::error::ErrorCode;
 use seedlog::ids::{ProducerId, TopicId, TopicName, TopicRef};
 use seedlog::message::Response;

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use seedlog::coordinator::group::inside::{
+use seedlog::coordinator::group::view::{
     ConsumerGroup, ConsumerMember, CurrentValue, Kind, MemberState, MemberValue, Timer,
 };
 use seedlog::error::ErrorCode;

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use bytes::Bytes;
-use seedlog::coordinator::group::inside::{
+use seedlog::coordinator::group::view::{
     ClassicGroup, ClassicMember, FirstRound, State, Timer, Waiting,
 };
 use seedlog::error::ErrorCode;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use seedlog::broker::Broker;
-use seedlog::coordinator::group::inside::{ConsumerGroup, Group, Kind, MemberState};
+use seedlog::coordinator::group::view::{ConsumerGroup, Group, Kind, MemberState};
 use seedlog::coordinator::shard_of;
 use seedlog::coordinator::transaction::Entry;
 use seedlog::error::ErrorCode;

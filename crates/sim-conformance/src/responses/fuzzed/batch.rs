@@ -17,7 +17,7 @@ const MAX_TIMESTAMP_END: usize = 43;
 const OFFSET_DELTA: usize = HEADER_BYTES + 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Flaw {
+pub enum BatchDefect {
     BaseOffset,
     Control,
     AppendTime,
@@ -31,49 +31,49 @@ pub enum Flaw {
     MaxTimestamp,
 }
 
-impl Flaw {
-    pub const ALL: [Flaw; 10] = [
-        Flaw::BaseOffset,
-        Flaw::Control,
-        Flaw::AppendTime,
-        Flaw::Miscounted,
-        Flaw::OldFormat,
-        Flaw::TwoBatches,
-        Flaw::TwoChunks,
-        Flaw::Checksum,
-        Flaw::Unnumbered,
-        Flaw::MaxTimestamp,
+impl BatchDefect {
+    pub const ALL: [BatchDefect; 10] = [
+        BatchDefect::BaseOffset,
+        BatchDefect::Control,
+        BatchDefect::AppendTime,
+        BatchDefect::Miscounted,
+        BatchDefect::OldFormat,
+        BatchDefect::TwoBatches,
+        BatchDefect::TwoChunks,
+        BatchDefect::Checksum,
+        BatchDefect::Unnumbered,
+        BatchDefect::MaxTimestamp,
     ];
 
     pub fn error(self) -> Option<ErrorCode> {
         match self {
-            Flaw::BaseOffset
-            | Flaw::Control
-            | Flaw::Miscounted
-            | Flaw::OldFormat
-            | Flaw::TwoBatches
-            | Flaw::TwoChunks => Some(ErrorCode::InvalidRecord),
-            Flaw::AppendTime => Some(ErrorCode::InvalidTimestamp),
-            Flaw::Checksum => Some(ErrorCode::CorruptMessage),
-            Flaw::Unnumbered | Flaw::MaxTimestamp => None,
+            BatchDefect::BaseOffset
+            | BatchDefect::Control
+            | BatchDefect::Miscounted
+            | BatchDefect::OldFormat
+            | BatchDefect::TwoBatches
+            | BatchDefect::TwoChunks => Some(ErrorCode::InvalidRecord),
+            BatchDefect::AppendTime => Some(ErrorCode::InvalidTimestamp),
+            BatchDefect::Checksum => Some(ErrorCode::CorruptMessage),
+            BatchDefect::Unnumbered | BatchDefect::MaxTimestamp => None,
         }
     }
 
     fn corrupt(self, batch: &Bytes) -> Vec<Bytes> {
         let mut bytes = batch.to_vec();
         match self {
-            Flaw::BaseOffset => bytes[BASE_OFFSET_END - 1] = 1,
-            Flaw::Control => bytes[ATTRIBUTES_END - 1] |= 1 << 5,
-            Flaw::AppendTime => bytes[ATTRIBUTES_END - 1] |= 1 << 3,
-            Flaw::Miscounted => bytes[LAST_OFFSET_DELTA_END - 3] += 1,
-            Flaw::OldFormat => bytes[MAGIC] = 1,
-            Flaw::TwoBatches => return vec![bytes.repeat(2).into()],
-            Flaw::TwoChunks => return vec![batch.clone(); 2],
-            Flaw::Checksum => {}
-            Flaw::Unnumbered => bytes[OFFSET_DELTA] = 2,
-            Flaw::MaxTimestamp => bytes[MAX_TIMESTAMP_END - 1] ^= 1,
+            BatchDefect::BaseOffset => bytes[BASE_OFFSET_END - 1] = 1,
+            BatchDefect::Control => bytes[ATTRIBUTES_END - 1] |= 1 << 5,
+            BatchDefect::AppendTime => bytes[ATTRIBUTES_END - 1] |= 1 << 3,
+            BatchDefect::Miscounted => bytes[LAST_OFFSET_DELTA_END - 3] += 1,
+            BatchDefect::OldFormat => bytes[MAGIC] = 1,
+            BatchDefect::TwoBatches => return vec![bytes.repeat(2).into()],
+            BatchDefect::TwoChunks => return vec![batch.clone(); 2],
+            BatchDefect::Checksum => {}
+            BatchDefect::Unnumbered => bytes[OFFSET_DELTA] = 2,
+            BatchDefect::MaxTimestamp => bytes[MAX_TIMESTAMP_END - 1] ^= 1,
         }
-        let crc = crc32c(&bytes[CRC.end..]) ^ u32::from(self == Flaw::Checksum);
+        let crc = crc32c(&bytes[CRC.end..]) ^ u32::from(self == BatchDefect::Checksum);
         bytes[CRC].copy_from_slice(&crc.to_be_bytes());
         vec![bytes.into()]
     }
@@ -97,7 +97,7 @@ pub struct BatchSpec {
     pub has_keys: bool,
     /// The size of the last record's value.
     pub padding: usize,
-    pub flaw: Option<Flaw>,
+    pub flaw: Option<BatchDefect>,
 }
 
 impl BatchSpec {

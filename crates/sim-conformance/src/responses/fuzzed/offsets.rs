@@ -21,9 +21,9 @@ use crate::responses::{fence, readable_end};
 use crate::stabilization::error_of;
 
 /// A record's timestamp and offset, and the leader epoch of its batch.
-type Found = (Timestamp, Offset, LeaderEpoch);
+type OffsetMatch = (Timestamp, Offset, LeaderEpoch);
 
-const NOTHING: Found = (Timestamp::NONE, Offset::NONE, LeaderEpoch::NONE);
+const NOTHING: OffsetMatch = (Timestamp::NONE, Offset::NONE, LeaderEpoch::NONE);
 
 impl Fuzzer {
     pub(super) fn list_offset(&mut self, stored: &[Stored]) -> CheckResult {
@@ -98,7 +98,7 @@ fn find(
     isolation: Isolation,
     own: &Replica,
     stored: &[Stored],
-) -> Result<Found, ErrorCode> {
+) -> Result<OffsetMatch, ErrorCode> {
     fence(own, ask.current_leader_epoch).map_or(Ok(()), Err)?;
     let (start, end) = (own.log().start_offset(), readable_end(own, isolation));
     // KIP-207: a new leader's high watermark may be behind offsets that clients have seen.

@@ -14,7 +14,7 @@ use seedlog::message::transaction::{ActiveProducer, DescribeProducersRequest};
 use seedlog::message::{Request, Response};
 
 use super::{CheckResult, Fuzzer};
-use crate::context::{Answer, CheckContext};
+use crate::context::{CheckContext, SentResponse};
 use crate::responses::judge;
 use crate::responses::metadata::is_cluster;
 
@@ -44,7 +44,7 @@ impl Fuzzer {
             }
             (_, Some(response)) => {
                 let request = asked.request.clone();
-                judge(&Answer { request, response, waited: None }, &self.broker, cx);
+                judge(&SentResponse { request, response, waited: None }, &self.broker, cx);
                 true
             }
             (_, None) => false,

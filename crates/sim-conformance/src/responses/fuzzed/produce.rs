@@ -13,7 +13,7 @@ use seedlog::record::{self, BatchHeader};
 use seedlog::time::Timestamp;
 use seedlog_sim_check::codecs::CODECS;
 
-use super::batch::{BatchSpec, Flaw, Sender};
+use super::batch::{BatchDefect, BatchSpec, Sender};
 use super::{CheckResult, Fuzzer, REQUEST_TIMEOUT, SentRequest};
 use crate::logs::sequence_after;
 use crate::responses::leader_of;
@@ -106,7 +106,7 @@ impl Fuzzer {
             BrokerCompression::Producer | BrokerCompression::Uncompressed
         );
         if self.rng.chance(1, 4) {
-            (draft.flaw, draft.is_transactional) = (Some(self.rng.pick(&Flaw::ALL)), false);
+            (draft.flaw, draft.is_transactional) = (Some(self.rng.pick(&BatchDefect::ALL)), false);
         } else if is_plain && limit <= MAX_PADDED_BYTES && self.rng.chance(1, 6) {
             let wanted = limit + self.rng.index(2);
             // The second pass corrects for the length fields, which grow with the value.
@@ -184,7 +184,7 @@ impl Fuzzer {
         ];
         let unfit = self.unfit().filter(|_| acks == Acks::All || !own.leads());
         let causes = causes.into_iter().filter_map(|(is_so, error)| is_so.then_some(error));
-        causes.chain(unfit).chain(draft.flaw.and_then(Flaw::error)).collect()
+        causes.chain(unfit).chain(draft.flaw.and_then(BatchDefect::error)).collect()
     }
 
     fn reply(&self, asked: &SentRequest) -> Option<&ProducedPartition> {

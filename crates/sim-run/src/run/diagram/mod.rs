@@ -167,7 +167,7 @@ fn milliseconds<S: Serializer>(ns: &u64, to: S) -> Result<S::Ok, S::Error> {
 }
 
 fn refused(response: &Response) -> String {
-    super::refused::refused(response).map(|error| format!(": {error}")).unwrap_or_default()
+    super::response_error::refused(response).map(|error| format!(": {error}")).unwrap_or_default()
 }
 
 /// Describes a call from an application to its client.

@@ -6,7 +6,7 @@ use seedlog::time::{Instant, Now};
 use seedlog_sim_cluster::app::{
     AppKind, Application, Begin, Feed, HostSetup, HostedApp, Registry, ValueFormat, keyed,
 };
-use seedlog_sim_cluster::scenario::script::{Role, Who};
+use seedlog_sim_cluster::scenario::script::{ProcessName, Role};
 use seedlog_sim_cluster::scenario::{Error, Scenario};
 use seedlog_sim_world::Draw;
 
@@ -95,11 +95,14 @@ fn an_app_table_gives_processes_and_settings() {
     let text = format!("{APP}instances = 2\nsession.timeout.ms = 9000\nlimit = 7\n");
     let scenario = read(&text).expect("the scenario is valid");
     assert_eq!((scenario.app_processes(), scenario.feed_processes()), (2, 1));
-    let second = Who { role: Role::App, number: 2 };
+    let second = ProcessName { role: Role::App, number: 2 };
     let (app, instance) = scenario.cast(second).expect("there are two");
     assert_eq!((&*app.name, &*app.group, instance), ("idle", "idle", 2));
     assert_eq!(app.consumer.get("session.timeout.ms").as_deref(), Some("9000"));
-    assert_eq!(scenario.cast(Who { role: Role::App, number: 3 }).map(|(_, place)| place), None);
+    assert_eq!(
+        scenario.cast(ProcessName { role: Role::App, number: 3 }).map(|(_, place)| place),
+        None
+    );
     assert!(scenario.workload.topics.is_empty(), "feeds and applications write all topics");
 }
 

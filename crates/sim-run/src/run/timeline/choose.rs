@@ -8,7 +8,7 @@ use seedlog_sim_check::Subject;
 use super::description::{About, Shape, Weight};
 use super::join::{Joined, join};
 use super::logs::TRUNCATES;
-use super::relevance::Concern;
+use super::relevance::Relevance;
 use super::{Entry, Timeline};
 use crate::run::Finding;
 use crate::run::line::{Line, mentions};
@@ -125,7 +125,7 @@ impl Timeline {
 }
 
 /// Returns the entries and the application lines in time order, each with its base score.
-fn scored(entries: Vec<(Entry, Concern)>, query: &Query<'_>) -> Vec<(Entry, i64)> {
+fn scored(entries: Vec<(Entry, Relevance)>, query: &Query<'_>) -> Vec<(Entry, i64)> {
     let actors = entries.iter().filter(|(entry, _)| entry.about != About::Everything);
     let actors = actors.map(|(entry, _)| &entry.line).chain(query.of_apps.iter().map(|it| &it.0));
     let actors: BTreeSet<String> = actors.map(|line| line.who.clone()).collect();
@@ -148,7 +148,7 @@ fn scored(entries: Vec<(Entry, Concern)>, query: &Query<'_>) -> Vec<(Entry, i64)
             (query.concerns(|it| it.has_process(&line.who)), 3 * STEP / 4),
             (is_near_apps, STEP),
             (*about == About::Everything && weight == 2 * STEP, STEP / 2),
-            (concern == Concern::Background || is_of_others, -3 * STEP / 2),
+            (concern == Relevance::Background || is_of_others, -3 * STEP / 2),
         ];
         weight + more.iter().filter(|(is, _)| *is).map(|(_, more)| more).sum::<i64>()
     };

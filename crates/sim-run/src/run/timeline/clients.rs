@@ -2,15 +2,16 @@
 
 use seedlog::op::{ConsumedRecord, Outcome, Rebalance};
 use seedlog_sim_check::Decision;
-use seedlog_sim_cluster::scenario::script::{Role, Who};
+use seedlog_sim_cluster::scenario::script::{ProcessName, Role};
 
 use super::description::{About, Description, Shape, Weight, decision, offsets, partitions};
 use crate::workload::{ClientEvent, Sent};
 
 /// Describes a client event. Returns no process for an event of a whole group.
-pub fn describe_event(event: &ClientEvent) -> (Option<Who>, Vec<Description>) {
-    let producer = |source: u32| Some(Who { role: Role::Producer, number: source / 1_000 + 1 });
-    let reader = |index: u32| Some(Who { role: Role::Consumer, number: index + 1 });
+pub fn describe_event(event: &ClientEvent) -> (Option<ProcessName>, Vec<Description>) {
+    let producer =
+        |source: u32| Some(ProcessName { role: Role::Producer, number: source / 1_000 + 1 });
+    let reader = |index: u32| Some(ProcessName { role: Role::Consumer, number: index + 1 });
     let transacts = |source: u32, weight, what| {
         let id = producer(source).map(|who| who.to_string()).unwrap_or_default();
         (producer(source), vec![About::Transaction(id).describe(weight, what)])

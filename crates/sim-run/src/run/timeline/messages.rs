@@ -11,7 +11,7 @@ use seedlog_sim_cluster::cluster::Cluster;
 
 use super::description::{About, Description, Shape, Weight, decision, list, nodes, partition};
 use super::logs::content;
-use crate::run::refused::refused;
+use crate::run::response_error::refused;
 
 /// Describes the purposes of a request, as phrases that follow the words "a request".
 pub fn purposes(request: &Request, cluster: &Cluster) -> Vec<(About, String)> {

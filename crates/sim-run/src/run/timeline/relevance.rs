@@ -12,7 +12,7 @@ use crate::run::line::{Moment, mentions};
 
 /// How closely an entry concerns a violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Concern {
+pub enum Relevance {
     /// Background, such as the leader changes of a partition that a violating transaction wrote to.
     Background,
     Subject,
@@ -24,7 +24,7 @@ impl Timeline {
         &self,
         query: &Query<'_>,
         named: &dyn Fn(String) -> String,
-    ) -> Vec<(Entry, Concern)> {
+    ) -> Vec<(Entry, Relevance)> {
         let past = self.past(query);
         let is_past = |entry: &Entry| {
             let is_end = entry.about == About::Everything || query.code.is_empty();
@@ -145,7 +145,7 @@ impl<'a> Scope<'a> {
         self.family.is_some_and(|family| families.contains(family))
     }
 
-    fn concern(&self, about: &About, entry: &Entry) -> Option<Concern> {
+    fn concern(&self, about: &About, entry: &Entry) -> Option<Relevance> {
         let (About::Records(part) | About::Replicas(part)) = about else {
             return self.beside_partitions(about);
         };
@@ -158,7 +158,7 @@ impl<'a> Scope<'a> {
                 is_named || kept.any(|(about, _)| self.beside_partitions(about).is_some());
             let least = if is_of_records { Weight::Anomaly } else { Weight::Change };
             let is_news = entry.weight >= least && !mentions(&entry.line.what, "in epoch 0");
-            return (matters && is_news).then_some(Concern::Background);
+            return (matters && is_news).then_some(Relevance::Background);
         }
         let names_other =
             self.partitions.iter().any(|part| !part.starts_with("__")) || self.is("R");
@@ -167,10 +167,10 @@ impl<'a> Scope<'a> {
         }
         let families = if is_of_records { "RPJSTA" } else { "RPJSL" };
         let is_subject = is_named && (self.is(families) || self.family.is_none());
-        Some(if is_subject { Concern::Subject } else { Concern::Background })
+        Some(if is_subject { Relevance::Subject } else { Relevance::Background })
     }
 
-    fn beside_partitions(&self, about: &About) -> Option<Concern> {
+    fn beside_partitions(&self, about: &About) -> Option<Relevance> {
         let (is_subject, is_background) = match about {
             About::Everything => (true, true),
             About::Brokers => (self.is("R") && self.groups.is_empty(), self.is("KPJSp")),
@@ -189,7 +189,7 @@ impl<'a> Scope<'a> {
             About::Store => (self.is("L"), self.is("AU")),
             About::Records(_) | About::Replicas(_) => (false, false),
         };
-        is_subject.then_some(Concern::Subject).or(is_background.then_some(Concern::Background))
+        is_subject.then_some(Relevance::Subject).or(is_background.then_some(Relevance::Background))
     }
 
     /// Removes producer IDs, epochs and sequence numbers unless the violated invariant concerns

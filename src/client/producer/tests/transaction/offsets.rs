@@ -28,7 +28,7 @@ fn committed(error: ErrorCode) -> Response {
 }
 
 /// Returns a producer with a TxnOffsetCommit request in flight.
-fn asked(version: TransactionVersion) -> (Script<Producer>, Asked) {
+fn asked(version: TransactionVersion) -> (Script<Producer>, PendingRequest) {
     let mut script = ready(version, Defects::NONE);
     script.call(101, Op::BeginTransaction);
     script.call(102, offsets());

@@ -70,7 +70,7 @@ fn starts(version: TransactionVersion) -> Vec<(&'static str, Script<Producer>)> 
 }
 
 /// Returns a producer whose oldest pending request is a Produce request.
-fn again(version: TransactionVersion) -> (Script<Producer>, Asked) {
+fn again(version: TransactionVersion) -> (Script<Producer>, PendingRequest) {
     let (mut script, produce) = open(version, Defects::NONE);
     script.unanswered.push_front(produce.clone());
     (script, produce)

@@ -17,7 +17,7 @@ const USUAL_PROCESSES: u64 = 9;
 /// One way to run a draft. Each variant has less in common with the recorded run than the previous
 /// one, so a search can generalize step by step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trial {
+pub enum RunVariant {
     /// Uses the recorded seed, delays and random outcomes.
     Recorded,
     /// Follows the recording until the cluster has started, so that servers have the same roles.
@@ -29,8 +29,8 @@ pub enum Trial {
 /// The result of a set of trials.
 #[derive(Clone, Debug, Default)]
 pub struct Score {
-    pub broken: Vec<Trial>,
-    pub unbroken: Vec<Trial>,
+    pub broken: Vec<RunVariant>,
+    pub unbroken: Vec<RunVariant>,
     /// The latest simulated time at which a trial failed.
     pub latest: Duration,
     /// The cost of the trials, in events of the default cluster. Events of a larger cluster cost
@@ -95,14 +95,14 @@ impl<'a> Goal<'a> {
         Scenario::parse(&self.recording.file, &text, overrides).ok().map(Arc::new)
     }
 
-    pub fn begin(&self, scenario: &Arc<Scenario>, trial: Trial) -> Run {
-        if let Trial::Seed(seed) = trial {
+    pub fn begin(&self, scenario: &Arc<Scenario>, trial: RunVariant) -> Run {
+        if let RunVariant::Seed(seed) = trial {
             return Run::new(scenario, seed, true);
         }
         let mut run = Run::new(scenario, self.recording.seed, true);
         self.recording.delays.into_iter().for_each(|it| run.world.set_timed_delays(Seed(it)));
         run.world.replay_chances(Arc::clone(&self.recording.chances));
-        if let Trial::Delays(seed) = trial {
+        if let RunVariant::Delays(seed) = trial {
             let mut booted = run.clone();
             let boots = |run: &Run| matches!(run.phase(), Phase::Boot { .. });
             if execute::caught(|| while boots(&booted) && booted.step() {}).is_ok() {
@@ -117,7 +117,7 @@ impl<'a> Goal<'a> {
     pub fn score(
         &self,
         draft: &Draft,
-        trials: &[Trial],
+        trials: &[RunVariant],
         time: Duration,
         can_succeed: impl Fn(&Score) -> bool,
     ) -> Score {
@@ -158,7 +158,7 @@ impl<'a> Goal<'a> {
     }
 
     /// Returns whether a trial holds without the injected bug.
-    pub fn is_held_without(&self, draft: &Draft, trial: Trial) -> bool {
+    pub fn is_held_without(&self, draft: &Draft, trial: RunVariant) -> bool {
         let scenario = self.scenario(&self.ended(draft), &["defects=none".to_owned()]);
         scenario.is_some_and(|it| execute::finish(self.begin(&it, trial)).verdict == Verdict::Held)
     }

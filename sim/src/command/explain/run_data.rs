@@ -37,7 +37,7 @@ struct Column {
 }
 
 #[derive(Serialize)]
-pub struct Shown {
+pub struct RunData {
     verdict: &'static str,
     broken: Option<ShownViolation>,
     /// The number of events in the run. The page may show fewer.
@@ -65,10 +65,10 @@ const fn role(role: Role) -> &'static str {
     }
 }
 
-impl Shown {
+impl RunData {
     /// Executes the run and collects its data. `story` is the timeline, if it is already known.
     /// `about` is the finding whose partitions are shown.
-    pub fn of(mut run: Run, story: Option<&[Line]>, about: Option<&Finding>) -> Shown {
+    pub fn of(mut run: Run, story: Option<&[Line]>, about: Option<&Finding>) -> RunData {
         run.narrate();
         run.watch.diagram = Some(Diagram::new(run.cluster.clone()));
         let report = execute::advance(&mut run, |_| true);
@@ -77,7 +77,7 @@ impl Shown {
         let chronicle = run.watch.chronicle.as_ref().expect("it was set before the run");
         let named = |text: String| run.watch.names.apply(text);
         let who = run.cluster.everybody().map(|process| run.cluster.who(process));
-        let mut shown = Shown {
+        let mut shown = RunData {
             verdict: report.verdict.name(),
             broken: finding.cloned().map(|Finding { code, name, claim, detail, .. }| {
                 ShownViolation { code, name, claim, detail }

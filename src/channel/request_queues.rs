@@ -19,7 +19,7 @@ use crate::message::Request;
 /// The current request and the queued requests of each connection. The driver bounds the queue,
 /// because it stops reading from a connection with too many outstanding requests.
 #[derive(Clone, Debug, Default)]
-pub struct Turns {
+pub struct RequestQueues {
     lines: IndexMap<ConnId, RequestQueue, FxBuildHasher>,
 }
 
@@ -29,7 +29,7 @@ struct RequestQueue {
     waiting: VecDeque<(CorrelationId, Arc<Request>)>,
 }
 
-impl Turns {
+impl RequestQueues {
     /// Returns the input if it can be processed now. A request on a busy connection is queued, and
     /// [`Self::next`] returns it later.
     pub fn admit(&mut self, input: Input) -> Option<Input> {
@@ -132,7 +132,7 @@ mod tests {
     }
 
     /// Returns the queued requests that these effects release.
-    fn after(turns: &mut Turns, effects: impl IntoIterator<Item = Effect>) -> Vec<Input> {
+    fn after(turns: &mut RequestQueues, effects: impl IntoIterator<Item = Effect>) -> Vec<Input> {
         let (mut out, mut seen) = (Effects::new(), 0);
         effects.into_iter().for_each(|effect| out.push(effect));
         core::iter::from_fn(|| turns.next(&out, &mut seen)).collect()
@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn a_request_waits_for_the_previous_response() {
-        let mut turns = Turns::default();
+        let mut turns = RequestQueues::default();
         assert_eq!(turns.admit(request(1, 0)), Some(request(1, 0)));
         assert_eq!(turns.admit(request(1, 1)), None);
         assert_eq!(turns.admit(request(1, 2)), None);
@@ -160,7 +160,7 @@ mod tests {
     #[test]
     fn closing_a_connection_drops_its_queued_requests() {
         for by_peer in [true, false] {
-            let (mut turns, conn) = (Turns::default(), ConnId::inbound(1));
+            let (mut turns, conn) = (RequestQueues::default(), ConnId::inbound(1));
             turns.admit(request(1, 0));
             turns.admit(request(1, 1));
             if by_peer {

@@ -17,7 +17,7 @@ use crate::workload::{Feeder, ProducerClient, Workload};
 
 /// A read-only view of a run for liveness checks and the report.
 #[derive(Clone, Copy)]
-pub struct Judge<'a> {
+pub struct RunView<'a> {
     pub view: View<'a>,
     pub survivors: Survivors<'a>,
     pub workload: &'a Workload,
@@ -27,7 +27,7 @@ pub struct Judge<'a> {
 /// This many acknowledged sends to a partition count as progress, regardless of their offsets.
 const ENOUGH: i64 = 10;
 
-impl Judge<'_> {
+impl RunView<'_> {
     fn is_gone(&self, process: ProcessId) -> bool {
         self.survivors.faults.is_gone(process)
     }

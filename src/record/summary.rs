@@ -11,7 +11,7 @@ use crate::time::Timestamp;
 
 /// A topic's requirements for each record.
 #[derive(Clone, Debug)]
-pub struct Demands {
+pub struct RecordRequirements {
     /// Compacted topics need keys.
     pub keyed: bool,
     /// The range of accepted timestamps, or `None` if the broker sets them.
@@ -20,7 +20,7 @@ pub struct Demands {
 
 /// Facts computed from a batch's records, which its header must match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Survey {
+pub struct RecordSummary {
     pub max_timestamp: Timestamp,
     /// Whether the offsets are consecutive from 0. Some old clients use other offsets.
     pub is_numbered: bool,
@@ -34,8 +34,8 @@ pub struct Survey {
 pub fn survey(
     header: &BatchHeader,
     records: &[u8],
-    demands: &Demands,
-) -> Result<Survey, ErrorCode> {
+    demands: &RecordRequirements,
+) -> Result<RecordSummary, ErrorCode> {
     let (mut max_timestamp, mut next, mut is_numbered) = (Timestamp::NONE, Offset::ZERO, true);
     let (mut out_of_range, mut unkeyed) = (false, false);
     for record in Records::of_client(header, records) {
@@ -51,7 +51,11 @@ pub fn survey(
     if out_of_range {
         return Err(ErrorCode::InvalidTimestamp);
     }
-    if unkeyed { Err(ErrorCode::InvalidRecord) } else { Ok(Survey { max_timestamp, is_numbered }) }
+    if unkeyed {
+        Err(ErrorCode::InvalidRecord)
+    } else {
+        Ok(RecordSummary { max_timestamp, is_numbered })
+    }
 }
 
 /// Re-encodes validated records with consecutive offsets.

@@ -13,7 +13,7 @@ use crate::scenario::script::{NodeExpr, Part, Role};
 /// The maximum number of partitions that are observed. More add little information.
 const PARTITIONS: usize = 2;
 
-pub struct Seen {
+pub struct Observations {
     /// The finding's partitions, or the first partitions if it has none.
     pub parts: Vec<Part>,
     /// The replicas of each partition in the first partition's topic, at the start of the script.
@@ -23,20 +23,20 @@ pub struct Seen {
     /// A send action for each of `parts`, except for topics that belong to an application.
     pub sends: Vec<String>,
     /// One entry for each step that was reached.
-    pub steps: Vec<Sight>,
+    pub steps: Vec<StepState>,
 }
 
 /// The state when a step ran.
-pub struct Sight {
+pub struct StepState {
     /// How long the step waited.
     pub waited: Duration,
     /// The conditions that became true during the wait, each with its age, the latest first.
     pub news: Vec<(String, Duration)>,
-    pub roles: Vec<Played>,
+    pub roles: Vec<ServerRole>,
 }
 
 /// A server and its role.
-pub struct Played {
+pub struct ServerRole {
     /// The server's name in the script: `b1`, `$old`.
     pub word: String,
     /// The name that zoo scenarios use for this role.
@@ -47,7 +47,7 @@ pub struct Played {
 /// A term's current value, its previous value, and the time of the change.
 type Change = (Option<i64>, Option<i64>, Instant);
 
-pub fn watch(mut run: Run) -> Seen {
+pub fn watch(mut run: Run) -> Observations {
     let report = execute::finish(run.clone());
     let finding = report.findings.first();
     let code = finding.map_or("", |it| &it.code);
@@ -82,9 +82,9 @@ pub fn watch(mut run: Run) -> Seen {
             news.sort_by_key(|(_, ago)| *ago);
             let roles = offered.iter().zip(&players).filter_map(|((name, part), player)| {
                 let word = with_bound_names(&now, run.cluster.who((*player)?).to_string());
-                Some(Played { word, name, part: part.clone() })
+                Some(ServerRole { word, name, part: part.clone() })
             });
-            steps.push(Sight { waited: time.since(*since), news, roles: roles.collect() });
+            steps.push(StepState { waited: time.since(*since), news, roles: roles.collect() });
             *since = time;
         }
         for (term, change) in terms.iter().zip(&mut values) {
@@ -98,7 +98,7 @@ pub fn watch(mut run: Run) -> Seen {
     });
     let open = parts.iter().filter(|part| run.scenario.workload.topics.contains(&part.topic));
     let sends = open.map(|part| format!("send p1 {part} 1")).collect();
-    Seen { parts, placed, roles: offered, sends, steps }
+    Observations { parts, placed, roles: offered, sends, steps }
 }
 
 fn placement(run: &Run, parts: &[Part]) -> Vec<Vec<i32>> {

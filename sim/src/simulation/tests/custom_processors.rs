@@ -46,9 +46,9 @@ fn copied(record: &ConsumedRecord) -> SendRecord {
 
 /// Emits each record unless its state marks the record as already emitted.
 #[derive(Clone)]
-struct Remembering;
+struct Deduplicating;
 
-impl Processor for Remembering {
+impl Processor for Deduplicating {
     fn process(&mut self, record: &ConsumedRecord, context: &mut Context<'_>) {
         let seen = format!("{}", record.offset);
         if context.get(seen.as_bytes()).is_none() {
@@ -66,7 +66,7 @@ fn an_abort_rolls_back_state_without_a_changelog() {
                  [[fault]]\nkind = \"pause\"\ntarget = \"app\"\nevery = \"500ms..2s\"\n\
                  for = \"2s..4s\"\n";
     mine("remembering", lines)
-        .processor("mine", |_| Remembering)
+        .processor("mine", |_| Deduplicating)
         .expect_output("mine", |record| vec![copied(record)])
         .check(0..30);
 }
@@ -75,9 +75,9 @@ const MODES: [&str; 3] = ["at-most-once", "at-least-once", "exactly-once"];
 
 /// Counts each record in the external store, and then emits it.
 #[derive(Clone)]
-struct Asking;
+struct StoreCounter;
 
-impl Processor for Asking {
+impl Processor for StoreCounter {
     fn process(&mut self, record: &ConsumedRecord, context: &mut Context<'_>) {
         let id: Arc<str> = format!("{}-{}", record.partition, record.offset).into();
         let counted = Change { key: "counted".into(), delta: 1, floor: None };
@@ -110,7 +110,7 @@ fn asking(delivery: &str, store: &str) -> Simulation {
          for = \"100ms..1s\"\n"
     );
     mine(&format!("asking-{delivery}-{}", store.len()), &lines)
-        .processor("mine", |_| Asking)
+        .processor("mine", |_| StoreCounter)
         .expect_output("mine", |record| vec![copied(record)])
 }
 
@@ -137,9 +137,9 @@ fn a_store_call_without_a_store_is_reported_with_a_hint() {
 
 /// Defers each record a few times with a delay of zero.
 #[derive(Clone)]
-struct Hasty;
+struct ZeroDelay;
 
-impl Processor for Hasty {
+impl Processor for ZeroDelay {
     fn process(&mut self, record: &ConsumedRecord, context: &mut Context<'_>) {
         if context.attempt() < 3 {
             return context.nack(Duration::ZERO);
@@ -156,7 +156,7 @@ impl Processor for Hasty {
 fn time_advances_when_a_record_is_deferred_by_zero() {
     for mode in MODES {
         let lines = format!("delivery = \"{mode}\"\n");
-        let report = mine(&format!("hasty-{mode}"), &lines).processor("mine", |_| Hasty).run(0);
+        let report = mine(&format!("hasty-{mode}"), &lines).processor("mine", |_| ZeroDelay).run(0);
         assert_ne!(report.verdict, Verdict::Panicked, "{mode}: {report:?}");
     }
 }
@@ -178,7 +178,7 @@ fn a_late_claim_does_not_rewind_the_group() {
          [[step]]\nafter = \"8s\"\ndo = [\"end\"]\n"
     );
     scenario("late", ["processed >= 1", "false", "1"], &lines)
-        .processor("mine", |_| Asking)
+        .processor("mine", |_| StoreCounter)
         .expect_output("mine", |record| vec![copied(record)])
         .check(0..8);
 }

@@ -4,23 +4,23 @@ use seedlog::ids::{Offset, PartitionId};
 use seedlog::record;
 
 use super::payload::Tag;
-use super::transaction::Fate;
+use super::transaction::TransactionOutcome;
 use super::{Checkers, ShadowLog};
 
 /// The records that are in a partition's log.
 #[derive(Clone, Debug, Default)]
-pub struct Found {
+pub struct ReadableRecords {
     /// The log start offset.
     pub start: Offset,
     /// Sorted by offset. A partition without a leader has the records of every replica, so offsets
     /// may repeat.
-    records: Vec<(Offset, Tag, Fate)>,
+    records: Vec<(Offset, Tag, TransactionOutcome)>,
 }
 
-impl Found {
+impl ReadableRecords {
     /// Returns the fate of the record written at `offset`, or `None` if it is no longer there.
     #[must_use]
-    pub fn fate(&self, offset: Offset, tag: Tag) -> Option<Fate> {
+    pub fn fate(&self, offset: Offset, tag: Tag) -> Option<TransactionOutcome> {
         let from = self.records.partition_point(|(at, ..)| *at < offset);
         let mut here = self.records[from..].iter().take_while(|(at, ..)| *at == offset);
         here.find(|(_, found, _)| *found == tag).map(|(_, _, fate)| *fate)
@@ -36,14 +36,14 @@ impl Found {
 impl Checkers {
     /// Returns the records that are currently in a partition, or `None` if it was deleted.
     #[must_use]
-    pub fn found(&self, id: PartitionId) -> Option<Found> {
+    pub fn found(&self, id: PartitionId) -> Option<ReadableRecords> {
         let image = self.image.partition(id)?;
         let shadow = self.partitions.get(&id)?;
         let mut logs: Vec<&ShadowLog> = shadow.held(image.leader).into_iter().collect();
         if logs.is_empty() {
             logs.extend(shadow.replicas.values().map(|replica| &replica.log));
         }
-        let mut found = Found { start: shadow.deleted, records: Vec::new() };
+        let mut found = ReadableRecords { start: shadow.deleted, records: Vec::new() };
         for batch in logs.iter().flat_map(|log| log.holding(log.start())) {
             let fate = self.transactions.fate(id, batch);
             let records = record::records(&batch.bytes).unwrap_or_default();

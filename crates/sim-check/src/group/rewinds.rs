@@ -17,20 +17,20 @@ const REMEMBERED: usize = 32;
 
 /// The most recent commit requests of at-most-once groups.
 #[derive(Clone, Debug, Default)]
-pub struct SetBacks {
+pub struct Rewinds {
     watched: BTreeSet<Arc<str>>,
-    asked: BTreeMap<Key, VecDeque<AskedCommit>>,
+    asked: BTreeMap<Key, VecDeque<RequestedCommit>>,
 }
 
 #[derive(Clone, Debug)]
-pub struct AskedCommit {
+pub struct RequestedCommit {
     pub member: Arc<str>,
     /// The correlation ID, which increases across all connections of a client.
     pub number: CorrelationId,
     pub offset: Offset,
 }
 
-impl SetBacks {
+impl Rewinds {
     pub fn watch(&mut self, group: &Arc<str>) {
         self.watched.insert(Arc::clone(group));
     }
@@ -40,7 +40,7 @@ impl SetBacks {
     }
 
     /// Records a commit request that arrived at a broker.
-    pub fn asked(&mut self, key: Key, commit: AskedCommit) {
+    pub fn asked(&mut self, key: Key, commit: RequestedCommit) {
         let asked = self.asked.entry(key).or_default();
         asked.push_back(commit);
         if asked.len() > REMEMBERED {
@@ -53,7 +53,7 @@ impl SetBacks {
     pub fn is_late(&self, key: &Key, from: Offset, to: Offset) -> bool {
         let Some(asked) = self.asked.get(key) else { return false };
         let Some(late) = asked.iter().rfind(|it| it.offset == to) else { return false };
-        let is_later = |it: &AskedCommit| it.member == late.member && it.number > late.number;
+        let is_later = |it: &RequestedCommit| it.member == late.member && it.number > late.number;
         asked.iter().any(|it| it.offset == from && is_later(it))
     }
 }

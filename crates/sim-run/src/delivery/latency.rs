@@ -4,12 +4,12 @@ use seedlog::time::{Duration, Instant};
 
 /// The longest time in which a client waited without any progress.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Stretch {
+pub struct LongestStall {
     pub from: Instant,
     pub to: Instant,
 }
 
-impl Stretch {
+impl LongestStall {
     #[must_use]
     pub fn length(self) -> Duration {
         self.to.since(self.from)
@@ -18,7 +18,7 @@ impl Stretch {
     /// Records an interval without progress, and keeps it if it is the longest.
     pub fn waited(&mut self, from: Instant, now: Instant) {
         if from < now && now.since(from) > self.length() {
-            *self = Stretch { from, to: now };
+            *self = LongestStall { from, to: now };
         }
     }
 }
@@ -129,10 +129,10 @@ mod tests {
     #[test]
     fn the_longest_stretch_counts() {
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
-        let mut stretch = Stretch::default();
+        let mut stretch = LongestStall::default();
         for (from, to) in [(0, 5), (10, 30), (40, 50), (60, 60)] {
             stretch.waited(at(from), at(to));
         }
-        assert_eq!(stretch, Stretch { from: at(10), to: at(30) });
+        assert_eq!(stretch, LongestStall { from: at(10), to: at(30) });
     }
 }

@@ -18,7 +18,7 @@ use crate::time::Instant;
 /// The state of a group coordinator. Its groups and timers are copy-on-write, so clones share them
 /// until they change.
 #[derive(Clone, Copy, Debug)]
-pub struct Inside<'a> {
+pub struct CoordinatorView<'a> {
     pub groups: &'a Arc<BTreeMap<Arc<str>, Arc<Group>>>,
     pub timers: &'a Arc<BTreeMap<Timer, Instant>>,
     /// Keyed by the required high watermark and a sequence number.
@@ -27,10 +27,14 @@ pub struct Inside<'a> {
     pub end: Offset,
 }
 
+/// Former name of [`CoordinatorView`].
+#[doc(hidden)]
+pub use CoordinatorView as Inside;
+
 impl GroupCoordinator {
     #[must_use]
-    pub fn inside(&self) -> Inside<'_> {
-        Inside {
+    pub fn inside(&self) -> CoordinatorView<'_> {
+        CoordinatorView {
             groups: &self.groups.by_name,
             timers: &self.deadlines.by_timer,
             waiting: &self.log.waiting.entries,

@@ -12,9 +12,9 @@ use seedlog::rng::Rng;
 use seedlog::time::Duration;
 
 use super::draft::{Draft, unmatched_ends};
+use super::observations::{Observations, watch};
 use super::search::halves;
-use super::seen::{Seen, watch};
-use super::trial::{Goal, Score, Trial};
+use super::variants::{Goal, RunVariant, Score};
 use super::{reliable, roles, simpler};
 use crate::command::parallel::until;
 
@@ -64,19 +64,19 @@ const LATER: Duration = Duration::from_secs(5);
 const CHANCES: usize = 3;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Aim {
+enum Objective {
     /// Accept a simpler draft if at least this many trials fail, or as many as before if that is
     /// fewer.
     Simpler(usize),
     MoreReliable,
 }
 
-struct Climb<'a> {
+struct HillClimb<'a> {
     goal: &'a Goal<'a>,
     plan: &'static Plan,
     draft: Draft,
     score: Score,
-    seen: OnceCell<Seen>,
+    seen: OnceCell<Observations>,
     /// Whether the draft holds without the injected bug. Once true, every later draft must hold
     /// too.
     is_held_without: bool,
@@ -89,10 +89,10 @@ struct Climb<'a> {
 
 /// Returns the best draft reachable from `first`, or `None` if `first` fails with no seed.
 pub fn best(goal: &Goal<'_>, first: &Draft) -> Option<Draft> {
-    let mut climb = Climb::begin(goal, first, &BOLD)?;
+    let mut climb = HillClimb::begin(goal, first, &BOLD)?;
     climb.run();
     if climb.percent() < 85
-        && let Some(mut other) = Climb::begin(goal, first, &CAREFUL)
+        && let Some(mut other) = HillClimb::begin(goal, first, &CAREFUL)
     {
         other.run();
         if other.percent() > climb.percent() && other.trials() >= SEEDS {
@@ -102,11 +102,12 @@ pub fn best(goal: &Goal<'_>, first: &Draft) -> Option<Draft> {
     Some(climb.draft)
 }
 
-impl<'a> Climb<'a> {
+impl<'a> HillClimb<'a> {
     fn begin(goal: &'a Goal<'a>, first: &Draft, plan: &'static Plan) -> Option<Self> {
-        let others =
-            (plan.first_seed..).take(SEEDS).flat_map(|it| [Trial::Delays(it), Trial::Seed(it)]);
-        let trials: Vec<Trial> = std::iter::once(Trial::Recorded).chain(others).collect();
+        let others = (plan.first_seed..)
+            .take(SEEDS)
+            .flat_map(|it| [RunVariant::Delays(it), RunVariant::Seed(it)]);
+        let trials: Vec<RunVariant> = std::iter::once(RunVariant::Recorded).chain(others).collect();
         let can_succeed = |score: &Score| score.broken.is_empty() && score.events < BEGINNING;
         let mut drafts =
             std::iter::once(first.clone()).chain(reliable::busy(first).into_iter().take(1));
@@ -115,7 +116,7 @@ impl<'a> Climb<'a> {
             let witness = *score.broken.first()?;
             let is_held_without = goal.has_defect() && goal.is_held_without(&draft, witness);
             let (seen, tried, events) = (OnceCell::new(), BTreeSet::new(), score.events);
-            Some(Climb {
+            Some(HillClimb {
                 goal,
                 draft,
                 score,
@@ -132,8 +133,8 @@ impl<'a> Climb<'a> {
 
     fn run(&mut self) {
         self.widen(1, self.plan.seeds);
-        self.pass(Aim::MoreReliable, |it| roles::placed(&it.draft, it.seen()));
-        self.pass(Aim::MoreReliable, |it| reliable::endings(&it.draft, it.seen()));
+        self.pass(Objective::MoreReliable, |it| roles::placed(&it.draft, it.seen()));
+        self.pass(Objective::MoreReliable, |it| reliable::endings(&it.draft, it.seen()));
         self.limit = self.events + self.plan.simpler;
         self.simplify(self.score.broken.len().min(self.trials() - 1));
         self.limit = self.plan.small_steps;
@@ -173,9 +174,9 @@ impl<'a> Climb<'a> {
     /// Switches to a new set of trials: the given number of each kind, and one that is known to
     /// fail.
     fn widen(&mut self, delays: usize, seeds: usize) {
-        let seeds = (self.first_seed..).take(seeds).map(Trial::Seed);
-        let mut trials: Vec<Trial> =
-            seeds.chain((self.first_seed..).take(delays).map(Trial::Delays)).collect();
+        let seeds = (self.first_seed..).take(seeds).map(RunVariant::Seed);
+        let mut trials: Vec<RunVariant> =
+            seeds.chain((self.first_seed..).take(delays).map(RunVariant::Delays)).collect();
         let known = self.score.broken[0];
         trials.extend(Some(known).filter(|known| !trials.contains(known)));
         let score = self.goal.score(&self.draft, &trials, Duration::MAX, |_| true);
@@ -187,7 +188,7 @@ impl<'a> Climb<'a> {
     }
 
     /// Returns the observations from a failing run of the current draft.
-    fn seen(&self) -> &Seen {
+    fn seen(&self) -> &Observations {
         self.seen.get_or_init(|| {
             let scenario = self.goal.scenario(&self.draft, &[]).expect("the draft has run before");
             watch(self.goal.begin(&scenario, self.score.broken[0]))
@@ -196,7 +197,7 @@ impl<'a> Climb<'a> {
 
     /// Simplifies the draft, starting with edits that shorten runs. Returns whether it changed.
     fn simplify(&mut self, enough: usize) -> bool {
-        let (aim, first) = (Aim::Simpler(enough), self.draft.clone());
+        let (aim, first) = (Objective::Simpler(enough), self.draft.clone());
         loop {
             let before = self.draft.clone();
             self.pass(aim, |it| simpler::quiet(&it.draft, it.seen()));
@@ -225,12 +226,12 @@ impl<'a> Climb<'a> {
 
     /// Makes the draft more readable without making it less reliable.
     fn polish(&mut self) {
-        let aim = Aim::Simpler(self.trials());
+        let aim = Objective::Simpler(self.trials());
         self.limit = self.plan.all;
         self.pass(aim, |it| simpler::states_for_waits(&it.draft, it.seen()));
         self.simplify(self.trials());
         self.limit = self.events + BEGINNING;
-        self.pass(Aim::Simpler(self.score.broken.len().max(2) - 1), |it| {
+        self.pass(Objective::Simpler(self.score.broken.len().max(2) - 1), |it| {
             simpler::round_waits(&it.draft)
         });
     }
@@ -238,10 +239,10 @@ impl<'a> Climb<'a> {
     /// Adds records, delays or repetitions to make the draft more reliable. Returns whether any
     /// helped.
     fn enlarge(&mut self) -> bool {
-        self.pass(Aim::MoreReliable, |it| reliable::more_records(&it.draft, it.seen()))
-            || self.pass(Aim::MoreReliable, |it| reliable::slower(&it.draft, it.seen()))
-            || self.pass(Aim::MoreReliable, |it| reliable::again(&it.draft))
-            || self.pass(Aim::MoreReliable, |it| reliable::busy(&it.draft))
+        self.pass(Objective::MoreReliable, |it| reliable::more_records(&it.draft, it.seen()))
+            || self.pass(Objective::MoreReliable, |it| reliable::slower(&it.draft, it.seen()))
+            || self.pass(Objective::MoreReliable, |it| reliable::again(&it.draft))
+            || self.pass(Objective::MoreReliable, |it| reliable::busy(&it.draft))
     }
 
     /// Makes the draft more reliable. Edits that enlarge the script are tried last.
@@ -249,18 +250,26 @@ impl<'a> Climb<'a> {
         while !self.is_reliable() && self.events < self.limit && !self.goal.effort.is_spent() {
             let before = self.events;
             let gains = [
-                self.pass(Aim::MoreReliable, |it| roles::placed(&it.draft, it.seen())),
-                self.pass(Aim::MoreReliable, |it| roles::each(&it.draft, it.seen())),
-                self.pass(Aim::MoreReliable, |it| roles::others(&it.draft, it.seen())),
-                self.pass(Aim::MoreReliable, |it| reliable::all_by_state(&it.draft, it.seen())),
-                self.pass(Aim::MoreReliable, |it| reliable::each_by_state(&it.draft, it.seen())),
-                self.pass(Aim::MoreReliable, |it| reliable::less_chance(&it.draft, it.seen())),
-                self.pass(Aim::MoreReliable, |it| reliable::other_times(&it.draft)),
+                self.pass(Objective::MoreReliable, |it| roles::placed(&it.draft, it.seen())),
+                self.pass(Objective::MoreReliable, |it| roles::each(&it.draft, it.seen())),
+                self.pass(Objective::MoreReliable, |it| roles::others(&it.draft, it.seen())),
+                self.pass(Objective::MoreReliable, |it| {
+                    reliable::all_by_state(&it.draft, it.seen())
+                }),
+                self.pass(Objective::MoreReliable, |it| {
+                    reliable::each_by_state(&it.draft, it.seen())
+                }),
+                self.pass(Objective::MoreReliable, |it| {
+                    reliable::less_chance(&it.draft, it.seen())
+                }),
+                self.pass(Objective::MoreReliable, |it| reliable::other_times(&it.draft)),
             ];
             let goes_on = gains.contains(&true)
                 || self.simplify(usize::MAX)
                 || self.enlarge()
-                || self.pass(Aim::MoreReliable, |it| reliable::pairs(&it.draft, it.seen(), before));
+                || self.pass(Objective::MoreReliable, |it| {
+                    reliable::pairs(&it.draft, it.seen(), before)
+                });
             if !goes_on && self.events == before {
                 return;
             }
@@ -269,12 +278,12 @@ impl<'a> Climb<'a> {
 
     /// Tests the drafts of one kind in order, and continues from each that meets the aim. Returns
     /// whether any did.
-    fn pass(&mut self, aim: Aim, drafts: impl Fn(&Self) -> Vec<Draft>) -> bool {
+    fn pass(&mut self, aim: Objective, drafts: impl Fn(&Self) -> Vec<Draft>) -> bool {
         /// The number of drafts tested between two checks of the limit.
         const AT_ONCE: usize = 16;
         let (goal, mut from, mut has_changed) = (self.goal, 0, false);
         while self.events < self.limit
-            && !(aim == Aim::MoreReliable && self.is_reliable())
+            && !(aim == Objective::MoreReliable && self.is_reliable())
             && !goal.effort.is_spent()
         {
             let mut texts = BTreeSet::from([self.draft.print()]);
@@ -317,7 +326,7 @@ impl<'a> Climb<'a> {
 fn judge(
     goal: &Goal<'_>,
     draft: &Draft,
-    aim: Aim,
+    aim: Objective,
     (before, old): (&Draft, &Score),
     must_hold: bool,
 ) -> (bool, Score) {
@@ -325,15 +334,17 @@ fn judge(
         return (false, Score::default());
     }
     let (trials, needed, chances) = match aim {
-        Aim::Simpler(enough) => ([&old.broken[..], &old.unbroken], old.broken.len().min(enough), 3),
-        Aim::MoreReliable => (
+        Objective::Simpler(enough) => {
+            ([&old.broken[..], &old.unbroken], old.broken.len().min(enough), 3)
+        }
+        Objective::MoreReliable => (
             [&old.unbroken[..], &old.broken],
             old.broken.len() + 1,
             CHANCES.min(old.unbroken.len()),
         ),
     };
     let mut trials = trials.concat();
-    if aim == Aim::MoreReliable {
+    if aim == Objective::MoreReliable {
         // Some seeds never fail. Shuffle, so that they do not come first for every draft.
         let mut rng = Rng::from_number(crc32c(draft.print().as_bytes()).into());
         trials[..old.unbroken.len()].sort_by_cached_key(|_| rng.next_u64());
