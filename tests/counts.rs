@@ -170,7 +170,7 @@ fn a_run_is_undecided_if_a_configured_fault_never_occurs() {
     assert!(often.count("fault.reassign") > 0);
     let never = report("100s", "1/1");
     assert_eq!(never.verdict, Verdict::Undecided);
-    assert_eq!(never.why, "asked for reassign, and none was delivered");
+    assert_eq!(never.why, "asked for reassign, but no such fault was injected");
     assert_eq!(report("100s", "0/1").verdict, Verdict::Held, "a disabled fault is not required");
 }
 

@@ -47,11 +47,11 @@ fn settings_incompatible_with_the_guarantee_are_rejected() {
     let table = [
         (
             ["app.0.delivery=exactly-once", "app.0.workers=4"],
-            "--set: app[0].workers: a transaction takes its records one after another; take it out",
+            "--set: app[0].workers: exactly-once processes records one at a time; remove the key",
         ),
         (
             ["app.0.delivery=at-least-once", "app.0.changelog=handled"],
-            "--set: app[0].changelog: only exactly-once keeps its state there; \
+            "--set: app[0].changelog: a changelog requires exactly-once delivery; \
              set delivery = \"exactly-once\", or changelog = \"none\"",
         ),
     ];

@@ -51,7 +51,7 @@ fn zero_budget_writes_the_recording_and_a_passing_run_writes_nothing() {
     let folder = folder("unshrunk");
     let (code, text) = sim_in(&folder, &format!("shrink {RUN} --budget 0s --script s.toml"));
     assert_eq!(code, Some(1));
-    assert!(text.contains("--budget ended the search") && text.contains("no scenario"), "{text}");
+    assert!(text.contains("--budget stopped the search") && text.contains("no script"), "{text}");
     let held = "shrink scenarios/reborn_topic.toml --script s.toml --record new.toml";
     assert_eq!(sim_in(&folder, held).0, Some(0));
     assert_eq!(sim_in(&folder, "replay s.toml").0, Some(1));

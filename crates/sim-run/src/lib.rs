@@ -14,5 +14,6 @@ pub mod execute;
 pub mod fault;
 pub mod print;
 pub mod replay;
+mod rows;
 pub mod run;
 pub mod workload;

@@ -8,15 +8,12 @@ use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_world::Fault;
 
 use crate::delivery::{self, Percentiles, Statement, counted, thousands};
+pub use crate::rows::{list_row, row, unwrapped_row};
 use crate::run::{Finding, Report, Verdict, known_issues};
 
 /// Exit code for an invalid command line or scenario.
 pub const USAGE: u8 = 2;
 
-/// Width of the label column.
-const LABEL: usize = 12;
-/// Column at which text wraps.
-const WIDTH: usize = 100;
 /// How many events before a violation the suggested `sim trace` command starts.
 const TRACED: u64 = 100;
 /// Maximum number of violations in a verbose report.
@@ -369,48 +366,10 @@ fn pairs(list: &[(String, u64)]) -> impl Iterator<Item = String> {
     list.iter().map(|(name, count)| format!("{name} {count}"))
 }
 
-/// Formats a labeled row as one line, so that its text can be searched for or copied.
-#[must_use]
-pub fn unwrapped_row(label: &str, text: &str) -> String {
-    format!("{label:LABEL$}{text}\n")
-}
-
-/// Formats a labeled row, and wraps it between words.
-#[must_use]
-pub fn row(label: &str, text: &str) -> String {
-    wrap(label, text.split(' '))
-}
-
-/// Formats a comma-separated list as a labeled row, and wraps it between items. Returns an empty
-/// string for an empty list.
-#[must_use]
-pub fn list_row(label: &str, items: impl IntoIterator<Item = String>) -> String {
-    let mut items: Vec<String> = items.into_iter().collect();
-    let Some((_, others)) = items.split_last_mut() else { return String::new() };
-    others.iter_mut().for_each(|item| item.push(','));
-    wrap(label, items.iter().map(String::as_str))
-}
-
-fn wrap<'a>(label: &str, pieces: impl Iterator<Item = &'a str>) -> String {
-    let (mut text, mut column) = (format!("{label:LABEL$}"), LABEL);
-    for piece in pieces {
-        let width = piece.chars().count();
-        if column > LABEL && column + 1 + width > WIDTH {
-            let _ = write!(text, "\n{:LABEL$}", "");
-            column = LABEL;
-        } else if column > LABEL {
-            text.push(' ');
-            column += 1;
-        }
-        column += width;
-        text.push_str(piece);
-    }
-    text + "\n"
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::rows::WIDTH;
 
     #[test]
     fn a_long_list_wraps_between_items() {

@@ -1,9 +1,7 @@
 //! Former names of scenario keys, which files, `--set` and recordings can still use.
 //!
-//! [`Text::parse_scenario`](super::text::Text::parse_scenario) replaces them before any key is
-//! read, so the rest of the parser and its error messages use only the current names.
-
-use super::text::{Kind, Location, Value};
+//! `Text::parse_scenario` replaces them before any key is read, so the rest of the parser and its
+//! error messages use only the current names.
 
 /// A key that was renamed.
 pub(super) struct Alias {
@@ -30,25 +28,17 @@ pub(super) const ALIASES: &[Alias] = &[
     Alias { parent: Parent::Claims, old: "repeated", new: "reprocessed" },
 ];
 
-/// A table has both names of a key.
-pub(super) struct Clash {
-    /// The location of the former name.
-    pub(super) place: Location,
-    pub(super) old: String,
-    pub(super) new: String,
-}
-
 /// Returns the current name of a claim.
 pub(super) fn claim_key(name: &'static str) -> &'static str {
     let alias = ALIASES.iter().find(|alias| alias.parent == Parent::Claims && alias.old == name);
     alias.map_or(name, |alias| alias.new)
 }
 
-/// Returns the full dotted `key` of `value`, with every former name in it replaced.
-pub(super) fn current_key(aliases: &[Alias], key: &str, value: &Kind) -> String {
+/// Returns the full dotted `key`, with every former name in it replaced.
+pub(super) fn current_key(aliases: &[Alias], key: &str, names_a_table: bool) -> String {
     let mut parts: Vec<&str> = key.split('.').collect();
     for index in 0..parts.len() {
-        let is_table = index + 1 < parts.len() || matches!(value, Kind::Table(_));
+        let is_table = index + 1 < parts.len() || names_a_table;
         let applies = |alias: &&Alias| match alias.parent {
             Parent::Table(table) => parts[..index].join(".") == table,
             Parent::Claims => parts[0] == "claims" && !is_table,
@@ -59,24 +49,6 @@ pub(super) fn current_key(aliases: &[Alias], key: &str, value: &Kind) -> String 
         }
     }
     parts.join(".")
-}
-
-/// Replaces the former names in `table` and its nested tables. `prefix` is the dotted key of
-/// `table` followed by a dot, or empty at the top level.
-pub(super) fn rename_keys(aliases: &[Alias], prefix: &str, table: &mut Value) -> Result<(), Clash> {
-    let Kind::Table(entries) = &mut table.kind else { return Ok(()) };
-    for name in entries.keys().cloned().collect::<Vec<String>>() {
-        let mut value = entries.remove(&name).expect("the name is a key of the table");
-        let old = format!("{prefix}{name}");
-        let new = current_key(aliases, &old, &value.kind);
-        let name = new.strip_prefix(prefix).expect("the prefix has only current names");
-        if entries.contains_key(name) {
-            return Err(Clash { place: value.place, old, new });
-        }
-        rename_keys(aliases, &format!("{new}."), &mut value)?;
-        entries.insert(name.to_owned(), value);
-    }
-    Ok(())
 }
 
 #[cfg(test)]

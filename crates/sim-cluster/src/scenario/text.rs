@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 
 use toml::de::{DeTable, DeValue};
 
-use super::alias::{self, ALIASES, Alias, Clash};
+use super::alias::{self, ALIASES, Alias};
 
 /// Where a value comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -188,7 +188,7 @@ impl Text {
     }
 
     fn rename_keys(&mut self, aliases: &[Alias]) -> Result<(), Error> {
-        alias::rename_keys(aliases, "", &mut self.root).map_err(|Clash { place, old, new }| {
+        rename_keys(aliases, "", &mut self.root).map_err(|Clash { place, old, new }| {
             let what = format!("this is the former name of {new}, which is also set");
             self.error(place, &old, what, &format!("keep only {new}"))
         })
@@ -203,6 +203,32 @@ impl Text {
         };
         Error { place, key: key.into(), what, cure: cure.into() }
     }
+}
+
+/// A table has both names of a key.
+struct Clash {
+    /// The location of the former name.
+    place: Location,
+    old: String,
+    new: String,
+}
+
+/// Replaces the former names in `table` and its nested tables. `prefix` is the dotted key of
+/// `table` followed by a dot, or empty at the top level.
+fn rename_keys(aliases: &[Alias], prefix: &str, table: &mut Value) -> Result<(), Clash> {
+    let Kind::Table(entries) = &mut table.kind else { return Ok(()) };
+    for name in entries.keys().cloned().collect::<Vec<String>>() {
+        let mut value = entries.remove(&name).expect("the name is a key of the table");
+        let old = format!("{prefix}{name}");
+        let new = alias::current_key(aliases, &old, matches!(value.kind, Kind::Table(_)));
+        let name = new.strip_prefix(prefix).expect("the prefix has only current names");
+        if entries.contains_key(name) {
+            return Err(Clash { place: value.place, old, new });
+        }
+        rename_keys(aliases, &format!("{new}."), &mut value)?;
+        entries.insert(name.to_owned(), value);
+    }
+    Ok(())
 }
 
 /// Returns the claim of a scenario: its first non-empty line, if that is a comment.
@@ -280,7 +306,7 @@ fn set(root: &mut Value, text: &str, place: Location, aliases: &[Alias]) -> Resu
         Err(_) => Kind::Text(value.to_string()),
     };
     let mut at = root;
-    for part in alias::current_key(aliases, key, &kind).split('.') {
+    for part in alias::current_key(aliases, key, matches!(kind, Kind::Table(_))).split('.') {
         if part.is_empty() {
             return Err(error(
                 key,

@@ -5,7 +5,7 @@ use seedlog_sim_check::KnownIssue;
 
 use super::Report;
 use crate::delivery::counted;
-use crate::print::{row, unwrapped_row};
+use crate::rows::{row, unwrapped_row};
 
 /// Formats one row for each known issue that a run triggered.
 #[must_use]
