@@ -182,6 +182,7 @@ const UNREACHED: &[(CoveragePoint, &str)] = &[(
 )];
 
 #[test]
+#[ignore = "takes a minute; runs nightly"]
 fn every_coverage_point_is_reached_by_a_scenario() {
     let mut left: Vec<CoveragePoint> = CoveragePoint::ALL.to_vec();
     let zoo = files("scenarios/zoo").into_iter().map(|path| load(&path, &["defects=none".into()]));

@@ -225,6 +225,7 @@ fn regression_seeds_of_frozen_swarms_hold() {
 
 /// Regression seeds for the current scenarios in `scenarios/`.
 #[test]
+#[ignore = "takes a minute; runs nightly"]
 fn regression_seeds_of_current_swarms_hold() {
     for (name, seed) in [
         // The first batch of a session is split.

@@ -6,6 +6,14 @@ on:
 permissions:
   contents: read
 jobs:
+  slow-tests:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+      - run: scripts/install-test-tools
+      # The ignored tests under `released` are started by other tests.
+      - run: cargo test --workspace --tests -- --ignored --skip released::
   mutation:
     runs-on: ubuntu-latest
     timeout-minutes: 60

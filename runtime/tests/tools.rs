@@ -233,6 +233,7 @@ fn the_tools_work_on_a_cluster_of_seedlogs() {
 }
 
 #[test]
+#[ignore = "takes a minute; runs nightly"]
 fn the_tools_work_on_apache_kafka() {
     if let Some(kafka) = Kafka::find() {
         all_tools(&kafka.bootstrap);

@@ -191,7 +191,8 @@ fn a_violation_is_described_in_words_and_ends_with_the_command_that_reproduces_i
         let property = text.lines().nth(2).and_then(|line| line.strip_prefix("violated "));
         let first_word = property.and_then(|it| it.split_whitespace().next());
         assert!(code == 1 && first_word.is_some_and(|word| !has_check_code(word)), "{text}");
-        assert!(text.contains("(R4") && text.ends_with(&format!("\nsim {run}\n")), "{text}");
+        assert!(text.contains("(check R4)"), "{text}");
+        assert!(text.ends_with(&format!("\nsim {run}\n")), "{text}");
     }
 }
 
