@@ -13,7 +13,10 @@ jobs:
       - uses: actions/checkout@v4
       - run: scripts/install-test-tools
       # The ignored tests under `released` are started by other tests.
-      - run: cargo test --workspace --tests -- --ignored --skip released::
+      - shell: bash
+        run: |
+          cargo test --workspace --tests -- --ignored --skip released:: 2>&1 | tee test.log
+          ! grep 'skipped: ' test.log
   mutation:
     runs-on: ubuntu-latest
     timeout-minutes: 60

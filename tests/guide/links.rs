@@ -5,6 +5,9 @@ use std::path::Path;
 
 use super::{pages, read, root};
 
+/// Generated pages that link to the manual.
+const REPORTS: [&str; 3] = ["reports/mutation.md", "reports/scenarios.md", "reports/zoo.md"];
+
 /// Returns the lines of a page that are outside fenced code blocks.
 fn prose(text: &str) -> Vec<&str> {
     let mut is_code = false;
@@ -57,7 +60,7 @@ fn paths(text: &str) -> Vec<&str> {
 #[test]
 fn relative_links_and_anchors_resolve() {
     let mut broken = Vec::new();
-    for page in pages() {
+    for page in pages().into_iter().chain(REPORTS.map(str::to_owned)) {
         let (text, file) = (read(&page), root().join(&page));
         let dead = links(&text).into_iter().filter(|link| !resolves(&file, link));
         broken.extend(dead.map(|link| format!("{page}: {link}")));

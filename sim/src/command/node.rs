@@ -253,7 +253,7 @@ mod tests {
         let incarnation = started(Survived { files: vec![clean], logs: vec![garbage] });
         assert_eq!(incarnation.verdict, Verdict::Panicked);
         assert!(
-            incarnation.parted.contains("b1   ! Started\npanic: a driver"),
+            incarnation.parted.contains("b1   ! Started\npanic: the driver"),
             "{}",
             incarnation.parted
         );
