@@ -55,7 +55,7 @@ pub(super) fn current_key(aliases: &[Alias], key: &str, names_a_table: bool) -> 
 mod tests {
     use super::*;
     use crate::scenario::Scenario;
-    use crate::scenario::text::Text;
+    use crate::scenario::text::{Kind, Text};
 
     /// Former key, current key, and two different values. The first is not the default.
     const KEYS: [(&str, &str, &str, &str); 8] = [
