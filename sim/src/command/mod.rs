@@ -17,6 +17,8 @@ mod report;
 mod shrink;
 mod sweep;
 mod trace;
+#[allow(dead_code, reason = "temporary")]
+mod verify;
 
 use std::ffi::OsString;
 use std::process::ExitCode;

@@ -90,5 +90,7 @@ fn fenced(shared: &Shared) -> Statement {
             "they share the {setting} {name:?}, so each one that starts fences the others"
         ),
         cure: format!("give each client a unique {setting}"),
+        cause: "",
+        fixes: Vec::new(),
     }
 }

@@ -87,6 +87,8 @@ impl DeliveryReport {
                     what,
                     why,
                     cure,
+                    cause: "",
+                    fixes: Vec::new(),
                 }
             });
             statements.extend(reported);
@@ -117,7 +119,18 @@ impl DeliveryReport {
         let what = format!("group {name} reprocessed {}", of_topics(count, &topics));
         let (topic, group) = (only(&topics), Some(name.to_string()));
         let at = change.map(|change| change.at);
-        Some(Statement { harm: ClaimKind::Repeated, topic, group, count, at, what, why, cure })
+        Some(Statement {
+            harm: ClaimKind::Repeated,
+            topic,
+            group,
+            count,
+            at,
+            what,
+            why,
+            cure,
+            cause: "",
+            fixes: Vec::new(),
+        })
     }
 
     /// Explains the reprocessing if a member crashed while the group coordinator was unavailable,

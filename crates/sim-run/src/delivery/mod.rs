@@ -46,7 +46,7 @@ use crate::workload::{ClientEvent, FeedSend, Sent};
 pub use DeliveryReport as Account;
 pub use end::{EndOfRun, Shared};
 pub use latency::Percentiles;
-pub use statement::{Statement, broken};
+pub use statement::{Fix, Statement, broken};
 
 use absences::{AbsenceCause, Absences};
 use latency::Latency;

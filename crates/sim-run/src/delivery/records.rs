@@ -71,6 +71,8 @@ impl DeliveryReport {
             what: format!("{} of {place} {is} lost", counted(count, "acknowledged record")),
             why: format!("{why}{event}"),
             cure,
+            cause: "",
+            fixes: Vec::new(),
         }
     }
 
@@ -138,6 +140,8 @@ impl DeliveryReport {
             what: format!("{} of {topic} never arrived", counted(length(&lost), "record")),
             why,
             cure,
+            cause: "",
+            fixes: Vec::new(),
         })
     }
 
@@ -174,6 +178,8 @@ impl DeliveryReport {
             what: format!("{} failed{there}", counted(count, "send")),
             why,
             cure,
+            cause: "",
+            fixes: Vec::new(),
         })
     }
 
@@ -248,6 +254,8 @@ impl DeliveryReport {
                 what: format!("{records} of {topic} {were} {what}"),
                 why: format!("{why}; the first is {topic}-{partition} offset {offset}"),
                 cure: cure.into(),
+                cause: "",
+                fixes: Vec::new(),
             });
         }
         statements

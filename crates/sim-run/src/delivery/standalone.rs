@@ -153,6 +153,8 @@ impl DeliveryReport {
                 what: format!("{} {what}", consumer.name),
                 why: why.into(),
                 cure: cure.into(),
+                cause: "",
+                fixes: Vec::new(),
             };
             if skipped > 0 {
                 let why = "it has no group and no committed offset, and auto.offset.reset=latest \

@@ -22,6 +22,20 @@ pub struct Statement {
     pub why: String,
     /// The mitigation and its cost. Empty if there is none.
     pub cure: String,
+    /// A stable identifier of the kind of cause, such as `acks-1`. Two statements with the same
+    /// `harm` and `cause` describe the same failure.
+    pub cause: &'static str,
+    /// The changes to the scenario that address this cause, most likely first. They are untested.
+    pub fixes: Vec<Fix>,
+}
+
+/// A change to a scenario that may prevent a delivery problem.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fix {
+    /// The change as `--set` arguments, such as `producer.acks=all`.
+    pub set: Vec<String>,
+    /// What the change costs, such as `sends wait for the followers`. May be empty.
+    pub cost: String,
 }
 
 impl Statement {

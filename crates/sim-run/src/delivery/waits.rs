@@ -450,5 +450,7 @@ fn waited(
         what: format!("{what} {} ({} to {})", seconds(count), at(wait.from), at(wait.to)),
         why,
         cure,
+        cause: "",
+        fixes: Vec::new(),
     }
 }
