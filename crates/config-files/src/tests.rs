@@ -1,0 +1,392 @@
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+
+use super::*;
+
+const PASSWORD: &str = "Xk9fQ2mZr7Lp";
+
+fn file(name: &str, text: &str) -> ConfigFile {
+    read(name, text.as_bytes(), &Options::default()).unwrap()
+}
+
+fn error(name: &str, text: &str) -> Error {
+    read(name, text.as_bytes(), &Options::default()).unwrap_err()
+}
+
+/// Returns each entry as `Scope name=value`.
+fn entries(file: &ConfigFile) -> Vec<String> {
+    let line = |entry: &Entry| {
+        let value = match &entry.value {
+            Value::Text(text) => text.clone(),
+            Value::Secret => "<secret>".to_owned(),
+            Value::Unresolved(name) => format!("<{name}>"),
+        };
+        let scope = match &entry.scope {
+            Scope::Flat => String::new(),
+            Scope::Topic(topic) => format!("{topic} "),
+            scope @ (Scope::Clients
+            | Scope::Producer
+            | Scope::Consumer
+            | Scope::Streams
+            | Scope::Listener
+            | Scope::Broker) => format!("{scope:?} "),
+        };
+        format!("{scope}{}={value}", entry.name)
+    };
+    file.entries.iter().map(line).collect()
+}
+
+fn note_lines(file: &ConfigFile) -> Vec<u32> {
+    file.notes.iter().map(|note| note.0).collect()
+}
+
+fn replaced(line: u32, text: &str) -> Edit {
+    Edit { line: Some(line), text: text.to_owned(), under: None }
+}
+
+fn added(under: Option<&str>, text: &str) -> Edit {
+    Edit { line: None, text: text.to_owned(), under: under.map(str::to_owned) }
+}
+
+const PROPERTIES: &str = r#"! a comment \
+acks = 0
+linger.ms: 5
+retries 3
+client.id=a\u0041\:b\
+    c
+batch.size=100 # bytes
+compression.type="lz4"
+acks = ${ACKS:1}
+-X queue.buffering.max.ms=7
+"#;
+
+#[test]
+fn properties_follow_java_and_note_what_kafka_would_misread() {
+    let file = file("a", PROPERTIES);
+    let expected = [
+        "linger.ms=5",
+        "retries=3",
+        "client.id=aA:bc",
+        "batch.size=100",
+        "compression.type=lz4",
+        "acks=1",
+        "queue.buffering.max.ms=7",
+    ];
+    assert_eq!(entries(&file), expected);
+    assert_eq!((file.format, note_lines(&file)), (Format::Properties, vec![7, 8, 9]));
+    assert_eq!(file.edit(&Scope::Producer, "acks", "all"), replaced(9, "acks = ${ACKS:all}"));
+    assert_eq!(file.edit(&Scope::Flat, "acks", "-1"), replaced(9, "acks = ${ACKS:--1}"));
+    assert_eq!(file.edit(&Scope::Flat, "linger.ms", "0"), replaced(3, "linger.ms: 0"));
+    assert_eq!(file.edit(&Scope::Flat, "a.b", "1"), added(None, "-X a.b=1"));
+}
+
+#[test]
+fn ini_sections_keep_their_settings_apart() {
+    let text = "[default]\nacks=1\n[producer]\nclient.id=p\n[consumer]\nclient.id=c\n\
+        group.id=g\n[database]\nretries=9\n";
+    let file = file("client.ini", text);
+    let expected = ["acks=1", "producer.client.id=p", "consumer.client.id=c", "group.id=g"];
+    assert_eq!(entries(&file), expected);
+    assert_eq!(note_lines(&file), [8]);
+}
+
+#[test]
+fn placeholders_are_resolved_from_variables_keys_and_defaults() {
+    let variables = [("SET".to_owned(), "7".to_owned())].into();
+    let options = Options { variables, ..Options::default() };
+    for (text, expected) in [
+        ("${A:h:9092}", "h:9092"),
+        ("${A:-5}", "5"),
+        ("${A:${B:x}}-${SET:1}", "x-7"),
+        ("${linger.ms}", "9"),
+        ("${x.y:own}", "own"),
+        ("${env:SET}", "7"),
+        ("${A}", "<A>"),
+        ("${env:A}", "<A>"),
+        ("${file:/etc/a.properties:size}", "<size>"),
+        ("{{ .Values.size | quote }}", "<.Values.size>"),
+        ("@build.size@", "<build.size>"),
+        ("${DB_PASSWORD:x}", "<secret>"),
+        ("https://user:x@host", "<secret>"),
+        ("1@a:9093,2@b:9093", "1@a:9093,2@b:9093"),
+    ] {
+        let file = read("a", format!("x.y={text}\nlinger.ms=9").as_bytes(), &options).unwrap();
+        assert_eq!(entries(&file)[0], format!("x.y={expected}"));
+    }
+    let file = read("a", b"retries=${SET:1}", &options).unwrap();
+    assert_eq!(file.edit(&Scope::Flat, "retries", "2"), replaced(1, "retries=2"));
+}
+
+const SPRING: &str = r#"shared: &shared
+  retries: 4
+  acks: 0
+spring:
+  application.name: cart
+  kafka:
+    bootstrapServers:
+      - a:1
+      - b:2
+    properties:
+      "[request.timeout.ms]": @timeout@
+    producer:
+      <<: *shared
+      acks: ${ACKS:-1}
+      properties: {linger: {ms: 5}, buffer.memory: 9}
+      buffer_memory: 1MB
+      batch-size: 2KB
+      linger-ms: 6
+    consumer:
+      group-id: ${spring.application.name}
+      fetch-max-wait: PT1M0.5S
+      heartbeatInterval: 3s
+      isolation-level: READ-COMMITTED
+    listener.ackMode: MANUAL_IMMEDIATE
+    template.default-topic: carts
+app.kafka.topic: x
+---
+spring.config.activate.on-profile: prod & !eu
+spring.kafka.producer.acks: all
+"#;
+
+#[test]
+fn spring_keys_get_kafkas_names_and_units() {
+    let file = file("application.yml", SPRING);
+    let expected = [
+        "Producer retries=4",
+        "Clients bootstrap.servers=a:1,b:2",
+        "Clients request.timeout.ms=<timeout>",
+        "Producer acks=-1",
+        "Producer buffer.memory=9",
+        "Producer linger.ms=5",
+        "Producer batch.size=2048",
+        "Consumer group.id=cart",
+        "Consumer fetch.max.wait.ms=60500",
+        "Consumer heartbeat.interval.ms=3000",
+        "Consumer isolation.level=read_committed",
+        "Listener ack-mode=manual_immediate",
+    ];
+    assert_eq!(entries(&file), expected);
+    assert_eq!((file.topics[0].name.as_str(), note_lines(&file)), ("carts", vec![18, 26, 28]));
+    assert!(file.notes[2].1.contains("prod"));
+}
+
+#[test]
+fn spring_edits_use_springs_keys() {
+    let yaml = file("application.yml", SPRING);
+    let edit = |scope, name, value| yaml.edit(&scope, name, value);
+    let (consumer, map) = (Some("spring.kafka.consumer"), Some("spring.kafka.producer.properties"));
+    assert_eq!(edit(Scope::Producer, "acks", "all"), replaced(14, "acks: ${ACKS:all}"));
+    assert_eq!(edit(Scope::Consumer, "group.id", "a: b"), replaced(20, "group-id: \"a: b\""));
+    assert_eq!(edit(Scope::Producer, "buffer.memory", "1"), added(map, "buffer.memory: 1"));
+    assert_eq!(edit(Scope::Producer, "max.block.ms", "1"), added(map, "max.block.ms: 1"));
+    let records = added(consumer, "max-poll-records: 1");
+    assert_eq!(edit(Scope::Consumer, "max.poll.records", "1"), records);
+    let properties = file("a", "spring.kafka.producer.acks=1");
+    let line = added(None, "spring.kafka.listener.ack-mode=record");
+    assert_eq!(properties.edit(&Scope::Listener, "ack-mode", "record"), line);
+}
+
+#[test]
+fn profiles_select_documents() {
+    let acks = |text: &str, profiles: &[&str]| {
+        let profiles = profiles.iter().map(|it| (*it).to_owned()).collect();
+        let file = read("a", text.as_bytes(), &Options { profiles, ..Options::default() }).unwrap();
+        entries(&file).into_iter().find(|it| it.contains("acks")).unwrap()
+    };
+    assert_eq!(acks(SPRING, &["prod"]), "Producer acks=all");
+    assert_eq!(acks(SPRING, &["prod", "eu"]), "Producer acks=-1");
+    let text = "spring.profiles.active=${P:live}\nspring.profiles.group.live=a,b\n\
+        spring.kafka.producer.acks=0\n#---\nspring.profiles=b\nspring.kafka.producer.acks=1\n";
+    assert_eq!(acks(text, &[]), "Producer acks=1");
+    assert_eq!(acks(text, &["test"]), "Producer acks=0");
+}
+
+#[test]
+fn the_binders_settings_replace_spring_boots() {
+    let text = "spring.cloud.stream.kafka.binder:\n  requiredAcks: 1\n  configuration.retries: 2\n  \
+        consumer-properties:\n    max.poll.records: 3\nspring.kafka.producer.retries: 9\n";
+    let expected = ["Producer acks=1", "Clients retries=2", "Consumer max.poll.records=3"];
+    assert_eq!(entries(&file("a", text)), expected);
+}
+
+const STRIMZI: &str = "kind: List
+items:
+- kind: KafkaNodePool
+  spec: {replicas: 3, roles: [controller, broker]}
+- kind: KafkaNodePool
+  spec: {replicas: 2, roles: [broker]}
+- kind: Secret
+---
+apiVersion: kafka.strimzi.io/v1
+kind: Kafka
+spec:
+  kafka:
+    replicas: 1
+    rack: {topologyKey: zone}
+    config:
+      min.insync.replicas: 2
+---
+kind: KafkaTopic
+metadata:
+  name: audit-log
+spec:
+  topicName: audit_log
+  replicas: 2
+  config:
+    cleanup.policy: [compact, delete]
+";
+
+#[test]
+fn strimzi_resources_give_brokers_and_topics() {
+    let file = file("a", STRIMZI);
+    let expected = ["Broker min.insync.replicas=2", "audit_log cleanup.policy=compact,delete"];
+    assert_eq!(entries(&file), expected);
+    let brokers = Brokers { count: Some(5), controllers: Some(3), has_racks: true, line: 4 };
+    assert_eq!(file.brokers, Some(brokers));
+    assert_eq!((file.topics[0].partitions, file.topics[0].replicas), (None, Some(2)));
+    assert_eq!(file.edit_replicas("audit_log", 3), replaced(23, "replicas: 3"));
+    assert_eq!(
+        file.edit(&Scope::Broker, "a.b", "no"),
+        added(Some("spec.kafka.config"), "a.b: \"no\"")
+    );
+    assert_eq!(error("a", &STRIMZI.replace("  replicas: 2", "  replicas: two")).line, Some(23));
+}
+
+const DESCRIBE: &str = "$ kafka-topics.sh --describe
+Topic:old  PartitionCount:2  ReplicationFactor:1  Configs:cleanup.policy=compact,delete,flush.ms=1
+  Topic: old  Partition: 1  Leader: 0  Replicas: 0,2  Isr: 0
+\tTopic: old\tPartition: 0\tLeader: 1\tReplicas: 1,2,0\tIsr: 0\tAdding Replicas: 1,2\tRemoving Replicas: 0
+Topic: cut\tTopicId: x\tPartitionCount: 2\tReplicationFactor: 1\tConfigs:
+\tTopic: cut\tPartition: 0\tLeader: none\tReplicas: 1\tIsr:
+All configs for broker 4 are:
+  log.retention.ms=5 sensitive=false synonyms={STATIC_BROKER_CONFIG:log.retention.ms=5}
+  num.partitions=1 sensitive=false synonyms={DEFAULT_CONFIG:num.partitions=1}
+  log.roll.ms=6 sensitive=false synonyms={}
+  a.b=null sensitive=true synonyms={STATIC_BROKER_CONFIG:a.b=null}
+Default configs for brokers in the cluster are:
+  log.retention.ms=8 sensitive=false synonyms={DYNAMIC_DEFAULT_BROKER_CONFIG:log.retention.ms=8}
+Configs for topic 'cut' are retention.ms=9
+";
+
+#[test]
+fn describe_output_gives_assignments_and_overrides() {
+    let file = file("a", DESCRIBE);
+    let expected = [
+        "old cleanup.policy=compact,delete",
+        "old flush.ms=1",
+        "Broker log.retention.ms=5",
+        "Broker a.b=<secret>",
+        "cut retention.ms=9",
+    ];
+    assert_eq!(entries(&file), expected);
+    assert_eq!(file.topics[0].assignments, [[1, 2], [0, 2]]);
+    assert_eq!((file.topics[0].replicas, file.topics[1].assignments.len()), (Some(2), 0));
+    assert_eq!(note_lines(&file), [4, 5]);
+    let command = file.edit(&Scope::Topic("old".into()), "cleanup.policy", "compact,delete").text;
+    let end = "topics --entity-name old --add-config 'cleanup.policy=[compact,delete]'";
+    assert!(command.ends_with(end), "{command}");
+    assert!(file.edit(&Scope::Broker, "log.retention.ms", "1").text.contains("--entity-name 4"));
+    assert!(file.edit_replicas("old", 3).text.starts_with("kafka-reassign-partitions"));
+}
+
+#[test]
+fn encodings_and_line_ends_do_not_change_the_result() {
+    for sample in [PROPERTIES, SPRING, STRIMZI, DESCRIBE] {
+        let text = format!("{sample}# é\n");
+        let units = || text.encode_utf16();
+        let forms = [
+            format!("\u{feff}{text}").into_bytes(),
+            text.replace('\n', "\r\n").into_bytes(),
+            text.replace('\n', "\r").into_bytes(),
+            text.replace(' ', "\u{a0}").replace('"', "”").into_bytes(),
+            encoding_rs::WINDOWS_1252.encode(&text).0.into_owned(),
+            [0xfeff].into_iter().chain(units()).flat_map(u16::to_le_bytes).collect(),
+            units().flat_map(u16::to_be_bytes).collect(),
+        ];
+        for bytes in forms {
+            assert_eq!(read("a", &bytes, &Options::default()), Ok(file("a", sample)));
+        }
+    }
+}
+
+#[test]
+fn other_files_are_refused_with_the_cause() {
+    let aliases = (1..30).map(|n| format!("k{n}: &a{n} [*a{0}, *a{0}, *a{0}]\n", n - 1));
+    let aliases = format!("k: &a0 {}\n{}", "x".repeat(1 << 16), aliases.collect::<String>());
+    for (name, text, cause) in [
+        ("a", "", "no settings"),
+        ("a", "db.url=x\nlog4j.logger.kafka=INFO", "no Kafka settings"),
+        ("a.yml", "server:\n  port: 1", "no Kafka settings"),
+        ("a", "PK\u{3}\u{4}", "not text"),
+        ("a", "[producer]\nacks = 1\n[[topics]]\nname = \"a\"", "scenario"),
+        ("a.yml", "spring:\n\tkafka: 1", "tab"),
+        ("a.yml", "spring:\n  a: 1\n b: 2", "invalid YAML"),
+        ("a.yml", &aliases, "aliases"),
+        ("a.yml", &format!("a: {}{}", "[".repeat(99), "]".repeat(99)), "nested"),
+        ("a", &"a".repeat(MAX_BYTES + 1), "larger"),
+    ] {
+        let what = error(name, text).what;
+        assert!(what.contains(cause), "{what}: expected {cause}");
+    }
+}
+
+/// Lines in which `%` stands for the password.
+const LEAKS: [&str; 13] = [
+    "sasl.password=%",
+    "sasl.jaas.config=a.PlainLoginModule required \\ \n  username=\"u\" password=\"%\";",
+    "sasl.jaas.config=a.PlainLoginModule required\n  password=\n%=a",
+    "%",
+    "%==",
+    "% and more",
+    "a.url=https://u:%@host",
+    "x.one=%\nssl.key.password=${x.one}",
+    "x.two=${DB_SECRET:%}",
+    "spring.kafka.properties.basic.auth.user.info=u:%",
+    "spring.kafka.properties:\n  sasl.jaas.config: a.PlainLoginModule required\n  password=\"%\";",
+    "spring.kafka.producer:\n  %: 1\n  ssl.key-password: \"%",
+    "Dynamic configs for broker 1 are:\n  a.b=% sensitive=true synonyms={X:a.b=%}",
+];
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        rng_seed: RngSeed::Fixed(46),
+        failure_persistence: None,
+        ..ProptestConfig::with_cases(400)
+    })]
+
+    #[test]
+    fn a_password_never_appears_in_the_result(
+        sample in prop::sample::select(vec!["acks=1\n", PROPERTIES, SPRING, STRIMZI, DESCRIBE]),
+        leak in prop::sample::select(LEAKS.to_vec()),
+        at: prop::sample::Index,
+        name in prop::sample::select(vec!["a.yml", "a.properties"]),
+    ) {
+        let mut lines: Vec<&str> = sample.lines().collect();
+        // After a backslash, the inserted line would be a part of another setting's value.
+        lines.retain(|line| !line.ends_with('\\'));
+        let leak = leak.replace('%', PASSWORD);
+        lines.insert(at.index(lines.len() + 1), &leak);
+        let result = format!("{:?}", read(name, lines.join("\n").as_bytes(), &Options::default()));
+        prop_assert!(!result.contains(PASSWORD), "{result}");
+    }
+
+    #[test]
+    fn no_input_panics(
+        sample in prop::sample::select(vec![PROPERTIES, SPRING, STRIMZI, DESCRIBE]),
+        changes in prop::collection::vec(
+            (any::<prop::sample::Index>(), 0..9_usize, "[\\\\${}:=\\[\\]\n \"'&*#é€0-9-]{0,4}"),
+            1..6,
+        ),
+    ) {
+        let mut bytes = sample.as_bytes().to_vec();
+        for (at, length, text) in changes {
+            let at = at.index(bytes.len());
+            bytes.splice(at..bytes.len().min(at + length), text.bytes());
+        }
+        if let Ok(file) = read("a", &bytes, &Options::default()) {
+            for entry in &file.entries {
+                prop_assert!(!file.edit(&entry.scope, &entry.name, "a\nb").text.contains('\n'));
+            }
+        }
+    }
+}
