@@ -80,7 +80,7 @@ pub fn read(text: &str, found: &mut Found) -> Result<(), Error> {
             }
         } else if let Some(entity) = entity.as_ref().filter(|_| line.contains(" sensitive=")) {
             setting(line, entity, at, found);
-        } else if is_setting(line.trim()) && !line.contains(" sensitive=") {
+        } else if is_setting(line.trim()) {
             found.note(at, "skipped: this line belongs to no topic or broker; it may be wrapped");
         }
     }

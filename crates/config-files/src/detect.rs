@@ -1,6 +1,6 @@
 //! Detects the format of a file, and calls its reader.
 
-use crate::properties::{self, is_comment};
+use crate::properties::{self, Section, is_comment};
 use crate::secret::is_key;
 use crate::text::relaxed;
 use crate::{Error, Format, Found, Options, Pair, SUPPORTED};
@@ -36,11 +36,15 @@ pub fn read(name: &str, text: &str, options: &Options, found: &mut Found) -> Res
             return Ok(Format::Strimzi);
         }
         let pairs = yaml::flatten(&documents)?;
-        // A list of `name: value` lines with Kafka's names is also a properties file.
         if pairs.iter().flatten().any(is_spring) || !documents.iter().all(yaml::Node::is_flat) {
             spring::read(&name, &pairs, options, found);
             return Ok(Format::SpringYaml);
         }
+        // One mapping from Kafka's names to values.
+        let sections: Vec<Section> =
+            pairs.into_iter().map(|pairs| Section { header: None, pairs }).collect();
+        flat::read(&sections, options, found)?;
+        return Ok(Format::Properties);
     }
     let parsed = properties::parse(text)?;
     let pairs = || parsed.sections.iter().flat_map(|section| &section.pairs);
@@ -77,7 +81,10 @@ fn is_yaml(name: &str, lines: &[&str]) -> bool {
         let rest = rest.trim();
         is_key(key.trim().trim_matches('"')) && (is_comment(rest) || rest.starts_with(['&', '{']))
     };
+    let is_nested = |two: &[&str]| {
+        opens_mapping(&two[0]) && (two[1].starts_with([' ', '\t', '-']) || two[0].contains('{'))
+    };
     let is_json = lines[0].trim() == "{" || lines[0].trim_start().starts_with("{\"");
     let has_extension = name.ends_with(".yml") || name.ends_with(".yaml");
-    is_json || count(':') > count('=') && (has_extension || lines.iter().any(opens_mapping))
+    is_json || count(':') > count('=') && (has_extension || lines.windows(2).any(is_nested))
 }

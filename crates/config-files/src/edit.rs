@@ -14,6 +14,10 @@ pub struct Place {
     pub placeholder: Vec<String>,
     /// The broker that `kafka-configs` listed the setting for.
     pub broker: Option<u32>,
+    /// Whether the key belongs to Spring Cloud Stream's binder.
+    pub is_binders: bool,
+    /// Whether unquoted YAML text continues on the next line, which is usually a mistake.
+    pub is_folded: bool,
     /// The path of the mapping that has the key, and the key, if the setting shares its line.
     pub path: Option<(String, String)>,
 }
@@ -34,7 +38,10 @@ impl ConfigFile {
             return edit;
         }
         let path = match (self.format, scope) {
-            (Format::SpringProperties | Format::SpringYaml, _) => spring::key_for(scope, name),
+            (Format::SpringProperties | Format::SpringYaml, _) => {
+                let common = self.places.get(&(Scope::Clients, name.to_owned()));
+                spring::key_for(scope, name, common.is_some_and(|place| place.is_binders))
+            }
             (Format::Strimzi, Scope::Broker) => Some(("spec.kafka.config".into(), name.into())),
             (Format::Strimzi, Scope::Topic(_)) => Some(("spec.config".into(), name.into())),
             (Format::Properties | Format::Strimzi | Format::Describe, _) => None,
@@ -55,7 +62,9 @@ impl ConfigFile {
             (None, _) => {
                 let is_option = |place: &Place| place.prefix.starts_with("-X");
                 let option = if self.places.values().any(is_option) { "-X " } else { "" };
-                format!("{option}{name}={}", properties(value))
+                let has_colon = |place: &Place| place.prefix.ends_with(": ");
+                let is_colon = is_flat && self.places.values().all(has_colon);
+                format!("{option}{name}{}{}", if is_colon { ": " } else { "=" }, properties(value))
             }
         };
         Edit { line: None, text, under: None }

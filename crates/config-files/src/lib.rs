@@ -199,6 +199,10 @@ impl Found {
         }
         let is_secret = secret::is_secret_name(name)
             || matches!(&value, Value::Text(text) if secret::holds_secret(text));
+        if place.is_folded && !is_secret && value != Value::Secret {
+            let note = format!("skipped: {name} continues on the next line; check the indentation");
+            return self.note(place.line, note);
+        }
         let value = if is_secret { Value::Secret } else { value };
         if value == Value::Secret {
             place.placeholder.clear();

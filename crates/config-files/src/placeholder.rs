@@ -56,6 +56,8 @@ impl<'a> Resolver<'a> {
                 secrets.insert(name);
             }
         }
+        // Token issuers and database users are often named after the application.
+        secrets.remove("springapplicationname");
         let budget = 4 * MAX_BYTES;
         Self { options, is_spring, values, secrets, open: Vec::new(), budget, is_ambiguous: false }
     }
@@ -210,7 +212,8 @@ fn template(text: &str) -> Option<&str> {
             let inner = inner.trim_start_matches(['-', '=', ' ']);
             let name = inner.split([' ', '|']).next().unwrap_or(inner);
             // Anything but a variable may be a literal, which must not be quoted.
-            return Some(if is_key(name) { name } else { "template" });
+            let is_variable = is_key(name) && !name.starts_with(char::is_numeric);
+            return Some(if is_variable { name } else { "template" });
         }
     }
     let between = |mark: char| text.strip_prefix(mark)?.strip_suffix(mark);

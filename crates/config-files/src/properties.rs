@@ -20,6 +20,8 @@ pub struct Parsed {
     pub notes: Vec<(u32, &'static str)>,
 }
 
+pub const TEMPLATE: &str =
+    "skipped: a template directive; all of its branches are read, so render the template first";
 const NOT_A_SETTING: &str = "skipped: expected `name=value`";
 const BROKEN: &str = "skipped: this looks like a part of the previous value; \
     end the previous line with `\\`, and put no space after it";
@@ -37,6 +39,15 @@ pub fn parse(text: &str) -> Result<Parsed, Error> {
         if trimmed.starts_with("<<<<<<<") {
             let what = "the file has an unresolved merge conflict";
             return Err(Error::new(Some(number), what, "keep one of the two versions"));
+        }
+        if trimmed.starts_with("{%") || trimmed.starts_with("{{") {
+            parsed.notes.push((number, TEMPLATE));
+            continue;
+        }
+        if trimmed.strip_suffix('{').is_some_and(|name| is_key(name.trim_end())) {
+            let what = "the file has `name { .. }` blocks, as in HOCON or JAAS, which are not read";
+            let fix = "copy the Kafka settings to a file with one `name=value` on each line";
+            return Err(Error::new(Some(number), what, fix));
         }
         let header = header(trimmed).map(|name| (number, name.to_ascii_lowercase()));
         if header.is_some() || ["#---", "!---"].contains(&line.trim_end()) {

@@ -95,8 +95,14 @@ fn keys(scope: &Scope) -> Option<(&'static str, impl Iterator<Item = &'static Ke
     Some((parent, own.iter().chain(COMMON)))
 }
 
-/// Returns the parent path and the key with which Spring sets a setting.
-pub fn key_for(scope: &Scope, name: &str) -> Option<(String, String)> {
+/// Returns the parent path and the key with which Spring sets a setting. `is_binders` says that the
+/// binder sets it for all clients, which takes precedence over `spring.kafka`.
+pub fn key_for(scope: &Scope, name: &str, is_binders: bool) -> Option<(String, String)> {
+    if is_binders && matches!(scope, Scope::Producer | Scope::Consumer) {
+        let client = if *scope == Scope::Producer { "producer" } else { "consumer" };
+        let parent = format!("spring.cloud.stream.kafka.binder.{client}-properties");
+        return Some((parent, name.to_owned()));
+    }
     if *scope == Scope::Listener {
         return Some(("spring.kafka.listener".to_owned(), name.to_owned()));
     }
@@ -151,10 +157,22 @@ fn meaning(key: &str) -> Meaning {
             ["configuration", _, ..] => map(Source::BinderConfiguration, Scope::Clients, 6),
             ["producerproperties", _, ..] => map(Source::BinderClient, Scope::Producer, 6),
             ["consumerproperties", _, ..] => map(Source::BinderClient, Scope::Consumer, 6),
+            ["brokers"] => {
+                let name = "bootstrap.servers".to_owned();
+                Meaning::Setting(Source::BinderConfiguration, Scope::Clients, name, Kind::Text)
+            }
             ["requiredacks"] => {
                 Meaning::Setting(Source::RequiredAcks, Scope::Producer, "acks".into(), Kind::Text)
             }
             _ => Meaning::Unread(6),
+        },
+        ["spring", "cloud", "stream", "kafka", "streams", "binder", ref rest @ ..] => match rest {
+            ["configuration", _, ..] => map(Source::BinderClient, Scope::Streams, 7),
+            ["applicationid"] => {
+                let name = "application.id".to_owned();
+                Meaning::Setting(Source::BinderClient, Scope::Streams, name, Kind::Text)
+            }
+            _ => Meaning::Unread(7),
         },
         ["spring", "cloud", "stream", "kafka", ..] => Meaning::Unread(5),
         ["spring", "cloud", "stream", "bindings", ..] => Meaning::Unread(4),
@@ -213,7 +231,10 @@ pub fn read(file_name: &str, documents: &[Vec<Pair>], options: &Options, found: 
                 let tree =
                     segments(&pair.key).into_iter().take(length).collect::<Vec<_>>().join(".");
                 if is_key(&tree) && unread.insert(tree.clone()) {
-                    found.note(line, format!("skipped: {tree} and the keys under it are not read"));
+                    found.note(
+                        line,
+                        format!("skipped: `{tree}` and the keys under it are not read"),
+                    );
                 }
             }
             Meaning::Unrelated => {}
@@ -238,6 +259,7 @@ pub fn read(file_name: &str, documents: &[Vec<Pair>], options: &Options, found: 
             found.settings.remove(&(Scope::Producer, name.clone()));
             found.settings.remove(&(Scope::Consumer, name.clone()));
         }
+        place.is_binders = source >= Source::BinderConfiguration;
         if place.prefix.is_empty() && source != Source::Named {
             let parent = pair.key.replace(['[', ']'], ".").replace("..", ".");
             let parent = parent.trim_end_matches('.').strip_suffix(&format!(".{name}"));
@@ -258,6 +280,9 @@ pub fn read(file_name: &str, documents: &[Vec<Pair>], options: &Options, found: 
 
 fn unknown(key: &str) -> String {
     let last = segments(key).last().copied().unwrap_or("");
+    if ["kafka", "producer", "consumer", "streams", "listener", "properties"].contains(&last) {
+        return format!("skipped: expected `name: value` under `{last}`, with a space after `:`");
+    }
     let key = if is_key(key) && is_setting_name(last) { key } else { "this key" };
     format!(
         "skipped: Spring Boot does not pass {key} to Kafka; \

@@ -22,6 +22,11 @@ pub fn read(documents: &[Node], options: &Options, found: &mut Found) -> Result<
         .filter(|it| it.text_at(&["apiVersion"]).is_none_or(|api| api.contains("strimzi")))
         .collect();
     let of_kind = |kind| resources.iter().filter(move |it| it.text_at(&["kind"]) == Some(kind));
+    if ["Kafka", "KafkaNodePool", "KafkaTopic"].iter().all(|kind| of_kind(kind).next().is_none()) {
+        let what = "no resource is a Strimzi Kafka, KafkaNodePool or KafkaTopic";
+        let fix = "check `kind` and `apiVersion`; for a ConfigMap, save the file in it separately";
+        return Err(Error::new(documents.first().map(|it| it.place.line), what, fix));
+    }
     let mut reader = Reader { resolver: Resolver::new(&[], options, false), found };
     let mut cluster = None;
     for (index, kafka) in of_kind("Kafka").enumerate() {

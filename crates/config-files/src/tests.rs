@@ -81,6 +81,17 @@ fn properties_follow_java_and_note_what_kafka_would_misread() {
 }
 
 #[test]
+fn one_json_or_yaml_mapping_is_read_like_properties() {
+    let json = file("a", "{\"group.id\": \"g\",\n \"acks\": 1}");
+    let yaml = file("a.yml", "group.id: 'g'\nacks: 1 # one");
+    for file in [&json, &yaml] {
+        assert_eq!(entries(file), ["group.id=g", "acks=1"]);
+        assert_eq!(file.notes, []);
+    }
+    assert_eq!(yaml.edit(&Scope::Flat, "retries", "1"), added(None, "retries: 1"));
+}
+
+#[test]
 fn ini_sections_keep_their_settings_apart() {
     let text = "[default]\nacks=1\n[producer]\nclient.id=p\n[consumer]\nclient.id=c\n\
         group.id=g\n[database]\nretries=9\n";
@@ -203,10 +214,26 @@ fn profiles_select_documents() {
 
 #[test]
 fn the_binders_settings_replace_spring_boots() {
-    let text = "spring.cloud.stream.kafka.binder:\n  requiredAcks: 1\n  configuration.retries: 2\n  \
-        consumer-properties:\n    max.poll.records: 3\nspring.kafka.producer.retries: 9\n";
+    let text = "spring.cloud.stream.kafka.binder:\n  requiredAcks: 1\n  \
+        configuration.retries: 2\n  consumer-properties:\n    max.poll.records: 3\n\
+        spring.kafka.producer.retries: 9\n";
     let expected = ["Producer acks=1", "Clients retries=2", "Consumer max.poll.records=3"];
-    assert_eq!(entries(&file("a", text)), expected);
+    let binder = file("a", text);
+    assert_eq!(entries(&binder), expected);
+    let under = Some("spring.cloud.stream.kafka.binder.producer-properties");
+    assert_eq!(binder.edit(&Scope::Producer, "retries", "5"), added(under, "retries: 5"));
+    let text = "spring.cloud.stream.kafka.streams.binder.configuration.commit.interval.ms=1";
+    assert_eq!(entries(&file("a", text)), ["Streams commit.interval.ms=1"]);
+}
+
+#[test]
+fn yaml_values_are_read_as_spring_reads_them() {
+    let text = "```yaml\nspring.application.name: cart\n\
+        jwt.token.issuer: ${spring.application.name}\n\
+        spring.kafka.properties:\n  a.b: off\n  c.d: 30_000\n  e.f: '1_0'\n  \
+        group.id: ${spring.application.name}\n```";
+    let expected = ["a.b=false", "c.d=30000", "e.f=1_0", "group.id=cart"];
+    assert_eq!(entries(&file("a", text)), expected.map(|it| format!("Clients {it}")));
 }
 
 const STRIMZI: &str = "kind: List
@@ -255,7 +282,8 @@ fn strimzi_resources_give_brokers_and_topics() {
 const DESCRIBE: &str = "$ kafka-topics.sh --describe
 Topic:old  PartitionCount:2  ReplicationFactor:1  Configs:cleanup.policy=compact,delete,flush.ms=1
   Topic: old  Partition: 1  Leader: 0  Replicas: 0,2  Isr: 0
-\tTopic: old\tPartition: 0\tLeader: 1\tReplicas: 1,2,0\tIsr: 0\tAdding Replicas: 1,2\tRemoving Replicas: 0
+\tTopic: old\tPartition: 0\tLeader: 1\tReplicas: 1,2,0\tIsr: 0\t\
+    Adding Replicas: 1,2\tRemoving Replicas: 0
 Topic: cut\tTopicId: x\tPartitionCount: 2\tReplicationFactor: 1\tConfigs:
 \tTopic: cut\tPartition: 0\tLeader: none\tReplicas: 1\tIsr:
 All configs for broker 4 are:
@@ -317,6 +345,9 @@ fn other_files_are_refused_with_the_cause() {
         ("a", "", "no settings"),
         ("a", "db.url=x\nlog4j.logger.kafka=INFO", "no Kafka settings"),
         ("a.yml", "server:\n  port: 1", "no Kafka settings"),
+        ("a", "kafka {\n  acks = 1\n}", "HOCON"),
+        ("a.yml", "apiVersion: v1\nkind: ConfigMap", "Strimzi"),
+        ("a.yml", "spring.kafka:\n  producer:\n    acks:all", "a space after"),
         ("a", "PK\u{3}\u{4}", "not text"),
         ("a", "[producer]\nacks = 1\n[[topics]]\nname = \"a\"", "scenario"),
         ("a.yml", "spring:\n\tkafka: 1", "tab"),
@@ -331,7 +362,8 @@ fn other_files_are_refused_with_the_cause() {
 }
 
 /// Lines in which `%` stands for the password.
-const LEAKS: [&str; 13] = [
+const LEAKS: [&str; 14] = [
+    "spring.kafka.producer:\n  acks: all\n    %",
     "sasl.password=%",
     "sasl.jaas.config=a.PlainLoginModule required \\ \n  username=\"u\" password=\"%\";",
     "sasl.jaas.config=a.PlainLoginModule required\n  password=\n%=a",

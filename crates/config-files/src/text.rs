@@ -30,8 +30,14 @@ pub fn decode(bytes: &[u8]) -> Result<String, Error> {
             let what = "the file is not text: it has control characters";
             Err(Error::new(Some(line), what, format!("save it as UTF-8 text, and {SUPPORTED}")))
         }
-        None => Ok(text),
+        None => Ok(without_fences(&text)),
     }
+}
+
+/// Blanks the fences of a Markdown code block.
+fn without_fences(text: &str) -> String {
+    let is_fence = |line: &str| line.trim_start().starts_with("```");
+    text.lines().flat_map(|line| [if is_fence(line) { "" } else { line }, "\n"]).collect()
 }
 
 fn normalize(text: &str) -> String {
@@ -41,6 +47,8 @@ fn normalize(text: &str) -> String {
         match c {
             '\r' => plain.push('\n'),
             '\t' | '\n' => plain.push(c),
+            // This joins the parts of an emoji.
+            '\u{200d}' if !plain.ends_with(|last: char| last.is_ascii()) => plain.push(c),
             '\u{feff}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{ad}' => {}
             // A terminal's color code.
             '\x1b' if chars.peek() == Some(&'[') => drop(chars.find(char::is_ascii_alphabetic)),

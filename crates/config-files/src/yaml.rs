@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use saphyr_parser::{Event, Parser, ScalarStyle, Span};
 
 use crate::edit::Place;
+use crate::properties::TEMPLATE;
 use crate::text::lines;
 use crate::{Error, Found, MAX_BYTES, Pair};
 
@@ -113,7 +114,12 @@ pub fn parse(text: &str, found: &mut Found) -> Result<Vec<Node>, Error> {
             Event::Scalar(text, style, id, _) => {
                 let is_null = style == ScalarStyle::Plain && ["", "~", "null"].contains(&&*text);
                 node.size += text.len();
-                node.text = (!is_null).then(|| text.into_owned());
+                let is_value = open.last().is_some_and(|parent| parent.key.is_some());
+                let typed = (is_value && style == ScalarStyle::Plain).then(|| yaml_1_1(&text));
+                node.place.is_folded = style == ScalarStyle::Plain
+                    && span.end.line() > span.start.line()
+                    && text.replace(", ", "").contains(' ');
+                node.text = (!is_null).then(|| typed.flatten().unwrap_or_else(|| text.into()));
                 node.place.prefix = key_as_written(&source, span).unwrap_or_default();
                 (size, anchor) = (size + node.size, id);
             }
@@ -138,7 +144,8 @@ pub fn parse(text: &str, found: &mut Found) -> Result<Vec<Node>, Error> {
             Some(parent) => match parent.key.take() {
                 None => parent.key = Some(node),
                 Some(key) => {
-                    (node.key, node.place) = (key.text.unwrap_or_default(), key.place);
+                    node.key = key.text.unwrap_or_default();
+                    node.place = Place { is_folded: node.place.is_folded, ..key.place };
                     node.size += key.size;
                     parent.node.push(node);
                 }
@@ -146,6 +153,17 @@ pub fn parse(text: &str, found: &mut Found) -> Result<Vec<Node>, Error> {
         }
     }
     Ok(documents)
+}
+
+/// Returns the boolean or number that YAML 1.1, which Spring and Kubernetes use, reads instead of
+/// this text.
+fn yaml_1_1(text: &str) -> Option<String> {
+    match text {
+        "yes" | "Yes" | "YES" | "on" | "On" | "ON" | "True" | "TRUE" => Some("true".to_owned()),
+        "no" | "No" | "NO" | "off" | "Off" | "OFF" | "False" | "FALSE" => Some("false".to_owned()),
+        _ => Some(text.replace('_', ""))
+            .filter(|digits| !text.starts_with('_') && digits.parse::<i64>().is_ok()),
+    }
 }
 
 fn check_limits(size: usize, depth: usize, line: u32) -> Result<(), Error> {
@@ -193,7 +211,7 @@ fn quote_templates(text: &str, found: &mut Found) -> String {
         let (key, value) = line.split_at(start.unwrap_or(line.len()));
         let value = value.split(" #").next().unwrap_or(value).trim();
         if trimmed.starts_with("{{") || trimmed.starts_with("{%") {
-            found.note(number, "skipped: a template directive; render the template first");
+            found.note(number, TEMPLATE);
         } else if ["{{", "@", "%"].iter().any(|it| value.starts_with(it)) && !key.contains('{') {
             quoted.push_str(&format!("{key}'{}'", value.replace('\'', "''")));
         } else {
