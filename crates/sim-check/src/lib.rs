@@ -42,8 +42,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
-use seedlog::config::{IsolationLevel, OffsetReset};
+use seedlog::config::{ExtraSettings, IsolationLevel, OffsetReset};
 use seedlog::ids::{NodeId, Offset, PartitionId, TopicId, TopicName};
+use seedlog::message::admin::ConfigResource;
 use seedlog::metadata::Image;
 use seedlog::record::BatchHeader;
 use seedlog::time::{Duration, Instant, Timestamp};
@@ -166,6 +167,17 @@ fn is_current(image: &Image, nodes: &BTreeMap<NodeId, Server>, node: NodeId) -> 
     state.running && state.registered == Some(broker.epoch)
 }
 
+/// Returns a topic's `min.insync.replicas` on a server with these static settings, or `None` if a
+/// topic or cluster-wide setting overrides them.
+#[must_use]
+pub fn min_isr_with(image: &Image, topic: &TopicName, settings: &ExtraSettings) -> Option<u32> {
+    const NAME: &str = "min.insync.replicas";
+    let levels = [ConfigResource::Topic(topic.clone()), ConfigResource::Broker(None)];
+    let is_set = |level| image.configs.get(level).is_some_and(|it| it.contains_key(NAME));
+    let own = settings.get(NAME).and_then(|value| value.trim().parse().ok());
+    (!levels.iter().any(is_set)).then_some(own.unwrap_or(1))
+}
+
 impl Checkers {
     #[must_use]
     pub fn new(settings: CheckSettings) -> Self {
@@ -209,6 +221,12 @@ impl Checkers {
         let state = topic.and_then(|it| it.partitions.get(usize::try_from(id.partition).ok()?));
         let configured = topic.map_or(1, |topic| topic.config.min_insync_replicas);
         let replicas = state.map_or(1, |state| state.replicas.len());
+        let needs_fewer = |node: NodeId| {
+            let own = topic
+                .zip(nodes.get(&node))
+                .and_then(|(topic, state)| min_isr_with(image, &topic.name, &state.settings));
+            own.is_some_and(|own| own < configured)
+        };
         let around = PartitionContext {
             image: state.map(|state| &**state),
             min_insync_replicas: usize::try_from(configured)
@@ -217,6 +235,7 @@ impl Checkers {
                 .max(1),
             current: &current,
             has_min_isr: &has_min_isr,
+            needs_fewer: &needs_fewer,
         };
         let partition = partitions.entry(id).or_insert_with(|| Partition::new(id));
         work(partition, &around, checks)

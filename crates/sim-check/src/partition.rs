@@ -54,7 +54,7 @@ pub struct Partition {
     /// commit.
     copies: Option<usize>,
     /// The leader epoch of the last unclean election.
-    unclean: Option<LeaderEpoch>,
+    pub unclean: Option<LeaderEpoch>,
     /// Whether committed records may be missing, because more data was lost than the protocol
     /// tolerates or an unclean election chose an incomplete log.
     pub excused: bool,
@@ -87,6 +87,8 @@ pub struct PartitionContext<'a> {
     pub current: &'a dyn Fn(NodeId) -> bool,
     /// Returns whether a broker has applied the last raise of `min.insync.replicas`, if any.
     pub has_min_isr: &'a dyn Fn(NodeId) -> bool,
+    /// Returns whether a broker's own `min.insync.replicas` is lower than the controller's.
+    pub needs_fewer: &'a dyn Fn(NodeId) -> bool,
 }
 
 impl Partition {
@@ -551,6 +553,8 @@ impl Partition {
         let in_sync = self.views.get(&leader).map_or(wanted, |view| view.committed.len());
         let copies = self.copies.get_or_insert(wanted);
         *copies = (*copies).min(wanted).min(in_sync).max(1);
+        // The controller then keeps replicas in the ELR that lack committed records.
+        self.excused |= in_sync < wanted && (around.needs_fewer)(leader);
         if in_sync < wanted && !(around.has_min_isr)(leader) {
             self.under_replicated.get_or_insert(from);
         }

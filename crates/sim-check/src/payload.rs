@@ -80,6 +80,13 @@ impl Tag {
         }
     }
 
+    /// Returns the ID of a record that has one. For other records the result is meaningless.
+    #[must_use]
+    pub fn record(self) -> RecordId {
+        let source = u32::try_from(self.0 >> 40).expect("the shift leaves 24 bits");
+        RecordId { source, number: self.0 & ((1 << 40) - 1) }
+    }
+
     /// Returns a 32-bit hash for comparing records at the same offset.
     #[must_use]
     pub fn mixed(self) -> u32 {

@@ -1,14 +1,17 @@
 //! Observes servers: their starts and stops, disks, responses and events.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use seedlog::event::Event;
+use seedlog::config::ExtraSettings;
+use seedlog::event::{Event, RaftRole};
 use seedlog::ids::{
     BrokerEpoch, ConnId, CorrelationId, LogId, NodeId, Offset, PartitionId, TopicId,
 };
 use seedlog::log::decode_offset;
 use seedlog::machine::{Effect, FileKey, LogName, Survived};
 use seedlog::message::Response;
+use seedlog::metadata::LocalNode;
 use seedlog::raft::snapshot_point;
 use seedlog::time::Timestamp;
 
@@ -28,6 +31,8 @@ pub(super) struct Server {
     pub(super) applied: Offset,
     /// The latest time that the server's wall clock has shown.
     pub(super) latest_time: Option<Timestamp>,
+    /// The static settings of the latest incarnation.
+    pub(super) settings: ExtraSettings,
 }
 
 /// The log that a handle refers to.
@@ -47,6 +52,18 @@ impl From<&LogName> for ShadowName {
 }
 
 impl Checkers {
+    /// Observes the static settings of a server that is about to start.
+    pub fn configured(&mut self, node: NodeId, settings: &ExtraSettings) {
+        self.nodes.entry(node).or_default().settings.clone_from(settings);
+    }
+
+    /// Applies the static settings of a new active controller, which decide about ISRs and
+    /// elections wherever no topic or dynamic setting overrides them.
+    fn activated(&mut self, node: NodeId) {
+        let given = self.nodes.get(&node).map(|it| it.settings.clone()).unwrap_or_default();
+        self.image = std::mem::take(&mut self.image).at(&Arc::new(LocalNode { node, given }));
+    }
+
     /// Observes the start of a server, with the contents of its disk.
     pub fn started(&mut self, node: NodeId, survived: &Survived) {
         let state = self.nodes.entry(node).or_default();
@@ -296,7 +313,12 @@ impl Checkers {
                 self.check_broker(node);
             }
             Event::Voted { epoch, for_node } => quorum.voted(node, *epoch, *for_node, checks),
-            Event::RoleChanged { epoch, role, .. } => quorum.role(node, *epoch, *role, checks),
+            Event::RoleChanged { epoch, role, .. } => {
+                quorum.role(node, *epoch, *role, checks);
+                if *role == RaftRole::Leader {
+                    self.activated(node);
+                }
+            }
             Event::QuorumHighWatermark { epoch, offset, leads } => {
                 let fresh = quorum.high_watermark(node, *epoch, *offset, *leads, checks);
                 self.metadata_committed(&fresh);

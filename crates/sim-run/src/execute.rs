@@ -8,6 +8,7 @@ use std::sync::{Arc, Once};
 use seedlog_sim_check::panics::take_panic_source;
 use seedlog_sim_cluster::scenario::Scenario;
 
+use crate::delivery::Reason;
 use crate::run::{Finding, Format, Line, Recording, Report, Run, Trace, Verdict};
 
 thread_local! {
@@ -86,6 +87,7 @@ pub fn panicked(run: &Run, payload: &(dyn Any + Send)) -> Report {
             (users, "no application, feed or invariant panics", format!("{who}, panicked: {why}"))
         }
     };
+    report.diagnosis = Some(("panic".into(), Reason::new("panic", detail.clone())));
     let finding = Finding {
         code: "panic".into(),
         name: name.into(),

@@ -42,10 +42,12 @@ pub fn report(report: &Report, timeline: &[String]) -> String {
     match finding {
         Some(finding) if !finding.is_of_claims() => {
             text += &unwrapped_row("observed", &finding.detail);
+            text += &cause(report);
         }
         Some(_) => text += &records(report),
         None => text += &(records(report) + &latencies(report)),
     }
+    text += &verification(report);
     text += &faults(&report.faults);
     text += &fault_budget(report);
     text += &known_issues::of_run(report);
@@ -61,7 +63,8 @@ pub fn report(report: &Report, timeline: &[String]) -> String {
 pub fn in_full(report: &Report, timeline: &[String]) -> String {
     let Report { ok, fail, info, leaders, controllers, .. } = report;
     let checks = check_counts(report);
-    let mut text = heading(report) + &records(report) + &latencies(report);
+    let mut text = heading(report) + &cause(report) + &records(report);
+    text += &(verification(report) + &latencies(report));
     text += &all_faults(&report.faults);
     text += &fault_budget(report);
     text += &known_issues::of_run(report);
@@ -102,11 +105,32 @@ fn heading(report: &Report) -> String {
         counted(report.events, "event"),
         seconds(report.simulated_ms)
     );
-    text.extend(report.findings.first().map(|finding| row("violated", &property(finding))));
+    let findings = report.findings.iter().enumerate();
+    let named = findings.filter(|(index, finding)| *index == 0 || finding.is_of_claims());
+    text.extend(named.map(|(_, finding)| row("violated", &property(finding))));
     if !report.why.is_empty() {
         text += &unwrapped_row("reason", &report.why);
     }
     text
+}
+
+/// Formats the cause of a violated invariant. For claims, the delivery report has the causes.
+fn cause(report: &Report) -> String {
+    let is_invariant = report.findings.first().is_some_and(|it| !it.is_of_claims());
+    let diagnosis = report.diagnosis.as_ref().filter(|_| report.verdict == Verdict::Violated);
+    let Some((_, reason)) = diagnosis.filter(|_| is_invariant) else { return String::new() };
+    let cure = Some(reason.cure()).filter(|cure| !cure.is_empty());
+    row("cause", &reason.why) + &cure.map(|it| row("mitigation", &it)).unwrap_or_default()
+}
+
+/// Names the command that tests the suggested mitigations of a violated run.
+fn verification(report: &Report) -> String {
+    let has_fixes = report.account.iter().any(|it| !it.fixes.is_empty());
+    let is_claim = report.findings.first().is_some_and(Finding::is_of_claims);
+    let is_shown = !report.fixes().is_empty() || (is_claim && has_fixes);
+    let run = report.repro.strip_prefix("sim run ").filter(|_| is_shown);
+    let text = run.map(|run| format!("for a verified fix, run: sim explain {run}"));
+    text.map(|text| unwrapped_row("untested", &text)).unwrap_or_default()
 }
 
 /// Describes the violated property in words, followed by its code for look-up.
@@ -333,6 +357,7 @@ pub fn delivery_report(report: &Report) -> String {
         let others = counted(u64::try_from(others).unwrap_or(u64::MAX), "shorter wait");
         text += &row("blocked", &format!("{others} not shown; --json lists all waits"));
     }
+    text.extend(report.notes.iter().map(|note| row(note.kind, &note.text)));
     text
 }
 

@@ -40,6 +40,22 @@ pub enum Setup {
     WatchedApp(Arc<HostSetup>),
 }
 
+impl Setup {
+    /// Returns a server's static settings that topics use as defaults, or `None` for a client.
+    #[must_use]
+    pub fn static_settings(&self) -> Option<&seedlog::config::ExtraSettings> {
+        match self {
+            Setup::Broker(setup) => Some(&setup.broker.others),
+            Setup::Controller(setup) => Some(&setup.controller.others),
+            Setup::Producer(_)
+            | Setup::Consumer(_)
+            | Setup::Admin(_)
+            | Setup::App(_)
+            | Setup::WatchedApp(_) => None,
+        }
+    }
+}
+
 impl Machine for Process {
     fn step(&mut self, now: Now, input: Input, out: &mut Effects) {
         match self {

@@ -33,6 +33,12 @@ named!(
         Fenced,
         /// The time for which a client could not write or read.
         Blocked,
+        /// A record that `send()` had accepted was never written, because its producer died.
+        Unflushed,
+        /// A record of an aborted transaction was processed.
+        Aborted,
+        /// A record was processed after a later record with the same key.
+        Misordered,
     }
 );
 
@@ -138,12 +144,19 @@ fn claim(root: &Table<'_>, place: Location, key: &str, value: &str) -> Result<Cl
             ClaimKind::Failed | ClaimKind::Skipped | ClaimKind::Repeated | ClaimKind::Fenced
         ),
         Scope::Group(_) => {
-            matches!(harm, ClaimKind::Skipped | ClaimKind::Repeated | ClaimKind::Blocked)
+            matches!(
+                harm,
+                ClaimKind::Skipped
+                    | ClaimKind::Repeated
+                    | ClaimKind::Blocked
+                    | ClaimKind::Aborted
+                    | ClaimKind::Misordered
+            )
         }
     };
     if !fits {
-        let fix = "topics support lost, duplicated, reordered and blocked; groups support skipped, \
-             reprocessed and blocked";
+        let fix = "topics support lost, unflushed, duplicated and reordered; groups support \
+                   skipped and reprocessed; both support aborted, misordered and blocked";
         return Err(error(format!("{word} does not apply here"), fix));
     }
     let most = if harm == ClaimKind::Blocked {
@@ -198,7 +211,7 @@ mod tests {
         for (line, fix) in [
             ("loss = 0", "did you mean \"lost\"?"),
             ("lost = \"none\"", "write a number"),
-            ("topics.orders.reprocessed = 0", "groups support skipped, reprocessed"),
+            ("topics.orders.reprocessed = 0", "groups support skipped and reprocessed"),
             ("topics.order.lost = 0", "did you mean \"orders\"?"),
             ("blocked = 10", "write a duration such as \"10s\""),
         ] {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use seedlog::config::{ConsumerConfig, GroupProtocol, Setting as _};
 use seedlog::time::Duration;
-use seedlog_sim_world::value::Span;
+use seedlog_sim_world::value::{Ratio, Span};
 
 use super::client::{Client, CommitPosition};
 use super::named::named;
@@ -33,6 +33,18 @@ named!(
         AtLeastOnce,
         /// Commit, then process.
         AtMostOnce,
+    }
+);
+
+named!(
+    /// What a member does with a record on which its application always fails.
+    PoisonAction {
+        /// The process exits without committing, and is restarted.
+        Crash,
+        /// The record is dropped.
+        Skip,
+        /// The record is set aside, and counts as processed.
+        DeadLetter,
     }
 );
 
@@ -67,6 +79,9 @@ pub struct GroupWork {
     pub stay: Span,
     /// If false, only a script subscribes, polls and commits.
     pub automatic: bool,
+    /// The share of records on which the application always fails.
+    pub poison: Ratio,
+    pub on_poison: PoisonAction,
 }
 
 impl GroupWork {
@@ -140,6 +155,9 @@ impl GroupWork {
             workers: workers(&mut table, commit, client)?,
             stay: table.span("stay")?.unwrap_or(none),
             automatic: table.boolean("automatic")?.unwrap_or(true),
+            poison: table.ratio("poison")?.unwrap_or(Ratio::NEVER),
+            on_poison: one_of(&mut table, "on-poison", PoisonAction::NAMES, PoisonAction::parse)?
+                .unwrap_or(PoisonAction::Crash),
         };
         if group.id.is_empty() {
             let fix = "set a name, or remove the line";

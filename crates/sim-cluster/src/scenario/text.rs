@@ -305,6 +305,14 @@ fn set(root: &mut Value, text: &str, place: Location, aliases: &[Alias]) -> Resu
         Ok(parsed) => relocate(value_of(parsed.get_ref(), &lines, place, 0), place).kind,
         Err(_) => Kind::Text(value.to_string()),
     };
+    // A scenario without `[[topics]]` has one topic, which an override can also refer to.
+    if key.starts_with("topics.0.")
+        && let Kind::Table(keys) = &mut root.kind
+    {
+        let name = Value { kind: Kind::Text("orders".into()), place };
+        let topic = Value { kind: Kind::Table([("name".into(), name)].into()), place };
+        keys.entry("topics".into()).or_insert(Value { kind: Kind::Array(vec![topic]), place });
+    }
     let mut at = root;
     for part in alias::current_key(aliases, key, matches!(kind, Kind::Table(_))).split('.') {
         if part.is_empty() {

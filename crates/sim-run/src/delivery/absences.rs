@@ -15,6 +15,7 @@ pub enum AbsenceCause {
     Stopped,
     Paused,
     CutOff,
+    Wiped,
 }
 
 impl AbsenceCause {
@@ -26,7 +27,8 @@ impl AbsenceCause {
             Lifecycle::PowerLost => Some(AbsenceCause::PowerLost),
             Lifecycle::Halted => Some(AbsenceCause::Stopped),
             Lifecycle::Paused => Some(AbsenceCause::Paused),
-            Lifecycle::Started | Lifecycle::Resumed | Lifecycle::Wiped => None,
+            Lifecycle::Wiped => Some(AbsenceCause::Wiped),
+            Lifecycle::Started | Lifecycle::Resumed => None,
         }
     }
 
@@ -37,6 +39,7 @@ impl AbsenceCause {
             AbsenceCause::PowerLost => "lost power",
             AbsenceCause::Stopped => "was stopped",
             AbsenceCause::Paused => "was paused",
+            AbsenceCause::Wiped => "lost its disk",
             AbsenceCause::CutOff => "was partitioned from the network",
         }
     }
@@ -47,7 +50,7 @@ impl AbsenceCause {
 pub struct Absence {
     pub who: ProcessId,
     name: Arc<str>,
-    how: AbsenceCause,
+    pub how: AbsenceCause,
     pub from: Instant,
     /// `None` while the outage lasts.
     pub to: Option<Instant>,
@@ -74,6 +77,12 @@ impl Absence {
     }
 }
 
+/// Describes several outages.
+pub fn describe_all(away: &[&Absence]) -> String {
+    let reported: Vec<String> = away.iter().map(|absence| absence.describe()).collect();
+    reported.join(", ")
+}
+
 /// The most recent outages, in order of their start.
 #[derive(Clone, Debug, Default)]
 pub struct Absences(VecDeque<Absence>);
@@ -85,6 +94,9 @@ const MOMENT: Duration = Duration::from_secs(1);
 
 impl Absences {
     pub fn begins(&mut self, who: ProcessId, name: &Arc<str>, how: AbsenceCause, now: Instant) {
+        // A process crashes in order to have its disk wiped.
+        self.0
+            .pop_back_if(|last| how == AbsenceCause::Wiped && (last.who, last.from) == (who, now));
         if self.0.len() == REMEMBERED {
             self.0.pop_front();
         }
@@ -161,14 +173,17 @@ impl Absences {
         self.0.iter().filter(counts).count()
     }
 
-    /// Returns the first power loss of a selected process at or after `from`.
-    pub fn power_loss(
-        &self,
-        from: Instant,
-        is_one: impl Fn(ProcessId) -> bool,
-    ) -> Option<&Absence> {
-        let mut lost = self.0.iter().filter(|absence| absence.how == AbsenceCause::PowerLost);
-        lost.find(|absence| absence.from >= from && is_one(absence.who))
+    /// Returns up to three power losses and wipes of the selected processes at or after `from`.
+    pub fn data_losses(&self, from: Instant, is_one: impl Fn(ProcessId) -> bool) -> Vec<&Absence> {
+        let loses = |it: &&Absence| matches!(it.how, AbsenceCause::PowerLost | AbsenceCause::Wiped);
+        self.0.iter().filter(loses).filter(|it| it.from >= from && is_one(it.who)).take(3).collect()
+    }
+
+    /// Returns the first outage of a process that overlaps the interval.
+    pub fn first(&self, (from, to): (Instant, Instant), who: ProcessId) -> Option<&Absence> {
+        self.0
+            .iter()
+            .find(|absence| absence.who == who && absence.from <= to && absence.is_on(from))
     }
 
     /// Returns the last outage of a process that started at or before `now`.

@@ -3,97 +3,198 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use seedlog::config::IsolationLevel;
-use seedlog::ids::{Offset, TopicName};
+use seedlog::config::{Delivery, IsolationLevel, TopicConfig};
+use seedlog::coordinator::shard_of;
+use seedlog::ids::TopicName;
+use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::time::{Duration, Instant};
 use seedlog_sim_check::{ReadableRecords, TransactionOutcome};
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
-use seedlog_sim_cluster::scenario::{CommitPosition, GroupWork};
+use seedlog_sim_cluster::scenario::{CommitMode, CommitPosition, MemberDelivery, Topic};
 
-use super::readers::{Group, OwnerChange, ReprocessCause};
-use super::waits::uncoordinated;
+use super::absences::AbsenceCause;
+use super::changes::twice;
+use super::end::Logs;
+use super::losses::unclean_election;
+use super::readers::{Group, LateStart, OwnerChange, Poison, ReprocessCause};
+use super::reason::Change;
 use super::written::Acked;
-use super::{DeliveryReport, EndOfRun, Statement, TopicPartition, counted};
+use super::{DeliveryReport, EndOfRun, Reason, Statement, TopicPartition, counted, length};
 
 /// A partition counts as new if it is first assigned more than this long after the group started.
 const SOON: Duration = Duration::from_secs(10);
 
+const IDEMPOTENT: &str = "make processing idempotent: deduplicate by ID, or store results and \
+                          offsets in one transaction";
+
 /// Why a group never processed a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Missed {
-    /// The group had no committed offset, and started after the record.
-    BeganLate,
-    /// Like `BeganLate`, but in a partition that the members discovered later.
+    /// The group started after the record, at the end of the log.
+    BeganLate(LateStart),
+    /// The group had no committed offset in a partition that the members discovered later.
     NewPartition,
-    /// The group's committed offset had expired, and it started after the record.
-    Expired,
     Deleted,
+    /// The group had passed the offset when it still held a record that was then lost.
+    OffsetReused,
     /// The offset was committed before the record was processed.
     CommittedFirst,
+    /// The application always fails on the record, and skips it.
+    Poison,
 }
 
 impl DeliveryReport {
     /// Reports records that a group never processed and never will, because it committed a later
     /// offset or they were deleted.
-    pub(super) fn skipped(
-        &self,
-        end: &EndOfRun<'_>,
-        found: &BTreeMap<TopicPartition, ReadableRecords>,
-    ) -> Vec<Statement> {
+    pub(super) fn skipped(&self, end: &EndOfRun<'_>, logs: &Logs) -> Vec<Statement> {
         let mut statements = Vec::new();
-        let is_compacted = |id, offset| end.checkers.is_compacted(id, offset);
         for (name, group) in &self.groups {
-            let mut causes: BTreeMap<Missed, (u64, BTreeSet<&TopicName>)> = BTreeMap::new();
-            let mut add = |why, topic, count| {
-                let (sum, topics) = causes.entry(why).or_default();
+            // The count, the topics and the first partition of each cause.
+            let mut causes: BTreeMap<Missed, (u64, BTreeSet<&TopicName>, &TopicPartition)> =
+                BTreeMap::new();
+            for (missed, place, count) in self.missed(end, logs, name, group) {
+                let (sum, topics, _) = causes.entry(missed).or_insert((0, BTreeSet::new(), place));
                 *sum += count;
-                topics.insert(topic);
-            };
-            for (place, reader) in group.parts.iter().filter(|(_, reader)| reader.deleted > 0) {
-                add(Missed::Deleted, &place.0, reader.deleted);
+                topics.insert(&place.0);
             }
-            let parts = self.written.parts.iter().filter(|(it, _)| group.topics.contains(&it.0));
-            for (place, part) in parts {
-                let Some(found) = found.get(place) else { continue };
-                let upto = (end.committed)(name, place).unwrap_or(Offset::ZERO);
-                let deleted = part.acked.iter().filter(|acked| acked.offset < found.start);
-                let deleted = deleted.filter(|acked| group.has_missed(place, acked)).count();
-                if deleted > 0 {
-                    add(
-                        Missed::Deleted,
-                        &place.0,
-                        u64::try_from(deleted).expect("a count fits u64"),
-                    );
-                }
-                let passed = part.acked.iter().filter(|acked| acked.offset < upto);
-                for acked in passed.filter(|acked| is_there(end, found, acked)) {
-                    // One replica may have compacted away what another one still has.
-                    let is_gone = || self.id(place).is_none_or(|id| is_compacted(id, acked.offset));
-                    if group.has_missed(place, acked) && !is_gone() {
-                        add(why(group, place, acked.offset), &place.0, 1);
-                    }
-                }
-            }
-            let reported = causes.into_iter().map(|(why, (count, topics))| {
-                let (why, cure) = explain(why, end, group);
+            statements.extend(causes.into_iter().map(|(missed, (count, topics, place))| {
                 let what = format!("group {name} skipped {}", of_topics(count, &topics));
-                let (topic, group) = (only(&topics), Some(name.to_string()));
-                Statement {
-                    harm: ClaimKind::Skipped,
-                    topic,
-                    group,
-                    count,
-                    at: None,
-                    what,
-                    why,
-                    cure,
-                    cause: "",
-                    fixes: Vec::new(),
-                }
-            });
-            statements.extend(reported);
+                let reason = self.why_missed(end, (name, group), missed, place);
+                let statement = reason.statement(ClaimKind::Skipped, count, what);
+                Statement { topic: only(&topics), group: Some(name.to_string()), ..statement }
+            }));
         }
         statements
+    }
+
+    /// Returns the cause, the partition and the number of the records that a group skipped.
+    fn missed<'a>(
+        &'a self,
+        end: &EndOfRun<'_>,
+        logs: &Logs,
+        name: &Arc<str>,
+        group: &'a Group,
+    ) -> Vec<(Missed, &'a TopicPartition, u64)> {
+        let mut missed = Vec::new();
+        for (place, reader) in &group.parts {
+            missed.push((Missed::Deleted, place, reader.deleted));
+            missed.push((Missed::Poison, place, reader.discarded));
+        }
+        let parts = self.written.parts.iter().filter(|(it, _)| group.topics.contains(&it.0));
+        for (place, part) in parts {
+            let (Some(id), Some(log)) = (self.id(place), logs.get(place)) else { continue };
+            let upto = (end.committed)(name, place).unwrap_or_default().max(log.start);
+            let passed = part.acked.iter().filter(|acked| acked.offset < upto);
+            for acked in passed.filter(|acked| group.has_missed(place, acked)) {
+                if acked.offset < log.start {
+                    missed.push((Missed::Deleted, place, 1));
+                // One replica may have compacted away what another one still has.
+                } else if is_there(end, log, acked) && !end.checkers.is_compacted(id, acked.offset)
+                {
+                    missed.push((why(group, place, acked), place, 1));
+                }
+            }
+        }
+        missed.retain(|(_, _, count)| *count > 0);
+        missed
+    }
+
+    fn why_missed(
+        &self,
+        end: &EndOfRun<'_>,
+        (name, group): (&str, &Group),
+        missed: Missed,
+        place: &TopicPartition,
+    ) -> Reason {
+        let latest = |cause, why: &str| Reason::new(cause, why).fix(end.earliest());
+        match missed {
+            Missed::BeganLate(LateStart::NoOffset) => latest(
+                "reset-latest",
+                "it had no committed offset, and auto.offset.reset=latest skips existing records",
+            ),
+            Missed::BeganLate(LateStart::Invalid) => match lost_offsets(end, name) {
+                Some(reason) => reason
+                    .reworded(|why| format!("{why}, and auto.offset.reset=latest skips to the end"))
+                    .fix(end.earliest()),
+                None => latest(
+                    "offset-out-of-range",
+                    "its position was deleted or truncated from the log, and \
+                     auto.offset.reset=latest skips to the end",
+                ),
+            },
+            Missed::BeganLate(LateStart::Expired) => {
+                let minutes = end.scenario.broker.offsets_retention_minutes;
+                let why = format!(
+                    "its offsets expired after offsets.retention.minutes={minutes} without a \
+                     member, and auto.offset.reset=latest then skipped the records written in \
+                     the meantime"
+                );
+                let longer = minutes.saturating_mul(2).max(10_080);
+                let longer = format!("broker.offsets.retention.minutes={longer}");
+                Reason::new("offsets-expired", why)
+                    .fix(Change::when(true, longer, ""))
+                    .fix(end.earliest())
+            }
+            Missed::NewPartition => {
+                let time = end.consumer_of(name).metadata_max_age.as_millis();
+                let why = format!(
+                    "members discover new partitions only every metadata.max.age.ms={time}, and \
+                     auto.offset.reset=latest skips the records written until then"
+                );
+                latest("new-partition", &why)
+            }
+            Missed::Deleted => self.why_deleted(end, name, place),
+            Missed::OffsetReused => {
+                let why = "the partition lost records that the group had read, and wrote these at \
+                           the same offsets";
+                let id = self.id(place).filter(|id| end.checkers.had_unclean_election(*id));
+                let mut reason = match id.filter(|_| end.unclean) {
+                    Some(id) => unclean_election(end, id),
+                    None => Reason::new("", "").fix(end.two_copies()),
+                };
+                reason.cause = "offsets-reused";
+                reason.reworded(|_| why.into())
+            }
+            Missed::CommittedFirst => committed_first(end, name, group),
+            Missed::Poison => {
+                let keep = Change::when(true, "group.on-poison=dead-letter", "");
+                Reason::new(
+                    "poison-skipped",
+                    "the application always fails on them, and skips them",
+                )
+                .fix_as("write such records to a dead-letter topic", keep)
+            }
+        }
+    }
+
+    /// Names the request or the retention limit that deleted unread records.
+    fn why_deleted(&self, end: &EndOfRun<'_>, name: &str, place: &TopicPartition) -> Reason {
+        if end.trimmed {
+            let why = "a DeleteRecords request deleted them before the group read them";
+            return Reason::new("delete-records", why)
+                .advise("check the group's lag (kafka-consumer-groups) before deleting records");
+        }
+        let config = end.config(&place.0);
+        let youngest = self.written.parts.get(place).and_then(|part| part.youngest_deleted);
+        let age = youngest.unwrap_or(end.now.since(Instant::ZERO));
+        let by_time = config.retention.filter(|time| *time <= age);
+        let is_it = |topic: &Topic, _: &TopicConfig| topic.name == place.0;
+        let (cause, limit, setting) = match (by_time, config.retention_bytes) {
+            (None, Some(bytes)) => (
+                "retention-bytes",
+                format!("retention.bytes={bytes}"),
+                Some(("retention.bytes", "-1")),
+            ),
+            (Some(time), _) => {
+                let limit = format!("retention.ms={}", time.as_millis());
+                ("retention-ms", limit, Some(("retention.ms", "604800000")))
+            }
+            (None, None) => ("retention", "a temporary retention setting".into(), None),
+        };
+        let longer = setting.and_then(|it| end.topic_setting(it, is_it, "uses more disk space"));
+        Reason::new(cause, format!("{limit} deleted them before the group read them"))
+            .fix(longer)
+            .fix_as("run one member for each partition", end.more_members(name))
     }
 
     /// Reports records that groups processed more than once.
@@ -103,7 +204,7 @@ impl DeliveryReport {
     }
 
     /// Returns the statement for one group, with the most frequent cause of reprocessing.
-    fn repeated_by(&self, end: &EndOfRun<'_>, name: &Arc<str>, group: &Group) -> Option<Statement> {
+    fn repeated_by(&self, end: &EndOfRun<'_>, name: &str, group: &Group) -> Option<Statement> {
         let mut causes: BTreeMap<ReprocessCause, (u64, Option<&OwnerChange>)> = BTreeMap::new();
         let mut topics: BTreeSet<&TopicName> = BTreeSet::new();
         for ((topic, _), reader) in &group.parts {
@@ -113,40 +214,129 @@ impl DeliveryReport {
             }
         }
         let count = causes.values().map(|(count, _)| count).sum();
-        let (how, (_, change)) = causes.into_iter().max_by_key(|(_, (count, _))| *count)?;
-        let (why, cure) =
-            self.why_uncommitted(group, change, end).unwrap_or_else(|| again(how, change, end));
+        let (_, (_, change)) = causes.into_iter().max_by_key(|(_, (count, _))| *count)?;
+        let reason = lost_offsets(end, name).unwrap_or_else(|| match change {
+            Some(change) => self.why_again(end, (name, group), change),
+            None => rewound(end, group),
+        });
         let what = format!("group {name} reprocessed {}", of_topics(count, &topics));
-        let (topic, group) = (only(&topics), Some(name.to_string()));
-        let at = change.map(|change| change.at);
         Some(Statement {
-            harm: ClaimKind::Repeated,
-            topic,
-            group,
-            count,
-            at,
-            what,
-            why,
-            cure,
-            cause: "",
-            fixes: Vec::new(),
+            topic: only(&topics),
+            group: Some(name.into()),
+            at: change.map(|change| change.at),
+            ..reason.statement(ClaimKind::Repeated, count, what)
         })
     }
 
-    /// Explains the reprocessing if a member crashed while the group coordinator was unavailable,
-    /// and so could not commit.
-    fn why_uncommitted(
+    /// Explains why the next owner of a partition started before the last processed record.
+    fn why_again(
         &self,
-        group: &Group,
-        change: Option<&OwnerChange>,
         end: &EndOfRun<'_>,
-    ) -> Option<(String, String)> {
-        let change = change.filter(|change| change.how == ReprocessCause::Crash)?;
-        let moment = (change.at, change.at);
-        let away = self.absences.during(moment, |it| Some(it) == group.coordinator)?;
-        let (why, cure) = uncoordinated(end, away);
+        (name, group): (&str, &Group),
+        change: &OwnerChange,
+    ) -> Reason {
         let (who, when) = (&change.who, super::at(change.at));
-        Some((format!("{who} crashed at {when} and had been unable to commit: {why}"), cure))
+        let exact = || end.delivery(name, Delivery::ExactlyOnce, "lower throughput");
+        let commit = |reason: Reason| {
+            let words = "commit synchronously after each poll";
+            reason.fix_as(words, end.sync_commits(name)).fix(exact()).advise(IDEMPOTENT)
+        };
+        if end.work_of(name).is_some_and(|work| work.automatic && work.commit == CommitMode::None) {
+            return commit(Reason::new("no-commit", "its members never commit offsets"));
+        }
+        match change.how {
+            ReprocessCause::Poison => poison_fixes(format!(
+                "{who} crashed at {when} on a record that it cannot process, before committing \
+                 the earlier records of the poll"
+            )),
+            ReprocessCause::Crash => {
+                let moment = (change.at, change.at);
+                match self.absences.during(moment, |it| Some(it) == group.coordinator) {
+                    Some(away) => uncoordinated(end, &away.describe()).reworded(|why| {
+                        format!("{who} crashed at {when} and had been unable to commit: {why}")
+                    }),
+                    None => commit(Reason::new(
+                        "crash-before-commit",
+                        format!(
+                            "{who} crashed at {when} before committing the records it had processed"
+                        ),
+                    )),
+                }
+            }
+            ReprocessCause::Timeout
+                if end.fenced.iter().any(|it| it.setting == "group.instance.id") =>
+            {
+                let why = format!(
+                    "{who} was fenced at {when}: another member has the same group.instance.id"
+                );
+                let unique = ["group.instances=[]", "group.static=true"].map(String::from);
+                Reason::new("shared-id", why)
+                    .fix_as("give each member a unique group.instance.id", Change::new(unique, ""))
+            }
+            ReprocessCause::Timeout => self
+                .why_removed_member(end, (name, group), change)
+                .reworded(|why| format!("{who} was removed from the group at {when}: {why}")),
+            ReprocessCause::Rebalance => {
+                let why = format!(
+                    "a rebalance revoked partitions from {who} at {when} before it committed the \
+                     records it had processed"
+                );
+                let set = format!("{}=true", end.member_key(name, "commit.before.rejoin"));
+                let on_revoke = Change::when(!end.consumer_of(name).commit_before_rejoin, set, "");
+                let words = "commit when partitions are revoked (onPartitionsRevoked)";
+                commit(Reason::new("rebalance-before-commit", why).fix_as(words, on_revoke))
+            }
+            ReprocessCause::Return => rewound(end, group),
+        }
+    }
+
+    /// Explains why a running member was removed from its group.
+    pub(super) fn why_removed_member(
+        &self,
+        end: &EndOfRun<'_>,
+        (name, group): (&str, &Group),
+        change: &OwnerChange,
+    ) -> Reason {
+        let (setting, session) = end.session(name);
+        let silent = format!("no heartbeat arrived within {setting}={}", session.as_millis());
+        let from = Instant::ZERO + change.at.since(Instant::ZERO).saturating_sub(session * 2);
+        let own = self.absences.of(&change.who, (from, change.at));
+        if let Some(own) =
+            own.filter(|it| matches!(it.how, AbsenceCause::Paused | AbsenceCause::CutOff))
+        {
+            let silence = own.within((own.from, end.now));
+            return Reason::new("session-timeout", format!("{silent}, because {}", own.describe()))
+                .fix(end.longer_session(name, silence))
+                .advise(IDEMPOTENT);
+        }
+        if let Some(reason) = too_slow(end, name) {
+            return reason;
+        }
+        match self.absences.during((from, change.at), |it| Some(it) == group.coordinator) {
+            Some(away) => uncoordinated(end, &away.describe()).advise(IDEMPOTENT),
+            // No session can time out this early.
+            None if change.at < Instant::ZERO + session => {
+                Reason::new("group-recreated", "the group was recreated").advise(IDEMPOTENT)
+            }
+            None => Reason::new("session-timeout", silent)
+                .fix(end.longer_session(name, session))
+                .advise(IDEMPOTENT),
+        }
+    }
+
+    /// Explains why the members of the scenario's group cannot make progress on a healthy cluster.
+    pub(super) fn group_stall(&self, end: &EndOfRun<'_>) -> Option<Reason> {
+        let name = &end.scenario.group.as_ref()?.id;
+        let group = self.groups.get(name)?;
+        let poison = group.parts.iter().find_map(|(place, it)| poisoned(place, it.poison.as_ref()));
+        poison.or_else(|| {
+            let times = counted(length(group.removals.len()), "time");
+            let reason = too_slow(end, name).filter(|_| group.removals.len() > 1)?;
+            Some(
+                reason
+                    .reworded(|why| format!("members of group {name} were removed {times}: {why}")),
+            )
+        })
     }
 }
 
@@ -161,80 +351,172 @@ pub(super) fn is_there(end: &EndOfRun<'_>, found: &ReadableRecords, acked: &Acke
     }
 }
 
-fn why(group: &Group, place: &TopicPartition, offset: Offset) -> Missed {
+fn why(group: &Group, place: &TopicPartition, acked: &Acked) -> Missed {
     let Some(reader) = group.parts.get(place) else { return Missed::CommittedFirst };
     let is_new = || reader.taken > group.since.map(|since| since + SOON);
-    match reader.late.iter().find(|(began, _)| offset < *began) {
-        Some((_, true)) => Missed::Expired,
-        Some((_, false)) if is_new() => Missed::NewPartition,
-        Some((_, false)) => Missed::BeganLate,
+    match reader.late.iter().find(|(began, _)| acked.offset < *began) {
+        Some((_, LateStart::NoOffset)) if is_new() => Missed::NewPartition,
+        Some((_, start)) => Missed::BeganLate(*start),
+        None if reader.done.has_some(acked.offset) => Missed::OffsetReused,
         None => Missed::CommittedFirst,
     }
 }
 
-fn explain(missed: Missed, end: &EndOfRun<'_>, group: &Group) -> (String, String) {
-    let earliest = "set auto.offset.reset=earliest (a group without a committed offset then \
-                    reads from the start of the partition)";
-    match missed {
-        Missed::BeganLate => (
-            "it had no committed offset, and auto.offset.reset=latest skips existing records"
-                .into(),
-            earliest.into(),
+/// Explains records whose offsets were committed before processing.
+fn committed_first(end: &EndOfRun<'_>, name: &str, group: &Group) -> Reason {
+    let work = end.work_of(name);
+    let position = work.and_then(|work| work.workers).map(|workers| workers.position);
+    let in_background = work.is_some_and(|work| work.is_client_to_commit())
+        && end.scenario.consumer.auto_commit_in_background;
+    let cost = "a crash then reprocesses records instead of skipping them";
+    let done = (
+        "commit only up to the first unfinished record",
+        Change::when(true, "group.position=done", cost),
+    );
+    let early = "their offsets were committed before they were processed";
+    let reason = match position {
+        Some(CommitPosition::Highest) => Reason::new(
+            "commit-highest",
+            "members process records concurrently and commit the highest finished offset, even \
+             if earlier records are unfinished",
+        )
+        .fix_as(done.0, done.1),
+        Some(CommitPosition::Taken) if !in_background => {
+            Reason::new("commit-queued", format!("{early}, when they were queued for workers"))
+                .fix_as(done.0, done.1)
+        }
+        _ if in_background => Reason::new(
+            "background-commit",
+            "enable.auto.commit=true commits records once they are delivered to the application, \
+             even if they are unfinished",
+        )
+        .fix_as(
+            "store a record's offset only after processing it, with enable.auto.offset.store=false \
+             in librdkafka",
+            Change::all([
+                Change::when(true, "consumer.auto.commit.in.background=false", cost),
+                Change::when(position.is_some(), "group.position=done", ""),
+            ]),
         ),
-        Missed::NewPartition => (
-            format!(
-                "members discover new partitions only every metadata.max.age.ms={}, and \
-                 auto.offset.reset=latest skips the records written until then",
-                end.scenario.consumer.metadata_max_age.as_millis()
-            ),
-            earliest.into(),
-        ),
-        Missed::Expired => (
-            format!(
-                "its offsets expired after offsets.retention.minutes={} without a member, and \
-                 auto.offset.reset=latest then skipped the records written in the meantime",
-                end.scenario.broker.offsets_retention_minutes
-            ),
-            format!("increase offsets.retention.minutes, or {earliest}"),
-        ),
-        Missed::Deleted if end.trimmed => (
-            "a DeleteRecords request deleted them before the group read them".into(),
-            "check the group's lag (kafka-consumer-groups) before deleting records".into(),
-        ),
-        Missed::Deleted => (
-            "they were deleted before the group read them".into(),
-            "increase retention.ms or retention.bytes (uses more disk), or add consumers".into(),
-        ),
-        Missed::CommittedFirst => committed_first(end, group),
+        Some(CommitPosition::Taken | CommitPosition::Done) | None => {
+            let is_first = work.is_some_and(|work| work.delivery == MemberDelivery::AtMostOnce);
+            let after = Change::when(is_first, "group.delivery=at-least-once", cost)
+                .or_else(|| end.delivery(name, Delivery::AtLeastOnce, cost));
+            Reason::new("commit-before-processing", early)
+                .advise_with("commit after processing", after)
+        }
+    };
+    let changes = group.parts.values().filter_map(|reader| reader.change.as_ref());
+    let crashes =
+        changes.filter(|it| matches!(it.how, ReprocessCause::Crash | ReprocessCause::Poison));
+    match crashes.min_by_key(|it| it.at) {
+        Some(it) => {
+            reason.reworded(|why| format!("{why}; {} crashed at {}", it.who, super::at(it.at)))
+        }
+        None => reason,
     }
 }
 
-/// Returns the cause and mitigation for records whose offsets were committed before processing.
-fn committed_first(end: &EndOfRun<'_>, group: &Group) -> (String, String) {
-    let work = end.scenario.group.as_ref();
-    let position = work.and_then(|work| work.workers).map(|workers| workers.position);
-    let by_client = work.is_some_and(GroupWork::is_client_to_commit);
-    let (why, cure) = match position {
-        Some(CommitPosition::Highest) => (
-            "members process records concurrently and commit the highest finished offset, even \
-             if earlier records are unfinished",
-            "commit only up to the first unfinished record",
-        ),
-        _ if by_client && end.scenario.consumer.auto_commit_in_background => (
-            "enable.auto.commit=true commits records once they are delivered to the application, \
-             even if they are unfinished",
-            "store a record's offset only after processing it (in librdkafka: \
-             enable.auto.offset.store=false)",
-        ),
-        Some(CommitPosition::Taken | CommitPosition::Done) | None => (
-            "their offsets were committed before they were processed",
-            "commit after processing (a crash then reprocesses records instead of skipping them)",
-        ),
+/// Explains a problem by the loss of a group's committed offsets, if they were lost.
+fn lost_offsets(end: &EndOfRun<'_>, name: &str) -> Option<Reason> {
+    let shard = shard_of(end.checkers.image(), CoordinatorKind::Group, name)?;
+    let factor = end.scenario.broker.offsets_topic_replication_factor;
+    end.checkers.has_lost_records(shard).then(|| {
+        let why = format!(
+            "its committed offsets were lost from the offsets topic \
+             (offsets.topic.replication.factor={factor})"
+        );
+        Reason::new("offsets-lost", why).fix(end.replicated_offsets())
+    })
+}
+
+/// Explains why a member went back in a partition that it kept.
+fn rewound(end: &EndOfRun<'_>, group: &Group) -> Reason {
+    if group.parts.values().any(|reader| reader.was_reset) {
+        return truncated(end);
+    }
+    let why = "its committed offset moved backward: a commit was rejected, or was lost from the \
+               offsets topic";
+    Reason::new("offset-rewound", why).advise(IDEMPOTENT)
+}
+
+/// Explains why a consumer read a partition again from its start.
+pub(super) fn truncated(end: &EndOfRun<'_>) -> Reason {
+    let why = "its position was truncated from the log, and auto.offset.reset=earliest reads the \
+               partition again";
+    Reason::new("offset-out-of-range", why).fix(end.two_copies()).advise(IDEMPOTENT)
+}
+
+/// Explains a problem by the outage of a group's coordinator.
+pub(super) fn uncoordinated(end: &EndOfRun<'_>, outage: &str) -> Reason {
+    let why = format!("the group's coordinator {outage}");
+    match end.replicated_offsets() {
+        None => Reason::new("coordinator-down", why).fix(end.faster_fencing()),
+        replicated => {
+            let alone = "with offsets.topic.replication.factor=1 no other broker can take over";
+            Reason::new("unreplicated-offsets", format!("{why}, and {alone}")).fix(replicated)
+        }
+    }
+}
+
+/// Explains a stall by a record that crashes every member that receives it.
+pub(super) fn poisoned(
+    (topic, partition): &TopicPartition,
+    poison: Option<&Poison>,
+) -> Option<Reason> {
+    let poison = poison?;
+    Some(poison_fixes(format!(
+        "the application always fails on {topic}-{partition} offset {}, and restarts at the same \
+         record ({})",
+        poison.offset,
+        counted(poison.crashes, "crash")
+    )))
+}
+
+fn poison_fixes(why: String) -> Reason {
+    let set = |action: &str, cost| Change::when(true, format!("group.on-poison={action}"), cost);
+    Reason::new("poison-record", why)
+        .fix_as(
+            "catch the error and write the record to a dead-letter topic",
+            set("dead-letter", ""),
+        )
+        .fix_as("skip it", set("skip", "the record is never processed"))
+}
+
+/// Explains the removal of members by a processing time that exceeds a timeout, if it can.
+fn too_slow(end: &EndOfRun<'_>, name: &str) -> Option<Reason> {
+    let (work, consumer) = (end.work_of(name)?, &end.scenario.consumer);
+    // A member with workers polls again once they have taken all but the last records.
+    let rounds = work
+        .workers
+        .map_or(1, |workers| end.scenario.workload.poll_records.div_ceil(length(workers.count)));
+    let busy = work.work.high().saturating_mul(u32::try_from(rounds).unwrap_or(u32::MAX));
+    let fewer = |reason: Reason| match end.scenario.workload.poll_records {
+        1 => reason,
+        _ => reason.advise("reduce max.poll.records"),
     };
-    let changes = group.parts.values().filter_map(|reader| reader.change.as_ref());
-    let crash = changes.filter(|change| change.how == ReprocessCause::Crash).min_by_key(|it| it.at);
-    let crash = crash.map(|it| format!("; {} crashed at {}", it.who, super::at(it.at)));
-    (format!("{why}{}", crash.unwrap_or_default()), cure.into())
+    let (setting, session) = end.session(name);
+    if !consumer.heartbeat_while_working && busy >= session {
+        let why = format!(
+            "its client sends heartbeats only between polls, and processing took longer than \
+             {setting}={}",
+            session.as_millis()
+        );
+        let beats = Change::when(true, "consumer.heartbeat.while.working=true", "");
+        let reason = Reason::new("no-heartbeat-while-working", why)
+            .fix(end.longer_session(name, busy))
+            .fix_as("send heartbeats while processing", beats);
+        return Some(fewer(reason));
+    }
+    let limits = [
+        ("max-poll-interval", "max.poll.interval.ms", consumer.max_poll_interval),
+        ("rebalance-timeout", "rebalance.timeout.ms", consumer.rebalance_timeout()),
+    ];
+    let (cause, setting, time) = limits.into_iter().find(|(_, _, time)| busy >= *time)?;
+    let why = format!("processing took longer than {setting}={}", time.as_millis());
+    let longer = format!("consumer.{setting}={}", twice(busy));
+    let longer = Change::when(true, longer, "stuck members are detected later");
+    Some(fewer(Reason::new(cause, why).fix(longer)))
 }
 
 /// Formats a count as `5 records of orders`.
@@ -248,84 +530,4 @@ fn of_topics(count: u64, topics: &BTreeSet<&TopicName>) -> String {
 
 fn only(topics: &BTreeSet<&TopicName>) -> Option<String> {
     topics.first().filter(|_| topics.len() == 1).map(ToString::to_string)
-}
-
-/// Returns whether processing one poll can take at least `time`.
-fn works_for(end: &EndOfRun<'_>, time: Duration) -> bool {
-    end.scenario.group.as_ref().is_some_and(|group| group.work.high() >= time)
-}
-
-fn again(
-    how: ReprocessCause,
-    change: Option<&OwnerChange>,
-    end: &EndOfRun<'_>,
-) -> (String, String) {
-    let consumer = &end.scenario.consumer;
-    let (who, when) = match change {
-        Some(change) => (&*change.who, format!(" at {}", super::at(change.at))),
-        None => ("a member", String::new()),
-    };
-    let often = "commit more often (more requests), and make processing idempotent: deduplicate \
-                 by ID, or store results and offsets in one transaction";
-    match how {
-        ReprocessCause::Crash => (
-            format!("{who} crashed{when} before committing the records it had processed"),
-            often.into(),
-        ),
-        ReprocessCause::Timeout
-            if end.fenced.iter().any(|it| it.setting == "group.instance.id") =>
-        {
-            (
-                format!("{who} was fenced{when}: another member has the same group.instance.id"),
-                "give each member a unique group.instance.id".into(),
-            )
-        }
-        // No session can time out this early, so the group itself was recreated.
-        ReprocessCause::Timeout
-            if change.is_some_and(|it| it.at < Instant::ZERO + consumer.session_timeout) =>
-        {
-            (format!("{who} lost its partitions{when}, when the group was recreated"), often.into())
-        }
-        ReprocessCause::Timeout => {
-            let (why, cure) = removed(end);
-            (format!("{who} was removed from the group{when}: {why}"), cure.into())
-        }
-        ReprocessCause::Rebalance => (
-            format!(
-                "a rebalance revoked partitions from {who}{when} before it committed the records \
-                 it had processed"
-            ),
-            "commit when partitions are revoked (onPartitionsRevoked)".into(),
-        ),
-        ReprocessCause::Return => (
-            "its committed offset moved backward: a commit was rejected, or was lost from the \
-             offsets topic"
-                .into(),
-            often.into(),
-        ),
-    }
-}
-
-/// Returns the cause and mitigation for a live member that was removed from its group.
-pub(super) fn removed(end: &EndOfRun<'_>) -> (String, &'static str) {
-    let consumer = &end.scenario.consumer;
-    let session = consumer.session_timeout.as_millis();
-    if !consumer.heartbeat_while_working && works_for(end, consumer.session_timeout) {
-        let why = format!(
-            "its client sends heartbeats only between polls, and processing took longer than \
-             session.timeout.ms={session}"
-        );
-        let cure = "send heartbeats while processing, poll fewer records at a time, or increase \
-             session.timeout.ms (dead members are detected later)";
-        return (why, cure);
-    }
-    if works_for(end, consumer.max_poll_interval) {
-        let time = consumer.max_poll_interval.as_millis();
-        let cure = "reduce max.poll.records, or increase max.poll.interval.ms (stuck members are \
-             detected later)";
-        return (format!("processing took longer than max.poll.interval.ms={time}"), cure);
-    }
-    let cure = "increase session.timeout.ms (dead members are detected later), and make processing \
-         idempotent";
-    (format!("no heartbeat arrived within session.timeout.ms={session}"), cure)
 }

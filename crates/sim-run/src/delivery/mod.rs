@@ -6,20 +6,28 @@
 //! `[claims]`.
 //!
 //! During the run, `written` tracks acknowledgments, `readers` what groups have processed,
-//! `standalone` what other consumers have read, and `absences` which processes were unavailable. At
-//! the `end`, `records`, `groups` and `waits` turn this data into statements.
+//! `standalone` what other consumers have read, and `absences` and `leaders` the state of the
+//! cluster. At the `end`, `losses`, `records`, `groups`, `processing` and `waits` turn this data
+//! into statements. Each has a `reason`, whose mitigations come from `changes`.
 
 mod absences;
+mod changes;
 mod end;
 mod groups;
 mod latency;
+mod leaders;
+mod losses;
+mod notes;
+mod processing;
 mod readers;
+mod reason;
 mod records;
 mod standalone;
 mod statement;
 #[cfg(test)]
 mod tests;
 mod transactions;
+mod unjudged;
 mod waits;
 mod written;
 
@@ -31,29 +39,34 @@ use rustc_hash::FxBuildHasher;
 use seedlog::event::{ApplicationNote, Event};
 use seedlog::ids::{Offset, PartitionId, TopicId, TopicName};
 use seedlog::metadata::Image;
-use seedlog::op::Outcome;
+use seedlog::op::{ConsumedRecord, Outcome};
 use seedlog::time::{Duration, Instant, Timestamp, millis};
-use seedlog_sim_check::{Checkers, Tag};
-use seedlog_sim_cluster::cluster::Cluster;
+use seedlog_sim_check::naming::INCARNATIONS;
+use seedlog_sim_check::{Checkers, RecordId, Tag};
+use seedlog_sim_cluster::cluster::{Cluster, Process};
 use seedlog_sim_cluster::scenario::Scenario;
+use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_cluster::scenario::script::Role;
-use seedlog_sim_world::{EPOCH_MS, Lifecycle, ProcessId};
+use seedlog_sim_world::{EPOCH_MS, Lifecycle, ProcessId, World};
 
 use crate::workload::{ClientEvent, FeedSend, Sent};
 
 /// Former name of [`DeliveryReport`].
 #[doc(hidden)]
 pub use DeliveryReport as Account;
-pub use end::{EndOfRun, Shared};
+pub use end::{EndOfRun, Shared, Summary};
 pub use latency::Percentiles;
-pub use statement::{Fix, Statement, broken};
+pub use notes::Note;
+pub use reason::Reason;
+pub use statement::{Fix, Statement, broken, worst};
 
 use absences::{AbsenceCause, Absences};
 use latency::Latency;
+use leaders::InSync;
 use readers::{Group, ReprocessCause};
 use standalone::StandaloneConsumer;
 use transactions::LongTransactions;
-use written::{Acked, Written};
+use written::{Abandoned, Acked, Written};
 
 /// A topic name and a partition index.
 type TopicPartition = (TopicName, i32);
@@ -78,8 +91,10 @@ pub struct DeliveryReport {
     transactions: LongTransactions,
     /// The recent leaders of each partition, with their start times.
     leaders: BTreeMap<PartitionId, VecDeque<(Instant, ProcessId)>>,
-    /// The size of each partition's ISR as its leader saw it, with the time of each change.
-    in_sync: BTreeMap<PartitionId, VecDeque<(Instant, usize)>>,
+    /// The recent ISRs of each partition.
+    in_sync: BTreeMap<PartitionId, VecDeque<InSync>>,
+    /// Whether the keys of the records that applications process are looked up, which is slow.
+    needs_keys: bool,
     /// The topic IDs in the latest metadata.
     topics: BTreeMap<TopicName, TopicId>,
     /// When deleted records were last pruned.
@@ -92,15 +107,8 @@ struct Member {
     name: Arc<str>,
 }
 
-/// The number of recent changes kept for each partition.
-const CHANGES: usize = 64;
-
-fn remember<T>(changes: &mut VecDeque<T>, change: T) {
-    changes.push_back(change);
-    if changes.len() > CHANGES {
-        changes.pop_front();
-    }
-}
+/// A reader counts as active if it got a new record within this time, besides its processing time.
+const RECENT: Duration = Duration::from_secs(15);
 
 const TIDY: Duration = Duration::from_secs(1);
 
@@ -137,6 +145,15 @@ pub fn thousands(number: u64) -> String {
         0 => number.to_string(),
         high => format!("{},{:03}", thousands(high), number % 1_000),
     }
+}
+
+/// Returns the verb for a count.
+fn were(count: u64) -> &'static str {
+    if count == 1 { "was" } else { "were" }
+}
+
+fn length(count: usize) -> u64 {
+    u64::try_from(count).expect("a length fits u64")
 }
 
 fn ms(duration: Duration) -> u64 {
@@ -187,6 +204,7 @@ impl DeliveryReport {
             transactions: LongTransactions::default(),
             leaders: BTreeMap::new(),
             in_sync: BTreeMap::new(),
+            needs_keys: scenario.claims.iter().any(|claim| claim.harm == ClaimKind::Misordered),
             topics: BTreeMap::new(),
             tidied: Instant::ZERO,
         }
@@ -196,11 +214,24 @@ impl DeliveryReport {
     pub fn client_did(&mut self, event: &ClientEvent, now: Instant) {
         match event {
             ClientEvent::Sent(Sent { record, topic, outcome, since }) => {
-                let by = usize::try_from(record.source / 1_000).ok();
-                let Some(by) = by.and_then(|by| self.producers.get(by)).cloned() else { return };
+                let Some(by) = self.producer(*record) else { return };
                 self.sent(&by, (topic, (*record).into()), outcome, (*since, now));
             }
-            ClientEvent::Fed(FeedSend { by, topic, tag, outcome, since }) => {
+            ClientEvent::Abandoned { record, topic, since } => {
+                let Some(by) = self.producer(*record) else { return };
+                let abandoned = Abandoned { by, record: *record, since: *since, at: now };
+                self.written.abandoned.entry(topic.clone()).or_default().push(abandoned);
+            }
+            ClientEvent::Poisoned { consumer, record, action } => {
+                if let Some((process, name, group)) = self.consumer(*consumer) {
+                    group.failed_on((process, &name), record, *action, now);
+                }
+            }
+            ClientEvent::Fed(FeedSend { by, topic, tag, outcome, since, is_repeat }) => {
+                let repeats = self.written.fed.entry(topic.clone()).or_default();
+                if *is_repeat && let Outcome::Sent { partition, offset, .. } = outcome {
+                    repeats.get_or_insert((0, (*partition, *offset))).0 += 1;
+                }
                 self.sent(by, (topic, *tag), outcome, (*since, now));
             }
             ClientEvent::Polled { consumer, records } => {
@@ -216,7 +247,7 @@ impl DeliveryReport {
             }
             ClientEvent::Worked { group, records } => {
                 if let Some(group) = self.groups.get_mut(group) {
-                    group.worked(records);
+                    group.worked(records, now);
                 }
             }
             ClientEvent::Rebalanced { consumer, change, .. } => {
@@ -241,6 +272,11 @@ impl DeliveryReport {
             | ClientEvent::Ended(..)
             | ClientEvent::Committed { .. } => {}
         }
+    }
+
+    /// Returns the name of the producer that sent a record.
+    fn producer(&self, record: RecordId) -> Option<Arc<str>> {
+        self.producers.get(usize::try_from(record.source / INCARNATIONS).ok()?).cloned()
     }
 
     fn sent(
@@ -273,14 +309,21 @@ impl DeliveryReport {
     }
 
     /// Records an event that a process emitted.
-    pub fn noted(&mut self, process: ProcessId, event: &Event, now: Instant) {
+    pub fn noted(
+        &mut self,
+        process: ProcessId,
+        event: &Event,
+        world: &World<Process>,
+        checkers: &Checkers,
+    ) {
+        let now = world.now();
         match event {
-            Event::LeaderStarted { partition, .. } => {
-                let leaders = self.leaders.entry(*partition).or_default();
-                remember(leaders, (now, process));
-            }
-            Event::Isr { partition, view } => {
-                remember(self.in_sync.entry(*partition).or_default(), (now, view.maximal.len()));
+            Event::LeaderStarted { partition, .. } => self.leader_started(*partition, process, now),
+            Event::Isr { partition: id, view } => {
+                let image = world.node(process).and_then(Process::broker).map(|it| it.image());
+                let min = image
+                    .and_then(|it| Some(it.partition(*id)?.min_isr(it.topic_config(id.topic)?)));
+                self.isr_changed(*id, view, min.unwrap_or(1), now);
             }
             Event::Transaction(note) if note.committed => self.transactions.noted(note, now),
             Event::Group(note) => {
@@ -299,7 +342,7 @@ impl DeliveryReport {
                     group.reset(note, now);
                 }
             }
-            Event::Application(note) => self.application(process, note, now),
+            Event::Application(note) => self.application(process, note, checkers, now),
             Event::Transaction(_)
             | Event::FollowerStarted { .. }
             | Event::ReplicaStopped { .. }
@@ -319,12 +362,31 @@ impl DeliveryReport {
         }
     }
 
-    fn application(&mut self, process: ProcessId, note: &ApplicationNote, now: Instant) {
+    fn application(
+        &mut self,
+        process: ProcessId,
+        note: &ApplicationNote,
+        checkers: &Checkers,
+        now: Instant,
+    ) {
         if let ApplicationNote::Processed { group, topic, partition, offset } = note {
             let place = (topic.clone(), *partition);
             let since = self.written.parts.get(&place).and_then(|part| part.since(*offset));
-            if let Some(group) = self.groups.get_mut(group) {
-                group.processed(place, *offset, since, now);
+            let id = self.needs_keys.then(|| self.id(&place)).flatten();
+            if let Some(group) = self.groups.get_mut(group)
+                && group.processed(place, *offset, since, now)
+                && let Some(record) = id.and_then(|id| checkers.committed_record(id, *offset))
+            {
+                let record = ConsumedRecord {
+                    topic: topic.clone(),
+                    partition: *partition,
+                    offset: *offset,
+                    timestamp: record.timestamp,
+                    key: record.key,
+                    value: record.value,
+                    headers: Vec::new(),
+                };
+                group.order.processed(&record, now);
             }
         } else if let ApplicationNote::Rebalanced { group, change } = note
             && let Some(Member { name, .. }) = self.members.get(&process)
@@ -343,11 +405,8 @@ impl DeliveryReport {
     ) {
         let standalone = self.standalone.iter_mut().find(|it| it.process == process);
         let Some(away) = AbsenceCause::of(change) else {
-            if change != Lifecycle::Wiped {
-                self.absences.ends(process, false, now);
-                standalone.into_iter().for_each(|it| it.started(now));
-            }
-            return;
+            self.absences.ends(process, false, now);
+            return standalone.into_iter().for_each(|it| it.started(now));
         };
         self.absences.begins(process, name, away, now);
         if away == AbsenceCause::Paused {
@@ -380,6 +439,7 @@ impl DeliveryReport {
             let before = self.topics.insert(name.clone(), *id);
             if before.is_some_and(|before| before != *id) {
                 self.written.parts.retain(|(topic, _), _| topic != name);
+                self.written.abandoned.remove(name);
                 let groups = self.groups.values_mut();
                 groups.for_each(|group| group.parts.retain(|(topic, _), _| topic != name));
                 self.standalone.iter_mut().for_each(|it| it.forget(name));
@@ -397,10 +457,15 @@ impl DeliveryReport {
             return;
         }
         self.tidied = now;
+        for abandoned in self.written.abandoned.values_mut() {
+            // Their requests may still arrive, and retention may delete them before the run ends.
+            abandoned.retain(|it| it.at + DONE < now || !checkers.is_committed(it.record));
+        }
         for (place, part) in &mut self.written.parts {
             let Some(topic) = self.topics.get(place.0.as_ref()) else { continue };
             let id = PartitionId { topic: *topic, partition: place.1 };
             let below = checkers.deleted(id);
+            part.note_deleted(below, now);
             let is_over = |acked: &Acked| acked.offset < below && acked.at + DONE < now;
             let count = part.acked.iter().take_while(|acked| is_over(acked)).count();
             if count == 0 {
@@ -411,7 +476,37 @@ impl DeliveryReport {
             for group in self.groups.values_mut() {
                 group.deleted(place, end, &gone);
             }
+            let read = self.standalone.iter_mut().filter_map(|it| it.read.get_mut(place));
+            read.for_each(|read| read.forget(end));
         }
+    }
+
+    /// Returns whether a group has recently received or processed a new record.
+    #[must_use]
+    pub fn is_group_reading(&self, name: &str, scenario: &Scenario, now: Instant) -> bool {
+        let work = scenario.group.as_ref().filter(|work| &*work.id == name);
+        let busy = work.map_or(Duration::ZERO, |work| work.work.high() * 2);
+        let last = self.groups.get(name).and_then(|group| group.progressed);
+        last.is_some_and(|at| now.since(at) <= RECENT + busy)
+    }
+
+    /// Returns whether a consumer without a group has recently read a new record.
+    #[must_use]
+    pub fn is_consumer_reading(&self, process: ProcessId, now: Instant) -> bool {
+        let consumer = self.standalone.iter().find(|it| it.process == process);
+        consumer.and_then(|it| it.progressed).is_some_and(|at| now.since(at) <= RECENT)
+    }
+
+    /// Returns whether a record that crashes members still blocks a group.
+    #[must_use]
+    pub fn is_poisoned(&self) -> bool {
+        self.groups.values().any(|group| group.parts.values().any(|it| it.poison.is_some()))
+    }
+
+    /// Returns whether a process is down, paused or isolated.
+    #[must_use]
+    pub fn is_unavailable(&self, process: ProcessId, now: Instant) -> bool {
+        self.absences.during((now, now), |who| who == process).is_some()
     }
 
     /// Returns the send latency and the end-to-end latency from producer to consumer.

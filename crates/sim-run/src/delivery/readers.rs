@@ -9,9 +9,11 @@ use seedlog::ids::{Offset, TopicName};
 use seedlog::op::{ConsumedRecord, Rebalance};
 use seedlog::time::{Duration, Instant};
 use seedlog_sim_check::Tag;
+use seedlog_sim_cluster::scenario::group::PoisonAction;
 use seedlog_sim_world::ProcessId;
 
 use super::latency::{Latency, LongestStall};
+use super::processing::{KeyOrder, Processed};
 use super::written::{Acked, Written};
 use super::{ByPartition, TopicPartition};
 
@@ -26,6 +28,24 @@ pub enum ReprocessCause {
     Rebalance,
     /// The same member processed it again, because its committed offset moved backward.
     Return,
+    /// The member that had processed it crashed on a later record.
+    Poison,
+}
+
+/// Why a group had no position when it started at the end of the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LateStart {
+    NoOffset,
+    Expired,
+    /// It had committed an offset, which was lost or is outside the log.
+    Invalid,
+}
+
+/// A record that crashes every member that processes it.
+#[derive(Clone, Debug)]
+pub struct Poison {
+    pub offset: Offset,
+    pub crashes: u64,
 }
 
 /// How the last owner of a partition lost it.
@@ -46,10 +66,9 @@ struct Owner {
 /// A group's progress in one partition.
 #[derive(Clone, Debug, Default)]
 pub struct GroupPosition {
-    /// The offset of the first entry of `done`.
-    first: i64,
-    /// A hash of the record processed at each offset, or 0 if none was.
-    done: VecDeque<u32>,
+    pub done: Processed,
+    /// The offset after the highest record that a member received.
+    received: Offset,
     last: Instant,
     /// The longest interval in which records were available but none was read.
     waited: LongestStall,
@@ -57,28 +76,26 @@ pub struct GroupPosition {
     /// When the partition was first assigned to a member.
     pub taken: Option<Instant>,
     pub change: Option<OwnerChange>,
+    /// The last ownership change before the end of the longest wait.
+    pub stalled_by: Option<OwnerChange>,
     /// The number of reprocessed records by cause, with the ownership change that preceded the
     /// first.
     pub again: BTreeMap<ReprocessCause, (u64, Option<OwnerChange>)>,
-    /// Where the group started at the end of the log (`auto.offset.reset=latest`): the offset, and
-    /// whether an earlier committed offset had expired.
-    pub late: Vec<(Offset, bool)>,
-    /// Whether the committed offset was removed and not yet replaced.
-    expired: bool,
+    /// Where and why the group started at the end of the log (`auto.offset.reset=latest`).
+    pub late: Vec<(Offset, LateStart)>,
+    /// The last committed offset, which is [`Offset::NONE`] if it has expired.
+    committed: Option<Offset>,
+    /// Whether a member went back to the start of the log although an offset was committed.
+    pub was_reset: bool,
+    /// The record that the group cannot get past.
+    pub poison: Option<Poison>,
+    /// Records that the application skipped because it cannot process them.
+    pub discarded: u64,
     /// Records that were deleted before the group processed them.
     pub deleted: u64,
 }
 
-/// Marks an offset as processed when the record is unknown, because applications report only
-/// offsets.
-const SOME: u32 = 1;
-
 impl GroupPosition {
-    fn mark(tag: Tag) -> u32 {
-        let mixed = tag.mixed();
-        mixed.max(SOME + 1)
-    }
-
     fn is_of(&self, process: ProcessId) -> bool {
         self.owner.as_ref().is_some_and(|owner| owner.process == process)
     }
@@ -96,37 +113,6 @@ impl GroupPosition {
         false
     }
 
-    /// Returns whether the group has processed this exact record at this offset.
-    #[must_use]
-    fn has_done(&self, offset: Offset, tag: Tag) -> bool {
-        let index = usize::try_from(offset.0 - self.first).ok();
-        let known = index.and_then(|index| self.done.get(index)).copied().unwrap_or(0);
-        known == SOME || known == Self::mark(tag)
-    }
-
-    /// Returns whether the group has processed any record at this offset.
-    fn has_done_some(&self, offset: Offset) -> bool {
-        let index = usize::try_from(offset.0 - self.first).ok();
-        index.and_then(|index| self.done.get(index)).is_some_and(|mark| *mark != 0)
-    }
-
-    /// Marks a record as processed. Returns true if it had been processed before.
-    fn mark_processed(&mut self, offset: Offset, mark: u32) -> bool {
-        if self.done.is_empty() {
-            self.first = offset.0;
-        }
-        while offset.0 < self.first {
-            self.done.push_front(0);
-            self.first -= 1;
-        }
-        let index =
-            usize::try_from(offset.0 - self.first).expect("the offset is not below the first");
-        if self.done.len() <= index {
-            self.done.resize(index + 1, 0);
-        }
-        std::mem::replace(&mut self.done[index], mark) == mark
-    }
-
     fn repeats(&mut self) {
         let how = self.change.as_ref().map_or(ReprocessCause::Return, |change| change.how);
         let change = self.change.clone();
@@ -135,7 +121,11 @@ impl GroupPosition {
 
     /// Records a read of data that had been available from `since` on.
     fn got(&mut self, since: Instant, now: Instant) {
+        let before = self.waited;
         self.waited.waited(since.max(self.last), now);
+        if self.waited != before {
+            self.stalled_by.clone_from(&self.change);
+        }
         self.last = now;
     }
 
@@ -143,16 +133,10 @@ impl GroupPosition {
     #[must_use]
     pub fn longest(&self, left: Option<Instant>, now: Instant) -> LongestStall {
         let mut longest = self.waited;
-        if let Some(since) = left {
+        if let Some(since) = self.poison.as_ref().map(|_| self.last).or(left) {
             longest.waited(since.max(self.last), now);
         }
         longest
-    }
-
-    fn forget(&mut self, below: Offset) {
-        while self.first < below.0 && self.done.pop_front().is_some() {
-            self.first += 1;
-        }
     }
 }
 
@@ -177,6 +161,12 @@ pub struct Group {
     in_progress: BTreeMap<ProcessId, Vec<(TopicPartition, Offset)>>,
     /// The time from the creation of a record until a member gets it.
     pub latency: Latency,
+    pub order: KeyOrder,
+    /// When a member last received or processed a record for the first time.
+    pub progressed: Option<Instant>,
+    pub has_met_poison: bool,
+    /// The records that members set aside because they cannot process them.
+    pub dead_letters: u64,
 }
 
 /// Records written during this initial assignment period do not count as skipped.
@@ -250,7 +240,7 @@ impl Group {
         let mut polled = self.in_progress.remove(&who).unwrap_or_default();
         let parts = &self.parts;
         let is_open = |place: &TopicPartition, offset| {
-            parts.get(place).is_some_and(|reader| !reader.has_done_some(offset))
+            parts.get(place).is_some_and(|reader| !reader.done.has_some(offset))
         };
         polled.retain(|(place, offset)| self.piles_up && is_open(place, *offset));
         for record in records {
@@ -259,40 +249,78 @@ impl Group {
             self.latency.took(super::ms(now.since(made)));
             // A record that is not acknowledged yet counts as readable only from now on.
             let since = written.there_since(&place, record.offset).unwrap_or(now);
-            self.reader(place.clone()).got(since.min(now), now);
+            let reader = self.reader(place.clone());
+            if reader.poison.is_none() {
+                reader.got(since.min(now), now);
+            }
+            if record.offset >= reader.received {
+                reader.received = record.offset.next();
+                self.progressed = Some(now);
+            }
             polled.push((place, record.offset));
         }
         self.in_progress.insert(who, polled);
     }
 
     /// Records that members have processed these records.
-    pub fn worked(&mut self, records: &[ConsumedRecord]) {
+    pub fn worked(&mut self, records: &[ConsumedRecord], now: Instant) {
         for record in records {
             let tag = Tag::of(record.key.as_ref(), record.value.as_ref());
             let reader = self.reader((record.topic.clone(), record.partition));
-            if reader.mark_processed(record.offset, GroupPosition::mark(tag)) {
+            if reader.done.mark(record.offset, Some(tag)) {
                 reader.repeats();
+            } else {
+                self.order.processed(record, now);
+                self.progressed = Some(now);
+            }
+        }
+    }
+
+    /// Records that a member failed on a record. Call it before [`Self::worked`].
+    pub fn failed_on(
+        &mut self,
+        who: (ProcessId, &Arc<str>),
+        record: &ConsumedRecord,
+        action: PoisonAction,
+        now: Instant,
+    ) {
+        self.has_met_poison = true;
+        let reader = self.reader((record.topic.clone(), record.partition));
+        let is_first = u64::from(!reader.done.has_some(record.offset));
+        match action {
+            PoisonAction::Skip => reader.discarded += is_first,
+            PoisonAction::DeadLetter => self.dead_letters += is_first,
+            PoisonAction::Crash => {
+                reader
+                    .poison
+                    .get_or_insert(Poison { offset: record.offset, crashes: 0 })
+                    .crashes += 1;
+                self.gone(who, ReprocessCause::Poison, now);
             }
         }
     }
 
     /// Records that an application processed a record. `since` is when it became readable, if
-    /// known.
+    /// known. Returns whether it is the first time.
     pub fn processed(
         &mut self,
         place: TopicPartition,
         offset: Offset,
         since: Option<Instant>,
         now: Instant,
-    ) {
+    ) -> bool {
         let reader = self.reader(place);
         match since {
             Some(since) => reader.got(since, now),
             None => reader.last = now,
         }
-        if reader.mark_processed(offset, SOME) {
+        let is_first = !reader.done.mark(offset, None);
+        if is_first {
+            self.progressed = Some(now);
+        } else {
             reader.repeats();
         }
+        is_first
     }
 
     /// Records an offset reset by a member without a committed offset.
@@ -304,14 +332,24 @@ impl Group {
             self.since = Some(now);
         }
         let reader = self.reader((note.topic.clone(), note.partition));
+        reader.poison.take_if(|poison| poison.offset < note.offset);
+        let start = match reader.committed {
+            None => LateStart::NoOffset,
+            Some(Offset::NONE) => LateStart::Expired,
+            Some(_) => LateStart::Invalid,
+        };
         if note.to == OffsetReset::Latest {
-            reader.late.push((note.offset, reader.expired));
+            reader.late.push((note.offset, start));
+        } else {
+            reader.was_reset |= start == LateStart::Invalid;
         }
     }
 
     /// Records that the group's offset for a partition was committed or removed.
     pub fn committed(&mut self, place: TopicPartition, offset: Offset) {
-        self.reader(place).expired = offset == Offset::NONE;
+        let reader = self.reader(place);
+        reader.committed = Some(offset);
+        reader.poison.take_if(|poison| poison.offset < offset);
     }
 
     /// Returns whether the group should have processed this record, but has not and is not
@@ -319,21 +357,23 @@ impl Group {
     #[must_use]
     pub fn has_missed(&self, place: &TopicPartition, acked: &Acked) -> bool {
         let is_due = self.since.is_some_and(|since| since <= acked.at);
-        let done = self.parts.get(place).is_some_and(|it| it.has_done(acked.offset, acked.tag));
+        let done = self.parts.get(place).is_some_and(|it| it.done.has(acked.offset, acked.tag));
         let mut held = self.in_progress.values().flatten();
         is_due && !done && !held.any(|(at, offset)| at == place && *offset == acked.offset)
     }
 
-    /// Returns the acknowledgment time of the oldest record that the group still has to process.
-    #[must_use]
-    pub fn left(&self, place: &TopicPartition, acked: &VecDeque<Acked>) -> Option<Instant> {
+    /// Returns the records that the group still has to process, latest first.
+    pub fn backlog<'a>(
+        &self,
+        place: &TopicPartition,
+        acked: &'a VecDeque<Acked>,
+    ) -> impl Iterator<Item = &'a Acked> {
         // Search backward. Records are processed nearly in order, so the unprocessed ones are at
         // the end.
         let begins = self.parts.get(place).and_then(|reader| reader.late.last());
         let begins = begins.map_or(Offset::ZERO, |(offset, _)| *offset);
-        let is_left = |acked: &&Acked| acked.offset >= begins && self.has_missed(place, acked);
-        let undone = acked.iter().rev().take_while(is_left);
-        undone.map(|acked| acked.at).min()
+        let is_left = move |acked: &&Acked| acked.offset >= begins && self.has_missed(place, acked);
+        acked.iter().rev().take_while(is_left)
     }
 
     /// Records the deletion of a partition's records below an offset. `gone` are the acknowledged
@@ -345,6 +385,6 @@ impl Group {
         let missed = gone.iter().filter(|acked| self.has_missed(place, acked)).count();
         let reader = self.reader(place.clone());
         reader.deleted += u64::try_from(missed).expect("a count fits u64");
-        reader.forget(below);
+        reader.done.forget(below);
     }
 }

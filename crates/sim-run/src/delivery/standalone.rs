@@ -1,19 +1,23 @@
 //! Tracks consumers without a group. Each one reads every partition independently.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use seedlog::ids::Offset;
 use seedlog::op::ConsumedRecord;
 use seedlog::time::Instant;
-use seedlog_sim_check::ReadableRecords;
+use seedlog_sim_check::Tag;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_world::ProcessId;
 
+use super::end::Logs;
 use super::groups::is_there;
 use super::latency::{Latency, LongestStall};
+use super::processing::{KeyOrder, Processed};
+use super::reason::Change;
 use super::written::Written;
-use super::{ByPartition, DeliveryReport, EndOfRun, Statement, TopicPartition, counted};
+use super::{
+    ByPartition, DeliveryReport, EndOfRun, Reason, Statement, TopicPartition, counted, length,
+};
 
 #[derive(Clone, Debug)]
 pub struct StandaloneConsumer {
@@ -33,6 +37,13 @@ pub struct StandaloneConsumer {
     pub gaps: Vec<(TopicPartition, Offset, Offset)>,
     /// The number of records that it read again after a restart.
     pub repeated: u64,
+    /// The number of records that it read again because its position was truncated from the log.
+    rewound: u64,
+    /// The records that it has read, across restarts.
+    pub read: ByPartition<Processed>,
+    pub order: KeyOrder,
+    /// When it last read a record for the first time.
+    pub progressed: Option<Instant>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -40,6 +51,8 @@ struct Position {
     /// The next offset to read.
     next: Offset,
     last: Instant,
+    /// Whether it moved backward since the consumer started.
+    is_rewound: bool,
 }
 
 impl StandaloneConsumer {
@@ -55,6 +68,10 @@ impl StandaloneConsumer {
             furthest: ByPartition::default(),
             gaps: Vec::new(),
             repeated: 0,
+            rewound: 0,
+            read: ByPartition::default(),
+            order: KeyOrder::default(),
+            progressed: None,
         }
     }
 
@@ -72,16 +89,29 @@ impl StandaloneConsumer {
             // A record that is not acknowledged yet counts as readable only from now on.
             let since = written.there_since(&place, first.offset).unwrap_or(now);
             let since = since.max(self.up.unwrap_or(now));
+            let is_rewound =
+                self.parts.get(&place).is_some_and(|it| it.is_rewound || first.offset < it.next);
+            let read = self.read.entry(place.clone()).or_default();
+            // After a truncation, an offset that was read before may hold another record.
+            for record in records {
+                let tag = Tag::of(record.key.as_ref(), record.value.as_ref());
+                if !read.mark(record.offset, Some(tag)) {
+                    self.order.processed(record, now);
+                    self.progressed = Some(now);
+                } else if is_rewound {
+                    self.rewound += 1;
+                } else {
+                    self.repeated += 1;
+                }
+            }
             let furthest = self.furthest.entry(place.clone()).or_default();
-            let again = records.iter().filter(|record| record.offset < *furthest).count();
-            self.repeated += u64::try_from(again).expect("a count fits u64");
             if *furthest < first.offset && !self.parts.contains_key(&place) {
                 self.gaps.push((place.clone(), *furthest, first.offset));
             }
             *furthest = (*furthest).max(last.offset.next());
             let part = self.parts.entry(place.clone()).or_default();
             let wait = LongestStall { from: since.max(part.last).min(now), to: now };
-            *part = Position { next: last.offset + 1, last: now };
+            *part = Position { next: last.offset + 1, last: now, is_rewound };
             keep_longest(&mut self.longest, wait, &place);
         }
     }
@@ -101,6 +131,7 @@ impl StandaloneConsumer {
     /// Resets the data of a topic that was deleted and recreated.
     pub fn forget(&mut self, topic: &str) {
         self.parts.retain(|(name, _), _| &**name != topic);
+        self.read.retain(|(name, _), _| &**name != topic);
         self.furthest.retain(|(name, _), _| &**name != topic);
         self.gaps.retain(|((name, _), ..)| &**name != topic);
     }
@@ -130,11 +161,7 @@ impl StandaloneConsumer {
 impl DeliveryReport {
     /// Reports records that consumers without a group skipped or reread because they commit no
     /// offsets.
-    pub(super) fn without_offsets(
-        &self,
-        end: &EndOfRun<'_>,
-        found: &BTreeMap<TopicPartition, ReadableRecords>,
-    ) -> Vec<Statement> {
+    pub(super) fn without_offsets(&self, end: &EndOfRun<'_>, found: &Logs) -> Vec<Statement> {
         let left_out = |(place, from, to): &(TopicPartition, Offset, Offset)| {
             let (part, found) = (self.written.parts.get(place)?, found.get(place)?);
             let acked = part.acked.iter().filter(|acked| (*from..*to).contains(&acked.offset));
@@ -142,33 +169,29 @@ impl DeliveryReport {
         };
         let mut statements = Vec::new();
         for consumer in &self.standalone {
-            let skipped: usize = consumer.gaps.iter().filter_map(left_out).sum();
-            let skipped = u64::try_from(skipped).expect("a count fits u64");
-            let statement = |harm, count, what, why: &str, cure: &str| Statement {
-                harm,
-                topic: None,
-                group: None,
-                count,
-                at: None,
-                what: format!("{} {what}", consumer.name),
-                why: why.into(),
-                cure: cure.into(),
-                cause: "",
-                fixes: Vec::new(),
-            };
+            let skipped = length(consumer.gaps.iter().filter_map(left_out).sum());
+            let name = &consumer.name;
             if skipped > 0 {
                 let why = "it has no group and no committed offset, and auto.offset.reset=latest \
                            skips existing records";
-                let cure = "set a group.id and commit offsets, or set auto.offset.reset=earliest";
-                let what = format!("skipped {}", counted(skipped, "record"));
-                statements.push(statement(ClaimKind::Skipped, skipped, what, why, cure));
+                let what = format!("{name} skipped {}", counted(skipped, "record"));
+                let reason = Reason::new("reset-latest", why).fix(end.earliest());
+                statements.push(reason.statement(ClaimKind::Skipped, skipped, what));
             }
+            let mut again = |count, reason: Reason| {
+                let what = format!("{name} read {} again", counted(count, "record"));
+                statements.push(reason.statement(ClaimKind::Repeated, count, what));
+            };
             if consumer.repeated > 0 {
                 let why =
                     "it has no group and no committed offset, so it started over after each crash";
-                let what = format!("read {} again", counted(consumer.repeated, "record"));
-                let cure = "set a group.id and commit offsets";
-                statements.push(statement(ClaimKind::Repeated, consumer.repeated, what, why, cure));
+                let members = format!("group.members={}", end.scenario.workload.consumers);
+                let group = Change::new([members, "group.commit=sync".into()], "");
+                let reason = Reason::new("no-group", why);
+                again(consumer.repeated, reason.fix_as("set a group.id and commit offsets", group));
+            }
+            if consumer.rewound > 0 {
+                again(consumer.rewound, super::groups::truncated(end));
             }
         }
         statements

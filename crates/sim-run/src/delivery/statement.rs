@@ -41,6 +41,7 @@ pub struct Fix {
 impl Statement {
     #[must_use]
     pub fn json(&self) -> Value {
+        let fixes = self.fixes.iter().map(|fix| json!({ "set": fix.set, "cost": fix.cost }));
         json!({
             "kind": self.harm.name(),
             "topic": self.topic,
@@ -50,6 +51,8 @@ impl Statement {
             "what": self.what,
             "why": self.why,
             "cure": self.cure,
+        "cause": self.cause,
+        "fixes": fixes.collect::<Vec<Value>>(),
         })
     }
 
@@ -70,6 +73,18 @@ pub fn broken(
     all: &[Claim],
     account: &[Statement],
 ) -> Option<(String, Option<Instant>)> {
+    let worst = worst(claim, all, account)?;
+    let allowed = match claim.most {
+        0 => "none".into(),
+        most if claim.harm == ClaimKind::Blocked => format!("at most {}", seconds(most)),
+        most => format!("at most {}", thousands(most)),
+    };
+    Some((format!("{}: {} (the scenario allows {allowed})", worst.what, worst.why), worst.at))
+}
+
+/// Returns the statement that contributes most to the violation of a claim, if it is violated.
+#[must_use]
+pub fn worst<'a>(claim: &Claim, all: &[Claim], account: &'a [Statement]) -> Option<&'a Statement> {
     // A claim for a specific topic or group overrides the general claim for that topic or group.
     let has_own = |it: &Statement| {
         let mut own =
@@ -79,14 +94,5 @@ pub fn broken(
     let matching = account.iter().filter(|it| it.harm == claim.harm && it.is_of(&claim.whose));
     let matching = matching.filter(|it| !has_own(it));
     let found = claim.harm.total(matching.clone().map(|statement| statement.count));
-    if found <= claim.most {
-        return None;
-    }
-    let worst = matching.max_by_key(|statement| statement.count)?;
-    let allowed = match claim.most {
-        0 => "none".into(),
-        most if claim.harm == ClaimKind::Blocked => format!("at most {}", seconds(most)),
-        most => format!("at most {}", thousands(most)),
-    };
-    Some((format!("{}: {} (the scenario allows {allowed})", worst.what, worst.why), worst.at))
+    matching.max_by_key(|statement| statement.count).filter(|_| found > claim.most)
 }

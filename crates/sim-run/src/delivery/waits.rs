@@ -1,21 +1,24 @@
 //! Reports which clients were blocked from writing or reading, for how long, and why.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use seedlog::config::{GroupProtocol, IsolationLevel};
-use seedlog::coordinator::kind_of;
+use seedlog::config::{AcksSetting, IsolationLevel, TopicConfig};
 use seedlog::ids::PartitionId;
 use seedlog::time::{Duration, Instant};
-use seedlog_sim_check::ReadableRecords;
+use seedlog_sim_cluster::scenario::Topic;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_world::ProcessId;
 use seedlog_sim_world::value::print_duration;
 
-use super::absences::Absence;
-use super::groups::{is_there, removed};
+use super::absences::{Absence, AbsenceCause, describe_all};
+use super::changes::{MOVE_FIRST, USUAL_REPLICAS};
+use super::end::Logs;
+use super::groups::{is_there, poisoned, uncoordinated};
 use super::latency::LongestStall;
 use super::readers::{Group, GroupPosition, ReprocessCause};
-use super::{DeliveryReport, EndOfRun, Statement, TopicPartition, at, ms, seconds};
+use super::reason::Change;
+use super::standalone::StandaloneConsumer;
+use super::{DeliveryReport, EndOfRun, Reason, Statement, TopicPartition, at, ms, seconds};
 
 /// Shorter waits are not reported, unless a `blocked` claim sets a lower limit.
 const LONG: Duration = Duration::from_secs(10);
@@ -23,100 +26,334 @@ const LONG: Duration = Duration::from_secs(10);
 /// An outage that starts at most this long before a wait counts as its cause.
 const MARGIN: Duration = Duration::from_secs(1);
 
+/// Who waited.
+enum Waiter<'a> {
+    /// The producers of a partition.
+    Partition(&'a TopicPartition),
+    Sender(&'a str),
+    Group(&'a Arc<str>, &'a Group, &'a TopicPartition),
+    Standalone(&'a StandaloneConsumer, TopicPartition),
+}
+
 impl DeliveryReport {
-    /// Reports the longest wait of each topic, each group, each producer, and of standalone
-    /// consumers.
-    pub(super) fn blocked(
-        &self,
-        end: &EndOfRun<'_>,
-        found: &BTreeMap<TopicPartition, ReadableRecords>,
-    ) -> Vec<Statement> {
-        let least = end.least.min(LONG);
-        let mut statements = Vec::new();
-        for topic in self.topics.keys() {
+    /// Reports the long waits, and returns the length of the longest wait, even if it is short.
+    pub(super) fn blocked(&self, end: &EndOfRun<'_>, logs: &Logs) -> (Vec<Statement>, Duration) {
+        let mut waits = self.write_waits(end);
+        waits.extend(self.read_waits(end, logs));
+        let longest = waits.iter().map(|(wait, _)| wait.length()).max().unwrap_or_default();
+        waits.retain(|(wait, _)| wait.length() >= end.least.min(LONG));
+        (waits.iter().map(|(wait, who)| self.waited(end, *wait, who)).collect(), longest)
+    }
+
+    /// Returns the longest wait of each topic, and of each sender that waited even longer.
+    fn write_waits(&self, end: &EndOfRun<'_>) -> Vec<(LongestStall, Waiter<'_>)> {
+        let of_topics = self.topics.keys().filter_map(|topic| {
             let parts = self.written.parts.iter().filter(|((name, _), _)| name == topic);
-            let longest = parts.max_by_key(|(_, part)| part.waited.length());
-            let Some((place, wait)) = longest.map(|(place, part)| (place, part.waited)) else {
-                continue;
-            };
-            if wait.length() >= least {
-                let what = format!("no send to {topic}-{} was acknowledged for", place.1);
-                let reason = self.why_unwritten(end, place, wait);
-                statements.push(waited(wait, &what, (Some(topic), None), reason));
-            }
-        }
-        let reported = statements.iter().map(|it| it.count).max().unwrap_or(0);
+            let (place, part) = parts.max_by_key(|(_, part)| part.waited.length())?;
+            Some((part.waited, Waiter::Partition(place)))
+        });
+        let mut waits: Vec<_> = of_topics.collect();
+        let longest = waits.iter().map(|(wait, _)| ms(wait.length())).max().unwrap_or(0);
         for (name, sender) in &self.written.senders {
             let wait = sender.longest(end.waiting.get(name).copied(), end.now);
-            if wait.length() >= least && ms(wait.length()) > reported {
-                let what = format!("no send by {name} was acknowledged for");
-                let own = self.absences.of(name, (wait.from, wait.to));
-                let reason = self
-                    .without_replicas(end, wait.from + wait.length() / 2)
-                    .unwrap_or_else(|| {
-                        let why = own.map_or_else(|| self.absent(end, wait), Absence::describe);
-                        (why, String::new())
-                    });
-                statements.push(waited(wait, &what, (None, None), reason));
+            if ms(wait.length()) > longest {
+                waits.push((wait, Waiter::Sender(name)));
             }
         }
-        for (name, group) in &self.groups {
-            let waits = group.parts.iter().filter(|((topic, _), _)| group.topics.contains(topic));
-            let waits = waits.map(|(place, reader)| {
-                let part = self.written.parts.get(place);
-                let left = part.and_then(|part| group.left(place, &part.acked));
-                (reader.longest(left, end.now), place)
-            });
-            let Some((wait, place)) = waits.max_by_key(|(wait, _)| wait.length()) else { continue };
-            if wait.length() >= least {
-                let what = format!("group {name} read nothing from {}-{} for", place.0, place.1);
-                let reason = self.why_unread(end, (name, group), place, wait);
-                statements.push(waited(wait, &what, (Some(&place.0), Some(name)), reason));
-            }
-        }
-        statements.extend(self.unread(end, found, least));
-        statements
+        // These senders have not completed any send.
+        let first =
+            end.waiting.iter().filter(|(name, _)| !self.written.senders.contains_key(*name));
+        let first = first.filter_map(|(name, from)| {
+            let name = self.producers.iter().find(|known| *known == name)?;
+            Some((LongestStall { from: *from, to: end.now }, Waiter::Sender(name)))
+        });
+        waits.extend(first);
+        waits
     }
 
-    /// Reports the longest wait of any consumer without a group.
-    fn unread(
+    /// Returns the longest wait of each group, and of all consumers without a group.
+    fn read_waits(&self, end: &EndOfRun<'_>, logs: &Logs) -> Vec<(LongestStall, Waiter<'_>)> {
+        let groups = self.groups.iter().filter_map(|(name, group)| {
+            let parts = group.parts.iter().filter(|((topic, _), _)| group.topics.contains(topic));
+            let waits = parts.map(|(place, reader)| {
+                let part = self.written.parts.get(place).zip(logs.get(place));
+                let left = part.and_then(|(part, log)| {
+                    let backlog = group.backlog(place, &part.acked);
+                    backlog.filter(|acked| is_there(end, log, acked)).map(|acked| acked.at).min()
+                });
+                (reader.longest(left, end.now), Waiter::Group(name, group, place))
+            });
+            waits.max_by_key(|(wait, _)| wait.length())
+        });
+        let left = |place: &TopicPartition, next| {
+            let (part, log) = (self.written.parts.get(place)?, logs.get(place)?);
+            let behind = part.acked.iter().rev().take_while(|acked| acked.offset >= next);
+            behind.filter(|acked| is_there(end, log, acked)).map(|acked| acked.at).min()
+        };
+        let standalone = self.standalone.iter().filter_map(|consumer| {
+            let (wait, place) = consumer.longest(logs.keys(), left, end.now)?;
+            Some((wait, Waiter::Standalone(consumer, place)))
+        });
+        groups.chain(standalone.max_by_key(|(wait, _)| wait.length())).collect()
+    }
+
+    fn waited(&self, end: &EndOfRun<'_>, wait: LongestStall, who: &Waiter<'_>) -> Statement {
+        let during = (wait.from, wait.to);
+        let (what, place, group, reason) = match who {
+            Waiter::Partition(place) => {
+                let what = format!("no send to {}-{} was acknowledged", place.0, place.1);
+                (what, Some(*place), None, self.why_unwritten(end, place, wait))
+            }
+            Waiter::Sender(name) => {
+                let reason = self.without_replicas(end, wait.from + wait.length() / 2);
+                let own = || self.absences.of(name, during).map(Absence::describe);
+                let reason = reason.or_else(|| Some(Reason::new("client-down", own()?)));
+                let what = format!("no send by {name} was acknowledged");
+                (what, None, None, reason.unwrap_or_else(|| self.absent(end, wait)))
+            }
+            Waiter::Group(name, group, place) => {
+                let is_poisoned = group.parts.get(*place).is_some_and(|it| it.poison.is_some());
+                let verb = if is_poisoned { "made no progress in" } else { "read nothing from" };
+                let what = format!("group {name} {verb} {}-{}", place.0, place.1);
+                let reason = self.why_unread(end, (name, group), place, wait);
+                (what, Some(*place), Some(name.to_string()), reason)
+            }
+            Waiter::Standalone(consumer, place) => {
+                let own = self.absences.of(&consumer.name, during);
+                let reason = self
+                    .why_uncommitted_data(end, "", place, wait)
+                    .or_else(|| Some(Reason::new("client-down", own?.describe())))
+                    .or_else(|| self.why_unserved(end, place, wait, wait.length() / 8))
+                    .unwrap_or_else(|| self.absent(end, wait));
+                let what = format!("{} read nothing from {}-{}", consumer.name, place.0, place.1);
+                (what, Some(place), None, reason)
+            }
+        };
+        let count = ms(wait.length());
+        let what = format!("{what} for {} ({} to {})", seconds(count), at(wait.from), at(wait.to));
+        Statement {
+            topic: place.map(|(topic, _)| topic.to_string()),
+            group,
+            at: Some(wait.from),
+            ..reason.statement(ClaimKind::Blocked, count, what)
+        }
+    }
+
+    /// Explains a wait by server outages or, if there were none, by the network.
+    fn absent(&self, end: &EndOfRun<'_>, wait: LongestStall) -> Reason {
+        let away = self.absences.all_during((wait.from, wait.to), end.is_server);
+        let linger = end.scenario.producer.linger;
+        if !away.is_empty() {
+            Reason::new("server-down", describe_all(&away))
+        } else if linger * 2 >= wait.length() {
+            let why = format!("the producer waits linger.ms={} for a batch", linger.as_millis());
+            Reason::new("linger", why).fix(Change::when(
+                !linger.is_zero(),
+                "producer.linger.ms=0",
+                "smaller batches",
+            ))
+        } else if end.network {
+            Reason::new("network", "the network lost or delayed messages")
+        } else {
+            let why =
+                "no server was down and the network lost no messages; check the timeout settings";
+            Reason::new("unknown", why)
+        }
+    }
+}
+
+/// Partitions that cannot be written.
+impl DeliveryReport {
+    /// Explains a problem by a partition that had too few available replicas at `when`.
+    pub(super) fn without_replicas(&self, end: &EndOfRun<'_>, when: Instant) -> Option<Reason> {
+        let topics = end.scenario.topics.iter();
+        let mut parts = topics.flat_map(|topic| end.view.partitions_of(&topic.name));
+        parts.find_map(|part| self.too_few_replicas(end, &(part.topic, part.partition), when))
+    }
+
+    fn too_few_replicas(
         &self,
         end: &EndOfRun<'_>,
-        found: &BTreeMap<TopicPartition, ReadableRecords>,
-        least: Duration,
-    ) -> Option<Statement> {
-        let left = |place: &TopicPartition, next| {
-            let (part, found) = (self.written.parts.get(place)?, found.get(place)?);
-            let behind = part.acked.iter().rev().take_while(|acked| acked.offset >= next);
-            behind.filter(|acked| is_there(end, found, acked)).map(|acked| acked.at).min()
-        };
-        let waits = self.standalone.iter().filter_map(|consumer| {
-            let (wait, place) = consumer.longest(found.keys(), left, end.now)?;
-            Some((wait, place, consumer))
-        });
-        let (wait, place, consumer) = waits.max_by_key(|(wait, ..)| wait.length())?;
-        if wait.length() < least {
+        place: &TopicPartition,
+        when: Instant,
+    ) -> Option<Reason> {
+        let replicas = (end.replicas)(self.id(place)?);
+        let is_away = |who: &ProcessId| self.absences.during((when, when), |it| it == *who);
+        let away: Vec<&Absence> = replicas.iter().filter_map(is_away).collect();
+        let (left, (topic, partition)) = (replicas.len() - away.len(), place);
+        if away.is_empty() {
             return None;
         }
-        let leader = self.id(&place).and_then(|id| self.leader_at(id, wait.from));
-        let reason = self.why_uncommitted_data(end, &place, wait).unwrap_or_else(|| {
-            let concerned = |who| who == consumer.process || Some(who) == leader;
-            let away = self.absences.all_during((wait.from, wait.to), concerned);
-            let why = if away.is_empty() { self.absent(end, wait) } else { describe_all(&away) };
-            (why, String::new())
-        });
-        let what = format!("{} read nothing from {}-{} for", consumer.name, place.0, place.1);
-        Some(waited(wait, &what, (Some(&place.0), None), reason))
+        let outages = describe_all(&away);
+        if left == 0 {
+            let why = format!("{topic}-{partition} had no available replica: {outages}");
+            let count = u32::try_from(replicas.len() + 1).ok()?.max(USUAL_REPLICAS);
+            let nodes = replicas.iter().filter_map(|who| end.view.cluster.node(*who));
+            let reason = Reason::new("no-replica", why);
+            return Some(match nodes.filter(|node| end.gone.contains(node)).count() {
+                0 if replicas.len() == 1 => reason.fix(end.more_replicas(count)),
+                0 => reason.advise(ONE_AT_A_TIME).fix(end.more_replicas(count)),
+                _ => reason.advise(MOVE_FIRST),
+            });
+        }
+        // The effective minimum is capped at the replication factor.
+        let min = usize::try_from(end.config(topic).min_insync_replicas).ok()?.min(replicas.len());
+        (left < min && end.scenario.producer.acks == AcksSetting::All).then(|| {
+            let why = format!(
+                "{topic}-{partition} had fewer available replicas than \
+                 min.insync.replicas={min}: {outages}"
+            );
+            below_minimum(end, why, (min, replicas.len()), away.len())
+        })
     }
 
-    /// Explains a wait of `read_committed` consumers by an open transaction, if there was one.
-    fn why_uncommitted_data(
+    /// Explains a wait by an ISR that was below `min.insync.replicas` for a quarter of it.
+    fn why_below_minimum(
+        &self,
+        end: &EndOfRun<'_>,
+        id: PartitionId,
+        wait: LongestStall,
+    ) -> Option<Reason> {
+        let during = (wait.from, wait.to);
+        let (time, min) = self.below_min_isr(id, during).filter(|it| it.0 * 4 >= wait.length())?;
+        let replicas = (end.replicas)(id);
+        let is_away = |who: &ProcessId| self.absences.during(during, |it| it == *who);
+        let mut away: Vec<&Absence> = replicas.iter().filter_map(is_away).collect();
+        away.sort_by_key(|absence| absence.from);
+        let outages = if away.is_empty() { "followers lagged".into() } else { describe_all(&away) };
+        let why = format!(
+            "for {}, fewer than min.insync.replicas={min} of its {} replicas were in sync: {outages}",
+            seconds(ms(time)),
+            replicas.len()
+        );
+        Some(below_minimum(end, why, (min, replicas.len()), away.len()))
+    }
+
+    fn why_unwritten(
         &self,
         end: &EndOfRun<'_>,
         place: &TopicPartition,
         wait: LongestStall,
+    ) -> Reason {
+        let Some(id) = self.id(place) else { return self.absent(end, wait) };
+        let middle = wait.from + wait.length() / 2;
+        let offline =
+            self.too_few_replicas(end, place, middle).filter(|it| it.cause == "no-replica");
+        let waits_for_all = end.scenario.producer.acks == AcksSetting::All;
+        let below = || self.why_below_minimum(end, id, wait).filter(|_| waits_for_all);
+        if let Some(reason) = offline.or_else(below) {
+            return reason;
+        }
+        let (leader, replicas) = (self.leader_at(id, wait.from), (end.replicas)(id));
+        let concerns = |who| Some(who) == leader || (waits_for_all && replicas.contains(&who));
+        match self.absences.all_during((wait.from, wait.to), concerns)[..] {
+            [] => self.absent(end, wait),
+            [one] if Some(one.who) != leader => {
+                let why = format!("the leader waited for a replica: {}", one.describe());
+                let lag = end.scenario.broker.replica_lag_time_max;
+                let cost = "slow replicas leave the ISR sooner";
+                let sooner = end.shorter("broker.replica.lag.time.max.ms", lag, cost);
+                let reason = Reason::new("follower-down", why);
+                // The controller also removes a replica from the ISR when it fences its broker.
+                if wait.length() >= lag {
+                    reason.fix(sooner)
+                } else {
+                    reason.fix(end.faster_fencing())
+                }
+            }
+            [one] => {
+                let timeout = end.scenario.producer.request_timeout;
+                self.why_leaderless(end, id, one, wait, ("producer.request.timeout.ms", timeout))
+            }
+            ref several => {
+                let why = format!("several of its replicas failed: {}", describe_all(several));
+                Reason::new("replicas-down", why).advise(ONE_AT_A_TIME).fix(end.faster_fencing())
+            }
+        }
+    }
+
+    /// Explains a wait by the outage of a partition's leader. `timeout` is the key and the value of
+    /// the client's request timeout.
+    fn why_leaderless(
+        &self,
+        end: &EndOfRun<'_>,
+        id: PartitionId,
+        gone: &Absence,
+        wait: LongestStall,
+        (key, timeout): (&str, Duration),
+    ) -> Reason {
+        let why = format!("its leader {}", gone.describe());
+        let mut leaders = self.leaders.get(&id).into_iter().flatten();
+        let next = leaders.find(|(since, who)| *since > gone.from && *who != gone.who);
+        let elected = next.map(|(since, _)| *since).filter(|since| *since <= wait.to);
+        // Clients notice at once when a process ends, because its connections close.
+        let is_silent = !matches!(
+            gone.how,
+            AbsenceCause::Crashed | AbsenceCause::Stopped | AbsenceCause::Wiped
+        );
+        let session = end.scenario.controller.broker_session_timeout;
+        match elected {
+            Some(since)
+                if is_silent
+                    && since + MARGIN * 2 < wait.to
+                    && gone.from + timeout <= wait.to + MARGIN =>
+            {
+                let why = format!(
+                    "{why}; a new leader was elected at {}, but clients waited \
+                     request.timeout.ms={} for the old one",
+                    at(since),
+                    timeout.as_millis()
+                );
+                let sooner = end.shorter(key, timeout, "causes more retries to slow brokers");
+                Reason::new("request-timeout", why).fix(sooner)
+            }
+            None if gone.from + session * 2 < wait.to || (end.replicas)(id).len() == 1 => {
+                let why = format!("{why}, and no other replica could be elected");
+                Reason::new("no-leader", why).fix(end.more_replicas(USUAL_REPLICAS))
+            }
+            Some(_) | None => Reason::new("leader-down", why).fix(end.faster_fencing()),
+        }
+    }
+}
+
+const ONE_AT_A_TIME: &str = "stop brokers one at a time, each after the previous one is in sync";
+
+/// Returns the mitigations for a partition with fewer than `min` of its `replicas` in sync while
+/// `away` of them were unavailable.
+fn below_minimum(
+    end: &EndOfRun<'_>,
+    why: String,
+    (min, replicas): (usize, usize),
+    away: usize,
+) -> Reason {
+    let reason = Reason::new("below-min-isr", why);
+    let away = away.max(replicas + 1 - min.min(replicas));
+    let more = u32::try_from(min + away).ok().and_then(|count| end.more_replicas(count));
+    if min < replicas {
+        return reason.advise(ONE_AT_A_TIME).fix(more);
+    }
+    let is_full = |topic: &Topic, config: &TopicConfig| {
+        config.min_insync_replicas >= topic.replication_factor
+    };
+    let lower =
+        |cost| end.topic_setting(("min.insync.replicas", &(min - 1).to_string()), is_full, cost);
+    match min {
+        ..=2 => reason.fix(more),
+        _ => reason.fix(lower("a record may have one copy fewer")).fix(more),
+    }
+}
+
+/// Partitions that are not read.
+impl DeliveryReport {
+    /// Explains a wait of `read_committed` consumers by an open transaction, if there was one.
+    fn why_uncommitted_data(
+        &self,
+        end: &EndOfRun<'_>,
+        group: &str,
+        place: &TopicPartition,
+        wait: LongestStall,
     ) -> Option<Reason> {
-        if end.scenario.consumer.isolation_level != IsolationLevel::ReadCommitted {
+        if end.consumer_of(group).isolation_level != IsolationLevel::ReadCommitted {
             return None;
         }
         let open = self.transactions.during(place, (wait.from, wait.to))?;
@@ -126,120 +363,33 @@ impl DeliveryReport {
             open.id,
             at(open.from)
         );
-        let cure = "keep transactions short, reduce transaction.timeout.ms (longer transactions \
-                    are aborted), or set isolation.level=read_uncommitted (also reads aborted \
-                    records)";
-        Some((why, cure.into()))
+        let timeout = end.scenario.producer.transaction_timeout;
+        let sooner = end.shorter(
+            "producer.transaction.timeout.ms",
+            timeout,
+            "longer transactions are aborted",
+        );
+        Some(Reason::new("open-transaction", why).advise("keep transactions short").fix(sooner))
     }
 
-    /// Explains a problem by a partition with fewer than `min.insync.replicas` available replicas
-    /// at `when`.
-    pub(super) fn without_replicas(&self, end: &EndOfRun<'_>, when: Instant) -> Option<Reason> {
-        let image = end.checkers.image();
-        let users = image.partitions().filter(|(id, _)| kind_of(image, *id).is_none());
-        users.into_iter().find_map(|(id, _)| {
-            let replicas = (end.replicas)(id);
-            let is_away = |who: &ProcessId| self.absences.during((when, when), |it| it == *who);
-            let away: Vec<&Absence> = replicas.iter().filter_map(is_away).collect();
-            let left = replicas.len() - away.len();
-            let config = image.topic_config(id.topic);
-            let min = config.map_or(1, |config| config.min_insync_replicas);
-            let min = usize::try_from(min).unwrap_or(usize::MAX);
-            // The effective minimum is capped at the replication factor.
-            if away.is_empty() || left >= min.min(replicas.len()) {
-                return None;
-            }
-            let (topic, partition) = (&image.topics.get(&id.topic)?.name, id.partition);
-            let away = describe_all(&away);
-            let why = match left {
-                0 => format!("{topic}-{partition} had no available replica: {away}"),
-                _ => format!(
-                    "{topic}-{partition} had fewer available replicas than \
-                     min.insync.replicas={min}: {away}"
-                ),
-            };
-            let cure = format!(
-                "set replication-factor={} (uses more disk), and stop brokers one at a time, \
-                 each after the previous one is back in sync",
-                min + 1
-            );
-            Some((why, cure))
-        })
-    }
-
-    /// Explains a wait by server outages or, if there were none, by the network.
-    fn absent(&self, end: &EndOfRun<'_>, wait: LongestStall) -> String {
-        let away = self.absences.all_during((wait.from, wait.to), end.is_server);
-        match away.is_empty() {
-            true if end.network => "the network lost or delayed messages".into(),
-            true => {
-                "no server was down and the network lost no messages; check the timeout settings"
-                    .into()
-            }
-            false => describe_all(&away),
-        }
-    }
-
-    fn leader_at(&self, id: PartitionId, when: Instant) -> Option<ProcessId> {
-        let leaders = self.leaders.get(&id)?;
-        leaders.iter().rfind(|(since, _)| *since <= when).map(|(_, process)| *process)
-    }
-
-    fn why_unwritten(
+    /// Explains a wait of consumers by the state of the partition, if it lasted at least `least`.
+    fn why_unserved(
         &self,
         end: &EndOfRun<'_>,
         place: &TopicPartition,
         wait: LongestStall,
-    ) -> Reason {
-        let id = self.id(place);
-        let leader = id.and_then(|id| self.leader_at(id, wait.from));
-        let replicas = id.map(end.replicas).unwrap_or_default();
-        let concerns = |who| Some(who) == leader || replicas.contains(&who);
-        match self.absences.all_during((wait.from, wait.to), concerns)[..] {
-            [] => (self.absent(end, wait), String::new()),
-            [one] if Some(one.who) != leader => {
-                let cure = "keep min.insync.replicas below the replication factor, and reduce \
-                     replica.lag.time.max.ms (slow replicas leave the ISR sooner)";
-                (format!("the leader waited for a replica: {}", one.describe()), cure.into())
-            }
-            [one] if self.led_within(id, one, wait) => {
-                let time = end.scenario.producer.request_timeout.as_millis();
-                let cure = "reduce request.timeout.ms (causes more retries to slow brokers)";
-                let why = format!(
-                    "its leader {}; a new leader was elected quickly, but clients waited \
-                     request.timeout.ms={time} for the old one",
-                    one.describe()
-                );
-                (why, cure.into())
-            }
-            [one] if one.from + end.scenario.controller.broker_session_timeout * 2 < wait.to => (
-                format!("its leader {}, and no other replica could be elected", one.describe()),
-                match replicas.len() {
-                    1 => "set replication-factor=3 (uses three times the disk space)".into(),
-                    _ => String::new(),
-                },
-            ),
-            [one] => {
-                let cure = "reduce broker.session.timeout.ms (slow brokers lose leadership sooner)";
-                (format!("its leader {}", one.describe()), cure.into())
-            }
-            ref several => {
-                let cure =
-                    "add replicas (uses more disk), so that enough remain for min.insync.replicas";
-                (
-                    format!("too few of its replicas were available: {}", describe_all(several)),
-                    cure.into(),
-                )
-            }
-        }
-    }
-
-    /// Returns whether another broker became leader during the first half of the wait.
-    fn led_within(&self, id: Option<PartitionId>, gone: &Absence, wait: LongestStall) -> bool {
-        let leaders = id.and_then(|id| self.leaders.get(&id));
-        let middle = wait.from + wait.length() / 2;
-        let mut leaders = leaders.into_iter().flatten();
-        leaders.any(|(since, who)| *since > gone.from && *since <= middle && *who != gone.who)
+        least: Duration,
+    ) -> Option<Reason> {
+        let (id, during) = (self.id(place)?, (wait.from, wait.to));
+        // Below the minimum, the high watermark does not pass records sent with acks=1.
+        let may_be_hidden = end.scenario.producer.acks != AcksSetting::All;
+        self.why_below_minimum(end, id, wait).filter(|_| may_be_hidden).or_else(|| {
+            let leader = self.leader_at(id, wait.from)?;
+            let gone = self.absences.during(during, |who| who == leader)?;
+            let timeout = ("consumer.request.timeout.ms", end.scenario.consumer.request_timeout);
+            (gone.within(during) >= least)
+                .then(|| self.why_leaderless(end, id, gone, wait, timeout))
+        })
     }
 
     /// Returns the first cause that explains most of a group's wait or, failing that, part of it.
@@ -251,45 +401,34 @@ impl DeliveryReport {
         wait: LongestStall,
     ) -> Reason {
         let during = (wait.from, wait.to);
-        if let Some(reason) = self.why_uncommitted_data(end, place, wait) {
-            return reason;
-        }
         let reader = group.parts.get(place);
-        let leader = self.id(place).and_then(|id| self.leader_at(id, wait.from));
         let server = |least: Duration| {
-            let of = |who: Option<ProcessId>| {
-                let found = self.absences.during(during, |it| Some(it) == who);
-                found.filter(|absence| absence.within(during) >= least)
-            };
-            let coordinator = of(group.coordinator).map(|it| uncoordinated(end, it));
-            coordinator
-                .or_else(|| Some((format!("its leader {}", of(leader)?.describe()), String::new())))
+            let coordinator = self.absences.during(during, |it| Some(it) == group.coordinator);
+            let coordinator = coordinator.filter(|absence| absence.within(during) >= least);
+            let unserved = self.why_unserved(end, place, wait, least);
+            let coordinator = coordinator.map(|it| uncoordinated(end, &it.describe()));
+            // A group keeps reading while its coordinator fails over.
+            match coordinator {
+                Some(reason) if reason.cause == "unreplicated-offsets" => Some(reason),
+                coordinator => unserved.or(coordinator),
+            }
         };
-        server(wait.length() / 2)
+        poisoned(place, reader.and_then(|it| it.poison.as_ref()))
+            .or_else(|| self.why_uncommitted_data(end, name, place, wait))
+            .or_else(|| server(wait.length() / 2))
             .or_else(|| self.why_orphaned(end, name, reader?, wait))
-            .or_else(|| self.why_shrinking(end, (name, group), wait))
-            .or_else(|| self.why_unstable(group, wait))
-            .or_else(|| self.why_without(group, wait))
+            .or_else(|| self.why_shrinking(end, name, wait))
+            .or_else(|| self.why_without(end, name, wait))
             .or_else(|| server(wait.length() / 4))
-            .or_else(|| why_again(end, group, wait))
-            .or_else(|| why_held(end, group, reader, wait))
-            .or_else(|| why_slow(end, name))
-            .unwrap_or_else(|| (self.absent(end, wait), String::new()))
+            .or_else(|| self.why_evicted(end, (name, group), reader?, wait))
+            .or_else(|| why_undiscovered(end, (name, group), reader, wait))
+            .or_else(|| why_slow(end, name, wait))
+            .or_else(|| why_joining(end, reader?, wait))
+            .unwrap_or_else(|| self.absent(end, wait))
     }
 
-    /// Explains a wait by membership changes that lasted for at least half of it.
-    fn why_unstable(&self, group: &Group, wait: LongestStall) -> Option<Reason> {
-        if group.since.is_some_and(|since| since < wait.from + wait.length() / 2) {
-            return None;
-        }
-        let absence =
-            self.absences.during((wait.from, wait.to), |it| self.members.contains_key(&it))?;
-        Some((format!("its membership kept changing, and {}", absence.describe()), String::new()))
-    }
-
-    fn is_member(&self, group: &Group, who: ProcessId) -> bool {
-        let its = self.members.get(&who).and_then(|member| self.groups.get(&member.group));
-        its.is_some_and(|its| std::ptr::eq(its, group))
+    fn is_member(&self, group: &str, who: ProcessId) -> bool {
+        self.members.get(&who).is_some_and(|member| &*member.group == group)
     }
 
     /// Explains a wait by a crashed member whose partitions were reassigned only after its session
@@ -297,160 +436,121 @@ impl DeliveryReport {
     fn why_orphaned(
         &self,
         end: &EndOfRun<'_>,
-        group_id: &str,
+        group: &str,
         reader: &GroupPosition,
         wait: LongestStall,
     ) -> Option<Reason> {
-        let change = reader.change.as_ref().filter(|change| change.how == ReprocessCause::Crash)?;
-        let (who, when) = (&change.who, at(change.at));
-        let its = |process: &ProcessId| {
-            self.members.get(process).is_some_and(|member| &*member.group == group_id)
-        };
-        let is_alone = self.members.keys().filter(|process| its(process)).count() == 1;
         let during = (wait.from, wait.to);
-        let away = self.absences.during(during, |process| its(&process));
+        let change = reader.stalled_by.as_ref().or(reader.change.as_ref());
+        let change = change.filter(|it| it.how == ReprocessCause::Crash && it.at <= wait.to)?;
+        let (who, when) = (&change.who, at(change.at));
+        let is_alone = self.members.values().filter(|it| &*it.group == group).count() == 1;
+        let away = self.absences.during(during, |process| self.is_member(group, process));
         if is_alone && away.is_some_and(|away| away.within(during) * 2 >= wait.length()) {
             let why = format!("{who} crashed at {when}, and the group has no other member");
-            return Some((why, "add a second member".into()));
+            let consumers = end.scenario.workload.consumers + 1;
+            let set = match end.app_of(group) {
+                Some((index, _)) => vec![format!("app.{index}.instances=2")],
+                None => vec![format!("workload.consumers={consumers}"), "group.members=2".into()],
+            };
+            return Some(
+                Reason::new("only-member", why).fix_as("add a second member", Change::new(set, "")),
+            );
         }
-        let (name, time) = session(end, group_id);
-        let fits = change.at + MARGIN >= wait.from && change.at + time * 2 >= wait.to;
-        if !fits || change.at > wait.to {
+        let (name, time) = end.session(group);
+        if change.at + MARGIN < wait.from || change.at + time * 2 < wait.to {
             return None;
         }
         let time = print_duration(time);
         let why = format!(
             "{who} crashed at {when}, and its partitions are reassigned only after {name} ({time})"
         );
-        Some((why, format!("reduce {name} (slow members are removed sooner)")))
+        Some(Reason::new("member-crash", why).fix(end.shorter_session(group)))
     }
 
     /// Explains a wait by several stopped members, each of which cost a session timeout.
-    fn why_shrinking(
-        &self,
-        end: &EndOfRun<'_>,
-        (group_id, group): (&str, &Group),
-        wait: LongestStall,
-    ) -> Option<Reason> {
-        let is_member = |who| self.is_member(group, who);
-        let times = self.absences.ended((wait.from, wait.to), is_member);
-        let (name, time) = session(end, group_id);
+    fn why_shrinking(&self, end: &EndOfRun<'_>, group: &str, wait: LongestStall) -> Option<Reason> {
+        let times = self.absences.ended((wait.from, wait.to), |who| self.is_member(group, who));
+        let (name, time) = end.session(group);
         let time = print_duration(time);
         let why = format!(
             "its members stopped {times} times in that period, and their partitions are \
              reassigned only after {name} ({time})"
         );
-        let cure = format!("reduce {name} (slow members are removed sooner)");
-        (times > 1).then_some((why, cure))
+        (times > 1).then(|| Reason::new("member-crash", why).fix(end.shorter_session(group)))
     }
 
     /// Explains a wait by any outage of the group's members.
-    fn why_without(&self, group: &Group, wait: LongestStall) -> Option<Reason> {
-        let is_member = |who| self.is_member(group, who);
-        let away = self.absences.all_during((wait.from, wait.to), is_member);
-        (!away.is_empty()).then(|| (describe_all(&away), String::new()))
+    fn why_without(&self, end: &EndOfRun<'_>, group: &str, wait: LongestStall) -> Option<Reason> {
+        let away = self.absences.all_during((wait.from, wait.to), |who| self.is_member(group, who));
+        // A member that shuts down leaves its group at once.
+        let is_abrupt = away.iter().any(|absence| absence.how != AbsenceCause::Stopped);
+        let sooner = end.shorter_session(group).filter(|_| is_abrupt);
+        (!away.is_empty()).then(|| Reason::new("member-down", describe_all(&away)).fix(sooner))
+    }
+
+    /// Explains a wait by members that were repeatedly removed, so that others restarted at the
+    /// same records.
+    fn why_evicted(
+        &self,
+        end: &EndOfRun<'_>,
+        (name, group): (&str, &Group),
+        reader: &GroupPosition,
+        wait: LongestStall,
+    ) -> Option<Reason> {
+        let times = group.removals.range(wait.from..=wait.to).count();
+        let change = reader.stalled_by.as_ref().or(reader.change.as_ref()).filter(|_| times > 1)?;
+        Some(self.why_removed_member(end, (name, group), change).reworded(|why| {
+            format!("members were removed from the group {times} times in that period: {why}")
+        }))
     }
 }
 
-/// A cause and its mitigation.
-pub(super) type Reason = (String, String);
-
-fn describe_all(away: &[&Absence]) -> String {
-    let reported: Vec<String> = away.iter().map(|absence| absence.describe()).collect();
-    reported.join(", ")
-}
-
-/// Returns the cause and mitigation for an unavailable group coordinator.
-pub(super) fn uncoordinated(end: &EndOfRun<'_>, absence: &Absence) -> Reason {
-    let cure = match end.scenario.broker.offsets_topic_replication_factor {
-        1 => {
-            "set offsets.topic.replication.factor=3, so that another broker can take over the \
-             group (for an existing offsets topic, add replicas with kafka-reassign-partitions)"
-        }
-        _ => "",
-    };
-    (format!("the group's coordinator {}", absence.describe()), cure.into())
-}
-
-/// Returns the name and value of the session timeout that applies to a group.
-fn session(end: &EndOfRun<'_>, group: &str) -> (&'static str, Duration) {
-    let consumer = end.consumer_of(group);
-    match consumer.group_protocol {
-        GroupProtocol::Classic => ("session.timeout.ms", consumer.session_timeout),
-        GroupProtocol::Consumer => {
-            let time = end.scenario.broker.group_consumer_session_timeout;
-            ("group.consumer.session.timeout.ms", time)
-        }
-    }
-}
-
-/// Explains a wait by members that were repeatedly removed, so that others restarted at the same
-/// records.
-fn why_again(end: &EndOfRun<'_>, group: &Group, wait: LongestStall) -> Option<Reason> {
-    let times = group.removals.range(wait.from..=wait.to).count();
-    let (why, cure) = removed(end);
-    let why = format!("members were removed from the group {times} times in that period: {why}");
-    (times > 1).then(|| (why, cure.into()))
-}
-
-/// Explains a wait by running members that have not discovered the partition or are still
-/// processing.
-fn why_held(
+/// Explains a wait by running members that have not discovered the partition.
+fn why_undiscovered(
     end: &EndOfRun<'_>,
-    group: &Group,
+    (name, group): (&str, &Group),
     reader: Option<&GroupPosition>,
     wait: LongestStall,
 ) -> Option<Reason> {
     let others = group.since.is_some_and(|since| since <= wait.from + MARGIN);
     let taken = reader.and_then(|reader| reader.taken);
-    if others && taken.is_none_or(|taken| taken + MARGIN >= wait.to) {
-        let time = end.scenario.consumer.metadata_max_age.as_millis();
+    (others && taken.is_none_or(|taken| taken + MARGIN >= wait.to)).then(|| {
+        let time = end.consumer_of(name).metadata_max_age;
         let why = format!(
             "no member had discovered the partition: members refresh metadata only every \
-             metadata.max.age.ms={time}"
+             metadata.max.age.ms={}",
+            time.as_millis()
         );
-        return Some((why, "reduce metadata.max.age.ms (more requests)".into()));
-    }
-    let work = end.scenario.group.as_ref().map(|group| group.work);
-    work.filter(|work| work.high() >= MARGIN).map(|work| {
-        let time = print_duration(work.high());
-        let why = format!(
-            "members were still processing earlier records, which can take {time}, and a \
-             rebalance waits for the slowest member"
-        );
-        (why, "reduce max.poll.records".into())
+        let key = end.member_key(name, "metadata.max.age.ms");
+        Reason::new("new-partition", why).fix(end.shorter(&key, time, "more requests"))
     })
 }
 
-/// Explains a wait by members that process records more slowly than new ones arrive.
-fn why_slow(end: &EndOfRun<'_>, group_id: &str) -> Option<Reason> {
-    let group = end.scenario.group.as_ref().filter(|group| &*group.id == group_id)?;
-    let time = print_duration(group.work.high());
-    let each = if group.workers.is_some() { "per record" } else { "per poll" };
+/// Explains a wait by members that were still processing earlier records.
+fn why_slow(end: &EndOfRun<'_>, name: &str, wait: LongestStall) -> Option<Reason> {
+    let work = end.work_of(name).filter(|work| !work.work.high().is_zero())?;
+    let is_joining = wait.length() <= end.scenario.broker.group_initial_rebalance_delay + MARGIN;
+    if is_joining && work.work.high() < MARGIN {
+        return None;
+    }
+    let time = print_duration(work.work.high());
+    let each = if work.workers.is_some() { "per record" } else { "per poll" };
     let why = format!(
         "its members were still processing earlier records, which takes up to {time} {each}"
     );
-    let cure = "add partitions and a consumer for each, or speed up processing";
-    (group.work.high() > Duration::ZERO).then(|| (why, cure.into()))
+    let reason = Reason::new("slow-processing", why).advise("speed up processing");
+    Some(reason.fix_as("run one member for each partition", end.more_members(name)))
 }
 
-fn waited(
-    wait: LongestStall,
-    what: &str,
-    (topic, group): (Option<&std::sync::Arc<str>>, Option<&std::sync::Arc<str>>),
-    (why, cure): Reason,
-) -> Statement {
-    let count = ms(wait.length());
-    Statement {
-        harm: ClaimKind::Blocked,
-        topic: topic.map(ToString::to_string),
-        group: group.map(ToString::to_string),
-        count,
-        at: Some(wait.from),
-        what: format!("{what} {} ({} to {})", seconds(count), at(wait.from), at(wait.to)),
-        why,
-        cure,
-        cause: "",
-        fixes: Vec::new(),
-    }
+/// Explains a wait by the first rebalance of a group.
+fn why_joining(end: &EndOfRun<'_>, reader: &GroupPosition, wait: LongestStall) -> Option<Reason> {
+    let delay = end.scenario.broker.group_initial_rebalance_delay;
+    let is_first = reader.taken? > wait.from && delay * 2 >= wait.length();
+    let setting = "group.initial.rebalance.delay.ms";
+    is_first.then(|| {
+        let why = format!("a new group waits {setting}={} for more members", delay.as_millis());
+        let none = Change::when(!delay.is_zero(), format!("broker.{setting}=0"), "more rebalances");
+        Reason::new("initial-rebalance", why).fix(none)
+    })
 }

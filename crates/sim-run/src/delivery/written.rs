@@ -6,8 +6,9 @@ use std::sync::Arc;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{Offset, TopicName};
 use seedlog::time::{Duration, Instant, millis};
-use seedlog_sim_check::Tag;
+use seedlog_sim_check::{RecordId, Tag};
 
+use super::end::Logs;
 use super::latency::{Latency, LongestStall};
 use super::{ByPartition, TopicPartition};
 
@@ -25,6 +26,14 @@ pub struct Acked {
 pub struct WrittenPartition {
     /// In order of acknowledgment.
     pub acked: VecDeque<Acked>,
+    /// The records sent with acks=0, whose offsets are unknown.
+    pub blind: Vec<Acked>,
+    /// When the first record was acknowledged.
+    pub first: Option<Instant>,
+    /// The offset below which records are deleted.
+    deleted: Offset,
+    /// The lowest age at which a record was deleted.
+    pub youngest_deleted: Option<Duration>,
     last: Instant,
     /// The longest interval in which sends to the partition were pending and none was acknowledged.
     pub waited: LongestStall,
@@ -40,16 +49,41 @@ pub struct Sender {
     waited: LongestStall,
     /// The number of failed sends, and how many of them may have been written.
     pub given_up: (u64, u64),
-    /// The error of the last failed send, and how long that send took.
-    pub error: Option<(ErrorCode, Duration)>,
-    /// The records sent with acks=0, whose outcome is unknown.
-    pub blind: Vec<(TopicName, Tag)>,
+    /// The last failed send.
+    pub failure: Option<Failure>,
 }
+
+/// A failed send.
+#[derive(Clone, Copy, Debug)]
+pub struct Failure {
+    pub error: ErrorCode,
+    /// How long the send took.
+    pub after: Duration,
+    pub at: Instant,
+}
+
+/// A send that was pending when its producer died.
+#[derive(Clone, Debug)]
+pub struct Abandoned {
+    pub by: Arc<str>,
+    pub record: RecordId,
+    /// When the application called send.
+    pub since: Instant,
+    /// When the producer died.
+    pub at: Instant,
+}
+
+/// A number of records, with the partition and offset of the first.
+type Repeats = (u64, (i32, Offset));
 
 #[derive(Clone, Debug, Default)]
 pub struct Written {
     pub parts: ByPartition<WrittenPartition>,
     pub senders: BTreeMap<Arc<str>, Sender>,
+    /// The abandoned sends by topic, except those that are known to be committed.
+    pub abandoned: BTreeMap<TopicName, Vec<Abandoned>>,
+    /// The topics that feeds wrote to, with the records that were acknowledged a second time.
+    pub fed: BTreeMap<TopicName, Option<Repeats>>,
     /// The time from a send until its acknowledgment.
     pub latency: Latency,
 }
@@ -64,10 +98,10 @@ impl Written {
         let from = sender.failing.take().unwrap_or(since.max(sender.last));
         sender.waited.waited(from, now);
         sender.last = now;
-        let part = self.parts.entry(place.clone()).or_default();
+        let part = self.parts.entry(place).or_default();
+        part.first.get_or_insert(now);
         if acked.offset == Offset::NONE {
-            self.sender(by).blind.push((place.0, acked.tag));
-            return;
+            return part.blind.push(acked);
         }
         part.waited.waited(since.max(part.last), now);
         part.last = now;
@@ -86,7 +120,18 @@ impl Written {
         sender.failing.get_or_insert(since.max(sender.last));
         sender.given_up.0 += 1;
         sender.given_up.1 += u64::from(uncertain);
-        sender.error = Some((error, now.since(since)));
+        sender.failure = Some(Failure { error, after: now.since(since), at: now });
+    }
+
+    /// Looks up the records that were sent with acks=0. Those that are in a log count as
+    /// acknowledged from then on.
+    pub fn locate_blind(&mut self, logs: &Logs) {
+        for (place, part) in &mut self.parts {
+            let records = logs.get(place).into_iter().flat_map(|log| log.records());
+            let offsets: BTreeMap<Tag, Offset> = records.map(|(at, tag, _)| (tag, at)).collect();
+            let located = part.blind.extract_if(.., |it| offsets.contains_key(&it.tag));
+            part.acked.extend(located.map(|it| Acked { offset: offsets[&it.tag], ..it }));
+        }
     }
 
     /// Returns when a record was acknowledged and so became readable. Returns `None` for the output
@@ -122,6 +167,16 @@ impl Sender {
 }
 
 impl WrittenPartition {
+    /// Records that the records below an offset are deleted by now.
+    pub fn note_deleted(&mut self, below: Offset, now: Instant) {
+        if std::mem::replace(&mut self.deleted, below) >= below {
+            return;
+        }
+        let last = self.acked.partition_point(|acked| acked.offset < below).checked_sub(1);
+        let age = last.map(|last| now.since(self.acked[last].at));
+        self.youngest_deleted = age.into_iter().chain(self.youngest_deleted).min();
+    }
+
     /// Returns when the record at this offset was acknowledged.
     #[must_use]
     pub fn since(&self, offset: Offset) -> Option<Instant> {

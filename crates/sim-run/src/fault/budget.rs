@@ -10,6 +10,7 @@ use seedlog::ids::{BrokerEpoch, NodeId};
 use seedlog::metadata::{Image, PartitionImage};
 use seedlog_sim_cluster::cluster::View;
 use seedlog_sim_cluster::scenario::Scenario;
+use seedlog_sim_cluster::scenario::claims::{ClaimKind, Scope};
 use seedlog_sim_cluster::scenario::script::Role;
 use seedlog_sim_world::{Crashed, ProcessId, Seed};
 
@@ -21,6 +22,19 @@ use super::Survivors;
 pub fn atlas_on(scenario: &Scenario, seed: Seed) -> bool {
     let mut rng = seed.stream("atlas", 0, 0);
     scenario.atlas.on.unwrap_or_else(|| !scenario.swarm || !rng.chance(1, 4))
+}
+
+/// Returns whether the scenario limits the losses of a topic with one replica. The budget would
+/// block every fault that can test that claim, so it does not protect single replicas then.
+fn tests_single_replica(scenario: &Scenario) -> bool {
+    let mut single = scenario.topics.iter().filter(|topic| topic.replication_factor == 1);
+    single.any(|topic| {
+        let mut claims = scenario.claims.iter().filter(|claim| claim.harm == ClaimKind::Lost);
+        claims.any(|claim| match &claim.whose {
+            Scope::Topic(name) => **name == *topic.name,
+            Scope::Everybodys | Scope::Group(_) => true,
+        })
+    })
 }
 
 /// Tracks the servers whose disks lost data that has not been replicated back yet.
@@ -107,8 +121,9 @@ impl Survivors<'_> {
             return true;
         }
         let Some(node) = self.view.cluster.node(process) else { return true };
+        let is_exempt = tests_single_replica(self.view.scenario);
         self.view.image.partitions().all(|(_, partition)| {
-            if !partition.replicas.contains(&node) {
+            if !partition.replicas.contains(&node) || (is_exempt && partition.replicas.len() == 1) {
                 return true;
             }
             let mut candidates = partition.isr.iter().chain(partition.elr.iter());

@@ -69,7 +69,7 @@ impl Survivors<'_> {
             let left = partition.replicas.iter().filter(|node| !is_out(node)).count();
             let needed = match self.may_need_all(id.topic) {
                 true => partition.replicas.len(),
-                false => image.topic_config(id.topic).map_or(1, |c| partition.min_isr(c)),
+                false => self.min_isr(id, partition),
             };
             // The last known leader may be needed, because other replicas leave the ISR and ELR
             // when they restart.
@@ -85,7 +85,7 @@ impl Survivors<'_> {
     pub(crate) fn missed_by_core(&self) -> Option<ProcessId> {
         let image = self.view.image;
         image.partitions().find_map(|(id, partition)| {
-            let needed = image.topic_config(id.topic).map_or(1, |c| partition.min_isr(c));
+            let needed = self.min_isr(id, partition);
             let leaders = usize::from(partition.leader == NodeId::NONE);
             self.missed_among(candidates(partition), leaders)
                 .or_else(|| self.missed_among(partition.replicas.iter().collect(), needed))

@@ -167,6 +167,12 @@ impl Faults {
     pub fn begin_next(&mut self, index: usize, view: View<'_>) -> Task {
         let mut source = self.sources[index].clone();
         let planned = Survivors { view, faults: self }.plan(index, &mut source);
+        if planned.is_none() && self.atlas_on && source.begun == 0 && !source.was_blocked {
+            let faults = &Faults { atlas_on: false, ..self.clone() };
+            let unlimited =
+                Survivors { view, faults }.plan(index, &mut self.sources[index].clone());
+            source.was_blocked = unlimited.is_some();
+        }
         source.coordinator = None;
         let task = match planned {
             Some(planned) => {

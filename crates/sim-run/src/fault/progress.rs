@@ -10,6 +10,7 @@ use seedlog::coordinator::shard_of;
 use seedlog::ids::{NodeId, PartitionId};
 use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::metadata::PartitionImage;
+use seedlog_sim_check::min_isr_with;
 use seedlog_sim_cluster::app::AppTable;
 use seedlog_sim_cluster::scenario::script::{Part, Role};
 use seedlog_sim_world::ProcessId;
@@ -44,11 +45,23 @@ impl Survivors<'_> {
         candidates.is_empty() || candidates.into_iter().any(|node| !self.is_lost(*node))
     }
 
+    /// Returns the highest `min.insync.replicas` that the controller or a replica applies to a
+    /// partition.
+    pub(super) fn min_isr(&self, id: PartitionId, partition: &PartitionImage) -> usize {
+        let view = self.view;
+        let Some(topic) = view.image.topics.get(&id.topic) else { return 1 };
+        let of_brokers = partition.replicas.iter().filter_map(|node| {
+            let settings = view.world.config(view.process(*node)?).static_settings()?;
+            usize::try_from(min_isr_with(view.image, &topic.name, settings)?).ok()
+        });
+        of_brokers.fold(partition.min_isr(&topic.config), usize::max).min(partition.replicas.len())
+    }
+
     /// Returns whether a partition has enough replicas for acks=all.
     fn takes_records(&self, id: PartitionId) -> bool {
         let image = self.view.image;
         let Some(partition) = image.partition(id) else { return true };
-        let needed = image.topic_config(id.topic).map_or(1, |c| partition.min_isr(c));
+        let needed = self.min_isr(id, partition);
         let left = partition.replicas.iter().filter(|node| !self.is_lost(**node)).count();
         self.faults.gone.is_empty() || (left >= needed.max(1) && self.can_lead(partition))
     }

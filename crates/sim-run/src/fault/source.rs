@@ -15,6 +15,8 @@ pub struct Source {
     pub begun: u64,
     /// The number of permanent faults that were blocked because they would exceed the fault budget.
     pub held_back: u64,
+    /// Whether the fault budget blocked a fault before the first one began.
+    pub was_blocked: bool,
     /// The actions that end its current fault.
     pub undo: Vec<Action>,
     /// The processes that its current fault makes unavailable.
@@ -48,6 +50,7 @@ pub fn sources(scenario: &Scenario, seed: Seed) -> Vec<Source> {
                 rng,
                 begun: 0,
                 held_back: 0,
+                was_blocked: false,
                 undo: Vec::new(),
                 away: Vec::new(),
                 waits_for_state: false,

@@ -32,7 +32,7 @@ impl Watch {
         }
         let Some(checkers) = &mut self.checkers else { return };
         match event {
-            ClientEvent::Fed(_) => {}
+            ClientEvent::Fed(_) | ClientEvent::Abandoned { .. } | ClientEvent::Poisoned { .. } => {}
             ClientEvent::Sent(Sent { record, topic, outcome, .. }) => match outcome {
                 Outcome::Sent { partition, offset, .. } if *offset != Offset::NONE => {
                     checkers.acknowledged(topic, *partition, *record, *offset);

@@ -7,10 +7,11 @@ use seedlog::event::CoveragePoint;
 use seedlog::ids::PartitionId;
 use seedlog::time::Duration;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
+use seedlog_sim_cluster::scenario::script::Role;
 use seedlog_sim_world::{Fault, ProcessId};
 
 use super::RunView;
-use crate::delivery::{EndOfRun, Shared, Statement};
+use crate::delivery::{EndOfRun, Shared, Statement, Summary};
 
 /// Faults that delay or lose messages.
 const NETWORK: [Fault; 8] = [
@@ -31,12 +32,17 @@ impl RunView<'_> {
     /// Returns the statements of the delivery report. Empty if the run has no checkers.
     #[must_use]
     pub fn account(&self) -> Vec<Statement> {
+        self.summary().statements
+    }
+
+    /// Returns the delivery report. Empty if the run has no checkers.
+    pub(super) fn summary(&self) -> Summary {
         let (Some(account), Some(checkers)) = (&self.watch.account, &self.watch.checkers) else {
-            return Vec::new();
+            return Summary::default();
         };
         let view = self.view;
         let replicas = |id: PartitionId| -> Vec<ProcessId> {
-            let partition = view.image.partition(id);
+            let partition = checkers.image().partition(id);
             let nodes = partition.into_iter().flat_map(|partition| partition.replicas.iter());
             nodes.filter_map(|node| view.process(*node)).collect()
         };
@@ -46,7 +52,16 @@ impl RunView<'_> {
         let waiting = producers.filter_map(|producer| {
             Some((view.world.name(producer.process).clone(), producer.waits_since()?))
         });
+        let gone = view.cluster.all(Role::Broker).filter_map(|process| {
+            let node = view.cluster.node(process)?;
+            let is_removed = self.survivors.faults.is_gone(process)
+                || !checkers.image().brokers.contains_key(&node);
+            (is_removed && account.is_unavailable(process, view.world.now())).then_some(node)
+        });
         let end = EndOfRun {
+            view,
+            gone: gone.collect(),
+            resent: self.workload.feeders.iter().any(|feeder| feeder.repeated > 0),
             scenario: view.scenario,
             checkers,
             now: view.world.now(),
@@ -66,7 +81,7 @@ impl RunView<'_> {
                 .any(|(mark, _)| mark == CoveragePoint::UncleanElected),
             least: least.unwrap_or(Duration::MAX),
         };
-        account.statements(&end)
+        account.summary(&end)
     }
 
     /// Returns each `transactional.id` or `group.instance.id` that several clients share, if one of

@@ -9,6 +9,7 @@ mod act;
 mod action_filter;
 mod app_timeline;
 mod boot;
+mod cause;
 mod chance;
 mod clients;
 mod decision;
@@ -419,7 +420,10 @@ impl Run {
         metadata::count_shutdown(process, &self.cluster, &mut self.world);
         // A script restarts the processes that it shut down. A producer also halts by itself, to
         // replace a client that is no longer usable.
-        if self.script.is_empty() || self.cluster.who(process).role == Role::Producer {
+        let is_producer = self.cluster.who(process).role == Role::Producer;
+        let was_stopped =
+            self.faults.are_active && self.shutdowns.was_requested(process, &self.world);
+        if self.script.is_empty() || (is_producer && !was_stopped) {
             let at = self.world.now() + RESTART_DELAY;
             Timer::Supervise(process).set(&mut self.world, at);
         }
@@ -447,6 +451,11 @@ impl Run {
         self.notify_checkers();
         for process in std::mem::take(&mut self.workload.closing) {
             self.world.quit(process, &mut self.watch);
+        }
+        for process in std::mem::take(&mut self.workload.crashing) {
+            self.world.crash(process, &mut self.watch);
+            let at = self.world.now() + RESTART_DELAY;
+            Timer::Supervise(process).set(&mut self.world, at);
         }
         for process in std::mem::take(&mut self.workload.closed) {
             self.world.count(Fault::Shutdown);

@@ -120,6 +120,34 @@ impl RunView<'_> {
         })
     }
 
+    /// Describes a group that a record blocks by crashing its members.
+    pub fn poisoned(&self) -> Option<String> {
+        let group = self.view.scenario.group.as_ref()?;
+        let is_poisoned = self.watch.account.as_ref()?.is_poisoned();
+        is_poisoned.then(|| format!("group {} has not processed all records", group.id))
+    }
+
+    /// Returns whether some readers are behind, and all of those still get new records. They are
+    /// slower than the producers, which violates nothing.
+    pub fn is_only_lagging(&self) -> bool {
+        let Some(account) = &self.watch.account else { return false };
+        let (scenario, now) = (self.view.scenario, self.view.world.now());
+        let (due, gone) = (self.due_to_readers(), &self.survivors.faults.gone);
+        let is_reading = |group: &str| account.is_group_reading(group, scenario, now);
+        let mut behind: Vec<bool> = Vec::new();
+        if self.unprocessed().is_some() {
+            behind.push(scenario.apps.iter().any(|app| is_reading(&app.group)));
+        }
+        let consumers = self.workload.consumers.iter();
+        let consumers =
+            consumers.filter(|it| !self.is_gone(it.process) && it.behind(&due).is_some());
+        behind.extend(consumers.map(|it| account.is_consumer_reading(it.process, now)));
+        if self.workload.unread_by_group(&due, gone).is_some() || self.is_any_member_behind() {
+            behind.extend(scenario.group.iter().map(|group| is_reading(&group.id)));
+        }
+        !behind.is_empty() && !behind.contains(&false) && !account.is_poisoned()
+    }
+
     /// Returns whether a member is still rereading records that the partition's previous owner had
     /// read.
     pub fn is_any_member_behind(&self) -> bool {

@@ -379,15 +379,18 @@ impl Run {
         let pending = judge.unanswered();
         // Unprocessed input also explains unread output, so it is reported first.
         let missing = judge.unprocessed().or_else(|| judge.unread());
-        let missing = missing.or_else(|| judge.unfinished());
+        let missing = missing.or_else(|| judge.poisoned()).or_else(|| judge.unfinished());
+        let is_due = self.world.now() >= until;
+        if is_due && pending == 0 && judge.unfinished().is_none() && judge.is_only_lagging() {
+            return self.check_the_end(false);
+        }
         if pending == 0 && missing.is_none() {
-            if self.world.now() >= until || !judge.is_any_member_behind() {
-                self.check_the_end();
-                self.phase = Phase::Over;
+            if is_due || !judge.is_any_member_behind() {
+                self.check_the_end(true);
             }
             return;
         }
-        if self.world.now() >= until {
+        if is_due {
             let pending = || format!("{pending} sends are still pending");
             return self.stuck(missing.unwrap_or_else(pending));
         }
@@ -395,9 +398,11 @@ impl Run {
         self.widen_core(until);
     }
 
-    /// Runs the checks that hold only at the end, when all records should have arrived.
-    fn check_the_end(&mut self) {
-        let can_do_everything = self.survivors().can_do_everything();
+    /// Ends the run with the checks that hold only at the end. `is_drained` is whether readers had
+    /// the time to get all records.
+    fn check_the_end(&mut self, is_drained: bool) {
+        self.phase = Phase::Over;
+        let can_do_everything = is_drained && self.survivors().can_do_everything();
         let gone = self.cluster.all(Role::Consumer).filter(|one| self.faults.is_gone(*one));
         let gone: Vec<u32> = gone.map(|process| self.cluster.who(process).number - 1).collect();
         let Some(checkers) = &mut self.watch.checkers else { return };

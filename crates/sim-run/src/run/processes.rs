@@ -60,8 +60,8 @@ pub struct Shutdowns {
 }
 
 impl Shutdowns {
-    /// Starts a controlled shutdown of a broker, application or group member. Crashes any other
-    /// process.
+    /// Starts a controlled shutdown of a broker, application, producer or group member. Crashes any
+    /// other process.
     pub fn begin(
         &mut self,
         process: ProcessId,
@@ -82,16 +82,28 @@ impl Shutdowns {
                 Some(member) => workload.members[member].close(world),
                 None => crash(process, world, watch),
             },
-            Role::Controller | Role::Producer | Role::Admin | Role::Store | Role::Feed => {
+            Role::Producer => {
+                let mut producers = workload.producers.iter_mut();
+                producers
+                    .find(|it| it.process == process)
+                    .into_iter()
+                    .for_each(|it| it.close(world));
+            }
+            Role::Controller | Role::Admin | Role::Store | Role::Feed => {
                 crash(process, world, watch);
             }
         }
     }
 
+    /// Returns whether a shutdown of the latest incarnation of a process was requested.
+    pub fn was_requested(&self, process: ProcessId, world: &World<Process>) -> bool {
+        self.last.get(&process) == Some(&world.incarnation(process))
+    }
+
     /// Starts a process. If it is shutting down, waits for that to finish first, as an init system
     /// does.
     pub fn start(&mut self, process: ProcessId, world: &mut World<Process>, watch: &mut Watch) {
-        let is_ending = self.last.get(&process) == Some(&world.incarnation(process));
+        let is_ending = self.was_requested(process, world);
         if is_ending && world.is_up(process) && !world.is_paused(process) {
             self.start_next.insert(process);
         } else {

@@ -3,15 +3,15 @@
 use serde_json::{Value, json};
 
 use seedlog::event::CoveragePoint;
-use seedlog::time::{Instant, millis};
+use seedlog::time::{Duration, Instant, millis};
 use seedlog_sim_check::{Check, Checkers, KnownIssue, Subject};
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_cluster::scenario::require::{RUN_INVARIANTS, is_counter};
 use seedlog_sim_cluster::scenario::{Limit, Requirement, Scenario};
 use seedlog_sim_world::Fault;
 
-use super::{Ending, RunView, Stop};
-use crate::delivery::{self, DeliveryReport, Percentiles, Statement};
+use super::{Ending, RunView, Stop, cause};
+use crate::delivery::{self, DeliveryReport, Fix, Note, Percentiles, Reason, Statement, Summary};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verdict {
@@ -120,6 +120,12 @@ pub struct Report {
     pub findings: Vec<Finding>,
     /// The delivery report.
     pub account: Vec<Statement>,
+    /// The lines of the delivery report that no claim limits.
+    pub notes: Vec<Note>,
+    /// The longest time in which a client had work but made no progress, however short.
+    pub longest_stall: Duration,
+    /// The check code or claim key of the first finding, and its cause.
+    pub diagnosis: Option<(String, Reason)>,
     /// Send latencies and end-to-end latencies.
     pub latencies: Vec<(&'static str, Percentiles)>,
     /// The command that reproduces this run.
@@ -134,6 +140,7 @@ impl RunView<'_> {
         let (scenario, world) = (self.view.scenario, self.view.world);
         let history = self.workload.history;
         let marks = &self.watch.marks;
+        let mut summary = self.summary();
         let mut report = Report {
             scenario: scenario.name.clone(),
             claim: scenario.claim.clone(),
@@ -164,7 +171,10 @@ impl RunView<'_> {
             held_back: self.survivors.faults.sources.iter().map(|source| source.held_back).sum(),
             holes: Vec::new(),
             findings: ending.findings.clone(),
-            account: self.account(),
+            account: std::mem::take(&mut summary.statements),
+            notes: std::mem::take(&mut summary.notes),
+            longest_stall: summary.longest_stall,
+            diagnosis: None,
             latencies: self.latencies(),
             repro: self.repro(),
             is_scripted: !scenario.steps.is_empty(),
@@ -186,7 +196,8 @@ impl RunView<'_> {
                 subject: violation.subject.clone(),
             }));
         }
-        self.judge(ending, &mut report);
+        self.judge(ending, &summary, &mut report);
+        report.diagnosis = self.diagnose(&summary, &report);
         let named = |text| self.watch.names.apply(self.view.name_topics(text));
         for finding in &mut report.findings {
             finding.detail = named(std::mem::take(&mut finding.detail));
@@ -252,10 +263,30 @@ impl RunView<'_> {
         harms.chain(limits).map(finding).collect()
     }
 
-    fn judge(&self, ending: &Ending, report: &mut Report) {
-        // A violated claim counts even if the script could not continue.
-        if report.findings.is_empty() {
-            report.findings = self.broken_claims(report);
+    /// Returns the check code or claim key of the first finding, and its cause.
+    fn diagnose(&self, summary: &Summary, report: &Report) -> Option<(String, Reason)> {
+        let (scenario, finding) = (self.view.scenario, report.findings.first()?);
+        if !finding.is_of_claims() {
+            let reason =
+                cause::of_invariant(scenario, report, finding, summary.group_stall.as_ref());
+            return Some((finding.code.clone(), reason));
+        }
+        let mut claims = scenario.claims.iter();
+        Some(match claims.find_map(|it| delivery::worst(it, &scenario.claims, &report.account)) {
+            Some(statement) => (statement.harm.key().into(), statement.into()),
+            None => (finding.code.clone(), Reason::new("limit", finding.detail.clone())),
+        })
+    }
+
+    fn judge(&self, ending: &Ending, summary: &Summary, report: &mut Report) {
+        // A violated claim counts even if the script could not continue. It also describes a
+        // group that blocks itself better than the lack of progress does.
+        let is_stall = |it| summary.group_stall.is_some() && cause::is_about_progress(it);
+        if report.findings.iter().all(is_stall) {
+            let broken = self.broken_claims(report);
+            if !broken.is_empty() {
+                report.findings = broken;
+            }
         }
         if !report.findings.is_empty() {
             report.verdict = Verdict::Violated;
@@ -293,10 +324,26 @@ impl RunView<'_> {
             return;
         }
         let idle = |fault: &Fault| self.view.world.delivered_faults().get(*fault) == 0;
-        if let Some(fault) = self.view.scenario.asks_for().into_iter().find(idle) {
+        let missing = self.view.scenario.asks_for().into_iter().find(idle);
+        if let Some(why) = missing.map(|it| self.not_injected(it)).or(summary.unjudged.clone()) {
             report.verdict = Verdict::Undecided;
-            report.why = format!("asked for {}, but no such fault was injected", fault.name());
+            report.why = why;
         }
+    }
+
+    /// Explains why a requested fault never took effect.
+    fn not_injected(&self, fault: Fault) -> String {
+        let mut sources = self.survivors.faults.sources.iter();
+        let name = fault.name();
+        if sources
+            .any(|it| it.was_blocked && it.begun == 0 && it.settings.kind.counted_as() == fault)
+        {
+            return format!(
+                "asked for {name}, but the fault budget blocked it because the cluster would not \
+                 survive it; to inject it anyway, add --set fault-budget.on=false"
+            );
+        }
+        format!("asked for {name}, but no such fault was injected")
     }
 
     /// Returns whether the scenario has no writing clients, script or faults.
@@ -339,6 +386,31 @@ impl Report {
         codes.sort_unstable();
         codes.dedup();
         codes
+    }
+
+    /// Returns the cause of the first finding as a sentence, or `None` if there is no finding.
+    #[must_use]
+    pub fn cause(&self) -> Option<String> {
+        self.diagnosis.as_ref().map(|(_, reason)| reason.why.clone())
+    }
+
+    /// Returns the identity of the first finding: its check code or claim key, such as `R4` or
+    /// `lost`, and the identifier of its cause.
+    #[must_use]
+    pub fn failure(&self) -> Option<(String, &'static str)> {
+        self.diagnosis.as_ref().map(|(key, reason)| (key.clone(), reason.cause))
+    }
+
+    /// Returns the untested changes that address the cause of the first finding.
+    #[must_use]
+    pub fn fixes(&self) -> &[Fix] {
+        self.diagnosis.as_ref().map_or(&[], |(_, reason)| &reason.fixes)
+    }
+
+    /// Returns [`Self::longest_stall`] in milliseconds.
+    #[must_use]
+    pub fn longest_stall_ms(&self) -> u64 {
+        u64::try_from(self.longest_stall.as_millis()).unwrap_or(u64::MAX)
     }
 
     /// Returns whether an invariant was violated or the run panicked.
@@ -421,8 +493,12 @@ impl Report {
             ((*name).into(), json!({ "p50_ms": it.p50, "p99_ms": it.p99, "worst_ms": it.worst }))
         });
         let latencies: serde_json::Map<String, Value> = latencies.collect();
+        let notes = self.notes.iter().map(|it| json!({ "kind": it.kind, "text": it.text }));
         json!({
             "account": account,
+            "notes": notes.collect::<Vec<Value>>(),
+            "cause": self.cause(),
+            "longest_stall_ms": self.longest_stall_ms(),
             "held_back": self.held_back,
             "latency": latencies,
             "scenario": self.scenario,

@@ -176,8 +176,8 @@ impl Observer<Process> for Watch {
                 self.marks.effect(event);
                 self.coordinators.observe(process, event);
                 self.apps.noted(event, world.now());
-                if let Some(account) = &mut self.account {
-                    account.noted(process, event, world.now());
+                if let (Some(account), Some(checkers)) = (&mut self.account, &self.checkers) {
+                    account.noted(process, event, world, checkers);
                 }
             }
         }
@@ -237,6 +237,9 @@ impl Observer<Process> for Watch {
         checkers.at(world.now(), world.events());
         match (node, change) {
             (Some(node), Lifecycle::Started) => {
+                if let Some(settings) = world.config(process).static_settings() {
+                    checkers.configured(node, settings);
+                }
                 checkers.started(node, &survived(world, process));
             }
             (Some(node), Lifecycle::Crashed | Lifecycle::PowerLost | Lifecycle::Halted) => {

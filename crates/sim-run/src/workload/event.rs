@@ -6,6 +6,7 @@ use seedlog::ids::TopicName;
 use seedlog::op::{ConsumedRecord, Outcome, Position, Rebalance};
 use seedlog::time::Instant;
 use seedlog_sim_check::{Decision, RecordId, TransactionRef};
+use seedlog_sim_cluster::scenario::group::PoisonAction;
 
 use super::FeedSend;
 
@@ -24,6 +25,18 @@ pub struct Sent {
 pub enum ClientEvent {
     Sent(Sent),
     Fed(FeedSend),
+    /// A producer without transactions died while this send was pending.
+    Abandoned {
+        record: RecordId,
+        topic: TopicName,
+        since: Instant,
+    },
+    /// A member's application failed on a record.
+    Poisoned {
+        consumer: u32,
+        record: Box<ConsumedRecord>,
+        action: PoisonAction,
+    },
     Polled {
         consumer: u32,
         records: Arc<[ConsumedRecord]>,

@@ -22,9 +22,9 @@ pub struct Feeder {
     incarnation: u64,
     calls: u64,
     /// The pending sends and their start times.
-    pending: BTreeMap<CallId, (SendRecord, Instant)>,
+    pending: BTreeMap<CallId, (Outgoing, Instant)>,
     /// The records to resend before any new record.
-    again: VecDeque<SendRecord>,
+    again: VecDeque<Outgoing>,
     /// Draws the records.
     rng: Rng,
     /// Draws the send times.
@@ -38,6 +38,9 @@ pub struct Feeder {
     pub repeated: u64,
 }
 
+/// A record to send, and whether it was acknowledged before.
+type Outgoing = (SendRecord, bool);
+
 /// A completed send of a feed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FeedSend {
@@ -47,6 +50,8 @@ pub struct FeedSend {
     pub tag: Tag,
     pub outcome: Outcome,
     pub since: Instant,
+    /// Whether an earlier send of the record was acknowledged.
+    pub is_repeat: bool,
 }
 
 /// The range of call IDs per incarnation, so that incarnations never share an ID.
@@ -113,10 +118,10 @@ impl Feeder {
             record.topic = self.table.topic.clone();
         }
         self.made += 1;
-        self.call(world, record);
+        self.call(world, (record, false));
     }
 
-    fn call(&mut self, world: &mut World<Process>, record: SendRecord) {
+    fn call(&mut self, world: &mut World<Process>, record: Outgoing) {
         // A call to a process that is down never returns.
         if !world.is_up(self.process) {
             return self.again.push_back(record);
@@ -124,7 +129,7 @@ impl Feeder {
         self.calls += 1;
         let call = CallId(self.incarnation * CALLS_PER_INCARNATION + self.calls);
         self.pending.insert(call, (record.clone(), world.now()));
-        world.call(self.process, call, Arc::new(Op::Send(record)));
+        world.call(self.process, call, Arc::new(Op::Send(record.0)));
     }
 
     /// Handles the death of the process, and returns the number of pending sends. They are resent
@@ -140,7 +145,7 @@ impl Feeder {
 
     /// Handles the result of a call. Returns `None` if the call is from an earlier incarnation.
     pub fn returned(&mut self, by: &Arc<str>, call: CallId, outcome: &Outcome) -> Option<FeedSend> {
-        let (record, since) = self.pending.remove(&call)?;
+        let ((record, is_repeat), since) = self.pending.remove(&call)?;
         self.feed.answered(&record, outcome);
         let tag = Tag::of(record.key.as_ref(), record.value.as_ref());
         let (by, topic) = (Arc::clone(by), record.topic.clone());
@@ -148,7 +153,7 @@ impl Feeder {
             Outcome::Sent { .. } => {
                 self.acked += 1;
                 if self.table.repeat.draw(&mut self.repeats) {
-                    self.again.push_back(record);
+                    self.again.push_back((record, true));
                 }
             }
             Outcome::Failed(_)
@@ -157,8 +162,8 @@ impl Feeder {
             | Outcome::Polled(_)
             | Outcome::Rebalanced(_)
             | Outcome::Committed(_)
-            | Outcome::Answered(_) => self.again.push_back(record),
+            | Outcome::Answered(_) => self.again.push_back((record, is_repeat)),
         }
-        Some(FeedSend { by, topic, tag, outcome: outcome.clone(), since })
+        Some(FeedSend { by, topic, tag, outcome: outcome.clone(), since, is_repeat })
     }
 }

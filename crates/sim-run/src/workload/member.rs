@@ -8,7 +8,9 @@ use seedlog::ids::{CallId, LeaderEpoch, Offset, TopicName};
 use seedlog::op::{ConsumedRecord, GroupMetadata, Op, Outcome, Position, Rebalance};
 use seedlog::rng::Rng;
 use seedlog::time::{Duration, Instant, earliest};
+use seedlog_sim_check::Tag;
 use seedlog_sim_cluster::cluster::Process;
+use seedlog_sim_cluster::scenario::group::PoisonAction;
 use seedlog_sim_cluster::scenario::{CommitMode, GroupWork, MemberDelivery, Scenario};
 use seedlog_sim_world::{ProcessId, Seed, World};
 
@@ -45,6 +47,8 @@ pub struct MemberClient {
     leaves_at: Option<Instant>,
     /// Whether a close was requested.
     closing: bool,
+    /// Whether the application has failed on a record, so that its process must crash.
+    has_failed: bool,
     rng: Rng,
     rare_calls: RareCalls,
     /// The highest offset read by topic and partition, across all incarnations.
@@ -122,6 +126,7 @@ impl MemberClient {
             metadata: outside(&work.id),
             leaves_at: None,
             closing: false,
+            has_failed: false,
             rng: seed.stream("member", u64::from(number), 0),
             rare_calls: RareCalls::new(scenario, seed, process),
             reached: scenario.topics.iter().map(reached).collect(),
@@ -235,6 +240,12 @@ impl MemberClient {
         matches!(self.stage, MemberStage::Closed)
     }
 
+    /// Returns whether the application has failed on a record, so that its process must crash.
+    #[must_use]
+    pub fn has_failed(&self) -> bool {
+        self.has_failed
+    }
+
     fn commit_and_close(&mut self, world: &mut World<Process>) {
         if let Some(call) = self.commit(world) {
             self.stage = MemberStage::Commit(call, After::Poll);
@@ -251,6 +262,7 @@ impl MemberClient {
         self.incarnation += 1;
         self.calls = 0;
         self.closing = false;
+        self.has_failed = false;
         self.stage = MemberStage::Out;
         self.is_fenced = false;
         self.commits.clear();
@@ -296,10 +308,8 @@ impl MemberClient {
         if !by_client {
             self.done.extend(pool.news());
         }
-        if !finished.is_empty() {
-            self.consumed += u64::try_from(finished.len()).expect("a length fits u64");
-            let group = Arc::clone(&self.work.id);
-            self.events.push(ClientEvent::Worked { group, records: finished.into() });
+        if !finished.is_empty() && !self.process_records(world.seed(), &finished.into()) {
+            return None;
         }
         let is_due = match self.work.commit {
             CommitMode::Auto => self.pace.1 <= now,
@@ -552,11 +562,34 @@ impl MemberClient {
         Some(until)
     }
 
+    /// Reports records as processed, up to one that crashes the application. Returns false if
+    /// there is such a record.
+    fn process_records(&mut self, seed: Seed, records: &Arc<[ConsumedRecord]>) -> bool {
+        let (share, action) = (self.work.poison, self.work.on_poison);
+        // The draw depends only on the record, so that every member fails on it.
+        let is_poison = |record: &ConsumedRecord| {
+            let tag = || Tag::of(record.key.as_ref(), record.value.as_ref()).mixed();
+            share.numerator > 0 && share.draw(&mut seed.stream("poison", tag().into(), 0))
+        };
+        let mut done = Arc::clone(records);
+        for (index, record) in records.iter().enumerate().filter(|(_, it)| is_poison(it)) {
+            let (consumer, record) = (self.number, Box::new(record.clone()));
+            self.events.push(ClientEvent::Poisoned { consumer, record, action });
+            if action == PoisonAction::Crash {
+                done = records[..index].into();
+                self.has_failed = true;
+                break;
+            }
+        }
+        self.consumed += u64::try_from(done.len()).expect("a length fits u64");
+        self.events.push(ClientEvent::Worked { group: Arc::clone(&self.work.id), records: done });
+        !self.has_failed
+    }
+
     fn worked(&mut self, world: &mut World<Process>, records: &Arc<[ConsumedRecord]>) {
-        self.consumed += u64::try_from(records.len()).expect("a length fits u64");
-        let (group, records) = (Arc::clone(&self.work.id), Arc::clone(records));
-        self.events.push(ClientEvent::Worked { group, records: Arc::clone(&records) });
-        let records = &*records;
+        if !self.process_records(world.seed(), records) {
+            return;
+        }
         let next = match (self.work.delivery, self.work.commit) {
             (MemberDelivery::AtMostOnce, _) => self.proceed(world),
             (MemberDelivery::AtLeastOnce, CommitMode::Auto) => self.proceed(world),
@@ -601,164 +634,4 @@ fn outside(group: &Arc<str>) -> GroupMetadata {
 }
 
 #[cfg(test)]
-mod tests {
-    use seedlog::time::Timestamp;
-
-    use super::*;
-    use seedlog_sim_cluster::cluster::{self, Cluster};
-    use seedlog_sim_cluster::scenario::script::Role;
-
-    /// Returns a started member in a world where only the test completes its calls.
-    fn member(commit: &str) -> (MemberClient, World<Process>) {
-        member_with(&format!("commit = {commit:?}"))
-    }
-
-    fn member_with(keys: &str) -> (MemberClient, World<Process>) {
-        let text = format!("# A member.\n[workload]\nconsumers = 1\n[group]\n{keys}\n");
-        let scenario = Scenario::parse("s.toml", &text, &[]).unwrap_or_else(|e| panic!("{e}"));
-        let (mut world, cluster): (_, Cluster) = cluster::build(&scenario, Seed(1));
-        let process = cluster.all(Role::Consumer).next().expect("there is one");
-        let work = scenario.group.as_ref().expect("the text has one");
-        let mut member = MemberClient::new(&scenario, work, Seed(1), 0, process);
-        member.started(&mut world);
-        (member, world)
-    }
-
-    /// Returns the call that the member is waiting for.
-    fn awaited(member: &MemberClient) -> (&'static str, CallId) {
-        match &member.stage {
-            MemberStage::Poll(call) => ("poll", *call),
-            MemberStage::Commit(call, _) => ("commit", *call),
-            MemberStage::Leave(call) => ("leave", *call),
-            MemberStage::Close(call) => ("close", *call),
-            stage @ (MemberStage::Out
-            | MemberStage::Work(..)
-            | MemberStage::Full
-            | MemberStage::Closed
-            | MemberStage::Backoff(_)) => {
-                panic!("{stage:?} waits for no call")
-            }
-        }
-    }
-
-    /// Completes the awaited call, and returns what the member waits for next.
-    fn complete(
-        member: &mut MemberClient,
-        world: &mut World<Process>,
-        outcome: Outcome,
-    ) -> &'static str {
-        let (_, call) = awaited(member);
-        member.returned(world, call, &outcome);
-        if member.is_closed() { "nothing" } else { awaited(member).0 }
-    }
-
-    fn records(offsets: &[i64]) -> Outcome {
-        let record = |offset: &i64| ConsumedRecord {
-            topic: "orders".into(),
-            partition: 0,
-            offset: Offset(*offset),
-            timestamp: Timestamp(0),
-            key: None,
-            value: None,
-            headers: Vec::new(),
-        };
-        Outcome::Polled(offsets.iter().map(record).collect())
-    }
-
-    #[test]
-    fn a_member_commits_processed_offsets_in_manual_modes() {
-        for (commit, then) in [("auto", "poll"), ("sync", "commit"), ("async", "poll")] {
-            let (mut member, mut world) = member(commit);
-            assert_eq!(complete(&mut member, &mut world, records(&[4, 5])), then, "{commit}");
-            assert_eq!(member.commits.len(), usize::from(commit != "auto"), "{commit}");
-            assert_eq!(member.consumed, 2);
-        }
-    }
-
-    #[test]
-    fn a_closing_member_processes_and_commits_its_last_poll() {
-        for (commit, way) in [
-            ("auto", &["close", "nothing"][..]),
-            ("sync", &["commit", "close", "nothing"]),
-            ("async", &["close", "nothing"]),
-            ("none", &["commit", "close", "nothing"]),
-        ] {
-            let (mut member, mut world) = member(commit);
-            member.close(&mut world);
-            assert_eq!(awaited(&member).0, "poll", "{commit}: the pending poll finishes first");
-            let mut outcome = records(&[4, 5]);
-            for next in way {
-                assert_eq!(complete(&mut member, &mut world, outcome), *next, "{commit}");
-                outcome = Outcome::Done;
-            }
-            assert_eq!(member.consumed, 2, "{commit}");
-            assert!(matches!(member.events.last(), Some(ClientEvent::Left { .. })), "{commit}");
-            member.gone();
-            member.started(&mut world);
-            assert_eq!(awaited(&member).0, "poll", "{commit}: the next incarnation polls");
-        }
-    }
-
-    #[test]
-    fn a_member_with_workers_polls_on_and_closes_once_they_are_done() {
-        let keys = "commit = \"async\"\nworkers = 2\nposition = \"taken\"\nwork = \"1h\"";
-        let (mut member, mut world) = member_with(keys);
-        assert_eq!(complete(&mut member, &mut world, records(&[4])), "poll");
-        let (commit, positions) = member.commits[0].clone();
-        assert_eq!(
-            (positions[0].offset, member.consumed),
-            (Offset(5), 0),
-            "nothing is processed yet"
-        );
-        let refused = Outcome::Failed(ErrorCode::RebalanceInProgress);
-        member.returned(&mut world, commit, &refused);
-        assert_eq!(member.positions()[0].offset, Offset(5), "the commit is retried");
-        member.close(&mut world);
-        let (_, poll) = awaited(&member);
-        let wake = member.returned(&mut world, poll, &records(&[]));
-        assert!(
-            matches!(member.stage, MemberStage::Full) && wake.is_none(),
-            "a timer is already set"
-        );
-        member.gone();
-        assert!(member.pool.is_some_and(|pool| pool.is_idle()), "a crash discards its work");
-    }
-
-    #[test]
-    fn revoked_partitions_are_committed_and_lost_ones_are_not() {
-        let part = || ("orders".into(), 0);
-        let (mut member, mut world) = member("none");
-        complete(&mut member, &mut world, records(&[4]));
-        assert_eq!(member.positions().len(), 1);
-        let lost = Rebalance::Lost(vec![part()]);
-        assert_eq!(complete(&mut member, &mut world, Outcome::Rebalanced(lost.into())), "poll");
-        assert_eq!(member.positions(), []);
-        member.work = Arc::new(GroupWork { commit: CommitMode::Async, ..(*member.work).clone() });
-        member.done.insert(part(), Offset(9));
-        let revoked = Rebalance::Revoked(vec![part()]);
-        let next = complete(&mut member, &mut world, Outcome::Rebalanced(revoked.into()));
-        assert_eq!(next, "commit");
-    }
-
-    #[test]
-    fn fencing_is_counted_once_per_membership() {
-        let table = [
-            (ErrorCode::IllegalGeneration, 1),
-            (ErrorCode::UnknownMemberId, 1),
-            (ErrorCode::StaleMemberEpoch, 1),
-            (ErrorCode::GroupIdNotFound, 0),
-            (ErrorCode::RebalanceInProgress, 0),
-            (ErrorCode::NotCoordinator, 0),
-        ];
-        for (error, fenced) in table {
-            let (mut member, mut world) = member("sync");
-            member.note_fencing(&Outcome::Failed(error));
-            member.note_fencing(&Outcome::Failed(error));
-            assert_eq!(member.fenced, fenced, "{error:?}");
-            let again = Rebalance::Assigned(vec![("orders".into(), 0)], outside(&"g".into()));
-            complete(&mut member, &mut world, Outcome::Rebalanced(again.into()));
-            member.note_fencing(&Outcome::Failed(error));
-            assert_eq!(member.fenced, fenced * 2, "{error:?}");
-        }
-    }
-}
+mod tests;

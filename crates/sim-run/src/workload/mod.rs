@@ -86,6 +86,8 @@ pub struct Workload {
     pub closing: Vec<ProcessId>,
     /// The processes that have completed a controlled shutdown.
     pub closed: Vec<ProcessId>,
+    /// The members whose applications have failed on a record.
+    pub crashing: Vec<ProcessId>,
     /// The timers that clients have requested.
     pub timers: Vec<(ProcessId, Instant)>,
 }
@@ -143,6 +145,7 @@ impl Workload {
             events: Vec::new(),
             closing: Vec::new(),
             closed: Vec::new(),
+            crashing: Vec::new(),
             timers: Vec::new(),
         }
     }
@@ -231,6 +234,9 @@ impl Workload {
         outcome: &Outcome,
     ) {
         let producer = &mut self.producers[index];
+        if producer.is_closed_by(call) && producer.is_stopping() {
+            return self.closed.push(process);
+        }
         if producer.is_closed_by(call) && !self.closing.contains(&process) {
             return self.closing.push(process);
         }
@@ -251,7 +257,12 @@ impl Workload {
         };
         self.count(outcome);
         // In a scripted scenario, the script restarts the client.
-        if next == Next::NewLife && self.automatic && !self.closing.contains(&process) {
+        let is_stopping = self.producers[index].is_stopping();
+        if next == Next::NewLife
+            && self.automatic
+            && !is_stopping
+            && !self.closing.contains(&process)
+        {
             self.closing.push(process);
         }
     }
@@ -290,6 +301,7 @@ impl Workload {
             self.closing.push(process);
         }
         self.timers.extend(timer.map(|at| (process, at)));
+        self.crashing.extend(member.has_failed().then_some(process));
         if member.is_closed() {
             self.closed.push(process);
         }
@@ -304,6 +316,7 @@ impl Workload {
             && world.is_up(process)
         {
             let timer = member.timer(world);
+            self.crashing.extend(member.has_failed().then_some(process));
             self.timers.extend(timer.map(|at| (process, at)));
             self.events.append(&mut member.events);
         }

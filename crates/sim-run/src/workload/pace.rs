@@ -48,7 +48,9 @@ impl Workload {
         if !is_sending && !client.is_busy() {
             return None;
         }
-        let is_free = client.pending() < settings.pending && world.is_up(client.process);
+        let is_free = client.pending() < settings.pending
+            && world.is_up(client.process)
+            && !client.is_stopping();
         let may_act = is_free && (wants_new || client.is_busy());
         Some(if may_act { client.due(wants_new && has_more) } else { Due::Nothing })
     }

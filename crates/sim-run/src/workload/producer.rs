@@ -40,6 +40,8 @@ pub struct ProducerClient {
     pace: Rng,
     rare_calls: RareCalls,
     is_closing: bool,
+    /// Whether a controlled shutdown has begun.
+    is_stopping: bool,
     pub totals: Totals,
     /// The transaction state, if the producer is transactional.
     pub transactor: Option<Transactor>,
@@ -97,6 +99,7 @@ impl ProducerClient {
             pace: seed.stream("producer pace", u64::from(number), 0),
             rare_calls: RareCalls::new(scenario, seed, process),
             is_closing: false,
+            is_stopping: false,
             totals: Totals::default(),
             transactor: Transactor::new(scenario, seed, number),
         }
@@ -175,6 +178,21 @@ impl ProducerClient {
         record
     }
 
+    /// Begins a controlled shutdown: stops sending and closes the client, which flushes it.
+    pub fn close(&mut self, world: &mut World<Process>) {
+        self.is_stopping = true;
+        if !std::mem::replace(&mut self.is_closing, true) {
+            let call = CallId(u64::from(self.incarnation) * CALLS_PER_INCARNATION + CLOSE);
+            world.call(self.process, call, Arc::new(Op::Close));
+        }
+    }
+
+    /// Returns whether a controlled shutdown has begun.
+    #[must_use]
+    pub fn is_stopping(&self) -> bool {
+        self.is_stopping
+    }
+
     /// Returns whether this is the call with which the application closed the client.
     #[must_use]
     pub fn is_closed_by(&self, call: CallId) -> bool {
@@ -222,7 +240,7 @@ impl ProducerClient {
     /// Returns whether the producer can start a new send or transaction now.
     #[must_use]
     pub fn is_free(&self) -> bool {
-        self.transactor.as_ref().is_none_or(Transactor::is_idle)
+        !self.is_stopping && self.transactor.as_ref().is_none_or(Transactor::is_idle)
     }
 
     /// Returns the ID of a transactional call in this incarnation.
@@ -241,10 +259,17 @@ impl ProducerClient {
         self.transactor_gone(events);
         let lost = self.pending();
         self.totals.unknown += lost;
-        self.pending.clear();
+        let (source, is_plain) = (self.source(), self.transactor.is_none());
+        let pending = self.pending.drain(..).filter(|_| is_plain);
+        events.extend(pending.map(|Pending { number, topic, since }| ClientEvent::Abandoned {
+            record: RecordId { source, number },
+            topic,
+            since,
+        }));
         self.incarnation += 1;
         self.sent = 0;
         self.is_closing = false;
+        self.is_stopping = false;
         lost
     }
 

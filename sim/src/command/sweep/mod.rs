@@ -127,6 +127,9 @@ fn delivery_report(reports: &[Report]) -> String {
             | ClaimKind::Skipped
             | ClaimKind::Repeated
             | ClaimKind::Doubled
+            | ClaimKind::Unflushed
+            | ClaimKind::Aborted
+            | ClaimKind::Misordered
             | ClaimKind::Reordered => counted(total, "record"),
         };
         let runs = counted(runs.iter().map(|_| 1).sum(), "run");

@@ -50,6 +50,15 @@ pub fn describe_event(event: &ClientEvent) -> (Option<ProcessName>, Vec<Descript
                 About::Group(group.to_string()).describe(Weight::Routine, moved(change));
             (reader(*consumer), vec![described])
         }
+        ClientEvent::Abandoned { record, .. } => {
+            let what = format!("exits while the send of {record} is pending");
+            (producer(record.source), vec![About::Everything.describe(Weight::Minor, what)])
+        }
+        ClientEvent::Poisoned { consumer, record, .. } => {
+            let part = format!("{}-{}", record.topic, record.partition);
+            let what = format!("fails to process {part} offset {}", record.offset);
+            (reader(*consumer), vec![About::Records(part).describe(Weight::Anomaly, what)])
+        }
         ClientEvent::Fed(_)
         | ClientEvent::Offsets(..)
         | ClientEvent::Ending(..)

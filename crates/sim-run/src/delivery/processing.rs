@@ -1,0 +1,295 @@
+//! Tracks which records a reader has processed and in which order, and reports those that were
+//! aborted or out of order.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::hash::BuildHasher as _;
+
+use indexmap::IndexMap;
+use rustc_hash::FxBuildHasher;
+use seedlog::config::{IsolationLevel, Partitioner};
+use seedlog::ids::{Offset, TopicName};
+use seedlog::op::ConsumedRecord;
+use seedlog::time::{Instant, Timestamp};
+use seedlog_sim_check::{RecordId, Tag, TransactionOutcome};
+use seedlog_sim_cluster::scenario::claims::ClaimKind;
+
+use super::end::Logs;
+use super::reason::Change;
+use super::records::retried;
+use super::{DeliveryReport, EndOfRun, Reason, Statement, TopicPartition, counted, length};
+
+/// The records that a reader has processed in one partition.
+#[derive(Clone, Debug, Default)]
+pub struct Processed {
+    /// The offset of the first entry of `marks`.
+    first: i64,
+    /// A hash of the record processed at each offset, or 0 if none was.
+    marks: VecDeque<u32>,
+}
+
+/// Marks an offset as processed when the record is unknown, because applications report only
+/// offsets.
+const SOME: u32 = 1;
+
+fn mark_of(tag: Tag) -> u32 {
+    tag.mixed().max(SOME + 1)
+}
+
+impl Processed {
+    fn get(&self, offset: Offset) -> u32 {
+        let index = usize::try_from(offset.0 - self.first).ok();
+        index.and_then(|index| self.marks.get(index)).copied().unwrap_or(0)
+    }
+
+    /// Returns whether this exact record was processed at this offset.
+    pub fn has(&self, offset: Offset, tag: Tag) -> bool {
+        [SOME, mark_of(tag)].contains(&self.get(offset))
+    }
+
+    /// Returns whether any record was processed at this offset.
+    pub fn has_some(&self, offset: Offset) -> bool {
+        self.get(offset) != 0
+    }
+
+    /// Marks a record as processed. Returns true if it had been processed before.
+    pub fn mark(&mut self, offset: Offset, tag: Option<Tag>) -> bool {
+        if self.marks.is_empty() {
+            self.first = offset.0;
+        }
+        while offset.0 < self.first {
+            self.marks.push_front(0);
+            self.first -= 1;
+        }
+        let index =
+            usize::try_from(offset.0 - self.first).expect("the offset is not below the first");
+        if self.marks.len() <= index {
+            self.marks.resize(index + 1, 0);
+        }
+        let mark = tag.map_or(SOME, mark_of);
+        std::mem::replace(&mut self.marks[index], mark) == mark
+    }
+
+    pub fn forget(&mut self, below: Offset) {
+        while self.first < below.0 && self.marks.pop_front().is_some() {
+            self.first += 1;
+        }
+    }
+}
+
+/// Where a record was, relative to the later record of its key that was processed before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Disorder {
+    /// Before it in the same partition, so the reader changed the order.
+    Reader,
+    /// In another partition.
+    Partitions,
+    /// After it in the same partition, so the log has the wrong order.
+    Log,
+}
+
+/// The position of a processed record.
+#[derive(Clone, Copy, Debug)]
+struct Position {
+    id: Option<RecordId>,
+    timestamp: Timestamp,
+    partition: i32,
+    offset: Offset,
+}
+
+/// The order in which a reader processes the records of each key.
+#[derive(Clone, Debug, Default)]
+pub struct KeyOrder {
+    /// The latest record of each topic and key, by a hash of both.
+    latest: IndexMap<u64, Position, FxBuildHasher>,
+    /// The number of records that were out of order, with the time and position of the first.
+    found: BTreeMap<(TopicName, Disorder), (u64, Instant, Position)>,
+}
+
+/// The maximum number of keys that are tracked at once, to bound memory use.
+const KEYS: usize = 1 << 18;
+
+impl KeyOrder {
+    /// Returns whether a record with a key was processed.
+    pub fn has_keys(&self) -> bool {
+        !self.latest.is_empty()
+    }
+
+    /// Records that a record was processed for the first time.
+    pub fn processed(&mut self, record: &ConsumedRecord, now: Instant) {
+        let Some(key) = &record.key else { return };
+        let ConsumedRecord { timestamp, partition, offset, .. } = *record;
+        let id = record.value.as_deref().and_then(RecordId::of);
+        let this = Position { id, timestamp, partition, offset };
+        if self.latest.len() == KEYS {
+            self.latest.clear();
+        }
+        let latest =
+            self.latest.entry(FxBuildHasher.hash_one((&record.topic, key))).or_insert(this);
+        let disorder = match partition == latest.partition {
+            true if offset < latest.offset => Disorder::Reader,
+            true => Disorder::Log,
+            false => Disorder::Partitions,
+        };
+        let is_older = match (id.zip(latest.id), disorder) {
+            // Kafka defines no order between the sends of two incarnations of a producer.
+            (Some((id, later)), Disorder::Log) => id.source == later.source && id < later,
+            (Some((id, later)), _) => id < later,
+            (None, Disorder::Partitions) => timestamp < latest.timestamp,
+            (None, _) => disorder == Disorder::Reader,
+        };
+        if is_older {
+            self.found.entry((record.topic.clone(), disorder)).or_insert((0, now, this)).0 += 1;
+        } else {
+            *latest = this;
+        }
+    }
+}
+
+/// A group, or a consumer without a group.
+pub(super) struct Reader<'a> {
+    /// `group g` or `k1`.
+    pub name: String,
+    pub group: Option<&'a str>,
+    pub order: &'a KeyOrder,
+    pub parts: Vec<(&'a TopicPartition, &'a Processed)>,
+    /// Whether it has received any record.
+    pub has_read: bool,
+}
+
+impl Reader<'_> {
+    pub fn reads_uncommitted(&self, end: &EndOfRun<'_>) -> bool {
+        let consumer = end.consumer_of(self.group.unwrap_or_default());
+        consumer.isolation_level == IsolationLevel::ReadUncommitted
+    }
+
+    fn scoped(&self, topic: &TopicName, statement: Statement) -> Statement {
+        Statement { topic: Some(topic.to_string()), group: self.group.map(Into::into), ..statement }
+    }
+}
+
+impl DeliveryReport {
+    pub(super) fn readers(&self) -> impl Iterator<Item = Reader<'_>> {
+        let groups = self.groups.iter().map(|(name, group)| Reader {
+            name: format!("group {name}"),
+            group: Some(name),
+            order: &group.order,
+            parts: group.parts.iter().map(|(place, reader)| (place, &reader.done)).collect(),
+            has_read: group.progressed.is_some(),
+        });
+        groups.chain(self.standalone.iter().map(|consumer| Reader {
+            name: consumer.name.to_string(),
+            group: None,
+            order: &consumer.order,
+            parts: consumer.read.iter().collect(),
+            has_read: consumer.progressed.is_some(),
+        }))
+    }
+
+    /// Reports records of aborted transactions that were processed.
+    pub(super) fn aborted(&self, end: &EndOfRun<'_>, logs: &Logs) -> Vec<Statement> {
+        let mut statements = Vec::new();
+        for reader in self.readers().filter(|reader| reader.reads_uncommitted(end)) {
+            let mut topics: BTreeMap<&TopicName, u64> = BTreeMap::new();
+            for (place, done) in &reader.parts {
+                let records = logs.get(*place).into_iter().flat_map(|log| log.records());
+                let aborted = records.filter(|(offset, tag, fate)| {
+                    *fate == TransactionOutcome::Aborted && done.has(*offset, *tag)
+                });
+                *topics.entry(&place.0).or_default() += length(aborted.count());
+            }
+            for (topic, count) in topics.into_iter().filter(|(_, count)| *count > 0) {
+                let key = end.member_key(reader.group.unwrap_or_default(), "isolation.level");
+                let cost = "consumers wait for open transactions";
+                let why = "with isolation.level=read_uncommitted, consumers also receive the \
+                           records of aborted transactions";
+                let records = counted(count, "aborted record");
+                let what = format!("{} processed {records} of {topic}", reader.name);
+                let statement = Reason::new("read-uncommitted", why)
+                    .fix(Change::when(true, format!("{key}=read_committed"), cost))
+                    .statement(ClaimKind::Aborted, count, what);
+                statements.push(reader.scoped(topic, statement));
+            }
+        }
+        statements
+    }
+
+    /// Reports records that were processed after a later record with the same key.
+    pub(super) fn misordered(&self, end: &EndOfRun<'_>) -> Vec<Statement> {
+        let mut statements = Vec::new();
+        for reader in self.readers() {
+            for ((topic, disorder), (count, at, first)) in &reader.order.found {
+                let reason = match disorder {
+                    Disorder::Reader => concurrent(end, reader.group.unwrap_or_default()),
+                    Disorder::Partitions => moved(end, topic),
+                    Disorder::Log if end.scenario.workload.topics.contains(topic) => {
+                        retried(end, ClaimKind::Reordered, false)
+                    }
+                    Disorder::Log => Reason::new(
+                        "application-output",
+                        "the application that writes the topic wrote them again or out of order",
+                    ),
+                };
+                let Position { partition, offset, .. } = first;
+                let what = format!(
+                    "{} processed {} of {topic} after a later record with the same key",
+                    reader.name,
+                    counted(*count, "record")
+                );
+                let statement = reason
+                    .reworded(|why| {
+                        format!("{why}; the first is {topic}-{partition} offset {offset}")
+                    })
+                    .statement(ClaimKind::Misordered, *count, what);
+                statements.push(reader.scoped(topic, Statement { at: Some(*at), ..statement }));
+            }
+        }
+        statements
+    }
+}
+
+/// Explains why a group processed the records of one partition out of order.
+fn concurrent(end: &EndOfRun<'_>, group: &str) -> Reason {
+    if let Some((index, _)) = end.app_of(group).filter(|(_, app)| !app.config.ordered) {
+        let why = "with ordered=false, records with the same key are processed concurrently";
+        let ordered = Change::when(true, format!("app.{index}.ordered=true"), "lower throughput");
+        return Reason::new("concurrent-workers", why).fix(ordered);
+    }
+    match end.work_of(group).and_then(|work| work.workers).filter(|it| it.count > 1) {
+        Some(workers) => {
+            let why = format!("{} workers take records regardless of their keys", workers.count);
+            Reason::new("concurrent-workers", why)
+                .advise("give all records of a key to the same worker")
+                .fix_as("use one worker", Change::when(true, "group.workers=1", "lower throughput"))
+        }
+        None => {
+            let why = "the partition was read again from an earlier offset, or its previous owner \
+                       was still processing";
+            Reason::new("owner-changed", why).advise("ignore records older than the stored state")
+        }
+    }
+}
+
+/// Explains why the records of one key were in different partitions.
+fn moved(end: &EndOfRun<'_>, topic: &TopicName) -> Reason {
+    let now = length(end.view.partitions_of(topic).len());
+    let mut declared = end.scenario.topics.iter().enumerate();
+    let grown = declared.find(|(_, it)| it.name == *topic && u64::from(it.partitions) < now);
+    let Some((index, declared)) = grown else {
+        let is_other = end.scenario.producer.partitioner != Partitioner::Murmur2;
+        let by_key = Change::when(is_other, "producer.partitioner=murmur2", "");
+        return Reason::new("partitioner", "the producer does not choose the partition by key")
+            .advise_with("partition by key", by_key);
+    };
+    let why = format!(
+        "the topic grew from {} to {now} partitions, so keys moved to other partitions while \
+         their earlier records were still unread",
+        declared.partitions
+    );
+    let set = format!("topics.{index}.partitions={now}");
+    Reason::new("partitions-added", why)
+        .advise("stop the producers and let consumers catch up before adding partitions")
+        .fix_as(
+            &format!("create the topic with {now} partitions"),
+            Change::when(declared.assignments.is_empty(), set, ""),
+        )
+}

@@ -1,0 +1,160 @@
+//! Finds claims that a run cannot judge, because it did not observe what they count.
+
+use seedlog::config::AcksSetting;
+use seedlog::ids::TopicName;
+use seedlog_sim_cluster::scenario::claims::{Claim, ClaimKind, Scope};
+
+use super::end::Logs;
+use super::processing::Reader;
+use super::{DeliveryReport, EndOfRun};
+
+impl DeliveryReport {
+    /// Describes the first claim that cannot be judged, and why.
+    pub(super) fn unjudged(&self, end: &EndOfRun<'_>, logs: &Logs) -> Option<String> {
+        let scenario = end.scenario;
+        let work = scenario.group.as_ref().filter(|work| work.poison.numerator > 0);
+        let group = work.and_then(|work| self.groups.get(&work.id));
+        if !scenario.swarm && group.is_some_and(|group| !group.has_met_poison) {
+            return Some("group.poison is set, but no member received such a record".into());
+        }
+        scenario.claims.iter().find_map(|claim| {
+            // Each seed of a swarm draws its own faults, and some of them prevent any progress.
+            let of_run = || self.unobserved(end, logs, claim).filter(|_| !scenario.swarm);
+            let why = self.without_clients(end, claim).map(Into::into).or_else(of_run)?;
+            Some(format!("the claim {claim} cannot be judged: {why}"))
+        })
+    }
+
+    /// Names the clients that a claim needs and the scenario lacks.
+    fn without_clients(&self, end: &EndOfRun<'_>, claim: &Claim) -> Option<&'static str> {
+        match claim.harm {
+            ClaimKind::Skipped
+            | ClaimKind::Repeated
+            | ClaimKind::Aborted
+            | ClaimKind::Misordered => {
+                let why = "the scenario has no consumer or application; raise workload.consumers";
+                self.readers().next().is_none().then_some(why)
+            }
+            ClaimKind::Failed | ClaimKind::Unflushed => {
+                let why = "it counts only producers without transactions, and there is none";
+                self.plain_producers(end).next().is_none().then_some(why)
+            }
+            ClaimKind::Reordered => {
+                let why = "it counts only the records of producers; raise workload.producers";
+                self.producers.is_empty().then_some(why)
+            }
+            ClaimKind::Lost | ClaimKind::Doubled | ClaimKind::Fenced | ClaimKind::Blocked => None,
+        }
+    }
+
+    /// Describes what the run failed to observe for a claim.
+    fn unobserved(&self, end: &EndOfRun<'_>, logs: &Logs, claim: &Claim) -> Option<String> {
+        let covers = |topic: &TopicName| match &claim.whose {
+            Scope::Topic(name) => **topic == **name,
+            Scope::Everybodys | Scope::Group(_) => true,
+        };
+        let unwritten = || {
+            let mut parts = self.written.parts.keys();
+            (!parts.any(|(topic, _)| covers(topic))).then(|| match &claim.whose {
+                Scope::Topic(name) => format!("no send of a producer or feed to {name} succeeded"),
+                Scope::Everybodys | Scope::Group(_) => "no send succeeded".into(),
+            })
+        };
+        let readers = || {
+            self.readers().filter(|reader| match &claim.whose {
+                Scope::Group(name) => reader.group == Some(name),
+                Scope::Everybodys | Scope::Topic(_) => true,
+            })
+        };
+        let unread = || {
+            let idle = readers().next().filter(|_| !readers().any(|it| it.has_read))?;
+            Some(format!("{} received no record", idle.name))
+        };
+        let has_sent = !self.written.senders.is_empty() || !self.written.abandoned.is_empty();
+        let unsent = || (!has_sent && end.waiting.is_empty()).then(|| "nothing was sent".into());
+        match claim.harm {
+            ClaimKind::Lost => unwritten().or_else(|| self.uninspected(end, logs, &covers)),
+            ClaimKind::Doubled | ClaimKind::Reordered => {
+                unwritten().or_else(|| self.suspended(end, &covers))
+            }
+            ClaimKind::Failed | ClaimKind::Unflushed => unsent(),
+            ClaimKind::Skipped => {
+                unread().or_else(|| readers().find_map(|it| self.at_risk(end, &it)))
+            }
+            ClaimKind::Repeated => unread(),
+            ClaimKind::Aborted => unread()
+                .or_else(|| self.suspended(end, &covers))
+                .or_else(|| readers().find_map(|reader| self.incomplete(end, logs, &reader))),
+            ClaimKind::Misordered => unread().or_else(|| {
+                let why = "no processed record had a key; raise workload.keys";
+                (!readers().any(|reader| reader.order.has_keys())).then(|| why.into())
+            }),
+            ClaimKind::Blocked if matches!(claim.whose, Scope::Group(_)) => unread(),
+            ClaimKind::Blocked => unsent(),
+            ClaimKind::Fenced => None,
+        }
+    }
+
+    /// Describes a partition in which lost records cannot be told from others.
+    fn uninspected(
+        &self,
+        end: &EndOfRun<'_>,
+        logs: &Logs,
+        covers: &dyn Fn(&TopicName) -> bool,
+    ) -> Option<String> {
+        let mut parts = self.written.parts.iter().filter(|((topic, _), _)| covers(topic));
+        parts.find_map(|(place, part)| {
+            let (log, (topic, partition)) = (logs.get(place)?, place);
+            let replicas = (end.replicas)(self.id(place)?);
+            if !replicas.is_empty() && !replicas.iter().any(|who| end.view.world.is_up(*who)) {
+                return Some(format!(
+                    "no replica of {topic}-{partition} was running at the end; start one before \
+                     the run ends"
+                ));
+            }
+            let is_blind =
+                end.scenario.producer.acks == AcksSetting::None && !part.blind.is_empty();
+            (is_blind && !log.is_whole).then(|| {
+                format!(
+                    "with acks=0, records that never reached {topic}-{partition} cannot be told \
+                     from those that were deleted or compacted"
+                )
+            })
+        })
+    }
+
+    /// Describes a known Kafka issue after which a partition was no longer checked.
+    fn suspended(&self, end: &EndOfRun<'_>, covers: &dyn Fn(&TopicName) -> bool) -> Option<String> {
+        let (issue, _) = end.checkers.holes().next()?;
+        let mut places = self.written.parts.keys().filter(|(topic, _)| covers(topic));
+        let (topic, partition) = places
+            .find(|place| self.id(place).is_some_and(|id| end.checkers.has_lost_records(id)))?;
+        let issue = issue.name();
+        Some(format!("{topic}-{partition} was not checked after the known Kafka issue {issue}"))
+    }
+
+    /// Describes a group whose backlog retention may delete before the group reads it.
+    fn at_risk(&self, end: &EndOfRun<'_>, reader: &Reader<'_>) -> Option<String> {
+        let lag = self.lag(self.groups.get(reader.group?)?, end.now)?;
+        let config = end.config(lag.topic);
+        let expires = config.retention.is_some_and(|time| time < lag.age * 2);
+        (expires || config.retention_bytes.is_some()).then(|| {
+            format!(
+                "{} was still behind at the end, and retention may delete the records of {} \
+                 before it reads them; raise phases.liveness",
+                reader.name, lag.topic
+            )
+        })
+    }
+
+    /// Describes a partition whose aborted records may have been processed and then removed.
+    fn incomplete(&self, end: &EndOfRun<'_>, logs: &Logs, reader: &Reader<'_>) -> Option<String> {
+        let may_have_read = reader.reads_uncommitted(end) && end.view.coordinators.aborted > 0;
+        let mut places = reader.parts.iter().map(|(place, _)| *place).filter(|_| may_have_read);
+        let (topic, partition) = places.find(|place| {
+            let has_lost = self.id(place).is_some_and(|id| end.checkers.has_lost_records(id));
+            has_lost || logs.get(*place).is_some_and(|log| !log.is_whole)
+        })?;
+        Some(format!("{topic}-{partition} no longer has all records that {} read", reader.name))
+    }
+}

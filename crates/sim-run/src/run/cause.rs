@@ -1,0 +1,91 @@
+//! Finds the cause of a violation that is not a claim.
+
+use seedlog::defect::Defect;
+use seedlog_sim_check::{Check, rule};
+use seedlog_sim_cluster::scenario::Scenario;
+use seedlog_sim_cluster::scenario::claims::ClaimKind;
+use seedlog_sim_world::Fault;
+
+use super::{Finding, Report};
+use crate::delivery::{Reason, Statement};
+
+/// Returns whether a finding says that clients did not finish their work.
+pub(super) fn is_about_progress(finding: &Finding) -> bool {
+    ["L0", Check::Unseen.code(), Check::NoHangingTransaction.code()].contains(&&*finding.code)
+}
+
+/// Explains a finding. `group_stall` is why the scenario's group cannot make progress, if known.
+pub(super) fn of_invariant(
+    scenario: &Scenario,
+    report: &Report,
+    finding: &Finding,
+    group_stall: Option<&Reason>,
+) -> Reason {
+    let defects: Vec<&Defect> =
+        Defect::ALL.iter().filter(|it| scenario.defects.has(**it)).collect();
+    if let [defect] = defects[..] {
+        let (id, rule) = (defect.id(), rule(*defect));
+        let why = format!("the scenario turns on the bug {id}, which breaks this rule: {rule}");
+        return Reason::new("defect", why);
+    }
+    if !defects.is_empty() {
+        let ids: Vec<&str> = defects.iter().map(|defect| defect.id()).collect();
+        return Reason::new("defect", format!("the scenario turns on the bugs {}", ids.join(", ")));
+    }
+    if let Some((issue, _)) = report.holes.first().filter(|_| !scenario.violates.is_empty()) {
+        return Reason::new(
+            "known-issue",
+            format!("Apache Kafka has this issue: {}", issue.steps()),
+        );
+    }
+    if finding.code == "S1" {
+        let why = "the cluster was not in the state that the script asserts";
+        return Reason::new("assertion", why);
+    }
+    if is_about_progress(finding) {
+        return group_stall.cloned().unwrap_or_else(|| no_progress(scenario, report));
+    }
+    if finding.is_of_applications() || finding.code == Check::StaleRead.code() {
+        let harms = [ClaimKind::Repeated, ClaimKind::Skipped, ClaimKind::Aborted];
+        return match worst(report, &harms) {
+            Some(statement) => after(statement, "the application does not tolerate that"),
+            None => Reason::new(
+                "application",
+                "Kafka kept its guarantees, so the error is in the application's logic",
+            ),
+        };
+    }
+    if report.count(&format!("fault.{}", Fault::Duplicate.name())) > 0 {
+        let why = "the network delivered messages twice (network.duplicate, which TCP never \
+                   does), and some guarantees rely on the order of a connection";
+        return Reason::new("network-duplicate", why);
+    }
+    let check = Check::ALL.iter().find(|check| check.code() == finding.code);
+    let why = format!(
+        "no setting or fault of the scenario allows Kafka to break its guarantee of {}, so this \
+         is a bug in seedlog or in the check, not in your configuration",
+        check.map_or("correctness", |check| check.group())
+    );
+    Reason::new("seedlog-bug", why)
+}
+
+fn no_progress(scenario: &Scenario, report: &Report) -> Reason {
+    match worst(report, &[ClaimKind::Blocked]) {
+        Some(statement) => after(statement, "clients did not finish in time:"),
+        None if scenario.phases.liveness < scenario.recovery_time() => Reason::new(
+            "short-liveness",
+            "phases.liveness is shorter than the timeouts that recovery may have to wait for",
+        ),
+        None => Reason::new("unfinished", "work was still unfinished after all faults had ended"),
+    }
+}
+
+fn worst<'a>(report: &'a Report, harms: &[ClaimKind]) -> Option<&'a Statement> {
+    let statements = report.account.iter().filter(|statement| harms.contains(&statement.harm));
+    statements.max_by_key(|statement| statement.count)
+}
+
+/// Returns the cause of a statement, as a sentence that begins with `start`.
+fn after(statement: &Statement, start: &str) -> Reason {
+    Reason::from(statement).reworded(|why| format!("{start} {}: {why}", statement.what))
+}
