@@ -2,10 +2,11 @@
 
 use std::path::PathBuf;
 
-use clap::builder::NonEmptyStringValueParser;
+use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use seedlog::time::Duration;
 
+use crate::scenario::Client;
 use crate::value::parse_duration;
 
 /// Run a simulated Kafka-compatible cluster under faults, and check what happens to your records.
@@ -22,11 +23,28 @@ pub struct Cli {
     pub command: Command,
 }
 
-const GETTING_STARTED: &str =
-    "Start with `sim run consumer-crash`. `sim new` lists the other built-in scenarios.";
+const GETTING_STARTED: &str = "Start with `sim check FILE...` on your Kafka configuration files, \
+    or with `sim run consumer-crash`. `sim new` lists the other built-in scenarios.";
 
 #[derive(Subcommand, Debug)]
 pub enum Command {
+    /// Test your Kafka configuration files against everyday failures.
+    ///
+    /// Builds the matching cluster and clients, and injects each failure at the worst moment: broker
+    /// crash, power loss, zone outage, rolling restart, slow network, consumer crash, deployment,
+    /// slow consumer, and added partitions. Prints the loss, duplicates, reordering and longest
+    /// stall for each, the cause, and a verified fix for your files.
+    ///
+    /// Reads Java .properties (producer, consumer, Streams, server.properties), librdkafka and kcat
+    /// configuration, Spring Boot application.yaml and .properties, Strimzi Kafka and KafkaTopic
+    /// YAML, and the output of `kafka-topics --describe` and `kafka-configs --describe`. Passwords
+    /// are never printed or saved.
+    ///
+    /// Exits with 0 unless a `--claim` is violated (1) or undecided (3), or a file is invalid (2).
+    #[command(after_help = "Examples:\n  \
+        sim check producer.properties consumer.properties topics.txt\n  \
+        sim check application.yaml --profile prod --claim lost=0,skipped=0 --junit check.xml")]
+    Check(CheckArgs),
     /// Run a scenario with one seed.
     ///
     /// Prints the verdict, what happened to the records, the injected faults and the checked
@@ -412,6 +430,54 @@ pub struct ExplainArgs {
     /// The time limit for shrinking, such as `60s` or `5m`.
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = duration)]
     pub budget: Duration,
+    /// The number of threads [default: one per core].
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
+    pub jobs: Option<u16>,
+}
+
+#[derive(Args, Debug)]
+pub struct CheckArgs {
+    /// The configuration files, or `-` for standard input. A later file overrides an earlier one.
+    #[arg(required = true, value_name = "FILE")]
+    pub files: Vec<PathBuf>,
+    /// Fail if a bound is exceeded, such as `lost=0`, `skipped=0`, `duplicated=0` or `blocked=60s`.
+    ///
+    /// `lost` counts records that the brokers lose, and `skipped` those that consumers never
+    /// process. `sim script` lists all claims.
+    #[arg(long, value_name = "CLAIM=BOUND", value_delimiter = ',')]
+    pub claim: Vec<String>,
+    /// Activate Spring profiles.
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    pub profile: Vec<String>,
+    /// Set the value of a `${NAME}` placeholder. Environment variables are not read.
+    #[arg(long, value_name = "NAME=VALUE")]
+    pub var: Vec<String>,
+    /// The client library [default: librdkafka if a file has its settings, otherwise java].
+    #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(Client::NAMES))]
+    pub client: Option<String>,
+    /// Check only these topics [default: one topic for each distinct configuration].
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    pub topic: Vec<String>,
+    /// The time that a slow consumer needs for one record.
+    #[arg(long, value_name = "TIME", default_value = "200ms", value_parser = duration)]
+    pub processing_time: Duration,
+    /// The number of seeds for each failure. Fixes are verified with at least twice as many.
+    #[arg(long, value_name = "N", default_value_t = 4)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=10_000))]
+    pub seeds: u64,
+    /// Print the report as one JSON object.
+    #[arg(long)]
+    pub json: bool,
+    /// Write a JUnit XML report.
+    #[arg(long, value_name = "FILE")]
+    pub junit: Option<PathBuf>,
+    /// Write the report as a self-contained HTML page.
+    #[arg(long, value_name = "FILE")]
+    pub html: Option<PathBuf>,
+    /// Save the scenario of each failure in a directory. If the path ends in `.toml`, save only the
+    /// scenario of the first finding.
+    #[arg(long, value_name = "PATH")]
+    pub write: Option<PathBuf>,
     /// The number of threads [default: one per core].
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,

@@ -6,7 +6,6 @@ use std::io::Write as _;
 use std::path::Path;
 use std::sync::Arc;
 
-use seedlog::config::known;
 pub use seedlog_sim_run::execute::*;
 
 use super::cli::{RunArgs, RunSelector};
@@ -40,7 +39,7 @@ pub fn load_file(
     Ok((scenario, seed))
 }
 
-/// Loads scenarios with overrides. Warns once about each setting that has no effect.
+/// Loads scenarios with overrides. Prints each setting that is not applied as given, once.
 ///
 /// # Errors
 /// Returns a one-line message for the user.
@@ -48,20 +47,18 @@ pub fn load_all(paths: &[impl AsRef<Path>], set: &[String]) -> Result<Vec<Arc<Sc
     let load = |path: &dyn AsRef<Path>| Scenario::load(path.as_ref(), set).map(Arc::new);
     let scenarios = paths.iter().map(|path| load(path)).collect::<Result<Vec<_>, _>>();
     let scenarios = scenarios.map_err(|error| error.to_string())?;
-    let names: BTreeSet<&str> = scenarios.iter().flat_map(|it| without_effect(it)).collect();
-    for name in names {
-        eprintln!("sim: {name} is accepted but has no effect in seedlog");
+    let mut printed = BTreeSet::new();
+    for warning in scenarios.iter().flat_map(|it| &it.notes.warnings) {
+        if printed.insert((&warning.key, &warning.what)) {
+            eprintln!("sim: warning: {warning}");
+        }
+    }
+    let irrelevant = scenarios.iter().flat_map(|it| it.notes.irrelevant.iter().map(String::as_str));
+    let irrelevant: Vec<&str> = irrelevant.collect::<BTreeSet<_>>().into_iter().collect();
+    if !irrelevant.is_empty() {
+        eprintln!("sim: accepted, with no effect on delivery: {}", irrelevant.join(", "));
     }
     Ok(scenarios)
-}
-
-/// Returns the Kafka settings of the scenario that seedlog accepts but ignores.
-fn without_effect(scenario: &Scenario) -> BTreeSet<&str> {
-    let servers = [&scenario.broker.others, &scenario.controller.others];
-    let servers = servers.into_iter().flat_map(|others| others.keys().copied());
-    let topics = scenario.topics.iter().flat_map(|topic| &topic.config);
-    let topics = topics.map(|(name, _)| &**name).filter(|name| !known::topic_applies(name));
-    servers.filter(|name| !known::broker_applies(name)).chain(topics).collect()
 }
 
 /// Reads a text file.

@@ -2,12 +2,14 @@
 
 mod bench;
 mod budget;
+mod check;
 mod cli;
 mod crashes;
 mod diff;
 mod execute;
 mod explain;
 mod fork;
+mod junit;
 mod new;
 mod node;
 mod parallel;
@@ -68,6 +70,7 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> Result<u8, String> {
         }
     };
     match cli.command {
+        Command::Check(args) => check::command(&args),
         Command::Run(args) => execute::command(&args),
         Command::New(args) => new::command(&args),
         Command::Sweep(args) => sweep::command(&args),

@@ -8,6 +8,7 @@ use seedlog::ids::TopicName;
 use seedlog::time::Duration;
 use seedlog_sim_world::value::{Ratio, Span};
 
+use super::catalog::{Resolved, Section};
 use super::read::{Table, suggestion};
 use super::text::{Error, Location};
 use super::topics::Topic;
@@ -340,6 +341,13 @@ fn set(
         app.own.insert(key.into(), value.into());
         return Ok(());
     }
+    let resolve = |section: Section| section.resolve(None, key, value);
+    let resolved = resolve(Section::Consumer).or_else(|| resolve(Section::Producer));
+    let (key, value) = match &resolved {
+        Some(Resolved { setting: Some((key, value)), warning: None }) => (*key, value.as_str()),
+        Some(Resolved { setting: None, warning: None }) => return Ok(()),
+        Some(Resolved { warning: Some(_), .. }) | None => (key, value),
+    };
     let (hosts, consumes, produces) = (
         AppConfig::NAMES.contains(&key),
         ConsumerConfig::NAMES.contains(&key),

@@ -9,6 +9,8 @@
 use seedlog::config::{ConsumerConfig, ProducerConfig};
 
 use super::named::named;
+use super::read::{Table, one_of};
+use super::text::{Error, Kind};
 
 named!(
     /// The client library whose defaults a scenario uses.
@@ -39,6 +41,28 @@ named!(
         Done,
     }
 );
+
+/// The client libraries of the producers and of the consumers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Clients {
+    pub producer: Option<Client>,
+    pub consumer: Option<Client>,
+}
+
+impl Clients {
+    /// Reads `client`: one name, or a table with the keys `producer` and `consumer`.
+    pub fn read(root: &mut Table<'_>) -> Result<Self, Error> {
+        let read = |table: &mut Table<'_>, key| one_of(table, key, Client::NAMES, Client::parse);
+        if !matches!(root.peek("client"), Some(Kind::Table(_))) {
+            let both = read(root, "client")?;
+            return Ok(Clients { producer: both, consumer: both });
+        }
+        let mut table = root.table("client")?.expect("the key is present");
+        let (producer, consumer) = (read(&mut table, "producer")?, read(&mut table, "consumer")?);
+        table.end()?;
+        Ok(Clients { producer, consumer })
+    }
+}
 
 type Settings = &'static [(&'static str, &'static str)];
 

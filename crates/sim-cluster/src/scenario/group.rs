@@ -73,6 +73,8 @@ pub struct GroupWork {
     pub protocols: Vec<GroupProtocol>,
     /// The processing time per poll, or per record if there are workers.
     pub work: Span,
+    /// Without workers, the additional processing time for each record of a poll.
+    pub work_per_record: Duration,
     /// If `None`, a member finishes the records of one poll before it polls again.
     pub workers: Option<Workers>,
     /// How long a member stays before it leaves and rejoins. Zero means it never leaves.
@@ -152,6 +154,7 @@ impl GroupWork {
             instances: names(table.strings("instances")?),
             protocols: protocols(&mut table)?,
             work: table.span("work")?.unwrap_or(none),
+            work_per_record: table.duration("work-per-record")?.unwrap_or_default(),
             workers: workers(&mut table, commit, client)?,
             stay: table.span("stay")?.unwrap_or(none),
             automatic: table.boolean("automatic")?.unwrap_or(true),

@@ -14,6 +14,7 @@ use super::environment::{ClockErrors, DiskTimes, Network};
 use super::fault_budget::FaultBudget;
 use super::faults::FaultSource;
 use super::group::GroupWork;
+use super::notes::Notes;
 use super::phases::Phases;
 use super::require::{Limit, Requirement};
 use super::script::{ProcessName, Role, Step};
@@ -80,6 +81,8 @@ pub struct Scenario {
     pub draws: Vec<DrawnSetting>,
     /// The keys and values that this run drew.
     pub drawn: Vec<(String, String)>,
+    /// The settings that are not applied as given.
+    pub notes: Notes,
 }
 
 impl Scenario {

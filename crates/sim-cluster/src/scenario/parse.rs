@@ -10,7 +10,7 @@ use seedlog::time::Duration;
 
 use super::apps::{self, unwritten};
 use super::claims::claims;
-use super::client::Client;
+use super::client::{Client, Clients};
 use super::conflict::check_conflicts;
 use super::draw::DrawnSetting;
 use super::drawn::try_all;
@@ -18,14 +18,15 @@ use super::environment::{clock, disk, network};
 use super::fault_budget::fault_budget;
 use super::faults::faults;
 use super::group::GroupWork;
+use super::include;
 use super::model::Scenario;
 use super::phases::phases;
-use super::read::{Table, one_of, suggestion, u32_of};
+use super::read::{Table, suggestion, u32_of};
 use super::require::{expected_violations, requirements};
 use super::script;
 use super::servers::{self, Servers, cluster};
 use super::settings::{set_all, setting_location, settings};
-use super::starter::read_scenario;
+use super::starter::read_source;
 use super::text::{Error, Location, Text};
 use super::topics::topics;
 use super::transactions::TransactionSettings;
@@ -51,11 +52,13 @@ impl Scenario {
         overrides: &[String],
         registry: &Registry,
     ) -> Result<Scenario, Error> {
-        let text = Text::parse_scenario(file, text, overrides)?;
+        let mut text = Text::parse_scenario(file, text, overrides)?;
+        let notes = include::resolve(&mut text)?;
         let mut root = Table::root(&text);
+        root.take("include");
         let cluster = cluster(&mut root)?;
-        let topics = topics(&mut root, &cluster)?;
-        let client = one_of(&mut root, "client", Client::NAMES, Client::parse)?;
+        let topics = topics(&mut root, &text, &cluster)?;
+        let Clients { producer: producer_client, consumer: client } = Clients::read(&mut root)?;
         let clients = root.place_of("workload");
         let mut workload = workload(&mut root, client)?;
         workload.poll_records = poll_records(&text)?.unwrap_or(workload.poll_records);
@@ -64,7 +67,7 @@ impl Scenario {
         let transactions = TransactionSettings::read(&mut root, &workload)?;
         let consumer = consumer(&mut root, &text, group.as_ref(), client)?;
         let transacts = transactions.is_some();
-        let (producer, transactional) = producers(&mut root, &text, transacts, client)?;
+        let (producer, transactional) = producers(&mut root, &text, transacts, producer_client)?;
         let own = (&consumer, &producer, &transactional);
         let defaults = apps::AppDefaults::new(registry, &topics, own);
         let (apps, feeds) = (apps::apps(&mut root, &defaults)?, apps::feeds(&mut root, &defaults)?);
@@ -102,6 +105,7 @@ impl Scenario {
             violates: expected_violations(&mut root)?,
             draws: DrawnSetting::read(&mut root, overrides)?,
             drawn: Vec::new(),
+            notes,
             group,
             assignor: None,
             transactions,
@@ -136,7 +140,7 @@ impl Scenario {
         registry: &Registry,
     ) -> Result<Scenario, Error> {
         let file = path.display().to_string();
-        let text = read_scenario(path)?;
+        let text = read_source(path)?;
         if text.trim().is_empty() {
             let (key, what) = (String::new(), "the scenario is empty".into());
             let cure = "start it with a comment that states its claim".into();
@@ -222,6 +226,7 @@ fn producers(
         let own = client.map(|client| client.producer(is_idempotent));
         let mut producer = own.unwrap_or_default();
         set_all(&mut producer, root, "producer", ProducerConfig::NAMES, ProducerConfig::set)?;
+        fit_timeouts(&mut producer, text, client);
         Ok(producer)
     };
     let mut transactional = read(&mut Table::root(text), true)?;
@@ -233,6 +238,19 @@ fn producers(
         ProducerConfig { transaction_protocol: transactional.transaction_protocol, ..plain }
     };
     Ok((producer, transactional))
+}
+
+/// Reconciles a producer's timeouts as its client does.
+fn fit_timeouts(producer: &mut ProducerConfig, text: &Text, client: Option<Client>) {
+    if client == Some(Client::Librdkafka) {
+        // librdkafka limits the timeout of a request to the time that its records have left.
+        let left = producer.delivery_timeout.saturating_sub(producer.linger);
+        producer.request_timeout = producer.request_timeout.min(left.max(Duration::from_millis(1)));
+    }
+    if setting_location(text, "producer", "delivery.timeout.ms").is_none() {
+        let least = producer.linger.saturating_add(producer.request_timeout);
+        producer.delivery_timeout = producer.delivery_timeout.max(least);
+    }
 }
 
 /// Assigns to the producers the topics that no feed or application writes to.

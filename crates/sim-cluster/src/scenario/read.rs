@@ -29,7 +29,7 @@ impl<'t> Table<'t> {
         Table { text, path: String::new(), place: text.root.place, entries, known: Vec::new() }
     }
 
-    fn of(text: &'t Text, path: String, value: &'t Value) -> Result<Self, Error> {
+    pub(super) fn of(text: &'t Text, path: String, value: &'t Value) -> Result<Self, Error> {
         let Kind::Table(table) = &value.kind else {
             let what = format!("expected a table, found {}", value.kind.name());
             return Err(text.error(value.place, &path, what, "write it as a [table]"));
@@ -75,6 +75,11 @@ impl<'t> Table<'t> {
     #[must_use]
     pub fn error(&self, key: &str, at: Location, what: impl Into<String>, fix: &str) -> Error {
         self.text.error(at, &self.name(key), what.into(), fix)
+    }
+
+    /// Returns a value without taking it.
+    pub(super) fn peek(&self, key: &str) -> Option<&'t Kind> {
+        self.entries.get(key).map(|value| &value.kind)
     }
 
     /// Takes a raw value.
@@ -354,7 +359,10 @@ fn flatten(key: &str, value: &Value, found: &mut BTreeMap<String, (Location, Str
         Kind::Text(text) => text.clone(),
         Kind::Integer(digits) => digits.clone(),
         Kind::Boolean(value) => value.to_string(),
-        Kind::Array(_) => "an array".into(),
+        Kind::Array(items) => {
+            let item = |item: &Value| string(&item.kind).unwrap_or(item.kind.name()).to_owned();
+            items.iter().map(item).collect::<Vec<_>>().join(",")
+        }
         Kind::Other(name) => (*name).into(),
     };
     let entry = found.entry(key.to_string()).or_insert((value.place, text.clone()));

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::include;
 use super::read::suggestion;
 use super::text::{Error, claim, read_file};
 
@@ -64,11 +65,16 @@ impl Starter {
 }
 
 /// Returns the text of the file at `path`, or of the starter with that name if there is no such
-/// file.
+/// file. The settings of included files are copied into the text.
 ///
 /// # Errors
-/// If the file cannot be read, or there is no such starter.
+/// If a file cannot be read, or there is no such starter.
 pub fn read_scenario(path: &Path) -> Result<String, Error> {
+    include::self_contained(&path.display().to_string(), read_source(path)?)
+}
+
+/// Returns the text of a scenario file or a starter, as it is written.
+pub(super) fn read_source(path: &Path) -> Result<String, Error> {
     let name = path.to_str().filter(|name| !name.contains(['/', '\\', '.']) && *name != "-");
     match name {
         Some(name) if !path.exists() || path.is_dir() => Ok(Starter::named(name)?.text.to_owned()),

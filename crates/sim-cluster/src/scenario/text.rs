@@ -57,13 +57,28 @@ impl std::error::Error for Error {}
 /// # Errors
 /// If the file cannot be read or decoded. A decoding error includes the line.
 pub fn read_file(path: &Path, cure: &str) -> Result<String, Error> {
-    let file = path.display().to_string();
-    let error =
-        |place, what, cure: &str| Error { place, key: String::new(), what, cure: cure.into() };
-    let bytes = if file == "-" { standard_input() } else { std::fs::read(path) };
-    let bytes = bytes.map_err(|e| error(file.clone(), format!("cannot be read: {e}"), cure))?;
-    decoded(&bytes).map_err(|line| {
-        error(format!("{file}:{line}"), "is not valid UTF-8".into(), "save it as UTF-8")
+    let bytes = read_bytes(path, usize::MAX, cure)?;
+    decoded(&bytes).map_err(|line| Error {
+        place: format!("{}:{line}", path.display()),
+        key: String::new(),
+        what: "is not valid UTF-8".into(),
+        cure: "save it as UTF-8".into(),
+    })
+}
+
+/// Reads a file, or standard input for `-`. Stops one byte after `limit`.
+pub(super) fn read_bytes(path: &Path, limit: usize, cure: &str) -> Result<Vec<u8>, Error> {
+    let read = || {
+        let (mut bytes, limit) = (Vec::new(), u64::try_from(limit).unwrap_or(u64::MAX));
+        std::fs::File::open(path)?.take(limit.saturating_add(1)).read_to_end(&mut bytes)?;
+        Ok(bytes)
+    };
+    let bytes = if path == Path::new("-") { standard_input() } else { read() };
+    bytes.map_err(|error| Error {
+        place: path.display().to_string(),
+        key: String::new(),
+        what: format!("cannot be read: {error}"),
+        cure: cure.into(),
     })
 }
 
@@ -105,6 +120,30 @@ pub struct Value {
     pub place: Location,
 }
 
+impl Value {
+    /// Returns the nested value at `path`. The key of an array element is its index.
+    pub(super) fn at(&self, path: &[&str]) -> Option<&Value> {
+        path.iter().try_fold(self, |value, key| match &value.kind {
+            Kind::Table(table) => table.get(*key),
+            Kind::Array(items) => items.get(key.parse::<usize>().ok()?),
+            Kind::Text(_) | Kind::Integer(_) | Kind::Boolean(_) | Kind::Other(_) => None,
+        })
+    }
+
+    pub(super) fn at_mut(&mut self, path: &[&str]) -> Option<&mut Value> {
+        path.iter().try_fold(self, |value, key| match &mut value.kind {
+            Kind::Table(table) => table.get_mut(*key),
+            Kind::Array(items) => items.get_mut(key.parse::<usize>().ok()?),
+            Kind::Text(_) | Kind::Integer(_) | Kind::Boolean(_) | Kind::Other(_) => None,
+        })
+    }
+
+    /// Returns the number of elements of an array, and 0 for any other value.
+    pub(super) fn elements(&self) -> usize {
+        if let Kind::Array(items) = &self.kind { items.len() } else { 0 }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kind {
     Text(String),
@@ -114,7 +153,7 @@ pub enum Kind {
     Boolean(bool),
     Array(Vec<Value>),
     Table(BTreeMap<String, Value>),
-    /// A type that no key accepts, such as a float or a date.
+    /// A type that no key accepts, such as a date.
     Other(&'static str),
 }
 
@@ -281,7 +320,8 @@ fn value_of(value: &DeValue<'_>, lines: &Lines, place: Location, start: usize) -
             let header = Location::Line(lines.line(start));
             return Value { kind: table_value(table, lines, header).kind, place };
         }
-        DeValue::Float(_) => Kind::Other("a float"),
+        // Only Kafka settings accept a float, and they are read as text.
+        DeValue::Float(number) => Kind::Text(number.as_str().replace('_', "")),
         DeValue::Datetime(_) => Kind::Other("a date"),
     };
     Value { kind, place }
@@ -345,7 +385,7 @@ fn set(root: &mut Value, text: &str, place: Location, aliases: &[Alias]) -> Resu
 }
 
 /// Returns the value with the location of it and all its children set to `place`.
-fn relocate(value: Value, place: Location) -> Value {
+pub(super) fn relocate(value: Value, place: Location) -> Value {
     let kind = match value.kind {
         Kind::Array(items) => {
             Kind::Array(items.into_iter().map(|item| relocate(item, place)).collect())

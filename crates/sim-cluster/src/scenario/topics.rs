@@ -7,7 +7,7 @@ use seedlog::config::TopicConfig;
 use super::read::{Table, u32_of};
 use super::servers::Servers;
 use super::settings::setting_hint;
-use super::text::{Error, Kind, Value};
+use super::text::{Error, Kind, Text, Value};
 
 /// A topic that exists before the workload starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,7 +27,41 @@ type TextPair = (Arc<str>, Arc<str>);
 /// The limit on partitions across all topics. More would take too long to create.
 const MAX_PARTITIONS: u32 = 10_000;
 
-pub(super) fn topics(root: &mut Table<'_>, cluster: &Servers) -> Result<Vec<Topic>, Error> {
+/// The partition count and the replication factor of a topic that does not specify them.
+type Layout = (u32, u32);
+
+/// Reads `num.partitions` and `default.replication.factor`. Without them, a topic has one partition
+/// with up to three replicas.
+fn default_layout(text: &Text, cluster: &Servers) -> Result<Layout, Error> {
+    let read = |name: &str, default: u32, most: u32, fix: &str| {
+        let given = |section| Some((section, text.root.at(&[section, name])?));
+        let Some((section, value)) = given("controller").or_else(|| given("broker")) else {
+            return Ok(default);
+        };
+        // The server settings report a value that is not a positive number.
+        let Kind::Text(number) = &value.kind else { return Ok(default) };
+        match number.parse::<u32>() {
+            Ok(number) if number > most => {
+                let (key, what) = (format!("{section}.{name}"), format!("{number} exceeds {most}"));
+                Err(text.error(value.place, &key, what, fix))
+            }
+            Ok(0) | Err(_) => Ok(default),
+            Ok(number) => Ok(number),
+        }
+    };
+    let (brokers, fix) = (cluster.brokers, "lower it, or raise cluster.brokers");
+    Ok((
+        read("num.partitions", 1, MAX_PARTITIONS, "use fewer partitions")?,
+        read("default.replication.factor", brokers.min(3), brokers, fix)?,
+    ))
+}
+
+pub(super) fn topics(
+    root: &mut Table<'_>,
+    text: &Text,
+    cluster: &Servers,
+) -> Result<Vec<Topic>, Error> {
+    let layout = default_layout(text, cluster)?;
     let defaults = match root.table("topic")? {
         Some(table) => topic_settings(root, "topic", table)?,
         None => Vec::new(),
@@ -37,7 +71,7 @@ pub(super) fn topics(root: &mut Table<'_>, cluster: &Servers) -> Result<Vec<Topi
     for table in tables {
         let (place, name) = (table.place_of("name"), table.name("name"));
         let counted = (table.place_of("partitions"), table.name("partitions"));
-        let topic = topic(table, cluster, &defaults)?;
+        let topic = topic(table, cluster, layout, &defaults)?;
         if topics.iter().any(|other: &Topic| other.name == topic.name) {
             let what = format!("duplicate topic {:?}", topic.name);
             return Err(root.error(&name, place, what, "give each topic a unique name"));
@@ -55,9 +89,9 @@ pub(super) fn topics(root: &mut Table<'_>, cluster: &Servers) -> Result<Vec<Topi
         topics.push(topic);
     }
     if topics.is_empty() {
-        let replication_factor = cluster.brokers.min(3);
+        let (partitions, replication_factor) = layout;
         let config = defaults;
-        let (name, partitions, assignments) = ("orders".into(), 1, Vec::new());
+        let (name, assignments) = ("orders".into(), Vec::new());
         topics.push(Topic { name, partitions, replication_factor, assignments, config });
     }
     Ok(topics)
@@ -81,7 +115,12 @@ fn topic_settings(
     Ok(list)
 }
 
-fn topic(mut table: Table<'_>, cluster: &Servers, defaults: &[TextPair]) -> Result<Topic, Error> {
+fn topic(
+    mut table: Table<'_>,
+    cluster: &Servers,
+    layout: Layout,
+    defaults: &[TextPair],
+) -> Result<Topic, Error> {
     let place = table.place_of("name");
     let counted = [table.place_of("partitions"), table.place_of("replication-factor")];
     let Some(name) = table.string("name")? else {
@@ -102,7 +141,7 @@ fn topic(mut table: Table<'_>, cluster: &Servers, defaults: &[TextPair]) -> Resu
         return Err(table.error("partitions", counted[0], what, "remove one of the two keys"));
     }
     let given = table.number("replication-factor", 1, 99)?;
-    let default = assignments.first().map_or(u64::from(cluster.brokers.min(3)), |first| {
+    let default = assignments.first().map_or(u64::from(layout.1), |first| {
         u64::try_from(first.len()).expect("a length fits u64")
     });
     let replication_factor = u32_of(given.unwrap_or(default));
@@ -119,7 +158,7 @@ fn topic(mut table: Table<'_>, cluster: &Servers, defaults: &[TextPair]) -> Resu
             config.push((name, value));
         }
     }
-    let partitions = u32_of(if count > 0 { count } else { partitions.unwrap_or(1) });
+    let partitions = u32_of(if count > 0 { count } else { partitions.unwrap_or(layout.0.into()) });
     table.end()?;
     Ok(Topic { name: name.into(), partitions, replication_factor, assignments, config })
 }

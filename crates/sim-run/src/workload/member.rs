@@ -552,7 +552,8 @@ impl MemberClient {
         world: &mut World<Process>,
         records: &Arc<[ConsumedRecord]>,
     ) -> Option<Instant> {
-        let time = self.work.work.draw(&mut self.rng);
+        let count = u32::try_from(records.len()).unwrap_or(u32::MAX);
+        let time = self.work.work.draw(&mut self.rng) + self.work.work_per_record * count;
         if time == Duration::ZERO {
             self.worked(world, records);
             return None;

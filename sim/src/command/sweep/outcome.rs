@@ -7,6 +7,7 @@ use serde::Deserialize;
 
 use super::plan::SweepPosition;
 use crate::command::cli::Tolerance;
+use crate::command::junit::{self, Case};
 use crate::command::print;
 use crate::delivery::counted;
 use crate::run::Verdict;
@@ -103,40 +104,18 @@ pub fn summary(outcomes: &[Outcome]) -> String {
 /// Formats a JUnit report with a suite per scenario and a test case per seed. `gap` is the reason
 /// why runs are missing, and becomes a failed test case.
 pub fn junit(outcomes: &[Outcome], gap: Option<&str>) -> String {
-    let escape = |text: &str| {
-        let legal = |c: &char| !c.is_control();
-        let text: String = text.chars().filter(legal).collect();
-        text.replace('&', "&amp;").replace('<', "&lt;").replace('"', "&quot;")
+    let case = |outcome: &Outcome| {
+        let message = || outcome.describe_failure().lines().next().unwrap_or_default().to_owned();
+        let failure = outcome.fails().then(|| (outcome.counts_as().name(), message()));
+        let detail = if outcome.fails() { outcome.repro.clone() } else { String::new() };
+        Case { name: format!("seed {}", outcome.seed), failure, detail }
     };
-    let counts = |some: &[Outcome], gaps: usize| {
-        let failures = some.iter().filter(|outcome| outcome.fails()).count() + gaps;
-        format!("tests=\"{}\" failures=\"{failures}\"", some.len() + gaps)
-    };
-    let mut text = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
-    let _ = writeln!(text, "<testsuites {}>", counts(outcomes, gap.iter().len()));
-    for runs in outcomes.chunk_by(|one, other| one.scenario == other.scenario) {
-        let name = escape(&runs[0].scenario);
-        let _ = writeln!(text, "  <testsuite name=\"{name}\" {}>", counts(runs, 0));
-        for outcome in runs {
-            let seed = outcome.seed;
-            let _ = write!(text, "    <testcase classname=\"{name}\" name=\"seed {seed}\"");
-            if !outcome.fails() {
-                text.push_str("/>\n");
-                continue;
-            }
-            let kind = outcome.counts_as().name();
-            let message = escape(outcome.describe_failure().lines().next().unwrap_or_default());
-            let _ = writeln!(text, "><failure type=\"{kind}\" message=\"{message}\">");
-            let _ = writeln!(text, "{}</failure></testcase>", escape(&outcome.repro));
-        }
-        text.push_str("  </testsuite>\n");
-    }
-    if let Some(message) = gap.map(escape) {
-        let _ = writeln!(text, "  <testsuite name=\"sweep\" {}>", counts(&[], 1));
-        text.push_str("    <testcase classname=\"sweep\" name=\"all runs completed\">");
-        let _ = writeln!(text, "<failure type=\"undecided\" message=\"{message}\"/></testcase>");
-        text.push_str("  </testsuite>\n");
-    }
-    text.push_str("</testsuites>\n");
-    text
+    let suite = |runs: &[Outcome]| (runs[0].scenario.clone(), runs.iter().map(case).collect());
+    let mut suites: Vec<_> =
+        outcomes.chunk_by(|one, other| one.scenario == other.scenario).map(suite).collect();
+    suites.extend(gap.map(|message| {
+        let (name, failure) = ("all runs completed".into(), Some(("undecided", message.into())));
+        ("sweep".into(), vec![Case { name, failure, detail: String::new() }])
+    }));
+    junit::print(&suites)
 }

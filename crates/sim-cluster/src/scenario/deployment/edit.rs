@@ -1,0 +1,183 @@
+//! Maps the keys of a generated scenario back to the lines of the user's files.
+
+use std::fmt::{self, Display, Formatter};
+
+use seedlog::config::known;
+use seedlog_config_files::{Edit, Scope};
+
+use super::{ANY_TOPIC, Deployment, Given};
+use crate::scenario::client::Client;
+use crate::scenario::text::Error;
+
+/// A change to the user's configuration.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Change {
+    /// The file to change, or the kind of configuration if no file has it.
+    pub file: String,
+    /// The line to replace. If `None`, `text` is an addition.
+    pub line: Option<u32>,
+    /// The new line, in the syntax of the file.
+    pub text: String,
+    /// The YAML path under which to add the line.
+    pub under: Option<String>,
+}
+
+impl Display for Change {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let Change { file, line, text, under } = self;
+        match (line, under) {
+            (Some(line), _) => write!(f, "{file}:{line}: {text}"),
+            (None, Some(under)) => write!(f, "{file}, under {under}: {text}"),
+            (None, None) => write!(f, "{file}: {text}"),
+        }
+    }
+}
+
+/// Returns the scope and the name of the Kafka setting that a scenario key stands for.
+fn setting<'k>(topic: &str, key: &'k str) -> Option<(Scope, &'k str)> {
+    Some(match key.split_once('.')? {
+        ("producer", name) => (Scope::Producer, name),
+        ("consumer", name) => (Scope::Consumer, name),
+        ("broker", name) => (Scope::Broker, name),
+        ("topic", name) => (Scope::Topic(topic.into()), name),
+        ("topics", rest) => (Scope::Topic(topic.into()), rest.split_once(".config.")?.1),
+        ("group", "commit") => (Scope::Consumer, "enable.auto.commit"),
+        ("workload", "poll-records") => (Scope::Consumer, "max.poll.records"),
+        ("app", "0.delivery") => (Scope::Streams, "processing.guarantee"),
+        ("app", "0.commit.interval.ms") => (Scope::Streams, "commit.interval.ms"),
+        _ => return None,
+    })
+}
+
+impl Deployment {
+    /// Returns the changes to the user's files that have the effect of `--set` arguments on the
+    /// scenario for `topic`. Returns `None` if one of them is not a Kafka setting.
+    #[must_use]
+    pub fn changes(&self, topic: &str, set: &[String]) -> Option<Vec<Change>> {
+        let mut changes = Vec::new();
+        for (key, value) in set.iter().filter_map(|set| set.split_once('=')) {
+            let value = value.trim_matches('"');
+            let change = match key.rsplit_once('.')? {
+                ("cluster", "brokers") => {
+                    let text = format!("run {value} brokers");
+                    Change { file: "cluster".into(), line: None, text, under: None }
+                }
+                (_, "replication-factor") => self.replicas(topic, value.parse().ok()?),
+                (_, "assignments") => {
+                    let first = value.split(']').next()?.split(',').count();
+                    self.replicas(topic, u32::try_from(first).ok()?)
+                }
+                _ => {
+                    let (scope, name) = setting(topic, key)?;
+                    let value = match (key, value) {
+                        ("group.commit", "sync") => "false",
+                        ("app.0.delivery", "exactly-once") => "exactly_once_v2",
+                        ("group.commit" | "app.0.delivery", _) => return None,
+                        _ => value,
+                    };
+                    if self.origin(&scope, name).is_some_and(|given| given.value == value) {
+                        continue;
+                    }
+                    self.change(&scope, name, value)?
+                }
+            };
+            if !changes.contains(&change) {
+                changes.push(change);
+            }
+        }
+        Some(changes)
+    }
+
+    /// Returns the entry that determines a setting. A topic inherits from the brokers.
+    fn origin(&self, scope: &Scope, name: &str) -> Option<&Given> {
+        let inherited = || {
+            let broker = |(name, _): &(&str, _)| self.given(&Scope::Broker, name);
+            let synonym = || known::broker_settings(name).first().and_then(broker);
+            self.given(&ANY_TOPIC, name).or_else(synonym)
+        };
+        self.given(scope, name).or_else(|| matches!(scope, Scope::Topic(_)).then(inherited)?)
+    }
+
+    /// Returns the last file that configures `scope`.
+    fn file_of(&self, scope: &Scope) -> Option<usize> {
+        self.files.iter().rposition(|file| file.scopes.contains(scope))
+    }
+
+    fn edited(&self, file: usize, edit: Edit) -> Change {
+        let Edit { line, text, under } = edit;
+        Change { file: self.files[file].content.name.clone(), line, text, under }
+    }
+
+    fn change(&self, scope: &Scope, name: &str, value: &str) -> Option<Change> {
+        let client = match scope {
+            Scope::Producer => self.clients.producer,
+            Scope::Consumer => self.clients.consumer,
+            _other => None,
+        };
+        let name = match (client, name) {
+            (Some(Client::Librdkafka), "auto.commit.in.background") => "enable.auto.offset.store",
+            // These describe a client library, and its users cannot change them.
+            (
+                _,
+                "auto.commit.in.background" | "commit.before.rejoin" | "heartbeat.while.working",
+            )
+            | (_, "producer.sequence.restart" | "partitioner" | "transaction.protocol")
+            | (Some(Client::Librdkafka), "max.poll.records" | "buffer.memory") => return None,
+            _ => name,
+        };
+        if let Some(Given { file, entry, .. }) = self.origin(scope, name) {
+            let edit = self.files[*file].content.edit(&entry.scope, &entry.name, value);
+            return Some(self.edited(*file, edit));
+        }
+        let of_topic = || {
+            let synonym = known::broker_settings(name).first().map(|(name, _)| *name);
+            let plain = self.file_of(&ANY_TOPIC).map(|file| (file, ANY_TOPIC, name));
+            plain.or_else(|| Some((self.file_of(&Scope::Broker)?, Scope::Broker, synonym?)))
+        };
+        let own = self.file_of(scope).map(|file| (file, scope.clone(), name));
+        let own = own.or_else(|| match scope {
+            Scope::Topic(_) => of_topic(),
+            Scope::Producer | Scope::Consumer => {
+                Some((self.file_of(&Scope::Streams)?, Scope::Streams, name))
+            }
+            Scope::Flat | Scope::Clients | Scope::Streams | Scope::Listener | Scope::Broker => None,
+        });
+        let Some((file, scope, name)) = own else {
+            let file = format!("{} configuration", super::section(scope)?.name());
+            return Some(Change { file, line: None, text: format!("{name}={value}"), under: None });
+        };
+        let content = &self.files[file].content;
+        let is_plain = content.entries.iter().all(|entry| entry.scope == Scope::Flat);
+        let is_plain = is_plain && content.format == seedlog_config_files::Format::Properties;
+        let edit = content.edit(if is_plain { &Scope::Flat } else { &scope }, name, value);
+        Some(self.edited(file, edit))
+    }
+
+    fn replicas(&self, topic: &str, replicas: u32) -> Change {
+        let described = self.files.iter().rposition(|file| {
+            file.content.topics.iter().any(|it| it.name == topic && it.replicas.is_some())
+        });
+        if let Some(file) = described {
+            return self.edited(file, self.files[file].content.edit_replicas(topic, replicas));
+        }
+        let name = "default.replication.factor";
+        self.change(&Scope::Broker, name, &replicas.to_string()).expect("this is a Kafka setting")
+    }
+
+    /// Moves an error or a warning about a key of the scenario for `topic` to the line that gives
+    /// its value.
+    #[must_use]
+    pub fn locate(&self, topic: &str, error: Error) -> Error {
+        let key = error.key.replace('[', ".").replace(']', "");
+        let given = setting(topic, &key).and_then(|(scope, name)| self.origin(&scope, name));
+        match given {
+            Some(given) => {
+                Error { cure: error.cure, ..self.at(given.file, &given.entry, &error.what) }
+            }
+            None => {
+                let names: Vec<&str> = self.files.iter().map(|it| &*it.content.name).collect();
+                Error { place: names.join(", "), ..error }
+            }
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! Finds out what a file configures if its lines do not say so, as in a `.properties` file.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use seedlog_config_files::{ConfigFile, Entry, Format, Scope};
+
+use super::{ANY_TOPIC, File};
+use crate::scenario::catalog::{Class, Section};
+use crate::scenario::client::Client;
+
+const CLIENTS: [Section; 3] = [Section::Producer, Section::Consumer, Section::Streams];
+
+/// Splits the prefix with which Kafka Streams, Kafka Connect and many applications address a
+/// client off a name. Returns that client's scope, if the prefix names one, and the rest.
+pub(super) fn prefix(name: &str) -> (Option<Scope>, &str) {
+    let name = name.strip_prefix("kafka.").unwrap_or(name);
+    let prefixes = [
+        ("producer.override.", Scope::Producer),
+        ("producer.", Scope::Producer),
+        ("consumer.override.", Scope::Consumer),
+        ("main.consumer.", Scope::Consumer),
+        ("consumer.", Scope::Consumer),
+    ];
+    let split = |(prefix, scope)| Some((Some(scope), name.strip_prefix(prefix)?));
+    prefixes.into_iter().find_map(split).unwrap_or((None, name))
+}
+
+fn plain_names(file: &ConfigFile) -> impl Iterator<Item = &str> {
+    let plain = file.entries.iter().filter(|entry| entry.scope == Scope::Flat);
+    plain.map(|entry| &*entry.name)
+}
+
+fn file_name(file: &ConfigFile) -> String {
+    Path::new(&file.name).file_name().unwrap_or_default().to_string_lossy().to_lowercase()
+}
+
+/// Returns the first entry that would be a simulated setting if its name were in lower case with
+/// dots, and that name.
+pub(super) fn misspelled(file: &ConfigFile) -> Option<(&Entry, String)> {
+    file.entries.iter().filter(|entry| entry.scope != Scope::Listener).find_map(|entry| {
+        let meant = entry.name.to_lowercase().replace(['_', '-'], ".");
+        let name = prefix(&meant).1;
+        let is_simulated = |section: &Section| {
+            matches!(section.class(Some(Client::Librdkafka), name), Some(Class::Simulated(_)))
+        };
+        (meant != entry.name && Section::ALL.iter().any(is_simulated)).then(|| (entry, name.into()))
+    })
+}
+
+/// Detects the client library from the names that only one library has, or else from the file name.
+pub(super) fn client(file: &ConfigFile) -> Client {
+    let knows = |client, name| CLIENTS.iter().any(|it| it.class(Some(client), name).is_some());
+    let names = || plain_names(file).map(|name| prefix(name).1);
+    let of_java = |name: &&str| {
+        name.ends_with("serializer")
+            || name.starts_with("ssl.truststore.")
+            || *name == "sasl.jaas.config"
+    };
+    let of_librdkafka = |name| knows(Client::Librdkafka, name) && !knows(Client::Java, name);
+    let own = file_name(file);
+    let is_named = ["rdkafka", "kcat", "kafkacat", ".ini"].iter().any(|word| own.contains(word));
+    let is_librdkafka = names().any(of_librdkafka) || is_named;
+    if file.format == Format::Properties && is_librdkafka && !names().any(|it| of_java(&it)) {
+        Client::Librdkafka
+    } else {
+        Client::Java
+    }
+}
+
+/// Returns what a file configures. It is empty if the file has nothing to do with Kafka.
+pub(super) fn scopes(file: &ConfigFile, client: Client) -> BTreeSet<Scope> {
+    let named = file.entries.iter().map(|entry| match &entry.scope {
+        Scope::Listener => Scope::Consumer,
+        other @ (Scope::Flat | Scope::Clients | Scope::Producer | Scope::Consumer)
+        | other @ (Scope::Streams | Scope::Broker | Scope::Topic(_)) => other.clone(),
+    });
+    let mut scopes: BTreeSet<Scope> = named.collect();
+    let is_spring = matches!(file.format, Format::SpringProperties | Format::SpringYaml);
+    if !is_spring {
+        scopes.extend(file.topics.iter().map(|topic| Scope::Topic(topic.name.clone())));
+    }
+    scopes.extend(file.brokers.iter().map(|_| Scope::Broker));
+    if scopes.remove(&Scope::Flat) {
+        scopes.extend(plain_scopes(file, client));
+    }
+    // Spring Boot configures both clients, even if a file has only the shared settings.
+    let has_shared = scopes.remove(&Scope::Clients);
+    if is_spring && scopes.is_empty() {
+        scopes.extend([Scope::Producer, Scope::Consumer]);
+    } else if has_shared && !scopes.contains(&Scope::Streams) {
+        let shared = file.entries.iter().filter(|entry| entry.scope == Scope::Clients);
+        scopes.extend(shared.filter_map(|entry| only_client(client, &entry.name)));
+    }
+    scopes
+}
+
+/// Returns the client that has a setting, if only one of the producer and the consumer has it.
+fn only_client(client: Client, name: &str) -> Option<Scope> {
+    let has = |section: Section| section.class(Some(client), name).is_some();
+    match (has(Section::Producer), has(Section::Consumer)) {
+        (true, false) => Some(Scope::Producer),
+        (false, true) => Some(Scope::Consumer),
+        (true, true) | (false, false) => None,
+    }
+}
+
+/// Returns the kinds of process that know the most names of a file.
+fn plain_scopes(file: &ConfigFile, client: Client) -> Vec<Scope> {
+    let has = |section: Section, name| section.class(Some(client), name).is_some();
+    let count = |section| plain_names(file).filter(|name| has(section, name)).count();
+    let of_clients = plain_names(file).map(|name| prefix(name).1);
+    let of_clients = of_clients.filter(|name| CLIENTS.iter().any(|it| has(*it, name))).count();
+    let (of_brokers, of_topics) = (count(Section::Broker), count(Section::Topic));
+    let own = file_name(file);
+    let is_named = |words: &[&str]| words.iter().any(|word| own.contains(word));
+    if of_topics > of_clients && (of_topics, is_named(&["topic"])) > (of_brokers, false) {
+        return vec![ANY_TOPIC];
+    }
+    if of_brokers > 0 && (of_brokers, is_named(&["server", "broker"])) > (of_clients, false) {
+        return vec![Scope::Broker];
+    }
+    if of_clients == 0 {
+        return Vec::new();
+    }
+    let is_of_streams = |name| {
+        has(Section::Streams, name)
+            && !has(Section::Producer, name)
+            && !has(Section::Consumer, name)
+    };
+    if plain_names(file).any(|name| is_of_streams(prefix(name).1)) {
+        return vec![Scope::Streams];
+    }
+    let scope = |name| prefix(name).0.or_else(|| only_client(client, prefix(name).1));
+    let found: Vec<Scope> = plain_names(file).filter_map(scope).collect();
+    match (found.is_empty(), is_named(&["producer"]), is_named(&["consumer"])) {
+        (false, ..) => found,
+        (true, true, false) => vec![Scope::Producer],
+        (true, false, true) => vec![Scope::Consumer],
+        (true, ..) => vec![Scope::Producer, Scope::Consumer],
+    }
+}
+
+/// Returns the scopes that an entry may apply to, and its name without a prefix.
+pub(super) fn targets<'e>(file: &File, entry: &'e Entry) -> (Vec<Scope>, &'e str) {
+    let is_client = |scope: &Scope| matches!(scope, Scope::Producer | Scope::Consumer);
+    let is_streams = file.scopes.contains(&Scope::Streams);
+    let has_clients = is_streams || file.scopes.iter().any(is_client);
+    match (&entry.scope, prefix(&entry.name)) {
+        (Scope::Flat | Scope::Streams, (Some(scope), name)) if has_clients => (vec![scope], name),
+        (Scope::Flat | Scope::Clients | Scope::Streams, (_, name)) if is_streams => {
+            // Kafka Streams passes on to its clients what it does not use itself.
+            let is_own = Section::Streams.class(None, name).is_some();
+            let clients = vec![Scope::Producer, Scope::Consumer];
+            (if is_own { vec![Scope::Streams] } else { clients }, name)
+        }
+        (Scope::Flat | Scope::Clients, (_, name)) if has_clients => {
+            // librdkafka accepts its topic settings with this prefix.
+            let is_known = CLIENTS.iter().any(|it| it.class(Some(file.client), name).is_some());
+            let name = name.strip_prefix("topic.").filter(|_| !is_known).unwrap_or(name);
+            (file.scopes.iter().filter(|it| is_client(it)).cloned().collect(), name)
+        }
+        (Scope::Flat, _) => (file.scopes.iter().cloned().collect(), &entry.name),
+        (scope, _) => (vec![scope.clone()], &entry.name),
+    }
+}

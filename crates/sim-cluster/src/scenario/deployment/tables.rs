@@ -1,0 +1,401 @@
+//! Turns the settings of a deployment into the tables of a scenario, and lists what it assumes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedlog_config_files::{Format, Scope, Topic};
+use toml::{Table, Value};
+
+use super::{ANY_TOPIC, Deployment};
+use crate::scenario::catalog::{Class, Resolved};
+use crate::scenario::client::Client;
+use crate::scenario::notes::Notes;
+
+/// The name of the topic if no file has one.
+const DEFAULT_TOPIC: &str = "orders";
+
+/// The topic that a Kafka Streams application writes to.
+const OUTPUT_TOPIC: &str = "streams-output";
+
+/// The most partitions that are simulated for one topic, and the most members of a group.
+const PARTITIONS: u32 = 6;
+
+/// The most brokers that are simulated.
+const BROKERS: u32 = 18;
+
+/// Returns the class of a `spring.kafka.listener` setting.
+pub(super) fn listener_class(name: &str) -> Class {
+    match name {
+        "ack-mode" => Class::Simulated("ack-mode"),
+        "concurrency" => Class::Simulated("concurrency"),
+        "ack-count" | "ack-time" | "async-acks" | "idle-between-polls" | "immediate-stop" => {
+            Class::NotSimulated
+        }
+        _ => Class::Irrelevant,
+    }
+}
+
+/// Translates a `spring.kafka.listener` setting that is not irrelevant.
+pub(super) fn listener_setting(name: &str, value: &str) -> Resolved {
+    let Class::Simulated(name) = listener_class(name) else {
+        let warning = Some("can affect delivery, but is not simulated".into());
+        return Resolved { setting: None, warning };
+    };
+    let is_exact = name != "ack-mode" || matches!(value, "record" | "batch");
+    let warning = (!is_exact).then(|| "is simulated as a commit after each processed poll".into());
+    Resolved { setting: Some((name, value.into())), warning }
+}
+
+/// Returns a setting's value with the TOML type that a user would write.
+fn typed(value: &str) -> Value {
+    let number = value.parse::<i64>().ok().filter(|number| number.to_string() == value);
+    let boolean = || value.parse::<bool>().ok().map(Value::from);
+    number.map(Value::from).or_else(boolean).unwrap_or_else(|| value.into())
+}
+
+fn table<const N: usize>(entries: [(&str, Value); N]) -> Table {
+    entries.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
+}
+
+/// A scenario under construction.
+struct Builder<'d> {
+    deployment: &'d Deployment,
+    root: Table,
+    assumptions: Vec<String>,
+}
+
+impl Deployment {
+    /// Returns the topics that the files describe, except internal ones, in the order of the files.
+    fn topics(&self) -> Vec<Topic> {
+        let mut topics: Vec<Topic> = Vec::new();
+        let named = self.settings.keys().filter_map(|(scope, _)| match scope {
+            Scope::Topic(name) if !name.is_empty() => Some(unknown_layout(name)),
+            _other => None,
+        });
+        let described = self.files.iter().flat_map(|file| file.content.topics.iter().cloned());
+        for topic in described.chain(named).filter(|topic| !topic.name.starts_with("__")) {
+            match topics.iter_mut().find(|known| known.name == topic.name) {
+                Some(known) if topic.replicas.is_some() => *known = topic,
+                Some(_) => {}
+                None => topics.push(topic),
+            }
+        }
+        if topics.is_empty() {
+            topics.push(unknown_layout(DEFAULT_TOPIC));
+        }
+        topics
+    }
+
+    /// Returns the names of all topics. Topics that protect their records in the same way are in
+    /// one list.
+    #[must_use]
+    pub fn topic_groups(&self) -> Vec<Vec<String>> {
+        let mut groups: Vec<(_, Vec<String>)> = Vec::new();
+        for topic in self.topics() {
+            let mut config = self.topic_config(&topic.name);
+            // Limits that no run reaches do not distinguish two topics.
+            config.retain(|name, value| {
+                let limit = if name.ends_with(".ms") { 3_600_000 } else { 1_000_000 };
+                !value.as_integer().is_some_and(|value| value < 0 || value >= limit)
+            });
+            let key = (topic.replicas, config);
+            match groups.iter_mut().find(|(known, _)| *known == key) {
+                Some((_, names)) => names.push(topic.name),
+                None => groups.push((key, vec![topic.name])),
+            }
+        }
+        groups.into_iter().map(|(_, names)| names).collect()
+    }
+
+    fn table_of(&self, scope: &Scope) -> Table {
+        let own = self.settings.range((scope.clone(), String::new())..);
+        let own = own.take_while(|((of, _), _)| of == scope);
+        own.map(|((_, name), given)| (name.clone(), typed(&given.value))).collect()
+    }
+
+    fn topic_config(&self, name: &str) -> Table {
+        let mut config = self.table_of(&ANY_TOPIC);
+        config.extend(self.table_of(&Scope::Topic(name.into())));
+        config
+    }
+
+    /// Returns the keys of a scenario with these settings, and the notes on them. With `only`, the
+    /// scenario has just that topic, and is scaled down for short runs. Without it, the scenario has
+    /// just the keys that the files give.
+    #[must_use]
+    pub fn scenario(&self, only: Option<&str>) -> (Table, Notes) {
+        let mut builder = Builder { deployment: self, root: Table::new(), assumptions: Vec::new() };
+        let mut topics = self.topics();
+        topics.retain(|topic| only.is_none_or(|name| topic.name == name));
+        builder.servers(&topics, only.is_some());
+        builder.producer(only.is_some());
+        if self.configures(&Scope::Streams) {
+            builder.streams(&topics[0].name);
+        } else if only.is_some() || self.has_consumer() {
+            builder.consumer();
+        }
+        let name = |client: Option<Client>| Value::from(client.unwrap_or(Client::Java).name());
+        let (producer, consumer) = (self.clients.producer, self.clients.consumer);
+        let client = match (name(producer), name(consumer)) {
+            (one, other) if one == other => one,
+            (one, other) => table([("producer", one), ("consumer", other)]).into(),
+        };
+        let Builder { mut root, assumptions, .. } = builder;
+        if only.is_some() || producer.or(consumer).is_some() {
+            root.insert("client".into(), client);
+        }
+        root.retain(|_, value| value.as_table().is_none_or(|table| !table.is_empty()));
+        (root, Notes { assumptions, ..self.notes.clone() })
+    }
+}
+
+fn unknown_layout(name: &str) -> Topic {
+    Topic { name: name.into(), partitions: None, replicas: None, assignments: Vec::new(), line: 0 }
+}
+
+impl Builder<'_> {
+    fn assume(&mut self, what: impl Into<String>) {
+        self.assumptions.push(what.into());
+    }
+
+    fn set(&mut self, table: &str, key: &str, value: impl Into<Value>) {
+        let table = self.root.entry(table).or_insert_with(|| Table::new().into());
+        table.as_table_mut().expect("the key is a table").insert(key.into(), value.into());
+    }
+
+    /// Sets `[cluster]`, `[broker]` and the topics.
+    fn servers(&mut self, topics: &[Topic], is_scaled: bool) {
+        let deployment = self.deployment;
+        let number = |name| deployment.value(&Scope::Broker, name)?.parse::<u32>().ok();
+        let mut broker = deployment.table_of(&Scope::Broker);
+        // A description of the offsets topic shows its real replication factor.
+        let mut described = deployment.files.iter().flat_map(|file| &file.content.topics);
+        if let Some(replicas) =
+            described.rfind(|it| it.name == "__consumer_offsets").and_then(|it| it.replicas)
+        {
+            broker.insert("offsets.topic.replication.factor".into(), replicas.into());
+        }
+        let mut topics = topics.to_vec();
+        for topic in topics.iter_mut().filter(|_| is_scaled) {
+            self.scale(topic, number("num.partitions"));
+        }
+        let ids = topics.iter().flat_map(|topic| topic.assignments.iter().flatten().copied());
+        let ids: BTreeMap<i32, u32> = ids.collect::<BTreeSet<_>>().into_iter().zip(1..).collect();
+        let factors = broker.iter().filter(|(name, _)| name.ends_with("replication.factor"));
+        let factors = factors.filter_map(|(_, it)| u32::try_from(it.as_integer()?).ok());
+        let needed = topics.iter().filter_map(|it| it.replicas).chain(factors);
+        let needed = needed.chain(ids.values().copied()).max().unwrap_or(1);
+        let shapes = || deployment.files.iter().filter_map(|file| file.content.brokers.as_ref());
+        let stated = shapes().filter_map(|brokers| brokers.count).next_back();
+        let brokers = stated.map_or(3, |count| count.min(BROKERS)).max(needed);
+        if stated != Some(brokers) {
+            self.assume(format!("{brokers} brokers"));
+        }
+        if is_scaled || stated.is_some() || brokers > 3 {
+            self.set("cluster", "brokers", brokers);
+        }
+        let mut entries = deployment.files.iter().flat_map(|file| &file.content.entries);
+        if shapes().any(|it| it.has_racks) || entries.any(|entry| entry.name == "broker.rack") {
+            self.set("cluster", "racks", vec!["a", "b", "c"]);
+        }
+        for name in ["offsets.topic.num.partitions", "transaction.state.log.num.partitions"] {
+            if is_scaled {
+                broker.insert(name.into(), 1.into());
+            }
+        }
+        self.root.insert("broker".into(), broker.into());
+        let is_described = |file: &super::File| {
+            let is_named = |scope: &Scope| matches!(scope, Scope::Topic(name) if !name.is_empty());
+            !file.content.topics.is_empty() || file.scopes.iter().any(is_named)
+        };
+        if is_scaled
+            || deployment.configures(&Scope::Streams)
+            || deployment.files.iter().any(is_described)
+        {
+            let tables: Vec<Value> =
+                topics.iter().map(|it| self.topic(it, &ids, brokers)).collect();
+            self.root.insert("topics".into(), tables.into());
+        } else {
+            self.root.insert("topic".into(), deployment.table_of(&ANY_TOPIC).into());
+        }
+        if is_scaled {
+            self.min_insync_replicas(&topics[0].name, brokers);
+        }
+    }
+
+    /// Limits the number of partitions of a topic.
+    fn scale(&mut self, topic: &mut Topic, default: Option<u32>) {
+        let partitions = match topic.partitions.or(default) {
+            Some(count) if count > PARTITIONS => {
+                self.assume(format!("{PARTITIONS} of the {count} partitions of {}", topic.name));
+                PARTITIONS
+            }
+            Some(count) => count,
+            None => {
+                self.assume(format!("3 partitions of {}", topic.name));
+                3
+            }
+        };
+        topic.partitions = Some(partitions);
+        topic.assignments.truncate(usize::try_from(partitions).expect("the count is small"));
+    }
+
+    /// Returns the table of one topic. `ids` has the number of each real broker id.
+    fn topic(&mut self, topic: &Topic, ids: &BTreeMap<i32, u32>, brokers: u32) -> Value {
+        let mut own = table([("name", topic.name.as_str().into())]);
+        let width = topic.assignments.first().map(Vec::len);
+        let is_whole = u32::try_from(topic.assignments.len()).ok() == topic.partitions
+            && topic.assignments.iter().all(|replicas| Some(replicas.len()) == width);
+        if is_whole && width.is_some() {
+            let numbers = |replicas: &Vec<i32>| replicas.iter().map(|id| ids[id]).collect();
+            let assignments: Vec<Vec<u32>> = topic.assignments.iter().map(numbers).collect();
+            own.insert("assignments".into(), assignments.into());
+            let used: BTreeSet<i32> = topic.assignments.iter().flatten().copied().collect();
+            if used.iter().any(|id| i64::from(*id) != i64::from(ids[id])) {
+                let names: Vec<_> =
+                    used.iter().map(|id| format!("b{} is broker {id}", ids[id])).collect();
+                self.assume(names.join(", "));
+            }
+        } else {
+            own.extend(topic.partitions.map(|count| ("partitions".into(), count.into())));
+            own.extend(topic.replicas.map(|count| ("replication-factor".into(), count.into())));
+        }
+        let default = self.deployment.value(&Scope::Broker, "default.replication.factor");
+        if topic.replicas.is_none() {
+            let (name, usual) = (&topic.name, brokers.min(3).to_string());
+            self.assume(match default {
+                Some(default) => format!("{name} has default.replication.factor={default}"),
+                None => format!("{name} has replication factor {usual}"),
+            });
+        }
+        let config = self.deployment.topic_config(&topic.name);
+        if !config.is_empty() {
+            own.insert("config".into(), config.into());
+        }
+        own.into()
+    }
+
+    /// Assumes the usual production value if no file describes a topic or a broker.
+    fn min_insync_replicas(&mut self, topic: &str, brokers: u32) {
+        let (deployment, name) = (self.deployment, "min.insync.replicas");
+        if deployment.topic_config(topic).contains_key(name)
+            || deployment.given(&Scope::Broker, name).is_some()
+        {
+            return;
+        }
+        let mut scopes = deployment.files.iter().flat_map(|file| &file.scopes);
+        if brokers < 3 || scopes.any(|scope| matches!(scope, Scope::Broker | Scope::Topic(_))) {
+            self.assume(format!("{name}=1, which is Kafka's default"));
+        } else {
+            self.assume(format!("{name}=2; add a topic description or server.properties"));
+            self.set("broker", name, 2);
+        }
+    }
+
+    fn producer(&mut self, is_scaled: bool) {
+        let mut producer = self.deployment.table_of(&Scope::Producer);
+        if self.deployment.clients.producer.is_none() {
+            self.assume("a Java producer with default settings (acks=all, idempotence)");
+        }
+        if producer.remove("transactional.id").is_some() {
+            self.assume(
+                "each producer has its own transactional.id, and aborts 1 of 5 transactions",
+            );
+            self.set("transactions", "aborts", "1/5");
+        }
+        if is_scaled && producer.get("acks").is_some_and(|acks| acks.as_str() != Some("all")) {
+            producer.entry("enable.idempotence").or_insert(false.into());
+        }
+        self.root.insert("producer".into(), producer.into());
+    }
+
+    /// Returns the consumer settings without ids, the group id, and whether members are static.
+    fn consumer_settings(&mut self) -> (Table, Option<Value>, bool) {
+        let mut consumer = self.deployment.table_of(&Scope::Consumer);
+        consumer.remove("group.id");
+        let group = self.deployment.value(&Scope::Consumer, "group.id").map(Value::from);
+        let is_static = consumer.remove("group.instance.id").is_some();
+        if is_static {
+            self.assume("each consumer has its own group.instance.id");
+        }
+        (consumer, group, is_static)
+    }
+
+    fn consumer(&mut self) {
+        let deployment = self.deployment;
+        let (mut consumer, group, is_static) = self.consumer_settings();
+        self.set("group", "id", group.unwrap_or_else(|| "consumers".into()));
+        if is_static {
+            self.set("group", "static", true);
+        }
+        if !deployment.has_consumer() {
+            self.assume(
+                "Java consumers that start at the earliest offset and commit after processing",
+            );
+            consumer.insert("auto.offset.reset".into(), "earliest".into());
+        }
+        let is_spring = deployment.files.iter().any(|file| {
+            let is_spring =
+                [Format::SpringProperties, Format::SpringYaml].contains(&file.content.format);
+            is_spring && file.scopes.contains(&Scope::Consumer)
+        });
+        // Spring's listener containers commit by themselves unless auto-commit is switched on.
+        let default = Value::from(deployment.has_consumer() && !is_spring);
+        let is_auto = consumer.remove("enable.auto.commit").unwrap_or(default) == true.into();
+        self.set("group", "commit", if is_auto { "auto" } else { "sync" });
+        if is_auto && consumer.get("auto.commit.in.background") == Some(&false.into()) {
+            self.assume("consumers store the offset of a record after they have processed it");
+        } else if is_auto {
+            self.assume("consumers process the records of a poll before they poll again");
+        } else if deployment.has_consumer() && !is_spring {
+            self.assume("consumers commit synchronously after they have processed a poll");
+        }
+        if !is_auto && deployment.value(&Scope::Listener, "ack-mode") == Some("record") {
+            self.assume("ack-mode=record is simulated as polls of one record");
+            consumer.insert("max.poll.records".into(), 1.into());
+        }
+        let stated =
+            deployment.value(&Scope::Listener, "concurrency").and_then(|it| it.parse().ok());
+        let members = stated.map_or(2, |count: u32| count.min(PARTITIONS));
+        if stated != Some(members) {
+            self.assume(format!("{members} consumers in one group"));
+        }
+        self.set("workload", "consumers", members);
+        self.root.insert("consumer".into(), consumer.into());
+    }
+
+    /// Adds a Kafka Streams application, as one that copies its input.
+    fn streams(&mut self, input: &str) {
+        self.assume(format!("2 stateless Streams instances copy {input} to {OUTPUT_TOPIC}"));
+        let value = |name| self.deployment.value(&Scope::Streams, name);
+        let is_exact = value("processing.guarantee") == Some("exactly_once_v2");
+        let interval =
+            value("commit.interval.ms").unwrap_or(if is_exact { "100" } else { "30000" });
+        let mut app = table([
+            ("kind", "copy".into()),
+            ("instances", 2.into()),
+            ("input", input.into()),
+            ("output", OUTPUT_TOPIC.into()),
+            ("group", value("application.id").unwrap_or("streams").into()),
+            ("delivery", if is_exact { "exactly-once" } else { "at-least-once" }.into()),
+            ("commit.interval.ms", typed(interval)),
+        ]);
+        let (mut consumer, _, is_static) = self.consumer_settings();
+        app.insert("static".into(), is_static.into());
+        app.extend(consumer.remove_entry("max.poll.records"));
+        if is_exact && self.deployment.given(&Scope::Producer, "transaction.timeout.ms").is_none() {
+            app.insert("transaction.timeout.ms".into(), 10_000.into());
+        }
+        consumer.remove("enable.auto.commit");
+        if consumer.insert("auto.offset.reset".into(), "earliest".into()) == Some("latest".into()) {
+            self.assume("auto.offset.reset=earliest, because latest is not simulated for Streams");
+        }
+        self.root.insert("consumer".into(), consumer.into());
+        self.root.insert("app".into(), vec![Value::from(app)].into());
+        self.set("workload", "consumers", 0);
+        let topics = self.root.get_mut("topics").and_then(Value::as_array_mut);
+        let topics = topics.expect("a Streams application has an input topic");
+        let mut output = topics[0].as_table().cloned().expect("a topic is a table");
+        output.insert("name".into(), OUTPUT_TOPIC.into());
+        topics.push(output.into());
+    }
+}

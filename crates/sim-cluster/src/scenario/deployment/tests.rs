@@ -1,0 +1,125 @@
+use seedlog::config::AcksSetting;
+
+use super::*;
+use crate::scenario::{CommitMode, Scenario};
+
+fn read(files: &[(&str, &str)]) -> Result<Deployment, String> {
+    let mut deployment = Deployment::default();
+    for (name, text) in files {
+        let added = deployment.add(name, text.as_bytes(), &Options::default());
+        added.map_err(|error| error.to_string())?;
+    }
+    Ok(deployment)
+}
+
+fn scenario(files: &[(&str, &str)]) -> Scenario {
+    let deployment = read(files).unwrap();
+    let text = deployment.scenario(Some(&deployment.topic_groups()[0][0])).0.to_string();
+    Scenario::parse("s.toml", &text, &[]).unwrap_or_else(|error| panic!("{error}\n{text}"))
+}
+
+const SPRING: &str = "spring:\n  kafka:\n    producer:\n      acks: ${ACKS:1}\n    consumer:\n      \
+                      group-id: shop\n    listener:\n      ack-mode: record\n      concurrency: 3\n";
+
+const DESCRIBED: &str = "Topic: a\tPartitionCount: 2\tReplicationFactor: 2\tConfigs: retention.ms=5\n\
+                         \tTopic: a\tPartition: 0\tLeader: 7\tReplicas: 7,0\tIsr: 7,0\n\
+                         \tTopic: a\tPartition: 1\tLeader: 3\tReplicas: 3,7\tIsr: 3,7\n";
+
+#[test]
+fn a_plain_file_is_recognized_by_its_names() {
+    for (text, expected) in [
+        ("bootstrap.servers=a\nacks=1", "Java producer"),
+        ("bootstrap.servers=a\ngroup.id=g", "Java consumer"),
+        ("bootstrap.servers=a", "Java producer and consumer"),
+        ("bootstrap.servers=a\nproducer.acks=1", "Java producer"),
+        ("sasl.username=u\nacks=1", "librdkafka producer"),
+        ("application.id=x\nbootstrap.servers=a", "Java Streams"),
+        ("log.dirs=/a\ncompression.type=gzip", "broker"),
+        ("min.insync.replicas=2", "broker"),
+        ("retention.ms=1\nmin.insync.replicas=2", "topic"),
+    ] {
+        assert_eq!(read(&[("f", text)]).unwrap().files(), [("f", expected.into())], "{text}");
+    }
+}
+
+#[test]
+fn spring_settings_are_mapped() {
+    let scenario = scenario(&[("application.yaml", SPRING)]);
+    let group = scenario.group.unwrap();
+    assert_eq!((&*group.id, group.members, group.commit), ("shop", 3, CommitMode::Sync));
+    assert_eq!((scenario.producer.acks, scenario.workload.poll_records), (AcksSetting::Leader, 1));
+}
+
+#[test]
+fn broker_ids_are_numbered_from_one() {
+    let topic = &scenario(&[("t", DESCRIBED)]).topics[0];
+    assert_eq!(topic.assignments, [[3, 1], [2, 3]]);
+    assert_eq!(topic.config, [("retention.ms".into(), "5".into())]);
+}
+
+#[test]
+fn each_client_keeps_the_defaults_of_its_library() {
+    let scenario = scenario(&[("p", "acks=all"), ("c", "group.id=g\nenable.partition.eof=true")]);
+    assert!(scenario.producer.is_idempotent() && scenario.consumer.auto_commit_in_background);
+}
+
+#[test]
+fn streams_and_plain_clients_do_not_share_settings() {
+    let deployment = read(&[("s", "application.id=x\nlinger.ms=7"), ("p", "acks=1")]).unwrap();
+    let producer = |it: &Deployment| it.scenario(Some("orders")).0["producer"].to_string();
+    let producers: Vec<String> = deployment.applications().iter().map(producer).collect();
+    assert_eq!(
+        producers,
+        ["{ acks = 1, \"enable.idempotence\" = false }", "{ \"linger.ms\" = 7 }"]
+    );
+}
+
+#[test]
+fn a_fix_is_a_line_of_the_users_file() {
+    let table = [
+        (("p", "linger.ms=1\nacks = 1"), "producer.acks=all", "p:2: acks = all"),
+        (("p", "request.required.acks=1"), "producer.acks=all", "p:1: request.required.acks=all"),
+        (("p", "acks=1"), "producer.retries=9", "p: retries=9"),
+        (("a.yaml", SPRING), "producer.acks=all", "a.yaml:4: acks: ${ACKS:all}"),
+        (("c", "enable.auto.commit=true"), "group.commit=sync", "c:1: enable.auto.commit=false"),
+        (
+            ("kcat.conf", "group.id=g"),
+            "consumer.auto.commit.in.background=false",
+            "kcat.conf: enable.auto.offset.store=false",
+        ),
+        (("s", "log.dirs=/a"), "topic.retention.ms=9", "s: log.retention.ms=9"),
+        (("s", "log.dirs=/a"), "topics.0.replication-factor=3", "s: default.replication.factor=3"),
+        (
+            ("p", "acks=1"),
+            "topic.min.insync.replicas=2",
+            "topic configuration: min.insync.replicas=2",
+        ),
+    ];
+    for (file, set, expected) in table {
+        let changes = read(&[file]).unwrap().changes("orders", &[set.into()]).unwrap();
+        assert_eq!(changes.iter().map(ToString::to_string).collect::<Vec<_>>(), [expected]);
+    }
+    assert_eq!(read(&[("p", "acks=1")]).unwrap().changes("t", &["group.work=1ms".into()]), None);
+}
+
+#[test]
+fn problems_name_their_line() {
+    for (text, expected) in [
+        ("linger.ms=1\nacks=2", "f:2: acks: invalid value; expected one of: 0 1 all"),
+        (
+            "ACKS=1\nlinger.ms=1",
+            "f:1: ACKS: Kafka ignores a name that is spelled this way; write acks",
+        ),
+    ] {
+        assert_eq!(read(&[("f", text)]).unwrap_err(), expected);
+    }
+    let deployment = read(&[("f", "acks=${A}\nlingre.ms=1\nretries=1")]).unwrap();
+    let warnings: Vec<String> = deployment.notes.warnings.iter().map(ToString::to_string).collect();
+    assert_eq!(
+        warnings,
+        [
+            "f:1: acks: has no known value, so its default applies; pass --var A=VALUE",
+            "f:2: lingre.ms: unknown setting, which has no effect; did you mean \"linger.ms\"?",
+        ]
+    );
+}

@@ -1,0 +1,222 @@
+//! Rewrites the Kafka settings of a scenario into the names and values that the core parses, and
+//! notes those that have no effect.
+
+use std::collections::BTreeMap;
+
+use seedlog::config::{BrokerConfig, ControllerConfig};
+
+use super::catalog::{Class, Section};
+use super::client::{Client, Clients};
+use super::notes::Notes;
+use super::read::Table;
+use super::text::{Error, Kind, Location, Text, Value};
+
+/// Settings by name, each with its location and value.
+type Settings = BTreeMap<String, (Location, String)>;
+
+/// Consumer settings that only a group member uses.
+const OF_MEMBERS: [&str; 10] = [
+    "auto.commit.in.background",
+    "auto.commit.interval.ms",
+    "enable.auto.commit",
+    "group.instance.id",
+    "group.protocol",
+    "group.remote.assignor",
+    "heartbeat.interval.ms",
+    "max.poll.interval.ms",
+    "partition.assignment.strategy",
+    "session.timeout.ms",
+];
+
+/// Consumer settings that the Java client rejects with `group.protocol=consumer`, each with what
+/// applies instead.
+const OF_CLASSIC_MEMBERS: [(&str, &str); 3] = [
+    ("session.timeout.ms", "the broker's group.consumer.session.timeout.ms"),
+    ("heartbeat.interval.ms", "the broker's group.consumer.heartbeat.interval.ms"),
+    ("partition.assignment.strategy", "group.remote.assignor"),
+];
+
+struct Normalizer<'a> {
+    text: &'a mut Text,
+    notes: &'a mut Notes,
+}
+
+/// Normalizes all tables of Kafka settings. Normalizing the result again does not change it.
+pub(super) fn normalize(text: &mut Text, notes: &mut Notes) -> Result<(), Error> {
+    let clients = Clients::read(&mut Table::root(text))?;
+    let mut this = Normalizer { text, notes };
+    let mut producer = this.section(&["producer"], Section::Producer, clients.producer)?;
+    let mut consumer = this.section(&["consumer"], Section::Consumer, clients.consumer)?;
+    this.producer(&mut producer);
+    this.consumer(&mut consumer);
+    this.store(&["producer"], producer);
+    this.store(&["consumer"], consumer);
+
+    let topics = this.text.root.at(&["topics"]).map_or(0, Value::elements);
+    let numbers: Vec<String> = (0..topics).map(|index| index.to_string()).collect();
+    let own = numbers.iter().map(|index| (vec!["topics", index, "config"], Section::Topic));
+    let shared = [("broker", Section::Broker), ("topic", Section::Topic)];
+    for (path, section) in shared.map(|(key, it)| (vec![key], it)).into_iter().chain(own) {
+        let settings = this.section(&path, section, None)?;
+        this.store(&path, settings);
+    }
+    let controller = this.section(&["controller"], Section::Broker, None)?;
+    for (name, (place, _)) in &controller {
+        if BrokerConfig::NAMES.contains(&&**name) && !ControllerConfig::NAMES.contains(&&**name) {
+            this.warn(*place, &format!("controller.{name}"), "has an effect only in [broker]");
+        }
+    }
+    this.store(&["controller"], controller);
+    Ok(())
+}
+
+impl Normalizer<'_> {
+    /// Returns the settings of the table at `path` under their simulated names.
+    fn section(
+        &mut self,
+        path: &[&str],
+        section: Section,
+        client: Option<Client>,
+    ) -> Result<Settings, Error> {
+        let prefix = path.join(".");
+        let Some(value) = self.text.root.at(path) else { return Ok(Settings::new()) };
+        let mut given = Table::of(self.text, prefix.clone(), value)?.settings();
+        // Of two names for one setting, the later one applies.
+        given.sort();
+        let (mut settings, is_server) = (Settings::new(), section >= Section::Topic);
+        for (place, name, value) in given {
+            let key = format!("{prefix}.{name}");
+            let is_own = prefix == "controller" && ControllerConfig::NAMES.contains(&&*name);
+            let Some(resolved) = section.resolve(client, &name, &value) else {
+                // The servers have settings beyond Kafka's, and report unknown names themselves.
+                let hint = section.hint(client, &name);
+                if is_own || is_server && !hint.starts_with("this is") {
+                    settings.insert(name, (place, value));
+                    continue;
+                }
+                return Err(self.text.error(
+                    place,
+                    &key,
+                    format!("unknown setting {name:?}"),
+                    &hint,
+                ));
+            };
+            if let Some(warning) = &resolved.warning {
+                self.warn(place, &key, warning);
+            }
+            if section.class(client, &name) == Some(Class::Irrelevant) {
+                self.notes.irrelevant.insert(name.clone());
+            }
+            match resolved.setting {
+                Some((name, value)) => settings.insert(name.into(), (place, value)),
+                // The servers validate these, and return them from DescribeConfigs.
+                None if section.is_stored(&name) => settings.insert(name, (place, value)),
+                None => None,
+            };
+        }
+        Ok(settings)
+    }
+
+    fn store(&mut self, path: &[&str], settings: Settings) {
+        let Some(table) = self.text.root.at_mut(path) else { return };
+        let entry = |(name, (place, value))| (name, Value { kind: Kind::Text(value), place });
+        table.kind = Kind::Table(settings.into_iter().map(entry).collect());
+    }
+
+    fn warn(&mut self, place: Location, key: &str, what: &str) {
+        self.notes.warn(&self.text.error(place, key, what.into(), ""));
+    }
+
+    fn has(&self, key: &str) -> bool {
+        self.text.root.at(&[key]).is_some()
+    }
+
+    /// Sets `key` in a top-level table, unless that table sets it at a later location.
+    fn set(&mut self, table: &str, key: &str, (place, value): (Location, String)) {
+        let Kind::Table(root) = &mut self.text.root.kind else { return };
+        let empty = || Value { kind: Kind::Table(BTreeMap::new()), place };
+        if let Kind::Table(entries) = &mut root.entry(table.into()).or_insert_with(empty).kind
+            && entries.get(key).is_none_or(|own| own.place < place)
+        {
+            entries.insert(key.into(), Value { kind: Kind::Text(value), place });
+        }
+    }
+
+    fn producer(&mut self, settings: &mut Settings) {
+        if let Some(id) = settings.remove("transactional.id") {
+            self.set("transactions", "ids", id);
+        }
+        let is = |name, value| settings.get(name).is_some_and(|(_, given)| given == value);
+        if let Some((place, _)) = settings.get("enable.idempotence")
+            && is("enable.idempotence", "true")
+            && (is("acks", "0") || is("acks", "1") || is("retries", "0"))
+        {
+            let what = "has no effect without acks=all and retries; Kafka's clients refuse to \
+                        start with this combination";
+            self.warn(*place, "producer.enable.idempotence", what);
+        }
+        if let Some((place, _)) = settings.get("transaction.timeout.ms")
+            && !(self.has("transactions") || self.has("app"))
+        {
+            let what = "has no effect without a transactional.id";
+            self.warn(*place, "producer.transaction.timeout.ms", what);
+        }
+    }
+
+    fn consumer(&mut self, settings: &mut Settings) {
+        if let Some(id) = settings.remove("group.id") {
+            self.set("group", "id", id);
+        }
+        let instance = settings.remove_entry("group.instance.id");
+        if !self.has("group") {
+            let mut unused: Vec<_> = instance.iter().map(|(name, given)| (name, given)).collect();
+            unused.extend(settings.iter().filter(|_| !self.has("app")));
+            for (name, (place, _)) in unused {
+                if OF_MEMBERS.contains(&&**name) {
+                    let what = "has no effect without a consumer group; add group.id";
+                    self.warn(*place, &format!("consumer.{name}"), what);
+                }
+            }
+            return;
+        }
+        if let Some((_, id)) = instance {
+            self.set("group", "instances", id);
+        }
+        self.commit_mode(settings);
+        if self.text.root.at(&["group", "protocols"]).is_some() {
+            return;
+        }
+        let is_classic = settings.get("group.protocol").is_none_or(|(_, it)| it == "classic");
+        for (name, instead) in OF_CLASSIC_MEMBERS.iter().filter(|_| !is_classic) {
+            let Some((place, _)) = settings.get(*name) else { continue };
+            let what = format!(
+                "has no effect with group.protocol=consumer, where {instead} applies; Kafka's \
+                 clients refuse to start with this combination"
+            );
+            self.warn(*place, &format!("consumer.{name}"), &what);
+        }
+        if let Some((place, _)) = settings.get("group.remote.assignor").filter(|_| is_classic) {
+            let what = "has no effect without group.protocol=consumer";
+            self.warn(*place, "consumer.group.remote.assignor", what);
+        }
+    }
+
+    /// Derives `[group] commit` from `enable.auto.commit`, or warns if the two disagree.
+    fn commit_mode(&mut self, settings: &Settings) {
+        let Some((place, value)) = settings.get("enable.auto.commit") else { return };
+        let Ok(is_auto) = value.parse::<bool>() else { return };
+        let mode = || (*place, if is_auto { "auto" } else { "sync" }.to_string());
+        let Some(own) = self.text.root.at(&["group", "commit"]) else {
+            return self.set("group", "commit", mode());
+        };
+        match (own.place, *place) {
+            _ if (own.kind == Kind::Text("auto".into())) == is_auto => {}
+            (_, Location::Set(_)) => self.set("group", "commit", mode()),
+            (Location::Set(_), Location::Line(_)) => {}
+            (Location::Line(_), Location::Line(_)) => {
+                let what = "has no effect, because `commit` in [group] takes precedence";
+                self.warn(*place, "consumer.enable.auto.commit", what);
+            }
+        }
+    }
+}

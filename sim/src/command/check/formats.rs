@@ -1,0 +1,184 @@
+//! Writes the results of `sim check` as text, JSON, JUnit XML and HTML.
+
+use std::fmt::Write as _;
+
+use serde_json::{Value, json};
+
+use super::analysis::{Analysis, Risk, Row};
+use super::summary::{COLUMNS, Labeled, Summary, VERBATIM, table};
+use crate::command::junit::{self, Case, escape};
+use crate::command::print::{row, unwrapped_row};
+use crate::run::Verdict;
+use crate::scenario::claims::ClaimKind;
+
+/// A part of the report for people.
+enum Block {
+    Rows(Vec<Labeled>),
+    Table(Vec<Vec<String>>),
+}
+
+fn blocks(summary: &Summary<'_>) -> Vec<Block> {
+    let mut blocks = vec![Block::Rows(summary.inputs())];
+    for analysis in summary.analyses {
+        blocks.push(Block::Rows(summary.heading(analysis)));
+        blocks.push(Block::Table(table(analysis)));
+        blocks.push(Block::Rows(summary.legend(analysis)));
+        blocks.extend(analysis.risks.iter().map(|it| Block::Rows(summary.finding(analysis, it))));
+        blocks.push(Block::Rows(summary.claims(analysis)));
+    }
+    blocks.push(Block::Rows(summary.closing()));
+    blocks.retain(|block| !matches!(block, Block::Rows(rows) if rows.is_empty()));
+    blocks
+}
+
+/// Returns the rows with an empty label wherever it repeats the previous one.
+fn unrepeated(rows: &[Labeled]) -> impl Iterator<Item = (&str, &Labeled)> {
+    let is_new = |index: usize| index == 0 || rows[index - 1].0 != rows[index].0;
+    rows.iter().enumerate().map(move |(index, it)| (if is_new(index) { it.0 } else { "" }, it))
+}
+
+pub fn text(summary: &Summary<'_>) -> String {
+    let print = |block: Block| -> String {
+        match block {
+            Block::Rows(rows) => unrepeated(&rows)
+                .map(|(shown, (label, text))| {
+                    let text = text.replace(char::is_control, " ");
+                    if VERBATIM.contains(label) {
+                        unwrapped_row(shown, &text)
+                    } else {
+                        row(shown, &text)
+                    }
+                })
+                .collect(),
+            Block::Table(rows) => {
+                let width =
+                    |column: usize| rows.iter().map(|it| it[column].len()).max().unwrap_or(0);
+                let line = |cells: &Vec<String>| {
+                    let padded =
+                        cells.iter().enumerate().map(|(at, it)| format!("{it:0$}", width(at)));
+                    padded.collect::<Vec<_>>().join("  ").trim_end().to_owned() + "\n"
+                };
+                rows.iter().map(line).collect()
+            }
+        }
+    };
+    blocks(summary).into_iter().map(print).collect::<Vec<_>>().join("\n")
+}
+
+pub fn html(summary: &Summary<'_>) -> String {
+    let mut body = String::new();
+    for block in blocks(summary) {
+        match block {
+            Block::Rows(rows) => {
+                body.push_str("<dl>\n");
+                for (shown, (label, text)) in unrepeated(&rows) {
+                    let tag = if VERBATIM.contains(label) { "code" } else { "span" };
+                    body.extend((!shown.is_empty()).then(|| format!("<dt>{shown}</dt>")));
+                    let _ = writeln!(body, "<dd><{tag}>{}</{tag}></dd>", escape(text));
+                }
+                body.push_str("</dl>\n");
+            }
+            Block::Table(rows) => {
+                body.push_str("<div><table>\n");
+                for (number, cells) in rows.iter().enumerate() {
+                    body.push_str("<tr>");
+                    for (column, cell) in cells.iter().enumerate() {
+                        let tag = if number == 0 || column == 0 { "th" } else { "td" };
+                        let is_found = tag == "td" && column <= COLUMNS.len() && cell != "-";
+                        let class = if is_found { " class=\"found\"" } else { "" };
+                        let _ = write!(body, "<{tag}{class}>{}</{tag}>", escape(cell));
+                    }
+                    body.push_str("</tr>\n");
+                }
+                body.push_str("</table></div>\n");
+            }
+        }
+    }
+    include_str!("../../page/check.html").replace("REPORT", &body)
+}
+
+/// Returns a test case for each claim and failure. Without claims, there is one for each failure,
+/// which has the results as its output and passes.
+pub fn junit(summary: &Summary<'_>) -> String {
+    let suite = |analysis: &Analysis| {
+        let judged = summary.judgments(analysis).into_iter().map(|it| Case {
+            name: format!("{}: {}", it.failure, it.claim),
+            failure: (it.verdict != Verdict::Held).then(|| (it.verdict.name(), it.why)),
+            detail: String::new(),
+        });
+        let mut cases: Vec<Case> = judged.collect();
+        if let ([header, rows @ ..], true) = (&table(analysis)[..], cases.is_empty()) {
+            cases.extend(rows.iter().map(|cells| {
+                let named =
+                    header.iter().zip(cells).skip(1).map(|(name, it)| format!("{name}: {it}"));
+                let detail = named.collect::<Vec<_>>().join("; ");
+                Case { name: cells[0].clone(), failure: None, detail }
+            }));
+        }
+        (analysis.topics[0].clone(), cases)
+    };
+    junit::print(&summary.analyses.iter().map(suite).collect::<Vec<_>>())
+}
+
+pub fn json(summary: &Summary<'_>) -> String {
+    let files = summary.deployment.files().into_iter();
+    let topic = |analysis: &Analysis| {
+        let rows = analysis.rows.iter().filter(|row| !row.reports.is_empty());
+        let claims = summary.judgments(analysis).into_iter().map(|it| {
+            json!({"claim": it.claim, "failure": it.failure, "verdict": it.verdict.name(), "why": it.why})
+        });
+        json!({
+            "names": analysis.topics,
+            "settings": analysis.settings,
+            "assumptions": summary.assumptions(analysis),
+            "failures": rows.map(failure).collect::<Vec<_>>(),
+            "findings": analysis.risks.iter().map(|it| finding(analysis, it)).collect::<Vec<_>>(),
+            "claims": claims.collect::<Vec<_>>(),
+        })
+    };
+    let report = json!({
+        "verdict": summary.verdict().map(Verdict::name),
+        "files": files.map(|(name, kind)| json!({"name": name, "kind": kind})).collect::<Vec<_>>(),
+        "warnings": summary.warnings(),
+        "no_effect": summary.irrelevant(),
+        "topics": summary.analyses.iter().map(topic).collect::<Vec<_>>(),
+    });
+    format!("{report}\n")
+}
+
+fn failure(row: &Row) -> Value {
+    let mut object = json!({
+        "name": row.failure.name,
+        "longest_stall_ms": row.longest_stall_ms(),
+        "incomplete": row.doubt().map(|(_, why)| why),
+    });
+    for harm in ClaimKind::ALL.iter().filter(|harm| **harm != ClaimKind::Blocked) {
+        object[harm.key()] = row.worst(*harm).into();
+    }
+    object
+}
+
+fn finding(analysis: &Analysis, risk: &Risk) -> Value {
+    let seen = |(row, seed): &(usize, u64)| json!({"failure": analysis.rows[*row].failure.name, "seed": seed});
+    let fix = risk.fix.as_ref().map(|remedy| {
+        let changes = remedy.changes.iter();
+        let changes = changes.map(
+            |it| json!({"file": it.file, "line": it.line, "under": it.under, "text": it.text}),
+        );
+        json!({
+            "changes": changes.collect::<Vec<_>>(),
+            "set": remedy.verified.fix.set,
+            "cost": remedy.verified.fix.cost,
+            "seeds": remedy.verified.seeds,
+            "failed_without": remedy.verified.without,
+        })
+    });
+    json!({
+        "kind": risk.statement.harm.key(),
+        "cause": risk.statement.cause,
+        "what": risk.statement.what,
+        "why": risk.statement.why,
+        "seen": risk.seen.iter().map(seen).collect::<Vec<_>>(),
+        "fix": fix,
+    })
+}

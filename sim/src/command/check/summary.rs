@@ -1,0 +1,330 @@
+//! Arranges the results of `sim check` as labeled rows and a table, for every output format.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use super::analysis::{Analysis, Risk, Row};
+use super::failures::Needs;
+use super::is_one_file;
+use crate::command::cli::CheckArgs;
+use crate::command::shrink::word;
+use crate::delivery::{counted, seconds, thousands};
+use crate::run::Verdict;
+use crate::scenario::claims::{Claim, ClaimKind};
+use crate::scenario::deployment::Deployment;
+use crate::value::print_duration;
+
+/// The columns of the table between the failure and its longest stall.
+pub const COLUMNS: [(&str, &[ClaimKind]); 3] = [
+    ("loss", &[ClaimKind::Lost, ClaimKind::Skipped, ClaimKind::Unflushed, ClaimKind::Failed]),
+    ("duplicates", &[ClaimKind::Doubled, ClaimKind::Repeated, ClaimKind::Aborted]),
+    ("reordering", &[ClaimKind::Reordered, ClaimKind::Misordered]),
+];
+
+/// A label, and the text that follows it.
+pub type Labeled = (&'static str, String);
+
+/// The label of a row that must not be wrapped, because users copy it.
+pub const VERBATIM: [&str; 2] = ["fix", "reproduce"];
+
+pub struct Summary<'a> {
+    pub deployment: &'a Deployment,
+    pub analyses: &'a [Analysis],
+    args: &'a CheckArgs,
+}
+
+/// The result of one claim for one failure.
+pub struct Judgment {
+    pub claim: String,
+    pub failure: &'static str,
+    pub verdict: Verdict,
+    /// Empty if the claim held.
+    pub why: String,
+}
+
+impl<'a> Summary<'a> {
+    pub fn new(deployment: &'a Deployment, analyses: &'a [Analysis], args: &'a CheckArgs) -> Self {
+        Summary { deployment, analyses, args }
+    }
+
+    /// Returns the files, and the settings in them that are not simulated as given.
+    pub fn inputs(&self) -> Vec<Labeled> {
+        let files = self.deployment.files().into_iter();
+        let mut rows: Vec<Labeled> =
+            files.map(|(name, it)| ("read", format!("{name} ({it})"))).collect();
+        rows.extend(self.warnings().into_iter().map(|warning| ("warning", warning)));
+        let irrelevant: Vec<&str> = self.irrelevant().into_iter().collect();
+        if !irrelevant.is_empty() {
+            rows.push(("no effect", irrelevant.join(", ")));
+        }
+        rows
+    }
+
+    pub fn irrelevant(&self) -> BTreeSet<&str> {
+        self.analyses.iter().flat_map(|it| &it.notes.irrelevant).map(String::as_str).collect()
+    }
+
+    pub fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for warning in self.analyses.iter().flat_map(|it| &it.notes.warnings) {
+            if !warnings.contains(&warning.to_string()) {
+                warnings.push(warning.to_string());
+            }
+        }
+        warnings
+    }
+
+    pub fn assumptions(&self, analysis: &Analysis) -> Vec<String> {
+        let mut assumptions = analysis.notes.assumptions.clone();
+        assumptions.push("one producer sends records with keys".into());
+        if analysis
+            .rows
+            .iter()
+            .any(|it| it.failure.needs == Needs::PollLoop && !it.reports.is_empty())
+        {
+            let time = print_duration(self.args.processing_time);
+            assumptions
+                .push(format!("a slow consumer needs {time} per record (--processing-time)"));
+        }
+        assumptions.push("the controllers stay available".into());
+        assumptions
+    }
+
+    /// Returns the rows above the table.
+    pub fn heading(&self, analysis: &Analysis) -> Vec<Labeled> {
+        let pairs = |table: Option<&toml::Value>| -> Vec<String> {
+            let table = table.and_then(toml::Value::as_table).into_iter().flatten();
+            let text = |value: &toml::Value| value.as_str().map_or(value.to_string(), String::from);
+            let given = table.filter(|(name, _)| !name.ends_with("log.num.partitions"));
+            let given = given.filter(|(name, _)| *name != "offsets.topic.num.partitions");
+            given.map(|(name, value)| format!("{name}={}", text(value))).collect()
+        };
+        let (settings, (partitions, replicas)) = (&analysis.settings, analysis.layout);
+        let first = |key: &str| settings.get(key).and_then(|tables| tables.get(0));
+        let mut topic = vec![
+            format!("{}: {}", analysis.topics[0], counted(partitions.into(), "partition")),
+            counted(replicas.into(), "replica"),
+        ];
+        topic.extend(pairs(first("topics").and_then(|topic| topic.get("config"))));
+        let mut consumer = Vec::new();
+        if let Some(group) = settings.get("group") {
+            let key = |key: &str| group.get(key).and_then(toml::Value::as_str).unwrap_or_default();
+            let members =
+                settings["workload"]["consumers"].as_integer().unwrap_or(0).unsigned_abs();
+            consumer.push(format!("group {} with {}", key("id"), counted(members, "member")));
+            consumer.push(format!("enable.auto.commit={}", key("commit") == "auto"));
+        }
+        consumer.extend(pairs(settings.get("consumer")));
+        let lists = [
+            ("topic", topic),
+            ("and topics", analysis.topics[1..].to_vec()),
+            ("broker", pairs(settings.get("broker"))),
+            ("producer", pairs(settings.get("producer"))),
+            ("consumer", consumer),
+            ("Streams", pairs(first("app")).into_iter().filter(|it| is_of_streams(it)).collect()),
+        ];
+        let lists = lists.into_iter().filter(|(_, list)| !list.is_empty());
+        let assumptions = self.assumptions(analysis).into_iter().map(|it| ("assumed", it));
+        lists.map(|(label, list)| (label, list.join(", "))).chain(assumptions).collect()
+    }
+
+    /// Returns the rows below the table: what it shows, and the runs that are incomplete.
+    pub fn legend(&self, analysis: &Analysis) -> Vec<Labeled> {
+        let seeds = self.args.seeds;
+        let mut rows =
+            vec![("counts", format!("records in the worst of {seeds} seeds per failure"))];
+        let skipped = analysis.rows.iter().filter(|row| row.reports.is_empty());
+        let skipped: Vec<&str> = skipped.map(|row| row.failure.name).collect();
+        if !skipped.is_empty() {
+            let why = match analysis.deployment.has_consumer() {
+                true => "not simulated for Kafka Streams",
+                false => "no file configures a consumer",
+            };
+            rows.push(("not run", format!("{}: {why}", skipped.join(", "))));
+        }
+        for row in &analysis.rows {
+            let name = row.failure.name;
+            rows.extend(
+                row.doubt()
+                    .map(|(seed, why)| ("incomplete", format!("{name}, seed {seed}: {why}"))),
+            );
+        }
+        rows
+    }
+
+    /// Returns the rows that describe one finding.
+    pub fn finding(&self, analysis: &Analysis, risk: &Risk) -> Vec<Labeled> {
+        let (index, seed) = risk.seen[0];
+        let failure = analysis.rows[index].failure;
+        let mut rows = vec![
+            (risk.statement.harm.key(), risk.statement.what.clone()),
+            ("when", format!("{} ({}, seed {seed})", failure.description, failure.name)),
+        ];
+        let others: Vec<&str> =
+            risk.seen[1..].iter().map(|it| analysis.rows[it.0].failure.name).collect();
+        if !others.is_empty() {
+            rows.push(("also in", others.join("; ")));
+        }
+        rows.push(("cause", risk.statement.why.clone()));
+        match &risk.fix {
+            Some(remedy) => {
+                rows.extend(remedy.changes.iter().map(|change| ("fix", change.to_string())));
+                rows.push(("verified", remedy.verified.to_string()));
+                let cost = &remedy.verified.fix.cost;
+                rows.extend((!cost.is_empty()).then(|| ("cost", cost.clone())));
+            }
+            None => rows.push(("no fix", without_fix(risk.statement.harm).into())),
+        }
+        let command = |file: PathBuf| format!("sim explain {} --seed {seed}", word(&file));
+        rows.extend(self.saved_as(analysis, index).map(|file| ("reproduce", command(file))));
+        rows
+    }
+
+    /// Returns the file to which `--write` saves the scenario of a row, if it does.
+    pub fn saved_as(&self, analysis: &Analysis, index: usize) -> Option<PathBuf> {
+        let (path, row) = (self.args.write.as_ref()?, &analysis.rows[index]);
+        if is_one_file(path) {
+            let found = self.analyses.iter().find_map(|it| Some((it, it.risks.first()?.seen[0].0)));
+            let (chosen, chosen_row) = found.unwrap_or((&self.analyses[0], 0));
+            return (std::ptr::eq(chosen, analysis) && chosen_row == index).then(|| path.clone());
+        }
+        let topic = match self.analyses.len() > 1 {
+            true if analysis.settings.contains_key("app") => {
+                format!("streams-{}-", analysis.topics[0])
+            }
+            true => format!("{}-", analysis.topics[0]),
+            false => String::new(),
+        };
+        (!row.reports.is_empty()).then(|| path.join(format!("{topic}{}.toml", row.failure.slug())))
+    }
+
+    /// Returns the result of every claim for every failure.
+    pub fn judgments(&self, analysis: &Analysis) -> Vec<Judgment> {
+        let mut judgments = Vec::new();
+        for claim in &analysis.claims {
+            for row in analysis.rows.iter().filter(|row| !row.reports.is_empty()) {
+                let (verdict, why) = judge(claim, row, analysis);
+                judgments.push(Judgment {
+                    claim: claim.to_string(),
+                    failure: row.failure.name,
+                    verdict,
+                    why,
+                });
+            }
+        }
+        judgments
+    }
+
+    /// Returns the worst result of any claim, or `None` if there are no claims.
+    pub fn verdict(&self) -> Option<Verdict> {
+        worst(self.analyses.iter().flat_map(|it| self.judgments(it)).map(|it| it.verdict))
+    }
+
+    /// Returns one row for each claim.
+    pub fn claims(&self, analysis: &Analysis) -> Vec<Labeled> {
+        let judgments = self.judgments(analysis);
+        let row = |own: &[Judgment]| {
+            let verdict = worst(own.iter().map(|it| it.verdict)).expect("a chunk is not empty");
+            let (claim, mut same) = (&own[0].claim, own.iter().filter(|it| it.verdict == verdict));
+            let text = match verdict {
+                Verdict::Held => claim.clone(),
+                Verdict::Undecided => format!("{claim}: {}", same.next().map_or("", |it| &it.why)),
+                Verdict::Violated | Verdict::Panicked => {
+                    format!(
+                        "{claim}, in: {}",
+                        same.map(|it| it.failure).collect::<Vec<_>>().join("; ")
+                    )
+                }
+            };
+            (verdict.name(), text)
+        };
+        judgments.chunk_by(|one, other| one.claim == other.claim).map(row).collect()
+    }
+
+    /// Returns the last rows: what to do next.
+    pub fn closing(&self) -> Vec<Labeled> {
+        let has_risks = self.analyses.iter().any(|analysis| !analysis.risks.is_empty());
+        let text = "add --write DIR to save these scenarios for `sim run` and `sim explain`";
+        (has_risks && self.args.write.is_none())
+            .then(|| ("next", text.into()))
+            .into_iter()
+            .collect()
+    }
+}
+
+fn judge(claim: &Claim, row: &Row, analysis: &Analysis) -> (Verdict, String) {
+    let of_consumers =
+        [ClaimKind::Skipped, ClaimKind::Repeated, ClaimKind::Aborted, ClaimKind::Misordered];
+    let unresolved = analysis.deployment.unresolved();
+    if let Some((seed, why)) = row.violation(claim, &analysis.claims) {
+        (Verdict::Violated, format!("seed {seed}: {why}"))
+    } else if of_consumers.contains(&claim.harm) && !analysis.deployment.has_consumer() {
+        (Verdict::Undecided, "no file configures a consumer".into())
+    } else if !unresolved.is_empty() {
+        (Verdict::Undecided, format!("the value of {} is not known", unresolved.join(", ")))
+    } else if let Some((seed, why)) = row.doubt() {
+        (Verdict::Undecided, format!("seed {seed}: {why}"))
+    } else {
+        (Verdict::Held, String::new())
+    }
+}
+
+fn worst(verdicts: impl Iterator<Item = Verdict>) -> Option<Verdict> {
+    verdicts.max_by_key(|verdict| (*verdict == Verdict::Violated, *verdict != Verdict::Held))
+}
+
+/// Returns whether a key of the simulated application comes from a Kafka Streams setting.
+fn is_of_streams(pair: &str) -> bool {
+    ["delivery=", "group=", "commit.interval.ms="].iter().any(|key| pair.starts_with(key))
+}
+
+fn without_fix(harm: ClaimKind) -> &'static str {
+    match harm == ClaimKind::Repeated {
+        true => {
+            "no setting that was tried prevents this; at-least-once processing must tolerate a \
+             record that it has seen before"
+        }
+        false => "no setting that was tried prevents this",
+    }
+}
+
+/// Returns the cells of the table, with its header.
+pub fn table(analysis: &Analysis) -> Vec<Vec<String>> {
+    let header =
+        ["failure"].into_iter().chain(COLUMNS.map(|(name, _)| name)).chain(["longest stall"]);
+    let cells = |row: &Row| {
+        let cell = |kinds: &[ClaimKind]| {
+            let found = kinds.iter().filter(|kind| row.worst(**kind) > 0);
+            let found = found.map(|kind| format!("{} {}", thousands(row.worst(*kind)), kind.key()));
+            let none = if row.doubt().is_some() { "?" } else { "-" };
+            found.reduce(|all, next| format!("{all}, {next}")).unwrap_or_else(|| none.into())
+        };
+        let counts = COLUMNS.map(|(_, kinds)| cell(kinds));
+        let stall = seconds(row.longest_stall_ms());
+        [row.failure.name.to_owned()].into_iter().chain(counts).chain([stall]).collect()
+    };
+    let rows = analysis.rows.iter().filter(|row| !row.reports.is_empty()).map(cells);
+    [header.map(String::from).collect()].into_iter().chain(rows).collect()
+}
+
+/// Returns the scenario of a row as a file. Without `--claim`, it claims the absence of the
+/// problems that the row has, or else of loss, so that `sim explain` has something to explain.
+pub fn saved_text(analysis: &Analysis, index: usize) -> String {
+    let row = &analysis.rows[index];
+    let seen = |risk: &'_ Risk| risk.seen.iter().find(|(own, _)| *own == index).map(|it| it.1);
+    let risks: Vec<&Risk> = analysis.risks.iter().filter(|risk| seen(risk).is_some()).collect();
+    let seed = risks.first().and_then(|risk| seen(risk)).unwrap_or(1);
+    let (comment, rest) = row.text.split_once('\n').expect("a scenario starts with a comment");
+    let mut text = format!("{comment}\nseed = {seed}\n{rest}");
+    if analysis.claims.is_empty() {
+        let mut harms: Vec<ClaimKind> = risks.iter().map(|risk| risk.statement.harm).collect();
+        harms.dedup();
+        text.push_str("\n[claims]\n");
+        for harm in harms.iter().chain(harms.is_empty().then_some(&ClaimKind::Lost)) {
+            let stall = row.failure.usual_stall.filter(|_| *harm == ClaimKind::Blocked);
+            let bound = stall.map_or("0".into(), |time| format!("{:?}", print_duration(time)));
+            text += &format!("{} = {bound}\n", harm.key());
+        }
+    }
+    text
+}
