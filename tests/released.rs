@@ -201,7 +201,7 @@ fn released_recordings_replay_with_the_same_verdict() {
         let code = match (replayed.report.verdict == Verdict::Held, replayed.parted) {
             (false, _) => 1,
             (true, None) => 0,
-            // The replay diverged from the recording, so holding proves nothing.
+            // This is the exit code with `--exact`.
             (true, Some(_)) => 3,
         };
         assert_eq!(replayed.exit_code(), code, "{name}");

@@ -8,6 +8,8 @@ use seedlog_sim::command::{record, replay};
 use seedlog_sim::run::{Recording, Report, Run};
 use seedlog_sim::scenario::Scenario;
 
+use crate::released::sim_in;
+
 const SEED: u64 = 5;
 
 fn scenarios() -> Vec<PathBuf> {
@@ -69,6 +71,26 @@ fn every_scenario_replays_exactly_and_keeps_its_faults_with_another_seed() {
             }
         }
     }
+}
+
+#[test]
+fn a_recording_of_an_earlier_release_exits_with_its_verdict_unless_it_must_be_exact() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let file = "tests/released/recordings/schedule.toml";
+    let (code, text) = sim_in(root, &format!("replay {file}"));
+    assert!(code == Some(0) && text.contains("diverged") && text.contains("--exact"), "{text}");
+    assert_eq!(sim_in(root, &format!("replay {file} --json")).0, Some(0));
+    assert_eq!(sim_in(root, &format!("replay {file} --exact")).0, Some(3));
+
+    // These sends are due long after the run has ended.
+    let late = "decisions = [\n".to_owned();
+    let text = std::fs::read_to_string(root.join(file)).unwrap();
+    let (head, _) = text.split_once(&late).unwrap();
+    let sends = "\"9000000000000 send p1 orders 1\",\n".repeat(9);
+    let folder = crate::shrink::folder("late");
+    std::fs::write(folder.join("late.toml"), format!("{head}{late}{sends}]\n")).unwrap();
+    let (code, text) = sim_in(&folder, "replay late.toml");
+    assert!(code == Some(3) && text.contains("too few"), "{text}");
 }
 
 /// A replay runs past the end of its recording when the recorded bug has been fixed.

@@ -13,8 +13,16 @@ pub struct Replayed {
 }
 
 impl Replayed {
-    /// Returns the exit code of the verdict. A run that holds but diverges from the recording
-    /// proves nothing, and counts as undecided.
+    /// Returns whether the replay applied the decisions of `recording`. Up to a fifth may be left,
+    /// because a run with different events does not send every message that had a fault. A run
+    /// that holds has always applied the faults that were recorded with a time.
+    #[must_use]
+    pub fn has_applied(&self, recording: &Recording) -> bool {
+        self.carried_out * 5 >= recording.len() * 4
+    }
+
+    /// Returns the exit code for a replay that must be exact: that of the verdict, except that a
+    /// run that holds but diverges from the recording counts as undecided.
     #[must_use]
     pub fn exit_code(&self) -> u8 {
         match (self.report.verdict, self.parted) {

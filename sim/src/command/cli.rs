@@ -96,10 +96,11 @@ pub enum Command {
     /// A node recording (`seedlog broker --record`) contains every input of the node. The replay
     /// feeds them to the same state machine, and checks its internal invariants after every step.
     ///
-    /// Exit codes are those of `sim run` if the replay matches the recording. Otherwise the output
-    /// shows where it diverged, and the code is 1 for a violation, 101 for a panic, and 3
-    /// (undecided) in any other case. A node diverges at the first step whose effects differ from
-    /// the recorded ones.
+    /// Exit codes are those of `sim run`. After an upgrade, the events of a simulation can differ
+    /// from the recorded ones, and the output then has a note. A run that differs and holds exits
+    /// with 3 (undecided) only if more than a fifth of its decisions could not be applied, or with
+    /// `--exact` or `--delays`. A node exits with 3 at the first step whose effects differ from the
+    /// recorded ones.
     #[command(after_help = "Examples:\n  sim run consumer-crash --record run.toml\n  \
         sim replay run.toml")]
     Replay(ReplayArgs),
@@ -374,6 +375,9 @@ pub struct ReplayArgs {
     /// timing.
     #[arg(long, value_name = "SEED", value_parser = number, allow_hyphen_values = true)]
     pub delays: Option<u64>,
+    /// Require the same events as in the recording. A run that holds but differs is undecided.
+    #[arg(long)]
+    pub exact: bool,
     /// For a node recording: print the input and the effects of every step.
     #[arg(long, conflicts_with = "json")]
     pub trace: bool,

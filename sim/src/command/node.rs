@@ -216,6 +216,7 @@ mod tests {
         let args = ReplayArgs {
             recording: PathBuf::new(),
             delays: None,
+            exact: false,
             trace: false,
             state_changes: false,
             from: 0,

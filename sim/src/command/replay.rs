@@ -30,8 +30,17 @@ pub fn command(args: &ReplayArgs) -> Result<u8, String> {
         Some(seed) => format!("sim replay {file} --delays {seed}"),
         None => format!("sim replay {file}"),
     };
-    let note = note(&replayed, &recording, args.delays.is_some());
     let report = &replayed.report;
+    let is_enough = !args.exact && args.delays.is_none() && replayed.has_applied(&recording);
+    let code = if is_enough { report.verdict.exit_code() } else { replayed.exit_code() };
+    let mut note = note(&replayed, &recording, args.delays.is_some());
+    if code != replayed.exit_code() {
+        note += "\nnote: the verdict counts, because the recorded decisions could be applied; pass \
+                 --exact to require identical events";
+    } else if code != report.verdict.exit_code() && !args.exact && args.delays.is_none() {
+        note += "\nnote: the replay is undecided, because too few of the recorded decisions could \
+                 be applied; record the run again";
+    }
     if args.json {
         let mut json = report.json();
         if let serde_json::Value::Object(object) = &mut json {
@@ -41,15 +50,18 @@ pub fn command(args: &ReplayArgs) -> Result<u8, String> {
             object.insert("carried_out".into(), replayed.carried_out.into());
         }
         print::out(&format!("{json}\n"));
+        if replayed.parted.is_some() {
+            eprintln!("sim: {note}");
+        }
     } else {
         let format = if args.verbose { print::in_full } else { print::report };
         let text = format(report, &execute::around(make()?, report));
         print::out(&format!("{text}{note}\n"));
     }
-    Ok(replayed.exit_code())
+    Ok(code)
 }
 
-/// Returns the last line of the output, which states whether the replay matched the recording.
+/// Returns the line that states whether the replay matched the recording.
 fn note(replayed: &Replayed, recording: &Recording, other_delays: bool) -> String {
     let outcome = |verdict: &str, broken: &[String]| match broken {
         [] => verdict.to_string(),
