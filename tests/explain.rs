@@ -1,6 +1,7 @@
 //! Tests the tools that explain a violation: failure timelines, branches and traces.
 
 use std::collections::BTreeSet;
+use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -12,6 +13,7 @@ use seedlog_sim::scenario::Scenario;
 use serde_json::Value;
 
 use crate::released::sim_in;
+use crate::shrink::folder;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
@@ -43,11 +45,112 @@ fn zoo_timelines_contain_no_ids_or_debug_output() {
 #[test]
 fn explain_shows_required_faults_point_of_no_return_and_rule() {
     for name in ["truncate-to-hw", "delayed-endtxn"] {
-        let (code, text) = sim(&format!("explain scenarios/zoo/{name}.toml --as-it-is"));
+        let (code, text) = sim(&format!("explain scenarios/zoo/{name}.toml --as-it-is --seeds 3"));
         assert_eq!(code, Some(1));
         assert!(text.lines().count() <= 25, "{text}");
         insta::assert_snapshot!(name, text);
     }
+}
+
+/// Explains a scenario that fails, and returns the output.
+fn explain(name: &str, scenario: &str, flags: &str) -> String {
+    let folder = folder(name);
+    fs::write(folder.join("s.toml"), scenario).expect("the file is written");
+    let (code, text) = sim_in(&folder, &format!("explain s.toml {flags}"));
+    assert_eq!(code, Some(1), "{text}");
+    text
+}
+
+/// Returns the text of the rows with this label.
+fn rows<'a>(text: &'a str, label: &str) -> Vec<&'a str> {
+    text.lines().filter_map(|line| line.strip_prefix(label)).map(str::trim).collect()
+}
+
+/// A retry duplicates a record, and a member that commits before processing crashes.
+const TWO_CLAIMS: &str = r#"# Nothing is duplicated or skipped.
+producer.enable.idempotence = false
+consumer.session.timeout.ms = 6000
+workload.every = "100ms"
+group = { commit = "sync", delivery = "at-most-once", work = "2s" }
+claims = { duplicated = 0, skipped = 0 }
+
+[[step]]
+when = "consumed >= 20"
+do = ["hold h Produce response brokers -> p1"]
+
+[[step]]
+after = "500ms"
+do = ["drop h", "reset p1", "restart k1"]
+"#;
+
+#[test]
+fn every_violated_claim_is_named_and_fixes_are_combined() {
+    let text = explain("two-claims", TWO_CLAIMS, "--no-shrink --seeds 3 --budget 1h");
+    let violated = rows(&text, "violated").join("\n");
+    assert!(violated.contains("duplicated = 0") && violated.contains("skipped = 0"), "{text}");
+    let fix = rows(&text, "mitigation").concat();
+    assert!(fix.contains("enable.idempotence=true") && fix.contains("at-least-once"), "{text}");
+    assert_eq!(rows(&text, "verified"), ["0 of 3 seeds fail with it, 3 without"], "{text}");
+}
+
+#[test]
+fn no_fix_is_printed_when_the_budget_leaves_no_time_to_test_it() {
+    let text = explain("no-time", TWO_CLAIMS, "--no-shrink --budget 0s");
+    assert_eq!(rows(&text, "mitigation"), ["none found (--budget stopped the search)"], "{text}");
+    assert!(!text.contains("--set"), "{text}");
+}
+
+/// The leader acknowledges a record that its only follower never gets.
+const UNREPLICATED: &str = r#"# Nothing is lost.
+client = "librdkafka"
+cluster.brokers = 4
+producer = { acks = 1, linger.ms = 20 }
+topics = [{ name = "payments", partitions = 2, replication-factor = 2 }]
+workload = { automatic = false, keys = 3 }
+claims.lost = 0
+
+[[step]]
+bind = ["old = leader(payments-0)"]
+do = ["clock c1 forward 1ms", "hold h Fetch response brokers -> brokers", "send p1 payments-0 1"]
+
+[[step]]
+after = "1s"
+do = ["crash $old", "drop h"]
+
+[[step]]
+after = "12s"
+"#;
+
+#[test]
+fn the_story_is_about_the_users_setup_and_has_no_needless_fault() {
+    // With no time, the search for a script keeps the clock fault.
+    let text = explain("needless", UNREPLICATED, "--budget 0s");
+    assert!(text.contains("shrunk to 2 faults (from 3)"), "{text}");
+    assert!(!text.contains("still violated") && !text.contains("clock"), "{text}");
+}
+
+#[test]
+fn shrinking_keeps_the_settings_and_lists_other_changes() {
+    let folder = folder("settings");
+    fs::write(folder.join("s.toml"), UNREPLICATED).unwrap();
+    let (_, text) = sim_in(&folder, "shrink s.toml --budget 1h --script small.toml");
+    let [whole, small] =
+        ["s.toml", "small.toml"].map(|it| Scenario::load(&folder.join(it), &[]).expect(&text));
+    assert_eq!((whole.topics, whole.cluster.brokers), (small.topics, small.cluster.brokers));
+    assert_eq!(format!("{:?}", whole.producer), format!("{:?}", small.producer));
+    assert_eq!(rows(&text, "changed"), ["removed workload.keys"], "{text}");
+}
+
+#[test]
+fn a_failure_that_no_setting_prevents_lists_what_was_tried() {
+    let scenario = "# Nothing is lost.\nproducer.acks = 1\nworkload.every = \"200ms\"\n\
+                    fault-budget.on = false\nclaims.lost = 0\n\
+                    [[step]]\nafter = \"2s\"\ndo = [\"wipe brokers\", \"start brokers\"]\n\
+                    [[step]]\nafter = \"20s\"\n";
+    let text = explain("hopeless", scenario, "--no-shrink --seeds 3 --budget 1h");
+    assert!(rows(&text, "mitigation").concat().starts_with("none found"), "{text}");
+    assert!(rows(&text, "tried").concat().contains("seed 1 violates lost = 0"), "{text}");
+    assert!(!text.contains("--set"), "{text}");
 }
 
 #[test]

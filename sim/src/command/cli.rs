@@ -111,6 +111,9 @@ pub enum Command {
     /// of time, so that it also fails with other seeds. If the scenario already has a script, lines
     /// are removed from it.
     ///
+    /// The result has the same violation and the same kind of cause. It keeps your cluster, topics,
+    /// clients and Kafka settings, unless the scenario injects a bug. Other changes are listed.
+    ///
     /// The result does not depend on the number of threads, unless `--budget` runs out. In that
     /// case you get the smallest run found so far.
     #[command(after_help = "Example:\n  sim shrink my-scenario.toml --seed 42 --script repro.toml")]
@@ -118,8 +121,11 @@ pub enum Command {
     /// Explain why a run fails, as text or as an HTML page.
     ///
     /// Shrinks the run first, like `sim shrink`. Then prints the failure timeline, the result
-    /// without each fault, and the point at which the failure became inevitable. If known, it also
-    /// prints the protocol rule that was broken and a setting that prevents the failure.
+    /// without each fault, and the point at which the failure became inevitable. For an injected
+    /// bug, it also prints the protocol rule that was broken.
+    ///
+    /// Then searches for settings that prevent the failure. It prints a fix only if your scenario
+    /// has no violation with it on any of the tested seeds. Otherwise it lists what it tried.
     ///
     /// `--html` writes the same information and every event to a page. It also works for a run that
     /// has no violation.
@@ -429,9 +435,14 @@ pub struct ExplainArgs {
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
     /// Explain the original run without shrinking it first.
-    #[arg(long, alias = "as-it-is", conflicts_with = "budget")]
+    #[arg(long, alias = "as-it-is")]
     pub no_shrink: bool,
-    /// The time limit for shrinking, such as `60s` or `5m`.
+    /// The number of other seeds on which a fix is tested, or a range of them: `200`, `100..300`
+    /// [default: 40].
+    #[arg(long, value_parser = count_or_range)]
+    pub seeds: Option<Seeds>,
+    /// The time limit for each search, such as `5m`: for a smaller run, for a fix, and for the
+    /// point at which the failure became inevitable.
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = duration)]
     pub budget: Duration,
     /// The number of threads [default: one per core].

@@ -19,7 +19,6 @@ mod report;
 mod shrink;
 mod sweep;
 mod trace;
-#[allow(dead_code, reason = "temporary")]
 mod verify;
 
 use std::ffi::OsString;

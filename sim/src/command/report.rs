@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::cli::{ReportArgs, RunSelector};
-use super::shrink::{self, ENOUGH, PROOF};
+use super::shrink::{self, ENOUGH, Failure, PROOF};
 use super::{execute, parallel, print, sweep};
 use crate::run::{Report, Size};
 
@@ -141,8 +141,8 @@ fn repros(folder: &Path) -> Result<String, String> {
         let recording = shrink::whole(&which)?;
         let (report, size) = shrink::measure(&recording);
         let scenario = Arc::new(recording.scenario().map_err(|error| error.to_string())?);
-        let finding = report.findings.first().filter(|_| Path::new(&recording.file) == path);
-        let breaks = finding.map(|finding| shrink::breaks(&scenario, finding, 1));
+        let failure = Failure::of(&report).filter(|_| Path::new(&recording.file) == path);
+        let breaks = failure.map(|failure| shrink::breaks(&scenario, &failure, 1));
         let row = format!(
             "| {} | {} | {} | {} | {} |\n",
             path.file_stem().unwrap_or_default().display(),

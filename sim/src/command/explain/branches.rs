@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use indicatif::ProgressBar;
 
+use crate::command::budget::Budget;
 use crate::command::cli::Seeds;
 use crate::command::execute;
 use crate::command::fork::run_branches;
@@ -23,14 +24,15 @@ pub struct Curve {
 
 impl Curve {
     /// Forks the run at its start and at each line of its timeline. A long run is forked at fewer
-    /// points.
+    /// points. Returns `None` if `budget` or Ctrl-C leaves a point untested.
     pub fn of(
         mut run: Run,
         finding: &Finding,
         story: &[Line],
         threads: usize,
+        budget: Budget,
         bar: &ProgressBar,
-    ) -> Curve {
+    ) -> Option<Curve> {
         let moments = std::iter::once(Moment::START).chain(story.iter().map(|line| line.at));
         let mut moments: Vec<Moment> = moments.collect();
         moments.dedup();
@@ -40,7 +42,10 @@ impl Curve {
         moments.truncate(most);
         moments.sort_unstable();
         bar.set_length(BRANCHES * u64::try_from(moments.len()).expect("the count fits u64"));
-        let points = moments.into_iter().map_while(|at| {
+        let points = moments.into_iter().map(|at| {
+            if budget.is_spent() {
+                return None;
+            }
             let reached = execute::caught(|| while Moment::of(&run.world) < at && run.step() {});
             if reached.is_err() {
                 return Some((at, 0));
@@ -60,7 +65,7 @@ impl Curve {
                 )
             })
         });
-        Curve { points: points.collect() }
+        Some(Curve { points: points.collect::<Option<_>>()? })
     }
 
     /// Returns the first point from which at least seven in eight branches always fail.

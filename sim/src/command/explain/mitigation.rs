@@ -1,51 +1,192 @@
-//! Finds settings that prevent a failure.
+//! Searches for a change that prevents a failure, and describes how it was tested.
 
-use std::sync::Arc;
+use std::ops::Range;
 
-use crate::command::execute;
-use crate::run::{Recording, Run, Verdict};
-use crate::scenario::Scenario;
+use seedlog::time::Duration;
 
-/// Candidate settings, each with the first letters of the check codes that it addresses. For other
-/// checks, a setting could only hide the failure by changing the timing.
-const SETTINGS: [(&[&str], &str); 12] = [
-    (&["producer.acks=all"], "S"),
-    (&["topic.min.insync.replicas=2"], "SR"),
-    (&["producer.acks=all", "topic.min.insync.replicas=2"], "S"),
-    (&["producer.enable.idempotence=true"], "SP"),
-    (&["topic.unclean.leader.election.enable=false"], "SR"),
-    (&["consumer.isolation.level=read_committed"], "S"),
-    (&["transaction.protocol=2"], "T"),
-    (&["app.0.delivery=exactly-once"], "SA"),
-    (&["app.0.design=atomic-apply"], "L"),
-    (&["group.commit=sync"], "SA"),
-    (&["consumer.auto.offset.reset=earliest"], "S"),
-    (&["broker.offsets.topic.replication.factor=3"], "S"),
+use super::{Row, short_name};
+use crate::command::budget::Budget;
+use crate::command::progress::{bar, is_interrupted};
+use crate::command::verify::{Experiment, Passed, Rejection, Search, Tally};
+use crate::delivery::Fix;
+use crate::run::{Finding, Recording, Report, shell_word};
+
+/// Candidates for violations that no delivery statement explains, each with the first letters of
+/// the check codes that it addresses. For other checks, it could only change the timing.
+const FALLBACK: [(&str, &str); 8] = [
+    ("producer.acks=all", "S"),
+    ("topic.min.insync.replicas=2", "SR"),
+    ("topic.unclean.leader.election.enable=false", "SR"),
+    ("producer.enable.idempotence=true", "SP"),
+    ("consumer.isolation.level=read_committed", "S"),
+    ("transaction.protocol=2", "T"),
+    ("app.0.delivery=exactly-once", "SA"),
+    ("app.0.design=atomic-apply", "L"),
 ];
-/// The number of other timings with which a setting must also hold, to rule out chance.
-const DELAYS: u64 = 6;
+/// The number of runs that must fail without a fix for its test to mean anything.
+const FEWEST_FAILURES: usize = 3;
+/// The maximum number of rejected fixes that are listed.
+const LISTED: usize = 4;
 
-/// Returns the settings, as `--set` flags, with which the shrunk run has no violation and the
-/// original run holds.
-pub fn mitigations(small: &Recording, whole: &Recording, code: &str) -> Vec<String> {
-    let mut found: Vec<&[&str]> = Vec::new();
-    for (set, _) in SETTINGS.iter().filter(|(_, letters)| code.starts_with(|c| letters.contains(c)))
-    {
-        let with = |run: &Recording| {
-            let overrides = run.overrides.iter().cloned().chain(set.iter().map(|it| (*it).into()));
-            Recording { overrides: overrides.collect(), ..run.clone() }
+/// A failed run, and the limits of the search for its fix.
+pub struct Mitigation<'a> {
+    pub whole: &'a Recording,
+    pub report: &'a Report,
+    pub shrunk: Option<&'a Recording>,
+    pub fresh: Range<u64>,
+    pub threads: usize,
+    pub budget: Duration,
+}
+
+impl Mitigation<'_> {
+    /// Searches for a fix with which no run is violated. If there is none and several claims are
+    /// violated, searches for a fix for each claim.
+    pub fn rows(&self) -> Vec<Row> {
+        let (budget, bar) =
+            (Budget::of(self.budget), bar(0, "{spinner} {pos} runs: testing fixes"));
+        let is_canceled = || {
+            bar.inc(1);
+            is_interrupted() || budget.is_spent()
         };
-        let holds = |run: Result<Run, _>| run.is_ok_and(|run| !execute::finish(run).is_red());
-        let Recording { file, text, overrides, seed, .. } = with(whole);
-        let fresh = Scenario::parse(&file, &text, &overrides);
-        let mut delays = std::iter::once(None).chain((0..DELAYS).map(Some));
-        let is_known = found.iter().any(|less| less.iter().all(|one| set.contains(one)));
-        if !is_known
-            && delays.all(|delays| holds(Run::replaying(with(small), delays)))
-            && fresh.is_ok_and(|it| execute(&Arc::new(it), seed).verdict == Verdict::Held)
-        {
-            found.push(set);
+        let (mut rows, is_fixed) = self.search(self.report, &[], &is_canceled);
+        let claims: Vec<&Finding> =
+            self.report.findings.iter().filter(|it| it.is_of_claims()).collect();
+        for claim in claims.iter().filter(|_| claims.len() > 1) {
+            if is_fixed || is_canceled() {
+                break;
+            }
+            let others: Vec<&Finding> = claims.iter().copied().filter(|it| it != claim).collect();
+            let report = Report { findings: vec![(*claim).clone()], ..self.report.clone() };
+            if let (found, true) = self.search(&report, &others, &is_canceled) {
+                rows.push(("only for", short_name(claim)));
+                rows.extend(found);
+            }
         }
+        bar.finish_and_clear();
+        rows
     }
-    found.iter().map(|set| format!("--set {}", set.join(" --set "))).collect()
+
+    /// Searches for a fix that prevents all violations except those like `tolerated`. Returns the
+    /// description of the result, and whether it is a verified fix.
+    fn search(
+        &self,
+        report: &Report,
+        tolerated: &[&Finding],
+        is_canceled: &(dyn Fn() -> bool + Sync),
+    ) -> (Vec<Row>, bool) {
+        let counts = |finding: &&Finding| tolerated.iter().all(|other| !other.is_like(finding));
+        let experiment = Experiment {
+            file: &self.whole.file,
+            text: &self.whole.text,
+            overrides: &self.whole.overrides,
+            seed: self.whole.seed,
+            fresh: self.fresh.clone(),
+            threads: self.threads,
+            fails: &|run| run.findings.iter().any(|it| counts(&it)),
+            candidates: &|run| {
+                run.findings.iter().filter(counts).flat_map(|it| candidates(run, it)).collect()
+            },
+            is_canceled,
+        };
+        // The shrunk run has only the first violation.
+        let shrunk =
+            self.shrunk.filter(|_| report.findings.first() == self.report.findings.first());
+        let mut search = Search::new(&experiment, report, shrunk).expect("the scenario has run");
+        let Some(passed) = search.find() else { return (not_found(&mut search, report), false) };
+        let (Passed { fix, seeds, timings }, stopped) = (&passed, stopped(&search));
+        let tested = evidence(&passed) + &stopped;
+        let failures = seeds.without + timings.map_or(0, |it| it.without);
+        if failures < FEWEST_FAILURES && seeds.without < seeds.runs {
+            let why = "none verified: the failure is too rare; test more seeds with --seeds";
+            let tried = format!("{}: {tested}", settings(fix));
+            return (vec![("mitigation", why.into()), ("tried", tried)], false);
+        }
+        let flags: Vec<String> =
+            fix.set.iter().map(|it| format!("--set {}", shell_word(it))).collect();
+        let mut rows = vec![("mitigation", flags.join(" ")), ("verified", tested)];
+        rows.extend((!fix.cost.is_empty()).then(|| ("trade-off", fix.cost.clone())));
+        (rows, true)
+    }
+}
+
+/// Returns the untested fixes for one violation of a run.
+fn candidates(report: &Report, finding: &Finding) -> Vec<Fix> {
+    let is_claimed = |key: &str| finding.claim.contains(&format!("{key} = "));
+    let mut statements: Vec<_> =
+        report.account.iter().filter(|it| is_claimed(it.harm.key())).collect();
+    if finding.is_of_claims() && !statements.is_empty() {
+        statements.sort_by_key(|it| std::cmp::Reverse(it.count));
+        return statements.into_iter().flat_map(|it| it.fixes.clone()).collect();
+    }
+    // A script assertion or a limit on a counter can be about any delivery problem.
+    let others = report.account.iter().filter(|_| finding.code.starts_with('S'));
+    let fallback =
+        FALLBACK.iter().filter(|(_, letters)| finding.code.starts_with(|c| letters.contains(c)));
+    let fallback = fallback.map(|(set, _)| Fix { set: vec![(*set).into()], cost: String::new() });
+    report.fixes().iter().chain(others.flat_map(|it| &it.fixes)).cloned().chain(fallback).collect()
+}
+
+/// Describes the runs that a fix has passed.
+fn evidence(Passed { seeds, timings, .. }: &Passed) -> String {
+    let Some(timings) = timings else { return compared(seeds, "seeds") };
+    format!(
+        "{}; the failure is rare, so the shrunk run was also tested: {}",
+        compared(seeds, "seeds"),
+        compared(timings, "timings")
+    )
+}
+
+fn compared(Tally { runs, with, without, inconclusive, .. }: &Tally, noun: &str) -> String {
+    let text = format!("{with} of {runs} {noun} fail with it, {without} without");
+    match inconclusive {
+        0 => text,
+        count => format!("{text} (with it, {count} of the others are undecided or nearly idle)"),
+    }
+}
+
+/// Describes a search that found no fix: what it tested, and the best partial result.
+fn not_found(search: &mut Search<'_>, report: &Report) -> Vec<Row> {
+    let partial = if search.was_canceled { None } else { search.best_rejected() };
+    let tried = search.rejected.iter().filter_map(|(fix, rejection)| {
+        let result = match rejection {
+            // The scenario already has this setting, or it does not apply.
+            Rejection::Fails(run) if run.digest == report.digest => return None,
+            Rejection::Fails(run) => {
+                format!("seed {} violates {}", run.seed, short_name(run.findings.first()?))
+            }
+            Rejection::ShrunkRunFails(_) => "the shrunk run still fails".into(),
+            Rejection::Inconclusive(Tally { runs, inconclusive, .. }) => {
+                format!("{inconclusive} of {runs} seeds become undecided or nearly idle")
+            }
+            Rejection::Canceled => "the test did not finish".into(),
+        };
+        Some(("tried", format!("{}: {result}", settings(fix))))
+    });
+    let mut tried: Vec<Row> = tried.collect();
+    let summary = match tried.len() {
+        0 => "none found: no known setting affects this failure",
+        _ => "none found",
+    };
+    if let Some(more @ 2..) = tried.len().checked_sub(LISTED) {
+        tried.truncate(LISTED);
+        tried.push(("tried", format!("{more} other settings and combinations")));
+    }
+    let partial = partial.map(|(fix, tally)| {
+        (
+            "partial",
+            format!("{} helps, but is not enough: {}", settings(&fix), compared(&tally, "seeds")),
+        )
+    });
+    let summary = ("mitigation", format!("{summary}{}", stopped(search)));
+    std::iter::once(summary).chain(partial).chain(tried).collect()
+}
+
+/// Formats a fix without `--set`, which is reserved for verified fixes.
+fn settings(fix: &Fix) -> String {
+    fix.set.join(" and ")
+}
+
+fn stopped(search: &Search<'_>) -> String {
+    let why = if is_interrupted() { "Ctrl-C" } else { "--budget" };
+    if search.was_canceled { format!(" ({why} stopped the search)") } else { String::new() }
 }

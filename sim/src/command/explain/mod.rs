@@ -1,7 +1,7 @@
 //! `sim explain`: explains a failure as text and as an HTML page.
 //!
 //! - `branches` finds the point at which the failure became inevitable.
-//! - `mitigation` finds settings that prevent it.
+//! - `mitigation` searches for a change that prevents it.
 //! - `page` writes the HTML page, and `run_data` collects the events of one run for it.
 
 mod branches;
@@ -10,22 +10,30 @@ mod page;
 mod run_data;
 
 use std::fmt::Write as _;
+use std::ops::Range;
 
 use self::branches::{BRANCHES, Curve};
-use self::mitigation::mitigations;
-use super::cli::ExplainArgs;
+use self::mitigation::Mitigation;
+use super::budget::Budget;
+use super::cli::{ExplainArgs, Seeds};
 use super::print::unwrapped_row as row;
 use super::progress::{INTERRUPTED, bar, catch_ctrl_c, is_interrupted};
-use super::shrink::{self, Effort, replay, word};
+use super::shrink::{self, Changes, Effort, Failure, replay, word};
 use super::{execute, print};
 use crate::check::rule;
 use crate::run::{Finding, Line, Recording, Report, Run, SuppressedFaults, shell_word};
 
-/// The maximum number of lines printed.
+/// The number of lines printed, unless that leaves fewer than `TIMELINE` lines for the timeline.
 const LINES: usize = 25;
+const TIMELINE: usize = 15;
+/// The default number of seeds on which a fix is tested.
+const SEEDS: u64 = 40;
 /// The maximum number of faults to test by omitting them. A failed run uses the last ones. A run
 /// that holds uses the first ones, and prefers process faults.
 const FAULTS: usize = 12;
+
+/// The label and the text of one line of an explanation.
+type Row = (&'static str, String);
 
 /// The explanation of a run.
 struct Explained {
@@ -34,11 +42,13 @@ struct Explained {
     report: Report,
     /// Names the requested run, and how much of it remains after shrinking.
     heading: String,
+    /// The violations of the requested run, and how the shrunk run differs from it.
+    summary: Vec<Row>,
     story: Vec<Line>,
     faults: Vec<Fault>,
     curve: Option<Curve>,
     rule: Option<&'static str>,
-    mitigations: Vec<String>,
+    mitigation: Vec<Row>,
 }
 
 /// A fault, and how the run ends without it.
@@ -77,49 +87,96 @@ fn command_of(args: &ExplainArgs) -> String {
     let mut line = format!("sim explain {}", word(&args.which.scenario));
     line.extend(args.which.seed.map(|seed| format!(" --seed {seed}")));
     line.extend(args.which.set.iter().map(|set| format!(" --set {}", shell_word(set))));
+    line.extend(args.seeds.map(|Seeds { first, end }| format!(" --seeds {first}..{end}")));
     line + if args.no_shrink { " --no-shrink" } else { "" }
 }
 
+/// Returns the seeds on which fixes are tested. A search skips the failing seed among them.
+fn fresh_seeds(seeds: Option<Seeds>, failing: u64) -> Range<u64> {
+    let Seeds { first, end } = seeds.unwrap_or(Seeds { first: 0, end: SEEDS });
+    first..end.saturating_add((first..end).contains(&failing).into())
+}
+
+/// Describes the first violation of a run with its cause, and every other violated claim.
+fn violations(report: &Report) -> Vec<Row> {
+    let findings = report.findings.iter().enumerate();
+    let findings = findings.filter(|(at, finding)| *at == 0 || finding.is_of_claims());
+    let rows = findings.flat_map(|(_, finding)| {
+        // The detail of a violated claim includes its cause.
+        let cause = report.cause().filter(|_| !finding.is_of_claims());
+        let rows = [("violated", print::property(finding)), ("observed", finding.detail.clone())];
+        rows.into_iter().chain(cause.map(|cause| ("cause", cause)))
+    });
+    rows.collect()
+}
+
 fn explain(whole: &Recording, args: &ExplainArgs) -> Result<Explained, String> {
-    let (mut report, size) = shrink::measure(whole);
+    let (original, size) = shrink::measure(whole);
+    let (failure, mut summary) = (Failure::of(&original), violations(&original));
     let mut heading =
-        format!("{} seed {}: {}", report.scenario, report.seed, report.verdict.name());
-    let (effort, mut recording) = (Effort::new(args.jobs, args.budget), whole.clone());
-    if let Some(finding) = report.findings.first().filter(|_| !args.no_shrink) {
-        let small = shrink::smallest(whole, finding, &effort)?;
-        let left = shrink::left(shrink::measure(&small.recording).1, size);
-        let _ = write!(heading, "; shrunk to {left}");
+        format!("{} seed {}: {}", original.scenario, original.seed, original.verdict.name());
+    let effort = Effort::new(args.jobs, args.budget);
+    let (mut report, mut recording, mut shrunk) = (original.clone(), whole.clone(), None);
+    if let Some(failure) = failure.as_ref().filter(|_| !args.no_shrink) {
+        let small = shrink::smallest(whole, failure, &effort)?;
+        recording = shrink::without_needless_faults(small.recording.clone(), failure);
+        let changes = Changes::between(whole, &recording).map_err(|error| error.to_string())?;
+        let left;
+        (report, left) = shrink::measure(&recording);
+        let _ = write!(heading, "; shrunk to {}", shrink::left(left, size, &changes));
         heading.extend(small.cut_short.map(|why| format!(" ({why} stopped the search)")));
-        (report, recording) = (small.report, small.recording);
+        let detail = report.findings.first().map(|it| it.detail.clone());
+        summary
+            .extend(detail.filter(|it| *it != failure.finding.detail).map(|it| ("shrunk run", it)));
+        let changes = changes.list();
+        summary.extend((!changes.is_empty()).then(|| ("changed", changes.join(", "))));
+        shrunk = Some(small.recording);
     }
-    let (run, finding) = (replay(recording.clone()), report.findings.first());
+    let run = replay(recording);
     let ended = execute::narrated(run.clone());
-    let needs_faults = (finding.is_some() || args.html.is_some()) && !is_interrupted();
-    let faults = if needs_faults { faults(&run, &ended, finding) } else { Vec::new() };
-    let rule = finding.and(run.scenario.defects.iter().next()).map(rule);
-    let mitigations = finding
-        .filter(|_| !is_interrupted())
-        .map(|it| mitigations(&recording, whole, &it.code))
-        .unwrap_or_default();
+    let needs_faults = (failure.is_some() || args.html.is_some()) && !is_interrupted();
+    let faults = if needs_faults { faults(&run, &ended, failure.as_ref()) } else { Vec::new() };
+    let rule = failure.as_ref().and(run.scenario.defects.iter().next()).map(rule);
+    summary.retain(|(label, _)| rule.is_none() || *label != "cause");
+    let search = Mitigation {
+        whole,
+        report: &original,
+        shrunk: shrunk.as_ref(),
+        fresh: fresh_seeds(args.seeds, whole.seed),
+        threads: effort.threads,
+        budget: args.budget,
+    };
+    let mut mitigation = if failure.is_some() { search.rows() } else { Vec::new() };
+    // The cause is the injected bug, so settings that do not help are of no interest.
+    mitigation.retain(|(label, _)| rule.is_none() || *label != "tried");
     let (story, curve) = (Vec::new(), None);
-    let mut explained = Explained { run, report, heading, story, faults, curve, rule, mitigations };
+    let mut explained =
+        Explained { run, report, heading, summary, story, faults, curve, rule, mitigation };
     let finding = explained.report.findings.first();
     // Reserve one line for the point at which the failure became inevitable.
     let available = LINES.saturating_sub(explained.print().lines().count() + 1);
+    let available = if finding.is_some() { available.max(TIMELINE) } else { available };
     let needed = explained.faults.iter().filter(|fault| fault.is_needed).map(|fault| fault.number);
     explained.story = ended.story(finding, &needed.collect::<Vec<usize>>(), available);
     let bar = bar(0, "{bar:40} {pos} of {len} branches");
-    explained.curve = finding
-        .map(|it| Curve::of(explained.run.clone(), it, &explained.story, effort.threads, &bar));
+    let (run, budget) = (explained.run.clone(), Budget::of(args.budget));
+    explained.curve =
+        finding.and_then(|it| Curve::of(run, it, &explained.story, effort.threads, budget, &bar));
     bar.finish_and_clear();
     Ok(explained)
 }
 
+/// Names a violated property briefly: `lost = 0` or `check R4`.
+fn short_name(finding: &Finding) -> String {
+    let claim = finding.claim.strip_prefix("the scenario claims ");
+    claim.map_or_else(|| print::check_label(&finding.code), str::to_owned)
+}
+
 /// Returns the faults of a run, each with the result of the run without it.
-fn faults(run: &Run, ended: &Run, finding: Option<&Finding>) -> Vec<Fault> {
+fn faults(run: &Run, ended: &Run, failure: Option<&Failure>) -> Vec<Fault> {
     let all = ended.watch.chronicle.as_ref().map_or(&[][..], |chronicle| chronicle.faults());
     let mut tried: Vec<(usize, &Line)> = all.iter().enumerate().collect();
-    match finding {
+    match failure {
         Some(_) => tried.reverse(),
         None => tried.sort_by_key(|(_, line)| line.who.is_empty()),
     }
@@ -127,27 +184,27 @@ fn faults(run: &Run, ended: &Run, finding: Option<&Finding>) -> Vec<Fault> {
     tried.sort_by_key(|(number, _)| *number);
     let tried = tried.into_iter().map(|(number, line)| {
         let report = execute::finish(run.clone().spared(SuppressedFaults::One(number)));
-        let other = report.findings.first();
-        let is_same = other.zip(finding).is_some_and(|(other, finding)| other.is_like(finding));
-        let without = match other {
+        let is_same = failure.is_some_and(|it| it.is_in(&report));
+        let without = match report.findings.first() {
             _ if is_same => "still violated".into(),
-            Some(other) => format!("a different violation ({})", print::check_label(&other.code)),
+            Some(other) if failure.is_some_and(|it| other.is_like(&it.finding)) => {
+                "violated for a different reason".into()
+            }
+            Some(other) => format!("a different violation ({})", short_name(other)),
             None if report.why.is_empty() => "no violation".into(),
             None => "no violation, but undecided".into(),
         };
-        Fault { number, line: line.clone(), without, is_needed: finding.is_some() && !is_same }
+        Fault { number, line: line.clone(), without, is_needed: failure.is_some() && !is_same }
     });
     tried.collect()
 }
 
 impl Explained {
     fn print(&self) -> String {
-        let Explained { report, heading, story, faults, rule, mitigations, .. } = self;
+        let Explained { report, heading, summary, story, faults, rule, mitigation, .. } = self;
         let mut text = format!("{heading}\n");
-        if let Some(finding) = report.findings.first() {
-            text += &row("violated", &print::property(finding));
-            text += &row("observed", &finding.detail);
-        } else {
+        text.extend(summary.iter().map(|(label, it)| row(label, it)));
+        if report.findings.is_empty() {
             text.extend((!report.why.is_empty()).then(|| row("reason", &report.why)));
             text.push_str(&print::delivery_report(report));
         }
@@ -158,9 +215,7 @@ impl Explained {
         }
         text.extend(self.inevitable_from().map(|turn| row("inevitable", &turn)));
         text.extend(rule.map(|rule| row("rule", rule)));
-        if !mitigations.is_empty() {
-            text += &row("mitigation", &mitigations.join(", or "));
-        }
+        text.extend(mitigation.iter().map(|(label, it)| row(label, it)));
         text
     }
 

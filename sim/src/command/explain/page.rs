@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::branches::BRANCHES;
 use super::run_data::RunData;
-use super::{Explained, Fault};
+use super::{Explained, Fault, Row};
 use crate::command::print;
 use crate::run::SuppressedFaults;
 
@@ -31,7 +31,8 @@ struct Page<'a> {
     claim: &'a str,
     command: &'a str,
     rule: Option<&'a str>,
-    prevent: &'a [String],
+    summary: &'a [Row],
+    mitigation: &'a [Row],
     faults: Vec<Switch<'a>>,
     branches: Option<Branches>,
     runs: Vec<RunData>,
@@ -61,7 +62,8 @@ struct Point {
 
 /// Returns the complete HTML file. `command` is the command that regenerates it.
 pub fn page(explained: &Explained, command: &str) -> String {
-    let Explained { run, report, heading, story, faults, curve, rule, mitigations } = explained;
+    let Explained { run, report, heading, summary, story, faults, curve, rule, mitigation } =
+        explained;
     let finding = report.findings.first();
     let mut own = RunData::of(run.clone(), Some(story), finding);
     own.fit(BYTES);
@@ -88,7 +90,8 @@ pub fn page(explained: &Explained, command: &str) -> String {
         claim: if *rule == Some(&report.claim) { "" } else { &report.claim },
         command,
         rule: *rule,
-        prevent: mitigations,
+        summary,
+        mitigation,
         faults: switches.collect(),
         branches,
         runs: std::iter::once(own).chain(others).collect(),

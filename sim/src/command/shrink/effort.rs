@@ -5,10 +5,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use indicatif::ProgressBar;
 use seedlog::time::Duration;
 
+use super::failure::Failure;
 use crate::command::budget::Budget;
 use crate::command::progress::{bar, is_interrupted};
 use crate::command::{execute, sweep};
-use crate::run::{Finding, Run};
+use crate::run::Run;
 
 pub struct Effort {
     pub threads: usize,
@@ -44,9 +45,10 @@ impl Effort {
         self.was_cut_short.load(Ordering::Relaxed).then_some(why)
     }
 
-    /// Continues a run while `may_yet` returns true and the budget lasts. Returns whether its first
-    /// violation matches `finding`.
-    pub fn breaks(&self, run: &mut Run, finding: &Finding, may_yet: impl Fn(&Run) -> bool) -> bool {
+    /// Continues a run while `may_yet` returns true and the budget lasts. Returns whether it has
+    /// `failure`.
+    pub fn breaks(&self, run: &mut Run, failure: &Failure, may_yet: impl Fn(&Run) -> bool) -> bool {
+        let finding = &failure.finding;
         self.bar.inc(1);
         let report = execute::advance(run, |run| {
             let is_late = run.world.events().is_multiple_of(1_024) && self.is_spent();
@@ -54,6 +56,6 @@ impl Effort {
         });
         // Claims can only be evaluated at the end of a run.
         let is_judged = run.is_over() || !finding.is_of_claims();
-        is_judged && report.findings.first().is_some_and(|first| first.is_like(finding))
+        is_judged && failure.is_in(&report)
     }
 }

@@ -11,8 +11,10 @@ use seedlog::record::crc32c;
 use seedlog::rng::Rng;
 use seedlog::time::Duration;
 
+use super::changes::adds_fault;
 use super::draft::{Draft, unmatched_ends};
 use super::observations::{Observations, watch};
+use super::recorded::fails_with_other_delays;
 use super::search::halves;
 use super::variants::{Goal, RunVariant, Score};
 use super::{reliable, roles, simpler};
@@ -80,6 +82,8 @@ struct HillClimb<'a> {
     /// Whether the draft holds without the injected bug. Once true, every later draft must hold
     /// too.
     is_held_without: bool,
+    /// Whether a draft may have faults that the previous one does not have.
+    may_add_faults: bool,
     /// The drafts already tested with the current trials.
     tried: BTreeSet<String>,
     events: u64,
@@ -90,6 +94,9 @@ struct HillClimb<'a> {
 /// Returns the best draft reachable from `first`, or `None` if `first` fails with no seed.
 pub fn best(goal: &Goal<'_>, first: &Draft) -> Option<Draft> {
     let mut climb = HillClimb::begin(goal, first, &BOLD)?;
+    // Prefer a script that has only the scenario's own faults.
+    climb.may_add_faults =
+        goal.has_defect() || !fails_with_other_delays(goal.recording, goal.failure, goal.effort);
     climb.run();
     if climb.percent() < 85
         && let Some(mut other) = HillClimb::begin(goal, first, &CAREFUL)
@@ -122,6 +129,7 @@ impl<'a> HillClimb<'a> {
                 score,
                 seen,
                 is_held_without,
+                may_add_faults: true,
                 tried,
                 events,
                 plan,
@@ -288,6 +296,8 @@ impl<'a> HillClimb<'a> {
         {
             let mut texts = BTreeSet::from([self.draft.print()]);
             let all = drafts(self).into_iter().enumerate().skip(from);
+            let all = all.filter(|(_, it)| goal.allows(&self.draft, it));
+            let all = all.filter(|(_, it)| self.may_add_faults || !adds_fault(&self.draft, it));
             let all =
                 all.filter(|(_, it)| !self.tried.contains(&it.print()) && texts.insert(it.print()));
             let next: Vec<(usize, Draft)> = all.take(AT_ONCE).collect();

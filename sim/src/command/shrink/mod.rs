@@ -1,4 +1,4 @@
-//! `sim shrink`: finds the smallest run that still violates the same invariant.
+//! `sim shrink`: finds the smallest run that still has the same `failure`.
 //!
 //! 1. `recorded` removes decisions from the recorded run. `parts` defines what can be removed.
 //! 2. `script` converts the rest to a `draft` script that uses only times and process names.
@@ -6,11 +6,15 @@
 //!    with several seeds (`variants`). Conditions (`terms`) from a failing run (`observations`)
 //!    replace times, and `roles` replace process names.
 //!
-//! `search` implements delta debugging, and `effort` enforces the time budget.
+//! `search` implements delta debugging, and `effort` enforces the time budget. `changes` compares
+//! the result with the original, and `needless` removes the faults that only other seeds need.
 
+mod changes;
 mod draft;
 mod effort;
+mod failure;
 mod hill_climb;
+mod needless;
 mod observations;
 mod parts;
 mod recorded;
@@ -22,20 +26,24 @@ mod simpler;
 mod terms;
 mod variants;
 
+use std::cmp::Ordering;
 use std::fmt::Write as _;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
+pub use self::changes::Changes;
 use self::draft::Draft;
 pub use self::effort::Effort;
+pub use self::failure::Failure;
+pub use self::needless::without_needless_faults;
 pub use self::recorded::replay;
 use self::variants::{Goal, RunVariant};
 use super::cli::{RunSelector, ShrinkArgs};
 use super::progress::{INTERRUPTED, catch_ctrl_c, is_interrupted};
 use super::{execute, parallel, print};
 use crate::delivery::{counted, thousands};
-use crate::run::{Finding, Recording, Report, Size, shell_word};
+use crate::run::{Recording, Report, Size, shell_word};
 use crate::scenario::Scenario;
 use crate::scenario::starter::read_scenario;
 
@@ -72,7 +80,7 @@ pub fn command(args: &ShrinkArgs) -> Result<u8, String> {
     let whole = whole(&args.which)?;
     args.record.iter().chain(&args.script).try_for_each(|path| execute::may_write(path))?;
     let (report, size) = measure(&whole);
-    let Some(finding) = report.findings.first() else {
+    let Some(failure) = Failure::of(&report) else {
         let verdict = report.verdict.name();
         print::out(&format!(
             "{} seed {}: {verdict}: there is nothing to shrink; use `sim sweep` to find a \
@@ -82,14 +90,18 @@ pub fn command(args: &ShrinkArgs) -> Result<u8, String> {
         return Ok(report.verdict.exit_code());
     };
     catch_ctrl_c();
-    let small = smallest(&whole, finding, &Effort::new(args.jobs, args.budget))?;
+    let small = smallest(&whole, &failure, &Effort::new(args.jobs, args.budget))?;
     let mut text = format!(
         "{} seed {}: violated: {}\n",
         report.scenario,
         report.seed,
-        print::property(finding)
+        print::property(&failure.finding)
     );
-    text.push_str(&describe(&small, size));
+    for other in report.findings.iter().skip(1).filter(|it| it.is_of_claims()) {
+        let _ = writeln!(text, "also violated, but not preserved: {}", print::property(other));
+    }
+    let changes = Changes::between(&whole, &small.recording).map_err(|error| error.to_string())?;
+    text.push_str(&describe(&small, size, &changes));
     let recording = small.recording.print();
     let script = small.script().map_or((&*recording, "replay"), |script| (script, "run"));
     for (path, (content, verb)) in [(&args.record, (&*recording, "replay")), (&args.script, script)]
@@ -119,17 +131,24 @@ pub fn measure(recording: &Recording) -> (Report, Size) {
 }
 
 /// Formats two sizes as `2 faults (from 63) and 5 client operations (from 1,411)`.
-pub fn left(small: Size, whole: Size) -> String {
-    let describe = |small, whole, noun| match small == whole {
-        true => counted(small, noun),
-        false => format!("{} (from {})", counted(small, noun), thousands(whole)),
+pub fn left(small: Size, whole: Size, changes: &Changes) -> String {
+    let describe = |small: u64, whole: u64, noun| match small.cmp(&whole) {
+        Ordering::Less => format!("{} (from {})", counted(small, noun), thousands(whole)),
+        Ordering::Equal => counted(small, noun),
+        Ordering::Greater => format!("{} (originally {})", counted(small, noun), thousands(whole)),
     };
-    let faults = describe(small.faults, whole.faults, "fault");
-    format!("{faults} and {}", describe(small.operations, whole.operations, "client operation"))
+    let added = u64::try_from(changes.added_faults.len()).expect("a count fits").min(small.faults);
+    let faults = describe(small.faults - added, whole.faults, "fault");
+    let operations = describe(small.operations, whole.operations, "client operation");
+    match added {
+        0 => format!("{faults} and {operations}"),
+        _ => format!("{faults} and {operations}, plus {}", counted(added, "added fault")),
+    }
 }
 
-fn describe(small: &Smallest, whole: Size) -> String {
-    let mut text = format!("shrunk to {}\n", left(measure(&small.recording).1, whole));
+fn describe(small: &Smallest, whole: Size, changes: &Changes) -> String {
+    let mut text = format!("shrunk to {}\n", left(measure(&small.recording).1, whole, changes));
+    text += &print::list_row("changed", changes.list());
     if let Some(why) = small.cut_short {
         let _ = writeln!(text, "{why} stopped the search; a smaller run may exist");
     }
@@ -178,21 +197,21 @@ pub fn whole(which: &RunSelector) -> Result<Recording, String> {
     Ok(execute::record(&scenario, text, seed).1)
 }
 
-/// Searches for the smallest run that reproduces `finding`.
+/// Searches for the smallest run that has `failure`.
 ///
 /// # Errors
 /// Fails if the recorded scenario cannot be parsed.
-pub fn smallest(whole: &Recording, finding: &Finding, effort: &Effort) -> Result<Smallest, String> {
+pub fn smallest(whole: &Recording, failure: &Failure, effort: &Effort) -> Result<Smallest, String> {
     let message = |error: crate::scenario::Error| error.to_string();
     let is_scripted = !whole.scenario().map_err(message)?.steps.is_empty();
     let small =
-        if is_scripted { whole.clone() } else { recorded::smallest(whole, finding, effort) };
+        if is_scripted { whole.clone() } else { recorded::smallest(whole, failure, effort) };
     let first = if is_scripted { script::drawn(&small) } else { script::scripted(&small) };
     let first = first.map_err(message)?;
-    let goal = Goal::new(&small, finding, effort);
+    let goal = Goal::new(&small, failure, effort);
     // Removing the steps before a script assertion makes it fail for that reason alone. Only a run
     // without the injected bug can distinguish the two cases.
-    let may_change = finding.code != "S1" || goal.has_defect();
+    let may_change = failure.finding.code != "S1" || goal.has_defect();
     let best = if may_change { hill_climb::best(&goal, &first) } else { Some(first) };
     let cut_short = effort.end();
     let (breaks, script) = best.map(|best| validate(&goal, &goal.ended(&best))).unwrap_or_default();
@@ -206,26 +225,22 @@ pub fn smallest(whole: &Recording, finding: &Finding, effort: &Effort) -> Result
     Ok(Smallest { recording, report, breaks, cut_short })
 }
 
-/// Counts the validation seeds with which a scenario's first violation matches `finding`.
-pub fn breaks(scenario: &Arc<Scenario>, finding: &Finding, threads: usize) -> usize {
+/// Counts the validation seeds with which a scenario has `failure`.
+pub fn breaks(scenario: &Arc<Scenario>, failure: &Failure, threads: usize) -> usize {
     let seeds: Vec<u64> = PROOF.collect();
-    let attempt = |at: usize| is_broken(scenario, seeds[at], finding);
+    let attempt = |at: usize| failure.is_in(&execute(scenario, seeds[at]));
     parallel::until(threads, seeds.len(), attempt, |_| false).into_iter().filter(|is| *is).count()
-}
-
-fn is_broken(scenario: &Arc<Scenario>, seed: u64, finding: &Finding) -> bool {
-    execute(scenario, seed).findings.first().is_some_and(|first| first.is_like(finding))
 }
 
 /// Counts the failing validation seeds of a draft, and returns its file if there are enough.
 /// Ignores the time budget, because an unvalidated draft is useless.
 fn validate(goal: &Goal<'_>, draft: &Draft) -> (usize, Option<String>) {
     let Some(scenario) = goal.scenario(draft, &[]) else { return (0, None) };
-    let breaks = breaks(&scenario, goal.finding, goal.effort.threads);
+    let breaks = breaks(&scenario, goal.failure, goal.effort.threads);
     if breaks < ENOUGH {
         return (breaks, None);
     }
-    let own = (0..PROOF.end).filter(|seed| is_broken(&scenario, *seed, goal.finding));
+    let own = (0..PROOF.end).filter(|seed| goal.failure.is_in(&execute(&scenario, *seed)));
     let is_held =
         |seed: &u64| !goal.has_defect() || goal.is_held_without(draft, RunVariant::Seed(*seed));
     let seed = own.clone().take(ENOUGH).find(is_held).or_else(|| own.clone().next());

@@ -1,4 +1,4 @@
-//! Shrinks a recorded run by removing decisions for as long as it violates the same invariant.
+//! Shrinks a recorded run by removing decisions for as long as it has the same failure.
 
 use std::sync::Arc;
 
@@ -6,12 +6,13 @@ use seedlog::time::{Duration, Instant};
 
 use super::draft::unmatched_ends;
 use super::effort::Effort;
+use super::failure::Failure;
 use super::parts::{Kind, Part, only, parts};
 use super::search::leave_out;
 use crate::cluster::Cluster;
 use crate::command::execute;
 use crate::command::parallel::until;
-use crate::run::{Finding, Recording, Run};
+use crate::run::{Recording, Run};
 use crate::scenario::script::{Action, MessageHold, ProcessAct};
 use crate::world::{Chance, DecisionId, Subject};
 
@@ -25,9 +26,11 @@ const FEW_MESSAGES: usize = 12;
 const NANOSECOND: Duration = Duration::from_nanos(1);
 
 /// Returns the smallest subset of a recorded run that was found to reproduce the violation.
-pub fn smallest(whole: &Recording, finding: &Finding, effort: &Effort) -> Recording {
-    let mut shrinking =
-        Shrinking { small: whole.clone(), cluster: whole.cluster(), finding, effort };
+pub fn smallest(whole: &Recording, failure: &Failure, effort: &Effort) -> Recording {
+    let has_defect = whole.scenario().is_ok_and(|it| it.defects.iter().next().is_some());
+    let is_robust = !has_defect && fails_with_other_delays(whole, failure, effort);
+    let (small, cluster) = (whole.clone(), whole.cluster());
+    let mut shrinking = Shrinking { small, cluster, failure, effort, is_robust };
     shrinking.fix_delays();
     let mut before = usize::MAX;
     // Removing operations can make faults unnecessary, and vice versa.
@@ -44,11 +47,23 @@ pub fn smallest(whole: &Recording, finding: &Finding, effort: &Effort) -> Record
     shrinking.small
 }
 
+/// Returns whether a run also has the failure with two other sets of delays. If it does not, the
+/// failure depends on a race.
+pub fn fails_with_other_delays(recording: &Recording, failure: &Failure, effort: &Effort) -> bool {
+    (1..=2).all(|delays| {
+        let run = Run::replaying(recording.clone(), Some(delays));
+        run.is_ok_and(|mut run| effort.breaks(&mut run, failure, |_| true))
+    })
+}
+
 struct Shrinking<'a> {
     small: Recording,
     cluster: Cluster,
-    finding: &'a Finding,
+    failure: &'a Failure,
     effort: &'a Effort,
+    /// Whether the run must keep failing with other delays. This stops the search from replacing
+    /// the faults that caused the failure with a rare race.
+    is_robust: bool,
 }
 
 impl Shrinking<'_> {
@@ -90,7 +105,7 @@ impl Shrinking<'_> {
     /// Removes the decisions after the violation.
     fn cut_tail(&mut self) {
         let mut run = replay(self.small.clone());
-        if self.effort.breaks(&mut run, self.finding, |_| true) {
+        if self.effort.breaks(&mut run, self.failure, |_| true) {
             self.small.decisions.retain(|(at, _)| *at <= run.world.now());
             self.small.events = run.world.events();
         }
@@ -155,9 +170,11 @@ impl Shrinking<'_> {
             return false;
         }
         // A violation much later than the original one would be a different failure.
-        let found = Duration::from_millis(self.finding.at_ms.unsigned_abs());
+        let found = Duration::from_millis(self.failure.finding.at_ms.unsigned_abs());
         let end = Instant::ZERO + found + Duration::from_secs(5);
-        self.effort.breaks(&mut replay(recording), self.finding, |run| run.world.now() < end)
+        let mut run = replay(recording.clone());
+        self.effort.breaks(&mut run, self.failure, |run| run.world.now() < end)
+            && (!self.is_robust || fails_with_other_delays(&recording, self.failure, self.effort))
     }
 }
 

@@ -19,6 +19,11 @@ const OPERATIONS: [&str; 5] = ["send", "feed", "begin", "commit", "abort"];
 const REPAIRS: [&str; 6] = ["start", "resume", "heal", "release", "drop", "workload"];
 const UNREPLICATED: &str = "hold late Fetch response brokers -> brokers";
 
+/// Returns whether an action is neither a client operation nor the end of a fault.
+pub fn is_fault(act: &str) -> bool {
+    !OPERATIONS.contains(&verb(act)) && !REPAIRS.contains(&verb(act))
+}
+
 /// Makes a step wait for conditions, with a timeout: without the bug they may never become true.
 pub fn awaiting<'a>(
     step: &mut Step,
@@ -194,8 +199,8 @@ pub fn busy(draft: &Draft) -> Vec<Draft> {
 /// Keeps only the last faults, and replaces the earlier ones with traffic or stalled replication.
 /// Earlier faults often only set up a rare coincidence.
 pub fn endings(draft: &Draft, seen: &Observations) -> Vec<Draft> {
-    let is_fault = |act: &String| !OPERATIONS.contains(&verb(act)) && !REPAIRS.contains(&verb(act));
-    let faults = (0..seen.steps.len()).filter(|at| draft.steps[*at].acts.iter().any(is_fault));
+    let faults =
+        (0..seen.steps.len()).filter(|at| draft.steps[*at].acts.iter().any(|act| is_fault(act)));
     let ends = faults.rev().skip(1).take(3).flat_map(|last_gone| {
         let mut end = draft.clone();
         for step in &mut end.steps[..=last_gone] {

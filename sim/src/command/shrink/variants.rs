@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use seedlog::time::{Duration, Instant};
 
+use super::changes::have_same_settings;
 use super::draft::{Draft, quoted, verb};
 use super::effort::Effort;
+use super::failure::Failure;
 use crate::check::rule;
 use crate::command::execute;
 use crate::run::{Finding, Phase, Recording, Run, Verdict};
@@ -41,7 +43,7 @@ pub struct Score {
 /// The inputs that stay fixed during a search.
 pub struct Goal<'a> {
     pub recording: &'a Recording,
-    pub finding: &'a Finding,
+    pub failure: &'a Failure,
     pub effort: &'a Effort,
     claim: String,
     /// The command that reproduces the original run.
@@ -54,7 +56,7 @@ pub struct Goal<'a> {
 }
 
 impl<'a> Goal<'a> {
-    pub fn new(recording: &'a Recording, finding: &'a Finding, effort: &'a Effort) -> Self {
+    pub fn new(recording: &'a Recording, failure: &'a Failure, effort: &'a Effort) -> Self {
         let mut run = super::recorded::replay(recording.clone());
         let report = execute::advance(&mut run, |_| true);
         // The command must fit in a one-line comment, whatever the file name contains.
@@ -68,7 +70,7 @@ impl<'a> Goal<'a> {
         };
         Goal {
             recording,
-            finding,
+            failure,
             effort,
             claim,
             origin,
@@ -79,7 +81,7 @@ impl<'a> Goal<'a> {
 
     /// Returns the complete scenario file, with `note` as its second line.
     pub fn text(&self, draft: &Draft, seed: u64, note: &str) -> String {
-        let Goal { claim, origin, defects, finding, .. } = self;
+        let Goal { claim, origin, defects, failure: Failure { finding, .. }, .. } = self;
         // `violates` cannot name a panic.
         let violates = match Finding::PANICS.contains(&&*finding.name) {
             true => String::new(),
@@ -130,7 +132,7 @@ impl<'a> Goal<'a> {
                 break;
             }
             let mut run = self.begin(&scenario, *trial);
-            if self.effort.breaks(&mut run, self.finding, may_yet) {
+            if self.effort.breaks(&mut run, self.failure, may_yet) {
                 score.broken.push(*trial);
                 score.latest = score.latest.max(age(&run));
             } else {
@@ -151,6 +153,12 @@ impl<'a> Goal<'a> {
             ended.set("phases", "liveness", &quoted("0s"));
         }
         ended
+    }
+
+    /// Returns whether the search may go from one draft to another. The settings of a scenario stay
+    /// as they are, unless its failure is an injected bug, which does not depend on most of them.
+    pub fn allows(&self, from: &Draft, to: &Draft) -> bool {
+        self.has_defect() || have_same_settings(from, to)
     }
 
     pub fn has_defect(&self) -> bool {
