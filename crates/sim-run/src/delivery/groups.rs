@@ -148,12 +148,11 @@ impl DeliveryReport {
                 let why = "the partition lost records that the group had read, and wrote these at \
                            the same offsets";
                 let id = self.id(place).filter(|id| end.checkers.had_unclean_election(*id));
-                let mut reason = match id.filter(|_| end.unclean) {
-                    Some(id) => unclean_election(end, id),
-                    None => Reason::new("", "").fix(end.two_copies()),
-                };
-                reason.cause = "offsets-reused";
-                reason.reworded(|_| why.into())
+                match id.filter(|_| end.unclean) {
+                    Some(id) => unclean_election(end, id)
+                        .reworded(|_| format!("after an unclean election, {why}")),
+                    None => Reason::new("offsets-reused", why).fix(end.two_copies()),
+                }
             }
             Missed::CommittedFirst => committed_first(end, name, group),
             Missed::Poison => {

@@ -107,8 +107,10 @@ struct Member {
     name: Arc<str>,
 }
 
-/// A reader counts as active if it got a new record within this time, besides its processing time.
-const RECENT: Duration = Duration::from_secs(15);
+/// Returns the time within which an active reader gets a new record, besides its processing time.
+fn recent(scenario: &Scenario) -> Duration {
+    (scenario.phases.liveness / 2).clamp(Duration::from_secs(1), Duration::from_secs(15))
+}
 
 const TIDY: Duration = Duration::from_secs(1);
 
@@ -487,14 +489,19 @@ impl DeliveryReport {
         let work = scenario.group.as_ref().filter(|work| &*work.id == name);
         let busy = work.map_or(Duration::ZERO, |work| work.work.high() * 2);
         let last = self.groups.get(name).and_then(|group| group.progressed);
-        last.is_some_and(|at| now.since(at) <= RECENT + busy)
+        last.is_some_and(|at| now.since(at) <= recent(scenario) + busy)
     }
 
     /// Returns whether a consumer without a group has recently read a new record.
     #[must_use]
-    pub fn is_consumer_reading(&self, process: ProcessId, now: Instant) -> bool {
+    pub fn is_consumer_reading(
+        &self,
+        process: ProcessId,
+        scenario: &Scenario,
+        now: Instant,
+    ) -> bool {
         let consumer = self.standalone.iter().find(|it| it.process == process);
-        consumer.and_then(|it| it.progressed).is_some_and(|at| now.since(at) <= RECENT)
+        consumer.and_then(|it| it.progressed).is_some_and(|at| now.since(at) <= recent(scenario))
     }
 
     /// Returns whether a record that crashes members still blocks a group.

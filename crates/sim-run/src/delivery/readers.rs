@@ -72,6 +72,8 @@ pub struct GroupPosition {
     last: Instant,
     /// The longest interval in which records were available but none was read.
     waited: LongestStall,
+    /// Like `waited`, but without the time before the first assignment of the group.
+    pub waited_running: LongestStall,
     owner: Option<Owner>,
     /// When the partition was first assigned to a member.
     pub taken: Option<Instant>,
@@ -119,8 +121,9 @@ impl GroupPosition {
         self.again.entry(how).or_insert((0, change)).0 += 1;
     }
 
-    /// Records a read of data that had been available from `since` on.
-    fn got(&mut self, since: Instant, now: Instant) {
+    /// Records a read of data that had been available from `since` on, by a group that `began` then.
+    fn got(&mut self, since: Instant, began: Option<Instant>, now: Instant) {
+        self.waited_running.waited(since.max(self.last).max(began.unwrap_or(now)), now);
         let before = self.waited;
         self.waited.waited(since.max(self.last), now);
         if self.waited != before {
@@ -152,7 +155,7 @@ pub struct Group {
     pub parts: ByPartition<GroupPosition>,
     /// The group is expected to process the records written from this time on.
     pub since: Option<Instant>,
-    began: Option<Instant>,
+    pub began: Option<Instant>,
     /// The times at which members were removed after a timeout.
     pub removals: BTreeSet<Instant>,
     /// The broker that is the group coordinator.
@@ -249,9 +252,9 @@ impl Group {
             self.latency.took(super::ms(now.since(made)));
             // A record that is not acknowledged yet counts as readable only from now on.
             let since = written.there_since(&place, record.offset).unwrap_or(now);
-            let reader = self.reader(place.clone());
+            let reader = self.parts.entry(place.clone()).or_default();
             if reader.poison.is_none() {
-                reader.got(since.min(now), now);
+                reader.got(since.min(now), self.began, now);
             }
             if record.offset >= reader.received {
                 reader.received = record.offset.next();
@@ -291,10 +294,12 @@ impl Group {
             PoisonAction::Skip => reader.discarded += is_first,
             PoisonAction::DeadLetter => self.dead_letters += is_first,
             PoisonAction::Crash => {
-                reader
-                    .poison
-                    .get_or_insert(Poison { offset: record.offset, crashes: 0 })
-                    .crashes += 1;
+                if reader.committed <= Some(record.offset) {
+                    reader
+                        .poison
+                        .get_or_insert(Poison { offset: record.offset, crashes: 0 })
+                        .crashes += 1;
+                }
                 self.gone(who, ReprocessCause::Poison, now);
             }
         }
@@ -309,9 +314,9 @@ impl Group {
         since: Option<Instant>,
         now: Instant,
     ) -> bool {
-        let reader = self.reader(place);
+        let reader = self.parts.entry(place).or_default();
         match since {
-            Some(since) => reader.got(since, now),
+            Some(since) => reader.got(since, self.began, now),
             None => reader.last = now,
         }
         let is_first = !reader.done.mark(offset, None);

@@ -104,9 +104,8 @@ impl DeliveryReport {
         let advice = "skip records with a known ID in the consumer";
         let uncovered = "idempotence and transactions cover only the client's own retries";
         let mut statements = Vec::new();
-        let topics: BTreeSet<&TopicName> = self.written.fed.keys().collect();
-        for topic in topics {
-            if let Some((count, first)) = self.written.fed[topic] {
+        for (topic, repeats) in &self.written.fed {
+            if let Some((count, first)) = *repeats {
                 let feeds = end.scenario.feeds.iter().enumerate();
                 let feeds = feeds.filter(|(_, feed)| feed.repeat.numerator > 0);
                 let once = Change::new(feeds.map(|(at, _)| format!("feed.{at}.repeat=0/1")), "");
@@ -243,9 +242,9 @@ pub(super) fn retried(end: &EndOfRun<'_>, harm: ClaimKind, has_lost: bool) -> Re
 fn without_idempotence(producer: &ProducerConfig) -> &'static str {
     match producer.acks {
         _ if !producer.enable_idempotence => "enable.idempotence=false",
-        AcksSetting::None => "acks=0, which disables idempotence,",
-        AcksSetting::Leader => "acks=1, which disables idempotence,",
-        AcksSetting::All => "retries=0, which disables idempotence,",
+        AcksSetting::None => "acks=0 (which disables idempotence)",
+        AcksSetting::Leader => "acks=1 (which disables idempotence)",
+        AcksSetting::All => "retries=0 (which disables idempotence)",
     }
 }
 

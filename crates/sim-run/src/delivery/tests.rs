@@ -1,5 +1,9 @@
 //! Tests the delivery report on small runs.
 
+mod causes;
+mod levels;
+mod verdicts;
+
 use std::sync::Arc;
 
 use seedlog_sim_cluster::scenario::Scenario;
@@ -10,8 +14,13 @@ use crate::run::{Report, Verdict};
 
 /// Runs a scenario that consists of these lines.
 fn run(lines: &str) -> Report {
+    run_with(lines, &[])
+}
+
+fn run_with(lines: &str, overrides: &[String]) -> Report {
     let text = format!("# Records are there.\n{lines}");
-    let scenario = Scenario::parse("s.toml", &text, &[]).unwrap_or_else(|error| panic!("{error}"));
+    let scenario =
+        Scenario::parse("s.toml", &text, overrides).unwrap_or_else(|error| panic!("{error}"));
     execute(&Arc::new(scenario), 1)
 }
 

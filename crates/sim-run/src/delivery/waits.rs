@@ -40,7 +40,11 @@ impl DeliveryReport {
     pub(super) fn blocked(&self, end: &EndOfRun<'_>, logs: &Logs) -> (Vec<Statement>, Duration) {
         let mut waits = self.write_waits(end);
         waits.extend(self.read_waits(end, logs));
-        let longest = waits.iter().map(|(wait, _)| wait.length()).max().unwrap_or_default();
+        let is_start = |wait: &LongestStall, who: &Waiter<'_>| matches!(who, Waiter::Group(_, group, _) if Some(wait.from) < group.began && wait.to < end.now);
+        let others = waits.iter().filter(|(wait, who)| !is_start(wait, who)).map(|(wait, _)| *wait);
+        let parts = self.groups.values().flat_map(|group| group.parts.values());
+        let all = others.chain(parts.map(|reader| reader.waited_running));
+        let longest = all.map(LongestStall::length).max().unwrap_or_default();
         waits.retain(|(wait, _)| wait.length() >= end.least.min(LONG));
         (waits.iter().map(|(wait, who)| self.waited(end, *wait, who)).collect(), longest)
     }
@@ -102,12 +106,19 @@ impl DeliveryReport {
         let (what, place, group, reason) = match who {
             Waiter::Partition(place) => {
                 let what = format!("no send to {}-{} was acknowledged", place.0, place.1);
-                (what, Some(*place), None, self.why_unwritten(end, place, wait))
+                let reason = self.why_unwritten(end, place, wait);
+                (what, Some(*place), None, reason.unwrap_or_else(|| self.absent(end, wait)))
             }
             Waiter::Sender(name) => {
                 let reason = self.without_replicas(end, wait.from + wait.length() / 2);
                 let own = || self.absences.of(name, during).map(Absence::describe);
-                let reason = reason.or_else(|| Some(Reason::new("client-down", own()?)));
+                let reason =
+                    reason.or_else(|| Some(Reason::new("client-down", own()?))).or_else(|| {
+                        places(end).find_map(|place| {
+                            let reason = self.why_unwritten(end, &place, wait)?;
+                            Some(reason.reworded(|why| format!("{}-{}: {why}", place.0, place.1)))
+                        })
+                    });
                 let what = format!("no send by {name} was acknowledged");
                 (what, None, None, reason.unwrap_or_else(|| self.absent(end, wait)))
             }
@@ -166,9 +177,7 @@ impl DeliveryReport {
 impl DeliveryReport {
     /// Explains a problem by a partition that had too few available replicas at `when`.
     pub(super) fn without_replicas(&self, end: &EndOfRun<'_>, when: Instant) -> Option<Reason> {
-        let topics = end.scenario.topics.iter();
-        let mut parts = topics.flat_map(|topic| end.view.partitions_of(&topic.name));
-        parts.find_map(|part| self.too_few_replicas(end, &(part.topic, part.partition), when))
+        places(end).find_map(|place| self.too_few_replicas(end, &place, when))
     }
 
     fn too_few_replicas(
@@ -222,33 +231,37 @@ impl DeliveryReport {
         away.sort_by_key(|absence| absence.from);
         let outages = if away.is_empty() { "followers lagged".into() } else { describe_all(&away) };
         let why = format!(
-            "for {}, fewer than min.insync.replicas={min} of its {} replicas were in sync: {outages}",
+            "for {}, fewer than min.insync.replicas={min} of its {} replicas were in sync: \
+             {outages}",
             seconds(ms(time)),
             replicas.len()
         );
         Some(below_minimum(end, why, (min, replicas.len()), away.len()))
     }
 
+    /// Explains a wait of producers by the state of a partition's replicas.
     fn why_unwritten(
         &self,
         end: &EndOfRun<'_>,
         place: &TopicPartition,
         wait: LongestStall,
-    ) -> Reason {
-        let Some(id) = self.id(place) else { return self.absent(end, wait) };
+    ) -> Option<Reason> {
+        let id = self.id(place)?;
         let middle = wait.from + wait.length() / 2;
         let offline =
             self.too_few_replicas(end, place, middle).filter(|it| it.cause == "no-replica");
         let waits_for_all = end.scenario.producer.acks == AcksSetting::All;
         let below = || self.why_below_minimum(end, id, wait).filter(|_| waits_for_all);
         if let Some(reason) = offline.or_else(below) {
-            return reason;
+            return Some(reason);
         }
-        let (leader, replicas) = (self.leader_at(id, wait.from), (end.replicas)(id));
-        let concerns = |who| Some(who) == leader || (waits_for_all && replicas.contains(&who));
-        match self.absences.all_during((wait.from, wait.to), concerns)[..] {
-            [] => self.absent(end, wait),
-            [one] if Some(one.who) != leader => {
+        let replicas = (end.replicas)(id);
+        let has_led = |absence: &Absence| self.leader_at(id, absence.from) == Some(absence.who);
+        let mut away = self.absences.all_during((wait.from, wait.to), |it| replicas.contains(&it));
+        away.retain(|absence| waits_for_all || has_led(absence));
+        Some(match away[..] {
+            [] => return None,
+            [one] if !has_led(one) => {
                 let why = format!("the leader waited for a replica: {}", one.describe());
                 let lag = end.scenario.broker.replica_lag_time_max;
                 let cost = "slow replicas leave the ISR sooner";
@@ -269,7 +282,7 @@ impl DeliveryReport {
                 let why = format!("several of its replicas failed: {}", describe_all(several));
                 Reason::new("replicas-down", why).advise(ONE_AT_A_TIME).fix(end.faster_fencing())
             }
-        }
+        })
     }
 
     /// Explains a wait by the outage of a partition's leader. `timeout` is the key and the value of
@@ -293,13 +306,9 @@ impl DeliveryReport {
         );
         let session = end.scenario.controller.broker_session_timeout;
         match elected {
-            Some(since)
-                if is_silent
-                    && since + MARGIN * 2 < wait.to
-                    && gone.from + timeout <= wait.to + MARGIN =>
-            {
+            Some(since) if is_silent && since + MARGIN * 3 < wait.to => {
                 let why = format!(
-                    "{why}; a new leader was elected at {}, but clients waited \
+                    "{why}; a new leader was elected at {}, but clients wait up to \
                      request.timeout.ms={} for the old one",
                     at(since),
                     timeout.as_millis()
@@ -314,6 +323,11 @@ impl DeliveryReport {
             Some(_) | None => Reason::new("leader-down", why).fix(end.faster_fencing()),
         }
     }
+}
+
+/// Returns the partitions of the scenario's topics.
+fn places(end: &EndOfRun<'_>) -> impl Iterator<Item = TopicPartition> {
+    end.view.partitions_with_grown().into_iter().map(|part| (part.topic, part.partition))
 }
 
 const ONE_AT_A_TIME: &str = "stop brokers one at a time, each after the previous one is in sync";
@@ -421,9 +435,10 @@ impl DeliveryReport {
             .or_else(|| self.why_without(end, name, wait))
             .or_else(|| server(wait.length() / 4))
             .or_else(|| self.why_evicted(end, (name, group), reader?, wait))
+            .or_else(|| self.why_rebalancing(end, name, wait))
+            .or_else(|| why_joining(end, group, wait))
             .or_else(|| why_undiscovered(end, (name, group), reader, wait))
-            .or_else(|| why_slow(end, name, wait))
-            .or_else(|| why_joining(end, reader?, wait))
+            .or_else(|| why_slow(end, name))
             .unwrap_or_else(|| self.absent(end, wait))
     }
 
@@ -489,6 +504,27 @@ impl DeliveryReport {
         (!away.is_empty()).then(|| Reason::new("member-down", describe_all(&away)).fix(sooner))
     }
 
+    /// Explains a wait by a rebalance that ended with the session of a member that failed earlier.
+    fn why_rebalancing(
+        &self,
+        end: &EndOfRun<'_>,
+        group: &str,
+        wait: LongestStall,
+    ) -> Option<Reason> {
+        let (name, time) = end.session(group);
+        let slack = end.consumer_of(group).heartbeat_interval + MARGIN;
+        let failed = Instant::ZERO + wait.to.since(Instant::ZERO).checked_sub(time + slack)?;
+        let absence =
+            self.absences.during((failed, failed + slack * 2), |it| self.is_member(group, it))?;
+        let time = print_duration(time);
+        let why = format!(
+            "{}, and a rebalance waited for it until {name} ({time}) expired",
+            absence.describe()
+        );
+        (absence.how != AbsenceCause::Stopped)
+            .then(|| Reason::new("member-crash", why).fix(end.shorter_session(group)))
+    }
+
     /// Explains a wait by members that were repeatedly removed, so that others restarted at the
     /// same records.
     fn why_evicted(
@@ -528,12 +564,9 @@ fn why_undiscovered(
 }
 
 /// Explains a wait by members that were still processing earlier records.
-fn why_slow(end: &EndOfRun<'_>, name: &str, wait: LongestStall) -> Option<Reason> {
+fn why_slow(end: &EndOfRun<'_>, name: &str) -> Option<Reason> {
     let work = end.work_of(name).filter(|work| !work.work.high().is_zero())?;
-    let is_joining = wait.length() <= end.scenario.broker.group_initial_rebalance_delay + MARGIN;
-    if is_joining && work.work.high() < MARGIN {
-        return None;
-    }
+
     let time = print_duration(work.work.high());
     let each = if work.workers.is_some() { "per record" } else { "per poll" };
     let why = format!(
@@ -544,9 +577,10 @@ fn why_slow(end: &EndOfRun<'_>, name: &str, wait: LongestStall) -> Option<Reason
 }
 
 /// Explains a wait by the first rebalance of a group.
-fn why_joining(end: &EndOfRun<'_>, reader: &GroupPosition, wait: LongestStall) -> Option<Reason> {
+fn why_joining(end: &EndOfRun<'_>, group: &Group, wait: LongestStall) -> Option<Reason> {
     let delay = end.scenario.broker.group_initial_rebalance_delay;
-    let is_first = reader.taken? > wait.from && delay * 2 >= wait.length();
+    let is_first =
+        group.began? >= wait.from + wait.length() / 2 && wait.length() <= delay * 3 + MARGIN;
     let setting = "group.initial.rebalance.delay.ms";
     is_first.then(|| {
         let why = format!("a new group waits {setting}={} for more members", delay.as_millis());

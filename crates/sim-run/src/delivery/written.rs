@@ -57,7 +57,7 @@ pub struct Sender {
 #[derive(Clone, Copy, Debug)]
 pub struct Failure {
     pub error: ErrorCode,
-    /// How long the send took.
+    /// The longest time after which a send failed with this error.
     pub after: Duration,
     pub at: Instant,
 }
@@ -120,7 +120,10 @@ impl Written {
         sender.failing.get_or_insert(since.max(sender.last));
         sender.given_up.0 += 1;
         sender.given_up.1 += u64::from(uncertain);
-        sender.failure = Some(Failure { error, after: now.since(since), at: now });
+        // A batch expires as a whole, so only its first record waits for the full timeout.
+        let before = sender.failure.filter(|last| last.error == error).map(|last| last.after);
+        let after = now.since(since).max(before.unwrap_or_default());
+        sender.failure = Some(Failure { error, after, at: now });
     }
 
     /// Looks up the records that were sent with acks=0. Those that are in a log count as

@@ -1,6 +1,7 @@
 //! Finds the cause of a violation that is not a claim.
 
 use seedlog::defect::Defect;
+use seedlog::time::{Instant, millis};
 use seedlog_sim_check::{Check, rule};
 use seedlog_sim_cluster::scenario::Scenario;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
@@ -47,11 +48,12 @@ pub(super) fn of_invariant(
     }
     if finding.is_of_applications() || finding.code == Check::StaleRead.code() {
         let harms = [ClaimKind::Repeated, ClaimKind::Skipped, ClaimKind::Aborted];
-        return match worst(report, &harms) {
-            Some(statement) => after(statement, "the application does not tolerate that"),
+        let statements = report.account.iter().filter(|statement| harms.contains(&statement.harm));
+        return match statements.max_by_key(|statement| statement.count) {
+            Some(statement) => after(statement, "the likely trigger is that"),
             None => Reason::new(
                 "application",
-                "Kafka kept its guarantees, so the error is in the application's logic",
+                "no guarantee of Kafka was violated, so the error is likely in the application",
             ),
         };
     }
@@ -69,8 +71,14 @@ pub(super) fn of_invariant(
     Reason::new("seedlog-bug", why)
 }
 
+/// Explains unfinished work by a wait that lasted until the end of the run.
 fn no_progress(scenario: &Scenario, report: &Report) -> Reason {
-    match worst(report, &[ClaimKind::Blocked]) {
+    let lasts = |wait: &&Statement| {
+        let end = wait.at.map(|from| millis(from.since(Instant::ZERO)).unsigned_abs() + wait.count);
+        wait.harm == ClaimKind::Blocked
+            && end.is_some_and(|end| end + 1 >= report.simulated_ms.unsigned_abs())
+    };
+    match report.account.iter().filter(lasts).max_by_key(|wait| wait.count) {
         Some(statement) => after(statement, "clients did not finish in time:"),
         None if scenario.phases.liveness < scenario.recovery_time() => Reason::new(
             "short-liveness",
@@ -78,11 +86,6 @@ fn no_progress(scenario: &Scenario, report: &Report) -> Reason {
         ),
         None => Reason::new("unfinished", "work was still unfinished after all faults had ended"),
     }
-}
-
-fn worst<'a>(report: &'a Report, harms: &[ClaimKind]) -> Option<&'a Statement> {
-    let statements = report.account.iter().filter(|statement| harms.contains(&statement.harm));
-    statements.max_by_key(|statement| statement.count)
 }
 
 /// Returns the cause of a statement, as a sentence that begins with `start`.

@@ -423,7 +423,9 @@ impl Run {
         let is_producer = self.cluster.who(process).role == Role::Producer;
         let was_stopped =
             self.faults.are_active && self.shutdowns.was_requested(process, &self.world);
-        if self.script.is_empty() || (is_producer && !was_stopped) {
+        // A server whose shutdown outlasts the script is needed for the liveness phase.
+        let is_needed = self.cluster.node(process).is_some() && self.faults.core.contains(&process);
+        if self.script.is_empty() || is_needed || (is_producer && !was_stopped) {
             let at = self.world.now() + RESTART_DELAY;
             Timer::Supervise(process).set(&mut self.world, at);
         }

@@ -141,7 +141,7 @@ impl RunView<'_> {
         let consumers = self.workload.consumers.iter();
         let consumers =
             consumers.filter(|it| !self.is_gone(it.process) && it.behind(&due).is_some());
-        behind.extend(consumers.map(|it| account.is_consumer_reading(it.process, now)));
+        behind.extend(consumers.map(|it| account.is_consumer_reading(it.process, scenario, now)));
         if self.workload.unread_by_group(&due, gone).is_some() || self.is_any_member_behind() {
             behind.extend(scenario.group.iter().map(|group| is_reading(&group.id)));
         }

@@ -122,7 +122,8 @@ pub struct Report {
     pub account: Vec<Statement>,
     /// The lines of the delivery report that no claim limits.
     pub notes: Vec<Note>,
-    /// The longest time in which a client had work but made no progress, however short.
+    /// The longest time in which a client had work but made no progress, however short. It
+    /// excludes the wait for the first assignment of a group.
     pub longest_stall: Duration,
     /// The check code or claim key of the first finding, and its cause.
     pub diagnosis: Option<(String, Reason)>,
