@@ -53,6 +53,14 @@ fn without_violates_a_known_issue_is_counted_and_the_run_holds() {
     }
 }
 
+#[test]
+fn a_claim_about_data_that_is_no_longer_checked_is_undecided() {
+    let overrides = ["claims.duplicated=0".into(), "violates=[]".into()];
+    let report = run(&text("forgotten-producer"), &overrides);
+    assert_eq!(report.verdict, Verdict::Undecided, "{:?}", report.findings);
+    assert!(report.why.ends_with("known Kafka issue forgotten-producer"), "{}", report.why);
+}
+
 /// Seedlog has settings, not present in Apache Kafka, that prevent these two issues.
 #[test]
 fn two_known_issues_are_prevented_by_a_setting() {

@@ -546,13 +546,11 @@ impl Partition {
         fresh
     }
 
-    /// Updates the number of copies of committed records: `min.insync.replicas`, or the ISR size if
-    /// that is smaller.
+    /// Updates the number of copies of committed records: at most `min.insync.replicas`.
     fn count_copies(&mut self, leader: NodeId, from: Offset, around: &PartitionContext<'_>) {
         let wanted = around.min_insync_replicas;
         let in_sync = self.views.get(&leader).map_or(wanted, |view| view.committed.len());
-        let copies = self.copies.get_or_insert(wanted);
-        *copies = (*copies).min(wanted).min(in_sync).max(1);
+        self.copies = Some(self.copies.unwrap_or(wanted).min(wanted).min(in_sync).max(1));
         // The controller then keeps replicas in the ELR that lack committed records.
         self.excused |= in_sync < wanted && (around.needs_fewer)(leader);
         if in_sync < wanted && !(around.has_min_isr)(leader) {

@@ -119,6 +119,10 @@ fn cause(report: &Report) -> String {
     let is_invariant = report.findings.first().is_some_and(|it| !it.is_of_claims());
     let diagnosis = report.diagnosis.as_ref().filter(|_| report.verdict == Verdict::Violated);
     let Some((_, reason)) = diagnosis.filter(|_| is_invariant) else { return String::new() };
+    // A known issue has its own row.
+    if reason.cause == "known-issue" {
+        return String::new();
+    }
     let cure = Some(reason.cure()).filter(|cure| !cure.is_empty());
     row("cause", &reason.why) + &cure.map(|it| row("mitigation", &it)).unwrap_or_default()
 }

@@ -206,7 +206,10 @@ impl DeliveryReport {
             transactions: LongTransactions::default(),
             leaders: BTreeMap::new(),
             in_sync: BTreeMap::new(),
-            needs_keys: scenario.claims.iter().any(|claim| claim.harm == ClaimKind::Misordered),
+            needs_keys: scenario
+                .claims
+                .iter()
+                .any(|claim| matches!(claim.harm, ClaimKind::Misordered | ClaimKind::Reordered)),
             topics: BTreeMap::new(),
             tidied: Instant::ZERO,
         }

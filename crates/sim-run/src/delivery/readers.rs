@@ -121,7 +121,8 @@ impl GroupPosition {
         self.again.entry(how).or_insert((0, change)).0 += 1;
     }
 
-    /// Records a read of data that had been available from `since` on, by a group that `began` then.
+    /// Records a read of data that had been available from `since` on. `began` is the time of
+    /// the group's first assignment.
     fn got(&mut self, since: Instant, began: Option<Instant>, now: Instant) {
         self.waited_running.waited(since.max(self.last).max(began.unwrap_or(now)), now);
         let before = self.waited;

@@ -40,7 +40,10 @@ impl DeliveryReport {
     pub(super) fn blocked(&self, end: &EndOfRun<'_>, logs: &Logs) -> (Vec<Statement>, Duration) {
         let mut waits = self.write_waits(end);
         waits.extend(self.read_waits(end, logs));
-        let is_start = |wait: &LongestStall, who: &Waiter<'_>| matches!(who, Waiter::Group(_, group, _) if Some(wait.from) < group.began && wait.to < end.now);
+        let is_start = |wait: &LongestStall, who: &Waiter<'_>| {
+            let Waiter::Group(_, group, _) = who else { return false };
+            Some(wait.from) < group.began && wait.to < end.now
+        };
         let others = waits.iter().filter(|(wait, who)| !is_start(wait, who)).map(|(wait, _)| *wait);
         let parts = self.groups.values().flat_map(|group| group.parts.values());
         let all = others.chain(parts.map(|reader| reader.waited_running));
