@@ -59,6 +59,8 @@ struct Channel<T> {
     /// The number of consecutive connection failures.
     failures: u32,
     in_flight: VecDeque<InFlight<T>>,
+    /// No request is sent before this instant, because the peer has throttled this client.
+    throttled_until: Instant,
 }
 
 /// Kafka's `socket.connection.setup.timeout.ms`.
@@ -128,13 +130,18 @@ impl<P: Ord + Clone, T> Channels<P, T> {
     pub fn ready(&mut self, now: Instant, peer: &P, to: &Endpoint, out: &mut Effects) -> bool {
         let place = self.place(peer).unwrap_or_else(|place| {
             let state = State::Down { until: now };
-            let channel = Channel { state, failures: 0, in_flight: VecDeque::new() };
+            let channel = Channel {
+                state,
+                failures: 0,
+                in_flight: VecDeque::new(),
+                throttled_until: Instant::ZERO,
+            };
             self.channels.insert(place, (peer.clone(), channel));
             place
         });
         let (_, channel) = &mut self.channels[place];
         match channel.state {
-            State::Open { .. } => true,
+            State::Open { .. } => channel.throttled_until <= now,
             State::Dialling { .. } => false,
             State::Down { until } if until > now => false,
             State::Down { .. } => {
@@ -146,6 +153,23 @@ impl<P: Ord + Clone, T> Channels<P, T> {
                 false
             }
         }
+    }
+
+    /// Sends nothing to a peer for `time`, and extends the timeouts of the requests in flight by
+    /// that time, because the peer does not read them either (KIP-219).
+    pub fn throttle(&mut self, now: Instant, peer: &P, time: Duration) {
+        let Ok(place) = self.place(peer) else { return };
+        let (_, channel) = &mut self.channels[place];
+        channel.throttled_until = channel.throttled_until.max(now + time);
+        channel.in_flight.iter_mut().for_each(|request| request.deadline += time);
+        self.renew_deadline();
+    }
+
+    /// Returns the end of the throttle time, if the connection is open and throttled.
+    #[must_use]
+    pub fn throttled_until(&self, now: Instant, peer: &P) -> Option<Instant> {
+        let open = self.get(peer).filter(|channel| matches!(channel.state, State::Open { .. }));
+        Some(open?.throttled_until).filter(|until| *until > now)
     }
 
     /// Returns the number of requests that await a response.

@@ -10,9 +10,10 @@ use strum::{IntoStaticStr, VariantArray};
 
 use crate::config::OffsetReset;
 use crate::ids::{
-    BrokerEpoch, LeaderEpoch, LogPoint, NodeId, Offset, PartitionEpoch, PartitionId, ProducerEpoch,
-    ProducerId, QuorumEpoch, TopicId, TopicName,
+    BrokerEpoch, ConnId, CorrelationId, LeaderEpoch, LogPoint, NodeId, Offset, PartitionEpoch,
+    PartitionId, ProducerEpoch, ProducerId, QuorumEpoch, TopicId, TopicName,
 };
+use crate::message::quota::ByteRate;
 use crate::op::{Outcome, Rebalance, SendRecord};
 use crate::time::Duration;
 
@@ -71,6 +72,13 @@ pub enum Event {
     SettingWithoutEffect { name: Arc<str> },
     /// A quorum voter found corrupt data on its disk and does not start. `what` names the data.
     Damaged { what: &'static str },
+    /// A client exceeded a quota with this request. Its connection is muted for `time`.
+    Throttled {
+        request: (ConnId, CorrelationId),
+        client_id: Arc<str>,
+        quota: ByteRate,
+        time: Duration,
+    },
 }
 
 /// A coverage point: a rare code path that some run is expected to reach.
@@ -138,6 +146,12 @@ pub enum CoveragePoint {
     ConsumerTruncated,
     /// A consumer's position was out of range.
     ConsumerReset,
+    /// A consumer received records from the follower in its rack (KIP-392).
+    FollowerRead,
+    /// A broker throttled a producer that exceeded its quota.
+    ProduceThrottled,
+    /// A broker throttled a consumer that exceeded its quota.
+    FetchThrottled,
 }
 
 /// Former name of [`CoveragePoint`].

@@ -24,7 +24,7 @@ impl Brokers {
     /// Returns an error if no ports are free or startup times out.
     pub async fn start(count: u16) -> Result<Self, String> {
         let ports = Ports { first: free(count)?, http: None };
-        let config = (defaults(count), Settings::default());
+        let config = (defaults(count), Settings::default(), Vec::new());
         let mut cluster =
             Cluster::start(count, 1, ports, config, Hosting::Shared, None, None).await?;
         match tokio::time::timeout(STARTUP_TIMEOUT, cluster.ready()).await {

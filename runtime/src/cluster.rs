@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::Duration;
 
-use seedlog::config::{BrokerConfig, Voter};
+use seedlog::config::{BrokerConfig, Voter, known};
 use seedlog::ids::{Endpoint, Listeners, NodeId};
 use seedlog_wire::Role;
 use tokio::task::JoinSet;
@@ -70,6 +70,8 @@ pub struct Cluster {
     voters: Arc<[Voter]>,
     config: BrokerConfig,
     settings: Settings,
+    /// The racks, which are assigned to the brokers round-robin.
+    racks: Vec<Arc<str>>,
     /// The name and security protocol of each broker's listener.
     listener: (String, Protocol),
     /// The parent of the nodes' data directories, or `None` to keep data in memory.
@@ -147,7 +149,7 @@ impl Cluster {
         brokers: u16,
         controllers: u16,
         at: Ports,
-        (config, settings): (BrokerConfig, Settings),
+        (config, settings, racks): (BrokerConfig, Settings, Vec<Arc<str>>),
         home: Hosting,
         data: Option<PathBuf>,
         record: Option<PathBuf>,
@@ -174,6 +176,7 @@ impl Cluster {
             config,
             listener: of_up(&settings)?,
             settings,
+            racks,
             data,
             record,
             controllers: Vec::new(),
@@ -230,6 +233,12 @@ impl Cluster {
         }
     }
 
+    /// Returns the `broker.rack` setting of a broker, if the cluster has racks.
+    fn rack(&self, number: usize) -> Option<(&'static str, Arc<str>)> {
+        let index = (number - 1).checked_rem(self.racks.len())?;
+        Some((known::RACK, Arc::clone(&self.racks[index])))
+    }
+
     fn disk(&self, node: &str) -> Result<Disk, String> {
         let files = |data: &PathBuf| Files::open(&data.join(node));
         let files = self.data.as_ref().map(files).transpose()?;
@@ -279,7 +288,8 @@ impl Cluster {
             ("listener.security.protocol.map", format!("{listener}:{protocol}")),
         ];
         let is_broker = kind == "broker";
-        let of_brokers = of_brokers.into_iter().filter(|_| is_broker);
+        let rack = self.rack(number).map(|(name, rack)| (name, rack.to_string()));
+        let of_brokers = of_brokers.into_iter().chain(rack).filter(|_| is_broker);
         let of_brokers = of_brokers.map(|(name, value)| (variable(name), value));
         let settings = set.chain(own).chain(of_brokers).collect();
         // Health checks run only with services. Otherwise, a suspended broker is left alone.
@@ -342,7 +352,8 @@ impl Cluster {
         }
         .map_or_else(|| self.disk(&format!("broker-{number}")), Ok)?;
         let id = NodeId(i32::try_from(number).expect("the broker number should fit"));
-        let context = self.context(&format!("broker-{number}"));
+        let mut context = self.context(&format!("broker-{number}"));
+        context.config.others.extend(self.rack(number));
         let found = (endpoint.clone(), Listeners::default());
         let broker = match context.broker(id, found, &mut disk) {
             Ok(broker) => broker,

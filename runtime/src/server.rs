@@ -199,7 +199,8 @@ impl NodeContext {
         let (mail, inbox) = mpsc::unbounded_channel();
         let survived = disk.survived(&mail)?;
         check_owner(&survived, node)?;
-        let server = Arc::new(self.server(node, endpoint, listeners));
+        let rack = self.config.rack();
+        let server = Arc::new(ServerConfig { rack, ..self.server(node, endpoint, listeners) });
         let setup = Arc::new(BrokerSetup { server, broker: self.config.clone() });
         let seed = seed();
         let recorder = self.recorder(Setup::Broker(Arc::clone(&setup)), seed, &survived)?;

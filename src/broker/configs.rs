@@ -179,7 +179,7 @@ fn started_with(setup: &BrokerSetup, known: &Known) -> Option<String> {
         "broker.rack" => server.rack.as_deref().map(ToString::to_string),
         "process.roles" => Some("broker".to_string()),
         name if BrokerConfig::NAMES.contains(&name) => {
-            setup.broker.get(name).filter(|value| Some(&**value) != known.default)
+            setup.broker.get(name).filter(|value| value != known.default.unwrap_or_default())
         }
         _ => None,
     }

@@ -12,19 +12,8 @@ use crate::error::ErrorCode;
 use crate::ids::PartitionId;
 use crate::machine::Effects;
 use crate::message::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchedPartition};
-use crate::message::{Records, Request, Response};
+use crate::message::{Request, Response};
 use crate::replica::{Budget, Reader};
-
-/// Returns the size of the records in bytes.
-fn bytes_of(records: &Records) -> u32 {
-    match records {
-        Records::Stored(range) => range.bytes,
-        Records::Inline(chunks) => {
-            let bytes = chunks.iter().map(bytes::Bytes::len).sum::<usize>();
-            u32::try_from(bytes).unwrap_or(u32::MAX)
-        }
-    }
-}
 
 /// The response that a fetch would receive now.
 struct FetchResult {
@@ -46,24 +35,27 @@ impl FetchResult {
         for (ask, partition) in asked.zip(&mut partitions) {
             let left = request.max_bytes.saturating_sub(bytes);
             fill(ask, Budget { bytes: left, at_least_one: bytes == 0 }, partition);
-            bytes = bytes.saturating_add(bytes_of(&partition.records));
+            bytes = bytes.saturating_add(partition.records.size());
         }
         FetchResult { partitions, bytes }
     }
 
-    /// Returns whether the response has an error or a diverging epoch that must be sent without
-    /// delay.
+    /// Returns whether the response has an error, a diverging epoch or a preferred read replica,
+    /// which must be sent without delay.
     fn is_urgent(&self) -> bool {
         // An unknown partition does not end the wait, because the other partitions may still
         // receive records.
         let goes_on =
             [ErrorCode::None, ErrorCode::UnknownTopicId, ErrorCode::UnknownTopicOrPartition];
-        self.partitions.iter().any(|it| !goes_on.contains(&it.error) || it.diverging.is_some())
+        self.partitions.iter().any(|it| {
+            !goes_on.contains(&it.error)
+                || it.diverging.is_some()
+                || it.preferred_read_replica.is_some()
+        })
     }
 
     fn send(self, client: Requester, out: &mut Effects) {
-        let response = FetchResponse { error: ErrorCode::None, partitions: self.partitions };
-        respond(client, Response::Fetch(response), out);
+        respond(client, Response::Fetch(FetchResponse::of(self.partitions)), out);
     }
 }
 
@@ -85,14 +77,21 @@ pub(super) fn fetch(
     request: &FetchRequest,
     out: &mut Effects,
 ) {
-    let reader = Reader::of(request.replica, request.isolation);
+    let reader = Reader::of_request(request);
     let ctx = replicas.ctx();
+    let rack = request
+        .rack
+        .as_deref()
+        .filter(|_| request.replica.is_none() && ctx.config.selects_replica_by_rack());
     let mut arrivals = Vec::with_capacity(request.partitions.len());
     let mut watched = Vec::with_capacity(request.partitions.len());
     let mut is_idle = true;
     for ask in &request.partitions {
         let arrival = replicas.touch_named(&ask.topic, ask.partition).map(|replica| {
-            let arrival = replica.arrive(&ctx, ask, reader, out);
+            let mut arrival = replica.arrive(&ctx, ask, reader, out);
+            if let Some(rack) = rack {
+                arrival = replica.select_replica(&ctx, arrival, ask, rack);
+            }
             is_idle &= replica.is_idle(arrival, ask, reader);
             watched.push((replica.id(), ()));
             (replica.id(), arrival)
@@ -160,7 +159,7 @@ fn is_satisfied(replicas: &Replicas<'_>, id: PartitionId, request: &FetchRequest
     if !answer.error.is_ok() || answer.diverging.is_some() {
         return true;
     }
-    match bytes_of(&answer.records) {
+    match answer.records.size() {
         0 => false,
         bytes if bytes >= request.min_bytes => true,
         _ => available(replicas, request) >= u64::from(request.min_bytes),
@@ -170,7 +169,7 @@ fn is_satisfied(replicas: &Replicas<'_>, id: PartitionId, request: &FetchRequest
 /// Sends the response to a delayed fetch.
 fn answer(replicas: &Replicas<'_>, client: Requester, request: &Request, out: &mut Effects) {
     let request = asked(request);
-    let reader = Reader::of(request.replica, request.isolation);
+    let reader = Reader::of_request(request);
     let ctx = replicas.ctx();
     let mut answer = FetchResult::of(request, request.partitions.iter(), |ask, budget, to| {
         match replicas.named(&ask.topic, ask.partition) {
@@ -198,7 +197,7 @@ fn read(
     let Some(replica) = replicas.partitions.get(id) else {
         return refused(replicas, ask, ErrorCode::NotLeaderOrFollower);
     };
-    let reader = Reader::of(request.replica, request.isolation);
+    let reader = Reader::of_request(request);
     let budget = Budget { bytes: request.max_bytes, at_least_one: true };
     replica.read(&replicas.ctx(), ask, reader, budget)
 }
@@ -207,7 +206,7 @@ fn read(
 fn available(replicas: &Replicas<'_>, request: &FetchRequest) -> u64 {
     let read = |ask: &FetchPartition| {
         let id = replicas.find(&ask.topic, ask.partition).ok()?;
-        Some(u64::from(bytes_of(&read(replicas, id, request, ask).records)))
+        Some(u64::from(read(replicas, id, request, ask).records.size()))
     };
     request.partitions.iter().filter_map(read).sum()
 }

@@ -194,6 +194,8 @@ impl Fetchers {
             max_bytes: ctx.config.replica_fetch_response_max_bytes,
             isolation: Isolation::ReadUncommitted,
             partitions,
+            rack: None,
+            client_id: None,
         }));
         let deadline = now.mono + ctx.config.request_timeout;
         channels.send(&leader, Arc::clone(&request), deadline, request, out);

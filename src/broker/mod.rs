@@ -13,6 +13,7 @@
 //! - `controller_requests`: requests to the active controller. `forwards`, `isr_changes` and
 //!   `producer_ids` hold the pending ones.
 //! - `access`: authentication and authorization of client connections.
+//! - `throttle`: enforcement of the clients' byte-rate quotas.
 //! - `coordination`: the coordinators hosted on this broker.
 //! - `transaction`: transaction markers, and adding partitions to transactions (KIP-890).
 //!
@@ -50,6 +51,7 @@ mod quotas;
 mod recovery;
 mod retries;
 mod shutdown;
+mod throttle;
 mod transaction;
 
 use alloc::sync::Arc;

@@ -286,7 +286,7 @@ pub(super) fn expire(produces: &mut Produces, now: Instant, out: &mut Effects) {
 }
 
 fn answer(client: Requester, partitions: Vec<ProducedPartition>, out: &mut Effects) {
-    respond(client, Response::Produce(ProduceResponse { partitions }), out);
+    respond(client, Response::Produce(ProduceResponse::of(partitions)), out);
 }
 
 /// Returns a partition's batch. A request must contain exactly one batch per partition.

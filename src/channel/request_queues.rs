@@ -3,7 +3,7 @@
 //! Kafka mutes a connection from the time it reads a request until it sends the response
 //! (`SocketServer`), even while the request is in purgatory. A producer's batches therefore cannot
 //! be reordered when one of them is delayed. A client needs two connections for two concurrent
-//! requests.
+//! requests. A connection stays muted after the response while its client is throttled.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -15,17 +15,21 @@ use rustc_hash::FxBuildHasher;
 use crate::ids::{ConnId, CorrelationId};
 use crate::machine::{Effect, Effects, Input};
 use crate::message::Request;
+use crate::time::{Instant, Timers};
 
 /// The current request and the queued requests of each connection. The driver bounds the queue,
 /// because it stops reading from a connection with too many outstanding requests.
 #[derive(Clone, Debug, Default)]
 pub struct RequestQueues {
     lines: IndexMap<ConnId, RequestQueue, FxBuildHasher>,
+    /// The end of the throttle time of each throttled connection.
+    muted: Timers<ConnId>,
 }
 
 #[derive(Clone, Debug)]
 struct RequestQueue {
-    served: CorrelationId,
+    /// The request in progress, or `None` while the connection is throttled.
+    served: Option<CorrelationId>,
     waiting: VecDeque<(CorrelationId, Arc<Request>)>,
 }
 
@@ -40,12 +44,15 @@ impl RequestQueues {
                     None
                 }
                 Entry::Vacant(free) => {
-                    free.insert(RequestQueue { served: correlation, waiting: VecDeque::new() });
+                    free.insert(RequestQueue {
+                        served: Some(correlation),
+                        waiting: VecDeque::new(),
+                    });
                     Some(Input::Request { from, correlation, request })
                 }
             },
             Input::Closed { conn } => {
-                self.lines.swap_remove(&conn);
+                self.close(conn);
                 Some(Input::Closed { conn })
             }
             other @ (Input::Wake
@@ -71,7 +78,7 @@ impl RequestQueues {
                     (*to, *correlation)
                 }
                 Effect::Close { conn } => {
-                    self.lines.swap_remove(conn);
+                    self.close(*conn);
                     continue;
                 }
                 Effect::Connect { .. }
@@ -91,20 +98,54 @@ impl RequestQueues {
                 | Effect::Note(_)
                 | Effect::Halt => continue,
             };
-            let Entry::Occupied(mut entry) = self.lines.entry(from) else { continue };
-            let line = entry.get_mut();
-            if line.served != done {
-                continue;
+            let line = self.lines.get_mut(&from).filter(|line| line.served == Some(done));
+            let Some(line) = line else { continue };
+            if self.muted.get(&from).is_some() {
+                line.served = None;
+            } else if let Some(input) = self.advance(from) {
+                return Some(input);
             }
-            match line.waiting.pop_front() {
-                Some((correlation, request)) => {
-                    line.served = correlation;
-                    return Some(Input::Request { from, correlation, request });
-                }
-                None => entry.swap_remove(),
-            };
         }
         None
+    }
+
+    /// Keeps a connection muted until `until`. Call it before [`Self::next`] sees the response to
+    /// the connection's current request.
+    pub fn mute(&mut self, conn: ConnId, until: Instant) {
+        self.muted.set(conn, until);
+    }
+
+    /// Unmutes connections whose throttle time has passed, until one has a queued request, and
+    /// returns that request.
+    pub fn unmute(&mut self, now: Instant) -> Option<Input> {
+        loop {
+            let conn = self.muted.pop_due(now)?;
+            if let Some(input) = self.advance(conn) {
+                return Some(input);
+            }
+        }
+    }
+
+    /// Returns when to call [`Self::unmute`].
+    #[must_use]
+    pub fn deadline(&self) -> Option<Instant> {
+        self.muted.next()
+    }
+
+    /// Returns the next queued request of a connection, or marks the connection as idle.
+    fn advance(&mut self, from: ConnId) -> Option<Input> {
+        let Entry::Occupied(mut line) = self.lines.entry(from) else { return None };
+        let Some((correlation, request)) = line.get_mut().waiting.pop_front() else {
+            line.swap_remove();
+            return None;
+        };
+        line.get_mut().served = Some(correlation);
+        Some(Input::Request { from, correlation, request })
+    }
+
+    fn close(&mut self, conn: ConnId) {
+        self.lines.swap_remove(&conn);
+        self.muted.cancel(&conn);
     }
 }
 
@@ -154,6 +195,19 @@ mod tests {
         let served = Effect::Served { to: ConnId::inbound(1), correlation: CorrelationId(1) };
         assert_eq!(after(&mut turns, [served]), [request(1, 2)], "`Served` also releases it");
         assert_eq!(after(&mut turns, [respond(1, 2)]), []);
+        assert!(turns.lines.is_empty());
+    }
+
+    #[test]
+    fn a_muted_connection_is_not_read_until_its_throttle_time_has_passed() {
+        let (mut turns, until) = (RequestQueues::default(), Instant::from_nanos(9));
+        turns.admit(request(1, 0));
+        turns.mute(ConnId::inbound(1), until);
+        assert_eq!(after(&mut turns, [respond(1, 0)]), []);
+        assert_eq!(turns.admit(request(1, 1)), None);
+        assert_eq!((turns.unmute(Instant::ZERO), turns.deadline()), (None, Some(until)));
+        assert_eq!(turns.unmute(until), Some(request(1, 1)));
+        assert_eq!(after(&mut turns, [respond(1, 1)]), []);
         assert!(turns.lines.is_empty());
     }
 

@@ -79,7 +79,7 @@ impl Coordinator {
             // The broker refuses connections or is no longer in the metadata, so it may be down.
             let reachable = network.knows(node);
             if reachable && network.blocked_until(node).is_none() {
-                return Reach::Wait(None);
+                return Reach::Wait(network.throttled_until(now, node));
             }
             self.failed(now, rng);
             network.request_refresh();

@@ -164,8 +164,9 @@ impl<T> Network<T> {
     }
 
     /// Returns the connected broker with the fewest requests in flight. If there is none, connects
-    /// to a known broker, or else to a bootstrap server (KIP-1102). `but` and a broker that seems
-    /// isolated are used only until another broker is connected.
+    /// to a known broker, or else to a bootstrap server (KIP-1102). `but`, a broker that has
+    /// throttled this client, and one that seems isolated are used only until another broker is
+    /// connected.
     pub fn any_broker(
         &mut self,
         now: Instant,
@@ -173,7 +174,11 @@ impl<T> Network<T> {
         rng: &mut Rng,
         out: &mut Effects,
     ) -> Option<NodeId> {
-        let is_last = |node| Some(node) == but || Some(node) == self.refresh.stale;
+        let is_last = |node| {
+            Some(node) == but
+                || Some(node) == self.refresh.stale
+                || self.throttled_until(now, node).is_some()
+        };
         let open = self.candidates().filter(|(node, _)| self.channels.is_open(node));
         let best = open.min_by_key(|(node, _)| (is_last(*node), self.channels.in_flight(node)));
         let best = best.map(|(node, _)| node);
@@ -233,6 +238,16 @@ impl<T> Network<T> {
     /// Returns when [`Self::ready`] may connect again, if a reconnect backoff applies.
     pub fn blocked_until(&self, node: NodeId) -> Option<Instant> {
         self.channels.blocked_until(&node)
+    }
+
+    /// Returns when [`Self::ready`] stops returning `false` because of a throttle time.
+    pub fn throttled_until(&self, now: Instant, node: NodeId) -> Option<Instant> {
+        self.channels.throttled_until(now, &node)
+    }
+
+    /// Returns when to call [`Self::ready`] again: after a reconnect backoff or a throttle time.
+    pub fn ready_at(&self, now: Instant, node: NodeId) -> Option<Instant> {
+        self.blocked_until(node).or_else(|| self.throttled_until(now, node))
     }
 
     /// Returns the number of requests in flight to the broker.
@@ -344,7 +359,12 @@ impl<T> Network<T> {
     ) -> NetworkEvent<T> {
         match self.channels.answered(conn, correlation) {
             None => NetworkEvent::Nothing,
-            Some((node, Tag::Owner(tag))) => NetworkEvent::Answer(node, tag, response),
+            Some((node, Tag::Owner(tag))) => {
+                if !response.throttle_time().is_zero() {
+                    self.channels.throttle(now, &node, response.throttle_time());
+                }
+                NetworkEvent::Answer(node, tag, response)
+            }
             Some((node, Tag::Metadata(wants))) => {
                 self.wants.1 = wants;
                 self.refresh.in_flight = false;

@@ -2,6 +2,7 @@
 
 use alloc::format;
 use alloc::string::{String, ToString};
+use alloc::sync::Arc;
 
 use super::Setting;
 use crate::message::transaction::TransactionVersion;
@@ -138,6 +139,8 @@ settings! {
         /// The timeout for calls that commit or fetch a group's offsets.
         api_timeout: Duration = Duration::from_secs(60), "default.api.timeout.ms", 1;
         check_crcs: bool = true, "check.crcs";
+        /// The consumer's rack. A leader may direct it to a follower in that rack (KIP-392).
+        client_rack: Arc<str> = Arc::default(), "client.rack";
         /// seedlog extension. Kafka's consumer commits before it gives up partitions. If disabled,
         /// it does not, like ruby-kafka before 0.7.4 (zendesk/ruby-kafka#675).
         commit_before_rejoin: bool = true, "commit.before.rejoin";

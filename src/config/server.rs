@@ -52,6 +52,11 @@ settings! {
         replica_fetch_backoff: Duration = Duration::from_millis(1_000), "replica.fetch.backoff.ms";
         replica_fetch_max_bytes: u32 = 1 << 20, "replica.fetch.max.bytes";
         replica_fetch_response_max_bytes: u32 = 10 << 20, "replica.fetch.response.max.bytes";
+        /// See [`BrokerConfig::selects_replica_by_rack`].
+        replica_selector_class: Arc<str> = Arc::default(), "replica.selector.class";
+        /// The number of samples over which a client's byte rate is measured.
+        quota_window_num: u32 = 11, "quota.window.num", 1;
+        quota_window_size_seconds: u32 = 1, "quota.window.size.seconds", 1;
         /// seedlog extension. If enabled, a leader commits nothing under an ISR from an
         /// AlterPartition response until the metadata log confirms that ISR. Without this, Kafka
         /// can lose acknowledged records when `min.insync.replicas` was raised and the leader has
@@ -119,6 +124,19 @@ settings! {
 }
 
 impl BrokerConfig {
+    /// Returns `broker.rack`, if it is set.
+    #[must_use]
+    pub fn rack(&self) -> Option<Arc<str>> {
+        self.others.get(known::RACK).filter(|rack| !rack.is_empty()).cloned()
+    }
+
+    /// Returns whether a leader directs a consumer to the replica in its rack (KIP-392). With any
+    /// other `replica.selector.class`, consumers read from the leader.
+    #[must_use]
+    pub fn selects_replica_by_rack(&self) -> bool {
+        self.replica_selector_class.ends_with("RackAwareReplicaSelector")
+    }
+
     /// Checks that the replication settings can be satisfied by this number of brokers. Otherwise
     /// clients would wait forever.
     ///

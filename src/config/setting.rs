@@ -41,6 +41,17 @@ impl Setting for bool {
     }
 }
 
+/// A name. It is empty if the setting is not set.
+impl Setting for Arc<str> {
+    fn parse(text: &str) -> Result<Self, &'static str> {
+        Ok(text.trim().into())
+    }
+
+    fn print(&self) -> String {
+        self.to_string()
+    }
+}
+
 /// In milliseconds, like all of Kafka's `.ms` settings.
 impl Setting for Duration {
     fn parse(text: &str) -> Result<Self, &'static str> {

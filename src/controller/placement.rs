@@ -55,8 +55,8 @@ impl Load {
     }
 
     /// Chooses the replicas of a new partition, preferred leader first, and adds them to the load.
-    /// Prefers active brokers, then unused racks, then the least loaded brokers. Ties are broken at
-    /// random.
+    /// The preferred leader is active. The others are chosen, as in Kafka, by unused rack, then by
+    /// being active, and then by load. Ties are broken at random.
     ///
     /// # Errors
     /// INVALID_REPLICATION_FACTOR if there are too few brokers, or none is active.
@@ -67,20 +67,22 @@ impl Load {
         }
         let mut replicas: Vec<NodeId> = Vec::with_capacity(factor);
         for _ in 0..factor {
-            let next = self.pick(&replicas, rng);
+            let next = self.pick(&replicas, factor < self.brokers.len(), rng);
             replicas.push(next);
         }
         self.add(&replicas);
         Ok(replicas)
     }
 
-    fn pick(&self, taken: &[NodeId], rng: &mut Rng) -> NodeId {
+    /// Picks the next replica. Without `has_choice`, every broker gets one, so racks affect only
+    /// the order, and inactive brokers come last.
+    fn pick(&self, taken: &[NodeId], has_choice: bool, rng: &mut Rng) -> NodeId {
         let rank = |broker: &BrokerLoad| {
             let beside =
                 |node: &NodeId| broker.rack.is_some() && self.brokers[node].rack == broker.rack;
             let crowd = taken.iter().filter(|node| beside(node)).count();
             let leads = if taken.is_empty() { broker.leads } else { 0 };
-            (!broker.active, crowd, leads, broker.replicas)
+            (has_choice.then_some(crowd), !broker.active, crowd, leads, broker.replicas)
         };
         let free = self.brokers.iter().filter(|(node, _)| !taken.contains(node));
         let best = free.clone().map(|(_, broker)| rank(broker)).min();
@@ -135,6 +137,17 @@ mod tests {
             let replicas = load.place(2, &mut Rng::from_number(seed)).expect("four brokers");
             assert!(replicas.contains(&NodeId(4)), "{replicas:?}");
         }
+    }
+
+    #[test]
+    fn a_fenced_broker_in_an_unused_rack_is_preferred_to_a_used_rack() {
+        let mut image = image(&[1, 2, 3]);
+        for (node, rack) in [(1, "a"), (2, "a"), (3, "b")] {
+            let broker = image.brokers.get_mut(&NodeId(node)).expect("registered");
+            (broker.rack, broker.fenced) = (Some(rack.into()), node == 3);
+        }
+        let replicas = Load::of(&image).place(2, &mut Rng::from_number(1)).expect("three brokers");
+        assert_eq!(replicas[1], NodeId(3));
     }
 
     #[test]

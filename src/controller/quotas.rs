@@ -1,4 +1,4 @@
-//! Changes client quotas (KIP-546). They are stored and described, but not enforced.
+//! Changes client quotas (KIP-546). Brokers enforce the byte rates. The others are only stored.
 
 use alloc::format;
 use alloc::string::String;

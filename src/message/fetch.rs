@@ -1,5 +1,6 @@
 //! Fetch (1), for consumers and for followers.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::error::ErrorCode;
@@ -15,7 +16,7 @@ pub enum Isolation {
     ReadCommitted,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchRequest {
     /// The fetching replica and its broker epoch (KIP-903), or `None` for a consumer.
     pub replica: Option<(NodeId, BrokerEpoch)>,
@@ -24,7 +25,14 @@ pub struct FetchRequest {
     pub max_bytes: u32,
     pub isolation: Isolation,
     pub partitions: Vec<FetchPartition>,
+    /// The consumer's `client.rack`. A consumer with a rack may read from a follower (KIP-392).
+    pub rack: Option<Arc<str>>,
+    /// The consumer's `client.id`, which selects its quota. No quota applies to `None`.
+    pub client_id: Option<Arc<str>>,
 }
+
+sparse_hash!(FetchRequest { replica, max_wait, min_bytes, max_bytes, isolation, partitions }
+    optional { rack } ignored { client_id });
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct FetchPartition {
@@ -42,14 +50,26 @@ pub struct FetchPartition {
     pub max_bytes: u32,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchResponse {
     pub error: ErrorCode,
-    /// In request order.
+    /// In request order. Empty if the fetch was throttled.
     pub partitions: Vec<FetchedPartition>,
+    /// How long the broker reads no further request, because a quota was exceeded.
+    pub throttle_time: Duration,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+sparse_hash!(FetchResponse { error, partitions } optional { throttle_time });
+
+impl FetchResponse {
+    /// Returns a response without a top-level error or a throttle time.
+    #[must_use]
+    pub const fn of(partitions: Vec<FetchedPartition>) -> Self {
+        FetchResponse { error: ErrorCode::None, partitions, throttle_time: Duration::ZERO }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchedPartition {
     pub topic: TopicRef,
     pub partition: i32,
@@ -66,7 +86,14 @@ pub struct FetchedPartition {
     /// The aborted transactions that overlap the records, for `read_committed`.
     pub aborted: Vec<AbortedTransaction>,
     pub records: Records,
+    /// The follower to fetch from instead (KIP-392). If set, there are no records.
+    pub preferred_read_replica: Option<NodeId>,
 }
+
+sparse_hash!(FetchedPartition {
+    topic, partition, error, high_watermark, last_stable_offset, log_start_offset, diverging,
+    current_leader, aborted, records
+} optional { preferred_read_replica });
 
 impl FetchedPartition {
     /// Returns an empty result without an error.
@@ -87,6 +114,7 @@ impl FetchedPartition {
             current_leader: None,
             aborted: Vec::new(),
             records: Records::EMPTY,
+            preferred_read_replica: None,
         }
     }
 }

@@ -3,6 +3,22 @@
 //! Only the runtime's codec handles wire versions. Messages are passed in an `Arc`, so that
 //! duplicated or delayed messages and forked simulations share them.
 
+/// Implements `Hash` for a message whose `optional` fields count only if they are set, and whose
+/// `ignored` fields never count. The simulator's digests therefore do not depend on features that a
+/// run does not use.
+macro_rules! sparse_hash {
+    ($name:ident { $($field:ident),* } optional { $($optional:ident),* }
+        $(ignored { $($ignored:ident),* })?) => {
+        impl core::hash::Hash for $name {
+            fn hash<H: core::hash::Hasher>(&self, state: &mut H) {
+                let $name { $($field,)* $($optional,)* $($($ignored: _,)*)? } = self;
+                $(core::hash::Hash::hash($field, state);)*
+                $($crate::message::hash_if_set($optional, state);)*
+            }
+        }
+    };
+}
+
 pub mod access;
 pub mod admin;
 pub mod cluster;
@@ -27,10 +43,18 @@ pub mod transaction;
 pub use error_response as refusal;
 
 use alloc::vec::Vec;
+use core::hash::{Hash, Hasher};
 
 use bytes::Bytes;
 
 use crate::ids::{LogId, Offset};
+use crate::time::Duration;
+
+fn hash_if_set<T: Default + PartialEq + Hash>(field: &T, state: &mut impl Hasher) {
+    if *field != T::default() {
+        field.hash(state);
+    }
+}
 
 macro_rules! apis {
     ($($(#[$doc:meta])* $api:ident($request:path, $response:path),)*) => {
@@ -186,6 +210,19 @@ apis! {
     ),
 }
 
+impl Response {
+    /// Returns how long the client must wait before its next request to the broker (KIP-219).
+    #[must_use]
+    pub fn throttle_time(&self) -> Duration {
+        if let Response::Produce(produce::ProduceResponse { throttle_time, .. })
+        | Response::Fetch(fetch::FetchResponse { throttle_time, .. }) = self
+        {
+            return *throttle_time;
+        }
+        Duration::ZERO
+    }
+}
+
 /// Expands to a `Request` or `Response` pattern for the group and transaction coordinator APIs.
 macro_rules! coordinated {
     ($kind:ident) => {
@@ -261,6 +298,17 @@ impl Records {
         match self {
             Records::Inline(chunks) => chunks,
             Records::Stored(_) => panic!("the driver must resolve stored ranges before sending"),
+        }
+    }
+
+    /// Returns the size of the batches in bytes.
+    #[must_use]
+    pub fn size(&self) -> u32 {
+        match self {
+            Records::Stored(range) => range.bytes,
+            Records::Inline(chunks) => {
+                u32::try_from(chunks.iter().map(Bytes::len).sum::<usize>()).unwrap_or(u32::MAX)
+            }
         }
     }
 }

@@ -22,7 +22,7 @@ pub enum Acks {
     Invalid,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProduceRequest {
     /// The transactional id, if the batches are part of a transaction.
     pub transactional_id: Option<Arc<str>>,
@@ -31,7 +31,12 @@ pub struct ProduceRequest {
     pub acks: Acks,
     pub timeout: Duration,
     pub partitions: Vec<ProducePartition>,
+    /// The producer's `client.id`, which selects its quota. No quota applies to `None`.
+    pub client_id: Option<Arc<str>>,
 }
+
+sparse_hash!(ProduceRequest { transactional_id, version, acks, timeout, partitions }
+    optional {} ignored { client_id });
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ProducePartition {
@@ -41,10 +46,22 @@ pub struct ProducePartition {
     pub records: Records,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProduceResponse {
     /// In request order.
     pub partitions: Vec<ProducedPartition>,
+    /// How long the broker reads no further request, because a quota was exceeded.
+    pub throttle_time: Duration,
+}
+
+sparse_hash!(ProduceResponse { partitions } optional { throttle_time });
+
+impl ProduceResponse {
+    /// Returns a response without a throttle time.
+    #[must_use]
+    pub const fn of(partitions: Vec<ProducedPartition>) -> Self {
+        ProduceResponse { partitions, throttle_time: Duration::ZERO }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -19,6 +19,26 @@ pub const CLIENT_ID: &str = "client-id";
 pub const IP: &str = "ip";
 pub const KINDS: [&str; 3] = [USER, CLIENT_ID, IP];
 
+/// A quota that brokers enforce, in bytes per second and broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum ByteRate {
+    Producer,
+    Consumer,
+}
+
+impl ByteRate {
+    pub const ALL: [ByteRate; 2] = [ByteRate::Producer, ByteRate::Consumer];
+
+    /// Returns Kafka's name for the quota.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            ByteRate::Producer => "producer_byte_rate",
+            ByteRate::Consumer => "consumer_byte_rate",
+        }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AlterClientQuotasRequest {
     pub validate_only: bool,

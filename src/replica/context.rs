@@ -4,7 +4,7 @@ use crate::config::BrokerConfig;
 use crate::defect::Defects;
 use crate::error::ErrorCode;
 use crate::ids::{BrokerEpoch, NodeId};
-use crate::message::fetch::Isolation;
+use crate::message::fetch::{FetchRequest, Isolation};
 use crate::metadata::Image;
 use crate::time::Now;
 
@@ -38,10 +38,21 @@ pub enum Reader {
     Consumer(Isolation),
     /// A follower, with the broker epoch from its request (KIP-903).
     Replica(NodeId, BrokerEpoch),
+    /// A consumer with a `client.rack`, which followers also serve (KIP-392).
+    RackAwareConsumer(Isolation),
 }
 
 impl Reader {
     /// Returns the sender of a fetch request.
+    #[must_use]
+    pub const fn of_request(request: &FetchRequest) -> Self {
+        if request.replica.is_none() && request.rack.is_some() {
+            return Reader::RackAwareConsumer(request.isolation);
+        }
+        Reader::of(request.replica, request.isolation)
+    }
+
+    /// Returns the sender of a fetch request that names no rack.
     #[must_use]
     pub const fn of(replica: Option<(NodeId, BrokerEpoch)>, isolation: Isolation) -> Self {
         match replica {

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use crate::config::CleanupPolicy;
 use crate::defect::Defect;
 use crate::error::ErrorCode;
-use crate::ids::{LeaderEpoch, LogPoint, Offset};
+use crate::ids::{LeaderEpoch, LogPoint, NodeId, Offset};
 use crate::machine::Effects;
 use crate::message::Records;
 use crate::message::fetch::{AbortedTransaction, FetchPartition, FetchedPartition, Isolation};
@@ -25,6 +25,8 @@ enum Position {
     PartsAt(LogPoint),
     /// The fetch was only a divergence check, and the logs do not diverge.
     LookedUp,
+    /// The consumer should fetch from this follower instead (KIP-392).
+    Redirected(NodeId),
 }
 
 /// The state captured when a fetch arrives. The response is built from this and the log.
@@ -50,7 +52,7 @@ fn counts(ctx: &Context<'_>, position: Position) -> bool {
         // KAFKA-13141: the follower's records after the point of divergence are not copies of this
         // log.
         Position::PartsAt(_) => ctx.defects.has(Defect::DivergingFetchCounts),
-        Position::LookedUp => false,
+        Position::LookedUp | Position::Redirected(_) => false,
     }
 }
 
@@ -95,6 +97,35 @@ impl Replica {
         Arrival { position, high_watermark: self.high_watermark }
     }
 
+    /// Directs a consumer in `rack` to the in-sync follower in that rack with the longest log, as
+    /// Kafka's `RackAwareReplicaSelector` does. Leaves `arrival` unchanged if the leader is in that
+    /// rack, or if no such follower has the fetch offset.
+    pub(crate) fn select_replica(
+        &self,
+        ctx: &Context<'_>,
+        arrival: Arrival,
+        ask: &FetchPartition,
+        rack: &str,
+    ) -> Arrival {
+        let is_in_rack = |node: NodeId| {
+            let broker = ctx.image.brokers.get(&node);
+            broker.is_some_and(|it| !it.fenced && it.rack.as_deref() == Some(rack))
+        };
+        let Role::Leader(leader) = &self.role else { return arrival };
+        if arrival.position != Ok(Position::Within) || is_in_rack(ctx.node) {
+            return arrival;
+        }
+        let candidates = leader.followers().iter().filter(|it| {
+            is_in_rack(it.node)
+                && leader.isr().committed().contains(&it.node)
+                && (it.log_start..=it.end).contains(&ask.fetch_offset)
+        });
+        match candidates.max_by_key(|it| it.end) {
+            Some(best) => Arrival { position: Ok(Position::Redirected(best.node)), ..arrival },
+            None => arrival,
+        }
+    }
+
     /// Returns whether the response would have neither records nor an error. If so, it need not be
     /// built for a fetch that can be delayed.
     pub(crate) fn is_idle(&self, arrival: Arrival, ask: &FetchPartition, reader: Reader) -> bool {
@@ -133,13 +164,16 @@ impl Replica {
             Err(error) => self.refuse(ctx, reader, error, answer),
             Ok(Position::PartsAt(point)) => answer.diverging = Some(point),
             Ok(Position::LookedUp) => {}
+            Ok(Position::Redirected(node)) => answer.preferred_read_replica = Some(node),
             // Most partitions of a fetch have nothing new.
             Ok(Position::Within) if ask.fetch_offset >= self.end_for(reader) => {}
             Ok(Position::Within) => {
                 let (from, bytes) = (ask.fetch_offset, ask.max_bytes.min(budget.bytes));
                 let range = self.log.read(from, self.end_for(reader), bytes, budget.at_least_one);
                 if let Some(range) = range {
-                    if reader == Reader::Consumer(Isolation::ReadCommitted) {
+                    if let Reader::Consumer(Isolation::ReadCommitted)
+                    | Reader::RackAwareConsumer(Isolation::ReadCommitted) = reader
+                    {
                         answer.aborted = self.aborted(from, range.to);
                     }
                     answer.records = Records::Stored(range);
@@ -152,7 +186,9 @@ impl Replica {
     fn end_for(&self, reader: Reader) -> Offset {
         match reader {
             Reader::Replica(..) => self.log.end_offset(),
-            Reader::Consumer(isolation) => self.readable_end(isolation),
+            Reader::Consumer(isolation) | Reader::RackAwareConsumer(isolation) => {
+                self.readable_end(isolation)
+            }
         }
     }
 
@@ -231,6 +267,13 @@ impl Replica {
         if !looked_up {
             self.fence(current)?;
         }
+        let (start, end) = (self.log.start_offset(), self.log.end_offset());
+        // A follower serves records below its own high watermark. A fetch between that and its log
+        // end offset waits, as it does on the leader.
+        if let (Reader::RackAwareConsumer(_), Role::Follower(_)) = (reader, &self.role) {
+            let is_within = (start..=end).contains(&ask.fetch_offset);
+            return if is_within { Ok(Position::Within) } else { Err(ErrorCode::OffsetOutOfRange) };
+        }
         let leader = self.leading()?;
         if let Reader::Replica(node, _) = reader
             && leader.follower(node).is_none()
@@ -243,7 +286,6 @@ impl Replica {
                 ErrorCode::UnknownLeaderEpoch
             });
         }
-        let (start, end) = (self.log.start_offset(), self.log.end_offset());
         if ask.fetch_offset < start || (parting.is_none() && ask.fetch_offset > end) {
             return Err(ErrorCode::OffsetOutOfRange);
         }

@@ -144,6 +144,7 @@ mod tests {
             acks: Acks::All,
             timeout: Duration::ZERO,
             partitions: vec![partition],
+            client_id: None,
         });
         let request = compress_produced(Arc::new(request), compression, CODECS);
         let Request::Produce(produce) = &*request else { panic!("the API should be unchanged") };
@@ -162,8 +163,9 @@ mod tests {
             current_leader: None,
             aborted: Vec::new(),
             records: Records::Inline(vec![chunk]),
+            preferred_read_replica: None,
         };
-        let fetch = FetchResponse { error: ErrorCode::None, partitions: vec![partition] };
+        let fetch = FetchResponse::of(vec![partition]);
         let mut response = Arc::new(Response::Fetch(fetch));
         let error = open_fetched(&mut response, CODECS).map(|unreadable| unreadable.to_string());
         let Response::Fetch(fetch) = &*response else { panic!("the API should be unchanged") };

@@ -191,7 +191,7 @@ fn a_newer_format_is_rejected_with_the_release_that_wrote_it() {
     let message = replay.start().expect_err("it should be rejected").to_string();
     assert_eq!(
         message,
-        "the recording has format 2, but this version supports up to 1; use seedlog 0.1.0"
+        "the recording has format 3, but this version supports up to 2; use seedlog 0.1.0"
     );
 }
 

@@ -149,6 +149,8 @@ pub struct Checkers {
     asked: Option<retry::LastProduce>,
     /// Whether all wall clocks agree with the simulated time.
     steady: bool,
+    /// The `isolation.level` and `auto.offset.reset` of each consumer that has started.
+    readers: BTreeMap<u32, (IsolationLevel, OffsetReset)>,
 }
 
 /// When a topic with a previously used name was created.
@@ -202,6 +204,7 @@ impl Checkers {
             cycles: Cycles::default(),
             asked: None,
             steady: true,
+            readers: BTreeMap::new(),
         }
     }
 

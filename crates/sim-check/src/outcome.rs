@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use seedlog::config::IsolationLevel;
+use seedlog::config::{ConsumerConfig, IsolationLevel, OffsetReset};
 use seedlog::ids::{Offset, PartitionId, TopicName};
 use seedlog::op::ConsumedRecord;
 
@@ -40,10 +40,21 @@ impl Checkers {
         self.history.send_failed(record, &mut self.checks);
     }
 
+    /// Records the settings with which a consumer has started.
+    pub fn consumer_started(&mut self, consumer: u32, config: &ConsumerConfig) {
+        self.readers.insert(consumer, (config.isolation_level, config.auto_offset_reset));
+    }
+
+    /// Returns a consumer's `isolation.level` and `auto.offset.reset`.
+    pub(crate) fn reading_of(&self, consumer: u32) -> (IsolationLevel, OffsetReset) {
+        let usual = (self.settings.isolation, self.settings.reset);
+        self.readers.get(&consumer).copied().unwrap_or(usual)
+    }
+
     /// Checks the records that a consumer's poll returned.
     pub fn polled(&mut self, consumer: u32, records: &[ConsumedRecord]) {
+        let (isolation, _) = self.reading_of(consumer);
         let Checkers { partitions, transactions, applications, history, checks, .. } = self;
-        let isolation = self.settings.isolation;
         let is_same = |one: &ConsumedRecord, next: &ConsumedRecord| {
             one.partition == next.partition && Arc::ptr_eq(&one.topic, &next.topic)
         };

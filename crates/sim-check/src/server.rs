@@ -341,6 +341,7 @@ impl Checkers {
             | Event::Application(_)
             | Event::Reset(_)
             | Event::Sometimes(_)
+            | Event::Throttled { .. }
             | Event::SettingWithoutEffect { .. } => {}
         }
         self.applications.invariants.noted(event, &mut self.checks);

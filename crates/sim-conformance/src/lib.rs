@@ -54,7 +54,7 @@ use std::sync::Arc;
 use seedlog::machine::{Effect, Input};
 use seedlog::time::Instant;
 use seedlog_sim_check::Checkers;
-use seedlog_sim_cluster::cluster::{Cluster, Process};
+use seedlog_sim_cluster::cluster::{Cluster, Process, as_configured};
 use seedlog_sim_cluster::scenario::Scenario;
 use seedlog_sim_world::{ProcessId, World};
 
@@ -88,6 +88,8 @@ pub struct Conformance {
 /// The reference models of one incarnation of a process.
 #[derive(Clone, Default)]
 struct ProcessModel {
+    /// The scenario with the settings of this incarnation, if the script changes any.
+    scenario: Option<Arc<Scenario>>,
     obligations: PendingObligations,
     requests: Requests,
     wakes: Wakes,
@@ -132,7 +134,10 @@ impl Conformance {
             &mut self.processes[usize::try_from(process.0).expect("a process id fits in usize")];
         let is_start = self.input.is_none();
         let input = self.input.take().unwrap_or_else(|| {
-            *seen = ProcessModel::default();
+            let is_changed = !self.scenario.reconfigured.is_empty();
+            let own =
+                is_changed.then(|| as_configured(&self.scenario, world.config(process)).into());
+            *seen = ProcessModel { scenario: own, ..ProcessModel::default() };
             Input::Wake
         });
         let halts = effects.contains(&Effect::Halt);
@@ -142,7 +147,8 @@ impl Conformance {
         }
         let (name, now) = (world.name(process), world.clock(process));
         let is_audit = !halts && seen.obligations.is_audit(now.mono);
-        let mut step = Step::new(&self.scenario, now, &input, effects, is_audit);
+        let scenario = seen.scenario.as_ref().unwrap_or(&self.scenario);
+        let mut step = Step::new(scenario, now, &input, effects, is_audit);
         if step.is_audit {
             step.logs_on_disk = world.disk(process).logs().count();
         }

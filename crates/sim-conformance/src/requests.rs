@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use seedlog::event::Event;
 use seedlog::ids::{CallId, ConnId, CorrelationId};
 use seedlog::machine::{Effect, Input};
 use seedlog::message::produce::Acks;
@@ -53,6 +54,8 @@ struct RequestQueue {
     /// Whether a log was created after the first request began. The request does not wait on that
     /// log.
     has_new_log: bool,
+    /// The end of the throttle time. No request is served until a wake-up at or after it.
+    muted_until: Option<Instant>,
 }
 
 /// This many attempts between two audits indicate a retry loop without backoff.
@@ -64,17 +67,26 @@ const ADD_PARTITIONS_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of in-flight requests of a process.
 const IN_FLIGHT: usize = 2_000;
 
+impl RequestQueue {
+    /// Returns whether the first request, if there is one, is being served and needs a response.
+    fn is_serving(&self) -> bool {
+        !self.is_dropped && self.muted_until.is_none()
+    }
+}
+
 impl Requests {
     /// Returns the requests that are being served.
     pub fn waiting(&self) -> impl Iterator<Item = (ConnId, &Arc<Request>)> {
         self.queues
             .iter()
-            .filter(|(_, queue)| !queue.is_dropped)
+            .filter(|(_, queue)| queue.is_serving())
             .filter_map(|(conn, queue)| Some((*conn, &queue.requests.front()?.1)))
     }
 
     pub fn is_waiting(&self, turn: AttemptId) -> bool {
-        self.queues.values().any(|queue| queue.turn == turn && !queue.requests.is_empty())
+        self.queues.values().any(|queue| {
+            queue.turn == turn && queue.muted_until.is_none() && !queue.requests.is_empty()
+        })
     }
 
     /// Returns the requests that the process began to serve in this step.
@@ -172,13 +184,20 @@ impl Requests {
             self.connecting.retain(|other| other != conn);
         } else if let Input::Closed { conn } = step.input {
             self.closed(*conn);
+        } else if let Input::Wake = step.input {
+            let now = step.now.mono;
+            let over = self.queues.iter_mut().filter_map(|(conn, queue)| {
+                queue.muted_until.take_if(|until| *until <= now).map(|_| *conn)
+            });
+            over.collect::<Vec<_>>().into_iter().for_each(|conn| self.begin(conn, step));
         }
     }
 
     /// Begins serving the first request of a connection, if there is one.
     fn begin(&mut self, conn: ConnId, step: &mut Step<'_>) {
         let Some(queue) = self.queues.get_mut(&conn) else { return };
-        let Some((_, request)) = queue.requests.front() else { return };
+        let first = queue.requests.front().filter(|_| queue.muted_until.is_none());
+        let Some((_, request)) = first else { return };
         self.turns += 1;
         (queue.since, queue.turn) = (step.now.mono, AttemptId(self.turns));
         self.begun.push(queue.turn);
@@ -209,6 +228,7 @@ impl Requests {
     ) {
         // The client has disconnected.
         let Some(queue) = self.queues.get_mut(&conn) else { return };
+        rule!(cx, AnsweredInTime, queue.muted_until.is_none(), "served a throttled connection");
         let first = queue.requests.pop_front_if(|(first, _)| *first == correlation);
         rule!(cx, AnsweredInTime, first.is_some(), "responded to a request twice or out of order");
         let Some((_, request)) = first else { return };
@@ -219,11 +239,15 @@ impl Requests {
             step.answers.push(SentResponse { request, response, waited });
         }
         (queue.is_dropped, queue.has_new_log) = (false, false);
+        queue.muted_until = step.notes().find_map(|note| {
+            let Event::Throttled { request, time, .. } = note else { return None };
+            (*request == (conn, correlation)).then(|| step.now.mono + *time)
+        });
         self.begin(conn, step);
     }
 
     fn audit(&mut self, step: &Step<'_>, cx: &mut CheckContext<'_>) {
-        for (conn, queue) in self.queues.iter().filter(|it| !it.1.is_dropped && !self.has_left) {
+        for (conn, queue) in self.queues.iter().filter(|it| it.1.is_serving() && !self.has_left) {
             let Some((correlation, request)) = queue.requests.front() else { continue };
             let Some(limit) = longest_wait(request, step) else { continue };
             let may = cx.may_be_pending((conn, correlation, queue.since), limit);

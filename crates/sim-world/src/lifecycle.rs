@@ -249,6 +249,13 @@ impl<N: Node> World<N> {
         Arc::make_mut(&mut self.processes[process.index()].disk).is_full = full;
     }
 
+    /// Sets the space for the logs of a process, in bytes. An append that exceeds it fails as on a
+    /// full disk. `None` means no limit.
+    pub fn set_capacity(&mut self, process: ProcessId, capacity: Option<u64>) {
+        let disk = Arc::make_mut(&mut self.processes[process.index()].disk);
+        (disk.capacity, disk.has_overflowed) = (capacity, false);
+    }
+
     /// Fails the next write or flush of `log` with EIO. If `log` is `None`, any file or log
     /// matches.
     pub fn fail_disk(&mut self, process: ProcessId, log: Option<seedlog::ids::LogId>) {

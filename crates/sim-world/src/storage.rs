@@ -29,6 +29,9 @@ impl<N: Node> World<N> {
                 let Some(fault) = self.write_fault(process, Some(log), true) else {
                     let (disk, faults) = self.disk_and_faults(process);
                     disk.append(now, log, base, batch, faults);
+                    if disk.capacity.is_some_and(|capacity| disk.used() > capacity) {
+                        self.overflow(process, log);
+                    }
                     return;
                 };
                 if fault == Fault::DiskError {
@@ -55,6 +58,15 @@ impl<N: Node> World<N> {
             Effect::Delete { file } => disk.delete(file),
             other => unreachable!("{other:?} is not a disk effect"),
         }
+    }
+
+    /// Reports that an append has exceeded the disk's capacity. The batch is still stored: the
+    /// process may acknowledge it in the same step, whereas Kafka would see the error first.
+    #[cold]
+    fn overflow(&mut self, process: ProcessId, log: LogId) {
+        self.disk_and_faults(process).0.has_overflowed = true;
+        self.faults.count(Fault::DiskFull);
+        self.push_input(process, Input::Lost { log });
     }
 
     /// Reports a failed log write to the process. Later writes to that log are dropped until the

@@ -1,12 +1,15 @@
 //! Fetch (1).
 
+use std::sync::Arc;
+
 use kafka_protocol::messages as wire;
+use kafka_protocol::protocol::StrBytes;
 use seedlog::ids::{BrokerEpoch, NodeId};
 use seedlog::message::fetch::{
     AbortedTransaction, FetchPartition, FetchRequest, FetchResponse, FetchedPartition,
 };
 
-use super::convert::{Wire, fields, topics};
+use super::convert::{Wire, fields, string, topics};
 use super::shape::{I8, I32, I32S, I64, Shape, TEXT, UUID, list, since, until};
 
 const PARTITION: Shape = &[I32, since(9, I32), I64, since(12, I32), since(5, I64), I32];
@@ -26,7 +29,19 @@ pub const FETCH: Shape = &[
 fields!(FetchRequest = wire::FetchRequest {
     replica = replica_state [15], max_wait = max_wait_ms, min_bytes = min_bytes,
     max_bytes = max_bytes, isolation = isolation_level, partitions = topics,
-});
+    rack = rack_id [11],
+} core |_version| { client_id: None });
+
+/// KIP-392. An empty rack ID means that the client has no rack.
+impl Wire<StrBytes> for Option<Arc<str>> {
+    fn out(&self, _version: i16) -> StrBytes {
+        string(self.as_deref().unwrap_or_default())
+    }
+
+    fn back(wire: StrBytes, _version: i16) -> Self {
+        (!wire.is_empty()).then(|| wire.as_str().into())
+    }
+}
 /// KIP-903. Replicas use the latest version, so a replica ID in an older one counts as a client.
 impl Wire<wire::fetch_request::ReplicaState> for Option<(NodeId, BrokerEpoch)> {
     fn out(&self, version: i16) -> wire::fetch_request::ReplicaState {
@@ -45,7 +60,11 @@ topics!(FetchPartition = wire::fetch_request::FetchTopic { topic, partitions, to
     fetch_offset = fetch_offset, last_fetched_epoch = last_fetched_epoch [12],
     log_start_offset = log_start_offset [5], max_bytes = partition_max_bytes,
 });
-fields!(FetchResponse = wire::FetchResponse { error = error_code [7], partitions = responses });
+fields!(FetchResponse = wire::FetchResponse {
+    error = error_code [7],
+    partitions = responses,
+    throttle_time = throttle_time_ms,
+});
 topics!(FetchedPartition =
 wire::fetch_response::FetchableTopicResponse { topic, partitions, topic_id }
 / wire::fetch_response::PartitionData {
@@ -53,6 +72,7 @@ wire::fetch_response::FetchableTopicResponse { topic, partitions, topic_id }
     last_stable_offset = last_stable_offset, log_start_offset = log_start_offset,
     diverging = diverging_epoch [12], current_leader = current_leader [12],
     aborted = aborted_transactions, records = records,
+    preferred_read_replica = preferred_read_replica [11],
 });
 fields!(AbortedTransaction = wire::fetch_response::AbortedTransaction {
     producer_id = producer_id, first_offset = first_offset,

@@ -46,7 +46,8 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::messages as wire;
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion};
 use seedlog::error::ErrorCode;
-use seedlog::message::produce::Acks;
+use seedlog::message::fetch::FetchRequest;
+use seedlog::message::produce::{Acks, ProduceRequest};
 use seedlog::message::{Request, Response};
 use wire::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
 
@@ -189,7 +190,11 @@ pub fn decode_request(
     let (mut request, extras) = (row.read_request)(&mut frame, version)?;
     head.extras = extras;
     let client = || client.as_deref().unwrap_or_default().into();
-    if let Request::JoinGroup(join) = &mut request {
+    if let Request::Produce(ProduceRequest { client_id, .. })
+    | Request::Fetch(FetchRequest { client_id, replica: None, .. }) = &mut request
+    {
+        *client_id = Some(client());
+    } else if let Request::JoinGroup(join) = &mut request {
         (join.client_id, join.client_host) = (client(), Arc::clone(host));
         // Version 0 uses the session timeout as the rebalance timeout.
         if version == 0 {

@@ -17,11 +17,15 @@ fields!(ProduceRequest = wire::ProduceRequest {
 } core |version| {
     // KIP-890: from version 12, the broker adds partitions to the transaction.
     version: if version >= 12 { TransactionVersion::V2 } else { TransactionVersion::V1 },
+    client_id: None,
 });
 topics!(ProducePartition =
     wire::produce_request::TopicProduceData { name, partition_data, topic_id }
     / wire::produce_request::PartitionProduceData { partition = index, records = records });
-fields!(ProduceResponse = wire::ProduceResponse { partitions = responses });
+fields!(ProduceResponse = wire::ProduceResponse {
+    partitions = responses,
+    throttle_time = throttle_time_ms,
+});
 topics!(ProducedPartition =
 wire::produce_response::TopicProduceResponse { name, partition_responses, topic_id }
 / wire::produce_response::PartitionProduceResponse {

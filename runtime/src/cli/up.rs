@@ -26,6 +26,9 @@ pub struct UpArgs {
     /// Number of controllers in the metadata quorum.
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u16).range(1..=5))]
     controllers: u16,
+    /// Assign these racks to the brokers round-robin, as their `broker.rack`.
+    #[arg(long, value_name = "RACK,...", value_delimiter = ',')]
+    racks: Vec<String>,
     /// Store data in this directory, so that it survives restarts. By default, data is discarded on
     /// exit.
     #[arg(long, value_name = "DIR")]
@@ -88,7 +91,7 @@ pub async fn up(args: UpArgs) -> Result<(), Error> {
     // Liveness checks need the brokers' HTTP endpoints. These use the ports after the services.
     let http = http.or(services.then_some(port + brokers + 2));
     let ports = Ports { first: port, http };
-    let config = (config, settings);
+    let config = (config, settings, args.racks.into_iter().map(Into::into).collect());
     let start = Cluster::start(brokers, controllers, ports, config, home, data, record);
     let done = match start.await {
         Ok(cluster) => supervise(cluster, port, &storage_notice).await,

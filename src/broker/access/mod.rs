@@ -13,7 +13,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::access::acl::{Operation, ResourceType};
-use crate::access::{Authorizer, Peer};
+use crate::access::{Authorizer, Peer, Principal};
 use crate::broker::access::needs::{RequiredPermission, Requirements, needs};
 use crate::broker::component::Component;
 use crate::broker::node::Node;
@@ -149,6 +149,11 @@ impl Access {
     /// Returns the listener that accepted the connection, if known.
     pub(super) fn listener(&self, conn: ConnId) -> Option<&str> {
         self.peers.get(&conn).map(|who| &*who.listener)
+    }
+
+    /// Returns the principal of the connection, if known.
+    pub(super) fn principal(&self, conn: ConnId) -> Option<&Principal> {
+        self.peers.get(&conn).map(|who| &who.principal)
     }
 
     /// Authorizes a client request.

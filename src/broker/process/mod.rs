@@ -25,6 +25,7 @@ use crate::broker::partitions::{Partitions, Replicas};
 use crate::broker::produce::Produces;
 use crate::broker::recovery::{RecoveredLogs, last_clean_epoch};
 use crate::broker::shutdown::Shutdown;
+use crate::broker::throttle::Throttles;
 use crate::broker::transaction::{self, Transactions, WaitingMarkers};
 use crate::broker::{BrokerSetup, controller_channel, lookup};
 use crate::channel::RequestQueues;
@@ -76,6 +77,7 @@ pub struct Broker {
     timers: Timers<Timer>,
     shutdown: Shutdown,
     access: Access,
+    throttles: Throttles,
 }
 
 /// Evaluates an expression for every component of a broker. The pattern lists all fields, so adding
@@ -88,7 +90,7 @@ macro_rules! components {
     ($broker:ident, |$each:ident| $call:expr) => {
         components!(
             $broker, |$each| $call; raft, errands, partitions, fetchers, produces, fetches,
-            deletions, lookups, markers, coordinators, transactions, access
+            deletions, lookups, markers, coordinators, transactions, access, throttles
         )
     };
 }
@@ -151,6 +153,7 @@ impl Broker {
             timers,
             shutdown: Shutdown::default(),
             access: Access::new(setup.broker.authorizer()),
+            throttles: Throttles::new(&setup.broker),
         };
         broker.settle(now, out);
         broker
@@ -463,18 +466,28 @@ impl Machine for Broker {
 
     fn step(&mut self, now: Now, input: Input, out: &mut Effects) {
         let mut seen = out.len();
+        let is_woken = matches!(input, Input::Wake);
         let mut next = self.turns.admit(input);
         while let Some(input) = next {
             self.take(now, input, out);
+            self.throttles.complete(now.mono, &mut self.turns, out, seen);
             for closed in self.access.complete(self.node.image(), out, seen) {
                 self.hang_up(closed);
             }
             next = self.turns.next(out, &mut seen);
+            if is_woken && next.is_none() {
+                next = self.turns.unmute(now.mono);
+            }
         }
     }
 
     fn deadline(&self) -> Option<Instant> {
         let rooms = earliest(components!(self, |room| Component::deadline(room)));
-        earliest([rooms, self.errands.next_due(&self.node), self.timers.next()])
+        earliest([
+            rooms,
+            self.errands.next_due(&self.node),
+            self.timers.next(),
+            self.turns.deadline(),
+        ])
     }
 }

@@ -45,7 +45,9 @@ impl Broker {
                 return self.hang_up(client.0);
             }
         };
-        self.dispatch(now, client, request, out);
+        let principal = self.access.principal(client.0);
+        let smaller = self.throttles.begin(&self.node, client, principal, request);
+        self.dispatch(now, client, smaller.as_ref().unwrap_or(request), out);
     }
 
     fn dispatch(&mut self, now: Now, client: Requester, request: &Arc<Request>, out: &mut Effects) {

@@ -199,8 +199,9 @@ fn leader_response(number: u32, conn: ConnId, records: Records, high_watermark: 
         current_leader: None,
         aborted: vec![],
         records,
+        preferred_read_replica: None,
     };
-    let response = FetchResponse { error: ErrorCode::None, partitions: vec![partition] };
+    let response = FetchResponse::of(vec![partition]);
     let correlation = CorrelationId(number);
     Input::Response { conn, correlation, response: Arc::new(Response::Fetch(response)) }
 }

@@ -1,5 +1,5 @@
 //! Sends Fetch, ListOffsets and OffsetForLeaderEpoch requests to leaders, and handles the
-//! responses.
+//! responses. A leader may direct the fetches to a follower in the consumer's rack (KIP-392).
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -7,9 +7,9 @@ use alloc::vec::Vec;
 use crate::client::consumer::Consumer;
 use crate::client::consumer::buffer::ReadOptions;
 use crate::client::consumer::membership::Sent;
-use crate::client::consumer::position::{LeaderRequest, Position, Slot, State};
+use crate::client::consumer::position::{LeaderRequest, Position, ReadReplica, Slot, State};
 use crate::client::errors::{is_retriable, is_stale_metadata};
-use crate::client::metadata::{Leader, reference};
+use crate::client::metadata::reference;
 use crate::config::{IsolationLevel, OffsetReset};
 use crate::error::ErrorCode;
 use crate::event::{CoveragePoint, Event, ResetNote};
@@ -93,7 +93,7 @@ impl Consumer {
             if self.network.ready(now, node, out) {
                 self.ask_node(now, node, questions, out);
             } else {
-                next = earliest([next, self.network.blocked_until(node)]);
+                next = earliest([next, self.network.ready_at(now, node)]);
             }
             questions.clear();
         }
@@ -115,14 +115,14 @@ impl Consumer {
                 lacks_leader = true;
                 continue;
             };
-            let Leader { node, epoch } = leader;
-            match slot.question(leader, topic) {
-                None => {}
-                Some(_) if slot.not_before > now => next = earliest([next, Some(slot.not_before)]),
-                Some(LeaderRequest::Records(_)) if self.fetching.contains(&node) => {}
-                Some(question) => {
-                    NodeRequests::to(node, &mut self.questions).add(index, question, epoch)
-                }
+            let Some(question) = slot.question(leader, topic) else { continue };
+            let is_fetch = matches!(question, LeaderRequest::Records(_));
+            let node =
+                if is_fetch { slot.fetch_target(now, leader, metadata) } else { leader.node };
+            if slot.not_before > now {
+                next = earliest([next, Some(slot.not_before)]);
+            } else if !(is_fetch && self.fetching.contains(&node)) {
+                NodeRequests::to(node, &mut self.questions).add(index, question, leader.epoch);
             }
         }
         if lacks_leader {
@@ -202,6 +202,8 @@ impl Consumer {
             max_bytes: config.fetch_max_bytes,
             isolation: self.isolation(),
             partitions,
+            rack: (!config.client_rack.is_empty()).then(|| Arc::clone(&config.client_rack)),
+            client_id: Some(Arc::clone(&self.setup.client_id)),
         });
         // If `fetch.max.wait.ms` is at least the request timeout, wait for their sum, as librdkafka
         // does.
@@ -275,8 +277,15 @@ impl Consumer {
             for ((fence, position), answer) in of.iter().zip(&response.partitions) {
                 self.fetched(now, *fence, *position, answer, out);
             }
-            let left_out = of.iter().skip(response.partitions.len());
-            return self.left_out(now, left_out.map(|(fence, _)| *fence));
+            let left_out = of.iter().skip(response.partitions.len()).map(|(fence, _)| *fence);
+            if response.throttle_time.is_zero() {
+                return self.left_out(now, left_out);
+            }
+            // A throttled fetch is empty, and is sent again after the throttle time.
+            for fence in left_out {
+                self.answered_slot(fence);
+            }
+            return;
         }
         let of = asked.fences();
         if let (RequestTag::Offsets(of), Response::ListOffsets(response)) = (&asked, response) {
@@ -333,8 +342,8 @@ impl Consumer {
         Some(index)
     }
 
-    /// Handles a failed request for a slot. Schedules a retry, or marks the slot as failed if the
-    /// error is not retriable.
+    /// Handles a failed request for a slot. Schedules a retry at the leader, or marks the slot as
+    /// failed if the error is not retriable.
     pub(super) fn failed(&mut self, now: Instant, index: usize, error: ErrorCode) {
         if is_stale_metadata(error) {
             self.network.request_refresh();
@@ -343,6 +352,7 @@ impl Consumer {
         let wait = self.backoff().after(failures, &mut self.rng);
         let slot = &mut self.slots[index];
         slot.asked = false;
+        slot.read_replica = None;
         if is_retriable(error) || error == ErrorCode::UnknownServerError {
             slot.failures = failures.saturating_add(1);
             slot.not_before = now + wait;
@@ -369,12 +379,26 @@ impl Consumer {
         if slot.position() != Some(asked) || slot.partition != answer.partition {
             return;
         }
+        // A follower may lack records that the leader has, so only the leader can cause a reset.
+        if answer.error == ErrorCode::OffsetOutOfRange && slot.read_replica.is_some() {
+            return self.failed(now, index, ErrorCode::OffsetNotAvailable);
+        }
         if answer.error == ErrorCode::OffsetOutOfRange {
             out.note(Event::Sometimes(CoveragePoint::ConsumerReset));
             return self.reset(index, ErrorCode::OffsetOutOfRange);
         }
         if !answer.error.is_ok() {
             return self.redirected(now, index, answer);
+        }
+        if let Some(node) = answer.preferred_read_replica {
+            if !self.network.metadata.brokers.contains_key(&node) {
+                return self.failed(now, index, ErrorCode::ReplicaNotAvailable);
+            }
+            // The preference lasts for at least one fetch, even with `metadata.max.age.ms=0`.
+            let config = &self.setup.config;
+            let until = now + config.metadata_max_age.max(config.fetch_max_wait);
+            slot.read_replica = Some(ReadReplica { node, epoch: asked.validated, until });
+            return;
         }
         slot.failures = 0;
         slot.end = match reading.isolation {
@@ -391,6 +415,9 @@ impl Consumer {
         }
         if answer.records.chunks().is_empty() && slot.buffer.is_empty() {
             return;
+        }
+        if slot.read_replica.is_some() {
+            out.note(Event::Sometimes(CoveragePoint::FollowerRead));
         }
         slot.buffer.fill(asked.fetch_offset(), answer.records.chunks(), &answer.aborted, reading);
         if let Some(reached) = slot.buffer.skip_hidden() {

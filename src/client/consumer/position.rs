@@ -5,7 +5,7 @@ use crate::client::metadata::{Cached, Leader, Metadata};
 use crate::config::OffsetReset;
 use crate::error::ErrorCode;
 use crate::event::{CoveragePoint, Event};
-use crate::ids::{LeaderEpoch, Offset, TopicId, TopicName};
+use crate::ids::{LeaderEpoch, NodeId, Offset, TopicId, TopicName};
 use crate::machine::Effects;
 use crate::message::offsets::OffsetSpec;
 use crate::record::BatchError;
@@ -30,7 +30,19 @@ pub(crate) struct Slot {
     pub end: Offset,
     /// Set after a seek by timestamp, to skip older records in the same batch.
     pub not_older_than: Option<Timestamp>,
+    pub read_replica: Option<ReadReplica>,
     leader: Cached<Option<(Leader, TopicId)>>,
+}
+
+/// The follower that the leader has named as the preferred read replica (KIP-392).
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ReadReplica {
+    pub node: NodeId,
+    /// The leader epoch in which it was named. A later leader chooses again, because the follower
+    /// may have records that it must first truncate.
+    pub epoch: LeaderEpoch,
+    /// When the leader is asked again (`metadata.max.age.ms`).
+    pub until: Instant,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,6 +110,7 @@ impl Slot {
             buffer: Buffer::default(),
             end: Offset::NONE,
             not_older_than: None,
+            read_replica: None,
             leader: Cached::default(),
         }
     }
@@ -111,6 +124,7 @@ impl Slot {
         self.failures = 0;
         self.buffer.clear();
         self.not_older_than = None;
+        self.read_replica = None;
     }
 
     /// Returns the partition's leader and topic id, if the leader is known.
@@ -118,6 +132,14 @@ impl Slot {
         self.leader.get(metadata, || {
             Some((metadata.leader(&self.topic, self.partition)?, metadata.topic(&self.topic)?.id))
         })
+    }
+
+    /// Returns the broker to fetch from. Drops a preferred read replica that is no longer valid.
+    pub fn fetch_target(&mut self, now: Instant, leader: Leader, metadata: &Metadata) -> NodeId {
+        self.read_replica = self.read_replica.filter(|it| {
+            now < it.until && it.epoch >= leader.epoch && metadata.brokers.contains_key(&it.node)
+        });
+        self.read_replica.map_or(leader.node, |it| it.node)
     }
 
     /// Returns the next request to send to the leader, or `None` if none is needed now.

@@ -107,21 +107,19 @@ fn batch(base: i64, epoch: i32, values: &[&str]) -> Bytes {
 }
 
 fn fetched(error: ErrorCode, batches: Vec<Bytes>) -> Response {
-    Response::Fetch(FetchResponse {
-        error: ErrorCode::None,
-        partitions: vec![FetchedPartition {
-            topic: topic_ref(),
-            partition: 0,
-            error,
-            high_watermark: Offset(0),
-            last_stable_offset: Offset(0),
-            log_start_offset: Offset(0),
-            diverging: None,
-            current_leader: None,
-            aborted: Vec::new(),
-            records: Records::Inline(batches),
-        }],
-    })
+    Response::Fetch(FetchResponse::of(vec![FetchedPartition {
+        topic: topic_ref(),
+        partition: 0,
+        error,
+        high_watermark: Offset(0),
+        last_stable_offset: Offset(0),
+        log_start_offset: Offset(0),
+        diverging: None,
+        current_leader: None,
+        aborted: Vec::new(),
+        records: Records::Inline(batches),
+        preferred_read_replica: None,
+    }]))
 }
 
 /// Returns the offsets and values from the last poll.

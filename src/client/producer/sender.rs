@@ -108,7 +108,7 @@ impl Producer {
         for node in nodes {
             while self.network.in_flight(node) < self.max_in_flight() {
                 if !self.network.ready(now, node, out) {
-                    next = earliest([next, self.network.blocked_until(node)]);
+                    next = earliest([next, self.network.ready_at(now, node)]);
                     break;
                 }
                 if !self.send_to(now, node, order, readiness, out) {
@@ -212,6 +212,7 @@ impl Producer {
             acks,
             timeout,
             partitions,
+            client_id: Some(Arc::clone(&self.setup.client_id)),
         });
         if acks == Acks::None {
             self.network.send_one_way(node, request, out);

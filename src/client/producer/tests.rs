@@ -81,17 +81,15 @@ fn batches(asked: &PendingRequest) -> Vec<(i32, i16, i32, i32)> {
 }
 
 fn produced(partition: i32, error: ErrorCode, base: i64) -> Response {
-    Response::Produce(ProduceResponse {
-        partitions: vec![ProducedPartition {
-            topic: topic_ref(),
-            partition,
-            error,
-            base_offset: Offset(base),
-            log_append_time: Timestamp::NONE,
-            log_start_offset: Offset(0),
-            current_leader: None,
-        }],
-    })
+    Response::Produce(ProduceResponse::of(vec![ProducedPartition {
+        topic: topic_ref(),
+        partition,
+        error,
+        base_offset: Offset(base),
+        log_append_time: Timestamp::NONE,
+        log_start_offset: Offset(0),
+        current_leader: None,
+    }]))
 }
 
 fn ok(base: i64) -> Response {

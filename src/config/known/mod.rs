@@ -148,6 +148,9 @@ pub fn topic_applies(name: &str) -> bool {
 /// The only implemented dynamic broker setting that is not a topic default.
 pub const PRODUCER_ID_EXPIRATION: &str = "producer.id.expiration.ms";
 
+/// The setting from which a driver takes [`ServerConfig::rack`](super::ServerConfig::rack).
+pub const RACK: &str = "broker.rack";
+
 /// Returns whether changing a setting on a running broker has any effect.
 #[must_use]
 pub fn running_broker_heeds(name: &str) -> bool {
@@ -157,7 +160,7 @@ pub fn running_broker_heeds(name: &str) -> bool {
 /// Returns whether a broker setting has any effect when it is given at startup.
 #[must_use]
 pub fn broker_applies(name: &str) -> bool {
-    let own = [BrokerConfig::NAMES, ControllerConfig::NAMES, QuorumConfig::NAMES];
+    let own = [BrokerConfig::NAMES, ControllerConfig::NAMES, QuorumConfig::NAMES, &[RACK]];
     own.iter().any(|names| names.contains(&name)) || topic_setting(name).is_some_and(topic_applies)
 }
 

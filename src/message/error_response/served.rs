@@ -30,10 +30,10 @@ pub fn served(request: &Request, error: ErrorCode) -> Option<Response> {
 fn records(request: &Request, error: ErrorCode) -> Option<Response> {
     Some(if let Request::Produce(request) = request {
         let each = request.partitions.iter().map(|ask| ProducedPartition::refused(ask, error));
-        Response::Produce(ProduceResponse { partitions: each.collect() })
+        Response::Produce(ProduceResponse::of(each.collect()))
     } else if let Request::Fetch(request) = request {
         let each = request.partitions.iter().map(|ask| FetchedPartition::refused(ask, error));
-        Response::Fetch(FetchResponse { error: ErrorCode::None, partitions: each.collect() })
+        Response::Fetch(FetchResponse::of(each.collect()))
     } else if let Request::ListOffsets(request) = request {
         let each = request.partitions.iter().map(|ask| ListedOffset::refused(ask, error));
         Response::ListOffsets(ListOffsetsResponse { partitions: each.collect() })

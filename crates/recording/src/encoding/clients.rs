@@ -44,24 +44,26 @@ enums! {
 structs! {
     LogRange { log, from, to, bytes }
 
-    ProduceRequest { transactional_id, version, acks, timeout, partitions }
+    ProduceRequest { transactional_id, version, acks, timeout, partitions, client_id [2] }
     ProducePartition { topic, partition, records }
-    ProduceResponse { partitions }
+    ProduceResponse { partitions, throttle_time [2] }
     ProducedPartition {
         topic, partition, error, base_offset, log_append_time, log_start_offset, current_leader,
     }
     InitProducerIdRequest { transactional_id, transaction_timeout, producer_id, producer_epoch }
     InitProducerIdResponse { error, producer_id, producer_epoch }
 
-    FetchRequest { replica, max_wait, min_bytes, max_bytes, isolation, partitions }
+    FetchRequest {
+        replica, max_wait, min_bytes, max_bytes, isolation, partitions, rack [2], client_id [2],
+    }
     FetchPartition {
         topic, partition, current_leader_epoch, fetch_offset, last_fetched_epoch, log_start_offset,
         max_bytes,
     }
-    FetchResponse { error, partitions }
+    FetchResponse { error, partitions, throttle_time [2] }
     FetchedPartition {
         topic, partition, error, high_watermark, last_stable_offset, log_start_offset, diverging,
-        current_leader, aborted, records,
+        current_leader, aborted, records, preferred_read_replica [2],
     }
     AbortedTransaction { producer_id, first_offset }
 

@@ -74,7 +74,7 @@ impl Checkers {
             self.groups.resets.undeleted.insert(id, lowest..partition.deleted);
         }
         let Some(end) = self.groups.resets.asked.remove(&(consumer, id)) else { return };
-        let policy = self.settings.reset;
+        let (isolation, policy) = self.reading_of(consumer);
         let holds = note.to == policy
             && match policy {
                 // Earlier records were deleted on at least one replica, or compacted away.
@@ -82,7 +82,7 @@ impl Checkers {
                 OffsetReset::Latest => {
                     !self.settings.promises.durable
                         || note.offset >= end
-                        || partition.was_end(note.offset, self.settings.isolation)
+                        || partition.was_end(note.offset, isolation)
                 }
                 OffsetReset::None => false,
             };

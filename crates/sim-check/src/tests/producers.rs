@@ -70,6 +70,7 @@ fn produce(batch: Bytes) -> Arc<Request> {
         acks: Acks::All,
         timeout: Duration::from_secs(1),
         partitions: vec![ProducePartition { topic, partition: 0, records }],
+        client_id: None,
     }))
 }
 
@@ -93,7 +94,7 @@ fn refused(held: &[Bytes], sent: Bytes, later: u64) -> Vec<&'static str> {
         log_start_offset: Offset::ZERO,
         current_leader: None,
     };
-    let response = Arc::new(Response::Produce(ProduceResponse { partitions: vec![answer] }));
+    let response = Arc::new(Response::Produce(ProduceResponse::of(vec![answer])));
     t.effect(B1, Effect::Respond { to, correlation, response });
     t.codes()
 }

@@ -295,8 +295,9 @@ fn stable_at(t: &mut Cluster, stable: i64) -> Vec<&'static str> {
         current_leader: None,
         aborted: Vec::new(),
         records: Records::Inline(Vec::new()),
+        preferred_read_replica: None,
     };
-    let response = FetchResponse { error: ErrorCode::None, partitions: vec![partition] };
+    let response = FetchResponse::of(vec![partition]);
     t.effect(B1, respond(Response::Fetch(response)));
     t.codes()
 }

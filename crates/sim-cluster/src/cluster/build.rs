@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use seedlog::broker::BrokerSetup;
 use seedlog::client::{AdminSetup, ConsumerSetup, GroupSetup, ProducerSetup, SPACE};
-use seedlog::config::{ConsumerConfig, ProducerConfig, ServerConfig, Voter};
+use seedlog::config::{ConsumerConfig, Pair, ProducerConfig, ServerConfig, Voter};
 use seedlog::controller::ControllerSetup;
 use seedlog::defect::Defect;
 use seedlog::format::MetaProperties;
@@ -23,6 +23,7 @@ use crate::scenario::{CONTROLLER_BASE, Scenario};
 /// The number of processes of each role. It determines the id and name of every process.
 #[derive(Clone, Debug)]
 pub struct Cluster {
+    /// Includes the brokers that a script adds.
     pub brokers: u32,
     pub controllers: u32,
     pub producers: u32,
@@ -39,7 +40,7 @@ impl Cluster {
     #[must_use]
     pub fn of(scenario: &Scenario) -> Self {
         Cluster {
-            brokers: scenario.cluster.brokers,
+            brokers: scenario.cluster.brokers + scenario.cluster.added,
             controllers: scenario.cluster.controllers,
             producers: scenario.workload.producers,
             consumers: scenario.workload.consumers,
@@ -232,15 +233,60 @@ pub fn build(scenario: &Scenario, seed: Seed) -> (World<Process>, Cluster) {
         if let Some(format) = cluster.format(seed, process, 0) {
             world.format(process, FileKey::MetaProperties, format);
         }
+        if cluster.who(process).role == Role::Broker {
+            world.set_capacity(process, scenario.disk.capacity);
+        }
     }
     (world, cluster)
+}
+
+/// Changes settings of a process, from its next start on.
+///
+/// # Errors
+/// Returns a one-line message if a setting is invalid for the process.
+pub fn reconfigure(
+    scenario: &Scenario,
+    world: &mut World<Process>,
+    process: ProcessId,
+    settings: &[Pair],
+) -> Result<(), String> {
+    let (cluster, mut own) =
+        (Cluster::of(scenario), as_configured(scenario, world.config(process)));
+    own.reconfigure(cluster.who(process).role, settings)?;
+    world.reconfigure(process, setup(&own, &cluster, world.seed(), process));
+    Ok(())
+}
+
+/// Returns the scenario with the settings that one process has.
+#[must_use]
+pub fn as_configured(scenario: &Scenario, setup: &Setup) -> Scenario {
+    let mut own = scenario.clone();
+    match setup {
+        Setup::Broker(it) => {
+            (own.broker, own.quorum) = (it.broker.clone(), it.server.quorum.clone());
+            own.cluster.racks = it.server.rack.iter().map(ToString::to_string).collect();
+        }
+        Setup::Controller(it) => {
+            (own.controller, own.quorum) = (it.controller.clone(), it.server.quorum.clone());
+        }
+        Setup::Producer(it) => {
+            own.producer = it.config.clone();
+            own.transactions.iter_mut().for_each(|transactions| transactions.old = 0);
+        }
+        Setup::Consumer(it) => {
+            own.consumer = it.config.clone();
+            own.group.iter_mut().for_each(|group| group.protocols.clear());
+        }
+        Setup::Admin(_) | Setup::App(_) | Setup::WatchedApp(_) => {}
+    }
+    own
 }
 
 fn setup(scenario: &Scenario, cluster: &Cluster, seed: Seed, process: ProcessId) -> Setup {
     let who = cluster.who(process);
     let client_id: Arc<str> = who.to_string().into();
-    let bootstrap: Arc<[Endpoint]> = cluster
-        .all(Role::Broker)
+    let bootstrap: Arc<[Endpoint]> = (0..scenario.cluster.brokers)
+        .map(ProcessId)
         .map(|broker| endpoint(&cluster.who(broker).to_string()))
         .collect();
     let defects = scenario.defects;
@@ -343,8 +389,8 @@ fn server(
     let index = usize::try_from(who.number - 1).expect("the process number is small");
     let rack = match who.role {
         Role::Broker if !racks.is_empty() => Some(racks[index % racks.len()].as_str().into()),
-        Role::Broker
-        | Role::Controller
+        Role::Broker => scenario.broker.rack(),
+        Role::Controller
         | Role::Producer
         | Role::Consumer
         | Role::Admin

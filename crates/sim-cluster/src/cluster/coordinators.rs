@@ -90,6 +90,7 @@ impl Coordinators {
             | Event::Reset(_)
             | Event::SettingWithoutEffect { .. }
             | Event::Damaged { .. }
+            | Event::Throttled { .. }
             | Event::Sometimes(_) => {}
         }
     }

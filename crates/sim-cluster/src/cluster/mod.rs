@@ -9,7 +9,7 @@ mod state;
 mod timer;
 mod view;
 
-pub use build::{Cluster, build, world_config};
+pub use build::{Cluster, as_configured, build, reconfigure, world_config};
 pub use coordinators::{Coordinators, Transition};
 pub use process::{Process, Setup};
 pub use state::{QuorumState, ReplicaState};

@@ -34,13 +34,15 @@ impl RatioRange {
     pub const NEVER: RatioRange = RatioRange { low: Ratio::NEVER, high: Ratio::NEVER };
 }
 
-/// Disk latencies.
+/// Disk latencies, and the size of the brokers' disks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskTimes {
     pub append: Span,
     pub flush: Span,
     pub save: Span,
     pub load: Span,
+    /// The space for the logs of each broker, in bytes. `None` means no limit.
+    pub capacity: Option<u64>,
 }
 
 /// Clock errors, drawn per server.
@@ -109,6 +111,9 @@ pub(super) fn network(root: &mut Table<'_>) -> Result<Network, Error> {
     Ok(network)
 }
 
+/// The smallest disk, which has room for the metadata log while the cluster starts.
+const MIN_CAPACITY: u64 = 20_000;
+
 pub(super) fn disk(root: &mut Table<'_>) -> Result<DiskTimes, Error> {
     let micros = |low, high| Span::new(Duration::from_micros(low), Duration::from_micros(high));
     let mut disk = DiskTimes {
@@ -116,12 +121,14 @@ pub(super) fn disk(root: &mut Table<'_>) -> Result<DiskTimes, Error> {
         flush: micros(500, 4_000),
         save: micros(500, 4_000),
         load: micros(50, 500),
+        capacity: None,
     };
     let Some(mut table) = root.table("disk")? else { return Ok(disk) };
     disk.append = table.span("append")?.unwrap_or(disk.append);
     disk.flush = table.span("flush")?.unwrap_or(disk.flush);
     disk.save = table.span("save")?.unwrap_or(disk.save);
     disk.load = table.span("load")?.unwrap_or(disk.load);
+    disk.capacity = table.number("capacity", MIN_CAPACITY, u64::MAX)?;
     table.end()?;
     Ok(disk)
 }

@@ -3,6 +3,7 @@
 mod alias;
 mod apps;
 pub mod catalog;
+mod changes;
 pub mod claims;
 pub mod client;
 mod conflict;
@@ -20,6 +21,7 @@ mod normalize;
 mod notes;
 mod parse;
 mod phases;
+mod quota;
 pub mod read;
 mod recovery;
 mod requested_faults;
@@ -32,6 +34,7 @@ pub mod text;
 mod topics;
 pub mod transactions;
 mod trigger;
+mod unsimulated;
 mod workload;
 
 pub use client::{Client, CommitPosition};

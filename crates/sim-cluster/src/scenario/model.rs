@@ -7,6 +7,7 @@ use seedlog::config::{
     AdminConfig, BrokerConfig, ConsumerConfig, ControllerConfig, ProducerConfig, QuorumConfig,
 };
 use seedlog::defect::Defects;
+use seedlog::message::quota::ByteRate;
 
 use super::claims::Claim;
 use super::draw::DrawnSetting;
@@ -44,6 +45,8 @@ pub struct Scenario {
     pub producer: ProducerConfig,
     pub consumer: ConsumerConfig,
     pub admin: AdminConfig,
+    /// The quotas of each client, in bytes per second and broker.
+    pub quotas: Vec<(ByteRate, u64)>,
     pub defects: Defects,
     pub phases: Phases,
     pub network: Network,
@@ -69,6 +72,8 @@ pub struct Scenario {
     /// The feeds, named f1, f2, ...
     pub feeds: Vec<Arc<FeedTable>>,
     pub steps: Vec<Step>,
+    /// The scenario as it is after each restart with other settings in its script.
+    pub reconfigured: Arc<[Scenario]>,
     pub require: Vec<Requirement>,
     /// Upper bounds on delivery problems. A run that exceeds one is violated.
     pub claims: Vec<Claim>,

@@ -9,6 +9,7 @@ use seedlog::ids::TopicName;
 use seedlog::time::Duration;
 
 use super::apps::{self, unwritten};
+use super::changes::{added_brokers, check_changes};
 use super::claims::claims;
 use super::client::{Client, Clients};
 use super::conflict::check_conflicts;
@@ -21,6 +22,7 @@ use super::group::GroupWork;
 use super::include;
 use super::model::Scenario;
 use super::phases::phases;
+use super::quota::quotas;
 use super::read::{Table, suggestion, u32_of};
 use super::require::{expected_violations, requirements};
 use super::script;
@@ -30,6 +32,7 @@ use super::starter::read_source;
 use super::text::{Error, Location, Text};
 use super::topics::topics;
 use super::transactions::TransactionSettings;
+use super::unsimulated::reject_unsimulated;
 use super::workload::{WorkloadSettings, workload};
 use crate::app::{AppTable, FeedTable, Registry};
 
@@ -56,7 +59,8 @@ impl Scenario {
         let notes = include::resolve(&mut text)?;
         let mut root = Table::root(&text);
         root.take("include");
-        let cluster = cluster(&mut root)?;
+        reject_unsimulated(&text)?;
+        let mut cluster = cluster(&mut root)?;
         let topics = topics(&mut root, &text, &cluster)?;
         let Clients { producer: producer_client, consumer: client } = Clients::read(&mut root)?;
         let clients = root.place_of("workload");
@@ -73,7 +77,9 @@ impl Scenario {
         let (apps, feeds) = (apps::apps(&mut root, &defaults)?, apps::feeds(&mut root, &defaults)?);
         let store = apps::store(&apps, &defaults);
         assign_topics(&root, clients, &mut workload, unwritten(&topics, &apps, &feeds))?;
-        let names = names(&cluster, &workload, (&apps[..], &feeds[..], store.is_some()));
+        let mut names = names(&cluster, &workload, (&apps[..], &feeds[..], store.is_some()));
+        cluster.added = added_brokers(&text, names);
+        names.brokers += cluster.added;
         let (broker, controller, quorum) = servers::configs(&mut root, &text, &cluster)?;
         let (phases, has_liveness) = phases(&mut root)?;
         let (require, limits) = requirements(&mut root, &workload)?;
@@ -89,6 +95,7 @@ impl Scenario {
             producer,
             consumer,
             admin: settings(&mut root, "admin", AdminConfig::NAMES, AdminConfig::set)?,
+            quotas: quotas(&mut root)?,
             defects: defects(&mut root)?,
             phases,
             network: network(&mut root)?,
@@ -99,6 +106,7 @@ impl Scenario {
             conduct: root.boolean("conformance")?.unwrap_or(phases.calm > Duration::ZERO),
             atlas,
             steps: script::steps(&mut root, &names)?,
+            reconfigured: Arc::default(),
             require,
             limits,
             claims: claims(&mut root, &topics, group.as_ref(), &apps)?,
@@ -116,10 +124,11 @@ impl Scenario {
             topics,
             workload,
         };
+        scenario = validate(scenario, root, &text)?;
         if !has_liveness {
             scenario.phases.liveness = scenario.recovery_time();
         }
-        validate(scenario, root, &text)
+        Ok(scenario)
     }
 
     /// Loads a scenario file, or a starter by its name.
@@ -270,10 +279,11 @@ fn assign_topics(
 }
 
 /// Rejects invalid draws, unknown keys and conflicting settings.
-fn validate(scenario: Scenario, root: Table<'_>, text: &Text) -> Result<Scenario, Error> {
+fn validate(mut scenario: Scenario, root: Table<'_>, text: &Text) -> Result<Scenario, Error> {
     scenario.draws.iter().try_for_each(|draw| try_all(draw, &root, &scenario))?;
     root.end()?;
     check_conflicts(text, &scenario)?;
+    scenario.reconfigured = check_changes(text, &scenario)?.into();
     Ok(scenario)
 }
 

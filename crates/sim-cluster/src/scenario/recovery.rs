@@ -35,13 +35,14 @@ impl Scenario {
         // expires.
         let refused = self.faults.iter().any(|fault| fault.lasts.is_none());
         let refused = if refused { self.producer.delivery_timeout } else { Duration::ZERO };
-        self.controller.broker_session_timeout
+        let total = self.controller.broker_session_timeout
             + self.broker.replica_lag_time_max
             + self.producer.request_timeout.max(self.consumer.request_timeout) * REQUESTS
             + transaction
             + session
             + refused
-            + CATCH_UP
+            + CATCH_UP;
+        self.reconfigured.iter().map(Scenario::recovery_time).fold(total, Duration::max)
     }
 
     /// Returns how long a dead member keeps its partitions, plus how long a rebalance waits for it.

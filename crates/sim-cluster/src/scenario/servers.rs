@@ -11,6 +11,8 @@ use super::text::{Error, Text};
 pub struct Servers {
     /// Brokers are named b1, b2, ... and have node ids 1, 2, ...
     pub brokers: u32,
+    /// The number of further brokers, which are absent until a script starts them.
+    pub added: u32,
     /// Controllers are named c1, c2, ... and have node ids 101, 102, ...
     pub controllers: u32,
     /// Racks, assigned to the brokers round-robin. Empty means no racks.
@@ -19,14 +21,18 @@ pub struct Servers {
 
 pub use seedlog_sim_check::naming::CONTROLLER_BASE;
 
+/// Broker ids must stay below those of the controllers.
+pub(super) const MAX_BROKERS: u32 = 99;
+
 /// Reads `[cluster]`.
 pub(super) fn cluster(root: &mut Table<'_>) -> Result<Servers, Error> {
     let Some(mut table) = root.table("cluster")? else {
-        return Ok(Servers { brokers: 3, controllers: 3, racks: Vec::new() });
+        return Ok(Servers { brokers: 3, added: 0, controllers: 3, racks: Vec::new() });
     };
     let place = table.place_of("controllers");
     let cluster = Servers {
-        brokers: u32_of(table.number("brokers", 1, 99)?.unwrap_or(3)),
+        brokers: u32_of(table.number("brokers", 1, MAX_BROKERS.into())?.unwrap_or(3)),
+        added: 0,
         controllers: u32_of(table.number("controllers", 1, 9)?.unwrap_or(3)),
         racks: table.strings("racks")?.into_iter().map(|(_, rack)| rack).collect(),
     };

@@ -1,7 +1,7 @@
 //! A client sends requests to the newest leader that it has learned of (KIP-320, KIP-951), and
 //! refreshes its metadata when needed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use seedlog::error::ErrorCode;
@@ -40,6 +40,8 @@ struct KnownLeaders {
     epoch: LeaderEpoch,
     /// The leaders reported to the client for this epoch and later ones.
     reported: Vec<(LeaderEpoch, NodeId)>,
+    /// The preferred read replicas that leaders have named (KIP-392).
+    read_replicas: BTreeSet<NodeId>,
 }
 
 impl Leaders {
@@ -57,10 +59,12 @@ impl Leaders {
 
     fn sent(&mut self, flight: &InFlight, turn: &mut ClientContext<'_, '_>) {
         let mut asks = |topic: &TopicRef, partition: i32, epoch: Option<LeaderEpoch>| {
-            let is_it = |(since, node): &(LeaderEpoch, NodeId)| {
-                *node == flight.node && epoch.is_none_or(|epoch| epoch == *since)
-            };
             let led = self.partition(topic, partition).and_then(|it| self.led(&it));
+            let is_preferred = matches!(*flight.request, Request::Fetch(_))
+                && led.is_some_and(|led| led.read_replicas.contains(&flight.node));
+            let is_it = |(since, node): &(LeaderEpoch, NodeId)| {
+                (is_preferred || *node == flight.node) && epoch.is_none_or(|epoch| epoch == *since)
+            };
             let (may, node) = (led.is_some_and(|led| led.reported.iter().any(is_it)), flight.node);
             must!(
                 turn,
@@ -115,6 +119,12 @@ impl Leaders {
             // A consumer ignores the response if its position has changed.
             for it in &answer.partitions {
                 self.hinted(&it.topic, it.partition, it.current_leader);
+                if let Some(node) = it.preferred_read_replica
+                    && let Some(partition) = self.partition(&it.topic, it.partition)
+                    && let Some(led) = self.led_mut(&partition)
+                {
+                    led.read_replicas.insert(node);
+                }
             }
         }
     }
@@ -148,9 +158,14 @@ impl Leaders {
         if std::mem::replace(&mut topic.id, info.id) != info.id {
             topic.partitions.clear();
         }
-        topic
-            .partitions
-            .resize(count, KnownLeaders { epoch: LeaderEpoch::NONE, reported: Vec::new() });
+        topic.partitions.resize(
+            count,
+            KnownLeaders {
+                epoch: LeaderEpoch::NONE,
+                reported: Vec::new(),
+                read_replicas: BTreeSet::new(),
+            },
+        );
         for (led, info) in topic.partitions.iter_mut().zip(&info.partitions) {
             if info.leader_epoch >= led.epoch {
                 led.epoch = info.leader_epoch;

@@ -38,6 +38,8 @@ pub struct Links {
     /// The time of the last failure.
     troubled: Instant,
     is_closing: bool,
+    /// The end of the last throttle time that each broker has imposed (KIP-219).
+    throttled: BTreeMap<NodeId, Instant>,
 }
 
 #[derive(Clone)]
@@ -70,6 +72,10 @@ impl Links {
         let until = turn.now + timeout_of(request, turn);
         let flight =
             InFlight { conn, node: link?.node, correlation, request: Arc::clone(request), until };
+        if matches!(request.api(), Api::Produce | Api::Fetch) {
+            let may = self.throttled_until(flight.node) <= turn.now;
+            must!(turn, may, "sent a request to b{} during its throttle time", flight.node);
+        }
         if let (Kind::Producer, Request::Produce(produce)) = (turn.kind, &**request) {
             let limit = turn.settings.producer.max_in_flight;
             let before = self.flights.iter().filter(|other| other.conn == conn).count();
@@ -100,6 +106,17 @@ impl Links {
         Some(self.flights.remove(self.flights.iter().position(is_it)?))
     }
 
+    /// Returns the end of the last throttle time that a broker has imposed.
+    pub fn throttled_until(&self, node: NodeId) -> Instant {
+        self.throttled.get(&node).copied().unwrap_or(Instant::ZERO)
+    }
+
+    /// Applies a throttle time, which also extends the timeouts of the connection's requests.
+    fn throttle(&mut self, by: &InFlight, now: Instant, time: Duration) {
+        self.throttled.insert(by.node, self.throttled_until(by.node).max(now + time));
+        self.flights.iter_mut().filter(|it| it.conn == by.conn).for_each(|it| it.until += time);
+    }
+
     pub fn is_overdue(&self, conn: ConnId, now: Instant) -> bool {
         let flights = self.flights.iter().filter(|flight| flight.conn == conn);
         let dial = self.links.get(&conn).and_then(|link| link.until);
@@ -121,6 +138,11 @@ impl Links {
     }
 
     pub fn take(&mut self, event: ClientEvent<'_>, turn: &mut ClientContext<'_, '_>) {
+        if let ClientEvent::Answered(flight, response) = event
+            && !response.throttle_time().is_zero()
+        {
+            self.throttle(flight, turn.now, response.throttle_time());
+        }
         match event {
             ClientEvent::Called(_, op) => self.is_closing |= matches!(**op, Op::Close),
             ClientEvent::Answered(_, response) if error_of(response).is_none() => {}
@@ -178,11 +200,12 @@ impl Links {
         self.is_closing
     }
 
-    /// Returns the time of the last failure, or `None` if the client is waiting for a response or a
-    /// connection.
+    /// Returns the time of the last failure or the end of the last throttle time, or `None` if the
+    /// client is waiting for a response or a connection.
     pub fn idle(&self) -> Option<Instant> {
         let is_connected = self.links.values().all(|link| link.until.is_none());
-        (self.flights.is_empty() && is_connected).then_some(self.troubled)
+        let since = self.throttled.values().copied().fold(self.troubled, Instant::max);
+        (self.flights.is_empty() && is_connected).then_some(since)
     }
 }
 

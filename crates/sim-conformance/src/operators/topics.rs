@@ -179,8 +179,8 @@ impl AdminChange<'_> {
     }
 }
 
-/// Returns whether each replica went to the best broker: an active one, then one in another rack,
-/// then the least loaded.
+/// Returns whether each replica went to the best broker: one in another rack, then an active one,
+/// then the least loaded. If every broker gets a replica, active ones come first.
 fn is_spread(made: &[&PartitionImage], old: &Image) -> bool {
     let staying = |state: &PartitionImage| -> Vec<NodeId> {
         state.replicas.iter().copied().filter(|node| !state.removing.contains(node)).collect()
@@ -195,7 +195,15 @@ fn is_spread(made: &[&PartitionImage], old: &Image) -> bool {
                     taken.iter().filter(|it| rack.is_some() && old.brokers[it].rack == *rack);
                 let leads = placed.iter().filter(|it| index == 0 && it.first() == Some(node));
                 let hosts = placed.iter().filter(|it| it.contains(node));
-                (!old.is_active(*node), beside.count(), leads.count(), hosts.count())
+                let (beside, has_choice) =
+                    (beside.count(), state.replicas.len() < old.brokers.len());
+                (
+                    has_choice.then_some(beside),
+                    !old.is_active(*node),
+                    beside,
+                    leads.count(),
+                    hosts.count(),
+                )
             };
             old.brokers.keys().filter(|it| !taken.contains(it)).map(rank).min() == Some(rank(node))
         };

@@ -11,13 +11,32 @@ use seedlog::replica::Replica;
 use seedlog::time::Duration;
 
 use super::offsets::end_of_epoch;
-use super::{fence, readable_end, replica};
+use super::{readable_end, replica};
 use crate::context::CheckContext;
 
 pub fn fetchable_end(replica: &Replica, fetch: &FetchRequest) -> Offset {
     fetch
         .replica
         .map_or_else(|| readable_end(replica, fetch.isolation), |_| replica.log().end_offset())
+}
+
+/// Returns the error, if any, that a replica's role or epoch causes. A follower serves a consumer
+/// that has a rack (KIP-392).
+pub fn fence(own: &Replica, fetch: &FetchRequest, ask: &FetchPartition) -> Option<ErrorCode> {
+    let is_served = own.follows().is_some() && fetch.replica.is_none() && fetch.rack.is_some();
+    let error = super::fence(own, ask.current_leader_epoch);
+    error.filter(|error| !is_served || *error != ErrorCode::NotLeaderOrFollower)
+}
+
+/// Returns whether the broker may direct a consumer to `node`: it leads from another rack, and
+/// `node` is an in-sync replica in the consumer's rack.
+fn may_prefer(node: NodeId, own: &Replica, fetch: &FetchRequest, broker: &Broker) -> bool {
+    let rack = broker.image().brokers.get(&node).and_then(|it| it.rack.clone());
+    broker.setup().broker.selects_replica_by_rack()
+        && fetch.rack.is_some()
+        && rack == fetch.rack
+        && broker.setup().server.rack != fetch.rack
+        && own.isr_view().is_some_and(|isr| isr.committed.contains(&node))
 }
 
 pub fn has_records(replica: &Replica, fetch: &FetchRequest, ask: &FetchPartition) -> bool {
@@ -64,7 +83,11 @@ pub fn judge(
             reply.error,
             reply.diverging
         );
-        if let Records::Stored(range) = reply.records {
+        if let Some(node) = reply.preferred_read_replica {
+            has_news = true;
+            let may = may_prefer(node, own, asked, broker) && reply.records == Records::EMPTY;
+            rule!(cx, TrueAnswer, may, "wrongly named b{node} as the read replica of {id}");
+        } else if let Records::Stored(range) = reply.records {
             let room = ask.max_bytes.min(asked.max_bytes.saturating_sub(bytes));
             // KIP-74: only the first batch of a response may exceed the limit.
             let is_first = || bytes == 0 && own.log().read(from, range.to, 0, true) == Some(range);
@@ -127,7 +150,7 @@ fn is_position_judged(
     ask: &FetchPartition,
     reply: &FetchedPartition,
 ) -> bool {
-    if let Some(error) = fence(own, ask.current_leader_epoch) {
+    if let Some(error) = fence(own, fetch, ask) {
         // KIP-951.
         let knows = error != ErrorCode::UnknownLeaderEpoch && own.leader() != NodeId::NONE;
         return reply.error == error

@@ -136,7 +136,7 @@ fn has_to_wait(request: &Request, broker: &Broker) -> bool {
     if let Request::Fetch(fetch) = request {
         fetch.partitions.iter().all(|ask| {
             replica(broker, &ask.topic, ask.partition).is_none_or(|it| {
-                fence(it, ask.current_leader_epoch).is_none()
+                fetch::fence(it, fetch, ask).is_none()
                     && (fetch.min_bytes > 1 || !fetch::has_records(it, fetch, ask))
             })
         })

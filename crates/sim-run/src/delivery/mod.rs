@@ -363,6 +363,7 @@ impl DeliveryReport {
             | Event::ControllerReplied { .. }
             | Event::SettingWithoutEffect { .. }
             | Event::Damaged { .. }
+            | Event::Throttled { .. }
             | Event::Sometimes(_) => {}
         }
     }

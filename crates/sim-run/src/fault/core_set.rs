@@ -35,8 +35,9 @@ impl Survivors<'_> {
         let (faults, atlas) = (self.faults, &self.view.scenario.atlas);
         // The stabilization phase needs all servers.
         if !self.view.scenario.phases.calm.is_zero() {
-            return self.view.cluster.everybody().filter(|one| !faults.is_gone(*one)).collect();
+            return self.view.cluster.everybody().filter(|one| !faults.is_out(*one)).collect();
         }
+        brokers.retain(|broker| faults.is_gone(*broker) || !faults.is_out(*broker));
         // Permanently failed brokers come first, because they are omitted in any case.
         brokers.sort_by_key(|broker| !faults.is_gone(*broker));
         let lost = &faults.data_loss.lost_voters;
@@ -53,7 +54,7 @@ impl Survivors<'_> {
         let left_out = (gone..=limit).rev().map(|count| &brokers[..count]);
         let left_out = left_out.into_iter().find(|out| self.can_do_without(out)).unwrap_or(&[]);
         let is_out = |process: &ProcessId| {
-            left_out.contains(process) || dropped.contains(process) || faults.is_gone(*process)
+            left_out.contains(process) || dropped.contains(process) || faults.is_out(*process)
         };
         self.view.cluster.everybody().filter(|process| !is_out(process)).collect()
     }

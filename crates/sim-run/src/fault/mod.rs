@@ -39,6 +39,11 @@ pub struct Faults {
     pub data_loss: DataLoss,
     /// The processes that have failed permanently.
     pub gone: Vec<ProcessId>,
+    /// The brokers that are not part of the cluster: a script has not added them yet, or has
+    /// unregistered them. They do not count toward the fault budget.
+    pub absent: Vec<ProcessId>,
+    /// The brokers that a script has added and that do not serve yet.
+    pub joining: Vec<ProcessId>,
     /// The processes that are healed after the faults. Empty until then.
     pub core: Vec<ProcessId>,
 }
@@ -62,12 +67,15 @@ pub struct Survivors<'a> {
 impl Faults {
     #[must_use]
     pub fn new(scenario: &Scenario, seed: Seed) -> Self {
+        let first = scenario.cluster.brokers;
         Faults {
             atlas_on: atlas_on(scenario, seed),
             sources: source::sources(scenario, seed),
             are_active: true,
             data_loss: DataLoss::default(),
             gone: Vec::new(),
+            absent: (first..first + scenario.cluster.added).map(ProcessId).collect(),
+            joining: Vec::new(),
             core: Vec::new(),
         }
     }
@@ -97,10 +105,31 @@ impl Faults {
         }
     }
 
+    /// Makes a process that is about to start part of the cluster, if it is an absent broker.
+    pub fn add_broker(&mut self, process: ProcessId) {
+        if self.absent.contains(&process) {
+            self.absent.retain(|other| *other != process);
+            self.gone.retain(|other| *other != process);
+            self.joining.push(process);
+        }
+    }
+
+    /// Records that a broker leaves the cluster permanently.
+    pub fn remove_broker(&mut self, process: ProcessId, world: &mut World<Process>) {
+        self.abandon(process, world);
+        self.absent.push(process);
+    }
+
     /// Returns whether a process has failed permanently.
     #[must_use]
     pub fn is_gone(&self, process: ProcessId) -> bool {
         self.gone.contains(&process)
+    }
+
+    /// Returns whether a process has failed permanently or is an absent broker.
+    #[must_use]
+    pub fn is_out(&self, process: ProcessId) -> bool {
+        self.is_gone(process) || self.absent.contains(&process)
     }
 
     /// Returns all processes that are currently or permanently unavailable, including wiped voters.
@@ -108,6 +137,7 @@ impl Faults {
         let mut away: Vec<ProcessId> =
             self.sources.iter().flat_map(|source| source.away.iter().copied()).collect();
         away.extend(self.data_loss.lost_voters.iter().chain(&self.gone));
+        away.retain(|process| !self.absent.contains(process));
         away.sort_unstable();
         away.dedup();
         away
@@ -116,7 +146,7 @@ impl Faults {
     /// Returns whether a process is the target of an active fault or has failed permanently.
     #[must_use]
     pub fn is_affected(&self, process: ProcessId) -> bool {
-        self.is_gone(process) || self.sources.iter().any(|source| source.away.contains(&process))
+        self.is_out(process) || self.sources.iter().any(|source| source.away.contains(&process))
     }
 
     /// Returns whether a source whose timer has fired should begin a fault. A source with a trigger

@@ -159,7 +159,7 @@ impl Survivors<'_> {
         let view = self.view;
         let count = view.cluster.brokers + view.cluster.controllers;
         let from = source.next_server;
-        let is_there = |next: &u32| !self.faults.is_gone(ProcessId(next % count));
+        let is_there = |next: &u32| !self.faults.is_out(ProcessId(next % count));
         let next = (from..from + count).find(is_there)?;
         let process = ProcessId(next % count);
         let is_whole = |part: &Part| {

@@ -75,7 +75,7 @@ impl Survivors<'_> {
         for index in (1..brokers.len()).rev() {
             brokers.swap(index, rng.index(index + 1));
         }
-        brokers.retain(|broker| !self.faults.is_gone(*broker));
+        brokers.retain(|broker| !self.faults.is_out(*broker));
         if brokers.len() < state.replicas.len() {
             return None;
         }

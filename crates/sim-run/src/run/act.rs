@@ -3,7 +3,7 @@
 use seedlog::ids::Offset;
 use seedlog::time::millis;
 use seedlog_sim_check::Decision;
-use seedlog_sim_cluster::cluster::Timer;
+use seedlog_sim_cluster::cluster::{self, Timer};
 use seedlog_sim_cluster::scenario::script::{
     Action, ClockAct, LinkAct, MessageHold, NodeExpr, Number, ProcessAct, ProcessName, ProcessSet,
     Role, Step, TransactAct, Unflushed,
@@ -243,10 +243,20 @@ impl Run {
         let now = self.evaluator();
         match action {
             Action::Process(act, group) => {
-                now.group(group)?.into_iter().for_each(|process| self.process_act(*act, process));
+                now.members(group)?.into_iter().for_each(|process| self.process_act(*act, process));
+            }
+            Action::Reconfigure(act, group, settings) => {
+                for process in now.members(group)? {
+                    cluster::reconfigure(&self.scenario, &mut self.world, process, settings)
+                        .ok()?;
+                    self.process_act(*act, process);
+                }
+            }
+            Action::Unregister(group) => {
+                return Some(now.members(group)?.into_iter().all(|it| self.unregister(it)));
             }
             Action::Power(group, unflushed) => {
-                for process in now.group(group)? {
+                for process in now.members(group)? {
                     self.world.power_loss(process, power_loss(*unflushed), &mut self.watch);
                 }
             }
@@ -299,7 +309,7 @@ impl Run {
                 if let Action::Tool(_) = action {
                     self.world.count(Fault::Tool);
                 }
-                self.workload.admin.ask(&mut self.world, request);
+                self.administer(action, request);
             }
         }
         Some(true)
@@ -348,6 +358,9 @@ impl Run {
     }
 
     fn process_act(&mut self, act: ProcessAct, process: ProcessId) {
+        if matches!(act, ProcessAct::Start | ProcessAct::Restart) {
+            self.faults.add_broker(process);
+        }
         let (world, watch) = (&mut self.world, &mut self.watch);
         match act {
             ProcessAct::Crash => processes::crash(process, world, watch),
@@ -407,6 +420,7 @@ impl Run {
             | ProcessSet::Controllers
             | ProcessSet::Servers
             | ProcessSet::Clients
+            | ProcessSet::Rack(_)
             | ProcessSet::Except(..) => Some(now.group(group)?.into_iter().map(Some).collect()),
         };
         let (from, to) = (ends(&hold.from)?, ends(&hold.to)?);

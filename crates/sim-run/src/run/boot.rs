@@ -3,7 +3,7 @@
 use seedlog::time::Duration;
 use seedlog_sim_cluster::cluster::{Process, View};
 use seedlog_sim_cluster::scenario::script::Role;
-use seedlog_sim_cluster::scenario::{ClockErrors, RatioRange, Scenario};
+use seedlog_sim_cluster::scenario::{ClockErrors, RatioRange, Scenario, Topic};
 use seedlog_sim_world::value::{Draw as _, Ratio, Span};
 use seedlog_sim_world::{NetworkFaults, ProcessId, Subject, World};
 
@@ -33,13 +33,32 @@ pub fn set_clock(process: ProcessId, clock: &ClockErrors, world: &mut World<Proc
     }
 }
 
+/// Returns the brokers that the cluster starts with.
+fn first_brokers(view: View<'_>) -> impl Iterator<Item = ProcessId> {
+    let count = view.scenario.cluster.brokers;
+    view.cluster.all(Role::Broker).filter(move |broker| broker.0 < count)
+}
+
+/// Returns whether the topics must wait for more brokers. The controller spreads replicas only over
+/// the racks of the brokers that have registered.
+pub fn awaits_racks(view: View<'_>) -> bool {
+    let Scenario { cluster, topics, .. } = view.scenario;
+    let has_choice =
+        |it: &Topic| it.assignments.is_empty() && it.replication_factor < cluster.brokers;
+    !cluster.racks.is_empty()
+        && topics.iter().any(has_choice)
+        && !first_brokers(view).all(|broker| view.serves(broker))
+}
+
 /// Returns why the cluster is not ready, or `None` once every broker serves and every ISR is
 /// complete.
 pub fn not_served(view: View<'_>) -> Option<String> {
-    for broker in view.cluster.all(Role::Broker) {
-        if !view.serves(broker) {
-            return Some(format!("{} is not serving", view.cluster.who(broker)));
-        }
+    if let Some(broker) = first_brokers(view).find(|broker| !view.serves(*broker)) {
+        return Some(format!("{} is not serving", view.cluster.who(broker)));
+    }
+    let lacks_quotas = |broker| view.image_of(broker).is_none_or(|image| image.quotas.is_empty());
+    if !view.scenario.quotas.is_empty() && first_brokers(view).any(lacks_quotas) {
+        return Some("the quotas are not set".into());
     }
     view.partitions().into_iter().find_map(|part| match view.partition(&part) {
         None => Some(format!("{part} does not exist")),

@@ -44,6 +44,9 @@ impl Disks {
     }
 
     pub fn heal(&self, process: ProcessId, world: &mut World<Process>) {
+        if world.disk(process).has_overflowed() {
+            world.set_capacity(process, None);
+        }
         world.fill_disk(process, false);
         world.stall_disk(process, false);
         world.set_disk(process, self.usual.clone());

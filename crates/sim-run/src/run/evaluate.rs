@@ -5,7 +5,7 @@ use std::sync::Arc;
 use seedlog::ids::NodeId;
 use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::time::millis;
-use seedlog_sim_cluster::cluster::View;
+use seedlog_sim_cluster::cluster::{Setup, View};
 use seedlog_sim_cluster::scenario::script::{
     Action, Binding, ClientCount, Condition, Fact, MessageHold, NodeExpr, Number, Part, ProcessSet,
     Role, SetOf, SetTest,
@@ -22,6 +22,8 @@ pub struct Evaluator<'a> {
     pub workload: &'a Workload,
     pub script: &'a Script,
     pub held: &'a HeldMessages,
+    /// The brokers that are not part of the cluster at present.
+    pub absent: &'a [ProcessId],
 }
 
 impl Evaluator<'_> {
@@ -86,6 +88,15 @@ impl Evaluator<'_> {
             ProcessSet::Servers => Some(self.view.cluster.servers().collect()),
             ProcessSet::Clients => Some(self.view.cluster.clients().collect()),
             ProcessSet::Everybody => Some(self.view.cluster.everybody().collect()),
+            ProcessSet::Rack(rack) => {
+                let is_in_rack = |broker: &ProcessId| {
+                    let Setup::Broker(setup) = self.view.world.config(*broker) else {
+                        return false;
+                    };
+                    setup.server.rack.as_deref() == Some(rack)
+                };
+                Some(self.view.cluster.all(Role::Broker).filter(is_in_rack).collect())
+            }
             ProcessSet::Except(group, but) => {
                 let but: Option<Vec<ProcessId>> = but.iter().map(|node| self.node(node)).collect();
                 let (mut all, but) = (self.group(group)?, but?);
@@ -93,6 +104,14 @@ impl Evaluator<'_> {
                 Some(all)
             }
         }
+    }
+
+    /// Like [`Self::group`], but includes an absent broker only if the set lists it by itself.
+    #[must_use]
+    pub fn members(&self, group: &ProcessSet) -> Option<Vec<ProcessId>> {
+        let mut members = self.group(group)?;
+        members.retain(|one| matches!(group, ProcessSet::Nodes(_)) || !self.absent.contains(one));
+        Some(members)
     }
 
     /// Returns a fault or repair with its expressions replaced by the names of the matching
@@ -111,6 +130,8 @@ impl Evaluator<'_> {
         };
         let mut action = action.clone();
         if let Action::Process(_, who)
+        | Action::Reconfigure(_, who, _)
+        | Action::Unregister(who)
         | Action::Power(who, _)
         | Action::Isolate(who)
         | Action::Disk(who, _) = &mut action
@@ -264,7 +285,12 @@ impl Evaluator<'_> {
     #[must_use]
     pub fn holds(&self, condition: &Condition) -> bool {
         match condition {
-            Condition::Not(condition) => !self.holds(condition),
+            Condition::Not(condition) => {
+                // A reassignment that the controller has not received yet has not ended.
+                let is_requested = matches!(&**condition, Condition::Fact(Fact::Reassigning(part))
+                    if self.workload.admin.is_reassigning(part));
+                !is_requested && !self.holds(condition)
+            }
             Condition::Any(any) => any.iter().any(|condition| self.holds(condition)),
             Condition::Compare(left, comparison, right) => {
                 match (self.number(left), self.number(right)) {
@@ -325,7 +351,7 @@ impl Evaluator<'_> {
             self.view.image.brokers.get(&node)
         };
         let all = |group: &ProcessSet, holds: &dyn Fn(ProcessId) -> bool| {
-            Some(self.group(group)?.into_iter().all(holds))
+            Some(self.members(group)?.into_iter().all(holds))
         };
         match fact {
             Fact::Up(group) => all(group, &|process| self.view.world.is_up(process)),

@@ -96,7 +96,7 @@ fn check_settings(scenario: &Scenario, cluster: &Cluster) -> CheckSettings {
                 && scenario.producer.sequence_restart == SequenceRestart::Partition,
             ordered: match scenario.producer.acks {
                 // Without acknowledgments there are no retries.
-                AcksSetting::None => true,
+                AcksSetting::None => scenario.changed_settings().all(|(name, _)| name != "acks"),
                 // A new leader may lack acknowledged records, and reuses their offsets.
                 AcksSetting::Leader => false,
                 AcksSetting::All => idempotent || in_order || scenario.producer.max_in_flight == 1,

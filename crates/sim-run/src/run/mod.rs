@@ -9,6 +9,7 @@ mod act;
 mod action_filter;
 mod app_timeline;
 mod boot;
+mod brokers;
 mod cause;
 mod chance;
 mod clients;
@@ -154,12 +155,17 @@ impl Run {
         let scenario = scenario.drawn_by(seed);
         let (mut world, cluster) = cluster::build(&scenario, seed);
         Timer::Boot.set(&mut world, Instant::ZERO);
+        let conformance =
+            (with_checkers && scenario.conduct).then(|| Conformance::new(&scenario, &world));
+        let scenario = match scenario.reconfigured.is_empty() {
+            true => scenario,
+            false => Arc::new(scenario.with_weakest_settings()),
+        };
         let checkers = with_checkers.then(|| guarantees::checkers(&scenario, &cluster));
         let account = with_checkers.then(|| DeliveryReport::new(&scenario, &cluster));
         let config = cluster::world_config(&scenario);
         let mut watch = Watch::new(&cluster, checkers, account);
-        watch.conformance =
-            (with_checkers && scenario.conduct).then(|| Conformance::new(&scenario, &world));
+        watch.conformance = conformance;
         Run {
             workload: Workload::new(&scenario, &cluster, seed),
             world,
@@ -281,6 +287,7 @@ impl Run {
             workload: &self.workload,
             script: &self.script,
             held: &self.held,
+            absent: &self.faults.absent,
         }
     }
 

@@ -10,8 +10,8 @@ use seedlog_sim_cluster::scenario::script::{Action, Part, Role};
 use seedlog_sim_conformance::unsettled;
 use seedlog_sim_world::value::print_duration;
 
-use super::boot::{draw_network, not_served, set_clock};
-use super::requests::create_topics;
+use super::boot::{awaits_racks, draw_network, not_served, set_clock};
+use super::requests::{create_topics, set_quotas};
 use super::{Run, processes};
 use crate::fault::draw_order;
 use crate::workload::{ProducerClient, created};
@@ -77,7 +77,9 @@ impl Run {
     pub(super) fn boot(&mut self) {
         for process in self.cluster.servers() {
             set_clock(process, &self.scenario.clock, &mut self.world);
-            self.world.start(process, &mut self.watch);
+            if !self.faults.absent.contains(&process) {
+                self.world.start(process, &mut self.watch);
+            }
         }
         self.world.start(self.cluster.admin(), &mut self.watch);
         let now = self.world.now();
@@ -91,6 +93,7 @@ impl Run {
         self.refresh_metadata();
         let now = self.world.now();
         self.watch.tidy(now);
+        self.admit_brokers();
         match self.phase.clone() {
             Phase::Boot { until, topics } => self.tick_boot(until, topics),
             Phase::Safety { until } => {
@@ -98,7 +101,7 @@ impl Run {
                     true => now >= until,
                     false => !self.script.is_running(),
                 };
-                if is_over && !self.has_faults_left() {
+                if is_over && !self.has_faults_left() && !self.is_changing_brokers() {
                     self.end_safety();
                 }
             }
@@ -114,7 +117,11 @@ impl Run {
 
     fn tick_boot(&mut self, until: Instant, topics: Topics) {
         let next = match topics {
+            Topics::NotYet if awaits_racks(self.view()) => Topics::NotYet,
             Topics::NotYet => {
+                if !self.scenario.quotas.is_empty() {
+                    self.workload.admin.ask(&mut self.world, set_quotas(&self.scenario.quotas));
+                }
                 let request = create_topics(&self.scenario.topics);
                 Topics::Asked(self.workload.admin.ask_and_wait(&mut self.world, request))
             }
@@ -207,6 +214,7 @@ impl Run {
         self.links.connect(&self.faults.core, &mut self.world, &mut self.watch);
         for process in self.cluster.servers() {
             self.disks.heal(process, &mut self.world);
+            self.world.set_capacity(process, None);
             self.world.heal_clock(process);
         }
         for process in self.faults.core.iter().copied() {

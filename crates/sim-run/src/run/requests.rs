@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use seedlog::ids::{NodeId, Offset, TopicName, TopicRef};
+use seedlog::message::quota::{AlterClientQuotasRequest, ByteRate, CLIENT_ID, QuotaChange};
 use seedlog::message::{Request, admin, offsets};
 use seedlog::time::Duration;
 use seedlog_sim_cluster::cluster::fuzz;
@@ -60,6 +61,8 @@ impl Evaluator<'_> {
             Action::Tool(number) => super::tool::request(*number, self.view),
             Action::Trim(part, to) => self.trim_request(part, to)?,
             Action::Process(..)
+            | Action::Reconfigure(..)
+            | Action::Unregister(_)
             | Action::Power(..)
             | Action::Link(..)
             | Action::HealAll
@@ -84,7 +87,8 @@ impl Evaluator<'_> {
         let replicas = self.node_ids(on)?;
         let count = i32::try_from(count).unwrap_or(1);
         let placed = !replicas.is_empty();
-        let brokers = i16::try_from(self.view.cluster.brokers.min(3)).expect("at most three");
+        let brokers =
+            i16::try_from(self.view.scenario.cluster.brokers.min(3)).expect("at most three");
         let assignments = (0..count).map(|index| (index, replicas.clone()));
         Some(Request::CreateTopics(admin::CreateTopicsRequest {
             timeout: ADMIN_TIMEOUT,
@@ -133,6 +137,17 @@ fn set_config(topic: &Arc<str>, name: &Arc<str>, value: Option<&Arc<str>>) -> Re
         validate_only: false,
         resources: vec![(admin::ConfigResource::Topic(topic.clone()), vec![alter])],
     })
+}
+
+/// Returns the request that sets the default quotas of client ids.
+#[must_use]
+pub fn set_quotas(quotas: &[(ByteRate, u64)]) -> Request {
+    let changes = quotas.iter().map(|(quota, limit)| QuotaChange {
+        name: quota.name().into(),
+        value: Some(limit.to_string().into()),
+    });
+    let entries = vec![([(CLIENT_ID.into(), None)].into(), changes.collect())];
+    Request::AlterClientQuotas(AlterClientQuotasRequest { validate_only: false, entries })
 }
 
 /// Returns the request that creates the topics of a scenario.

@@ -121,12 +121,13 @@ pub fn shorten(text: String) -> String {
     let text = plain_connections(&text);
     let mut short = String::with_capacity(text.len().min(LIMIT));
     let mut rest = text.as_str();
-    while let Some(at) = rest.find("b\"") {
-        let (before, bytes) = rest.split_at(at);
-        short.push_str(before);
-        let end = closing_quote(&bytes[2..]);
-        short.push_str(&summary(&bytes[2..2 + end]));
-        rest = bytes.get(2 + end + 1..).unwrap_or("");
+    while let Some((before, quoted)) = rest.split_once('"') {
+        let (inside, after) = quoted.split_at(closing_quote(quoted));
+        match before.strip_suffix('b') {
+            Some(before) => short.extend([before, &summary(inside)]),
+            None => short.extend([before, "\"", inside, after.get(..1).unwrap_or("")]),
+        }
+        rest = after.get(1..).unwrap_or("");
     }
     short.push_str(rest);
     if short.len() > LIMIT {
@@ -220,6 +221,12 @@ mod tests {
         assert_eq!(shorten("Append(b\"\\0\\\"x\", 3)".into()), "Append(<3 bytes>, 3)");
         assert_eq!(shorten("Send(b\"{\\\"id\\\":1}\")".into()), "Send({\"id\":1})");
         assert!(shorten("é".repeat(900)).ends_with('…'));
+    }
+
+    #[test]
+    fn a_string_that_ends_in_b_does_not_start_bytes() {
+        let text = "rack: Some(\"b\"), host: \"db\", key: b\"k\"";
+        assert_eq!(shorten(text.into()), "rack: Some(\"b\"), host: \"db\", key: k");
     }
 
     #[test]

@@ -10,7 +10,7 @@ use seedlog::machine::{Effect, FileKey, Input, Survived, SurvivedLog};
 use seedlog::op::Outcome;
 use seedlog_sim_check::Checkers;
 use seedlog_sim_cluster::app::Progress;
-use seedlog_sim_cluster::cluster::{Cluster, Coordinators, Process};
+use seedlog_sim_cluster::cluster::{Cluster, Coordinators, Process, Setup};
 use seedlog_sim_cluster::scenario::Trigger;
 use seedlog_sim_cluster::scenario::script::Role;
 use seedlog_sim_conformance::Conformance;
@@ -128,6 +128,7 @@ impl Coverage {
             | Event::Application(_)
             | Event::SettingWithoutEffect { .. }
             | Event::Damaged { .. }
+            | Event::Throttled { .. }
             | Event::Reset(_) => {}
         }
     }
@@ -246,6 +247,11 @@ impl Observer<Process> for Watch {
                 checkers.stopped(node);
             }
             (Some(node), Lifecycle::Wiped) => checkers.wiped(node),
+            (None, Lifecycle::Started) => {
+                if let Setup::Consumer(setup) = world.config(process) {
+                    checkers.consumer_started(who.number - 1, &setup.config);
+                }
+            }
             (None, Lifecycle::Crashed | Lifecycle::PowerLost | Lifecycle::Halted)
                 if who.role == Role::Consumer =>
             {

@@ -8,6 +8,7 @@ use seedlog::ids::CallId;
 use seedlog::message::{Request, Response};
 use seedlog::op::{Op, Outcome};
 use seedlog_sim_cluster::cluster::Process;
+use seedlog_sim_cluster::scenario::script::Part;
 use seedlog_sim_world::{ProcessId, World};
 
 /// The pending requests and awaited responses of the admin client.
@@ -19,6 +20,8 @@ pub struct AdminClient {
     /// The responses that have not been collected with [`Self::take`] yet.
     responses: BTreeMap<CallId, Outcome>,
     awaited: Option<CallId>,
+    /// The requests that wait for new brokers to join, each with those brokers.
+    pub postponed: Vec<(Vec<ProcessId>, Request)>,
 }
 
 impl AdminClient {
@@ -30,6 +33,7 @@ impl AdminClient {
             pending: BTreeMap::new(),
             responses: BTreeMap::new(),
             awaited: None,
+            postponed: Vec::new(),
         }
     }
 
@@ -48,6 +52,24 @@ impl AdminClient {
         let call = self.ask(world, request);
         self.awaited = Some(call);
         call
+    }
+
+    /// Returns the requests that are postponed or have no response yet.
+    pub fn outstanding(&self) -> impl Iterator<Item = &Request> {
+        let sent = self.pending.values();
+        let sent = sent.filter_map(|op| if let Op::Admin(it) = &**op { Some(it) } else { None });
+        sent.chain(self.postponed.iter().map(|(_, request)| request))
+    }
+
+    /// Returns whether a request to start a reassignment of this partition is outstanding.
+    #[must_use]
+    pub fn is_reassigning(&self, part: &Part) -> bool {
+        self.outstanding().any(|request| {
+            let Request::AlterPartitionReassignments(request) = request else { return false };
+            request.partitions.iter().any(|(topic, partition, to)| {
+                (topic, *partition) == (&part.topic, part.partition) && to.is_some()
+            })
+        })
     }
 
     /// Removes and returns the response to a request.

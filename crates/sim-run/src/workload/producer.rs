@@ -9,7 +9,7 @@ use seedlog::rng::Rng;
 use seedlog::time::{Duration, Instant};
 use seedlog_sim_check::naming::INCARNATIONS;
 use seedlog_sim_check::{RecordId, TransactionRef};
-use seedlog_sim_cluster::cluster::Process;
+use seedlog_sim_cluster::cluster::{Cluster, Process};
 use seedlog_sim_cluster::scenario::Scenario;
 use seedlog_sim_world::value::{Range, Span};
 use seedlog_sim_world::{Draw as _, ProcessId, Seed, Subject, World};
@@ -82,8 +82,7 @@ impl ProducerClient {
     #[must_use]
     pub fn new(scenario: &Scenario, seed: Seed, process: ProcessId) -> Self {
         let workload = &scenario.workload;
-        let first = scenario.cluster.brokers + scenario.cluster.controllers;
-        let number = process.0 - first;
+        let number = Cluster::of(scenario).who(process).number - 1;
         let key = |key: u64| Bytes::from(format!("p{}-{key}", number + 1));
         ProducerClient {
             process,

@@ -23,10 +23,17 @@ pub(super) struct Batches {
     sealed: Arc<Vec<Arc<Vec<Stored>>>>,
     skip: usize,
     tail: Arc<Vec<Stored>>,
+    /// The total size of the batches in bytes.
+    size: usize,
 }
 
 impl Batches {
+    pub(super) fn size(&self) -> usize {
+        self.size
+    }
+
     pub(super) fn push(&mut self, stored: Stored) {
+        self.size += stored.bytes.len();
         let tail = Arc::make_mut(&mut self.tail);
         tail.push(stored);
         if tail.len() == SEGMENT {
@@ -43,7 +50,7 @@ impl Batches {
                 self.skip = 0;
             }
         }
-        Arc::make_mut(&mut self.tail).pop()
+        Arc::make_mut(&mut self.tail).pop().inspect(|last| self.size -= last.bytes.len())
     }
 
     pub(super) fn last(&self) -> Option<&Stored> {
@@ -61,7 +68,9 @@ impl Batches {
     pub(super) fn pop_front_while(&mut self, is_gone: impl Fn(&Stored) -> bool) -> Vec<Stored> {
         let mut gone = Vec::new();
         while let Some(first) = self.first().filter(|first| is_gone(first)) {
-            gone.push(first.clone());
+            let first = first.clone();
+            self.size -= first.bytes.len();
+            gone.push(first);
             if self.sealed.is_empty() {
                 Arc::make_mut(&mut self.tail).remove(0);
             } else {
@@ -114,6 +123,8 @@ impl Batches {
 
     /// Replaces the bytes of the batch at an index.
     pub(super) fn set(&mut self, index: usize, bytes: Bytes) {
+        let old = self.iter().nth(index).map_or(0, |stored| stored.bytes.len());
+        self.size = self.size - old + bytes.len();
         let mut index = index + self.skip;
         for segment in 0..self.sealed.len() {
             let len = self.sealed[segment].len();
@@ -151,6 +162,7 @@ mod tests {
         }
         assert_eq!(bases(&batches), (70..80).collect::<Vec<_>>());
         assert_eq!(batches.from(Offset(75)).count(), 5);
+        assert_eq!(batches.size(), 10 * b"batch".len());
         batches.pop_front_while(|_| true);
         assert_eq!(batches.pop(), None);
         assert_eq!(batches.last(), None);

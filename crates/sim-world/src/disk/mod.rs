@@ -85,6 +85,10 @@ pub struct Disk {
     pub(super) incarnation: u32,
     pub(super) is_stalled: bool,
     pub(super) is_full: bool,
+    /// The space for logs in bytes. `None` means no limit.
+    pub(super) capacity: Option<u64>,
+    /// An append has exceeded `capacity`.
+    pub(super) has_overflowed: bool,
     /// Pending injected errors, each for one log, or `None` for the next write of any kind.
     pub(super) fails: Vec<Option<LogId>>,
     /// Logs with a failed write that the process has not seen yet. Like a real driver, the disk
@@ -114,12 +118,26 @@ impl Disk {
         log.into_iter().flat_map(|log| log.batches.iter().map(|one| (one.base, &one.bytes)))
     }
 
+    /// Returns the size of all logs in bytes.
+    #[must_use]
+    pub fn used(&self) -> u64 {
+        let bytes: usize = self.logs.values().map(|log| log.batches.size()).sum();
+        u64::try_from(bytes).expect("a size fits u64")
+    }
+
+    /// Returns whether an append has exceeded the disk's current capacity.
+    #[must_use]
+    pub fn has_overflowed(&self) -> bool {
+        self.has_overflowed
+    }
+
     /// Returns the empty replacement of a wiped disk. It stays full or stalled if the old one was.
     pub(super) fn blank(old: &Disk) -> Disk {
         Disk {
             incarnation: old.incarnation.wrapping_add(1),
             is_stalled: old.is_stalled,
             is_full: old.is_full,
+            capacity: old.capacity,
             ..Disk::default()
         }
     }

@@ -193,6 +193,7 @@ pub(super) fn produce() -> Arc<Request> {
         acks: Acks::All,
         timeout: Duration::from_secs(1),
         partitions: vec![partition],
+        client_id: None,
     }))
 }
 

@@ -34,6 +34,7 @@ fn produce(version: i16) -> Request {
         acks: Acks::All,
         timeout: SECOND,
         partitions: vec![partition],
+        client_id: Some("client".into()),
     })
 }
 
@@ -54,6 +55,8 @@ fn fetch(version: i16) -> Request {
         max_bytes: 2_000,
         isolation: Isolation::ReadCommitted,
         partitions: vec![partition],
+        rack: (version >= 11).then(|| "east".into()),
+        client_id: (version < 15).then(|| "client".into()),
     })
 }
 

@@ -35,7 +35,7 @@ fn produced(version: i16) -> Response {
         log_start_offset: Offset(3),
         current_leader: LEADER,
     };
-    Response::Produce(ProduceResponse { partitions: vec![partition] })
+    Response::Produce(ProduceResponse { partitions: vec![partition], throttle_time: SECOND })
 }
 
 fn fetched(version: i16) -> Response {
@@ -49,9 +49,10 @@ fn fetched(version: i16) -> Response {
         diverging: Some(LogPoint { epoch: LeaderEpoch(4), offset: Offset(0) }),
         current_leader: LEADER,
         aborted: Vec::new(),
+        preferred_read_replica: (version >= 11).then_some(NodeId(2)),
         records: Records::Inline(vec![Bytes::from_static(b"batch")]),
     };
-    Response::Fetch(FetchResponse { error: ErrorCode::None, partitions: vec![partition] })
+    Response::Fetch(FetchResponse { throttle_time: SECOND, ..FetchResponse::of(vec![partition]) })
 }
 
 fn listed(version: i16) -> Response {

@@ -160,6 +160,7 @@ pub fn produce(acks: Acks, name: &str) -> Request {
             partition: 0,
             records,
         }],
+        client_id: None,
     })
 }
 
@@ -179,6 +180,8 @@ pub fn fetch(replica: Option<(NodeId, BrokerEpoch)>, offset: i64, epoch: i32) ->
             log_start_offset: Offset(0),
             max_bytes: 1 << 20,
         }],
+        rack: None,
+        client_id: None,
     })
 }
 

@@ -393,7 +393,7 @@ fn broker_response(request: &Request) -> Option<Response> {
     }
     // All partitions are empty.
     if matches!(request, Request::Fetch(_)) {
-        let nothing = FetchResponse { error: ErrorCode::None, partitions: Vec::new() };
+        let nothing = FetchResponse::of(Vec::new());
         return Some(Response::Fetch(nothing));
     }
     if matches!(request, Request::OffsetForLeaderEpoch(_)) {

@@ -163,7 +163,8 @@ impl<'a> Fuzzer<'a> {
             let topics = vec![admin::CreatableTopic {
                 name,
                 num_partitions: 2,
-                replication_factor: i16::try_from(self.view.cluster.brokers.min(3)).unwrap_or(1),
+                replication_factor: i16::try_from(self.view.scenario.cluster.brokers.min(3))
+                    .unwrap_or(1),
                 assignments: Vec::new(),
                 configs: Vec::new(),
             }];

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use seedlog::config::Pair;
 use seedlog::message::Api;
 use seedlog::time::Duration;
 use seedlog_sim_world::MessageKind;
@@ -15,6 +16,10 @@ use super::names::{Names, NodeExpr, Part, ProcessName, ProcessSet, Role, number,
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     Process(ProcessAct, ProcessSet),
+    /// Starts or restarts processes with these settings changed.
+    Reconfigure(ProcessAct, ProcessSet, Vec<Pair>),
+    /// Removes brokers from the cluster permanently (UnregisterBroker).
+    Unregister(ProcessSet),
     /// Cuts the power. The second field sets what happens to unflushed writes.
     Power(ProcessSet, Unflushed),
     /// Acts on all links from the first set to the second, in both directions if the flag is set.
@@ -84,6 +89,8 @@ impl Action {
             | Action::Workload(_)
             | Action::End => ActionClass::Repair,
             Action::Process(..)
+            | Action::Reconfigure(..)
+            | Action::Unregister(_)
             | Action::Power(..)
             | Action::Link(..)
             | Action::Isolate(_)
@@ -199,7 +206,7 @@ pub enum DiskAct {
     Rot(Option<Part>),
 }
 
-const VERBS: [&str; 42] = [
+const VERBS: [&str; 43] = [
     "crash",
     "start",
     "restart",
@@ -242,6 +249,7 @@ const VERBS: [&str; 42] = [
     "subscribe",
     "unsubscribe",
     "poll",
+    "unregister",
 ];
 
 /// Parses one action.
@@ -260,8 +268,7 @@ fn parse(names: &Names, cursor: &mut Cursor, verb: &str) -> Result<Action, Strin
     let mut process = |act| Ok(Action::Process(act, names.group(cursor)?));
     match verb {
         "crash" => return process(ProcessAct::Crash),
-        "start" => return process(ProcessAct::Start),
-        "restart" => return process(ProcessAct::Restart),
+
         "pause" => return process(ProcessAct::Pause),
         "resume" => return process(ProcessAct::Resume),
         "wipe" => return process(ProcessAct::Wipe),
@@ -271,6 +278,9 @@ fn parse(names: &Names, cursor: &mut Cursor, verb: &str) -> Result<Action, Strin
         _ => {}
     }
     Ok(match verb {
+        "start" => start(names, cursor, ProcessAct::Start)?,
+        "restart" => start(names, cursor, ProcessAct::Restart)?,
+        "unregister" => unregister(names.group(cursor)?)?,
         "power" => power(names, cursor)?,
         "cut" => link(names, cursor, LinkAct::Cut)?,
         "clog" => link(names, cursor, LinkAct::Clog)?,
@@ -315,6 +325,34 @@ fn parse(names: &Names, cursor: &mut Cursor, verb: &str) -> Result<Action, Strin
         "poll" => Action::Member(MemberAct::Poll, names.node(cursor)?),
         _ => return topic_verb(names, cursor, verb),
     })
+}
+
+/// Parses the processes to start or restart, and any settings, as in `with acks=1, retries=0`.
+fn start(names: &Names, cursor: &mut Cursor, act: ProcessAct) -> Result<Action, String> {
+    let set = names.group(cursor)?;
+    if !cursor.keyword("with") {
+        return Ok(Action::Process(act, set));
+    }
+    let mut settings: Vec<Pair> = Vec::new();
+    while settings.is_empty() || cursor.sign(",") {
+        let word = cursor.expect_word("a setting such as log.retention.ms=1000")?;
+        if cursor.sign("=") {
+            settings.push((word, cursor.word().unwrap_or_default()));
+        } else if let Some((_, list)) = settings.last_mut() {
+            // The value can be a list, as for log.cleanup.policy.
+            list.extend([",", &word]);
+        } else {
+            return Err(cursor.expected(&format!("{word}=VALUE")));
+        }
+    }
+    Ok(Action::Reconfigure(act, set, settings))
+}
+
+fn unregister(set: ProcessSet) -> Result<Action, String> {
+    if set.roles().into_iter().flatten().any(|role| role != Role::Broker) {
+        return Err("only brokers can be unregistered".into());
+    }
+    Ok(Action::Unregister(set))
 }
 
 /// Commits the offsets of a consumer, or the transaction of any other process.

@@ -18,6 +18,7 @@ pub use action::{
 };
 pub use condition::{ClientCount, Comparison, Condition, Fact, Number, SetOf, SetTest, Written};
 pub use names::{Names, NodeExpr, Part, ProcessName, ProcessSet, Role};
+pub use print::Settings;
 
 /// One step of a script: it waits, checks conditions, and then runs actions.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -120,8 +120,40 @@ pub enum ProcessSet {
     Servers,
     Clients,
     Everybody,
+    /// The brokers in a rack.
+    Rack(String),
     /// The set without the listed nodes.
     Except(Box<ProcessSet>, Vec<NodeExpr>),
+}
+
+impl NodeExpr {
+    /// Returns the role of the process, or `None` for a variable.
+    fn role(&self) -> Option<Role> {
+        match self {
+            NodeExpr::Who(who) => Some(who.role),
+            NodeExpr::Leader(..)
+            | NodeExpr::Preferred(_)
+            | NodeExpr::Follower(..)
+            | NodeExpr::Coordinator(..) => Some(Role::Broker),
+            NodeExpr::Controller | NodeExpr::Standby(_) => Some(Role::Controller),
+            NodeExpr::Bound(_) => None,
+        }
+    }
+}
+
+impl ProcessSet {
+    /// Returns the roles in the set, with `None` for a variable. All clients count as the admin
+    /// client.
+    pub(in crate::scenario) fn roles(&self) -> Vec<Option<Role>> {
+        match self {
+            ProcessSet::Nodes(nodes) => nodes.iter().map(NodeExpr::role).collect(),
+            ProcessSet::Brokers | ProcessSet::Rack(_) => vec![Some(Role::Broker)],
+            ProcessSet::Controllers => vec![Some(Role::Controller)],
+            ProcessSet::Servers => vec![Some(Role::Broker), Some(Role::Controller)],
+            ProcessSet::Clients | ProcessSet::Everybody => vec![Some(Role::Admin)],
+            ProcessSet::Except(set, _) => set.roles(),
+        }
+    }
 }
 
 impl Names {
@@ -245,6 +277,12 @@ impl Names {
         let found = named.into_iter().find(|(word, _)| cursor.keyword(word));
         let group = match found {
             Some((_, group)) => group,
+            None if cursor.keyword("rack") => {
+                cursor.expect_sign("(")?;
+                let rack = cursor.expect_word("the name of a rack")?;
+                cursor.expect_sign(")")?;
+                ProcessSet::Rack(rack)
+            }
             None => ProcessSet::Nodes(self.nodes(cursor)?),
         };
         if cursor.keyword("except") {

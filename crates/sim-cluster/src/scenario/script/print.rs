@@ -3,6 +3,7 @@
 
 use std::fmt;
 
+use seedlog::config::Pair;
 use seedlog::message::coordinator::CoordinatorKind;
 use seedlog_sim_world::MessageKind;
 use seedlog_sim_world::value::print_duration;
@@ -48,6 +49,19 @@ impl fmt::Display for List<'_> {
     }
 }
 
+/// Formats settings as in `acks=1, retries=0`.
+pub struct Settings<'a>(pub &'a [Pair]);
+
+impl fmt::Display for Settings<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (index, (name, value)) in self.0.iter().enumerate() {
+            let comma = if index == 0 { "" } else { ", " };
+            write!(f, "{comma}{name}={value}")?;
+        }
+        Ok(())
+    }
+}
+
 impl fmt::Display for ProcessSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -58,6 +72,7 @@ impl fmt::Display for ProcessSet {
             ProcessSet::Servers => f.write_str("servers"),
             ProcessSet::Clients => f.write_str("clients"),
             ProcessSet::Everybody => f.write_str("all"),
+            ProcessSet::Rack(rack) => write!(f, "rack({rack})"),
             ProcessSet::Except(group, nodes) => write!(f, "{group} except {}", List(nodes)),
         }
     }
@@ -108,6 +123,10 @@ impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Action::Process(act, group) => write!(f, "{} {group}", act.verb()),
+            Action::Reconfigure(act, group, settings) => {
+                write!(f, "{} {group} with {}", act.verb(), Settings(settings))
+            }
+            Action::Unregister(group) => write!(f, "unregister {group}"),
             Action::Power(group, fate) => {
                 let fate = match fate {
                     Unflushed::Some => "some",
@@ -173,6 +192,8 @@ fn admin(f: &mut fmt::Formatter<'_>, action: &Action) -> fmt::Result {
         Action::Trim(part, Number::Literal(to)) => write!(f, "trim {part} to {to}"),
         Action::Trim(part, to) => write!(f, "trim {part} to {to:?}"),
         Action::Process(..)
+        | Action::Reconfigure(..)
+        | Action::Unregister(_)
         | Action::Power(..)
         | Action::Link(..)
         | Action::HealAll
@@ -257,6 +278,10 @@ mod tests {
             "crash b1",
             "crash standby(2)",
             "restart [b1, c2]",
+            "restart b1 with log.cleanup.policy=compact,delete, log.retention.ms=-1",
+            "start k1 with client.rack=",
+            "unregister b3",
+            "crash rack(eu-west-1a) except [b1]",
             "crash transaction_coordinator(p1)",
             "pause servers except [b1]",
             "power b2 torn",

@@ -12,7 +12,7 @@ const SETTINGS: [&str; 7] =
     ["topic", "broker", "controller", "quorum", "producer", "consumer", "admin"];
 
 /// All other tables: the header, the required keys, and where the reference starts describing it.
-const TABLES: [(&str, &str, &str); 15] = [
+const TABLES: [(&str, &str, &str); 16] = [
     ("", "", "```toml"),
     ("[transaction]", "", "```toml"),
     ("[cluster]", "", "\n[cluster]"),
@@ -25,6 +25,7 @@ const TABLES: [(&str, &str, &str); 15] = [
     ("[network]", "", "\n[network]"),
     ("[disk]", "", "\n[disk]"),
     ("[clock]", "", "\n[clock]"),
+    ("[quota]", "", "\n[quota]"),
     ("[fault-budget]", "", "\n[fault-budget]"),
     ("[[fault]]", "kind = \"crash\"", "\n[[fault]]"),
     ("[[step]]", "", "\n# Scripts"),

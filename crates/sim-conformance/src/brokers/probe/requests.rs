@@ -97,6 +97,7 @@ impl Probe {
                 acks: Acks::Leader,
                 timeout: Duration::ZERO,
                 partitions,
+                client_id: None,
             })
         })
     }

@@ -53,7 +53,7 @@ impl Probe {
         let error = if lacks { ErrorCode::None } else { ErrorCode::UnknownServerError };
         let asked = fetch.partitions.iter().skip(usize::from(lacks));
         let partitions = asked.map(|ask| FetchedPartition::refused(ask, ErrorCode::None)).collect();
-        Response::Fetch(FetchResponse { error, partitions })
+        Response::Fetch(FetchResponse { error, ..FetchResponse::of(partitions) })
     }
 
     fn added(&mut self, request: &AddPartitionsToTxnRequest) -> Response {

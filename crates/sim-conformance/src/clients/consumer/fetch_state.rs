@@ -5,12 +5,12 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::Bytes;
 use seedlog::config::{ConsumerConfig, IsolationLevel, OffsetReset};
 use seedlog::error::ErrorCode;
-use seedlog::ids::{CorrelationId, LeaderEpoch, Offset, TopicId};
+use seedlog::ids::{CorrelationId, LeaderEpoch, NodeId, Offset, TopicId};
 use seedlog::message::fetch::FetchedPartition;
 use seedlog::message::offsets::OffsetSpec;
 use seedlog::op::SeekTo;
 use seedlog::record::{self, BatchError, BatchHeader, Compression, Control, Record};
-use seedlog::time::Timestamp;
+use seedlog::time::{Instant, Timestamp};
 use seedlog_sim_check::codecs::CODECS;
 
 use super::view::View;
@@ -25,6 +25,8 @@ pub struct FetchState {
     pub fetched: VecDeque<Buffered>,
     /// After a seek to a timestamp, records are skipped until one is at least this recent.
     pub since: Option<Timestamp>,
+    /// The preferred read replica (KIP-392), the leader epoch that named it, and its expiry.
+    pub read_replica: Option<(NodeId, LeaderEpoch, Instant)>,
 }
 
 /// The in-flight request for a partition. Responses to other requests are ignored.
@@ -96,7 +98,15 @@ impl FetchPosition {
 impl FetchState {
     pub fn new(place: FetchPosition) -> Self {
         let (retry, fetched) = (Retry::default(), VecDeque::new());
-        FetchState { place, is_paused: false, asked: None, retry, fetched, since: None }
+        FetchState {
+            place,
+            is_paused: false,
+            asked: None,
+            retry,
+            fetched,
+            since: None,
+            read_replica: None,
+        }
     }
 
     pub fn at(&self) -> Option<At> {
@@ -127,6 +137,7 @@ impl FetchState {
 
     pub fn is_refused(&mut self, error: ErrorCode, view: &mut View, turn: &ClientContext<'_, '_>) {
         view.is_fresh &= !is_outdated(error);
+        self.read_replica = None;
         if is_passing(error) {
             self.retry.failed(turn)
         } else {

@@ -228,7 +228,7 @@ impl Consumer {
     fn turns_to_leaders(&mut self, turn: &mut ClientContext<'_, '_>) {
         if !std::mem::replace(&mut self.has_turned, true) {
             self.owes_group(turn);
-            self.looks_at_leaders();
+            self.looks_at_leaders(turn.now);
         }
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use seedlog::config::{ConsumerConfig, IsolationLevel, OffsetReset};
 use seedlog::error::ErrorCode;
-use seedlog::ids::{LeaderEpoch, Offset, TopicId, TopicRef};
+use seedlog::ids::{LeaderEpoch, NodeId, Offset, TopicId, TopicRef};
 use seedlog::message::fetch::{FetchRequest, FetchedPartition, Isolation};
 use seedlog::message::offsets::{EpochEnd, ListedOffset, OffsetSpec};
 use seedlog::message::{Api, Request, Response};
@@ -67,7 +67,7 @@ impl Consumer {
         self.view.watches(self.member.needs().chain(read).cloned().collect());
     }
 
-    pub(super) fn looks_at_leaders(&mut self) {
+    pub(super) fn looks_at_leaders(&mut self, now: Instant) {
         for (partition, reading) in &mut self.readings {
             let Some(((_, epoch), topic)) = self.view.leader(partition) else {
                 if let Some(error) = self.view.refused.get(&partition.0) {
@@ -86,6 +86,11 @@ impl Consumer {
                     at.checked = at.checked.max(epoch);
                 }
             }
+            if let Some(LeaderQuery::Records(_)) = LeaderQuery::of(reading, epoch) {
+                reading.read_replica.take_if(|(node, named_in, until)| {
+                    *named_in < epoch || *until <= now || !self.view.brokers.contains_key(node)
+                });
+            }
         }
     }
 
@@ -96,7 +101,10 @@ impl Consumer {
         for (partition, reading) in &mut self.readings {
             let Some(((node, epoch), id)) = self.view.leader(partition) else { continue };
             let question = LeaderQuery::of(reading, epoch).filter(|it| it.api() == api);
-            let Some(question) = question.filter(|_| node == flight.node) else { continue };
+            let Some(question) = question.filter(|_| reading.destination(api, node) == flight.node)
+            else {
+                continue;
+            };
             let is_by_id = api == Api::Fetch && id != TopicId::ZERO;
             let topic =
                 if is_by_id { TopicRef::Id(id) } else { TopicRef::Name(partition.0.clone()) };
@@ -137,9 +145,15 @@ impl Consumer {
             let mut hint = None;
             let error = reply.response.and_then(|response| match response {
                 Response::Fetch(all) if all.error.is_ok() => {
-                    let own = all.partitions.get(asked.index)?;
-                    hint = own.current_leader;
-                    Some(it.is_sent(key, own, config))
+                    let Some(own) = all.partitions.get(asked.index) else {
+                        // A throttled fetch is empty, which is no failure.
+                        return (!all.throttle_time.is_zero()).then_some(ErrorCode::None);
+                    };
+                    hint = own.current_leader.filter(|_| own.error != ErrorCode::OffsetOutOfRange);
+                    let redirect = Some(own).filter(|own| own.partition == key.1);
+                    let when = (asked.epoch, turn.now);
+                    let error = redirect.and_then(|own| it.is_redirected(own, when, view, config));
+                    Some(error.unwrap_or_else(|| it.is_sent(key, own, config)))
                 }
                 Response::ListOffsets(all) => {
                     Some(it.is_listed(key, all.partitions.get(asked.index)?, view))
@@ -163,21 +177,48 @@ impl Consumer {
         for (partition, reading) in self.readings.iter().filter(|(_, it)| it.is_idle()) {
             let Some(((node, epoch), _)) = self.view.leader(partition) else { continue };
             let Some(api) = LeaderQuery::of(reading, epoch).map(LeaderQuery::api) else { continue };
+            let node = reading.destination(api, node);
+            let due = reading.retry.latest.max(links.throttled_until(node));
             let fetches = |it: &InFlight| it.node == node && it.request.api() == Api::Fetch;
             if !self.lines.get(&node).is_some_and(|conn| links.is_open(*conn)) {
                 let pause = self.config.reconnect_backoff_max * 6 / 5;
                 let since = links.cut_off(node).map_or(Instant::FAR, |since| since + pause);
-                turn.must_wake_by(reading.retry.latest.max(since), "connect to a leader");
+                turn.must_wake_by(due.max(since), "connect to a leader");
             } else if api != Api::Fetch || !links.flights().iter().any(fetches) {
-                turn.sends_by(reading.retry.latest, "send a request to a leader");
+                turn.sends_by(due, "send a request to a leader");
             }
         }
+    }
+}
+
+impl FetchState {
+    /// Returns the broker to which a request for this partition goes.
+    fn destination(&self, api: Api, leader: NodeId) -> NodeId {
+        self.read_replica.filter(|_| api == Api::Fetch).map_or(leader, |(node, ..)| node)
     }
 }
 
 /// Each method applies one partition of a response, and returns the error that remains to be
 /// handled.
 impl FetchState {
+    /// Returns `None` unless the response moves the fetches to a follower, or back to the leader
+    /// because the follower lacks the offset (KIP-392).
+    fn is_redirected(
+        &mut self,
+        it: &FetchedPartition,
+        (epoch, now): (LeaderEpoch, Instant),
+        view: &View,
+        by: &ConsumerConfig,
+    ) -> Option<ErrorCode> {
+        if it.error == ErrorCode::OffsetOutOfRange && self.read_replica.is_some() {
+            return Some(ErrorCode::OffsetNotAvailable);
+        }
+        let node = it.preferred_read_replica.filter(|_| it.error.is_ok())?;
+        self.read_replica = Some((node, epoch, now + by.metadata_max_age.max(by.fetch_max_wait)));
+        let is_known = view.brokers.contains_key(&node);
+        Some(if is_known { ErrorCode::None } else { ErrorCode::ReplicaNotAvailable })
+    }
+
     fn is_sent(
         &mut self,
         key: &Partition,
@@ -268,5 +309,6 @@ fn keeps_settings(fetch: &FetchRequest, turn: &ClientContext<'_, '_>) -> bool {
     (fetch.isolation == Isolation::ReadCommitted) == is_committed
         && (fetch.max_wait, fetch.min_bytes) == (config.fetch_max_wait, config.fetch_min_bytes)
         && fetch.max_bytes == config.fetch_max_bytes
+        && fetch.rack.as_deref().unwrap_or_default() == &*config.client_rack
         && fetch.partitions.iter().all(|it| it.max_bytes == config.max_partition_fetch_bytes)
 }

@@ -60,7 +60,7 @@ impl Fuzzer {
                 "a response with the available data",
             );
         }
-        let due = Response::Fetch(FetchResponse { error: ErrorCode::None, partitions: due });
+        let due = Response::Fetch(FetchResponse::of(due));
         self.expect(&asked, self.answer(&asked) == Some(&due), &due)
     }
 
@@ -92,6 +92,8 @@ impl Fuzzer {
             min_bytes: 0,
             max_bytes: 1 << 24,
             isolation: Isolation::ReadUncommitted,
+            rack: None,
+            client_id: None,
         };
         let (is_enough, before) = (self.rng.chance(1, 2), answers(&fetch, &self.broker));
         if !before.iter().all(|it| QUIET.contains(&it.error)) {
@@ -137,6 +139,8 @@ impl Fuzzer {
             max_bytes,
             isolation: self.rng.pick(&[Isolation::ReadUncommitted, Isolation::ReadCommitted]),
             partitions,
+            rack: None,
+            client_id: None,
         }
     }
 

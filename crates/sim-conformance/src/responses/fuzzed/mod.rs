@@ -233,6 +233,8 @@ impl Fuzzer {
                 log_start_offset,
                 max_bytes: 0,
             }],
+            rack: None,
+            client_id: None,
         }));
     }
 

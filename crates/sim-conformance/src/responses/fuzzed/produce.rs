@@ -51,6 +51,7 @@ impl Fuzzer {
             acks,
             timeout: REQUEST_TIMEOUT,
             partitions: vec![ask.clone()],
+            client_id: None,
         }));
         let is_untouched = self.own().log().end_offset() == end;
         if is_named && !is_in_transaction {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use seedlog::message::Api;
 use seedlog::time::{Duration, millis};
 use seedlog_sim_cluster::scenario::script::{
-    Action, ClockAct, DiskAct, LinkAct, MessageHold, ProcessAct, ProcessSet,
+    Action, ClockAct, DiskAct, LinkAct, MessageHold, ProcessAct, ProcessSet, Settings,
 };
 use seedlog_sim_world::MessageKind;
 
@@ -22,6 +22,10 @@ pub fn done(action: &Action, line: &str, held: &mut Held) -> Option<(String, Str
     let operator = |what: String| of(&"", &format!("an operator {what}"));
     match action {
         Action::Process(act, who) => of(who, process(*act)?),
+        Action::Reconfigure(act, who, settings) => {
+            of(who, &format!("{}s with {}", act.verb(), Settings(settings)))
+        }
+        Action::Unregister(who) => operator(format!("unregisters {who}")),
         Action::Power(who, _) => of(who, "loses power"),
         Action::Isolate(who) => of(who, "is isolated from all other processes"),
         Action::Clock(who, act) => of(who, &clock(*act)),

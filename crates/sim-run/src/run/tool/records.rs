@@ -59,6 +59,7 @@ impl Tool<'_> {
             version: transaction::TransactionVersion::V2,
             acks: self.rng.pick(&[produce::Acks::All, produce::Acks::Leader]),
             timeout: Duration::from_millis(300),
+            client_id: None,
         })
     }
 }
