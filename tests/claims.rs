@@ -47,7 +47,7 @@ const LOST_DISK: Cause = &[
 ];
 
 /// Each scenario's claims, the settings that violate them, and a seed that shows the violation.
-const CLAIMS: [(&str, &[ClaimKind], Cause, u64); 103] = [
+const CLAIMS: [(&str, &[ClaimKind], Cause, u64); 108] = [
     ("asymmetric_partition", &[ClaimKind::Lost], ACKS_1, 2),
     ("asymmetric_partition", &[ClaimKind::Doubled], ACKS_1, 1),
     ("asymmetric_partition", &[ClaimKind::Reordered], ACKS_1, 0),
@@ -61,6 +61,8 @@ const CLAIMS: [(&str, &[ClaimKind], Cause, u64); 103] = [
     ("broker_failover", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
     ("broker_failover_rf2", &[ClaimKind::Lost], ACKS_0, 0),
     ("broker_failover_rf2", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
+    ("broker_replacement", &[ClaimKind::Lost], ACKS_0, 1),
+    ("broker_replacement", &[ClaimKind::Doubled], EARLY_RETRIES, 1),
     ("clock_skew", &[ClaimKind::Lost], ACKS_1, 2),
     ("clock_skew", &[ClaimKind::Doubled], EARLY_RETRIES, 0),
     ("clock_skew", &[ClaimKind::Reordered], EARLY_RETRIES, 3),
@@ -82,11 +84,18 @@ const CLAIMS: [(&str, &[ClaimKind], Cause, u64); 103] = [
     ("controller_failover", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
     ("deletions", &[ClaimKind::Lost], ACKS_1, 2),
     ("deletions", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
+    ("disk_capacity", &[ClaimKind::Blocked], &["topic.retention.bytes=-1"], 0),
     ("disk_faults", &[ClaimKind::Lost], ACKS_1, 1),
     ("disk_faults", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
     ("eos_pipeline", &[ClaimKind::Skipped], APP_COMMITS_FIRST, 0),
     ("eos_pipeline", &[ClaimKind::Blocked], LATE_FENCING, 0),
     ("everything", &[ClaimKind::Repeated], APP_COMMITS_LAST, 0),
+    (
+        "follower_fetching",
+        &[ClaimKind::Skipped],
+        &["group.delivery=at-most-once", "group.work=10ms..50ms", "fault.0.target=consumer"],
+        0,
+    ),
     ("group_changes_protocol", &[ClaimKind::Lost, ClaimKind::Reordered], ACKS_1, 3),
     ("group_changes_protocol", &[ClaimKind::Doubled], ACKS_1, 22),
     ("group_coordinator_failover", &[ClaimKind::Lost], ACKS_1, 4),
@@ -122,6 +131,12 @@ const CLAIMS: [(&str, &[ClaimKind], Cause, u64); 103] = [
     ("power_loss", &[ClaimKind::Lost], ACKS_1, 7),
     ("power_loss", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
     ("producer_epochs", &[ClaimKind::Blocked], LATE_FENCING, 2),
+    (
+        "quotas",
+        &[ClaimKind::Failed],
+        &["workload.pending=5000", "workload.padding=500", "producer.delivery.timeout.ms=31000"],
+        0,
+    ),
     ("reassignment", &[ClaimKind::Lost], ACKS_1, 6),
     ("reassignment", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
     ("reborn_topic", &[ClaimKind::Lost], ACKS_0, 0),

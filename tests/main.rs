@@ -2,6 +2,7 @@
 //! tests run in parallel on all cores.
 
 mod claims;
+mod cluster_changes;
 mod counts;
 mod deliveries;
 mod determinism;

@@ -18,6 +18,7 @@ mod failing_disks;
 mod groups;
 mod hostile;
 mod kafka;
+mod limits;
 mod load;
 mod many_clients;
 mod mirror;

@@ -5,13 +5,12 @@ use syn::{Attribute, ReturnType, Signature};
 
 /// Files and directories in the mutated modules that no simulated process can reach. The runtime's
 /// tests compare them with Apache Kafka's responses.
-const NOT_SIMULATED: [&str; 9] = [
+const NOT_SIMULATED: [&str; 8] = [
     // Simulated connections have no authenticated users.
     "broker/access/",
     "broker/quotas.rs",
     "controller/access.rs",
     "controller/guard.rs",
-    "controller/quotas.rs",
     // Used only by requests from the `seedlog` command.
     "broker/configs.rs",
     "broker/overview.rs",

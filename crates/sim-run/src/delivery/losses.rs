@@ -42,7 +42,8 @@ impl DeliveryReport {
             let mut records: Vec<Acked> = part.acked.iter().filter(is_gone).copied().collect();
             // With acks=0 the offset is unknown, so a missing record may have been deleted.
             let arrives = end.scenario.network.delay.high() * 2 + APPEND;
-            let blind = part.blind.iter().filter(|it| log.is_whole && it.at + arrives < end.now);
+            let is_settled = log.is_whole && !self.has_muted_sends(end.now);
+            let blind = part.blind.iter().filter(|it| is_settled && it.at + arrives < end.now);
             records.extend(blind);
             if let Some(first) = records.iter().map(|acked| acked.at).min() {
                 topics.entry(&place.0).or_default().push(LostRecords { id, place, records, first });

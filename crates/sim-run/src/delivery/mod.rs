@@ -6,9 +6,9 @@
 //! `[claims]`.
 //!
 //! During the run, `written` tracks acknowledgments, `readers` what groups have processed,
-//! `standalone` what other consumers have read, and `absences` and `leaders` the state of the
-//! cluster. At the `end`, `losses`, `records`, `groups`, `processing` and `waits` turn this data
-//! into statements. Each has a `reason`, whose mitigations come from `changes`.
+//! `standalone` what other consumers have read, and `absences`, `leaders` and `limits` the state of
+//! the cluster. At the `end`, `losses`, `records`, `groups`, `processing` and `waits` turn this
+//! data into statements. Each has a `reason`, whose mitigations come from `changes`.
 
 mod absences;
 mod changes;
@@ -16,6 +16,7 @@ mod end;
 mod groups;
 mod latency;
 mod leaders;
+mod limits;
 mod losses;
 mod notes;
 mod processing;
@@ -63,6 +64,7 @@ pub use statement::{Fix, Statement, broken, worst};
 use absences::{AbsenceCause, Absences};
 use latency::Latency;
 use leaders::InSync;
+use limits::Limits;
 use readers::{Group, ReprocessCause};
 use standalone::StandaloneConsumer;
 use transactions::LongTransactions;
@@ -88,6 +90,7 @@ pub struct DeliveryReport {
     /// The producer names, by number.
     producers: Vec<Arc<str>>,
     absences: Absences,
+    limits: Limits,
     transactions: LongTransactions,
     /// The recent leaders of each partition, with their start times.
     leaders: BTreeMap<PartitionId, VecDeque<(Instant, ProcessId)>>,
@@ -203,6 +206,7 @@ impl DeliveryReport {
             standalone,
             producers: cluster.all(Role::Producer).map(name).collect(),
             absences: Absences::default(),
+            limits: Limits::default(),
             transactions: LongTransactions::default(),
             leaders: BTreeMap::new(),
             in_sync: BTreeMap::new(),
@@ -348,6 +352,9 @@ impl DeliveryReport {
                 }
             }
             Event::Application(note) => self.application(process, note, checkers, now),
+            Event::Throttled { client_id, quota, time, .. } => {
+                self.limits.throttled((*quota, Arc::clone(client_id)), now, *time);
+            }
             Event::Transaction(_)
             | Event::FollowerStarted { .. }
             | Event::ReplicaStopped { .. }
@@ -363,7 +370,6 @@ impl DeliveryReport {
             | Event::ControllerReplied { .. }
             | Event::SettingWithoutEffect { .. }
             | Event::Damaged { .. }
-            | Event::Throttled { .. }
             | Event::Sometimes(_) => {}
         }
     }
@@ -412,6 +418,7 @@ impl DeliveryReport {
         let standalone = self.standalone.iter_mut().find(|it| it.process == process);
         let Some(away) = AbsenceCause::of(change) else {
             self.absences.ends(process, false, now);
+            self.limits.started(process, now);
             return standalone.into_iter().for_each(|it| it.started(now));
         };
         self.absences.begins(process, name, away, now);

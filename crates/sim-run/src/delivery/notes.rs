@@ -12,7 +12,7 @@ use super::{DeliveryReport, EndOfRun, Statement, counted, length, ms, seconds};
 /// A line of the delivery report that no claim limits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Note {
-    /// `lag`, `min-isr` or `dead-letter`.
+    /// `lag`, `min-isr`, `dead-letter` or `quota`.
     pub kind: &'static str,
     pub text: String,
 }
@@ -46,6 +46,9 @@ impl DeliveryReport {
         }
         if statements.iter().all(|statement| statement.cause != "below-min-isr") {
             notes.extend(self.min_isr_note(end));
+        }
+        if statements.iter().all(|statement| statement.cause != "quota") {
+            notes.extend(self.limits.notes(end));
         }
         notes
     }

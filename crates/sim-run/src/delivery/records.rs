@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog::config::{AcksSetting, ProducerConfig, SequenceRestart, TopicConfig};
 use seedlog::error::ErrorCode;
 use seedlog::ids::{Offset, TopicName};
-use seedlog::time::Duration;
+use seedlog::message::quota::ByteRate;
+use seedlog::time::{Duration, Instant};
 use seedlog_sim_check::{Misplaced, ReadableRecords, Tag};
 use seedlog_sim_cluster::scenario::Topic;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
@@ -18,6 +19,9 @@ use super::{DeliveryReport, EndOfRun, Reason, Statement, counted, length, were};
 
 /// A `retries` value of at least this counts as unlimited.
 const SOME_RETRIES: u32 = 1_000;
+
+/// How long after its timeout a send may be reported as failed.
+const LATE: Duration = Duration::from_secs(1);
 
 /// An upper bound on the bytes that a record and its batch need besides the padding.
 const OVERHEAD: u64 = 1 << 10;
@@ -41,9 +45,16 @@ impl DeliveryReport {
             last = sender.failure.or(last);
         }
         let failure = last?;
-        let reason = failed_early(end, failure).unwrap_or_else(|| {
+        let since = Instant::ZERO + failure.at.since(Instant::ZERO + failure.after);
+        let during = (since, failure.at);
+        let limited = self.limits.why_throttled(end, (ByteRate::Producer, &|_| true), during);
+        let limited = limited.or_else(|| self.limits.why_full(end, |_| true, during));
+        // A record that joins an old batch expires with it, before its own timeout.
+        let has_expired = limited.is_some() && failure.error == ErrorCode::RequestTimedOut;
+        let reason = failed_early(end, failure).filter(|_| !has_expired).unwrap_or_else(|| {
             let config = &end.scenario.producer;
-            let (name, time) = match failure.after < config.delivery_timeout {
+            let blocked = config.max_block..config.delivery_timeout.min(config.max_block + LATE);
+            let (name, time) = match blocked.contains(&failure.after) {
                 true => ("max.block.ms", config.max_block),
                 false => ("delivery.timeout.ms", config.delivery_timeout),
             };
@@ -51,7 +62,7 @@ impl DeliveryReport {
                 format!("{name}={} expired; last error: {}", time.as_millis(), failure.error);
             let longer = format!("producer.{name}={}", twice(time.max(stall)));
             let longer = Change::when(twice(time) > time.as_millis(), longer, "sends wait longer");
-            match self.without_replicas(end, failure.at) {
+            match limited.or_else(|| self.without_replicas(end, failure.at)) {
                 Some(reason) => reason.reworded(|why| format!("{why}; {expired}")).fix(longer),
                 None => Reason::new("send-timeout", expired).fix(longer).advise(RESEND),
             }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use seedlog::config::{AcksSetting, IsolationLevel, TopicConfig};
 use seedlog::ids::PartitionId;
+use seedlog::message::quota::ByteRate;
 use seedlog::time::{Duration, Instant};
 use seedlog_sim_cluster::scenario::Topic;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
@@ -143,6 +144,11 @@ impl DeliveryReport {
                 (what, Some(place), None, reason)
             }
         };
+        // If the last sends fail, the wait continues after its cause has ended.
+        let start = LongestStall { from: wait.from, to: wait.to.min(wait.from + LONG) };
+        let period = if reason.cause == "unknown" { start } else { wait };
+        let limited = |wait| self.why_limited(end, who, place, wait);
+        let reason = limited(wait).or_else(|| limited(period)).unwrap_or(reason);
         let count = ms(wait.length());
         let what = format!("{what} for {} ({} to {})", seconds(count), at(wait.from), at(wait.to));
         Statement {
@@ -151,6 +157,33 @@ impl DeliveryReport {
             at: Some(wait.from),
             ..reason.statement(ClaimKind::Blocked, count, what)
         }
+    }
+
+    /// Explains a wait by full disks or by a quota.
+    fn why_limited(
+        &self,
+        end: &EndOfRun<'_>,
+        who: &Waiter<'_>,
+        place: Option<&TopicPartition>,
+        wait: LongestStall,
+    ) -> Option<Reason> {
+        let during = (wait.from, wait.to);
+        let replicas = place.and_then(|place| self.id(place)).map(end.replicas);
+        let is_replica = |broker| replicas.as_ref().is_none_or(|all| all.contains(&broker));
+        let is_waiting = |client: &str| match who {
+            Waiter::Partition(_) => true,
+            Waiter::Sender(name) => client == *name,
+            Waiter::Group(name, ..) => {
+                self.members.values().any(|it| it.group == **name && &*it.name == client)
+            }
+            Waiter::Standalone(consumer, _) => client == &*consumer.name,
+        };
+        let quota = match who {
+            Waiter::Partition(_) | Waiter::Sender(_) => ByteRate::Producer,
+            Waiter::Group(..) | Waiter::Standalone(..) => ByteRate::Consumer,
+        };
+        let throttled = self.limits.why_throttled(end, (quota, &is_waiting), during);
+        throttled.or_else(|| self.limits.why_full(end, is_replica, during))
     }
 
     /// Explains a wait by server outages or, if there were none, by the network.

@@ -217,6 +217,10 @@ impl Run {
             self.world.set_capacity(process, None);
             self.world.heal_clock(process);
         }
+        // An unregistered broker gets no more metadata, and would hold on to its clients.
+        for process in self.faults.absent.iter().copied() {
+            processes::crash(process, &mut self.world, &mut self.watch);
+        }
         for process in self.faults.core.iter().copied() {
             processes::start(process, &mut self.world, &mut self.watch);
         }
@@ -341,8 +345,11 @@ impl Run {
     }
 
     /// Reports a lack of progress. If a transaction is hanging, reports that instead, because it is
-    /// the cause.
+    /// the cause. A backlog behind a quota violates nothing, and ends the run.
     fn stuck(&mut self, mut missing: String) {
+        if self.watch.account.as_ref().is_some_and(|it| it.is_throttling(self.world.now())) {
+            return self.check_the_end(false);
+        }
         let (lasts, due) = (self.scenario.phases.liveness, self.scenario.recovery_time());
         if lasts < due {
             let (lasts, due) = (print_duration(lasts), print_duration(due));
@@ -391,6 +398,14 @@ impl Run {
         let is_due = self.world.now() >= until;
         if is_due && pending == 0 && judge.unfinished().is_none() && judge.is_only_lagging() {
             return self.check_the_end(false);
+        }
+        // Sends with acks=0 are complete even if the broker has not read them yet.
+        let account = self.watch.account.as_ref();
+        if account.is_some_and(|it| it.has_muted_sends(self.world.now())) {
+            if is_due {
+                self.check_the_end(false);
+            }
+            return;
         }
         if pending == 0 && missing.is_none() {
             if is_due || !judge.is_any_member_behind() {

@@ -231,6 +231,9 @@ impl Observer<Process> for Watch {
         }
         if let Some(account) = &mut self.account {
             account.lifecycle((process, world.name(process)), change, world.now());
+            if change == Lifecycle::Halted && world.disk(process).has_overflowed() {
+                account.disk_filled((process, world.name(process)), world.now());
+            }
         }
         let node = self.server(process);
         let who = self.cluster.who(process);

@@ -1,0 +1,59 @@
+//! Runs kcat against brokers that have racks or quotas.
+
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use crate::support::{cluster_of, kcat, run};
+
+#[test]
+fn kcat_reads_from_the_replica_in_its_rack() {
+    let Some(kcat) = kcat() else { return };
+    let selector =
+        "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector";
+    let (_cluster, bootstrap) = cluster_of(3, &["--racks", "a,b,c"], &[selector], Stdio::inherit());
+    run(kcat, &["-P", "-b", &bootstrap, "-t", "orders", "-X", "acks=all"], "one\ntwo\n");
+    let is_redirected = |rack: &&str| {
+        let mut command = Command::new(kcat);
+        command.args(["-C", "-b", &bootstrap, "-t", "orders", "-o", "beginning", "-c", "2"]);
+        command.args(["-d", "topic,fetch", "-X", &format!("client.rack={rack}")]);
+        let output = command.output().expect("kcat should run");
+        assert_eq!(output.stdout, b"one\ntwo\n");
+        String::from_utf8_lossy(&output.stderr).contains("preferred replica")
+    };
+    // The leader is in one of the racks.
+    assert_eq!(["a", "b", "c"].into_iter().filter(is_redirected).count(), 2);
+}
+
+/// Sets the default `producer_byte_rate` of client ids with AlterClientQuotas version 0.
+fn limit_producers(broker: &str, rate: f64) {
+    let one = 1_i32.to_be_bytes();
+    let header: [&[u8]; 3] = [&[0, 49, 0, 0], &one, &[0xff, 0xff]];
+    let entity: [&[u8]; 4] = [&one, &one, b"\0\x09client-id", &[0xff, 0xff]];
+    let change: [&[u8]; 4] = [&one, b"\0\x12producer_byte_rate", &rate.to_be_bytes(), &[0, 0]];
+    let request = [header.concat(), entity.concat(), change.concat()].concat();
+    let size = u32::try_from(request.len()).expect("the request is small").to_be_bytes();
+    let mut stream = TcpStream::connect(broker).expect("the broker should listen");
+    stream.write_all(&[&size[..], &request].concat()).expect("the connection should be open");
+    // The size, the correlation id, the throttle time, the number of entries and the error code.
+    let mut response = [0; 18];
+    stream.read_exact(&mut response).expect("the broker should respond");
+    assert_eq!(response[16..], [0, 0]);
+}
+
+#[test]
+fn a_quota_slows_kcat_down_and_loses_nothing() {
+    let Some(kcat) = kcat() else { return };
+    let (_cluster, bootstrap) = cluster_of(1, &[], &["quota.window.num=2"], Stdio::inherit());
+    limit_producers(&bootstrap, 20_000.0);
+    let to = ["-P", "-b", &bootstrap, "-t", "orders", "-X", "batch.num.messages=1"];
+    run(kcat, &to, "first\n");
+    // The quota allows one second's worth at once, and the rest takes three more seconds.
+    let lines = format!("{}\n", "x".repeat(2_000)).repeat(40);
+    let start = Instant::now();
+    run(kcat, &to, &lines);
+    assert!(start.elapsed() >= Duration::from_secs(2), "{:?}", start.elapsed());
+    let read = run(kcat, &["-C", "-b", &bootstrap, "-t", "orders", "-o", "1", "-e", "-q"], "");
+    assert_eq!(read, lines);
+}
