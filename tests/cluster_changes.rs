@@ -62,6 +62,19 @@ fn a_restart_rejects_invalid_settings() {
 }
 
 #[test]
+fn a_restart_accepts_other_spellings_and_warns_about_unsimulated_settings() {
+    let text = r#"
+        [[step]]
+        do = [
+            "restart p1 with acks=-1, bootstrap.servers=localhost",
+            "restart b1 with max.connections=10, replica.selector.class=com.example.Nearest",
+        ]
+    "#;
+    let scenario = parse(text, &[]).unwrap_or_else(|error| panic!("{error}"));
+    assert_eq!(scenario.notes.warnings.len(), 2, "{:?}", scenario.notes);
+}
+
+#[test]
 fn a_broker_that_is_unregistered_while_it_leads_does_not_block_its_consumers() {
     let text = "[[step]]\nafter = \"1s\"\ndo = \"unregister leader(orders-0)\"\n\
                 [[step]]\nafter = \"2s\"\ndo = \"end\"";

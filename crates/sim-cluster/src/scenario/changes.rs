@@ -8,6 +8,7 @@ use seedlog::config::{
 };
 use seedlog::metadata::AGREED;
 
+use super::catalog::{Class, Section};
 use super::conflict::check_conflicts;
 use super::model::Scenario;
 use super::read::Table;
@@ -62,9 +63,18 @@ fn racks_in(line: &str) -> Vec<String> {
     arguments.filter_map(|rest| Cursor::new(rest).ok()?.word()).collect()
 }
 
-/// Rejects unknown racks and invalid settings in the script. Returns the scenario as it is after
-/// each restart with other settings.
-pub(super) fn check_changes(text: &Text, scenario: &Scenario) -> Result<Vec<Scenario>, Error> {
+/// Returns the kind of settings that a role has.
+const fn section_of(role: Role) -> Section {
+    match role {
+        Role::Producer | Role::Feed => Section::Producer,
+        Role::Consumer => Section::Consumer,
+        Role::Broker | Role::Controller | Role::Admin | Role::Store | Role::App => Section::Broker,
+    }
+}
+
+/// Rejects unknown racks and invalid settings in the script, and warns about settings that are not
+/// applied as given. Returns the scenario as it is after each restart with other settings.
+pub(super) fn check_changes(text: &Text, scenario: &mut Scenario) -> Result<Vec<Scenario>, Error> {
     let mut racks = scenario.cluster.racks.clone();
     racks.extend(scenario.broker.rack().map(|rack| rack.to_string()));
     let (mut latest, mut all) = (BTreeMap::new(), Vec::new());
@@ -73,7 +83,9 @@ pub(super) fn check_changes(text: &Text, scenario: &Scenario) -> Result<Vec<Scen
         let Action::Reconfigure(_, set, settings) = &action.what else { continue };
         let wrong = |what: String| text.error(place, &key, format!("in {line:?}: {what}"), "");
         let changed = latest.entry(set.to_string()).or_insert_with(|| scenario.clone());
-        changed.reconfigure_set(set, settings).map_err(wrong)?;
+        for warning in changed.reconfigure_set(set, settings).map_err(wrong)? {
+            scenario.notes.warn(&wrong(warning));
+        }
         let conflict = check_conflicts(text, changed).err();
         conflict
             .map_or(Ok(()), |it| Err(wrong(format!("{}: {}; {}", it.key, it.what, it.cure))))?;
@@ -103,14 +115,24 @@ impl Scenario {
     }
 
     /// Applies settings to each role in a set. A variable has the first role that accepts them.
-    fn reconfigure_set(&mut self, set: &ProcessSet, settings: &[Pair]) -> Result<(), String> {
+    /// Returns the warnings about the settings.
+    fn reconfigure_set(
+        &mut self,
+        set: &ProcessSet,
+        settings: &[Pair],
+    ) -> Result<Vec<String>, String> {
+        let mut warnings = Vec::new();
         for role in set.roles() {
             let any = [Role::Broker, Role::Controller, Role::Producer, Role::Consumer];
             let fits = |role: &Role| self.clone().reconfigure(*role, settings).is_ok();
             let role = role.or_else(|| any.into_iter().find(fits)).unwrap_or(Role::Broker);
             self.reconfigure(role, settings)?;
+            warnings.extend(settings.iter().filter_map(|(name, value)| {
+                let warning = section_of(role).resolve(None, name, value)?.warning?;
+                Some(format!("{name}: {warning}"))
+            }));
         }
-        Ok(())
+        Ok(warnings)
     }
 
     /// Applies the settings of a restart to the processes with this role.
@@ -122,7 +144,18 @@ impl Scenario {
             if let Some((_, why)) = FIXED.iter().find(|(fixed, _)| fixed == name) {
                 return Err(format!("a restart cannot change {name}, because {why}"));
             }
-            let is_of_quorum = QuorumConfig::NAMES.contains(&&**name);
+            let section = section_of(role);
+            let is_ignored =
+                matches!(section.class(None, name), Some(Class::Irrelevant | Class::NotSimulated));
+            if is_ignored && section != Section::Broker {
+                continue;
+            }
+            let translated = section.resolve(None, name, value).and_then(|it| it.setting);
+            let (name, value): (&str, &str) = match &translated {
+                Some((name, value)) => (name, value),
+                None => (name, value),
+            };
+            let is_of_quorum = QuorumConfig::NAMES.contains(&name);
             let (result, names) = match role {
                 Role::Broker | Role::Controller if is_of_quorum => {
                     (self.quorum.set(name, value), QuorumConfig::all_names())
@@ -137,9 +170,7 @@ impl Scenario {
                 Role::Consumer => (self.consumer.set(name, value), ConsumerConfig::all_names()),
                 Role::Admin | Role::Store | Role::App => {
                     return Err(
-                        "`with` applies to brokers, controllers, producers, consumers and \
-                                feeds; name only those"
-                            .into(),
+                        "`with` applies only to servers, producers, consumers and feeds".into()
                     );
                 }
             };

@@ -283,7 +283,7 @@ fn validate(mut scenario: Scenario, root: Table<'_>, text: &Text) -> Result<Scen
     scenario.draws.iter().try_for_each(|draw| try_all(draw, &root, &scenario))?;
     root.end()?;
     check_conflicts(text, &scenario)?;
-    scenario.reconfigured = check_changes(text, &scenario)?.into();
+    scenario.reconfigured = check_changes(text, &mut scenario)?.into();
     Ok(scenario)
 }
 

@@ -202,7 +202,7 @@ pub(super) const TOPIC_NOT_SIMULATED: &str = "\
 
 /// Broker settings that can affect delivery.
 pub(super) const BROKER_NOT_SIMULATED: &str = "\
-    add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms broker.rack \
+    add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms \
     client.quota.callback.class controller.socket.timeout.ms cordoned.log.dirs fetch.max.bytes \
     group.consumer.assignors group.consumer.max.heartbeat.interval.ms \
     group.consumer.max.session.timeout.ms group.consumer.min.heartbeat.interval.ms \
@@ -210,7 +210,7 @@ pub(super) const BROKER_NOT_SIMULATED: &str = "\
     group.coordinator.rebalance.protocols initial.broker.registration.timeout.ms \
     log.cleaner.backoff.ms log.cleaner.enable log.dir.failure.timeout.ms \
     max.connection.creation.rate max.connections max.connections.per.ip \
-    max.connections.per.ip.overrides quota.window.num quota.window.size.seconds \
+    max.connections.per.ip.overrides \
     remote.log.storage.system.enable replica.fetch.min.bytes replica.socket.timeout.ms \
     socket.connection.setup.timeout.max.ms socket.connection.setup.timeout.ms \
     socket.request.max.bytes transaction.partition.verification.enable \

@@ -20,6 +20,12 @@ pub(super) fn translate(
 ) -> Resolved {
     let value = value.trim();
     let set = |value: &str| Resolved { setting: Some((target, value.into())), warning: None };
+    let is_built_in =
+        ["", "LeaderSelector", "RackAwareReplicaSelector"].contains(&class_name(value));
+    if target == "replica.selector.class" && !is_built_in {
+        let warning = "a custom selector is not simulated; consumers read from the leader";
+        return Resolved { warning: Some(warning.into()), ..set(value) };
+    }
     if matches!(section, Section::Topic | Section::Broker) {
         // Kafka treats every negative size as "no limit".
         let is_unlimited = target.ends_with("retention.bytes") && value.starts_with('-');
