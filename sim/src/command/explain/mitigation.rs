@@ -140,7 +140,7 @@ fn compared(Tally { runs, with, without, inconclusive, .. }: &Tally, noun: &str)
     let text = format!("{with} of {runs} {noun} fail with it, {without} without");
     match inconclusive {
         0 => text,
-        count => format!("{text} (with it, {count} of the others are undecided or nearly idle)"),
+        count => format!("{text} ({count} undecided or nearly idle with it)"),
     }
 }
 
