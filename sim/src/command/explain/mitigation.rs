@@ -164,7 +164,7 @@ fn not_found(search: &mut Search<'_>, report: &Report) -> Vec<Row> {
     });
     let mut tried: Vec<Row> = tried.collect();
     let summary = match tried.len() {
-        0 => "none found: no known setting affects this failure",
+        0 => "none found: no candidate setting applies to this failure",
         _ => "none found",
     };
     if let Some(more @ 2..) = tried.len().checked_sub(LISTED) {
