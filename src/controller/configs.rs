@@ -13,6 +13,7 @@ use crate::ids::{NodeId, PartitionId};
 use crate::message::admin::{
     AlterConfig, AlterConfigsRequest, AlterConfigsResponse, ConfigChange, ConfigResource,
 };
+use crate::message::quota::ByteRate;
 use crate::metadata::record::PartitionChange;
 use crate::metadata::{Image, MetadataRecord};
 
@@ -35,7 +36,7 @@ pub(super) fn validate_topic_config(name: &str, value: &str) -> Result<(), Strin
 /// Returns the name of the setting in a record if seedlog does not implement it.
 pub(super) fn without_effect(record: &MetadataRecord) -> Option<Arc<str>> {
     if let MetadataRecord::Quota { name, value: Some(_), .. } = record {
-        return Some(name.clone());
+        return ByteRate::ALL.iter().all(|it| it.name() != &**name).then(|| name.clone());
     }
     let MetadataRecord::Config { resource, name, value: Some(_) } = record else { return None };
     let is_applied = match resource {

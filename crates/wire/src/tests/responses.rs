@@ -19,9 +19,11 @@ use seedlog::message::offsets::{
     OffsetForLeaderEpochResponse,
 };
 use seedlog::message::produce::{InitProducerIdResponse, ProduceResponse, ProducedPartition};
-use seedlog::time::Timestamp;
+use seedlog::time::{Duration, Timestamp};
 
 use super::*;
+
+const THROTTLE: Duration = Duration::from_secs(1);
 
 const LEADER: Option<(NodeId, LeaderEpoch)> = Some((NodeId(2), LeaderEpoch(7)));
 
@@ -35,7 +37,7 @@ fn produced(version: i16) -> Response {
         log_start_offset: Offset(3),
         current_leader: LEADER,
     };
-    Response::Produce(ProduceResponse { partitions: vec![partition], throttle_time: SECOND })
+    Response::Produce(ProduceResponse { partitions: vec![partition], throttle_time: THROTTLE })
 }
 
 fn fetched(version: i16) -> Response {
@@ -52,7 +54,7 @@ fn fetched(version: i16) -> Response {
         preferred_read_replica: (version >= 11).then_some(NodeId(2)),
         records: Records::Inline(vec![Bytes::from_static(b"batch")]),
     };
-    Response::Fetch(FetchResponse { throttle_time: SECOND, ..FetchResponse::of(vec![partition]) })
+    Response::Fetch(FetchResponse { throttle_time: THROTTLE, ..FetchResponse::of(vec![partition]) })
 }
 
 fn listed(version: i16) -> Response {
