@@ -182,6 +182,8 @@ fn commands_print_the_output_that_the_pages_show() {
     let scenario = &blocks_of("README.md", "toml")[0];
     assert_eq!(scenario, &blocks_of("docs/getting-started.md", "toml")[0]);
     fs::write(folder.join("orders.toml"), scenario).expect("the file is written");
+    let properties = &blocks_of("README.md", "properties")[0];
+    fs::write(folder.join("producer.properties"), properties).expect("the file is written");
     // Some commands appear on several pages, and are run only once.
     let mut outputs: BTreeMap<String, String> = BTreeMap::new();
     let mut broken = Vec::new();

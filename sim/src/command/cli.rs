@@ -476,6 +476,9 @@ pub struct CheckArgs {
     /// The time that a slow consumer needs for one record.
     #[arg(long, value_name = "TIME", default_value = "200ms", value_parser = duration)]
     pub processing_time: Duration,
+    /// Simulate consumers that pass records to this many threads, and keep polling meanwhile.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000))]
+    pub workers: Option<u16>,
     /// The number of seeds for each failure. Fixes are verified with at least twice as many.
     #[arg(long, value_name = "N", default_value_t = 4)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=10_000))]

@@ -103,6 +103,15 @@ impl GroupWork {
         self.protocols.get(index % self.protocols.len().max(1)).copied()
     }
 
+    /// Returns the longest processing time of a poll with this many records. With workers, returns
+    /// that of one record.
+    #[must_use]
+    pub fn longest(&self, records: u64) -> Duration {
+        let records = u32::try_from(records).unwrap_or(u32::MAX);
+        let each = if self.workers.is_some() { Duration::ZERO } else { self.work_per_record };
+        self.work.high().saturating_add(each.saturating_mul(records))
+    }
+
     /// Returns whether the client commits automatically, instead of the application.
     #[must_use]
     pub fn is_client_to_commit(&self) -> bool {

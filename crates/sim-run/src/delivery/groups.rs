@@ -489,7 +489,9 @@ fn too_slow(end: &EndOfRun<'_>, name: &str) -> Option<Reason> {
     let rounds = work
         .workers
         .map_or(1, |workers| end.scenario.workload.poll_records.div_ceil(length(workers.count)));
-    let busy = work.work.high().saturating_mul(u32::try_from(rounds).unwrap_or(u32::MAX));
+    let busy = work
+        .longest(end.scenario.workload.poll_records)
+        .saturating_mul(u32::try_from(rounds).unwrap_or(u32::MAX));
     let fewer = |reason: Reason| match end.scenario.workload.poll_records {
         1 => reason,
         _ => reason.advise("reduce max.poll.records"),
@@ -515,7 +517,13 @@ fn too_slow(end: &EndOfRun<'_>, name: &str) -> Option<Reason> {
     let why = format!("processing took longer than {setting}={}", time.as_millis());
     let longer = format!("consumer.{setting}={}", twice(busy));
     let longer = Change::when(true, longer, "stuck members are detected later");
-    Some(fewer(Reason::new(cause, why).fix(longer)))
+    let reason = Reason::new(cause, why).fix(longer);
+    // Only with a time for each record does a smaller poll take less time in the simulation.
+    let Some(fit) = (time / 2).as_micros().checked_div(work.work_per_record.as_micros()) else {
+        return Some(fewer(reason));
+    };
+    let smaller = format!("consumer.max.poll.records={fit}");
+    Some(reason.fix(Change::when(fit > 0, smaller, "more polls")))
 }
 
 /// Formats a count as `5 records of orders`.

@@ -498,7 +498,8 @@ impl DeliveryReport {
     #[must_use]
     pub fn is_group_reading(&self, name: &str, scenario: &Scenario, now: Instant) -> bool {
         let work = scenario.group.as_ref().filter(|work| &*work.id == name);
-        let busy = work.map_or(Duration::ZERO, |work| work.work.high() * 2);
+        let busy =
+            work.map_or(Duration::ZERO, |work| work.longest(scenario.workload.poll_records) * 2);
         let last = self.groups.get(name).and_then(|group| group.progressed);
         last.is_some_and(|at| now.since(at) <= recent(scenario) + busy)
     }

@@ -89,13 +89,15 @@ fn lag_note(end: &EndOfRun<'_>, name: &str, lag: &Lag<'_>, is_slow: bool) -> Not
     let (records, age) = (counted(lag.records, "record"), seconds(ms(lag.age)));
     let mut text =
         format!("group {name} was {records} behind at the end; the oldest was {age} old");
-    let work = end.work_of(name).filter(|work| is_slow && !work.work.high().is_zero());
+    let work = end
+        .work_of(name)
+        .filter(|work| is_slow && !work.longest(end.scenario.workload.poll_records).is_zero());
     if let Some(work) = work {
         let each = match work.workers {
             Some(_) => "record".into(),
             None => format!("poll of {}", counted(end.scenario.workload.poll_records, "record")),
         };
-        let time = print_duration(work.work.high());
+        let time = print_duration(work.longest(end.scenario.workload.poll_records));
         text += &format!(": it is slower than the producers, and takes up to {time} per {each}");
     }
     Note { kind: "lag", text }

@@ -270,7 +270,7 @@ fn failed_early(end: &EndOfRun<'_>, Failure { error, after, .. }: Failure) -> Op
         format!("with retries=0, a send fails at the first error; last error: {error}")
     } else if is_early && config.retries < SOME_RETRIES {
         format!("retries={} was exhausted; last error: {error}", config.retries)
-    } else if is_early && (error != ErrorCode::RequestTimedOut || after < config.max_block) {
+    } else if is_early && error != ErrorCode::RequestTimedOut {
         let after = super::seconds(super::ms(after));
         let why = format!("the client cannot retry the error; last error, after {after}: {error}");
         return Some(Reason::new("fatal-error", why).advise(RESEND));

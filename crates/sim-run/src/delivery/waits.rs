@@ -601,9 +601,11 @@ fn why_undiscovered(
 
 /// Explains a wait by members that were still processing earlier records.
 fn why_slow(end: &EndOfRun<'_>, name: &str) -> Option<Reason> {
-    let work = end.work_of(name).filter(|work| !work.work.high().is_zero())?;
+    let work = end
+        .work_of(name)
+        .filter(|work| !work.longest(end.scenario.workload.poll_records).is_zero())?;
 
-    let time = print_duration(work.work.high());
+    let time = print_duration(work.longest(end.scenario.workload.poll_records));
     let each = if work.workers.is_some() { "per record" } else { "per poll" };
     let why = format!(
         "its members were still processing earlier records, which takes up to {time} {each}"

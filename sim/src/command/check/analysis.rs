@@ -27,6 +27,8 @@ pub struct Plan<'a> {
     /// The number of seeds for each failure. Fixes are verified with twice as many.
     pub seeds: u64,
     pub per_record: Duration,
+    /// The number of threads in which each consumer processes records.
+    pub workers: Option<u16>,
     pub threads: usize,
     pub progress: &'a Progress,
 }
@@ -133,6 +135,15 @@ impl Plan<'_> {
     pub fn analyze(&self, topics: Vec<String>) -> Result<Option<Analysis>, Error> {
         let topic = &topics[0];
         let (mut settings, mut notes) = self.deployment.scenario(Some(topic));
+        if let (Some(workers), Some(toml::Value::Table(group))) =
+            (self.workers, settings.get_mut("group"))
+        {
+            group.insert("workers".into(), i64::from(workers).into());
+            notes.assumptions.retain(|it| !it.starts_with("consumers process"));
+            notes
+                .assumptions
+                .push(format!("each consumer passes its records to {workers} threads"));
+        }
         if !self.claims.is_empty() {
             settings.insert("claims".into(), self.claims.clone().into());
         }
@@ -148,6 +159,7 @@ impl Plan<'_> {
         for failure in &FAILURES {
             let applies = match failure.needs {
                 Needs::Nothing => true,
+                Needs::ThreeReplicas => base.topics[0].replication_factor >= 3,
                 Needs::Consumer => self.deployment.has_consumer(),
                 Needs::PollLoop => self.deployment.has_consumer() && base.group.is_some(),
             };
@@ -221,8 +233,10 @@ impl Plan<'_> {
                 if let Some(fix) = so_far.clone().filter(|_| std::ptr::eq(report, first)) {
                     return vec![fix];
                 }
-                let own = report.account.iter().filter(|it| it.harm == harm);
-                let fixes = own.flat_map(|it| it.fixes.iter().cloned());
+                // The loss of records from the log also causes failed sends and rewound offsets.
+                let of = |harm| report.account.iter().filter(move |it| it.harm == harm);
+                let fixes =
+                    of(harm).chain(of(ClaimKind::Lost)).flat_map(|it| it.fixes.iter().cloned());
                 fixes.filter(|fix| self.deployment.changes(topic, &fix.set).is_some()).collect()
             };
             let experiment = Experiment {

@@ -23,6 +23,8 @@ pub struct Failure {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Needs {
     Nothing,
+    /// With fewer, the failure is the same as another one.
+    ThreeReplicas,
     /// A consumer or a Kafka Streams application.
     Consumer,
     /// A consumer that is not a Kafka Streams application.
@@ -36,7 +38,7 @@ const fn seconds(count: u64) -> Option<Duration> {
     Some(Duration::from_secs(count))
 }
 
-pub const FAILURES: [Failure; 11] = [
+pub const FAILURES: [Failure; 13] = [
     Failure {
         name: "broker crash",
         description: "a leader crashes just after a write, and is down for 90 s",
@@ -52,6 +54,13 @@ pub const FAILURES: [Failure; 11] = [
         script: |script| followers_behind(script, "crash $old"),
     },
     Failure {
+        name: "all in-sync replicas crash",
+        description: "one follower has dropped out of the ISR, and then the other replicas crash",
+        usual_stall: None,
+        needs: Needs::ThreeReplicas,
+        script: in_sync_replicas_crash,
+    },
+    Failure {
         name: "power loss",
         description: "a leader loses power just after a write, and with it all unflushed data",
         usual_stall: None,
@@ -64,6 +73,13 @@ pub const FAILURES: [Failure; 11] = [
         usual_stall: None,
         needs: Needs::Nothing,
         script: |script| followers_behind(script, "power $old lost"),
+    },
+    Failure {
+        name: "power loss, group coordinator",
+        description: "the broker that stores the group's offsets loses power for 90 s",
+        usual_stall: seconds(80),
+        needs: Needs::Nothing,
+        script: coordinator_power_loss,
     },
     Failure {
         name: "zone outage",
@@ -190,6 +206,11 @@ impl Script<'_> {
             .collect()
     }
 
+    /// Returns how long to wait for a stalled follower to leave the ISR.
+    fn lag_limit(&self) -> String {
+        print_duration(self.base.broker.replica_lag_time_max.min(OUTAGE * 4) * 2)
+    }
+
     fn wait_for_group(&mut self, within: &str) {
         let owns: Vec<String> =
             self.members().iter().map(|it| format!("owned({it}) >= 1")).collect();
@@ -250,10 +271,38 @@ fn power_loss(script: &mut Script<'_>) {
 fn followers_behind(script: &mut Script<'_>, fault: &str) {
     script.warm_up();
     script.step("replication stalls", "0s").act(&["hold late Fetch response $old -> brokers"]);
-    let limit = print_duration(script.base.broker.replica_lag_time_max.min(OUTAGE * 4) * 2);
+    let limit = script.lag_limit();
     script.step("the ISR shrinks", "0s").when("isr(PARTITION) == [$old]", &limit);
     script.step("the leader fails", "3s").act(&[fault, "drop late"]);
     script.recover("15s", "start $old");
+}
+
+fn in_sync_replicas_crash(script: &mut Script<'_>) {
+    script.warm_up();
+    script.step("one follower stalls", "0s").bind("slow = follower(PARTITION)");
+    script.act(&["hold late Fetch response $old -> $slow"]);
+    let limit = script.lag_limit();
+    script.step("the ISR shrinks", "0s").when("isr(PARTITION) lacks $slow", &limit);
+    let others = 2..script.base.topics[0].replication_factor;
+    let others: Vec<String> = others.map(|it| format!("crash follower(PARTITION, {it})")).collect();
+    let actions = others.iter().map(String::as_str).chain(["crash $old", "drop late"]);
+    script.step("the other replicas crash", "3s").act(&actions.collect::<Vec<_>>());
+    script.recover("15s", "start brokers");
+}
+
+fn coordinator_power_loss(script: &mut Script<'_>) {
+    // A script cannot name a group whose id has other characters.
+    let id = script.base.group.as_ref().map_or_else(|| &script.base.apps[0].group, |it| &it.id);
+    let plain = id.replace(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c), "_");
+    match script.root.get_mut("app").and_then(|apps| apps.get_mut(0)) {
+        Some(app) => app["group"] = plain.as_str().into(),
+        None => script.set("group", "id", plain.as_str()),
+    }
+    script.warm_up();
+    script.step("the coordinator loses power", "0s");
+    script.bind(&format!("coordinator = group_coordinator({plain})"));
+    script.act(&["power $coordinator lost"]);
+    script.recover(&print_duration(OUTAGE), "start $coordinator");
 }
 
 fn zone_outage(script: &mut Script<'_>) {
@@ -355,15 +404,17 @@ fn slow_consumer(script: &mut Script<'_>) {
     script.set("workload", "records", records);
     script.set("workload", "pending", records);
     script.set("group", "work", "0ms");
-    script.set("group", "work-per-record", print_duration(script.per_record));
+    let has_workers = script.base.group.as_ref().is_some_and(|group| group.workers.is_some());
+    let key = if has_workers { "work" } else { "work-per-record" };
+    script.set("group", key, print_duration(script.per_record));
     // A consumer that is too slow never catches up.
     script.set("phases", "liveness", "0s");
     let members = format!("[{}]", script.members().join(", "));
     script.step("a backlog builds up", "2s");
     script.act(&[&format!("hold late Fetch response brokers -> {members}"), "workload on"]);
     script.step("the consumer gets it", "2s").act(&["drop late", &format!("reset {members}")]);
-    let time = script.per_record.saturating_mul(records) + Duration::from_secs(15);
-    script.step("it has had the time to process it", &print_duration(time));
+    let time = script.per_record.saturating_mul(records * 2) + Duration::from_secs(15);
+    script.step("there was time to process it twice", &print_duration(time));
 }
 
 fn partitions_added(script: &mut Script<'_>) {

@@ -48,6 +48,7 @@ pub fn command(args: &CheckArgs) -> Result<u8, String> {
             claims: &claims,
             seeds: args.seeds,
             per_record: args.processing_time,
+            workers: args.workers,
             threads: args.jobs.map_or_else(sweep::cores, usize::from),
             progress: &progress,
         };

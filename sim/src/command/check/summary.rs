@@ -134,6 +134,7 @@ impl<'a> Summary<'a> {
         let mut rows =
             vec![("counts", format!("records in the worst of {seeds} seeds per failure"))];
         let skipped = analysis.rows.iter().filter(|row| row.reports.is_empty());
+        let skipped = skipped.filter(|row| row.failure.needs != Needs::ThreeReplicas);
         let skipped: Vec<&str> = skipped.map(|row| row.failure.name).collect();
         if !skipped.is_empty() {
             let why = match analysis.deployment.has_consumer() {

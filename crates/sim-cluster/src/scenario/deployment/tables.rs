@@ -127,7 +127,7 @@ impl Deployment {
         let mut topics = self.topics();
         topics.retain(|topic| only.is_none_or(|name| topic.name == name));
         builder.servers(&topics, only.is_some());
-        builder.producer(only.is_some());
+        builder.producer();
         if self.configures(&Scope::Streams) {
             builder.streams(&topics[0].name);
         } else if only.is_some() || self.has_consumer() {
@@ -291,7 +291,7 @@ impl Builder<'_> {
         }
     }
 
-    fn producer(&mut self, is_scaled: bool) {
+    fn producer(&mut self) {
         let mut producer = self.deployment.table_of(&Scope::Producer);
         if self.deployment.clients.producer.is_none() {
             self.assume("a Java producer with default settings (acks=all, idempotence)");
@@ -302,8 +302,16 @@ impl Builder<'_> {
             );
             self.set("transactions", "aborts", "1/5");
         }
-        if is_scaled && producer.get("acks").is_some_and(|acks| acks.as_str() != Some("all")) {
-            producer.entry("enable.idempotence").or_insert(false.into());
+        let in_flight = producer.get("max.in.flight.requests.per.connection");
+        if in_flight.and_then(Value::as_integer).is_some_and(|count| count > 5)
+            && self.deployment.clients.producer == Some(Client::Java)
+            && !producer.contains_key("enable.idempotence")
+        {
+            self.assume(
+                "no idempotence, which clients before Kafka 4.0 disable with more than 5 requests \
+                 in flight (later ones refuse to start)",
+            );
+            producer.insert("enable.idempotence".into(), false.into());
         }
         self.root.insert("producer".into(), producer.into());
     }
@@ -345,7 +353,9 @@ impl Builder<'_> {
         if is_auto && consumer.get("auto.commit.in.background") == Some(&false.into()) {
             self.assume("consumers store the offset of a record after they have processed it");
         } else if is_auto {
-            self.assume("consumers process the records of a poll before they poll again");
+            self.assume(
+                "consumers process a poll before they poll again (otherwise use --workers)",
+            );
         } else if deployment.has_consumer() && !is_spring {
             self.assume("consumers commit synchronously after they have processed a poll");
         }

@@ -68,10 +68,7 @@ fn streams_and_plain_clients_do_not_share_settings() {
     let deployment = read(&[("s", "application.id=x\nlinger.ms=7"), ("p", "acks=1")]).unwrap();
     let producer = |it: &Deployment| it.scenario(Some("orders")).0["producer"].to_string();
     let producers: Vec<String> = deployment.applications().iter().map(producer).collect();
-    assert_eq!(
-        producers,
-        ["{ acks = 1, \"enable.idempotence\" = false }", "{ \"linger.ms\" = 7 }"]
-    );
+    assert_eq!(producers, ["{ acks = 1 }", "{ \"linger.ms\" = 7 }"]);
 }
 
 #[test]

@@ -1,0 +1,180 @@
+//! End-to-end tests of `sim check` and of scenarios that include configuration files.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::Value;
+
+const PASSWORD: &str = "hunter2-not-real";
+
+/// A configuration without known risks. Later lines override earlier ones.
+const SAFE: [(&str, &str); 3] = [
+    ("producer.properties", "acks=all\n"),
+    ("consumer.properties", "group.id=g\nenable.auto.commit=false\nauto.offset.reset=earliest\n"),
+    ("server.properties", "log.dirs=/a\ndefault.replication.factor=3\nmin.insync.replicas=2\n"),
+];
+
+const CHECK: &str = "check producer.properties consumer.properties server.properties --seeds 1";
+
+/// Writes the safe configuration with more lines in the file with this index.
+fn folder(name: &str, file: usize, more: &str) -> PathBuf {
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("check").join(name);
+    let _ = fs::remove_dir_all(&folder);
+    fs::create_dir_all(&folder).expect("the directory can be created");
+    for (index, (name, text)) in SAFE.iter().enumerate() {
+        let more = if index == file { more } else { "" };
+        fs::write(folder.join(name), format!("{text}{more}\n")).expect("the file can be written");
+    }
+    folder
+}
+
+/// Runs `sim`, and returns its exit code, its stdout and its stderr.
+fn sim(folder: &Path, line: &str) -> (i32, String, String) {
+    let mut sim = Command::new(env!("CARGO_BIN_EXE_sim"));
+    let output = sim.args(line.split(' ')).current_dir(folder).output().expect("sim starts");
+    let text = |bytes| String::from_utf8(bytes).expect("the output is UTF-8");
+    (output.status.code().expect("sim exits normally"), text(output.stdout), text(output.stderr))
+}
+
+fn findings(folder: &Path, flags: &str) -> Vec<Value> {
+    let (code, out, err) = sim(folder, &format!("{CHECK} --json{flags}"));
+    assert_eq!(code, 0, "{err}");
+    let report: Value = serde_json::from_str(&out).expect("the output is JSON");
+    let topic = &report["topics"][0];
+    let failures = topic["failures"].as_array().expect("there is a list of failures");
+    assert!(failures.iter().all(|failure| failure["incomplete"].is_null()), "{failures:?}");
+    topic["findings"].as_array().expect("there is a list of findings").clone()
+}
+
+/// Edits the files as a user would, and returns the new lines.
+fn apply(folder: &Path, fix: &Value) -> Vec<String> {
+    let changes = fix["changes"].as_array().expect("the finding has a fix");
+    let edit = |change: &Value| {
+        let file = folder.join(change["file"].as_str().expect("a change has a file"));
+        let old = fs::read_to_string(&file).expect("the file is one of the inputs");
+        let mut lines: Vec<&str> = old.lines().collect();
+        let text = change["text"].as_str().expect("a change has a text");
+        match change["line"].as_u64().and_then(|line| usize::try_from(line).ok()) {
+            Some(line) => lines[line - 1] = text,
+            None => lines.push(text),
+        }
+        fs::write(&file, lines.join("\n")).expect("the file can be written");
+        text.to_owned()
+    };
+    changes.iter().map(edit).collect()
+}
+
+#[test]
+fn a_safe_configuration_only_reprocesses_records_after_a_consumer_crash() {
+    let folder = folder("safe", 0, "");
+    let kinds: Vec<Value> = findings(&folder, "").iter().map(|it| it["cause"].clone()).collect();
+    assert_eq!(kinds, ["crash-before-commit"]);
+    let (code, out, _) = sim(&folder, &format!("{CHECK} --claim lost=0,skipped=0,duplicated=0"));
+    assert_eq!((code, out.contains("held        duplicated = 0")), (0, true), "{out}");
+}
+
+/// Each test has the file, its unsafe lines, the kind and cause of the finding, and the fix.
+macro_rules! unsafe_settings {
+    ($($name:ident: $file:literal $lines:literal $flags:literal => $kind:literal $cause:literal $fix:literal;)*) => {$(
+        #[test]
+        fn $name() {
+            let folder = folder(stringify!($name), $file, $lines);
+            let found = findings(&folder, $flags);
+            let finding = found.iter().find(|it| it["kind"] == $kind && it["cause"] == $cause);
+            let finding = finding.unwrap_or_else(|| panic!("{found:#?}"));
+            let lines = apply(&folder, &finding["fix"]);
+            assert!(lines.iter().any(|line| line.starts_with($fix)), "{lines:?}");
+            let left = findings(&folder, $flags);
+            let is_left = |it: &Value| it["kind"] == $kind && it["cause"] != "crash-before-commit";
+            assert!(!left.iter().any(is_left), "{left:#?}");
+        }
+    )*};
+}
+
+unsafe_settings! {
+    acks_0: 0 "acks=0" "" => "lost" "acks-0" "acks=all";
+    acks_1: 0 "acks=1" "" => "lost" "acks-1" "acks=all";
+    no_idempotence: 0 "enable.idempotence=false" ""
+        => "duplicated" "no-idempotence" "enable.idempotence=true";
+    no_retries: 0 "retries=0" "" => "failed" "retries-exhausted" "retries=";
+    aborted_records: 0 "transactional.id=t" ""
+        => "aborted" "read-uncommitted" "isolation.level=read_committed";
+    latest: 1 "auto.offset.reset=latest" ""
+        => "skipped" "new-partition" "auto.offset.reset=earliest";
+    short_poll_interval: 1 "max.poll.interval.ms=30000" ""
+        => "reprocessed" "max-poll-interval" "max.poll.";
+    librdkafka_auto_commit: 1 "enable.auto.commit=true\nenable.partition.eof=false" ""
+        => "skipped" "background-commit" "enable.auto.offset.store=false";
+    auto_commit_with_threads: 1 "enable.auto.commit=true" " --workers 4"
+        => "skipped" "commit-queued" "enable.auto.commit=false";
+    one_replica: 2 "default.replication.factor=1\nmin.insync.replicas=1" ""
+        => "lost" "single-replica" "default.replication.factor=3";
+    min_isr_1: 2 "min.insync.replicas=1" "" => "lost" "min-isr-1" "min.insync.replicas=2";
+    min_isr_3: 2 "min.insync.replicas=3" "" => "blocked" "below-min-isr" "min.insync.replicas=2";
+    unclean_election: 2 "unclean.leader.election.enable=true" ""
+        => "lost" "unclean-election" "unclean.leader.election.enable=false";
+    one_offsets_replica: 2 "offsets.topic.replication.factor=1" ""
+        => "blocked" "unreplicated-offsets" "offsets.topic.replication.factor=3";
+}
+
+/// Asserts that no file in `folder`, except the inputs, contains the password.
+fn assert_no_password(folder: &Path) {
+    for entry in fs::read_dir(folder).expect("the directory exists") {
+        let path = entry.expect("the directory is readable").path();
+        if path.is_dir() {
+            assert_no_password(&path);
+        } else if path.extension().is_none_or(|extension| extension != "properties") {
+            let text = fs::read_to_string(&path).expect("the file is text");
+            assert!(!text.contains(PASSWORD), "{}", path.display());
+        }
+    }
+}
+
+fn with_passwords(name: &str) -> PathBuf {
+    let lines = format!(
+        "acks=1\nssl.key.password={PASSWORD}\nbootstrap.servers=a:{PASSWORD}@b\n\
+         sasl.jaas.config=a.B required \\\n  password=\"{PASSWORD}\";\nour.own={PASSWORD}"
+    );
+    folder(name, 0, &lines)
+}
+
+#[test]
+fn a_violated_claim_fails_and_every_output_is_free_of_passwords() {
+    let folder = with_passwords("outputs");
+    let flags = "--claim lost=0 --junit r.xml --html r.html --write saved";
+    let (code, out, err) = sim(&folder, &format!("{CHECK} {flags}"));
+    assert_eq!(code, 1, "{out}{err}");
+    assert!(out.contains("producer.properties:2: acks=all") && err.contains("running"), "{out}");
+    assert!(!out.contains(PASSWORD) && !err.contains(PASSWORD));
+    assert_no_password(&folder);
+    let read = |name| fs::read_to_string(folder.join(name)).expect("the file was written");
+    assert!(read("r.xml").contains("name=\"broker crash: lost = 0\"><failure type=\"violated\""));
+    assert!(read("r.html").contains("<code>producer.properties:2: acks=all</code>"));
+    assert_eq!(sim(&folder, "run saved/broker-crash.toml").0, 1);
+}
+
+#[test]
+fn a_claim_about_an_unknown_value_is_undecided() {
+    let folder = folder("unknown", 0, "acks=${ACKS}");
+    let (code, out, _) = sim(&folder, "check producer.properties --seeds 1 --claim lost=0");
+    assert_eq!((code, out.contains("--var ACKS=VALUE")), (3, true), "{out}");
+}
+
+#[test]
+fn a_scenario_includes_files_and_its_recording_does_not_need_them() {
+    let folder = with_passwords("include");
+    let scenario = "# A.\ninclude = [\"producer.properties\", \"server.properties\"]\n\
+                    [broker]\nnum.partitions = 2\n[[step]]\nassert = \"partitions(orders) == 2\"\n\
+                    do = [\"hold h Fetch response brokers -> brokers\"]\n\
+                    [[step]]\nafter = \"1s\"\nassert = \"acked >= 50\"\ndo = [\"release h\"]\n";
+    fs::write(folder.join("s.toml"), scenario).expect("the file can be written");
+    assert_eq!(sim(&folder, "run s.toml --record r.toml").0, 0);
+    // Only the included acks=1 lets the leader acknowledge without its followers.
+    assert_eq!(sim(&folder, "run s.toml --set producer.acks=all").0, 1);
+    assert_no_password(&folder);
+    fs::remove_file(folder.join("producer.properties")).expect("the file exists");
+    assert_eq!(sim(&folder, "replay r.toml").0, 0);
+    let (code, _, err) = sim(&folder, "run s.toml");
+    assert_eq!((code, err.contains("producer.properties: cannot be read")), (2, true), "{err}");
+}
