@@ -76,7 +76,8 @@ fn a_safe_configuration_only_reprocesses_records_after_a_consumer_crash() {
 
 /// Each test has the file, its unsafe lines, the kind and cause of the finding, and the fix.
 macro_rules! unsafe_settings {
-    ($($name:ident: $file:literal $lines:literal $flags:literal => $kind:literal $cause:literal $fix:literal;)*) => {$(
+    ($($name:ident: $file:literal $lines:literal $flags:literal
+        => $kind:literal $cause:literal $fix:literal;)*) => {$(
         #[test]
         fn $name() {
             let folder = folder(stringify!($name), $file, $lines);

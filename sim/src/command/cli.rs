@@ -30,10 +30,10 @@ const GETTING_STARTED: &str = "Start with `sim check FILE...` on your Kafka conf
 pub enum Command {
     /// Test your Kafka configuration files against everyday failures.
     ///
-    /// Builds the matching cluster and clients, and injects each failure at the worst moment: broker
-    /// crash, power loss, zone outage, rolling restart, slow network, consumer crash, deployment,
-    /// slow consumer, and added partitions. Prints the loss, duplicates, reordering and longest
-    /// stall for each, the cause, and a verified fix for your files.
+    /// Builds the matching cluster and clients, and injects each failure at the worst moment:
+    /// broker crash, power loss, zone outage, rolling restart, slow network, consumer crash,
+    /// deployment, slow consumer, and added partitions. Prints the loss, duplicates, reordering and
+    /// longest stall for each, the cause, and a verified fix for your files.
     ///
     /// Reads Java .properties (producer, consumer, Streams, server.properties), librdkafka and kcat
     /// configuration, Spring Boot application.yaml and .properties, Strimzi Kafka and KafkaTopic

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use seedlog::config::TopicConfig;
 use seedlog::message::quota::ByteRate;
 use seedlog::time::{Duration, Instant};
+use seedlog_sim_cluster::scenario::Scenario;
 use seedlog_sim_cluster::scenario::Topic;
 use seedlog_sim_world::ProcessId;
 
 use super::reason::{Change, list};
-use super::{DeliveryReport, EndOfRun, Note, RECENT, Reason, at, ms, seconds, thousands};
+use super::{DeliveryReport, EndOfRun, Note, Reason, at, ms, recent, seconds, thousands};
 
 /// An interval of simulated time.
 type Period = (Instant, Instant);
@@ -184,9 +185,9 @@ impl DeliveryReport {
 
     /// Returns whether a quota has recently throttled a client. Its backlog then violates nothing.
     #[must_use]
-    pub fn is_throttling(&self, now: Instant) -> bool {
+    pub fn is_throttling(&self, scenario: &Scenario, now: Instant) -> bool {
         let until = |quota| self.limits.throttled_until(quota);
-        ByteRate::ALL.into_iter().filter_map(until).any(|until| now <= until + RECENT)
+        ByteRate::ALL.into_iter().filter_map(until).any(|until| now <= until + recent(scenario))
     }
 
     /// Returns whether a broker may have unread requests, because it is throttling a producer.

@@ -347,7 +347,12 @@ impl Run {
     /// Reports a lack of progress. If a transaction is hanging, reports that instead, because it is
     /// the cause. A backlog behind a quota violates nothing, and ends the run.
     fn stuck(&mut self, mut missing: String) {
-        if self.watch.account.as_ref().is_some_and(|it| it.is_throttling(self.world.now())) {
+        if self
+            .watch
+            .account
+            .as_ref()
+            .is_some_and(|it| it.is_throttling(&self.scenario, self.world.now()))
+        {
             return self.check_the_end(false);
         }
         let (lasts, due) = (self.scenario.phases.liveness, self.scenario.recovery_time());

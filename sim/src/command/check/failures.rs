@@ -111,7 +111,7 @@ pub const FAILURES: [Failure; 13] = [
     },
     Failure {
         name: "deployment",
-        description: "the producer and the consumers shut down gracefully and restart, one at a time",
+        description: "the clients shut down gracefully and restart, one at a time",
         usual_stall: seconds(80),
         needs: Needs::Nothing,
         script: deployment,

@@ -125,7 +125,8 @@ pub fn json(summary: &Summary<'_>) -> String {
     let topic = |analysis: &Analysis| {
         let rows = analysis.rows.iter().filter(|row| !row.reports.is_empty());
         let claims = summary.judgments(analysis).into_iter().map(|it| {
-            json!({"claim": it.claim, "failure": it.failure, "verdict": it.verdict.name(), "why": it.why})
+            let verdict = it.verdict.name();
+            json!({"claim": it.claim, "failure": it.failure, "verdict": verdict, "why": it.why})
         });
         json!({
             "names": analysis.topics,
@@ -159,7 +160,8 @@ fn failure(row: &Row) -> Value {
 }
 
 fn finding(analysis: &Analysis, risk: &Risk) -> Value {
-    let seen = |(row, seed): &(usize, u64)| json!({"failure": analysis.rows[*row].failure.name, "seed": seed});
+    let name = |row: usize| analysis.rows[row].failure.name;
+    let seen = |(row, seed): &(usize, u64)| json!({"failure": name(*row), "seed": seed});
     let fix = risk.fix.as_ref().map(|remedy| {
         let changes = remedy.changes.iter();
         let changes = changes.map(
