@@ -160,7 +160,7 @@ const INVALID: &[(&str, &str)] = &[
         "\"one\\nkey\" = 1",
         "s.toml:1: one key: unknown key; one of: admin, app, broker, claims, client, clock, \
          cluster, conformance, consumer, controller, defects, disk, draw, fault, fault-budget, \
-         feed, group, network, phases, producer, quorum, require, seed, step, swarm, topic, \
+         feed, group, network, phases, producer, quorum, quota, require, seed, step, swarm, topic, \
          topics, transaction, transactions, violates, workload",
     ),
     (
