@@ -76,17 +76,17 @@ fn a_safe_configuration_only_reprocesses_records_after_a_consumer_crash() {
 
 /// Each test has the file, its unsafe lines, the kind and cause of the finding, and the fix.
 macro_rules! unsafe_settings {
-    ($($name:ident: $file:literal $lines:literal $flags:literal
+    ($($name:ident: $file:literal $lines:literal
         => $kind:literal $cause:literal $fix:literal;)*) => {$(
         #[test]
         fn $name() {
             let folder = folder(stringify!($name), $file, $lines);
-            let found = findings(&folder, $flags);
+            let found = findings(&folder, "");
             let finding = found.iter().find(|it| it["kind"] == $kind && it["cause"] == $cause);
             let finding = finding.unwrap_or_else(|| panic!("{found:#?}"));
             let lines = apply(&folder, &finding["fix"]);
             assert!(lines.iter().any(|line| line.starts_with($fix)), "{lines:?}");
-            let left = findings(&folder, $flags);
+            let left = findings(&folder, "");
             let is_left = |it: &Value| it["kind"] == $kind && it["cause"] != "crash-before-commit";
             assert!(!left.iter().any(is_left), "{left:#?}");
         }
@@ -94,29 +94,36 @@ macro_rules! unsafe_settings {
 }
 
 unsafe_settings! {
-    acks_0: 0 "acks=0" "" => "lost" "acks-0" "acks=all";
-    acks_1: 0 "acks=1" "" => "lost" "acks-1" "acks=all";
-    no_idempotence: 0 "enable.idempotence=false" ""
+    acks_0: 0 "acks=0" => "lost" "acks-0" "acks=all";
+    acks_1: 0 "acks=1" => "lost" "acks-1" "acks=all";
+    no_idempotence: 0 "enable.idempotence=false"
         => "duplicated" "no-idempotence" "enable.idempotence=true";
-    no_retries: 0 "retries=0" "" => "failed" "retries-exhausted" "retries=";
-    aborted_records: 0 "transactional.id=t" ""
+    no_retries: 0 "retries=0" => "failed" "retries-exhausted" "retries=";
+    aborted_records: 0 "transactional.id=t"
         => "aborted" "read-uncommitted" "isolation.level=read_committed";
-    latest: 1 "auto.offset.reset=latest" ""
+    latest: 1 "auto.offset.reset=latest"
         => "skipped" "new-partition" "auto.offset.reset=earliest";
-    short_poll_interval: 1 "max.poll.interval.ms=30000" ""
+    short_poll_interval: 1 "max.poll.interval.ms=30000"
         => "reprocessed" "max-poll-interval" "max.poll.";
-    librdkafka_auto_commit: 1 "enable.auto.commit=true\nenable.partition.eof=false" ""
+    librdkafka_auto_commit: 1 "enable.auto.commit=true\nenable.partition.eof=false"
         => "skipped" "background-commit" "enable.auto.offset.store=false";
-    auto_commit_with_threads: 1 "enable.auto.commit=true" " --workers 4"
-        => "skipped" "commit-queued" "enable.auto.commit=false";
-    one_replica: 2 "default.replication.factor=1\nmin.insync.replicas=1" ""
+    one_replica: 2 "default.replication.factor=1\nmin.insync.replicas=1"
         => "lost" "single-replica" "default.replication.factor=3";
-    min_isr_1: 2 "min.insync.replicas=1" "" => "lost" "min-isr-1" "min.insync.replicas=2";
-    min_isr_3: 2 "min.insync.replicas=3" "" => "blocked" "below-min-isr" "min.insync.replicas=2";
-    unclean_election: 2 "unclean.leader.election.enable=true" ""
+    min_isr_1: 2 "min.insync.replicas=1" => "lost" "min-isr-1" "min.insync.replicas=2";
+    min_isr_3: 2 "min.insync.replicas=3" => "blocked" "below-min-isr" "min.insync.replicas=2";
+    unclean_election: 2 "unclean.leader.election.enable=true"
         => "lost" "unclean-election" "unclean.leader.election.enable=false";
-    one_offsets_replica: 2 "offsets.topic.replication.factor=1" ""
+    one_offsets_replica: 2 "offsets.topic.replication.factor=1"
         => "blocked" "unreplicated-offsets" "offsets.topic.replication.factor=3";
+}
+
+#[test]
+fn auto_commit_with_threads_needs_a_change_of_the_code() {
+    let found = findings(&folder("threads", 1, "enable.auto.commit=true"), " --workers 4");
+    let changes = &found[0]["fix"]["changes"];
+    assert_eq!(found[0]["cause"], "commit-queued");
+    assert_eq!(changes[0]["text"], "enable.auto.commit=false");
+    assert_eq!(changes[1]["file"], "consumer code");
 }
 
 /// Asserts that no file in `folder`, except the inputs, contains the password.
@@ -159,7 +166,7 @@ fn a_violated_claim_fails_and_every_output_is_free_of_passwords() {
 fn a_claim_about_an_unknown_value_is_undecided() {
     let folder = folder("unknown", 0, "acks=${ACKS}");
     let (code, out, _) = sim(&folder, "check producer.properties --seeds 1 --claim lost=0");
-    assert_eq!((code, out.contains("--var ACKS=VALUE")), (3, true), "{out}");
+    assert_eq!((code, out.contains("the value of acks is not known")), (3, true), "{out}");
 }
 
 #[test]

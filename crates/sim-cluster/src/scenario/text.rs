@@ -212,7 +212,10 @@ impl Text {
             },
             key: String::new(),
             what: error.message().replace('\n', ", "),
-            cure: "fix the TOML syntax".into(),
+            cure: match Path::new(file).extension().is_none_or(|it| it == "toml") {
+                true => "fix the TOML syntax".into(),
+                false => "fix the TOML syntax, or pass a Kafka configuration to `sim check`".into(),
+            },
         })?;
         let root = table_value(table.get_ref(), &lines, Location::Line(1));
         let mut parsed = Text { file: file.into(), root, claim: claim(text) };

@@ -44,8 +44,8 @@ enum Missed {
 }
 
 impl DeliveryReport {
-    /// Reports records that a group never processed and never will, because it committed a later
-    /// offset or they were deleted.
+    /// Reports records that a group never processed and never will, because it has moved past them
+    /// or they were deleted.
     pub(super) fn skipped(&self, end: &EndOfRun<'_>, logs: &Logs) -> Vec<Statement> {
         let mut statements = Vec::new();
         for (name, group) in &self.groups {
@@ -83,7 +83,10 @@ impl DeliveryReport {
         let parts = self.written.parts.iter().filter(|(it, _)| group.topics.contains(&it.0));
         for (place, part) in parts {
             let (Some(id), Some(log)) = (self.id(place), logs.get(place)) else { continue };
-            let upto = (end.committed)(name, place).unwrap_or_default().max(log.start);
+            // A member that resets to the end of an idle partition has nothing to commit yet.
+            let reset = || Some(group.parts.get(place)?.late.last()?.0);
+            let committed = (end.committed)(name, place).filter(|offset| *offset >= log.start);
+            let upto = committed.or_else(reset).unwrap_or_default().max(log.start);
             let passed = part.acked.iter().filter(|acked| acked.offset < upto);
             for acked in passed.filter(|acked| group.has_missed(place, acked)) {
                 if acked.offset < log.start {

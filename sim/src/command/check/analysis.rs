@@ -111,7 +111,10 @@ impl Row {
     fn is_risk(&self, statement: &Statement, claims: &[Claim]) -> bool {
         let limits = claims.iter().filter(|claim| claim.harm == ClaimKind::Blocked);
         let limit = limits.map(|claim| Duration::from_millis(claim.most)).min();
-        let limit = limit.or(self.failure.usual_stall);
+        // Without its coordinator, a group still processes one poll after each failed commit.
+        let is_endless = statement.cause == "unreplicated-offsets";
+        let limit =
+            limit.or(self.failure.usual_stall.map(|it| if is_endless { it / 8 } else { it }));
         statement.harm != ClaimKind::Blocked
             || limit.is_some_and(|limit| Duration::from_millis(statement.count) > limit)
     }

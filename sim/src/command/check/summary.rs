@@ -1,6 +1,6 @@
 //! Arranges the results of `sim check` as labeled rows and a table, for every output format.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use super::analysis::{Analysis, Risk, Row};
@@ -8,7 +8,7 @@ use super::failures::Needs;
 use super::is_one_file;
 use crate::command::cli::CheckArgs;
 use crate::command::shrink::word;
-use crate::delivery::{counted, seconds, thousands};
+use crate::delivery::{Statement, counted, seconds, thousands};
 use crate::run::Verdict;
 use crate::scenario::claims::{Claim, ClaimKind};
 use crate::scenario::deployment::Deployment;
@@ -130,9 +130,8 @@ impl<'a> Summary<'a> {
 
     /// Returns the rows below the table: what it shows, and the runs that are incomplete.
     pub fn legend(&self, analysis: &Analysis) -> Vec<Labeled> {
-        let seeds = self.args.seeds;
-        let mut rows =
-            vec![("counts", format!("records in the worst of {seeds} seeds per failure"))];
+        let seeds = counted(self.args.seeds, "seed");
+        let mut rows = vec![("counts", format!("records in the worst of {seeds} per failure"))];
         let skipped = analysis.rows.iter().filter(|row| row.reports.is_empty());
         let skipped = skipped.filter(|row| row.failure.needs != Needs::ThreeReplicas);
         let skipped: Vec<&str> = skipped.map(|row| row.failure.name).collect();
@@ -318,14 +317,25 @@ pub fn saved_text(analysis: &Analysis, index: usize) -> String {
     let (comment, rest) = row.text.split_once('\n').expect("a scenario starts with a comment");
     let mut text = format!("{comment}\nseed = {seed}\n{rest}");
     if analysis.claims.is_empty() {
-        let mut harms: Vec<ClaimKind> = risks.iter().map(|risk| risk.statement.harm).collect();
-        harms.dedup();
-        text.push_str("\n[claims]\n");
-        for harm in harms.iter().chain(harms.is_empty().then_some(&ClaimKind::Lost)) {
-            let stall = row.failure.usual_stall.filter(|_| *harm == ClaimKind::Blocked);
-            let bound = stall.map_or("0".into(), |time| format!("{:?}", print_duration(time)));
-            text += &format!("{} = {bound}\n", harm.key());
+        let mut bounds = BTreeMap::new();
+        for Statement { harm, count, .. } in risks.iter().map(|risk| &risk.statement) {
+            let stall = (*harm == ClaimKind::Blocked).then(|| format!("\"{}ms\"", count * 3 / 4));
+            bounds.entry(harm.key()).or_insert_with(|| stall.unwrap_or_else(|| "0".into()));
         }
+        if bounds.is_empty() {
+            bounds.insert(ClaimKind::Lost.key(), "0".into());
+        }
+        text.push_str(
+            "
+[claims]
+",
+        );
+        text.extend(bounds.iter().map(|(key, bound)| {
+            format!(
+                "{key} = {bound}
+"
+            )
+        }));
     }
     text
 }

@@ -33,6 +33,13 @@ impl Display for Change {
     }
 }
 
+const CODE: &str = "consumer code";
+
+/// Returns a change to something that is not one of the files.
+fn elsewhere(what: &str, text: String) -> Change {
+    Change { file: what.into(), line: None, text, under: None }
+}
+
 /// Returns the scope and the name of the Kafka setting that a scenario key stands for.
 fn setting<'k>(topic: &str, key: &'k str) -> Option<(Scope, &'k str)> {
     Some(match key.split_once('.')? {
@@ -58,9 +65,13 @@ impl Deployment {
         for (key, value) in set.iter().filter_map(|set| set.split_once('=')) {
             let value = value.trim_matches('"');
             let change = match key.rsplit_once('.')? {
-                ("cluster", "brokers") => {
-                    let text = format!("run {value} brokers");
-                    Change { file: "cluster".into(), line: None, text, under: None }
+                ("cluster", "brokers") => elsewhere("cluster", format!("run {value} brokers")),
+                ("group", "workers") if value == "1" => {
+                    elsewhere(CODE, "process the records of a partition in one thread".into())
+                }
+                ("group", "position") if value == "done" => {
+                    changes.extend(self.changes(topic, &["group.commit=sync".into()])?);
+                    elsewhere(CODE, "commit only up to the first unfinished record".into())
                 }
                 (_, "replication-factor") => self.replicas(topic, value.parse().ok()?),
                 (_, "assignments") => {
@@ -144,7 +155,7 @@ impl Deployment {
         });
         let Some((file, scope, name)) = own else {
             let file = format!("{} configuration", super::section(scope)?.name());
-            return Some(Change { file, line: None, text: format!("{name}={value}"), under: None });
+            return Some(elsewhere(&file, format!("{name}={value}")));
         };
         let content = &self.files[file].content;
         let is_plain = content.entries.iter().all(|entry| entry.scope == Scope::Flat);

@@ -119,8 +119,8 @@ impl Deployment {
     }
 
     /// Returns the keys of a scenario with these settings, and the notes on them. With `only`, the
-    /// scenario has just that topic, and is scaled down for short runs. Without it, the scenario has
-    /// just the keys that the files give.
+    /// scenario has just that topic, and is scaled down for short runs. Without it, the scenario
+    /// has just the keys that the files give.
     #[must_use]
     pub fn scenario(&self, only: Option<&str>) -> (Table, Notes) {
         let mut builder = Builder { deployment: self, root: Table::new(), assumptions: Vec::new() };

@@ -18,12 +18,21 @@ fn scenario(files: &[(&str, &str)]) -> Scenario {
     Scenario::parse("s.toml", &text, &[]).unwrap_or_else(|error| panic!("{error}\n{text}"))
 }
 
-const SPRING: &str = "spring:\n  kafka:\n    producer:\n      acks: ${ACKS:1}\n    consumer:\n      \
-                      group-id: shop\n    listener:\n      ack-mode: record\n      concurrency: 3\n";
+const SPRING: &str = "spring:
+  kafka:
+    producer:
+      acks: ${ACKS:1}
+    consumer:
+      group-id: shop
+    listener:
+      ack-mode: record
+      concurrency: 3
+";
 
-const DESCRIBED: &str = "Topic: a\tPartitionCount: 2\tReplicationFactor: 2\tConfigs: retention.ms=5\n\
-                         \tTopic: a\tPartition: 0\tLeader: 7\tReplicas: 7,0\tIsr: 7,0\n\
-                         \tTopic: a\tPartition: 1\tLeader: 3\tReplicas: 3,7\tIsr: 3,7\n";
+const DESCRIBED: &str = "Topic: a PartitionCount: 2 ReplicationFactor: 2 Configs: retention.ms=5
+  Topic: a Partition: 0 Leader: 7 Replicas: 7,0 Isr: 7,0
+  Topic: a Partition: 1 Leader: 3 Replicas: 3,7 Isr: 3,7
+";
 
 #[test]
 fn a_plain_file_is_recognized_by_its_names() {
