@@ -136,7 +136,9 @@ impl Section {
     pub(super) fn is_stored(self, name: &str) -> bool {
         match self {
             Section::Topic => known::of_topic(name).is_some(),
-            Section::Broker => known::of_broker(name).is_some(),
+            Section::Broker => {
+                known::of_broker(name).is_some() || BrokerConfig::NAMES.contains(&name)
+            }
             Section::Producer | Section::Consumer | Section::Streams => false,
         }
     }
@@ -171,7 +173,7 @@ fn lists(list: &str, name: &str) -> bool {
 }
 
 fn topic_class(name: &'static str) -> Class {
-    if known::topic_applies(name) {
+    if known::topic_applies(name) && !lists(names::WITHOUT_EFFECT, name) {
         Class::Simulated(name)
     } else if lists(names::TOPIC_NOT_SIMULATED, name) {
         Class::NotSimulated
@@ -182,7 +184,8 @@ fn topic_class(name: &'static str) -> Class {
 
 fn broker_class(name: &'static str) -> Class {
     let of_topics = topic_setting(name).map(topic_class);
-    if known::broker_applies(name) || name == "leader.imbalance.check.interval.seconds" {
+    let applies = known::broker_applies(name) || name == "leader.imbalance.check.interval.seconds";
+    if applies && !lists(names::WITHOUT_EFFECT, name) {
         Class::Simulated(name)
     } else if lists(names::BROKER_NOT_SIMULATED, name) || of_topics == Some(Class::NotSimulated) {
         Class::NotSimulated

@@ -124,7 +124,7 @@ pub(super) const LIBRDKAFKA: Names = Names {
         ssl.providers ssl.sigalgs.list ssl_ca ssl_certificate ssl_engine_callback_data ssl_key \
         statistics.interval.ms stats_cb throttle_cb topic.metadata.refresh.fast.cnt \
         topic.metadata.refresh.sparse max.in.flight max.in.flight.requests.per.connection \
-        message.max.bytes",
+        message.max.bytes allow.auto.create.topics",
 };
 
 /// Settings of librdkafka's producer.
@@ -193,6 +193,14 @@ pub(super) const TOPIC_PLUGINS: &str = "\
     confluent. message.downconversion.enable message.format.version \
     message.timestamp.difference.max.ms";
 
+/// Server settings that the core has a field for, but that cannot change a run. Simulated
+/// connections have no principal, the simulated codecs have no levels, the quorum does not linger,
+/// and no simulated client sends DescribeTopicPartitions.
+pub(super) const WITHOUT_EFFECT: &str = "\
+    allow.everyone.if.no.acl.found authorizer.class.name compression.gzip.level \
+    compression.lz4.level compression.zstd.level controller.quorum.append.linger.ms \
+    max.request.partition.size.limit super.users";
+
 /// Topic settings that can affect delivery. Their broker defaults are in the same class.
 pub(super) const TOPIC_NOT_SIMULATED: &str = "\
     flush.ms follower.replication.throttled.replicas leader.replication.throttled.replicas \
@@ -214,5 +222,5 @@ pub(super) const BROKER_NOT_SIMULATED: &str = "\
     remote.log.storage.system.enable replica.fetch.min.bytes replica.socket.timeout.ms \
     socket.connection.setup.timeout.max.ms socket.connection.setup.timeout.ms \
     socket.request.max.bytes transaction.partition.verification.enable \
-    transaction.two.phase.commit.enable \
-    follower.replication.throttled.rate leader.replication.throttled.rate";
+    transaction.two.phase.commit.enable allow.everyone.if.no.acl.found authorizer.class.name \
+    super.users follower.replication.throttled.rate leader.replication.throttled.rate";

@@ -42,6 +42,12 @@ fn other_spellings_mean_the_same() {
         ),
         ("producer.bootstrap.servers = \"a:1\"\nproducer.ssl.keystore.type = \"PEM\"", ""),
         ("broker.zookeeper.connect = \"a:1\"", ""),
+        ("broker.group.min.session.timeout.ms = 0", "broker.group.min.session.timeout.ms = 1"),
+        ("consumer.group.remote.assignor = \"\"", ""),
+        (
+            "client = \"librdkafka\"\nproducer.allow.auto.create.topics = true",
+            "client = \"librdkafka\"",
+        ),
     ];
     for (given, plain) in table {
         assert_eq!(meaning(given), meaning(plain), "{given}");
@@ -86,6 +92,7 @@ fn a_setting_that_is_not_applied_gets_a_warning() {
     let table = [
         ("topic.flush.ms = 10", "is not simulated"),
         ("broker.log.flush.interval.ms = 10", "is not simulated"),
+        ("broker.super.users = \"User:a\"", "is not simulated"),
         ("producer.interceptor.classes = \"a.B\"", "is not simulated"),
         ("producer.partitioner.class = \"a.B\"", "a custom partitioner"),
         ("consumer.auto.offset.reset = \"by_duration:PT1H\"", "earliest is simulated instead"),
@@ -106,6 +113,21 @@ fn a_setting_that_is_not_applied_gets_a_warning() {
         );
     }
     assert_eq!(warnings("producer.client.id = \"a\"\nbroker.num.io.threads = 4"), [""; 0]);
+}
+
+#[test]
+fn a_server_setting_without_effect_still_reaches_the_core() {
+    for (text, invalid) in [
+        ("broker.allow.everyone.if.no.acl.found = true", "broker.allow.everyone.if.no.acl.found=x"),
+        (
+            "broker.max.request.partition.size.limit = 1",
+            "broker.max.request.partition.size.limit=0",
+        ),
+        ("topic.compression.gzip.level = 1", "topic.compression.gzip.level=10"),
+    ] {
+        assert_ne!(meaning(text), meaning(""), "{text}");
+        assert!(Scenario::parse("s.toml", "", &[invalid.into()]).is_err(), "{invalid}");
+    }
 }
 
 #[test]

@@ -11,6 +11,15 @@ const UNLIMITED: &str = "2147483647";
 /// The longest time that a client setting can have in a run: ten years, in milliseconds.
 const LONGEST: u64 = 315_360_000_000;
 
+/// Broker settings that can be zero in Kafka, but not in the core.
+const AT_LEAST_ONE: [&str; 5] = [
+    "broker.heartbeat.interval.ms",
+    "group.min.session.timeout.ms",
+    "replica.high.watermark.checkpoint.interval.ms",
+    "replica.lag.time.max.ms",
+    "request.timeout.ms",
+];
+
 /// Translates the `value` of the setting `name`, which is simulated as `target`.
 pub(super) fn translate(
     section: Section,
@@ -29,7 +38,11 @@ pub(super) fn translate(
     if matches!(section, Section::Topic | Section::Broker) {
         // Kafka treats every negative size as "no limit".
         let is_unlimited = target.ends_with("retention.bytes") && value.starts_with('-');
-        return set(if is_unlimited && value.parse::<i64>().is_ok() { "-1" } else { value });
+        return set(match value.parse::<i64>() {
+            Ok(_) if is_unlimited => "-1",
+            Ok(0) if AT_LEAST_ONE.contains(&target) => "1",
+            Ok(_) | Err(_) => value,
+        });
     }
     if target.ends_with(".id") || target == "client.rack" {
         return if value.is_empty() { Resolved::default() } else { set(value) };
@@ -41,7 +54,7 @@ pub(super) fn translate(
     let (lower, is_librdkafka) = (value.to_ascii_lowercase(), client == Some(Client::Librdkafka));
     match (target, lower.as_str()) {
         ("acks", "-1") => set("all"),
-        ("compression.type", "inherit") => Resolved::default(),
+        ("compression.type", "inherit") | ("group.remote.assignor", "") => Resolved::default(),
         ("auto.offset.reset", "smallest" | "beginning") => set("earliest"),
         ("auto.offset.reset", "largest" | "end") => set("latest"),
         ("auto.offset.reset", "none" | "error") => {
