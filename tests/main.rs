@@ -17,6 +17,7 @@ mod page;
 mod released;
 mod replay;
 mod scenarios;
+mod settings;
 mod shrink;
 mod starters;
 mod tidy;
