@@ -62,7 +62,7 @@ fn apply(folder: &Path, fix: &Value) -> Vec<String> {
         fs::write(&file, lines.join("\n")).expect("the file can be written");
         text.to_owned()
     };
-    changes.iter().map(edit).collect()
+    changes.iter().filter(|change| change["file"] != "consumer code").map(edit).collect()
 }
 
 #[test]
@@ -99,6 +99,10 @@ unsafe_settings! {
     no_idempotence: 0 "enable.idempotence=false"
         => "duplicated" "no-idempotence" "enable.idempotence=true";
     no_retries: 0 "retries=0" => "failed" "retries-exhausted" "retries=";
+    short_delivery_timeout: 0 "delivery.timeout.ms=60000"
+        => "failed" "no-replica" "delivery.timeout.ms=";
+    round_robin: 0 "partitioner.class=org.apache.kafka.clients.producer.RoundRobinPartitioner"
+        => "misordered" "partitioner" "#";
     aborted_records: 0 "transactional.id=t"
         => "aborted" "read-uncommitted" "isolation.level=read_committed";
     latest: 1 "auto.offset.reset=latest"
@@ -124,6 +128,30 @@ fn auto_commit_with_threads_needs_a_change_of_the_code() {
     assert_eq!(found[0]["cause"], "commit-queued");
     assert_eq!(changes[0]["text"], "enable.auto.commit=false");
     assert_eq!(changes[1]["file"], "consumer code");
+}
+
+#[test]
+fn stalls_count_with_transactions_and_without_acknowledgments() {
+    for (name, lines, failure) in [
+        ("transactions", "transactional.id=t", "zone outage"),
+        ("blind", "acks=0", "consumer crash"),
+    ] {
+        let (_, out, _) = sim(&folder(name, 0, lines), &format!("{CHECK} --json"));
+        let report: Value = serde_json::from_str(&out).expect("the output is JSON");
+        let mut failures = report["topics"][0]["failures"].as_array().into_iter().flatten();
+        let stall = &failures.find(|it| it["name"] == failure).expect("it ran")["longest_stall_ms"];
+        assert!(stall.as_u64() >= Some(25_000), "{name}: {stall}");
+    }
+}
+
+#[test]
+fn a_transaction_log_with_one_replica_is_no_false_alarm() {
+    let folder = folder("one-log", 2, "transaction.state.log.replication.factor=1");
+    let scenario = "# A.\ninclude = \"server.properties\"\nrequire = [\"committed >= 5\"]\n\
+                    phases.safety = \"2s\"\n[transactions]\n";
+    fs::write(folder.join("s.toml"), scenario).expect("the file can be written");
+    let (code, out, _) = sim(&folder, "run s.toml");
+    assert_eq!(code, 0, "{out}");
 }
 
 /// Asserts that no file in `folder`, except the inputs, contains the password.

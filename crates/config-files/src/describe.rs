@@ -158,7 +158,8 @@ fn setting(line: &str, entity: &Entity, at: u32, found: &mut Found) {
     let is_default = field(rest, "synonyms={").is_some_and(|synonyms| {
         synonyms.starts_with("DEFAULT_CONFIG") || entity.is_all && synonyms.starts_with('}')
     });
-    if is_default {
+    // A missing replication factor would be taken as unknown, and not as 1.
+    if is_default && name != "default.replication.factor" {
         return;
     }
     if rest.starts_with("true") || is_secret_name(name) {

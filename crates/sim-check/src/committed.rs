@@ -21,7 +21,7 @@ impl Checkers {
         for batch in fresh {
             let Ok(header) = BatchHeader::parse(&batch.bytes) else { continue };
             if kind == Some(CoordinatorKind::Transaction) {
-                self.decisions_committed(id.partition, batch);
+                self.decisions_committed(id.partition, (batch.base, batch.last), batch.epoch);
             } else {
                 let closed = self.batch_committed(id, batch, &header);
                 if kind == Some(CoordinatorKind::Group) {

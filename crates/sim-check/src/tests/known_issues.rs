@@ -29,7 +29,7 @@ impl Script {
     fn raise(&mut self, heard: bool) {
         self.hears(self.metadata_end + -1);
         self.commit_metadata(&[MetadataRecord::Config {
-            resource: seedlog::message::admin::ConfigResource::Topic("orders".into()),
+            resource: ConfigResource::Topic("orders".into()),
             name: "min.insync.replicas".into(),
             value: Some("3".into()),
         }]);

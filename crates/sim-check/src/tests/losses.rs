@@ -201,7 +201,7 @@ fn losses_after_a_requested_unclean_election_are_allowed() {
     t.change(isr(&[B1, B2]));
     t.mark(B1, 0, 1, true);
     t.commit_metadata(&[MetadataRecord::Config {
-        resource: seedlog::message::admin::ConfigResource::Topic("orders".into()),
+        resource: ConfigResource::Topic("orders".into()),
         name: "unclean.leader.election.enable".into(),
         value: Some("true".into()),
     }]);

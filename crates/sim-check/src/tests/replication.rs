@@ -197,6 +197,7 @@ fn r10_partition_epoch_decreases() {
             min_insync_replicas: 2,
             current: &|_| false,
             has_min_isr: &|_| true,
+            needs_fewer: &|_| false,
         },
         &|_| false,
         true,

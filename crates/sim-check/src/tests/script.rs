@@ -93,7 +93,7 @@ impl Script {
         }
         changes.push(MetadataRecord::Topic { name: "orders".into(), id: TOPIC });
         changes.push(MetadataRecord::Config {
-            resource: seedlog::message::admin::ConfigResource::Topic("orders".into()),
+            resource: ConfigResource::Topic("orders".into()),
             name: "min.insync.replicas".into(),
             value: Some("2".into()),
         });

@@ -20,7 +20,9 @@ use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
 use seedlog::config::IsolationLevel;
 use seedlog::event::{TransactionNote, TransactionState};
-use seedlog::ids::{NodeId, Offset, PartitionId, ProducerEpoch, ProducerId, TopicId, TopicName};
+use seedlog::ids::{
+    LeaderEpoch, NodeId, Offset, PartitionId, ProducerEpoch, ProducerId, TopicId, TopicName,
+};
 use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::message::fetch::FetchResponse;
 use seedlog::metadata::Image;
@@ -361,17 +363,26 @@ impl Checkers {
             transactions.coordinators.claimed(note, log.true_high_watermark(), checks);
         } else {
             transactions.coordinators.appended(note, checks);
+            // A log with one replica commits a record before its coordinator reports it.
+            if note.offset < log.true_high_watermark() {
+                let at = (note.offset, note.offset);
+                self.decisions_committed(note.shard, at, note.coordinator_epoch);
+            }
         }
     }
 
-    /// Checks a committed batch of `__transaction_state`.
-    pub(super) fn decisions_committed(&mut self, shard: i32, batch: &ShadowBatch) {
+    /// Checks the committed records of `__transaction_state` between two offsets.
+    pub(super) fn decisions_committed(
+        &mut self,
+        shard: i32,
+        at: (Offset, Offset),
+        epoch: LeaderEpoch,
+    ) {
         // Only user-defined invariants need consistent cuts.
         let watched = self.applications.watches_cuts();
         let coordinators = &mut self.transactions.coordinators;
-        let at = (batch.base, batch.last);
         for Committed { note, completes } in
-            coordinators.committed(shard, at, batch.epoch, &mut self.checks)
+            coordinators.committed(shard, at, epoch, &mut self.checks)
         {
             if let Some((producer, partitions)) = completes {
                 self.check_complete(&note, producer, &partitions);

@@ -45,6 +45,8 @@ pub(super) fn resolve(text: &mut Text) -> Result<Notes, Error> {
     }
     normalize(text, &mut notes)?;
     merge(&mut text.root, included);
+    // Some warnings concern a combination of included settings.
+    normalize(text, &mut notes)?;
     Ok(notes)
 }
 

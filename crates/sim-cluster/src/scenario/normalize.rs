@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use seedlog::config::{BrokerConfig, ControllerConfig};
 
-use super::catalog::{Class, Section};
+use super::catalog::{Class, Section, librdkafka_name};
 use super::client::{Client, Clients};
 use super::notes::Notes;
 use super::read::Table;
@@ -48,7 +48,7 @@ pub(super) fn normalize(text: &mut Text, notes: &mut Notes) -> Result<(), Error>
     let mut producer = this.section(&["producer"], Section::Producer, clients.producer)?;
     let mut consumer = this.section(&["consumer"], Section::Consumer, clients.consumer)?;
     this.producer(&mut producer);
-    this.consumer(&mut consumer);
+    this.consumer(&mut consumer, clients.consumer == Some(Client::Librdkafka));
     this.store(&["producer"], producer);
     this.store(&["consumer"], consumer);
 
@@ -163,7 +163,7 @@ impl Normalizer<'_> {
         }
     }
 
-    fn consumer(&mut self, settings: &mut Settings) {
+    fn consumer(&mut self, settings: &mut Settings, is_librdkafka: bool) {
         if let Some(id) = settings.remove("group.id") {
             self.set("group", "id", id);
         }
@@ -174,6 +174,7 @@ impl Normalizer<'_> {
             for (name, (place, _)) in unused {
                 if OF_MEMBERS.contains(&&**name) {
                     let what = "has no effect without a consumer group; add group.id";
+                    let name = if is_librdkafka { librdkafka_name(name) } else { name };
                     self.warn(*place, &format!("consumer.{name}"), what);
                 }
             }

@@ -21,6 +21,7 @@ use super::faults::faults;
 use super::group::GroupWork;
 use super::include;
 use super::model::Scenario;
+use super::notes::Notes;
 use super::phases::phases;
 use super::quota::quotas;
 use super::read::{Table, suggestion, u32_of};
@@ -57,34 +58,43 @@ impl Scenario {
     ) -> Result<Scenario, Error> {
         let mut text = Text::parse_scenario(file, text, overrides)?;
         let notes = include::resolve(&mut text)?;
-        let mut root = Table::root(&text);
-        root.take("include");
         reject_unsimulated(&text)?;
+        Scenario::read(&text, notes, overrides, registry)
+    }
+
+    /// Reads the sections of a scenario whose settings are normalized.
+    fn read(
+        text: &Text,
+        notes: Notes,
+        overrides: &[String],
+        registry: &Registry,
+    ) -> Result<Scenario, Error> {
+        let mut root = Table::root(text);
+        root.take("include");
         let mut cluster = cluster(&mut root)?;
-        let topics = topics(&mut root, &text, &cluster)?;
-        let Clients { producer: producer_client, consumer: client } = Clients::read(&mut root)?;
+        let topics = topics(&mut root, text, &cluster)?;
+        let Clients { producer: sender, consumer: client } = Clients::read(&mut root)?;
         let clients = root.place_of("workload");
         let mut workload = workload(&mut root, client)?;
-        workload.poll_records = poll_records(&text)?.unwrap_or(workload.poll_records);
+        workload.poll_records = poll_records(text)?.unwrap_or(workload.poll_records);
         let atlas = fault_budget(&mut root, &cluster, &topics, &workload)?;
         let group = GroupWork::read(&mut root, &workload, client)?;
         let transactions = TransactionSettings::read(&mut root, &workload)?;
-        let consumer = consumer(&mut root, &text, group.as_ref(), client)?;
-        let transacts = transactions.is_some();
-        let (producer, transactional) = producers(&mut root, &text, transacts, producer_client)?;
-        let own = (&consumer, &producer, &transactional);
-        let defaults = apps::AppDefaults::new(registry, &topics, own);
+        let consumer = consumer(&mut root, text, group.as_ref(), client)?;
+        let (producer, transactional) = producers(&mut root, text, transactions.is_some(), sender)?;
+        let defaults =
+            apps::AppDefaults::new(registry, &topics, (&consumer, &producer, &transactional));
         let (apps, feeds) = (apps::apps(&mut root, &defaults)?, apps::feeds(&mut root, &defaults)?);
         let store = apps::store(&apps, &defaults);
         assign_topics(&root, clients, &mut workload, unwritten(&topics, &apps, &feeds))?;
         let mut names = names(&cluster, &workload, (&apps[..], &feeds[..], store.is_some()));
-        cluster.added = added_brokers(&text, names);
+        cluster.added = added_brokers(text, names);
         names.brokers += cluster.added;
-        let (broker, controller, quorum) = servers::configs(&mut root, &text, &cluster)?;
+        let (broker, controller, quorum) = servers::configs(&mut root, text, &cluster)?;
         let (phases, has_liveness) = phases(&mut root)?;
         let (require, limits) = requirements(&mut root, &workload)?;
         let mut scenario = Scenario {
-            name: stem(file),
+            name: stem(&text.file),
             file: Arc::clone(&text.file),
             claim: text.claim.clone(),
             overrides: overrides.to_vec(),
@@ -124,7 +134,7 @@ impl Scenario {
             topics,
             workload,
         };
-        scenario = validate(scenario, root, &text)?;
+        scenario = validate(scenario, root, text)?;
         if !has_liveness {
             scenario.phases.liveness = scenario.recovery_time();
         }

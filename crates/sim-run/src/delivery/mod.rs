@@ -43,7 +43,7 @@ use seedlog::metadata::Image;
 use seedlog::op::{ConsumedRecord, Outcome};
 use seedlog::time::{Duration, Instant, Timestamp, millis};
 use seedlog_sim_check::naming::INCARNATIONS;
-use seedlog_sim_check::{Checkers, RecordId, Tag};
+use seedlog_sim_check::{Checkers, Tag};
 use seedlog_sim_cluster::cluster::{Cluster, Process};
 use seedlog_sim_cluster::scenario::Scenario;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
@@ -223,11 +223,11 @@ impl DeliveryReport {
     pub fn client_did(&mut self, event: &ClientEvent, now: Instant) {
         match event {
             ClientEvent::Sent(Sent { record, topic, outcome, since }) => {
-                let Some(by) = self.producer(*record) else { return };
+                let Some(by) = self.producer(record.source) else { return };
                 self.sent(&by, (topic, (*record).into()), outcome, (*since, now));
             }
             ClientEvent::Abandoned { record, topic, since } => {
-                let Some(by) = self.producer(*record) else { return };
+                let Some(by) = self.producer(record.source) else { return };
                 let abandoned = Abandoned { by, record: *record, since: *since, at: now };
                 self.written.abandoned.entry(topic.clone()).or_default().push(abandoned);
             }
@@ -276,16 +276,22 @@ impl DeliveryReport {
                     group.exact = true;
                 }
             }
-            ClientEvent::Joined(..)
-            | ClientEvent::Ending(..)
-            | ClientEvent::Ended(..)
-            | ClientEvent::Committed { .. } => {}
+            ClientEvent::Ending(transaction, _) => {
+                let Some(by) = self.producer(transaction.source) else { return };
+                self.written.ending(&by, now);
+            }
+            ClientEvent::Ended(transaction, _, outcome) => {
+                let Some(by) = self.producer(transaction.source) else { return };
+                // The result is unknown if the producer has died, which ends its wait.
+                self.written.ended(&by, !matches!(outcome, Outcome::Failed(_)), now);
+            }
+            ClientEvent::Joined(..) | ClientEvent::Committed { .. } => {}
         }
     }
 
-    /// Returns the name of the producer that sent a record.
-    fn producer(&self, record: RecordId) -> Option<Arc<str>> {
-        self.producers.get(usize::try_from(record.source / INCARNATIONS).ok()?).cloned()
+    /// Returns the name of the producer with this session ID.
+    fn producer(&self, source: u32) -> Option<Arc<str>> {
+        self.producers.get(usize::try_from(source / INCARNATIONS).ok()?).cloned()
     }
 
     fn sent(

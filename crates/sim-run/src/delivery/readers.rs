@@ -251,11 +251,10 @@ impl Group {
             let place = (record.topic.clone(), record.partition);
             let made = super::made_at(record.timestamp).min(now);
             self.latency.took(super::ms(now.since(made)));
-            // A record that is not acknowledged yet counts as readable only from now on.
-            let since = written.there_since(&place, record.offset).unwrap_or(now);
+            let since = written.readable_since(record, now);
             let reader = self.parts.entry(place.clone()).or_default();
             if reader.poison.is_none() {
-                reader.got(since.min(now), self.began, now);
+                reader.got(since, self.began, now);
             }
             if record.offset >= reader.received {
                 reader.received = record.offset.next();

@@ -86,8 +86,7 @@ impl StandaloneConsumer {
             }
             let (first, last) = (&records[0], &records[records.len() - 1]);
             let place = (first.topic.clone(), first.partition);
-            // A record that is not acknowledged yet counts as readable only from now on.
-            let since = written.there_since(&place, first.offset).unwrap_or(now);
+            let since = written.readable_since(first, now);
             let since = since.max(self.up.unwrap_or(now));
             let is_rewound =
                 self.parts.get(&place).is_some_and(|it| it.is_rewound || first.offset < it.next);

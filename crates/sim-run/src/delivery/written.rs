@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use seedlog::error::ErrorCode;
 use seedlog::ids::{Offset, TopicName};
+use seedlog::op::ConsumedRecord;
 use seedlog::time::{Duration, Instant, millis};
 use seedlog_sim_check::{RecordId, Tag};
 
@@ -45,6 +46,8 @@ pub struct Sender {
     last: Instant,
     /// The start of the current series of failed sends.
     failing: Option<Instant>,
+    /// When it began to end its transaction, if that is in progress.
+    ending: Option<Instant>,
     /// The longest interval in which its sends were pending and none was acknowledged.
     waited: LongestStall,
     /// The number of failed sends, and how many of them may have been written.
@@ -120,10 +123,29 @@ impl Written {
         sender.failing.get_or_insert(since.max(sender.last));
         sender.given_up.0 += 1;
         sender.given_up.1 += u64::from(uncertain);
+        // The gap that a failed send leaves in the sequence also fails the sends behind it.
+        if error == ErrorCode::OutOfOrderSequenceNumber && sender.failure.is_some() {
+            return;
+        }
         // A batch expires as a whole, so only its first record waits for the full timeout.
         let before = sender.failure.filter(|last| last.error == error).map(|last| last.after);
         let after = now.since(since).max(before.unwrap_or_default());
         sender.failure = Some(Failure { error, after, at: now });
+    }
+
+    /// Records that a producer began to commit or abort. It cannot send until that completes.
+    pub fn ending(&mut self, by: &Arc<str>, now: Instant) {
+        self.sender(by).ending.get_or_insert(now);
+    }
+
+    /// Records the result of a commit or an abort. After an error, the wait continues.
+    pub fn ended(&mut self, by: &Arc<str>, has_succeeded: bool, now: Instant) {
+        let sender = self.sender(by);
+        let Some(since) = sender.ending.take().map(|since| since.max(sender.last)) else { return };
+        sender.waited.waited(since, now);
+        if !has_succeeded {
+            sender.failing.get_or_insert(since);
+        }
     }
 
     /// Looks up the records that were sent with acks=0. Those that are in a log count as
@@ -137,17 +159,23 @@ impl Written {
         }
     }
 
-    /// Returns when a record was acknowledged and so became readable. Returns `None` for the output
-    /// of applications.
+    /// Returns when a record that a consumer receives now became readable. With acks=0, that is
+    /// about when it was sent.
     #[must_use]
-    pub fn there_since(&self, place: &TopicPartition, offset: Offset) -> Option<Instant> {
-        self.parts.get(place)?.since(offset)
+    pub fn readable_since(&self, record: &ConsumedRecord, now: Instant) -> Instant {
+        let part = self.parts.get(&(record.topic.clone(), record.partition));
+        let sent = |part: &WrittenPartition| {
+            (!part.blind.is_empty()).then(|| super::made_at(record.timestamp))
+        };
+        // A record that is not acknowledged yet counts as readable only from now on.
+        let since = part.and_then(|part| part.since(record.offset).or_else(|| sent(part)));
+        since.unwrap_or(now).min(now)
     }
 
     /// Records that a sender's process died, which ends its wait.
     pub fn gone(&mut self, by: &str) {
         if let Some(sender) = self.senders.get_mut(by) {
-            sender.failing = None;
+            (sender.failing, sender.ending) = (None, None);
         }
     }
 
@@ -161,7 +189,7 @@ impl Sender {
     #[must_use]
     pub fn longest(&self, open: Option<Instant>, now: Instant) -> LongestStall {
         let mut longest = self.waited;
-        let open = open.map(|since| since.max(self.last));
+        let open = open.into_iter().chain(self.ending).map(|since| since.max(self.last));
         if let Some(from) = self.failing.into_iter().chain(open).min() {
             longest.waited(from, now);
         }

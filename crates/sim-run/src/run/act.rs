@@ -264,12 +264,7 @@ impl Run {
                 let (one, other) = (now.group(from)?, now.group(to)?);
                 self.link_act(act, (from, &one), (to, &other), *both);
             }
-            Action::HealAll => {
-                if let Some(account) = &mut self.watch.account {
-                    account.healed(self.world.now());
-                }
-                self.links.heal_all(&self.faults.gone, &self.cluster, &mut self.world);
-            }
+            Action::HealAll => self.heal_everything(),
             Action::Isolate(group) => {
                 let inside = now.group(group)?;
                 self.watch.cut_off(&inside, true, &self.world);
@@ -313,6 +308,13 @@ impl Run {
             }
         }
         Some(true)
+    }
+
+    fn heal_everything(&mut self) {
+        if let Some(account) = &mut self.watch.account {
+            account.healed(self.world.now());
+        }
+        self.links.heal_all(&self.faults.gone, &self.cluster, &mut self.world);
     }
 
     /// Executes an action of a producer, consumer or feed.

@@ -14,7 +14,8 @@ use super::RunView;
 use crate::delivery::{EndOfRun, Shared, Statement, Summary};
 
 /// Faults that delay or lose messages.
-const NETWORK: [Fault; 8] = [
+const NETWORK: [Fault; 9] = [
+    Fault::Hold,
     Fault::Loss,
     Fault::Break,
     Fault::Delay,

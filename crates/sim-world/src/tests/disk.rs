@@ -254,7 +254,7 @@ fn stored_ranges_in_a_response_are_replaced_with_bytes() {
     let mut response = std::sync::Arc::new(Response::Fetch(fetch::FetchResponse {
         error: seedlog::error::ErrorCode::None,
         partitions: vec![partition],
-        ..FetchResponse::of(Vec::new())
+        ..fetch::FetchResponse::of(Vec::new())
     }));
     world.resolve(process, &mut response);
     let Response::Fetch(response) = response.as_ref() else { panic!("expected a Fetch response") };

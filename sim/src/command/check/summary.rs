@@ -10,6 +10,7 @@ use crate::command::cli::CheckArgs;
 use crate::command::shrink::word;
 use crate::delivery::{Statement, counted, seconds, thousands};
 use crate::run::Verdict;
+use crate::scenario::catalog::librdkafka_name;
 use crate::scenario::claims::{Claim, ClaimKind};
 use crate::scenario::deployment::Deployment;
 use crate::value::print_duration;
@@ -97,7 +98,9 @@ impl<'a> Summary<'a> {
             let text = |value: &toml::Value| value.as_str().map_or(value.to_string(), String::from);
             let given = table.filter(|(name, _)| !name.ends_with("log.num.partitions"));
             let given = given.filter(|(name, _)| *name != "offsets.topic.num.partitions");
-            given.map(|(name, value)| format!("{name}={}", text(value))).collect()
+            given
+                .map(|(name, value)| format!("{}={}", librdkafka_name(name), text(value)))
+                .collect()
         };
         let (settings, (partitions, replicas)) = (&analysis.settings, analysis.layout);
         let first = |key: &str| settings.get(key).and_then(|tables| tables.get(0));
@@ -169,7 +172,9 @@ impl<'a> Summary<'a> {
         match &risk.fix {
             Some(remedy) => {
                 rows.extend(remedy.changes.iter().map(|change| ("fix", change.to_string())));
-                rows.push(("verified", remedy.verified.to_string()));
+                let rare = "; the failure is rare, and the seed above also passes with it";
+                let rare = if remedy.verified.without == 0 { rare } else { "" };
+                rows.push(("verified", format!("{}{rare}", remedy.verified)));
                 let cost = &remedy.verified.fix.cost;
                 rows.extend((!cost.is_empty()).then(|| ("cost", cost.clone())));
             }

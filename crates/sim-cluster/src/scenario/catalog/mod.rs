@@ -168,6 +168,12 @@ impl Section {
     }
 }
 
+/// Returns the name by which librdkafka's users know a simulated setting.
+#[must_use]
+pub fn librdkafka_name(name: &str) -> &str {
+    if name == "auto.commit.in.background" { "enable.auto.offset.store" } else { name }
+}
+
 fn lists(list: &str, name: &str) -> bool {
     list.split_whitespace().any(|listed| listed == name)
 }

@@ -6,6 +6,7 @@ use seedlog::config::known;
 use seedlog_config_files::{Edit, Scope};
 
 use super::{ANY_TOPIC, Deployment, Given};
+use crate::scenario::catalog::librdkafka_name;
 use crate::scenario::client::Client;
 use crate::scenario::text::Error;
 
@@ -78,6 +79,15 @@ impl Deployment {
                     let first = value.split(']').next()?.split(',').count();
                     self.replicas(topic, u32::try_from(first).ok()?)
                 }
+                ("producer", "partitioner") => self.default_partitioner()?,
+                ("consumer.auto.commit.in", "background") => {
+                    changes.push(self.change(
+                        &Scope::Consumer,
+                        "auto.commit.in.background",
+                        value,
+                    )?);
+                    elsewhere(CODE, "store the offset of each record after processing it".into())
+                }
                 _ => {
                     let (scope, name) = setting(topic, key)?;
                     let value = match (key, value) {
@@ -120,19 +130,16 @@ impl Deployment {
     }
 
     fn change(&self, scope: &Scope, name: &str, value: &str) -> Option<Change> {
-        let client = match scope {
-            Scope::Producer => self.clients.producer,
-            Scope::Consumer => self.clients.consumer,
-            _other => None,
-        };
+        let client =
+            if *scope == Scope::Producer { self.clients.producer } else { self.clients.consumer };
         let name = match (client, name) {
-            (Some(Client::Librdkafka), "auto.commit.in.background") => "enable.auto.offset.store",
+            (Some(Client::Librdkafka), "auto.commit.in.background") => librdkafka_name(name),
             // These describe a client library, and its users cannot change them.
             (
                 _,
                 "auto.commit.in.background" | "commit.before.rejoin" | "heartbeat.while.working",
             )
-            | (_, "producer.sequence.restart" | "partitioner" | "transaction.protocol")
+            | (_, "producer.sequence.restart" | "transaction.protocol")
             | (Some(Client::Librdkafka), "max.poll.records" | "buffer.memory") => return None,
             _ => name,
         };
@@ -164,6 +171,18 @@ impl Deployment {
         Some(self.edited(file, edit))
     }
 
+    /// Returns the change that makes the producer choose partitions by key.
+    fn default_partitioner(&self) -> Option<Change> {
+        let Given { file, entry, .. } = self.given(&Scope::Producer, "partitioner")?;
+        let edit = |value| self.files[*file].content.edit(&entry.scope, &entry.name, value);
+        let edit = match entry.name.rsplit('.').next()? {
+            "class" => Edit { text: "# the default partitioner uses the key".into(), ..edit("") },
+            "keys" => edit("false"),
+            _ => edit("murmur2_random"),
+        };
+        Some(self.edited(*file, edit))
+    }
+
     fn replicas(&self, topic: &str, replicas: u32) -> Change {
         let described = self.files.iter().rposition(|file| {
             file.content.topics.iter().any(|it| it.name == topic && it.replicas.is_some())
@@ -181,7 +200,13 @@ impl Deployment {
     pub fn locate(&self, topic: &str, error: Error) -> Error {
         let key = error.key.replace('[', ".").replace(']', "");
         let given = setting(topic, &key).and_then(|(scope, name)| self.origin(&scope, name));
+        // In a conflict, the setting that the error is about may have its default.
+        let is_named = |name: &str| error.what.contains(name) || error.cure.contains(name);
+        let other = || self.settings.iter().find(|((_, name), _)| is_named(name)).map(|it| it.1);
         match given {
+            None if let Some(given) = other() => {
+                Error { place: self.at(given.file, &given.entry, "").place, ..error }
+            }
             Some(given) => {
                 Error { cure: error.cure, ..self.at(given.file, &given.entry, &error.what) }
             }

@@ -64,10 +64,6 @@ struct Given {
 /// The scope of the settings in a file that names no topic.
 const ANY_TOPIC: Scope = Scope::Topic(String::new());
 
-/// Broker settings that would only lock out the simulated clients, which have no principal.
-const OF_AUTHORIZATION: [&str; 3] =
-    ["authorizer.class.name", "super.users", "allow.everyone.if.no.acl.found"];
-
 impl Deployment {
     /// Reads configuration files. If two files have the same setting, the later one applies.
     ///
@@ -175,7 +171,7 @@ impl Deployment {
             self.notes.warn(&Error { cure: hint.unwrap_or_default(), ..warning });
             return Ok(());
         }
-        let matters = |class| class != Class::Irrelevant && !OF_AUTHORIZATION.contains(&name);
+        let matters = |class| class != Class::Irrelevant;
         // `broker.rack` is simulated as three zones.
         if !known.iter().any(|(_, class)| matters(*class)) && name != "broker.rack" {
             self.notes.irrelevant.insert(name.into());

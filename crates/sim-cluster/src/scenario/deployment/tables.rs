@@ -67,9 +67,9 @@ impl Deployment {
     /// Returns the topics that the files describe, except internal ones, in the order of the files.
     fn topics(&self) -> Vec<Topic> {
         let mut topics: Vec<Topic> = Vec::new();
-        let named = self.settings.keys().filter_map(|(scope, _)| match scope {
-            Scope::Topic(name) if !name.is_empty() => Some(unknown_layout(name)),
-            _other => None,
+        let named = self.settings.keys().filter_map(|(scope, _)| {
+            let Scope::Topic(name) = scope else { return None };
+            (!name.is_empty()).then(|| unknown_layout(name))
         });
         let described = self.files.iter().flat_map(|file| file.content.topics.iter().cloned());
         for topic in described.chain(named).filter(|topic| !topic.name.starts_with("__")) {
@@ -264,7 +264,9 @@ impl Builder<'_> {
             let (name, usual) = (&topic.name, brokers.min(3).to_string());
             self.assume(match default {
                 Some(default) => format!("{name} has default.replication.factor={default}"),
-                None => format!("{name} has replication factor {usual}"),
+                None => {
+                    format!("{name} has {usual} replicas; add a topic description to check this")
+                }
             });
         }
         let config = self.deployment.topic_config(&topic.name);

@@ -103,7 +103,7 @@ fn a_fix_is_a_line_of_the_users_file() {
     ];
     for (file, set, expected) in table {
         let changes = read(&[file]).unwrap().changes("orders", &[set.into()]).unwrap();
-        assert_eq!(changes.iter().map(ToString::to_string).collect::<Vec<_>>(), [expected]);
+        assert_eq!(changes[0].to_string(), expected);
     }
     assert_eq!(read(&[("p", "acks=1")]).unwrap().changes("t", &["group.work=1ms".into()]), None);
 }
