@@ -47,7 +47,7 @@ fn findings(folder: &Path, flags: &str) -> Vec<Value> {
     topic["findings"].as_array().expect("there is a list of findings").clone()
 }
 
-/// Edits the files as a user would, and returns the new lines.
+/// Edits the files as a user would, and returns the new lines. Other changes are skipped.
 fn apply(folder: &Path, fix: &Value) -> Vec<String> {
     let changes = fix["changes"].as_array().expect("the finding has a fix");
     let edit = |change: &Value| {
@@ -62,7 +62,11 @@ fn apply(folder: &Path, fix: &Value) -> Vec<String> {
         fs::write(&file, lines.join("\n")).expect("the file can be written");
         text.to_owned()
     };
-    changes.iter().filter(|change| change["file"] != "consumer code").map(edit).collect()
+    changes
+        .iter()
+        .filter(|change| change["file"].as_str().is_some_and(|it| it.contains('.')))
+        .map(edit)
+        .collect()
 }
 
 #[test]
@@ -100,7 +104,7 @@ unsafe_settings! {
         => "duplicated" "no-idempotence" "enable.idempotence=true";
     no_retries: 0 "retries=0" => "failed" "retries-exhausted" "retries=";
     short_delivery_timeout: 0 "delivery.timeout.ms=60000"
-        => "failed" "no-replica" "delivery.timeout.ms=";
+        => "failed" "send-timeout" "delivery.timeout.ms=";
     round_robin: 0 "partitioner.class=org.apache.kafka.clients.producer.RoundRobinPartitioner"
         => "misordered" "partitioner" "#";
     aborted_records: 0 "transactional.id=t"

@@ -3,7 +3,7 @@
 use std::fmt::{self, Display, Formatter};
 
 use seedlog::config::known;
-use seedlog_config_files::{Edit, Scope};
+use seedlog_config_files::{Edit, Format, Scope};
 
 use super::{ANY_TOPIC, Deployment, Given};
 use crate::scenario::catalog::librdkafka_name;
@@ -74,10 +74,12 @@ impl Deployment {
                     changes.extend(self.changes(topic, &["group.commit=sync".into()])?);
                     elsewhere(CODE, "commit only up to the first unfinished record".into())
                 }
-                (_, "replication-factor") => self.replicas(topic, value.parse().ok()?),
+                (_, "replication-factor") => {
+                    self.replicas(topic, value.parse().ok()?, &mut changes)
+                }
                 (_, "assignments") => {
                     let first = value.split(']').next()?.split(',').count();
-                    self.replicas(topic, u32::try_from(first).ok()?)
+                    self.replicas(topic, u32::try_from(first).ok()?, &mut changes)
                 }
                 ("producer", "partitioner") => self.default_partitioner()?,
                 ("consumer.auto.commit.in", "background") => {
@@ -143,7 +145,16 @@ impl Deployment {
             | (Some(Client::Librdkafka), "max.poll.records" | "buffer.memory") => return None,
             _ => name,
         };
-        if let Some(Given { file, entry, .. }) = self.origin(scope, name) {
+        let origin = self.origin(scope, name);
+        let file = origin.map(|given| given.file).or_else(|| self.file_of(scope));
+        if file.is_some_and(|file| self.files[file].content.format == Format::Describe)
+            && *scope == Scope::Broker
+            && known::of_broker(name).is_some_and(known::Known::is_read_only)
+        {
+            // kafka-configs cannot change this setting.
+            return Some(elsewhere("broker configuration", format!("{name}={value}")));
+        }
+        if let Some(Given { file, entry, .. }) = origin {
             let edit = self.files[*file].content.edit(&entry.scope, &entry.name, value);
             return Some(self.edited(*file, edit));
         }
@@ -166,7 +177,7 @@ impl Deployment {
         };
         let content = &self.files[file].content;
         let is_plain = content.entries.iter().all(|entry| entry.scope == Scope::Flat);
-        let is_plain = is_plain && content.format == seedlog_config_files::Format::Properties;
+        let is_plain = is_plain && content.format == Format::Properties;
         let edit = content.edit(if is_plain { &Scope::Flat } else { &scope }, name, value);
         Some(self.edited(file, edit))
     }
@@ -183,7 +194,8 @@ impl Deployment {
         Some(self.edited(*file, edit))
     }
 
-    fn replicas(&self, topic: &str, replicas: u32) -> Change {
+    /// Returns the last change that gives a topic more replicas, and adds others to `changes`.
+    fn replicas(&self, topic: &str, replicas: u32, changes: &mut Vec<Change>) -> Change {
         let described = self.files.iter().rposition(|file| {
             file.content.topics.iter().any(|it| it.name == topic && it.replicas.is_some())
         });
@@ -191,7 +203,8 @@ impl Deployment {
             return self.edited(file, self.files[file].content.edit_replicas(topic, replicas));
         }
         let name = "default.replication.factor";
-        self.change(&Scope::Broker, name, &replicas.to_string()).expect("this is a Kafka setting")
+        changes.extend(self.change(&Scope::Broker, name, &replicas.to_string()));
+        elsewhere("existing topics", "add replicas with kafka-reassign-partitions".into())
     }
 
     /// Moves an error or a warning about a key of the scenario for `topic` to the line that gives
