@@ -27,6 +27,8 @@ type ShardPosition = (i32, Offset, LeaderEpoch);
 /// The committed contents of `__transaction_state`.
 #[derive(Clone, Debug, Default)]
 pub struct CoordinatorLog {
+    /// The last committed offset of each partition, and the epoch of the leader that wrote it.
+    ends: BTreeMap<i32, (Offset, LeaderEpoch)>,
     /// The appended records that are not yet known to be committed.
     appended: BTreeMap<ShardPosition, Arc<TransactionNote>>,
     /// The state of each transactional ID in the committed log.
@@ -135,6 +137,14 @@ impl CoordinatorLog {
         });
     }
 
+    /// Returns whether the record of a transition is committed. A replaced coordinator writes other
+    /// records at the same offsets, so the epoch must match.
+    #[must_use]
+    pub fn is_committed(&self, note: &TransactionNote) -> bool {
+        let end = self.ends.get(&note.shard);
+        end.is_some_and(|(last, epoch)| note.offset <= *last && note.coordinator_epoch == *epoch)
+    }
+
     /// Applies a committed batch of a coordinator's log. Returns its transitions.
     pub fn committed(
         &mut self,
@@ -143,6 +153,8 @@ impl CoordinatorLog {
         epoch: LeaderEpoch,
         checks: &mut CheckResults,
     ) -> Vec<Committed> {
+        let end = self.ends.entry(shard).or_insert((last, epoch));
+        *end = (last, epoch).max(*end);
         let mut durable = Vec::new();
         while let Some(((_, offset, written), note)) = self.next_below(shard, last) {
             // The other records were truncated before they were committed.

@@ -364,7 +364,7 @@ impl Checkers {
         } else {
             transactions.coordinators.appended(note, checks);
             // A log with one replica commits a record before its coordinator reports it.
-            if note.offset < log.true_high_watermark() {
+            if transactions.coordinators.is_committed(note) {
                 let at = (note.offset, note.offset);
                 self.decisions_committed(note.shard, at, note.coordinator_epoch);
             }

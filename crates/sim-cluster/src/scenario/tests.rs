@@ -138,11 +138,6 @@ const INVALID: &[(&str, &str)] = &[
          remember 5 batches and 5 can be in flight: use at least 9",
     ),
     (
-        "[consumer]\nauto.offset.reset = \"none\"",
-        "s.toml:2: consumer.auto.offset.reset: none; consumers would never start reading: use \
-         earliest or latest",
-    ),
-    (
         "[producer]\ndelivery.timeout.ms = 9",
         "s.toml:2: producer.delivery.timeout.ms: 9 ms; use at least linger.ms + request.timeout.ms",
     ),
@@ -160,8 +155,8 @@ const INVALID: &[(&str, &str)] = &[
         "\"one\\nkey\" = 1",
         "s.toml:1: one key: unknown key; one of: admin, app, broker, claims, client, clock, \
          cluster, conformance, consumer, controller, defects, disk, draw, fault, fault-budget, \
-         feed, group, network, phases, producer, quorum, quota, require, seed, step, swarm, topic, \
-         topics, transaction, transactions, violates, workload",
+         feed, group, include, network, phases, producer, quorum, quota, require, seed, step, \
+         swarm, topic, topics, transaction, transactions, violates, workload",
     ),
     (
         "[[step]]\ndo = \"release late\"",

@@ -374,7 +374,7 @@ fn consumer_crash(script: &mut Script<'_>) {
             let session = script.base.consumer.session_timeout + Duration::from_secs(5);
             script.step("the group forms", &print_duration(session));
         }
-        script.step("the producer continues", "0s").act(&["workload on"]);
+        script.step("all members have their partitions", "6s").act(&["workload on"]);
         script.step("the clients work normally", "2s");
     }
 }

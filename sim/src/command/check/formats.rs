@@ -31,9 +31,14 @@ fn blocks(summary: &Summary<'_>) -> Vec<Block> {
     blocks
 }
 
-/// Returns the rows with an empty label wherever it repeats the previous one.
+/// Returns the rows with an empty label wherever it repeats the previous one, except a verdict.
 fn unrepeated(rows: &[Labeled]) -> impl Iterator<Item = (&str, &Labeled)> {
-    let is_new = |index: usize| index == 0 || rows[index - 1].0 != rows[index].0;
+    let is_new = |index: usize| {
+        let label = rows[index].0;
+        index == 0
+            || rows[index - 1].0 != label
+            || ["held", "violated", "undecided"].contains(&label)
+    };
     rows.iter().enumerate().map(move |(index, it)| (if is_new(index) { it.0 } else { "" }, it))
 }
 

@@ -96,6 +96,7 @@ fn a_setting_that_is_not_applied_gets_a_warning() {
         ("producer.interceptor.classes = \"a.B\"", "is not simulated"),
         ("producer.partitioner.class = \"a.B\"", "a custom partitioner"),
         ("consumer.auto.offset.reset = \"by_duration:PT1H\"", "earliest is simulated instead"),
+        ("consumer.auto.offset.reset = \"none\"", "earliest is simulated instead"),
         ("consumer.session.timeout.ms = 9000", "without a consumer group"),
         (
             "consumer.session.timeout.ms = 9000\nconsumer.group.protocol = \"consumer\"\n[group]",
