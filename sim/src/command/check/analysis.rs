@@ -19,6 +19,10 @@ use crate::scenario::{Error, Notes, Scenario};
 /// The name of the generated scenarios.
 const FILE: &str = "check.toml";
 
+/// A group without a coordinator processes one poll after each failed commit, which splits its
+/// stall into parts. A part that is longer than this is therefore a finding.
+const WITHOUT_COORDINATOR: Duration = Duration::from_secs(10);
+
 /// What to run.
 pub struct Plan<'a> {
     pub deployment: &'a Deployment,
@@ -111,10 +115,9 @@ impl Row {
     fn is_risk(&self, statement: &Statement, claims: &[Claim]) -> bool {
         let limits = claims.iter().filter(|claim| claim.harm == ClaimKind::Blocked);
         let limit = limits.map(|claim| Duration::from_millis(claim.most)).min();
-        // Without its coordinator, a group still processes one poll after each failed commit.
-        let is_endless = statement.cause == "unreplicated-offsets";
-        let limit =
-            limit.or(self.failure.usual_stall.map(|it| if is_endless { it / 8 } else { it }));
+        let lacks_coordinator = statement.cause == "unreplicated-offsets";
+        let usual = |stall| if lacks_coordinator { WITHOUT_COORDINATOR } else { stall };
+        let limit = limit.or(self.failure.usual_stall.map(usual));
         statement.harm != ClaimKind::Blocked
             || limit.is_some_and(|limit| Duration::from_millis(statement.count) > limit)
     }

@@ -34,15 +34,14 @@ pub enum Needs {
 /// How long a failed broker or zone stays away.
 const OUTAGE: Duration = Duration::from_secs(90);
 
-const fn seconds(count: u64) -> Option<Duration> {
-    Some(Duration::from_secs(count))
-}
+/// A cluster with enough replicas recovers within this time, before the outage ends.
+const RECOVERY: Duration = Duration::from_secs(80);
 
 pub const FAILURES: [Failure; 13] = [
     Failure {
         name: "broker crash",
         description: "a leader crashes just after a write, and is down for 90 s",
-        usual_stall: seconds(80),
+        usual_stall: Some(RECOVERY),
         needs: Needs::Nothing,
         script: broker_crash,
     },
@@ -77,14 +76,14 @@ pub const FAILURES: [Failure; 13] = [
     Failure {
         name: "power loss, group coordinator",
         description: "the broker that stores the group's offsets loses power for 90 s",
-        usual_stall: seconds(80),
+        usual_stall: Some(RECOVERY),
         needs: Needs::Nothing,
         script: coordinator_power_loss,
     },
     Failure {
         name: "zone outage",
         description: "one of three zones is unreachable for 90 s, starting just after a write",
-        usual_stall: seconds(80),
+        usual_stall: Some(RECOVERY),
         needs: Needs::Nothing,
         script: zone_outage,
     },
@@ -105,14 +104,14 @@ pub const FAILURES: [Failure; 13] = [
     Failure {
         name: "consumer crash",
         description: "busy consumers crash just after a commit, and later just before one",
-        usual_stall: seconds(80),
+        usual_stall: Some(RECOVERY),
         needs: Needs::Consumer,
         script: consumer_crash,
     },
     Failure {
         name: "deployment",
         description: "the clients shut down gracefully and restart, one at a time",
-        usual_stall: seconds(80),
+        usual_stall: Some(RECOVERY),
         needs: Needs::Nothing,
         script: deployment,
     },

@@ -176,7 +176,7 @@ impl<'a> Summary<'a> {
                 let rare = if remedy.verified.without == 0 { rare } else { "" };
                 rows.push(("verified", format!("{}{rare}", remedy.verified)));
                 let cost = &remedy.verified.fix.cost;
-                rows.extend((!cost.is_empty()).then(|| ("cost", cost.clone())));
+                rows.extend((!cost.is_empty()).then(|| ("trade-off", cost.clone())));
             }
             None => rows.push(("no fix", without_fix(risk.statement.harm).into())),
         }
