@@ -344,6 +344,7 @@ fn may_be_exempt(name: &str) -> bool {
         "sim/src/simulation/",
         "runtime/",
         "crates/recording/",
+        "crates/sim-live/src/server/",
         "crates/services/",
         "crates/mutation-",
         "tests/released.rs",

@@ -16,6 +16,16 @@ pub const CODECS: Codecs = Codecs {
     },
 };
 
+/// Opens both run-length batches and those of real clients. The first byte tells them apart: no
+/// real format begins with the number of its codec.
+pub const ANY_CODEC: Codecs = Codecs {
+    compress: CODECS.compress,
+    open: |compression, packed, limit| match packed.first().copied() == number(compression) {
+        true => (CODECS.open)(compression, packed, limit),
+        false => (seedlog_recording::CODECS.open)(compression, packed, limit),
+    },
+};
+
 fn number(compression: Compression) -> Option<u8> {
     compression.number().and_then(|number| u8::try_from(number).ok())
 }
@@ -64,6 +74,18 @@ fn unpack(compression: Compression, packed: &[u8], limit: usize) -> Option<Vec<u
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn any_codec_opens_run_length_and_real_data() {
+        for compression in
+            [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd]
+        {
+            for codecs in [CODECS, seedlog_recording::CODECS] {
+                let packed = (codecs.compress)(compression, None, b"some records");
+                assert_eq!((ANY_CODEC.open)(compression, &packed, 99), Ok(b"some records".into()));
+            }
+        }
+    }
 
     #[test]
     fn data_round_trips_only_with_the_same_compression_type() {

@@ -56,7 +56,7 @@ impl Checkers {
         if partition.excused {
             return None;
         }
-        let from_birth = !reborn.contains_key(&id.topic);
+        let from_birth = !reborn.contains_key(&id.topic) && !self.has_external_clients;
         let sequences = (settings.sequence_max, from_birth);
         partition.sessions.committed(id, batch, header, sequences, checks);
         let named = image.topics.get(&id.topic).map(|topic| (topic.name.clone(), id.partition));

@@ -17,6 +17,7 @@ pub mod codecs;
 mod committed;
 mod compaction;
 mod cycle;
+mod external;
 mod group;
 mod known_issue;
 mod metadata;
@@ -60,6 +61,7 @@ use client::RecordHistory;
 pub use client::{Misplaced, ProducerGuarantees};
 use cycle::Cycles;
 pub use cycle::{Cycle, Dependency, Graph};
+pub use external::LoggedBatch;
 use group::Groups;
 pub use group::is_fuzz_client;
 pub use known_issue::KnownIssue;
@@ -149,6 +151,9 @@ pub struct Checkers {
     asked: Option<retry::LastProduce>,
     /// Whether all wall clocks agree with the simulated time.
     steady: bool,
+    /// Whether clients outside the simulation have sent requests. Their settings and their code are
+    /// unknown, so the checks that depend on the behavior of a client do not apply.
+    has_external_clients: bool,
     /// The `isolation.level` and `auto.offset.reset` of each consumer that has started.
     readers: BTreeMap<u32, (IsolationLevel, OffsetReset)>,
 }
@@ -204,6 +209,7 @@ impl Checkers {
             cycles: Cycles::default(),
             asked: None,
             steady: true,
+            has_external_clients: false,
             readers: BTreeMap::new(),
         }
     }

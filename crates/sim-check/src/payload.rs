@@ -20,6 +20,7 @@ pub struct RecordId {
 
 /// The first byte of a value that carries an ID.
 const MARK: u8 = b'#';
+const PADDING: u8 = b'.';
 /// The size of the marker byte, source and number.
 const SIZE: usize = 1 + 4 + 8;
 
@@ -31,7 +32,7 @@ impl RecordId {
         value.put_u8(MARK);
         value.put_u32(self.source);
         value.put_u64(self.number);
-        value.resize(size.max(SIZE), b'.');
+        value.resize(size.max(SIZE), PADDING);
         value.freeze()
     }
 
@@ -44,12 +45,13 @@ impl RecordId {
     #[must_use]
     pub fn of(value: &[u8]) -> Option<Self> {
         let (mark, rest) = value.split_first()?;
-        if *mark != MARK || value.len() < SIZE {
+        if *mark != MARK || value.len() < SIZE || value.get(SIZE).is_some_and(|it| *it != PADDING) {
             return None;
         }
         let source = u32::from_be_bytes(rest.get(..4)?.try_into().ok()?);
         let number = u64::from_be_bytes(rest.get(4..12)?.try_into().ok()?);
-        Some(RecordId { source, number })
+        // The bounds are those of a `Tag`. Text never meets them, because it has no zero bytes.
+        (source < 1 << 24 && number < 1 << 40).then_some(RecordId { source, number })
     }
 
     /// Returns the IDs in an uncompressed data batch, with their offsets.
@@ -108,11 +110,12 @@ mod tests {
 
     #[test]
     fn id_round_trips_and_other_values_have_no_id() {
-        let id = RecordId { source: 7, number: 1 << 40 };
+        let id = RecordId { source: 7, number: 1 << 39 };
         assert_eq!(RecordId::of(&id.to_value(0)), Some(id));
         assert_eq!(id.to_value(100).len(), 100);
         assert_eq!(RecordId::of(b"hello, world and more"), None);
         assert_eq!(RecordId::of(b""), None);
         assert_eq!(RecordId::of(b"#123"), None);
+        assert_eq!(RecordId::of(b"#hashtag 2026"), None);
     }
 }

@@ -11,7 +11,7 @@ use seedlog::ids::{LeaderEpoch, Offset};
 use seedlog::record::{self, BatchHeader, Compression};
 
 use super::payload::RecordId;
-use crate::codecs::CODECS;
+use crate::codecs::ANY_CODEC;
 
 /// The size of a batch's header before its attributes: base offset, length, leader epoch, magic and
 /// CRC. The digest skips these bytes, because they differ between copies or derive from the rest.
@@ -38,7 +38,7 @@ impl ShadowBatch {
 
     fn of(header: &BatchHeader, bytes: Bytes) -> Self {
         let is_compressed = header.compression() != Compression::None;
-        let opened = is_compressed.then(|| record::open_batch(&bytes, Some(CODECS)).ok());
+        let opened = is_compressed.then(|| record::open_batch(&bytes, Some(ANY_CODEC)).ok());
         ShadowBatch {
             base: header.base_offset,
             last: header.last_offset(),

@@ -4,7 +4,7 @@ use seedlog::time::{Instant, Now, Timestamp};
 
 use super::fault::Fault;
 
-/// The wall-clock time, in milliseconds, at which every world begins: 2026-01-01, 00:00 UTC.
+/// The wall-clock time, in milliseconds, at which a world begins: 2026-01-01, 00:00 UTC.
 pub const EPOCH_MS: i64 = 1_767_225_600_000;
 
 const MILLION: u64 = 1_000_000;
@@ -13,12 +13,14 @@ const NANOS_PER_MS: i64 = 1_000_000;
 #[derive(Clone, Debug)]
 pub(super) struct Clock {
     /// At the true time `base`, the clocks showed `mono` and `wall_ns` (nanoseconds after
-    /// [`EPOCH_MS`]).
+    /// `epoch_ms`).
     base: u64,
     mono: u64,
     wall_ns: i64,
     ppm: i32,
     frozen: bool,
+    /// The wall-clock time, in milliseconds, at time zero.
+    pub(super) epoch_ms: i64,
     /// Faults that are counted when the process next reads its clocks.
     pub(super) unseen: Vec<Fault>,
 }
@@ -27,7 +29,8 @@ impl Clock {
     /// Creates an accurate clock. `origin` is its monotonic time at time zero, which differs for
     /// each process.
     pub(super) fn new(origin: u64) -> Self {
-        Clock { base: 0, mono: origin, wall_ns: 0, ppm: 0, frozen: false, unseen: Vec::new() }
+        let (epoch_ms, unseen) = (EPOCH_MS, Vec::new());
+        Clock { base: 0, mono: origin, wall_ns: 0, ppm: 0, frozen: false, epoch_ms, unseen }
     }
 
     /// Returns the nanoseconds that this clock counts between `base` and the true time `at`.
@@ -52,7 +55,10 @@ impl Clock {
     pub(super) fn read(&self, at: Instant) -> Now {
         let elapsed = self.elapsed(at.as_nanos());
         let wall_ms = self.wall_ns.saturating_add(signed(elapsed)).div_euclid(NANOS_PER_MS);
-        Now { mono: Instant::from_nanos(self.mono + elapsed), wall: Timestamp(EPOCH_MS + wall_ms) }
+        Now {
+            mono: Instant::from_nanos(self.mono + elapsed),
+            wall: Timestamp(self.epoch_ms + wall_ms),
+        }
     }
 
     /// Returns the earliest true time at which the monotonic clock reaches `deadline`. Returns
@@ -115,7 +121,7 @@ impl Clock {
 
     pub(super) fn heal(&mut self, now: Instant) {
         self.rebase(now);
-        let Clock { base: _, mono: _, wall_ns, ppm, frozen, unseen } = self;
+        let Clock { base: _, mono: _, wall_ns, ppm, frozen, epoch_ms: _, unseen } = self;
         (*wall_ns, *ppm, *frozen) = (signed(now.as_nanos()), 0, false);
         unseen.clear();
     }

@@ -152,6 +152,7 @@ pub struct World<N: Node> {
     links: Links,
     disk_faults: Arc<DiskFaults>,
     self_checks: bool,
+    after_start: fn(N) -> N,
     holds: Vec<ActiveHold>,
     next_hold: u32,
     chance_log: ChanceLog,
@@ -190,6 +191,7 @@ impl<N: Node> World<N> {
             links: Links::new(seed, config.network),
             disk_faults: Arc::new(config.disk),
             self_checks: config.self_checks,
+            after_start: |node| node,
             holds: Vec::new(),
             next_hold: 0,
             chance_log: ChanceLog::default(),
@@ -234,6 +236,11 @@ impl<N: Node> World<N> {
         for slot in &mut self.processes {
             slot.disk_stream = process::Stream::default();
         }
+    }
+
+    /// Sets a function that adjusts each process when it has started, before its first input.
+    pub fn set_after_start(&mut self, adjust: fn(N) -> N) {
+        self.after_start = adjust;
     }
 
     /// Adds a stopped process with an empty disk. Its host name is `name`, and it accepts

@@ -34,6 +34,7 @@ impl<N: Node> World<N> {
         let now = slot.clock.read(self.time);
         let mut out = std::mem::take(&mut self.out);
         let node = N::start(&slot.config, seed, now, slot.disk.survived(), &mut out);
+        let node = (self.after_start)(node);
         if self.self_checks {
             node.check();
         }
@@ -192,6 +193,12 @@ impl<N: Node> World<N> {
 
 /// Clock faults.
 impl<N: Node> World<N> {
+    /// Sets the wall-clock time, in milliseconds, that corresponds to time zero on all processes.
+    /// The default is [`EPOCH_MS`](super::EPOCH_MS).
+    pub fn set_epoch(&mut self, epoch_ms: i64) {
+        self.processes.iter_mut().for_each(|slot| slot.clock.epoch_ms = epoch_ms);
+    }
+
     /// Sets the offset of the wall clock from the true time, in milliseconds.
     pub fn skew_clock(&mut self, process: ProcessId, ms: i64) {
         self.set_clock(process, |clock, now| clock.skew(now, ms));

@@ -69,6 +69,20 @@ impl<N: Node> World<N> {
         self.time = self.time.max(end);
     }
 
+    /// Applies effects on behalf of a process whose decisions are made outside the world. This is
+    /// one event, which observers see as a `Wake`.
+    ///
+    /// # Panics
+    /// If the process is down or paused.
+    pub fn emit(&mut self, process: ProcessId, effects: Effects, observer: &mut impl Observer<N>) {
+        assert!(self.is_up(process) && !self.is_paused(process), "the process is not running");
+        self.events += 1;
+        let mut step = DigestStep::default();
+        (process.0, self.time).hash(&mut step);
+        observer.delivered(self, process, &Input::Wake);
+        self.apply_effects(process, step, effects, observer);
+    }
+
     /// Converts an event to an input. Returns `None` if the event is outdated or has no input.
     #[inline(never)]
     fn due(&mut self, event: Event) -> Option<(ProcessId, Input)> {

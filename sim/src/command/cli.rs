@@ -6,6 +6,8 @@ use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use seedlog::time::Duration;
 
+use super::control::DoArgs;
+use super::serve::ServeArgs;
 use crate::scenario::Client;
 use crate::value::parse_duration;
 
@@ -55,6 +57,26 @@ pub enum Command {
     #[command(after_help = "Examples:\n  sim run consumer-crash\n  \
         sim run my-scenario.toml --seed 42 --set producer.acks=1")]
     Run(RunArgs),
+    /// Serve a simulated cluster to real Kafka clients, and make it fail on command.
+    ///
+    /// Prints the bootstrap servers and the address of the control API. Inject faults with `sim do`
+    /// or through the API, which describes itself at /openapi.json. Data is kept in memory.
+    ///
+    /// Ctrl-C or SIGTERM stops the server. It then prints a report on the cluster and its clients,
+    /// and exits with the code of the verdict.
+    #[command(after_help = "Examples:\n  sim serve --port 9092 --topic orders:6\n  \
+                            sim serve my-scenario.toml --claim lost=0 --record run.rec")]
+    Serve(ServeArgs),
+    /// Inject a fault into the cluster of `sim serve`, wait for a condition, or print its report.
+    ///
+    /// `sim do --list` shows the named faults and the rules, and `sim script` the actions and
+    /// conditions. Exits with 2 if a command fails, with 3 if a wait times out, and otherwise with
+    /// the code of the verdict after `report`.
+    #[command(after_help = "Examples:\n  sim do 'crash leader(orders-0)'\n  \
+                            sim do 'lost-produce-response topic=orders nth=3'\n  \
+                            sim do 'on OffsetCommit group=billing error NOT_COORDINATOR'\n  \
+                            sim do 'wait offset(billing, orders-0) >= 100' report")]
+    Do(DoArgs),
     /// Run scenarios with many seeds in parallel.
     ///
     /// Prints each failed run with the command that reproduces it, then a summary. The exit code is
@@ -85,13 +107,16 @@ pub enum Command {
         after_help = "Example:\n  sim diff my.toml my.toml --seed 42 --other-set producer.acks=1"
     )]
     Diff(DiffArgs),
-    /// Replay a recorded simulation or the recorded inputs of a real node.
+    /// Replay a recorded simulation, served cluster or real node.
     ///
     /// A simulation recording (`sim run --record`) contains every fault and send with its time, the
     /// faults of individual messages (by link, API and occurrence), the data that failing disks
     /// kept, clock errors, and which processes recovered when the faults ended. Normal network and
     /// disk delays and the random choices of processes (backoff, election timeouts, IDs) come from
     /// the recorded seed.
+    ///
+    /// The recording of a served cluster (`sim serve --record`) contains the requests of its clients
+    /// and its commands. The replay runs the cluster's side again, without the clients.
     ///
     /// A node recording (`seedlog broker --record`) contains every input of the node. The replay
     /// feeds them to the same state machine, and checks its internal invariants after every step.
@@ -375,8 +400,11 @@ pub struct DiffArgs {
 
 #[derive(Args, Debug)]
 pub struct ReplayArgs {
-    /// A file written by `sim run --record` or `seedlog broker --record`.
+    /// A file written by `sim run --record`, `sim serve --record` or `seedlog broker --record`.
     pub recording: PathBuf,
+    /// For a served cluster: write a self-contained HTML page with its events.
+    #[arg(long, value_name = "FILE")]
+    pub html: Option<PathBuf>,
     /// Draw network and disk delays from this seed, to replay the same faults with different
     /// timing.
     #[arg(long, value_name = "SEED", value_parser = number, allow_hyphen_values = true)]
@@ -529,7 +557,7 @@ pub struct ForkArgs {
     pub jobs: Option<u16>,
 }
 
-fn duration(text: &str) -> Result<Duration, String> {
+pub(super) fn duration(text: &str) -> Result<Duration, String> {
     parse_duration(text).ok_or_else(|| format!("{text:?} is not a duration; write it like 60s"))
 }
 
@@ -548,7 +576,7 @@ pub struct Seeds {
     pub end: u64,
 }
 
-fn number(text: &str) -> Result<u64, String> {
+pub(super) fn number(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_| format!("expected a whole number from 0 to {}", u64::MAX))
 }
 

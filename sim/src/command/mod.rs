@@ -4,6 +4,7 @@ mod bench;
 mod budget;
 mod check;
 mod cli;
+mod control;
 mod crashes;
 mod diff;
 mod execute;
@@ -16,6 +17,7 @@ mod parallel;
 mod progress;
 mod replay;
 mod report;
+mod serve;
 mod shrink;
 mod sweep;
 mod trace;
@@ -71,6 +73,8 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> Result<u8, String> {
     match cli.command {
         Command::Check(args) => check::command(&args),
         Command::Run(args) => execute::command(&args),
+        Command::Serve(args) => serve::command(&args),
+        Command::Do(args) => control::command(&args),
         Command::New(args) => new::command(&args),
         Command::Sweep(args) => sweep::command(&args),
         Command::Merge(args) => sweep::merge::command(&args),

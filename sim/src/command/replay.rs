@@ -4,7 +4,7 @@ use seedlog_recording::is_recording;
 pub use seedlog_sim_run::replay::{Replayed, replay};
 
 use super::cli::ReplayArgs;
-use super::{execute, node, print};
+use super::{execute, node, print, serve};
 use crate::run::{Recording, Run};
 
 /// Replays a run, and reports where it diverges from the recording.
@@ -12,10 +12,23 @@ use crate::run::{Recording, Run};
 /// # Errors
 /// Returns a one-line message for the user.
 pub fn command(args: &ReplayArgs) -> Result<u8, String> {
+    let file = args.recording.display().to_string();
+    if seedlog_sim_live::recording::is_recording(&args.recording) {
+        if args.trace || args.state_changes || args.delays.is_some() {
+            return Err(format!(
+                "{file} is a recording of a served cluster; use --html to see its events"
+            ));
+        }
+        return serve::replay(&args.recording, args.html.as_deref(), args.json);
+    }
+    if args.html.is_some() {
+        return Err(format!(
+            "--html: {file} is not a recording of `sim serve`; use `sim explain --html`"
+        ));
+    }
     if is_recording(&args.recording) {
         return node::command(args);
     }
-    let file = args.recording.display().to_string();
     if args.trace || args.state_changes {
         return Err(format!(
             "{file} is not a recording of a real node; use `sim trace` to see the events of a \

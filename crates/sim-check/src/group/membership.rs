@@ -101,7 +101,7 @@ struct MemberView {
 
 impl Membership {
     /// G1: no two members in a coordinator's report own the same partition.
-    pub fn noted(&mut self, note: &Arc<GroupNote>, checks: &mut CheckResults) {
+    pub fn noted(&mut self, note: &Arc<GroupNote>, may_share: bool, checks: &mut CheckResults) {
         let mut owners: BTreeMap<&Named, &Arc<str>> = BTreeMap::new();
         let mut twice = None;
         for member in &*note.members {
@@ -112,7 +112,7 @@ impl Membership {
                 }
             }
         }
-        checks.expect(Check::SingleOwner, twice.is_none(), || {
+        checks.expect(Check::SingleOwner, may_share || twice.is_none(), || {
             let Some(((topic, partition), one, other)) = twice else { return Detail::default() };
             detail!(
                 [

@@ -144,7 +144,10 @@ impl Checkers {
 
     pub(super) fn group_noted(&mut self, note: &Arc<GroupNote>) {
         if !self.is_shard_excused(&note.group) {
-            self.groups.membership.noted(note, &mut self.checks);
+            // In a classic group, a client computes the assignment.
+            let may_share =
+                self.has_external_clients && !self.groups.generations.has_used_kip_848(&note.group);
+            self.groups.membership.noted(note, may_share, &mut self.checks);
         }
     }
 
@@ -152,12 +155,14 @@ impl Checkers {
         if self.is_shard_excused(&note.group) {
             return;
         }
-        // Offsets may decrease if the partition lost records or has had two owners.
+        // Offsets may decrease if the partition lost records or has had two owners, or if a client
+        // seeks.
         let id = self.partition_id(&note.topic, note.partition);
         let read = id.and_then(|id| self.partitions.get(&id));
         let is_cut = read.is_some_and(|partition| partition.excused)
             || id.is_some_and(|id| self.groups.resets.may_go_back(id, note.offset))
-            || self.groups.membership.was_shared(note);
+            || self.groups.membership.was_shared(note)
+            || self.has_external_clients;
         let exists =
             self.image.names.get(&note.topic).is_some_and(|id| !self.reborn.contains_key(id));
         let Checkers { groups, checks, .. } = self;
@@ -194,7 +199,10 @@ impl Checkers {
                         self.applications.set_forward(&group);
                     }
                 }
-                let Some(at) = closed.decided else { return };
+                // An external client may commit offsets that it has not read.
+                let Some(at) = closed.decided.filter(|_| !self.has_external_clients) else {
+                    return;
+                };
                 for ((topic, partition), from, to) in moves.own {
                     let Some(id) = self.partition_id(&topic, partition) else { continue };
                     let operation = (closed.producer, at);

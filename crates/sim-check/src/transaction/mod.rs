@@ -102,6 +102,11 @@ impl Transactions {
         }
     }
 
+    /// Exempts a producer's markers from the comparison with its coordinator's decisions.
+    pub fn exempt(&mut self, producer: ProducerId) {
+        self.coordinators.lost(producer);
+    }
+
     /// Returns whether no transaction is partially visible to `read_committed` consumers.
     #[must_use]
     pub fn is_whole(&self) -> bool {

@@ -277,7 +277,7 @@ pub fn as_configured(scenario: &Scenario, setup: &Setup) -> Scenario {
             own.consumer = it.config.clone();
             own.group.iter_mut().for_each(|group| group.protocols.clear());
         }
-        Setup::Admin(_) | Setup::App(_) | Setup::WatchedApp(_) => {}
+        Setup::Admin(_) | Setup::App(_) | Setup::WatchedApp(_) | Setup::External => {}
     }
     own
 }

@@ -5,7 +5,7 @@ use seedlog::client::compression::{compress_produced, open_fetched};
 use seedlog::machine::{Effect, Effects, Input};
 use seedlog::record::Compression;
 use seedlog::time::{Instant, Now};
-use seedlog_sim_check::codecs::CODECS;
+use seedlog_sim_check::codecs::{ANY_CODEC, CODECS};
 
 use crate::app::HostedApp;
 
@@ -14,7 +14,7 @@ pub fn decompress(mut input: Input) -> Input {
     if let Input::Response { response, .. } = &mut input {
         // A batch that cannot be decompressed is left unchanged, and the consumer reports the
         // error.
-        let _ = open_fetched(response, CODECS);
+        let _ = open_fetched(response, ANY_CODEC);
     }
     input
 }

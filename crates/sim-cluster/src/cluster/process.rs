@@ -5,13 +5,14 @@ use std::sync::Arc;
 use seedlog::broker::{Broker, BrokerSetup};
 use seedlog::client::{AdminSetup, Consumer, ConsumerSetup, Producer, ProducerSetup};
 use seedlog::controller::{Controller, ControllerSetup};
-use seedlog::machine::{Effects, Input, Machine, Survived};
+use seedlog::machine::{Effect, Effects, Input, Machine, Survived};
+use seedlog::op::Outcome;
 use seedlog::record::Compression;
 use seedlog::time::{Instant, Now};
 use seedlog_sim_check::codecs::CODECS;
 use seedlog_sim_world::Node;
 
-use crate::app::{Begin, HostSetup, HostedApp};
+use crate::app::{Application, Begin, HostSetup, HostedApp};
 use crate::cluster::compression::{Compressing, compress, decompress};
 use crate::cluster::fuzz::Operator;
 
@@ -38,6 +39,8 @@ pub enum Setup {
     App(Arc<HostSetup>),
     /// An application that keeps a journal for conformance checks.
     WatchedApp(Arc<HostSetup>),
+    /// A client outside the simulation. The driver of the world relays its messages.
+    External,
 }
 
 impl Setup {
@@ -51,10 +54,29 @@ impl Setup {
             | Setup::Consumer(_)
             | Setup::Admin(_)
             | Setup::App(_)
-            | Setup::WatchedApp(_) => None,
+            | Setup::WatchedApp(_)
+            | Setup::External => None,
         }
     }
 }
+
+/// The state machine of [`Setup::External`], which only completes the call that shuts it down.
+#[derive(Clone)]
+struct External;
+
+impl Machine for External {
+    fn step(&mut self, _now: Now, input: Input, out: &mut Effects) {
+        if let Input::Call { call, .. } = input {
+            out.push(Effect::Return { call, outcome: Outcome::Done });
+        }
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        None
+    }
+}
+
+impl Application for External {}
 
 impl Machine for Process {
     fn step(&mut self, now: Now, input: Input, out: &mut Effects) {
@@ -119,6 +141,7 @@ impl Node for Process {
                 Process::Consumer(Box::new(Consumer::start(setup, seed, now, out)))
             }
             Setup::Admin(setup) => Process::Admin(Box::new(Operator::start(setup, seed, now, out))),
+            Setup::External => Process::App(Box::new(External)),
             Setup::App(host) | Setup::WatchedApp(host) => {
                 let begin = Begin { seed, now, survived };
                 let mut app = host.table.kind.start(host, begin, out);

@@ -122,7 +122,8 @@ pub struct Value {
 
 impl Value {
     /// Returns the nested value at `path`. The key of an array element is its index.
-    pub(super) fn at(&self, path: &[&str]) -> Option<&Value> {
+    #[must_use]
+    pub fn at(&self, path: &[&str]) -> Option<&Value> {
         path.iter().try_fold(self, |value, key| match &value.kind {
             Kind::Table(table) => table.get(*key),
             Kind::Array(items) => items.get(key.parse::<usize>().ok()?),

@@ -41,14 +41,14 @@ use seedlog::event::{ApplicationNote, Event};
 use seedlog::ids::{Offset, PartitionId, TopicId, TopicName};
 use seedlog::metadata::Image;
 use seedlog::op::{ConsumedRecord, Outcome};
-use seedlog::time::{Duration, Instant, Timestamp, millis};
+use seedlog::time::{Duration, Instant, millis};
 use seedlog_sim_check::naming::INCARNATIONS;
 use seedlog_sim_check::{Checkers, Tag};
 use seedlog_sim_cluster::cluster::{Cluster, Process};
 use seedlog_sim_cluster::scenario::Scenario;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_cluster::scenario::script::Role;
-use seedlog_sim_world::{EPOCH_MS, Lifecycle, ProcessId, World};
+use seedlog_sim_world::{Lifecycle, ProcessId, World};
 
 use crate::workload::{ClientEvent, FeedSend, Sent};
 
@@ -165,12 +165,6 @@ fn ms(duration: Duration) -> u64 {
     u64::try_from(millis(duration)).expect("a duration is not negative")
 }
 
-/// Converts a record timestamp to simulated time. Client clocks have no skew.
-fn made_at(timestamp: Timestamp) -> Instant {
-    let ms = u64::try_from(timestamp.0 - EPOCH_MS).unwrap_or(0);
-    Instant::ZERO + Duration::from_millis(ms)
-}
-
 impl DeliveryReport {
     #[must_use]
     pub fn new(scenario: &Scenario, cluster: &Cluster) -> Self {
@@ -217,6 +211,11 @@ impl DeliveryReport {
             topics: BTreeMap::new(),
             tidied: Instant::ZERO,
         }
+    }
+
+    /// Sets the wall-clock time, in milliseconds, at time zero.
+    pub fn set_epoch(&mut self, epoch_ms: i64) {
+        self.written.epoch_ms = Some(epoch_ms);
     }
 
     /// Records an event that a client reported to its application.

@@ -249,7 +249,7 @@ impl Group {
         polled.retain(|(place, offset)| self.piles_up && is_open(place, *offset));
         for record in records {
             let place = (record.topic.clone(), record.partition);
-            let made = super::made_at(record.timestamp).min(now);
+            let made = written.made_at(record).min(now);
             self.latency.took(super::ms(now.since(made)));
             let since = written.readable_since(record, now);
             let reader = self.parts.entry(place.clone()).or_default();

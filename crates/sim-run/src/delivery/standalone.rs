@@ -81,7 +81,7 @@ impl StandaloneConsumer {
         };
         for records in records.chunk_by(is_same) {
             for record in records {
-                let made = super::made_at(record.timestamp).min(now);
+                let made = written.made_at(record).min(now);
                 self.latency.took(super::ms(now.since(made)));
             }
             let (first, last) = (&records[0], &records[records.len() - 1]);

@@ -89,9 +89,18 @@ pub struct Written {
     pub fed: BTreeMap<TopicName, Option<Repeats>>,
     /// The time from a send until its acknowledgment.
     pub latency: Latency,
+    /// The wall-clock time at time zero, if it is not the default.
+    pub epoch_ms: Option<i64>,
 }
 
 impl Written {
+    /// Converts a record's timestamp to simulated time. Client clocks have no skew.
+    pub fn made_at(&self, record: &ConsumedRecord) -> Instant {
+        let epoch = self.epoch_ms.unwrap_or(seedlog_sim_world::EPOCH_MS);
+        let ms = u32::try_from(record.timestamp.0.saturating_sub(epoch).max(0)).unwrap_or(u32::MAX);
+        Instant::ZERO + Duration::from_millis(ms.into())
+    }
+
     /// Records the acknowledgment of a send that started at `since`.
     pub fn acked(&mut self, by: &Arc<str>, place: TopicPartition, acked: Acked, since: Instant) {
         let now = acked.at;
@@ -164,9 +173,7 @@ impl Written {
     #[must_use]
     pub fn readable_since(&self, record: &ConsumedRecord, now: Instant) -> Instant {
         let part = self.parts.get(&(record.topic.clone(), record.partition));
-        let sent = |part: &WrittenPartition| {
-            (!part.blind.is_empty()).then(|| super::made_at(record.timestamp))
-        };
+        let sent = |part: &WrittenPartition| (!part.blind.is_empty()).then(|| self.made_at(record));
         // A record that is not acknowledged yet counts as readable only from now on.
         let since = part.and_then(|part| part.since(record.offset).or_else(|| sent(part)));
         since.unwrap_or(now).min(now)

@@ -25,7 +25,7 @@ impl Run {
 
     /// Starts the next fault of a source, if one is due.
     pub(super) fn begin_fault(&mut self, source: usize) {
-        if !self.faults.is_due(source) {
+        if self.has_served_all_faults() || !self.faults.is_due(source) {
             return;
         }
         self.refresh_metadata();

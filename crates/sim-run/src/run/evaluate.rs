@@ -257,15 +257,20 @@ impl Evaluator<'_> {
             None => None,
         };
         let wanted = |client: ProcessId| process.is_none_or(|process| process == client);
+        let external = self.workload.external.iter().filter(|(it, _)| wanted(**it)).map(|it| it.1);
         if tally == ClientCount::Consumed {
+            let external: u64 = external.map(|totals| totals.consumed).sum();
             let consumers = self.workload.consumers.iter().filter(|c| wanted(c.process));
             let members = self.workload.members.iter().filter(|m| wanted(m.process));
             let members: u64 = members.map(|member| member.consumed).sum();
-            return i64::try_from(members + consumers.map(|c| c.consumed).sum::<u64>()).ok();
+            return i64::try_from(external + members + consumers.map(|c| c.consumed).sum::<u64>())
+                .ok();
         }
         let members = self.workload.members.iter().filter(|m| wanted(m.process));
         let fenced: u64 = members.map(|member| member.fenced).sum();
         let fenced = if tally == ClientCount::Fenced { fenced } else { 0 };
+        let external: u64 =
+            external.filter(|_| tally == ClientCount::Acked).map(|it| it.acked).sum();
         let producers = self.workload.producers.iter().filter(|p| wanted(p.process));
         let count = producers.map(|producer| match tally {
             ClientCount::Sent => producer.totals.sent,
@@ -278,7 +283,7 @@ impl Evaluator<'_> {
             ClientCount::Aborted => producer.transactions().aborted,
             ClientCount::Fenced => producer.transactions().fenced,
         });
-        i64::try_from(fenced + count.sum::<u64>()).ok()
+        i64::try_from(external + fenced + count.sum::<u64>()).ok()
     }
 
     /// Evaluates a condition.

@@ -36,6 +36,7 @@ mod report;
 mod requests;
 mod response_error;
 mod script;
+mod served;
 #[cfg(test)]
 mod tests;
 mod timeline;
@@ -81,7 +82,9 @@ pub use phase::{Phase, TICK};
 use processes::Shutdowns;
 pub use recording::Recording;
 pub use report::{Finding, Report, Verdict, shell_word};
+pub use response_error::refused;
 pub use script::Script;
+pub use served::Arrival;
 pub use timeline::Timeline;
 pub use trace::{Format, Trace, shorten};
 /// Former name of [`Coverage`].
@@ -326,7 +329,15 @@ impl Run {
         if self.is_over() {
             return false;
         }
-        match self.world.step(&mut self.watch) {
+        let stepped = self.world.step(&mut self.watch);
+        self.handle(stepped);
+        !self.is_over()
+    }
+
+    /// Handles the consequences of an event.
+    #[inline(always)]
+    fn handle(&mut self, stepped: Stepped) {
+        match stepped {
             Stepped::Delivered(_) => {}
             Stepped::Control(timer) => self.timer(Timer::decode(timer)),
             Stepped::Idle => self.give_up("the event queue is empty".into()),
@@ -345,7 +356,6 @@ impl Run {
         if self.watch.checkers.as_ref().is_some_and(|checkers| !checkers.violations().is_empty()) {
             self.ending.stop = Some(Stop::Violated);
         }
-        !self.is_over()
     }
 
     /// Notifies the faults that wait for a trigger of the state changes in the last step.
@@ -432,7 +442,8 @@ impl Run {
             self.faults.are_active && self.shutdowns.was_requested(process, &self.world);
         // A server whose shutdown outlasts the script is needed for the liveness phase.
         let is_needed = self.cluster.node(process).is_some() && self.faults.core.contains(&process);
-        if self.script.is_empty() || is_needed || (is_producer && !was_stopped) {
+        let is_supervised = self.script.is_empty() && !(was_stopped && self.watch.is_served());
+        if is_supervised || is_needed || (is_producer && !was_stopped) {
             let at = self.world.now() + RESTART_DELAY;
             Timer::Supervise(process).set(&mut self.world, at);
         }

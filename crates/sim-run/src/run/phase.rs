@@ -5,7 +5,7 @@ use seedlog::event::AstrayNote;
 use seedlog::ids::{CallId, NodeId};
 use seedlog::time::{Duration, Instant};
 use seedlog_sim_check::{Check, Checkers};
-use seedlog_sim_cluster::cluster::Timer;
+use seedlog_sim_cluster::cluster::{Setup, Timer};
 use seedlog_sim_cluster::scenario::script::{Action, Part, Role};
 use seedlog_sim_conformance::unsettled;
 use seedlog_sim_world::value::print_duration;
@@ -69,6 +69,8 @@ pub struct Probes {
 
 /// The polling interval for conditions that can become true without an event.
 pub const TICK: Duration = Duration::from_millis(50);
+/// The same interval in a served run, which may be idle for hours.
+const SERVED_TICK: Duration = Duration::from_millis(500);
 /// The interval between two rounds of probes.
 const PROBE: Duration = Duration::from_secs(2);
 
@@ -96,6 +98,7 @@ impl Run {
         self.admit_brokers();
         match self.phase.clone() {
             Phase::Boot { until, topics } => self.tick_boot(until, topics),
+            Phase::Safety { .. } if self.watch.is_served() => {}
             Phase::Safety { until } => {
                 let is_over = match self.script.is_empty() {
                     true => now >= until,
@@ -111,7 +114,9 @@ impl Run {
             Phase::Over => return,
         }
         if self.phase != Phase::Over {
-            Timer::Tick.set(&mut self.world, now + TICK);
+            let pause =
+                if self.watch.is_served() && self.has_booted() { SERVED_TICK } else { TICK };
+            Timer::Tick.set(&mut self.world, now + pause);
         }
     }
 
@@ -162,7 +167,9 @@ impl Run {
             checkers.excuse_second_copies();
         }
         for process in self.cluster.clients() {
-            if !self.world.is_up(process) {
+            // An external client starts when it first connects.
+            if !self.world.is_up(process) && !matches!(self.world.config(process), Setup::External)
+            {
                 self.world.start(process, &mut self.watch);
             }
         }

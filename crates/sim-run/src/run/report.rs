@@ -138,10 +138,14 @@ pub struct Report {
 impl RunView<'_> {
     #[must_use]
     pub fn report(&self, ending: &Ending) -> Report {
+        self.report_of(ending, self.summary())
+    }
+
+    /// Builds the report around a delivery report.
+    pub(super) fn report_of(&self, ending: &Ending, mut summary: Summary) -> Report {
         let (scenario, world) = (self.view.scenario, self.view.world);
         let history = self.workload.history;
         let marks = &self.watch.marks;
-        let mut summary = self.summary();
         let mut report = Report {
             scenario: scenario.name.clone(),
             claim: scenario.claim.clone(),
@@ -154,7 +158,7 @@ impl RunView<'_> {
             ok: history.ok,
             fail: history.fail,
             info: history.info + self.workload.pending(),
-            acked: self.workload.producers.iter().map(|p| p.totals.acked).sum(),
+            acked: self.workload.acknowledged(),
             consumed: self.workload.consumed(),
             leaders: marks.leaders,
             controllers: marks.controllers,
@@ -312,7 +316,7 @@ impl RunView<'_> {
                 return;
             }
         }
-        if self.is_idle() {
+        if self.is_idle() && !self.watch.is_served() {
             report.verdict = Verdict::Undecided;
             report.why = "nothing was done: the scenario has no sends, script or faults; set \
                  workload.producers, or add applications, steps or faults"

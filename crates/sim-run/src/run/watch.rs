@@ -19,6 +19,7 @@ use seedlog_sim_world::{Lifecycle, Observer, ProcessId, World};
 use super::app_timeline::AppTimeline;
 use super::diagram::Diagram;
 use super::names::Names;
+use super::served::Arrival;
 use super::timeline::Timeline;
 use super::trace::Trace;
 use crate::delivery::DeliveryReport;
@@ -47,6 +48,8 @@ pub struct Watch {
     pub apps: Progress,
     /// The data for the delivery report. `None` if checks are disabled.
     pub account: Option<DeliveryReport>,
+    /// What the driver of a served run has not collected yet. `None` in other runs.
+    pub(super) arrivals: Option<Vec<Arrival>>,
 }
 
 /// Counters for elections and coverage points.
@@ -83,6 +86,25 @@ impl Watch {
             coordinators: Coordinators::default(),
             apps: Progress::default(),
             account,
+            arrivals: None,
+        }
+    }
+
+    /// Returns whether the run serves external clients.
+    pub(super) fn is_served(&self) -> bool {
+        self.arrivals.is_some()
+    }
+
+    /// Queues an arrival if it concerns an external client.
+    #[cold]
+    fn arrived(
+        &mut self,
+        world: &World<Process>,
+        process: ProcessId,
+        arrival: impl FnOnce() -> Arrival,
+    ) {
+        if let (Some(arrivals), Setup::External) = (&mut self.arrivals, world.config(process)) {
+            arrivals.push(arrival());
         }
     }
 
@@ -152,6 +174,9 @@ impl Observer<Process> for Watch {
             cold_path();
             diagram.delivered(world, process, input);
         }
+        if self.is_served() {
+            self.arrived(world, process, || Arrival::Input(input.clone()));
+        }
         let node = self.cluster.node(process);
         let Some(checkers) = &mut self.checkers else { return };
         checkers.at(world.now(), world.events());
@@ -217,6 +242,7 @@ impl Observer<Process> for Watch {
 
     fn lifecycle(&mut self, world: &World<Process>, process: ProcessId, change: Lifecycle) {
         self.changes.push((process, change));
+        self.arrived(world, process, || Arrival::Lifecycle(process, change));
         if let Some(trace) = &mut self.trace {
             trace.lifecycle(world, process, change);
         }
@@ -273,6 +299,9 @@ impl Observer<Process> for Watch {
         outcome: &Outcome,
     ) {
         self.returned.push((process, call, outcome.clone()));
+        if let Some(arrivals) = self.arrivals.as_mut().filter(|_| process == self.cluster.admin()) {
+            arrivals.push(Arrival::Admin(call, outcome.clone()));
+        }
     }
 }
 

@@ -54,6 +54,12 @@ impl AdminClient {
         call
     }
 
+    /// Returns the call of the latest request.
+    #[must_use]
+    pub fn latest_call(&self) -> CallId {
+        CallId(self.calls)
+    }
+
     /// Returns the requests that are postponed or have no response yet.
     pub fn outstanding(&self) -> impl Iterator<Item = &Request> {
         let sent = self.pending.values();

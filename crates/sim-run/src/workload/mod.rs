@@ -16,6 +16,7 @@ mod producer;
 mod rare_calls;
 mod transactor;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use seedlog::config::AcksSetting;
@@ -90,6 +91,15 @@ pub struct Workload {
     pub crashing: Vec<ProcessId>,
     /// The timers that clients have requested.
     pub timers: Vec<(ProcessId, Instant)>,
+    /// The records of the clients outside the simulation.
+    pub external: BTreeMap<ProcessId, ExternalTotals>,
+}
+
+/// The records that a client outside the simulation has written and read.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ExternalTotals {
+    pub acked: u64,
+    pub consumed: u64,
 }
 
 /// Returns the seek that retries a batch, if a poll failed because the batch was unreadable.
@@ -147,6 +157,7 @@ impl Workload {
             closed: Vec::new(),
             crashing: Vec::new(),
             timers: Vec::new(),
+            external: BTreeMap::new(),
         }
     }
 
@@ -388,7 +399,15 @@ impl Workload {
     #[must_use]
     pub fn consumed(&self) -> u64 {
         let members: u64 = self.members.iter().map(|member| member.consumed).sum();
-        members + self.consumers.iter().map(|consumer| consumer.consumed).sum::<u64>()
+        let external: u64 = self.external.values().map(|totals| totals.consumed).sum();
+        members + external + self.consumers.iter().map(|consumer| consumer.consumed).sum::<u64>()
+    }
+
+    /// Returns the number of acknowledged records of producers.
+    #[must_use]
+    pub fn acknowledged(&self) -> u64 {
+        let external: u64 = self.external.values().map(|totals| totals.acked).sum();
+        external + self.producers.iter().map(|producer| producer.totals.acked).sum::<u64>()
     }
 
     /// Describes a consumer without a group that has not read up to the `due` offsets, by topic and

@@ -14,6 +14,7 @@ use std::ops::Range;
 
 use self::branches::{BRANCHES, Curve};
 use self::mitigation::Mitigation;
+pub use self::page::page_of_ended;
 use super::budget::Budget;
 use super::cli::{ExplainArgs, Seeds};
 use super::print::unwrapped_row as row;
@@ -64,6 +65,12 @@ struct Fault {
 /// # Errors
 /// Returns a one-line message for the user.
 pub fn command(args: &ExplainArgs) -> Result<u8, String> {
+    if seedlog_sim_live::recording::is_recording(&args.which.scenario) {
+        let file = word(&args.which.scenario);
+        return Err(format!(
+            "{file} is a recording of `sim serve`; run `sim replay {file} --html FILE`"
+        ));
+    }
     let whole = shrink::whole(&args.which)?;
     args.html.as_deref().map(execute::may_write).transpose()?;
     let place = |path: &std::path::PathBuf| path.canonicalize().ok();

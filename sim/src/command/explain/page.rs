@@ -6,7 +6,7 @@ use super::branches::BRANCHES;
 use super::run_data::RunData;
 use super::{Explained, Fault, Row};
 use crate::command::print;
-use crate::run::SuppressedFaults;
+use crate::run::{Report, Run, SuppressedFaults};
 
 const HTML: &str = include_str!("../../page/page.html");
 const STYLE: &str = include_str!("../../page/page.css");
@@ -95,6 +95,34 @@ pub fn page(explained: &Explained, command: &str) -> String {
         faults: switches.collect(),
         branches,
         runs: std::iter::once(own).chain(others).collect(),
+    }))
+}
+
+/// Returns the page of a run that cannot be run again from its start, with its report as `text`.
+pub fn page_of_ended(run: Run, report: &Report, text: &str, command: &str) -> String {
+    let mut own = RunData::of_ended(run, report, None, report.findings.first());
+    own.fit(BYTES);
+    let totals = text
+        .lines()
+        .find_map(|line| Some(("records", line.strip_prefix("records")?.trim().into())));
+    let reason = (!report.why.is_empty()).then(|| ("reason", report.why.clone()));
+    let notes = report.notes.iter().map(|note| (note.kind, note.text.clone()));
+    fill_template(&json(&Page {
+        scenario: &report.scenario,
+        heading: &format!("{}: {}", report.scenario, report.verdict.name()),
+        claim: &report.claim,
+        command,
+        rule: None,
+        summary: &super::violations(report)
+            .into_iter()
+            .chain(reason)
+            .chain(totals)
+            .chain(notes)
+            .collect::<Vec<Row>>(),
+        mitigation: &[],
+        faults: Vec::new(),
+        branches: None,
+        runs: vec![own],
     }))
 }
 

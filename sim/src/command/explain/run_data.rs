@@ -72,6 +72,16 @@ impl RunData {
         run.narrate();
         run.watch.diagram = Some(Diagram::new(run.cluster.clone()));
         let report = execute::advance(&mut run, |_| true);
+        RunData::of_ended(run, &report, story, about)
+    }
+
+    /// Collects the data of a run that was narrated and has a diagram.
+    pub fn of_ended(
+        mut run: Run,
+        report: &Report,
+        story: Option<&[Line]>,
+        about: Option<&Finding>,
+    ) -> RunData {
         let finding = report.findings.first();
         let diagram = run.watch.diagram.take().expect("it was set before the run");
         let chronicle = run.watch.chronicle.as_ref().expect("it was set before the run");
@@ -85,7 +95,7 @@ impl RunData {
             total: diagram.rows.len(),
             end: finding.and(diagram.rows.len().checked_sub(1)),
             story: Vec::new(),
-            happened: happened(&report),
+            happened: happened(report),
             processes: who
                 .map(|who| Column { name: who.to_string(), role: role(who.role) })
                 .collect(),

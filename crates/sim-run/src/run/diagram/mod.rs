@@ -6,7 +6,7 @@ mod track;
 use seedlog::machine::{Effect, Input};
 use seedlog::message::Response;
 use seedlog::op::Op;
-use seedlog_sim_cluster::cluster::{Cluster, Process};
+use seedlog_sim_cluster::cluster::{Cluster, Process, Setup};
 use seedlog_sim_cluster::scenario::script::ActionClass;
 use seedlog_sim_world::{Lifecycle, ProcessId, World};
 use serde::ser::Error as _;
@@ -148,6 +148,11 @@ impl Diagram {
                 self.flights.answered(at, (process, *to, *correlation));
             }
         }
+        if let (Setup::External, [effect], Some(row)) =
+            (world.config(process), effects, self.rows.last_mut())
+        {
+            (row.kind, row.what) = (Kind::Message, relayed(effect));
+        }
         self.tracks.effects(at, world, process, effects, &self.cluster);
     }
 
@@ -168,6 +173,17 @@ fn milliseconds<S: Serializer>(ns: &u64, to: S) -> Result<S::Ok, S::Error> {
 
 fn refused(response: &Response) -> String {
     super::response_error::refused(response).map(|error| format!(": {error}")).unwrap_or_default()
+}
+
+/// Describes what a client outside the simulation did.
+fn relayed(effect: &Effect) -> String {
+    if let Effect::Send { request, .. } = effect {
+        format!("sends a {} request", request.api().name())
+    } else if let Effect::Connect { to, .. } = effect {
+        format!("connects to {}", to.host)
+    } else {
+        "closes a connection".into()
+    }
 }
 
 /// Describes a call from an application to its client.

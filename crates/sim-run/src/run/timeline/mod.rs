@@ -136,6 +136,15 @@ impl Timeline {
         self.entries.push(Entry { line, process: None, about, weight, shape });
     }
 
+    /// Records a fault that is not an action of the scenario language.
+    pub fn injected(&mut self, world: &World<Process>, what: &str) {
+        let (at, fault) = (Moment::of(world), Some(self.faults.len()));
+        let line = Line { at, who: String::new(), what: what.into(), fault };
+        self.faults.push(line.clone());
+        let (about, weight, shape) = (About::Everything, Weight::Anomaly, description::Shape::Line);
+        self.entries.push(Entry { line, process: None, about, weight, shape });
+    }
+
     pub fn lifecycle(&mut self, world: &World<Process>, process: ProcessId, change: Lifecycle) {
         let at = Moment::of(world);
         let has_run = self.steps.iter().rev().any(|(of, _)| *of == process);

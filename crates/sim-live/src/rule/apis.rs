@@ -1,0 +1,235 @@
+//! The APIs that rules can match, with the filters and error codes of each. The codes are those that
+//! Kafka 4.3 documents or returns for the API.
+
+use seedlog::config::suggestion;
+use seedlog::error::ErrorCode::{self, *};
+use seedlog::message::Api;
+
+/// What the requests of an API name, and how they can fail.
+pub struct ApiRow {
+    pub api: Api,
+    /// The filters that apply, besides `client`.
+    pub keys: &'static [&'static str],
+    /// The errors of a request that had no effect.
+    rejected: &'static [&'static [ErrorCode]],
+    /// The errors of a request that may have taken effect.
+    ambiguous: &'static [ErrorCode],
+}
+
+const PARTITION: &[&str] = &["topic", "partition"];
+const GROUP: &[&str] = &["group"];
+const COMMIT: &[&str] = &["group", "topic", "partition"];
+const TRANSACTION: &[&str] = &["transactional-id"];
+
+const OF_LEADERS: &[ErrorCode] =
+    &[NotLeaderOrFollower, UnknownTopicOrPartition, KafkaStorageError, TopicAuthorizationFailed];
+const OF_READS: &[ErrorCode] = &[ReplicaNotAvailable, FencedLeaderEpoch, UnknownLeaderEpoch];
+const OF_COORDINATORS: &[ErrorCode] =
+    &[NotCoordinator, CoordinatorNotAvailable, CoordinatorLoadInProgress];
+const OF_MEMBERS: &[ErrorCode] = &[UnknownMemberId, FencedInstanceId, GroupAuthorizationFailed];
+const OF_GENERATIONS: &[ErrorCode] = &[RebalanceInProgress, IllegalGeneration];
+const OF_COMMITS: &[ErrorCode] = &[
+    UnknownTopicOrPartition,
+    TopicAuthorizationFailed,
+    OffsetMetadataTooLarge,
+    InvalidCommitOffsetSize,
+    GroupIdNotFound,
+];
+const OF_TRANSACTIONS: &[ErrorCode] = &[
+    InvalidProducerEpoch,
+    InvalidTxnState,
+    InvalidProducerIdMapping,
+    ConcurrentTransactions,
+    TransactionAbortable,
+    TransactionalIdAuthorizationFailed,
+];
+const OF_BATCHES: &[ErrorCode] = &[
+    CorruptMessage,
+    MessageTooLarge,
+    RecordListTooLarge,
+    InvalidRecord,
+    InvalidTimestamp,
+    InvalidTopicException,
+    UnsupportedCompressionType,
+    UnsupportedForMessageFormat,
+    NotEnoughReplicas,
+    OutOfOrderSequenceNumber,
+    UnknownProducerId,
+    UnknownTopicId,
+    ClusterAuthorizationFailed,
+    RequestTimedOut,
+];
+/// A coordinator lost its partition or timed out while it waited for its write.
+const WRITE_IN_DOUBT: &[ErrorCode] = &[NotCoordinator, CoordinatorNotAvailable];
+
+const fn row(
+    api: Api,
+    keys: &'static [&'static str],
+    rejected: &'static [&'static [ErrorCode]],
+    ambiguous: &'static [ErrorCode],
+) -> ApiRow {
+    ApiRow { api, keys, rejected, ambiguous }
+}
+
+#[rustfmt::skip]
+const ROWS: &[ApiRow] = &[
+    row(
+        Api::Produce,
+        &["topic", "partition", "transactional-id", "key", "value", "contains"],
+        &[OF_LEADERS, OF_BATCHES, OF_TRANSACTIONS],
+        &[RequestTimedOut, NotEnoughReplicasAfterAppend, NotLeaderOrFollower],
+    ),
+    row(
+        Api::Fetch,
+        &["topic", "partition", "key", "value", "contains"],
+        &[OF_LEADERS, OF_READS, &[OffsetOutOfRange, CorruptMessage, UnknownTopicId]],
+        &[],
+    ),
+    row(Api::ListOffsets, PARTITION, &[OF_LEADERS, OF_READS, &[OffsetNotAvailable]], &[]),
+    row(Api::OffsetForLeaderEpoch, PARTITION, &[OF_LEADERS, OF_READS], &[]),
+    row(
+        Api::Metadata,
+        &["topic"],
+        &[&[
+            UnknownTopicOrPartition, LeaderNotAvailable, InvalidTopicException,
+            TopicAuthorizationFailed,
+        ]],
+        &[],
+    ),
+    row(
+        Api::FindCoordinator,
+        &["group", "transactional-id"],
+        &[&[CoordinatorNotAvailable, GroupAuthorizationFailed, TransactionalIdAuthorizationFailed]],
+        &[],
+    ),
+    row(
+        Api::JoinGroup,
+        GROUP,
+        &[OF_COORDINATORS, OF_MEMBERS, &[
+            RebalanceInProgress, InconsistentGroupProtocol, InvalidSessionTimeout, InvalidGroupId,
+            GroupMaxSizeReached,
+        ]],
+        WRITE_IN_DOUBT,
+    ),
+    row(Api::SyncGroup, GROUP, &[OF_COORDINATORS, OF_MEMBERS, OF_GENERATIONS], WRITE_IN_DOUBT),
+    row(Api::Heartbeat, GROUP, &[OF_COORDINATORS, OF_MEMBERS, OF_GENERATIONS], &[]),
+    row(Api::LeaveGroup, GROUP, &[OF_COORDINATORS, OF_MEMBERS], WRITE_IN_DOUBT),
+    row(
+        Api::ConsumerGroupHeartbeat,
+        GROUP,
+        &[OF_COORDINATORS, OF_MEMBERS, &[
+            FencedMemberEpoch, UnsupportedAssignor, UnreleasedInstanceId, GroupMaxSizeReached,
+            InvalidRegularExpression, TopicAuthorizationFailed, InvalidRequest,
+        ]],
+        WRITE_IN_DOUBT,
+    ),
+    row(
+        Api::OffsetCommit,
+        COMMIT,
+        &[OF_COORDINATORS, OF_MEMBERS, OF_GENERATIONS, OF_COMMITS, &[StaleMemberEpoch]],
+        &[NotCoordinator, CoordinatorNotAvailable, RequestTimedOut],
+    ),
+    row(
+        Api::OffsetFetch,
+        COMMIT,
+        &[OF_COORDINATORS, &[GroupAuthorizationFailed, UnknownMemberId, StaleMemberEpoch]],
+        &[],
+    ),
+    row(
+        Api::InitProducerId,
+        TRANSACTION,
+        &[OF_COORDINATORS, &[
+            ConcurrentTransactions, ProducerFenced, InvalidProducerEpoch,
+            InvalidTransactionTimeout, TransactionalIdAuthorizationFailed,
+            ClusterAuthorizationFailed,
+        ]],
+        WRITE_IN_DOUBT,
+    ),
+    row(
+        Api::AddPartitionsToTxn,
+        &["transactional-id", "topic", "partition"],
+        &[OF_COORDINATORS, OF_TRANSACTIONS, &[
+            ProducerFenced, UnknownTopicOrPartition, TopicAuthorizationFailed,
+        ]],
+        WRITE_IN_DOUBT,
+    ),
+    row(
+        Api::AddOffsetsToTxn,
+        &["transactional-id", "group"],
+        &[OF_COORDINATORS, OF_TRANSACTIONS, &[ProducerFenced, GroupAuthorizationFailed]],
+        WRITE_IN_DOUBT,
+    ),
+    row(
+        Api::TxnOffsetCommit,
+        &["transactional-id", "group", "topic", "partition"],
+        &[OF_COORDINATORS, OF_MEMBERS, OF_COMMITS, OF_TRANSACTIONS, &[IllegalGeneration]],
+        &[NotCoordinator, CoordinatorNotAvailable, RequestTimedOut],
+    ),
+    row(
+        Api::EndTxn,
+        TRANSACTION,
+        &[OF_COORDINATORS, OF_TRANSACTIONS, &[ProducerFenced]],
+        WRITE_IN_DOUBT,
+    ),
+    row(
+        Api::CreateTopics,
+        &["topic"],
+        &[&[
+            TopicAlreadyExists, InvalidPartitions, InvalidReplicationFactor, InvalidConfig,
+            PolicyViolation, NotController, TopicAuthorizationFailed, ThrottlingQuotaExceeded,
+        ]],
+        &[RequestTimedOut],
+    ),
+    row(
+        Api::DeleteTopics,
+        &["topic"],
+        &[&[
+            UnknownTopicOrPartition, TopicDeletionDisabled, NotController,
+            TopicAuthorizationFailed, ThrottlingQuotaExceeded,
+        ]],
+        &[RequestTimedOut],
+    ),
+];
+
+/// Returns the row of an API.
+pub fn of(api: Api) -> &'static ApiRow {
+    ROWS.iter().find(|row| row.api == api).expect("rules name only the APIs that have a row")
+}
+
+/// Returns the API with this name, in any letter case.
+pub fn named(word: &str) -> Result<Api, String> {
+    let found = ROWS.iter().find(|row| row.api.name().eq_ignore_ascii_case(word));
+    found.map(|row| row.api).ok_or_else(|| {
+        let known: Vec<&str> = ROWS.iter().map(|row| row.api.name()).chain(["any"]).collect();
+        format!("a rule cannot match the API {word:?}; {}", suggestion(word, &known))
+    })
+}
+
+impl ApiRow {
+    /// Returns an error by its name or number, and whether it replaces the response to a request
+    /// that took effect. `is_response` is whether the rule asks for that.
+    pub fn error(&self, word: &str, is_response: bool) -> Result<(ErrorCode, bool), String> {
+        let rejected = self.rejected.iter().copied().flatten().chain(&[UnknownServerError]);
+        let ambiguous = self.ambiguous.iter().chain(&[UnknownServerError]);
+        let is_it =
+            |it: &&ErrorCode| it.name().eq_ignore_ascii_case(word) || it.code().to_string() == word;
+        // An API without ambiguous errors changes nothing, so any error can replace its response.
+        let before =
+            rejected.clone().find(is_it).filter(|_| !is_response || self.ambiguous.is_empty());
+        let found = before.map(|error| (*error, is_response));
+        found.or_else(|| ambiguous.clone().find(is_it).map(|error| (*error, true))).ok_or_else(
+            || {
+                let (api, is_after) = (self.api.name(), is_response && !self.ambiguous.is_empty());
+                let rejected = rejected.filter(|_| !is_after);
+                let mut known: Vec<&str> = rejected.chain(ambiguous).map(|it| it.name()).collect();
+                known.sort_unstable();
+                known.dedup();
+                let when = if is_after { " after it took effect" } else { "" };
+                format!(
+                    "Kafka does not answer {api} with {word}{when}; one of: {}",
+                    known.join(", ")
+                )
+            },
+        )
+    }
+}

@@ -1,0 +1,295 @@
+//! Parses the commands of a served cluster.
+
+use std::collections::BTreeMap;
+
+use seedlog::config::suggestion;
+use seedlog::message::Api;
+use seedlog::time::Duration;
+use seedlog_sim_world::value::parse_duration;
+
+use super::named::{FAULTS, FaultRow};
+use super::{FaultKind, Filter, Job, NamedFault, Rule, RuleEffect, apis};
+
+/// The longest command, in bytes.
+const MAX_LENGTH: usize = 4_096;
+const CONTENT: [&str; 3] = ["key", "value", "contains"];
+const FILTERS: [&str; 8] =
+    ["client", "topic", "partition", "group", "transactional-id", "key", "value", "contains"];
+const COUNTING: [&str; 3] = ["nth", "times", "name"];
+const EFFECTS: &str = "hold, delay TIME, drop, close, error CODE or do ACTION";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Command {
+    /// A rule or a named fault. Its name is empty if it needs a generated one.
+    Rule(Box<Rule>),
+    Remove(String),
+    /// An action of the scenario language, which is parsed against the cluster.
+    Action(String),
+}
+
+/// Parses a command.
+///
+/// # Errors
+/// Returns a one-line message that says what was expected.
+pub fn parse(text: &str) -> Result<Command, String> {
+    if text.len() > MAX_LENGTH {
+        return Err(format!("the command is longer than {MAX_LENGTH} bytes"));
+    }
+    let text = text.trim();
+    let mut words = Words(text);
+    let Some(verb) = words.next()? else { return Err("the command is empty".into()) };
+    let rule = match verb.as_str() {
+        "on" => rule(&mut words)?,
+        "remove" => {
+            let name = words.expect("the name of a rule")?;
+            return words.end().map(|()| Command::Remove(name));
+        }
+        _ => match fault_row(&verb)? {
+            Some(row) => fault_rule(row, &mut words)?,
+            None => return Ok(Command::Action(text.into())),
+        },
+    };
+    Ok(Command::Rule(Box::new(Rule { text: text.into(), ..rule })))
+}
+
+/// Looks up a named fault. Returns `None` for a word that may be the verb of an action.
+fn fault_row(word: &str) -> Result<Option<&'static FaultRow>, String> {
+    let found = FAULTS.iter().find(|row| row.name == word);
+    if found.is_none() && word.contains(['-', '_']) && word != "send-offsets" {
+        let known: Vec<&str> = FAULTS.iter().map(|row| row.name).collect();
+        return Err(format!("unknown fault {word:?}; {}", suggestion(word, &known)));
+    }
+    Ok(found)
+}
+
+/// The unread part of a command. Words are separated by spaces, except within quotes or
+/// parentheses.
+struct Words<'a>(&'a str);
+
+impl Words<'_> {
+    fn next(&mut self) -> Result<Option<String>, String> {
+        let mut chars = self.0.trim_start().chars();
+        if chars.as_str().is_empty() {
+            return Ok(None);
+        }
+        let (mut word, mut quote, mut depth) = (String::new(), None, 0_u32);
+        while let Some(char) = chars.next() {
+            match (quote, char) {
+                (None, _) if char.is_whitespace() && depth == 0 => break,
+                (None, '"' | '\'') => quote = Some(char),
+                (Some(open), _) if open == char => quote = None,
+                (Some('"'), '\\') => word.extend(chars.next()),
+                _ => word.push(char),
+            }
+            match (quote, char) {
+                (None, '(') => depth += 1,
+                (None, ')') => depth = depth.saturating_sub(1),
+                _ => {}
+            }
+        }
+        self.0 = chars.as_str();
+        quote.map_or(Ok(Some(word)), |quote| Err(format!("the closing {quote} is missing")))
+    }
+
+    fn expect(&mut self, what: &str) -> Result<String, String> {
+        self.next()?.ok_or_else(|| format!("expected {what} at the end"))
+    }
+
+    fn end(&mut self) -> Result<(), String> {
+        let more = self.next()?;
+        more.map_or(Ok(()), |word| Err(format!("expected the end of the line, found {word:?}")))
+    }
+
+    /// Reads `key=value` words, and returns them with the first other word.
+    fn pairs(&mut self, allowed: &[&str]) -> Result<(Pairs, Option<String>), String> {
+        let mut pairs = BTreeMap::new();
+        while let Some(word) = self.next()? {
+            let Some((key, value)) = word.split_once('=') else {
+                return Ok((Pairs(pairs), Some(word)));
+            };
+            let key = key.replace(['_', '.'], "-").replace("client-id", "client");
+            if !allowed.contains(&key.as_str()) {
+                return Err(format!("{key}= does not apply here; {}", suggestion(&key, allowed)));
+            }
+            if value.is_empty() {
+                return Err(format!("{key}= needs a value"));
+            }
+            if pairs.insert(key.clone(), value.to_owned()).is_some() {
+                return Err(format!("{key}= is given twice"));
+            }
+        }
+        Ok((Pairs(pairs), None))
+    }
+}
+
+struct Pairs(BTreeMap<String, String>);
+
+impl Pairs {
+    fn text(&self, key: &str) -> Option<String> {
+        self.0.get(key).cloned()
+    }
+
+    fn has_any(&self, keys: &[&str]) -> bool {
+        keys.iter().any(|key| self.0.contains_key(*key))
+    }
+
+    fn number(&self, key: &str, least: u32) -> Result<Option<u32>, String> {
+        let read = |text: &String| {
+            let number = text.parse().ok().filter(|it| (least..=1_000_000_000).contains(it));
+            number.ok_or_else(|| format!("{key}={text}: expected a whole number from {least}"))
+        };
+        self.0.get(key).map(read).transpose()
+    }
+
+    fn partition(&self) -> Result<Option<i32>, String> {
+        Ok(self.number("partition", 0)?.map(u32::cast_signed))
+    }
+
+    fn duration(&self, key: &str, default: Duration) -> Result<Duration, String> {
+        self.0.get(key).map_or(Ok(default), |text| duration(text))
+    }
+
+    /// Builds a filter from the keys that apply to all of `apis`.
+    fn filter(&self, apis: Vec<Api>, is_response: bool) -> Result<Filter, String> {
+        let applies = |key: &str| apis.iter().all(|api| apis::of(*api).keys.contains(&key));
+        let text = |key| self.text(key).filter(|_| applies(key));
+        Ok(Filter {
+            client: self.text("client"),
+            topic: text("topic"),
+            partition: self.partition()?.filter(|_| applies("partition")),
+            group: text("group"),
+            transactional_id: text("transactional-id"),
+            key: text("key"),
+            value: text("value"),
+            contains: text("contains"),
+            // Only the response to a Fetch has records.
+            is_response: is_response || (apis == [Api::Fetch] && self.has_any(&CONTENT)),
+            apis,
+        })
+    }
+
+    fn rule(&self, name: &str, filter: Option<Filter>, effect: RuleEffect) -> Result<Rule, String> {
+        let name = self.text("name").unwrap_or_else(|| name.into());
+        if !name.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it)) {
+            return Err(format!("name={name:?}: use letters, digits, '.', '_' or '-'"));
+        }
+        let times = match self.0.get("times").is_some_and(|times| times == "all") {
+            true => None,
+            false => {
+                Some(self.number("times", 1).map_err(|it| it + ", or all")?.unwrap_or(1).into())
+            }
+        };
+        Ok(Rule {
+            name,
+            text: String::new(),
+            filter,
+            nth: self.number("nth", 1)?.unwrap_or(1).into(),
+            times,
+            effect,
+            seen: 0,
+            begun: 0,
+            fired: 0,
+            first: None,
+            failure: None,
+            is_removed: false,
+        })
+    }
+}
+
+fn duration(text: &str) -> Result<Duration, String> {
+    parse_duration(text).ok_or_else(|| format!("{text:?} is not a duration; write it like 500ms"))
+}
+
+/// Parses an API name. `any` gives an empty list.
+fn api_list(word: &str) -> Result<Vec<Api>, String> {
+    if word == "any" { Ok(Vec::new()) } else { apis::named(word).map(|api| vec![api]) }
+}
+
+/// Parses what follows `on`.
+fn rule(words: &mut Words<'_>) -> Result<Rule, String> {
+    let apis = api_list(&words.expect("an API such as Produce")?)?;
+    let before = words.0;
+    let side = words.next()?.filter(|word| word == "request" || word == "response");
+    if side.is_none() {
+        words.0 = before;
+    }
+    let mut is_response = side.as_deref() == Some("response");
+    let keys = apis.first().map_or(&FILTERS[1..5], |api| apis::of(*api).keys);
+    let (pairs, effect) = words.pairs(&[&["client"], keys, &COUNTING].concat())?;
+    let effect = match effect.ok_or_else(|| format!("expected {EFFECTS} at the end"))?.as_str() {
+        "hold" => RuleEffect::Hold,
+        "delay" => RuleEffect::Delay(duration(&words.expect("a duration such as 500ms")?)?),
+        "drop" => RuleEffect::Drop,
+        "close" => RuleEffect::Close,
+        "error" => {
+            let api = apis.first().ok_or("an error code needs one API instead of `any`")?;
+            let word = words.expect("an error code such as NOT_LEADER_OR_FOLLOWER")?;
+            let error;
+            (error, is_response) = apis::of(*api).error(&word, is_response)?;
+            RuleEffect::Error(error)
+        }
+        "do" => RuleEffect::Do(job(words)?),
+        other => return Err(format!("expected KEY=VALUE, {EFFECTS}, found {other:?}")),
+    };
+    words.end()?;
+    pairs.rule("", Some(pairs.filter(apis, is_response)?), effect)
+}
+
+/// Parses what follows `do`.
+fn job(words: &mut Words<'_>) -> Result<Job, String> {
+    let action = words.0.trim().to_owned();
+    let Some(row) = fault_row(&words.expect("an action or a named fault")?)? else {
+        words.0 = "";
+        return Ok(Job::Action(action));
+    };
+    if row.targets.is_empty() {
+        return Err(format!("{} has its own trigger; write it without `on ... do`", row.name));
+    }
+    let (pairs, rest) = words.pairs(&[row.targets, row.options].concat())?;
+    rest.map_or(Ok(()), |word| Err(format!("expected KEY=VALUE, found {word:?}")))?;
+    fault(row, &pairs).map(Job::Fault)
+}
+
+fn fault(row: &FaultRow, pairs: &Pairs) -> Result<NamedFault, String> {
+    let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+    Ok(NamedFault {
+        kind: row.kind,
+        topic: pairs.text("topic"),
+        partition: pairs.partition()?,
+        group: pairs.text("group"),
+        transactional_id: pairs.text("transactional-id"),
+        client: pairs.text("client"),
+        broker: pairs.text("broker").map(|it| if is_number(&it) { format!("b{it}") } else { it }),
+        lasts: pairs.duration("for", Duration::from_secs(10))?,
+        by: pairs.duration("by", Duration::from_secs(1))?,
+    })
+}
+
+/// Parses the parameters of a named fault. It starts at once if they name only its target.
+fn fault_rule(row: &FaultRow, words: &mut Words<'_>) -> Result<Rule, String> {
+    let own = [row.targets, row.options, &["name"]].concat();
+    let on: &[&str] = if row.targets.is_empty() { &[] } else { &["on"] };
+    let mut allowed = [&own[..], &FILTERS, &COUNTING, on].concat();
+    allowed.sort_unstable();
+    allowed.dedup();
+    let (pairs, rest) = words.pairs(&allowed)?;
+    rest.map_or(Ok(()), |word| Err(format!("expected KEY=VALUE, found {word:?}")))?;
+    let effect = RuleEffect::Do(Job::Fault(fault(row, &pairs)?));
+    if pairs.has_any(row.targets) && pairs.0.keys().all(|key| own.contains(&key.as_str())) {
+        return pairs.rule(row.name, None, effect);
+    }
+    let given: Vec<&str> = FILTERS[1..].iter().copied().filter(|it| pairs.has_any(&[it])).collect();
+    let fits = |api: &Api| given.iter().all(|key| apis::of(*api).keys.contains(key));
+    let mut apis = pairs.text("on").map_or_else(|| Ok(row.apis.to_vec()), |it| api_list(&it))?;
+    if apis.iter().any(fits) {
+        apis.retain(fits);
+    }
+    let applies = |key: &&str| apis.iter().all(|api| apis::of(*api).keys.contains(key));
+    if let Some(key) = given.iter().find(|key| !own.contains(key) && !applies(key)) {
+        let api = apis.first().map_or("any", |api| api.name());
+        return Err(format!("{key}= does not apply to {api}, at which {} fires", row.name));
+    }
+    let is_lost = matches!(row.kind, FaultKind::LostProduceResponse | FaultKind::LostEndTxn);
+    let filter = Some(pairs.filter(apis, is_lost)?);
+    pairs.rule(row.name, filter, if is_lost { RuleEffect::Close } else { effect })
+}

@@ -1,0 +1,282 @@
+//! The HTTP API that creates, controls and deletes clusters. `openapi.json` describes it.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::Request;
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::Response;
+use seedlog_sim_world::value::{parse_duration, print_duration};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::Options;
+use super::cluster::{Cluster, Message, Placement};
+use crate::session::SessionReport;
+use crate::setup::Setup;
+
+const OPENAPI: &str = include_str!("openapi.json");
+const MAX_CLUSTERS: usize = 256;
+const MAX_BODY: usize = 1 << 20;
+const DEFAULT_WAIT: Duration = Duration::from_secs(30);
+
+/// The status and the message of an error response.
+pub type Failure = (StatusCode, String);
+
+fn invalid(why: impl Into<String>) -> Failure {
+    (StatusCode::BAD_REQUEST, why.into())
+}
+
+fn stopped() -> Failure {
+    (StatusCode::CONFLICT, "the cluster has stopped".into())
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Create {
+    scenario: Option<String>,
+    topics: BTreeMap<String, u32>,
+    set: BTreeMap<String, Value>,
+    seed: Option<u64>,
+    port: u16,
+    inject: Vec<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Inject {
+    command: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Wait {
+    condition: String,
+    timeout: Option<String>,
+}
+
+fn parse<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Failure> {
+    let body = if body.trim_ascii().is_empty() { b"{}" } else { body };
+    serde_json::from_slice(body).map_err(|error| invalid(format!("invalid request body: {error}")))
+}
+
+/// The clusters of a server.
+pub struct Control {
+    options: Options,
+    address: SocketAddr,
+    /// The last ID that was given out, and the running clusters.
+    clusters: Mutex<(u64, BTreeMap<u64, Cluster>)>,
+}
+
+impl Control {
+    pub fn new(options: Options, address: SocketAddr) -> Self {
+        Control { options, address, clusters: Mutex::default() }
+    }
+
+    fn clusters(&self) -> MutexGuard<'_, (u64, BTreeMap<u64, Cluster>)> {
+        self.clusters.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Creates a cluster, and runs its first commands.
+    pub async fn create(
+        &self,
+        setup: Setup,
+        port: u16,
+        commands: &[String],
+    ) -> Result<(u64, Cluster), Failure> {
+        let id = {
+            let mut clusters = self.clusters();
+            if clusters.1.len() >= MAX_CLUSTERS {
+                let why =
+                    format!("the server has {MAX_CLUSTERS} clusters; delete those that are done");
+                return Err((StatusCode::CONFLICT, why));
+            }
+            clusters.0 += 1;
+            clusters.0
+        };
+        let Options { host, advertised, record, first, .. } = &self.options;
+        let is_first = id == 1 && first.is_some();
+        let record = record.as_ref().map(|path| {
+            let mut name = path.file_stem().unwrap_or_default().to_owned();
+            name.push(format!("-{id}"));
+            path.extension().into_iter().for_each(|it| name.extend([".".as_ref(), it]));
+            if is_first { path.clone() } else { path.with_file_name(name) }
+        });
+        let label = if is_first { String::new() } else { format!("cluster {id}: ") };
+        let placement =
+            Placement { label, host: *host, advertised: advertised.as_str().into(), port, record };
+        let cluster = Cluster::start(setup, placement).await.map_err(invalid)?;
+        for command in commands {
+            if let Err((status, why)) = inject(&cluster, command.clone()).await {
+                cluster.stop().await;
+                return Err((status, format!("{command:?}: {why}")));
+            }
+        }
+        self.clusters().1.insert(id, cluster.clone());
+        Ok((id, cluster))
+    }
+
+    /// Stops all clusters, and returns their reports.
+    pub async fn delete_all(&self) -> Vec<(u64, SessionReport)> {
+        let (clusters, mut reports) = (std::mem::take(&mut self.clusters().1), Vec::new());
+        for (id, cluster) in clusters {
+            reports.extend(cluster.stop().await.map(|report| (id, report)));
+        }
+        reports
+    }
+
+    pub fn routes(self: Arc<Self>) -> Router {
+        Router::new().fallback(move |request: Request| {
+            // A separate task, so that a client that disconnects cannot leave a change half done.
+            let handled = tokio::spawn(async move { self.handle(request).await });
+            async move {
+                let (status, body) = match handled.await.unwrap_or_else(|_| Err(stopped())) {
+                    Ok(success) => success,
+                    Err((status, why)) => (status, json!({ "error": why })),
+                };
+                let mut response = Response::new(Body::from(format!("{body}\n")));
+                *response.status_mut() = status;
+                let json = header::HeaderValue::from_static("application/json");
+                response.headers_mut().insert(header::CONTENT_TYPE, json);
+                response
+            }
+        })
+    }
+
+    /// Rejects what a web page can send: a request with an origin, or one for a host name that the
+    /// page's author may have pointed at this machine.
+    fn check_sender(&self, headers: &HeaderMap) -> Result<(), Failure> {
+        let forbidden = |why: &str| Err((StatusCode::FORBIDDEN, why.to_owned()));
+        let site = headers.get("sec-fetch-site");
+        if headers.contains_key(header::ORIGIN) || site.is_some_and(|site| site != "none") {
+            return forbidden("the control API does not accept requests from web pages");
+        }
+        let host =
+            headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
+        let host =
+            host.rsplit_once(':').filter(|(_, port)| !port.contains(']')).map_or(host, |it| it.0);
+        let is_local = self.address.ip().is_loopback();
+        let is_own = match host.trim_matches(['[', ']']).parse::<IpAddr>() {
+            Ok(ip) => ip.is_loopback() || !is_local,
+            Err(_) => {
+                host.eq_ignore_ascii_case("localhost")
+                    || (!is_local && host == self.options.advertised)
+            }
+        };
+        if is_own {
+            Ok(())
+        } else {
+            forbidden("unexpected Host header; use the address that sim serve printed")
+        }
+    }
+
+    async fn handle(&self, request: Request) -> Result<(StatusCode, Value), Failure> {
+        let (head, body) = request.into_parts();
+        self.check_sender(&head.headers)?;
+        let body = axum::body::to_bytes(body, MAX_BODY).await.map_err(|_| {
+            (StatusCode::PAYLOAD_TOO_LARGE, format!("the request body exceeds {MAX_BODY} bytes"))
+        })?;
+        let path: Vec<&str> = head.uri.path().split('/').filter(|it| !it.is_empty()).collect();
+        let result = match (head.method.as_str(), &path[..]) {
+            ("GET", [] | ["openapi.json"]) => serde_json::from_str(OPENAPI).unwrap_or_default(),
+            ("GET", ["clusters"]) => {
+                let all: Vec<Value> =
+                    self.clusters().1.iter().map(|(id, it)| summary(*id, it)).collect();
+                json!({ "clusters": all })
+            }
+            ("POST", ["clusters"]) => {
+                let create: Create = parse(&body)?;
+                let (id, cluster) =
+                    self.create(create.setup()?, create.port, &create.inject).await?;
+                return Ok((StatusCode::CREATED, summary(id, &cluster)));
+            }
+            (method, ["clusters", id, rest @ ..]) => {
+                self.handle_cluster(method, (id, rest), &body).await?
+            }
+            _ => return Err(no_route()),
+        };
+        Ok((StatusCode::OK, result))
+    }
+
+    async fn handle_cluster(
+        &self,
+        method: &str,
+        (id, path): (&str, &[&str]),
+        body: &[u8],
+    ) -> Result<Value, Failure> {
+        let found =
+            id.parse().ok().and_then(|id: u64| Some((id, self.clusters().1.get(&id)?.clone())));
+        let (id, cluster) =
+            found.ok_or_else(|| (StatusCode::NOT_FOUND, format!("there is no cluster {id:?}")))?;
+        Ok(match (method, path) {
+            ("GET", []) => {
+                let mut state = cluster.ask(Message::State).await.ok_or_else(stopped)?;
+                (state["id"], state["bootstrap"]) =
+                    (id.to_string().into(), cluster.bootstrap.into());
+                state
+            }
+            ("DELETE", []) => {
+                self.clusters().1.remove(&id);
+                cluster.stop().await.ok_or_else(stopped)?.json
+            }
+            ("GET", ["report"]) => cluster.ask(Message::Report).await.ok_or_else(stopped)?.json,
+            ("POST", ["inject"]) => {
+                json!({ "result": inject(&cluster, parse::<Inject>(body)?.command).await? })
+            }
+            ("POST", ["wait"]) => wait(&cluster, parse(body)?).await?,
+            _ => return Err(no_route()),
+        })
+    }
+}
+
+fn no_route() -> Failure {
+    (StatusCode::NOT_FOUND, "no such method and path; GET /openapi.json lists them".into())
+}
+
+fn summary(id: u64, cluster: &Cluster) -> Value {
+    json!({ "id": id.to_string(), "bootstrap": cluster.bootstrap })
+}
+
+impl Create {
+    fn setup(&self) -> Result<Setup, Failure> {
+        let mut setup = Setup { seed: self.seed, ..Setup::default() };
+        if let Some(text) = &self.scenario {
+            (setup.file, setup.text) = ("scenario".into(), text.clone());
+        }
+        for (name, partitions) in &self.topics {
+            setup.add_topic(name, *partitions).map_err(invalid)?;
+        }
+        for (key, value) in &self.set {
+            let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            setup.overrides.push(format!("{key}={value}"));
+        }
+        Ok(setup)
+    }
+}
+
+async fn inject(cluster: &Cluster, command: String) -> Result<String, Failure> {
+    cluster
+        .ask(|response| Message::Command(command, response))
+        .await
+        .ok_or_else(stopped)?
+        .map_err(invalid)
+}
+
+async fn wait(cluster: &Cluster, Wait { condition, timeout }: Wait) -> Result<Value, Failure> {
+    let timeout = timeout.map_or(Ok(DEFAULT_WAIT), |text| {
+        let parsed = parse_duration(&text);
+        parsed.ok_or_else(|| {
+            invalid(format!("timeout: {text:?} is not a duration; write it like 30s"))
+        })
+    })?;
+    let late = format!("{condition} did not become true within {}", print_duration(timeout));
+    let is_met = cluster.ask(|response| Message::Wait(condition, timeout, response)).await;
+    match is_met.ok_or_else(stopped)?.map_err(invalid)? {
+        true => Ok(json!({ "result": "true" })),
+        false => Err((StatusCode::REQUEST_TIMEOUT, late)),
+    }
+}

@@ -1,0 +1,172 @@
+//! The listeners of brokers, and the sockets of clients.
+
+use std::collections::VecDeque;
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+use bytes::{Buf as _, Bytes, BytesMut};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio::sync::watch;
+
+/// The default of Kafka's `socket.request.max.bytes`.
+const MAX_FRAME: usize = 100 << 20;
+/// A connection is not read while its unanswered requests weigh this much. A Produce request weighs
+/// its size and a little more. Others weigh more, because their responses can be large.
+const MAX_WEIGHT: usize = 16 << 20;
+const PRODUCE_WEIGHT: usize = 32 << 10;
+const OTHER_WEIGHT: usize = 2 << 20;
+const READ_SIZE: usize = 16 << 10;
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+
+/// What sockets tell their cluster.
+pub enum SocketEvent {
+    /// A client connected. The socket closes when `replies` is dropped.
+    Open {
+        conn: u32,
+        broker: u32,
+        replies: UnboundedSender<Bytes>,
+    },
+    Frame {
+        conn: u32,
+        frame: Bytes,
+    },
+    /// A connection has ended. `why` describes the client's mistake, if it made one.
+    Close {
+        conn: u32,
+        why: Option<String>,
+    },
+}
+
+pub fn bind_error(address: SocketAddr, error: &io::Error, option: &str) -> String {
+    match error.kind() == ErrorKind::AddrInUse {
+        true => format!(
+            "port {} is in use; stop its user, or choose another with {option}",
+            address.port()
+        ),
+        false => format!("cannot listen on {address}: {error}"),
+    }
+}
+
+/// Binds a socket without listening, which reserves the port and refuses connections.
+fn reserve(address: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket.set_reuseaddr(cfg!(unix))?;
+    socket.bind(address).map(|()| socket)
+}
+
+pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    reserve(address)?.listen(1_024)
+}
+
+/// The port of one broker.
+pub struct Port<M> {
+    pub broker: u32,
+    pub address: SocketAddr,
+    /// Whether the broker accepts connections. The task ends when the sender is dropped.
+    pub is_up: watch::Receiver<bool>,
+    pub mailbox: mpsc::Sender<M>,
+    /// The number of connections that the cluster has had.
+    pub count: Arc<AtomicU32>,
+}
+
+impl<M: From<SocketEvent> + Send + 'static> Port<M> {
+    /// Accepts connections while the broker is up, and refuses them while it is down.
+    pub async fn serve(mut self, listener: TcpListener) {
+        let mut listener = Ok(listener);
+        loop {
+            match listener {
+                Ok(listener) => self.accept(listener).await,
+                Err(_) => tokio::time::sleep(RETRY_DELAY).await,
+            }
+            let reserved = reserve(self.address);
+            if self.is_up.has_changed().is_err()
+                || self.is_up.wait_for(|is_up| *is_up).await.is_err()
+            {
+                return;
+            }
+            listener = reserved.and_then(|socket| socket.listen(1_024));
+        }
+    }
+
+    async fn accept(&mut self, listener: TcpListener) {
+        loop {
+            let accepted = tokio::select! {
+                accepted = listener.accept() => accepted,
+                _ = self.is_up.wait_for(|is_up| !is_up) => return,
+            };
+            // An error means that too many files are open, or that the client has already left.
+            let Ok((stream, _)) = accepted else {
+                tokio::time::sleep(RETRY_DELAY).await;
+                continue;
+            };
+            let (conn, broker) = (self.count.fetch_add(1, Ordering::Relaxed), self.broker);
+            let mailbox = self.mailbox.clone();
+            tokio::spawn(async move {
+                let why = relay(stream, (conn, broker), &mailbox).await.err();
+                let why = why.map(|why| format!("b{broker} closed a connection: {why}"));
+                mailbox.send(SocketEvent::Close { conn, why }.into()).is_ok()
+            });
+        }
+    }
+}
+
+/// Passes frames to the cluster and its replies to the client, until one of them closes.
+async fn relay<M: From<SocketEvent>>(
+    mut stream: TcpStream,
+    (conn, broker): (u32, u32),
+    mailbox: &mpsc::Sender<M>,
+) -> Result<(), String> {
+    let _ = stream.set_nodelay(true);
+    let (replies, mut received) = unbounded_channel();
+    let _ = mailbox.send(SocketEvent::Open { conn, broker, replies }.into());
+    let (mut buffer, mut weights, mut total) = (BytesMut::new(), VecDeque::new(), 0);
+    loop {
+        while total < MAX_WEIGHT
+            && let Some(frame) = next_frame(&mut buffer)?
+        {
+            let weight = frame.len()
+                + if frame.starts_with(&[0, 0]) { PRODUCE_WEIGHT } else { OTHER_WEIGHT };
+            weights.push_back(weight);
+            total += weight;
+            let _ = mailbox.send(SocketEvent::Frame { conn, frame }.into());
+        }
+        buffer.reserve(READ_SIZE);
+        tokio::select! {
+            read = stream.read_buf(&mut buffer), if total < MAX_WEIGHT => {
+                if !matches!(read, Ok(1..)) {
+                    return Ok(());
+                }
+            }
+            reply = received.recv() => {
+                let Some(reply) = reply else { return Ok(()) };
+                total -= weights.pop_front().unwrap_or(0);
+                if stream.write_all(&reply).await.is_err() {
+                    return Ok(());
+                }
+            }
+        }
+    }
+}
+
+/// Removes a complete frame from the buffer, and returns it without its length prefix.
+fn next_frame(buffer: &mut BytesMut) -> Result<Option<Bytes>, String> {
+    let Some(prefix) = buffer.first_chunk::<4>() else { return Ok(None) };
+    let size = i32::from_be_bytes(*prefix);
+    let Some(length) = usize::try_from(size).ok().filter(|length| *length <= MAX_FRAME) else {
+        return Err(match prefix {
+            [0x16, 3, ..] => "the client uses TLS; set security.protocol=PLAINTEXT".into(),
+            b"GET " | b"POST" | b"HEAD" => "the client speaks HTTP; use the control address".into(),
+            _ => format!("a request of {size} bytes is outside the limit of {MAX_FRAME}"),
+        });
+    };
+    if buffer.len() < 4 + length {
+        return Ok(None);
+    }
+    buffer.advance(4);
+    Ok(Some(buffer.split_to(length).freeze()))
+}

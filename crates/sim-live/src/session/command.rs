@@ -1,0 +1,230 @@
+//! Executes commands, and evaluates conditions.
+
+use seedlog::config::suggestion;
+use seedlog_sim_cluster::cluster::as_configured;
+use seedlog_sim_cluster::scenario::script::action::action;
+use seedlog_sim_cluster::scenario::script::condition::condition;
+use seedlog_sim_cluster::scenario::script::{Action, Condition, Number};
+use seedlog_sim_run::delivery::counted;
+
+use super::connection::Gate;
+use super::{Output, Session};
+use crate::rule::{self, Command, Job, Rule, RuleEffect};
+
+/// The maximum number of rules in the life of a cluster.
+const MAX_RULES: usize = 10_000;
+/// The prefix that turns `held(NAME)` into `fired(NAME)` for the parser of the scenario language.
+const FIRED: &str = "fired:";
+
+/// Replaces each `client(ID)` in a line with the name that `process_of` returns.
+fn replace_clients(
+    line: &str,
+    mut process_of: impl FnMut(&str) -> Result<String, String>,
+) -> Result<String, String> {
+    let mut parts = line.split("client(");
+    let mut replaced = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let (id, rest) = part.split_once(')').ok_or("expected \")\" after the client ID")?;
+        replaced += &(process_of(id.trim().trim_matches('"'))? + rest);
+    }
+    Ok(replaced)
+}
+
+impl Session {
+    pub(super) fn command(&mut self, id: u32, text: &str) {
+        let result = rule::parse(text).and_then(|command| match command {
+            Command::Rule(rule) => self.add_rule(id, *rule),
+            Command::Remove(name) => self.remove(&name, Gate::Open).map(Some),
+            Command::Action(line) => {
+                self.parse_action(&line).and_then(|it| self.act(id, &it, line))
+            }
+        });
+        // A command without a result yet has become a procedure, which reports it.
+        self.outputs.extend(result.transpose().map(|result| Output::Done { id, result }));
+    }
+
+    fn add_rule(&mut self, id: u32, mut rule: Rule) -> Result<Option<String>, String> {
+        if self.rules.len() == MAX_RULES {
+            return Err(format!("the cluster has had {MAX_RULES} rules; create a new cluster"));
+        }
+        if let RuleEffect::Do(Job::Action(line)) = &rule.effect {
+            self.parse_action(line)?;
+        }
+        let number = self.rules.len();
+        if rule.name.is_empty() {
+            rule.name = format!("rule-{}", number + 1);
+        }
+        let (Some(filter), name) = (&rule.filter, &rule.name) else {
+            let RuleEffect::Do(job) = rule.effect.clone() else { return Ok(None) };
+            rule.begun = 1;
+            rule.first = Some((self.run.world.now(), "once".into()));
+            self.run.note_fault(&format!("an operator injects {}", rule.text));
+            self.rules.push(rule);
+            self.begin(&job, Some(number), Some(id), None);
+            return Ok(None);
+        };
+        let apis: Vec<String> = filter.apis.iter().map(|api| format!("{} ", api.name())).collect();
+        let side = if filter.is_response { "response" } else { "request" };
+        let result = format!("{name} waits for a matching {}{side}", apis.join("or "));
+        self.rules.push(rule);
+        Ok(Some(result))
+    }
+
+    fn has_rule(&self, name: &str) -> bool {
+        self.rules.iter().any(|rule| rule.name == name)
+    }
+
+    fn unknown_rule(&self, name: &str) -> String {
+        let rules = self.rules.iter().map(|rule| &rule.name);
+        let known: Vec<&str> = rules.chain(&self.holds).map(String::as_str).collect();
+        match known.is_empty() {
+            true => format!("there is no rule named {name:?}; name one with name={name}"),
+            false => format!("there is no rule named {name:?}; {}", suggestion(name, &known)),
+        }
+    }
+
+    /// Ends the rules with this name, and the faults that they have begun. Their held messages get
+    /// `gate`.
+    fn remove(&mut self, name: &str, gate: Gate) -> Result<String, String> {
+        if !self.has_rule(name) {
+            return Err(self.unknown_rule(name));
+        }
+        self.rules.iter_mut().filter(|rule| rule.name == name).for_each(|it| it.is_removed = true);
+        let verb = if gate == Gate::Open { "released" } else { "dropped" };
+        Ok(match self.release(name, u64::MAX, gate) {
+            0 => format!("{name} has ended"),
+            count => format!("{name} has ended; {verb} {}", counted(count, "message")),
+        })
+    }
+
+    /// Parses an action of the scenario language, in which `client(ID)` is a process.
+    pub(super) fn parse_action(&mut self, line: &str) -> Result<Action, String> {
+        let line = replace_clients(line, |id| {
+            let (_, process) = self.client(id);
+            Ok(self.run.world.name(process).to_string())
+        })?;
+        action(&self.run.cluster.names(), &line).map_err(|error| {
+            match error.starts_with("unknown verb") {
+                true => format!("{error} (`sim do --list` shows rules and named faults)"),
+                false => error,
+            }
+        })
+    }
+
+    fn act(&mut self, id: u32, action: &Action, line: String) -> Result<Option<String>, String> {
+        if let Some(result) = self.act_on_rule(action) {
+            return result.map(Some);
+        }
+        self.begin(&Job::Action(line), None, Some(id), None);
+        Ok(None)
+    }
+
+    /// Executes `release` or `drop` unless it names a hold of the scenario language.
+    pub(super) fn act_on_rule(&mut self, action: &Action) -> Option<Result<String, String>> {
+        let (Action::Release(name, _) | Action::Drop(name)) = action else { return None };
+        let mut steps = self.run.scenario.steps.iter().flat_map(|step| &step.act);
+        let is_scripted =
+            steps.any(|it| matches!(&it.what, Action::Hold(hold) if hold.name == *name));
+        if !self.has_rule(name) && (self.holds.contains(name) || is_scripted) {
+            return None;
+        }
+        Some(match action {
+            Action::Release(_, most @ 1..) if self.has_rule(name) => Ok(format!(
+                "released {}",
+                counted(self.release(name, *most, Gate::Open), "message")
+            )),
+            _ if matches!(action, Action::Drop(_)) => self.remove(name, Gate::Dropped),
+            _ => self.remove(name, Gate::Open),
+        })
+    }
+
+    /// Executes an action of the scenario language.
+    pub(super) fn perform(&mut self, action: &Action) -> Result<(), String> {
+        let now = self.run.evaluator();
+        if let Action::Send(_, topic, partition, _) = action {
+            let count = now.view.partitions_of(topic).len();
+            if usize::try_from(partition.unwrap_or(0)).is_ok_and(|index| index >= count) {
+                return Err("there is no such topic or partition".into());
+            }
+        } else if let Action::Reconfigure(_, set, settings) = action {
+            for process in now.members(set).unwrap_or_default() {
+                let mut own = as_configured(&self.run.scenario, self.run.world.config(process));
+                own.reconfigure(self.run.cluster.who(process).role, settings)?;
+            }
+        } else if let Action::Hold(hold) = action {
+            self.holds.insert(hold.name.clone());
+        }
+        let is_done = self.run.perform(action);
+        self.run.settle();
+        let why = "no process can perform it now; check that its topic, group or transactional ID \
+                   exists and has a leader";
+        if is_done { Ok(()) } else { Err(why.into()) }
+    }
+
+    /// Parses a condition of the scenario language, which can also use `client(ID)`, and `held` and
+    /// `fired` with the name of a rule.
+    ///
+    /// # Errors
+    /// Returns a one-line message that says what was expected.
+    pub fn parse_condition(&self, line: &str) -> Result<Condition, String> {
+        if line.len() > 4_096 {
+            return Err("the condition is longer than 4096 bytes".into());
+        }
+        let line = replace_clients(line, |id| match self.clients.known.get(id) {
+            Some(client) => Ok(self.run.world.name(client.process).to_string()),
+            None => Err(format!("no client with the ID {id:?} has connected yet")),
+        })?;
+        let line = line.replace("fired(", &format!("held({FIRED}"));
+        let mut parsed = condition(&self.run.cluster.names(), &line)?;
+        let mut unknown = None;
+        for_each_held(&mut parsed, &mut |number| {
+            let Number::Held(name) = number else { return };
+            let rule = name.strip_prefix(FIRED).unwrap_or(name);
+            if !self.has_rule(rule)
+                && !self.holds.contains(name)
+                && self.run.scenario.steps.is_empty()
+            {
+                unknown = Some(self.unknown_rule(rule));
+            }
+        });
+        unknown.map_or(Ok(parsed), Err)
+    }
+
+    /// Returns whether a condition is true now.
+    #[must_use]
+    pub fn is_true(&self, condition: &Condition) -> bool {
+        let mut condition = condition.clone();
+        for_each_held(&mut condition, &mut |number| {
+            let Number::Held(name) = number else { return };
+            let count = match name.strip_prefix(FIRED) {
+                Some(name) => {
+                    self.rules.iter().filter(|it| it.name == name).map(|it| it.fired).sum()
+                }
+                None if self.has_rule(name) => u64::try_from(self.held(name)).unwrap_or(0),
+                None => return,
+            };
+            *number = Number::Literal(i64::try_from(count).unwrap_or(i64::MAX));
+        });
+        self.run.evaluator().holds(&condition)
+    }
+}
+
+/// Calls `visit` with each number that a condition compares.
+fn for_each_held(condition: &mut Condition, visit: &mut dyn FnMut(&mut Number)) {
+    match condition {
+        Condition::Not(inner) => for_each_held(inner, visit),
+        Condition::Any(all) => all.iter_mut().for_each(|inner| for_each_held(inner, visit)),
+        Condition::Compare(left, _, right) => {
+            for mut number in [left, right] {
+                while let Number::Plus(inner, _) = number {
+                    number = inner;
+                }
+                visit(number);
+            }
+        }
+        Condition::Node(..)
+        | Condition::Set(..)
+        | Condition::Fact(_)
+        | Condition::Transaction(..) => {}
+    }
+}

@@ -1,0 +1,386 @@
+//! Relays the requests and responses of one client connection, in order.
+//!
+//! Each request and each response passes a gate, at which `rules` can stop it. A message that waits
+//! there also stops the later ones in its direction, as it would in TCP.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use seedlog::ids::{ConnId, CorrelationId, Endpoint, NodeId};
+use seedlog::machine::{Effect, Input};
+use seedlog::message::{Request, Response};
+use seedlog::time::Instant;
+use seedlog_sim_world::ProcessId;
+use seedlog_wire::{self as wire, Body, Head, Role, ServerContext};
+
+use super::{Output, Session};
+use crate::traffic::Floors;
+
+/// The ID space of client connections in the world. Procedures use the next one.
+pub const SPACE: u8 = 1;
+
+/// Returns the number of a client connection, or `None` for the connection of a procedure.
+pub fn number_of(conn: ConnId) -> Option<u32> {
+    u32::try_from(conn.0 ^ ConnId::outbound(SPACE, 0).0).ok()
+}
+
+fn id_of(conn: u32) -> ConnId {
+    ConnId::outbound(SPACE, conn.into())
+}
+
+#[derive(Debug)]
+pub struct Connection {
+    pub broker: ProcessId,
+    /// The ID and the process of the client, which are known from its first frame.
+    pub client: Option<(Arc<str>, ProcessId)>,
+    /// Whether the connection in the world was requested, and whether it is established.
+    is_dialed: bool,
+    is_open: bool,
+    /// Whether the client has closed its socket. Its requests may still be on their way.
+    pub is_abandoned: bool,
+    /// The unanswered requests, oldest first.
+    pub exchanges: VecDeque<Exchange>,
+    /// The number of exchanges, from the front, whose request has passed its gate.
+    sent: usize,
+    next: u32,
+    /// When the connection is closed because it has lost a message.
+    pub broken_at: Option<Instant>,
+}
+
+/// A request and its response.
+#[derive(Debug)]
+pub struct Exchange {
+    pub correlation: CorrelationId,
+    head: Head,
+    /// `None` if the codec has answered the request itself.
+    pub request: Option<Arc<Request>>,
+    /// The gate of the request until it is sent, and then that of the response.
+    pub gate: Gate,
+    /// The request without the partitions that a rule has rejected, and the error response to the
+    /// whole request.
+    pub partial: Option<(Arc<Request>, Response)>,
+    pub reply: Option<Reply>,
+    floors: Floors,
+    /// Whether the traffic report knows that the client gets no response.
+    is_written_off: bool,
+}
+
+#[derive(Debug)]
+pub enum Reply {
+    Encoded(Bytes),
+    Response(Arc<Response>),
+}
+
+/// Whether a message may pass.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Gate {
+    /// The rules have not seen it yet.
+    Unchecked,
+    Open,
+    Until(Instant),
+    /// The rule with this index holds it.
+    Held(usize),
+    /// It waits for a procedure.
+    Busy,
+    Dropped,
+    /// The connection closes instead.
+    Closing,
+}
+
+impl Connection {
+    pub fn process(&self) -> Option<ProcessId> {
+        self.client.as_ref().map(|(_, process)| *process)
+    }
+
+    pub fn is_idle(&self) -> bool {
+        self.exchanges.is_empty()
+            || (self.is_abandoned && matches!(self.due_request(), Some(Gate::Held(_))))
+    }
+
+    fn due_request(&self) -> Option<Gate> {
+        self.exchanges.get(self.sent).map(|exchange| exchange.gate)
+    }
+
+    /// Returns the floors of the requests whose response the client may still get.
+    pub fn floors(&self) -> impl Iterator<Item = &Floors> {
+        self.exchanges.iter().filter(|it| !it.is_written_off).map(|exchange| &exchange.floors)
+    }
+}
+
+/// Reads the client ID from the header of a request.
+fn client_id(frame: &[u8]) -> String {
+    let id = frame
+        .get(8..)
+        .and_then(<[u8]>::split_first_chunk)
+        .and_then(|(length, rest)| rest.get(..usize::try_from(i16::from_be_bytes(*length)).ok()?));
+    String::from_utf8_lossy(id.unwrap_or_default()).into_owned()
+}
+
+impl Session {
+    pub(super) fn open(&mut self, conn: u32, broker: u32) {
+        if !self.listening().any(|listening| listening == (broker, true)) {
+            return self.outputs.push(Output::Close { conn });
+        }
+        let connection = Connection {
+            broker: ProcessId(broker - 1),
+            client: None,
+            is_dialed: false,
+            is_open: false,
+            is_abandoned: false,
+            exchanges: VecDeque::new(),
+            sent: 0,
+            next: 0,
+            broken_at: None,
+        };
+        self.connections.insert(conn, connection);
+    }
+
+    /// Returns the process of a client, and starts it if it is new.
+    pub(super) fn client(&mut self, id: &str) -> (Arc<str>, ProcessId) {
+        let client = self.clients.named(id);
+        if self.run.world.incarnation(client.process) == 0 {
+            self.run.start_external(client.process);
+        }
+        (Arc::clone(&client.id), client.process)
+    }
+
+    /// Queues a frame that a client sent.
+    pub(super) fn receive(&mut self, conn: u32, frame: Bytes) {
+        let Some(mut connection) = self.connections.remove(&conn) else { return };
+        let correlation = CorrelationId(connection.next);
+        connection.next = connection.next.wrapping_add(1);
+        let id = connection.client.is_none().then(|| client_id(&frame));
+        let member_id =
+            || ((u128::from(conn) << 64) | u128::from(correlation.0) | 1 << 127).to_be_bytes();
+        let server = ServerContext::new(Role::Broker);
+        let incoming = match wire::decode_request(frame, &server, &"/127.0.0.1".into(), member_id) {
+            Ok(incoming) => incoming,
+            Err(error) => {
+                let broker = self.run.world.name(connection.broker);
+                let notice =
+                    format!("{broker} closed a connection after an invalid request: {error}");
+                self.outputs.push(Output::Notice(notice));
+                return self.close(conn, connection);
+            }
+        };
+        if let Some(id) = id {
+            connection.client = Some(self.client(&id));
+        }
+        let (request, reply) = match incoming.body {
+            Body::Request(request) => (Some(request), None),
+            Body::Response(bytes) => (None, Some(Reply::Encoded(bytes))),
+        };
+        if let (Some(request), Some((client, _))) = (&request, &connection.client) {
+            self.traffic.requested(client, request);
+        }
+        connection.exchanges.push_back(Exchange {
+            correlation,
+            head: incoming.head,
+            floors: request.as_ref().map(|it| Floors::of(&self.run, it)).unwrap_or_default(),
+            request,
+            gate: Gate::Unchecked,
+            partial: None,
+            reply,
+            is_written_off: false,
+        });
+        self.connections.insert(conn, connection);
+        self.pump(conn);
+    }
+
+    /// Handles the close of a client's socket. The requests that it has sent still arrive.
+    pub(super) fn client_closed(&mut self, conn: u32) {
+        let Some(mut connection) = self.connections.remove(&conn) else { return };
+        connection.is_abandoned = true;
+        self.write_off(&mut connection);
+        self.connections.insert(conn, connection);
+        self.pump(conn);
+    }
+
+    /// Handles an input of a connection in the world.
+    pub(super) fn relay(&mut self, conn: u32, input: Input) {
+        let Some(connection) = self.connections.get_mut(&conn) else { return };
+        if let Input::Response { correlation, response, .. } = input {
+            let mut sent = connection.exchanges.iter_mut().take(connection.sent);
+            // The network may duplicate a response.
+            let found = sent.find(|it| it.correlation == correlation && it.reply.is_none());
+            let Some(exchange) = found else { return };
+            if let Some(request) = &exchange.request {
+                self.traffic.answered(&self.run, request, &response);
+            }
+            let response = match exchange.partial.take() {
+                Some((_, rejected)) => Arc::new(super::rules::merge(rejected, &response)),
+                None => response,
+            };
+            exchange.reply = Some(Reply::Response(response));
+        } else if let Input::Opened { .. } = input {
+            connection.is_open = true;
+        } else {
+            return self.discard(conn);
+        }
+        self.pump(conn);
+    }
+
+    /// Passes on every message of a connection that can pass.
+    pub(super) fn pump(&mut self, conn: u32) {
+        let Some(mut connection) = self.connections.remove(&conn) else { return };
+        let is_over = match connection.process() {
+            None => connection.is_abandoned,
+            Some(process) if !self.run.world.is_up(process) => true,
+            Some(process) if self.run.world.is_paused(process) => false,
+            Some(process) => self.pump_running(conn, &mut connection, process).is_none(),
+        };
+        if is_over {
+            self.close(conn, connection);
+        } else {
+            self.connections.insert(conn, connection);
+        }
+    }
+
+    /// Returns `None` if the connection must close.
+    fn pump_running(
+        &mut self,
+        conn: u32,
+        connection: &mut Connection,
+        process: ProcessId,
+    ) -> Option<()> {
+        if connection.broken_at.is_some_and(|at| at <= self.run.world.now()) {
+            return None;
+        }
+        if !std::mem::replace(&mut connection.is_dialed, true) {
+            let to = self.run.world.endpoint(connection.broker);
+            self.run.emit(process, Effect::Connect { conn: id_of(conn), to });
+        }
+        while connection.is_open && connection.sent < connection.exchanges.len() {
+            let index = connection.sent;
+            if !self.passes(conn, connection, index, false)? {
+                break;
+            }
+            self.send(conn, &mut connection.exchanges[index], process);
+            connection.sent += 1;
+        }
+        if connection.is_abandoned {
+            return connection.due_request().filter(|gate| *gate != Gate::Dropped).map(drop);
+        }
+        while connection.sent > 0
+            && connection.exchanges[0].reply.is_some()
+            && self.passes(conn, connection, 0, true)?
+        {
+            let exchange = connection.exchanges.pop_front()?;
+            connection.sent -= 1;
+            let bytes = self.deliver(&connection.client.as_ref()?.0, exchange)?;
+            self.outputs.push(Output::Reply { conn, bytes });
+        }
+        Some(())
+    }
+
+    /// Returns whether a message may pass its gate now, or `None` if the connection must close.
+    fn passes(
+        &mut self,
+        conn: u32,
+        connection: &mut Connection,
+        index: usize,
+        is_response: bool,
+    ) -> Option<bool> {
+        if connection.exchanges[index].gate == Gate::Unchecked {
+            connection.exchanges[index].gate =
+                self.apply_rules(conn, connection, index, is_response);
+        }
+        match connection.exchanges[index].gate {
+            Gate::Open => Some(true),
+            Gate::Until(at) => Some(at <= self.run.world.now()),
+            Gate::Dropped => {
+                self.break_connection(conn, connection);
+                Some(false)
+            }
+            Gate::Unchecked | Gate::Held(_) | Gate::Busy => Some(false),
+            Gate::Closing => None,
+        }
+    }
+
+    /// Sends a request into the world, unless it has already been answered.
+    fn send(&mut self, conn: u32, exchange: &mut Exchange, process: ProcessId) {
+        let request = exchange.request.as_ref().filter(|_| exchange.reply.is_none());
+        let Some(request) = exchange.partial.as_ref().map(|(rest, _)| rest).or(request) else {
+            exchange.gate = Gate::Open;
+            return;
+        };
+        exchange.gate = Gate::Unchecked;
+        if !wire::expects_response(request) {
+            (exchange.gate, exchange.reply) = (Gate::Open, Some(Reply::Encoded(Bytes::new())));
+        }
+        let (correlation, request) = (exchange.correlation, Arc::clone(request));
+        self.run.emit(process, Effect::Send { conn: id_of(conn), correlation, request });
+    }
+
+    /// Encodes a response for its client, and counts its records.
+    fn deliver(&mut self, client: &Arc<str>, exchange: Exchange) -> Option<Bytes> {
+        let mut response = match exchange.reply? {
+            Reply::Encoded(bytes) => return Some(bytes),
+            Reply::Response(response) => response,
+        };
+        let request = (&*exchange.request?, &exchange.floors);
+        let (acked, fetched) = self.traffic.delivered(&self.run, client, request, &response);
+        if acked + fetched > 0 {
+            let client = self.clients.named(client);
+            (client.acked, client.fetched) = (client.acked + acked, client.fetched + fetched);
+            let totals = self.run.workload.external.entry(client.process).or_default();
+            (totals.acked, totals.consumed) = (totals.acked + acked, totals.consumed + fetched);
+        }
+        self.advertise(&mut response);
+        let encoded = wire::encode_response(exchange.head, &response);
+        let notice = |error| Output::Notice(format!("cannot encode a response: {error}"));
+        encoded.map_err(|error| self.outputs.push(notice(error))).ok()
+    }
+
+    /// Replaces the names of brokers in the world with their real addresses.
+    fn advertise(&self, response: &mut Arc<Response>) {
+        if !matches!(
+            **response,
+            Response::Metadata(_) | Response::DescribeCluster(_) | Response::FindCoordinator(_)
+        ) {
+            return;
+        }
+        let replace = |node: NodeId, endpoint: &mut Endpoint| {
+            self.addresses.get(&node).into_iter().for_each(|real| endpoint.clone_from(real));
+        };
+        let response = Arc::make_mut(response);
+        if let Response::Metadata(metadata) = response {
+            metadata.brokers.iter_mut().for_each(|it| replace(it.node, &mut it.endpoint));
+        } else if let Response::DescribeCluster(cluster) = response {
+            cluster.brokers.iter_mut().for_each(|it| replace(it.node, &mut it.endpoint));
+        } else if let Response::FindCoordinator(found) = response {
+            for coordinator in &mut found.coordinators {
+                coordinator.endpoint.iter_mut().for_each(|it| replace(coordinator.node, it));
+            }
+        }
+    }
+
+    /// Tells the traffic report that the client gets no response to its pending requests.
+    pub(super) fn write_off(&mut self, connection: &mut Connection) {
+        let Some((client, _)) = &connection.client else { return };
+        for exchange in connection.exchanges.iter_mut().filter(|it| !it.is_written_off) {
+            exchange.is_written_off = true;
+            if let Some(request) = &exchange.request {
+                self.traffic.produced.abandoned(&self.run, client, request, &exchange.floors);
+            }
+        }
+    }
+
+    /// Closes a connection at both ends, if it still exists.
+    pub(super) fn discard(&mut self, conn: u32) {
+        if let Some(connection) = self.connections.remove(&conn) {
+            self.close(conn, connection);
+        }
+    }
+
+    fn close(&mut self, conn: u32, mut connection: Connection) {
+        self.write_off(&mut connection);
+        let world = &self.run.world;
+        let process = connection.process().filter(|it| world.is_up(*it) && !world.is_paused(*it));
+        if let (Some(process), true) = (process, connection.is_dialed) {
+            self.run.emit(process, Effect::Close { conn: id_of(conn) });
+        }
+        self.outputs.push(Output::Close { conn });
+    }
+}

@@ -1,0 +1,317 @@
+//! One served cluster: a run of the simulator, and the connections of its external clients.
+//!
+//! - `connection` relays requests and responses, and `rules` applies the rules to them.
+//! - `command` executes commands. Those that take time are a `procedure`, and `plan` has the steps
+//!   of each named fault.
+//! - `report` and `state` only read.
+
+mod clients;
+mod command;
+mod connection;
+mod plan;
+mod procedure;
+mod report;
+mod rules;
+mod state;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use seedlog::ids::{Endpoint, NodeId};
+use seedlog::machine::{self, Machine as _};
+use seedlog::time::{Duration, Instant, Timestamp};
+use seedlog_sim_cluster::cluster::{Process, Timer};
+use seedlog_sim_cluster::scenario::script::Role;
+use seedlog_sim_run::execute::{caught, panicked};
+use seedlog_sim_run::run::{Arrival, Diagram, Report, Run};
+use seedlog_sim_world::{Lifecycle, ProcessId};
+
+use crate::rule::Rule;
+use crate::setup::Setup;
+use crate::traffic::{Floors, Traffic, checkers};
+use clients::Clients;
+use connection::Connection;
+use procedure::Procedure;
+pub use report::SessionReport;
+
+/// The time between two comparisons of the traffic with the logs.
+const TIDY: Duration = Duration::from_millis(500);
+
+/// Something that reaches a session from outside. The caller chooses the numbers of connections
+/// and commands.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Input {
+    /// A client connected to the broker with this number, counted from 1.
+    Open {
+        conn: u32,
+        broker: u32,
+    },
+    /// A client sent a frame, here without its length prefix.
+    Frame {
+        conn: u32,
+        frame: Bytes,
+    },
+    Close {
+        conn: u32,
+    },
+    Command {
+        id: u32,
+        text: String,
+    },
+}
+
+/// Something that the caller of a session must pass on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Output {
+    /// The response to the oldest unanswered frame. It is empty if that request has no response.
+    Reply {
+        conn: u32,
+        bytes: Bytes,
+    },
+    Close {
+        conn: u32,
+    },
+    /// A command has taken effect or has failed.
+    Done {
+        id: u32,
+        result: Result<String, String>,
+    },
+    /// A line for the operator.
+    Notice(String),
+}
+
+/// A simulated cluster with external clients.
+pub struct Session {
+    pub run: Run,
+    /// The addresses that responses name for the brokers. They do not affect the run.
+    pub addresses: BTreeMap<NodeId, Endpoint>,
+    clients: Clients,
+    connections: BTreeMap<u32, Connection>,
+    /// The connections that may be able to pass on a message, and when.
+    due: BTreeSet<(Instant, u32)>,
+    rules: Vec<Rule>,
+    /// The names of the holds that `hold` actions have created.
+    holds: BTreeSet<String>,
+    procedures: Vec<Procedure>,
+    /// The number of requests that procedures have sent.
+    calls: u64,
+    traffic: Traffic,
+    tidied: Instant,
+    /// The number of violations that were announced.
+    announced: usize,
+    outputs: Vec<Output>,
+    /// The report of the panic that ended the session.
+    panic: Option<Box<Report>>,
+}
+
+impl Session {
+    /// Boots a cluster as fast as possible. Its wall clocks then show `now`. With `narrates`, the
+    /// run collects the data for a timeline and an HTML page.
+    ///
+    /// # Errors
+    /// Returns a one-line message if the scenario is invalid or the cluster does not boot.
+    pub fn boot(setup: &Setup, now: Timestamp, narrates: bool) -> Result<Session, String> {
+        let scenario = Arc::new(setup.scenario()?);
+        let mut run =
+            Run::served(&scenario, setup.seed.unwrap_or(scenario.seed), clients::PROCESSES);
+        run.world.set_after_start(with_real_codecs);
+        if narrates {
+            run.narrate();
+            run.watch.diagram = Some(Diagram::new(run.cluster.clone()));
+        }
+        while !run.has_booted() && !run.is_over() && run.step_until(Instant::FAR) {}
+        if !run.has_booted() {
+            return Err(run.given_up().unwrap_or("the cluster did not boot").into());
+        }
+        run.set_wall_clock(now);
+        Ok(Session {
+            clients: Clients::new(&run.cluster),
+            tidied: run.world.now(),
+            run,
+            addresses: BTreeMap::new(),
+            connections: BTreeMap::new(),
+            due: BTreeSet::new(),
+            rules: Vec::new(),
+            holds: BTreeSet::new(),
+            procedures: Vec::new(),
+            calls: 0,
+            traffic: Traffic::default(),
+            announced: 0,
+            outputs: Vec::new(),
+            panic: None,
+        })
+    }
+
+    /// Delivers all events that are due by `until`, and calls `observe` after each.
+    pub fn advance(&mut self, until: Instant, observe: &mut dyn FnMut(&Session)) {
+        self.guarded(|session| {
+            while session.run.step_until(until) {
+                session.settle();
+                observe(session);
+            }
+        });
+    }
+
+    /// Advances to `at`, and handles an input. `at` must not be before an earlier `until` or `at`.
+    pub fn input(&mut self, at: Instant, input: Input) {
+        self.advance(at, &mut |_| {});
+        if self.panic.is_some() {
+            return self.outputs.push(match input {
+                Input::Command { id, .. } => Output::Done { id, result: Err(PANICKED.into()) },
+                Input::Open { conn, .. } | Input::Frame { conn, .. } | Input::Close { conn } => {
+                    Output::Close { conn }
+                }
+            });
+        }
+        self.guarded(|session| {
+            session.run.skip_to(at);
+            match input {
+                Input::Open { conn, broker } => session.open(conn, broker),
+                Input::Frame { conn, frame } => session.receive(conn, frame),
+                Input::Close { conn } => session.client_closed(conn),
+                Input::Command { id, text } => session.command(id, &text),
+            }
+            session.settle();
+        });
+    }
+
+    /// Removes and returns the outputs so far.
+    pub fn take_outputs(&mut self) -> Vec<Output> {
+        std::mem::take(&mut self.outputs)
+    }
+
+    /// Returns the time of the next event, unless the session has ended in a panic.
+    #[must_use]
+    pub fn next_event(&self) -> Option<Instant> {
+        self.run.world.next_at().filter(|_| self.panic.is_none())
+    }
+
+    /// Returns whether no client or command is waiting, so that events need not be on time.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        self.procedures.is_empty() && self.connections.values().all(Connection::is_idle)
+    }
+
+    #[must_use]
+    pub fn has_panicked(&self) -> bool {
+        self.panic.is_some()
+    }
+
+    /// Returns the number of each broker that can exist, and whether it accepts connections.
+    pub fn listening(&self) -> impl Iterator<Item = (u32, bool)> {
+        (1..).zip(self.run.cluster.all(Role::Broker)).map(|(number, broker)| {
+            (
+                number,
+                self.panic.is_none() && self.run.world.node(broker).is_some_and(Process::listens),
+            )
+        })
+    }
+
+    /// Runs `work`. A panic ends the session, and becomes its report.
+    fn guarded(&mut self, work: impl FnOnce(&mut Session)) {
+        if self.panic.is_some() {
+            return;
+        }
+        let Err(payload) = caught(|| work(self)) else { return };
+        let report = panicked(&self.run, &*payload);
+        let why = report.findings.first().map_or("", |finding| &finding.detail);
+        self.outputs.push(Output::Notice(format!("{PANICKED}: {why}")));
+        let closed = std::mem::take(&mut self.connections).into_keys();
+        self.outputs.extend(closed.map(|conn| Output::Close { conn }));
+        self.panic = Some(Box::new(report));
+    }
+
+    /// Handles everything that an event or an input has made possible.
+    fn settle(&mut self) {
+        let now = self.run.world.now();
+        loop {
+            for arrival in self.run.take_arrivals() {
+                self.arrived(arrival);
+            }
+            let mut has_moved = self.poll_procedures();
+            while let Some(&(at, conn)) = self.due.first().filter(|(at, _)| *at <= now) {
+                self.due.remove(&(at, conn));
+                self.pump(conn);
+                has_moved = true;
+            }
+            if !has_moved {
+                break;
+            }
+        }
+        if now >= self.tidied + TIDY {
+            self.tidied = now;
+            self.tidy();
+        }
+    }
+
+    fn arrived(&mut self, arrival: Arrival) {
+        match arrival {
+            Arrival::Input(input) => {
+                if let machine::Input::Opened { conn }
+                | machine::Input::Closed { conn }
+                | machine::Input::Response { conn, .. } = input
+                {
+                    match connection::number_of(conn) {
+                        Some(number) => self.relay(number, input),
+                        None => self.call_progressed(conn, input),
+                    }
+                }
+            }
+            Arrival::Lifecycle(process, change) => self.client_changed(process, change),
+            Arrival::Admin(call, outcome) => self.admin_returned(call, &outcome),
+        }
+    }
+
+    /// Closes the connections of a client that has stopped, or continues those of a resumed one.
+    fn client_changed(&mut self, process: ProcessId, change: Lifecycle) {
+        let own = self.connections.iter().filter(|(_, it)| it.process() == Some(process));
+        for conn in own.map(|(conn, _)| *conn).collect::<Vec<u32>>() {
+            match change {
+                Lifecycle::Crashed | Lifecycle::PowerLost | Lifecycle::Halted => self.discard(conn),
+                Lifecycle::Resumed => self.wake(conn, self.run.world.now()),
+                Lifecycle::Started | Lifecycle::Paused | Lifecycle::Wiped => {}
+            }
+        }
+    }
+
+    /// Schedules a connection to be pumped.
+    fn wake(&mut self, conn: u32, at: Instant) {
+        self.due.insert((at, conn));
+        self.alarm(at);
+    }
+
+    /// Makes sure that there is an event at `at`.
+    fn alarm(&mut self, at: Instant) {
+        if at > self.run.world.now() {
+            Timer::Script.set(&mut self.run.world, at);
+        }
+    }
+
+    /// Compares the traffic with the logs, and announces new violations.
+    fn tidy(&mut self) {
+        let mut in_flight = Floors::default();
+        self.connections.values().flat_map(Connection::floors).for_each(|it| in_flight.merge(it));
+        self.traffic.tidy(&self.run, &in_flight);
+        let violations = checkers(&self.run).violations();
+        for violation in violations.iter().skip(self.announced) {
+            let (check, detail) =
+                (violation.check, self.run.view().name_topics(violation.detail.clone()));
+            self.outputs
+                .push(Output::Notice(format!("check {} is violated: {detail}", check.code())));
+        }
+        self.announced = violations.len();
+    }
+}
+
+const PANICKED: &str = "the cluster has stopped after a panic, which is a bug in seedlog";
+
+/// Gives a broker the codecs that real clients use.
+fn with_real_codecs(process: Process) -> Process {
+    if let Process::Broker(broker) = process {
+        return Process::Broker(Box::new(broker.with_codecs(seedlog_recording::CODECS)));
+    }
+    process
+}

@@ -1,0 +1,326 @@
+//! Turns each named fault into steps. The steps use the cluster's own mechanisms, so that a fault
+//! has the consequences that it has in Kafka.
+
+use std::sync::Arc;
+
+use seedlog::error::ErrorCode;
+use seedlog::ids::{NodeId, ProducerEpoch, ProducerId};
+use seedlog::message::Request;
+use seedlog::message::admin::ConfigResource;
+use seedlog::message::coordinator::CoordinatorKind;
+use seedlog::message::group::{DeleteGroupsRequest, LeaveGroupRequest, LeavingMember};
+use seedlog::message::produce::InitProducerIdRequest;
+use seedlog::metadata::PartitionImage;
+use seedlog::time::Duration;
+use seedlog_sim_cluster::scenario::script::lex::Cursor;
+use seedlog_sim_cluster::scenario::script::{Part, Role};
+use seedlog_sim_world::value::print_duration;
+
+use super::Session;
+use super::procedure::{Call, Plan, Step, Trigger};
+use crate::rule::{FaultKind, NamedFault};
+
+/// The member that joins and leaves a group to start a rebalance.
+const VISITOR: &str = "sim-rebalance";
+
+macro_rules! act {
+    ($($line:tt)*) => { Step::Act(format!($($line)*)) };
+}
+macro_rules! wait {
+    ($($line:tt)*) => { Step::Wait(format!($($line)*)) };
+}
+
+/// Formats brokers as a list of the scenario language.
+fn list(nodes: impl IntoIterator<Item = NodeId>) -> String {
+    format!("[{}]", nodes.into_iter().map(|node| format!("b{node}")).collect::<Vec<_>>().join(", "))
+}
+
+fn group_call(group: &Arc<str>, request: Request) -> Step {
+    let to = (CoordinatorKind::Group, Arc::clone(group));
+    Step::Call(Call { to, request: Arc::new(request), awaits: true })
+}
+
+fn leave(group: &Arc<str>, member: &str, instance: Option<&str>) -> Step {
+    let members = vec![LeavingMember { member: member.into(), instance: instance.map(Into::into) }];
+    group_call(group, Request::LeaveGroup(LeaveGroupRequest { group: Arc::clone(group), members }))
+}
+
+/// Returns a target that a fault names, or else the one that its trigger names.
+fn target(given: Option<&String>, seen: Option<&Vec<Arc<str>>>) -> Option<Arc<str>> {
+    given.map(|it| it.as_str().into()).or_else(|| seen?.first().cloned())
+}
+
+impl Session {
+    pub(super) fn plan(
+        &self,
+        fault: &NamedFault,
+        trigger: Option<&Trigger>,
+    ) -> Result<Plan, String> {
+        let subject = trigger.map(|trigger| &trigger.subject);
+        let group = || {
+            let group = target(fault.group.as_ref(), subject.map(|it| &it.groups));
+            group.ok_or_else(|| "the request names no group; add group=NAME".to_owned())
+        };
+        let id = target(fault.transactional_id.as_ref(), subject.map(|it| &it.transactional_ids));
+        let steps = match fault.kind {
+            FaultKind::LeaderElection => self.move_leaders(&self.partitions(fault, trigger)?)?,
+            FaultKind::BrokerOutage => {
+                let broker = self.broker(fault, trigger)?;
+                let undo = (fault.lasts, vec![act!("start {broker}")]);
+                return Ok(Plan { steps: vec![act!("crash {broker}")], undo });
+            }
+            FaultKind::SlowBroker => {
+                let (broker, by) = (self.broker(fault, trigger)?, print_duration(fault.by));
+                let undo = (fault.lasts, vec![act!("heal {broker} -> clients")]);
+                return Ok(Plan { steps: vec![act!("lag {broker} -> clients by {by}")], undo });
+            }
+            FaultKind::NotEnoughReplicas => {
+                return self.shrink_isr(&self.partitions(fault, trigger)?, fault.lasts);
+            }
+            FaultKind::UncleanElection => {
+                return self.lose_write(&self.partitions(fault, trigger)?[0]);
+            }
+            FaultKind::CoordinatorMove => {
+                let to = match id.filter(|_| fault.group.is_none()) {
+                    Some(id) => (CoordinatorKind::Transaction, id),
+                    None => (CoordinatorKind::Group, group()?),
+                };
+                self.move_leaders(&[self.shard(to.0, &to.1)?])?
+            }
+            FaultKind::RebalanceDuringCommit => self.rebalance(&group()?, trigger)?,
+            FaultKind::MemberExpired => {
+                // A transaction commits through a producer, which may have another client ID.
+                let own = trigger.filter(|it| {
+                    it.subject.transactional_ids.is_empty() && !it.subject.groups.is_empty()
+                });
+                let client = fault.client.as_deref().map(Arc::from);
+                self.expire_members(group()?, client.or(own.map(|it| Arc::clone(&it.client))))?
+            }
+            FaultKind::ProducerFenced => self
+                .fence(id.ok_or("the request has no transactional ID; add transactional-id=ID")?)?,
+            FaultKind::OffsetsExpired => {
+                let group = group()?;
+                self.shard(CoordinatorKind::Group, &group)?;
+                let delete =
+                    Request::DeleteGroups(DeleteGroupsRequest { groups: vec![group.clone()] });
+                vec![Step::Expel(Arc::clone(&group), None), group_call(&group, delete)]
+            }
+            // The parser makes these rules that close the connection.
+            FaultKind::LostProduceResponse | FaultKind::LostEndTxn => Vec::new(),
+        };
+        Ok(Plan { steps, ..Plan::default() })
+    }
+
+    /// Returns the partitions that a fault names, limited to those of its trigger if that has any
+    /// of them. The list is not empty.
+    fn partitions(
+        &self,
+        fault: &NamedFault,
+        trigger: Option<&Trigger>,
+    ) -> Result<Vec<Part>, String> {
+        let view = self.run.view();
+        let of = |topic: &Arc<str>, index: Option<i32>| {
+            let all = view.partitions_of(topic).into_iter();
+            all.filter(move |part| index.is_none_or(|index| index == part.partition))
+        };
+        let seen = trigger.into_iter().flat_map(|trigger| &trigger.subject.partitions);
+        let mut parts: Vec<Part> = seen.flat_map(|(topic, index)| of(topic, *index)).collect();
+        let Some(topic) = fault.topic.as_deref().map(Arc::<str>::from) else {
+            let why = "the request names no partition that exists; add topic=NAME";
+            return if parts.is_empty() { Err(why.into()) } else { Ok(parts) };
+        };
+        let named: Vec<Part> = of(&topic, fault.partition).collect();
+        if named.is_empty() {
+            let index =
+                fault.partition.map(|it| format!(" with partition {it}")).unwrap_or_default();
+            return Err(format!("there is no topic {topic:?}{index}"));
+        }
+        parts.retain(|part| named.contains(part));
+        Ok(if parts.is_empty() { named } else { parts })
+    }
+
+    /// Returns the state of a partition that has a leader and an in-sync follower.
+    fn replicated(&self, part: &Part) -> Result<(&PartitionImage, Vec<NodeId>), String> {
+        let view = self.run.view();
+        let state = view.partition(part).filter(|state| state.leader != NodeId::NONE);
+        let state = state.ok_or_else(|| format!("{part} has no leader"))?;
+        let is_up = |node: &NodeId| view.process(*node).is_some_and(|it| view.world.is_up(it));
+        let followers =
+            state.isr.iter().copied().filter(|node| *node != state.leader && is_up(node));
+        let followers: Vec<NodeId> = followers.collect();
+        if followers.is_empty() {
+            return Err(format!("{part} has no follower that is in sync; it needs two replicas"));
+        }
+        Ok((state, followers))
+    }
+
+    /// Returns the name of the broker that a fault names, that leads its partition, or that its
+    /// trigger was sent to.
+    fn broker(&self, fault: &NamedFault, trigger: Option<&Trigger>) -> Result<String, String> {
+        let process = match (&fault.broker, trigger.filter(|_| fault.topic.is_none())) {
+            (Some(text), _) => {
+                let node = self.run.cluster.names().node(&mut Cursor::new(text)?)?;
+                let process = self.run.evaluator().node(&node);
+                let is_broker = |it: &_| {
+                    self.run.cluster.who(*it).role == Role::Broker && self.run.world.is_up(*it)
+                };
+                process
+                    .filter(is_broker)
+                    .ok_or_else(|| format!("{text} is not a running broker"))?
+            }
+            (None, Some(trigger)) => trigger.broker,
+            (None, None) => {
+                let (view, part) = (self.run.view(), &self.partitions(fault, trigger)?[0]);
+                let leader = view.partition(part).and_then(|state| view.process(state.leader));
+                leader.ok_or_else(|| format!("{part} has no leader"))?
+            }
+        };
+        Ok(self.run.world.name(process).to_string())
+    }
+
+    /// Returns the partition whose leader is the coordinator of a group or a transactional ID that
+    /// a client has used.
+    fn shard(&self, kind: CoordinatorKind, key: &str) -> Result<Part, String> {
+        let coordinators = &self.run.watch.coordinators;
+        let (is_known, what) = match kind {
+            CoordinatorKind::Group => (
+                self.traffic.groups.contains_key(key) || coordinators.group(key).is_some(),
+                "group",
+            ),
+            CoordinatorKind::Transaction => {
+                (coordinators.transaction(key).is_some(), "transactional ID")
+            }
+        };
+        let shard =
+            seedlog::coordinator::shard_of(self.run.view().image, kind, key).filter(|_| is_known);
+        let part = shard.map(|id| Part { topic: kind.topic().into(), partition: id.partition });
+        part.ok_or_else(|| {
+            format!("no client has used the {what} {key:?} yet; add nth=1 to wait for it")
+        })
+    }
+
+    /// Makes a follower the preferred replica of each partition, and elects it.
+    fn move_leaders(&self, parts: &[Part]) -> Result<Vec<Step>, String> {
+        let mut steps = Vec::new();
+        for part in parts {
+            let (state, followers) = self.replicated(part)?;
+            let (old, new) = (state.leader, followers[0]);
+            let others = state.replicas.iter().copied().filter(|node| *node != new && *node != old);
+            let replicas = list([new].into_iter().chain(others).chain([old]));
+            steps.extend([
+                act!("reassign {part} to {replicas}"),
+                wait!("preferred({part}) == b{new}"),
+                act!("elect {part}"),
+                wait!("leads(b{new}, {part})"),
+                wait!("not leads(b{old}, {part})"),
+            ]);
+        }
+        Ok(steps)
+    }
+
+    /// Stops one follower, and requires all replicas for a write. The other topics and the
+    /// coordinators keep working.
+    fn shrink_isr(&self, parts: &[Part], lasts: Duration) -> Result<Plan, String> {
+        const SETTING: &str = "min.insync.replicas";
+        let (part, topic) = (&parts[0], &parts[0].topic);
+        let (state, followers) = self.replicated(part)?;
+        let configs = self.run.view().image.configs.get(&ConfigResource::Topic(topic.clone()));
+        let before = configs.and_then(|configs| configs.get(SETTING)).map_or("default", |it| it);
+        let (follower, all) = (followers[followers.len() - 1], state.isr.len());
+        let steps = vec![
+            act!("set topic {topic} {SETTING} {all}"),
+            act!("shutdown b{follower}"),
+            wait!("isr({part}, leader({part})) lacks b{follower}"),
+        ];
+        let undo = vec![act!("set topic {topic} {SETTING} {before}"), act!("start b{follower}")];
+        Ok(Plan { steps, undo: (lasts, undo) })
+    }
+
+    /// Lets the triggering write reach only the leader, and then elects a replica without it.
+    fn lose_write(&self, part: &Part) -> Result<Plan, String> {
+        let (state, followers) = self.replicated(part)?;
+        let (leader, followers) = (format!("b{}", state.leader), list(followers));
+        let steps = vec![
+            act!("shutdown {followers}"),
+            wait!("down({followers})"),
+            wait!("isr({part}, {leader}) == [{leader}]"),
+            Step::Pass,
+            act!("cut {leader} <-> {followers}"),
+            act!("start {followers}"),
+            wait!("serving({followers})"),
+            act!("shutdown {leader}"),
+            wait!("down({leader})"),
+            act!("elect {part} unclean"),
+            wait!("leads(leader({part}), {part})"),
+        ];
+        let undo = vec![
+            act!("heal {leader} <-> {followers}"),
+            act!("start {followers}"),
+            act!("start {leader}"),
+        ];
+        Ok(Plan { steps, undo: (Duration::ZERO, undo) })
+    }
+
+    /// Lets another member join and leave, and rejects the commit as Kafka does in a rebalance.
+    fn rebalance(&self, group: &Arc<str>, trigger: Option<&Trigger>) -> Result<Vec<Step>, String> {
+        let join = self.traffic.groups.get(group).and_then(|group| group.join.as_deref());
+        let mut join = join.cloned().ok_or_else(|| format!("group {group:?} has no members"))?;
+        let (mut steps, mut error) = (Vec::new(), ErrorCode::StaleMemberEpoch);
+        if let Request::JoinGroup(classic) = &mut join {
+            (classic.member, classic.instance) = ("".into(), Some(VISITOR.into()));
+            // The response would come only when the other members have joined again.
+            let to = (CoordinatorKind::Group, Arc::clone(group));
+            steps.push(Step::Call(Call { to, request: Arc::new(join), awaits: false }));
+            steps.extend([Step::Sleep(Duration::from_millis(5)), leave(group, "", Some(VISITOR))]);
+            error = ErrorCode::RebalanceInProgress;
+        } else if let Request::ConsumerGroupHeartbeat(beat) = &mut join {
+            (beat.member, beat.instance) = (VISITOR.into(), None);
+            steps.extend([group_call(group, join), leave(group, VISITOR, None)]);
+        }
+        if trigger.is_some_and(|it| matches!(*it.request, Request::TxnOffsetCommit(_))) {
+            error = ErrorCode::IllegalGeneration;
+        }
+        steps.push(Step::Reject(error));
+        Ok(steps)
+    }
+
+    fn expire_members(
+        &self,
+        group: Arc<str>,
+        client: Option<Arc<str>>,
+    ) -> Result<Vec<Step>, String> {
+        if self.leave_calls(&group, client.as_deref()).next().is_none() {
+            let of = client.map(|id| format!(" with the client ID {id:?}")).unwrap_or_default();
+            return Err(format!("group {group:?} has no member{of}"));
+        }
+        Ok(vec![Step::Expel(group, client)])
+    }
+
+    /// Returns the calls that remove the members of a group, or those of one client.
+    pub(super) fn leave_calls(
+        &self,
+        group: &Arc<str>,
+        client: Option<&str>,
+    ) -> impl Iterator<Item = Step> + use<> {
+        let members =
+            self.run.watch.coordinators.group(group).map(|it| it.members).unwrap_or_default();
+        let client_of =
+            |member| self.traffic.groups.get(group)?.members.get(member).map(|it| &**it);
+        let chosen =
+            members.iter().filter(|member| client.is_none() || client_of(*member) == client);
+        chosen.map(|member| leave(group, member, None)).collect::<Vec<Step>>().into_iter()
+    }
+
+    /// Initializes a transactional ID, as a second instance of its producer would.
+    fn fence(&self, id: Arc<str>) -> Result<Vec<Step>, String> {
+        self.shard(CoordinatorKind::Transaction, &id)?;
+        let request = Request::InitProducerId(InitProducerIdRequest {
+            transactional_id: Some(Arc::clone(&id)),
+            transaction_timeout: Duration::from_secs(1),
+            producer_id: ProducerId::NONE,
+            producer_epoch: ProducerEpoch::NONE,
+        });
+        let to = (CoordinatorKind::Transaction, id);
+        Ok(vec![Step::Call(Call { to, request: Arc::new(request), awaits: true })])
+    }
+}

@@ -1,0 +1,219 @@
+//! Applies rules to the messages of a connection.
+
+use std::sync::Arc;
+
+use seedlog::error::ErrorCode;
+use seedlog::message::{Request, Response, error_response};
+use seedlog::metadata::Image;
+use seedlog::time::Duration;
+
+use super::connection::{Connection, Exchange, Gate, Reply};
+use super::procedure::Trigger;
+use super::{Output, Session};
+use crate::rule::{RuleEffect, Subject};
+use crate::traffic::checkers;
+
+/// How long a connection that has lost a message stays open. The default `request.timeout.ms` is
+/// shorter, but some clients keep a connection after a timeout.
+const BROKEN_FOR: Duration = Duration::from_secs(40);
+
+impl Session {
+    /// Counts a message for each matching rule, and applies one rule that is due. A rule with a
+    /// limit comes before a standing one. Returns the gate of the message.
+    pub(super) fn apply_rules(
+        &mut self,
+        conn: u32,
+        connection: &mut Connection,
+        index: usize,
+        is_response: bool,
+    ) -> Gate {
+        let exchange = &mut connection.exchanges[index];
+        let (Some(request), Some((client, _))) = (&exchange.request, &connection.client) else {
+            return Gate::Open;
+        };
+        let response = match &exchange.reply {
+            Some(Reply::Response(response)) if is_response => Some(&**response),
+            Some(Reply::Response(_) | Reply::Encoded(_)) | None => None,
+        };
+        let image = checkers(&self.run).image();
+        let armed = self.rules.iter_mut().enumerate().filter(|(_, rule)| rule.is_armed());
+        let due = armed.filter_map(|(number, rule)| {
+            let subject = rule.filter.as_ref()?.select(client, (request, response), image)?;
+            rule.seen += 1;
+            (rule.seen >= rule.nth).then_some((rule.times.is_none(), number, subject))
+        });
+        let Some((_, number, subject)) =
+            due.min_by_key(|(standing, number, _)| (*standing, *number))
+        else {
+            return Gate::Open;
+        };
+        let trigger = Trigger {
+            message: (conn, exchange.correlation),
+            request: Arc::clone(request),
+            client: Arc::clone(client),
+            broker: connection.broker,
+            subject,
+        };
+        self.note_fired(number, &trigger, is_response);
+        let gate = match self.rules[number].effect.clone() {
+            RuleEffect::Hold => Gate::Held(number),
+            RuleEffect::Delay(by) => {
+                let at = self.run.world.now() + by;
+                self.wake(conn, at);
+                Gate::Until(at)
+            }
+            RuleEffect::Drop => Gate::Dropped,
+            RuleEffect::Close => Gate::Closing,
+            RuleEffect::Error(error) => self.reject(exchange, &trigger.subject, error),
+            RuleEffect::Do(job) => {
+                self.begin(&job, Some(number), None, Some(trigger));
+                return Gate::Busy;
+            }
+        };
+        self.rules[number].fired += 1;
+        gate
+    }
+
+    /// Records that a rule fires at a message.
+    fn note_fired(&mut self, number: usize, trigger: &Trigger, is_response: bool) {
+        let rule = &mut self.rules[number];
+        rule.begun += 1;
+        let (side, way) = if is_response { ("response", "to") } else { ("request", "from") };
+        let (api, subject) = (trigger.request.api().name(), trigger.subject.describe());
+        let subject = if subject.is_empty() { subject } else { format!(" for {subject}") };
+        let event =
+            format!("{api} {side} {} {way} client {:?}{subject}", rule.seen, trigger.client);
+        let line = format!("{} fires at {event}", rule.name);
+        if rule.first.is_none() {
+            rule.first = Some((self.run.world.now(), event));
+            self.outputs.push(Output::Notice(line.clone()));
+        }
+        self.run.note_fault(&format!("{line}: {}", rule.text));
+    }
+
+    /// Answers a request with an error, or replaces its response with one. In a Produce or Fetch,
+    /// only the partitions of `subject` get the error. Returns the gate of the message.
+    pub(super) fn reject(
+        &self,
+        exchange: &mut Exchange,
+        subject: &Subject,
+        error: ErrorCode,
+    ) -> Gate {
+        let Some(request) = &exchange.request else { return Gate::Open };
+        // A broker reports an error for acks=0 by closing the connection.
+        let Some(mut rejected) = error_for(request, error) else { return Gate::Closing };
+        let image = checkers(&self.run).image();
+        if let Response::Metadata(metadata) = &mut rejected {
+            self.fill_metadata(metadata);
+        }
+        let rest = without(request, subject, image);
+        match (&exchange.reply, rest) {
+            (None, Some(rest)) => exchange.partial = Some((Arc::new(rest), rejected)),
+            (Some(Reply::Response(real)), Some(_)) => {
+                let mut kept = Response::clone(real);
+                if let Response::Produce(it) = &mut kept {
+                    it.partitions.retain(|it| !subject.has(&it.topic, it.partition, image));
+                } else if let Response::Fetch(it) = &mut kept {
+                    it.partitions.retain(|it| !subject.has(&it.topic, it.partition, image));
+                }
+                exchange.reply = Some(Reply::Response(Arc::new(merge(rejected, &kept))));
+            }
+            (Some(Reply::Encoded(_)), _) | (_, None) => {
+                exchange.reply = Some(Reply::Response(Arc::new(rejected)));
+            }
+        }
+        Gate::Open
+    }
+
+    /// Adds the brokers to a Metadata response whose topics have an error.
+    fn fill_metadata(&self, metadata: &mut seedlog::message::metadata::MetadataResponse) {
+        let brokers = checkers(&self.run).image().brokers.iter();
+        metadata.brokers.extend(brokers.map(|(node, broker)| {
+            seedlog::message::metadata::BrokerInfo {
+                node: *node,
+                endpoint: broker.found_by(None).clone(),
+                rack: broker.rack.clone(),
+                fenced: broker.fenced,
+            }
+        }));
+        metadata.cluster_id = seedlog_sim_cluster::cluster::Cluster::ID.into();
+        let live = metadata.brokers.iter().find(|broker| !broker.fenced);
+        metadata.controller = live.map_or(metadata.controller, |broker| broker.node);
+    }
+
+    /// Schedules the close of a connection that has lost a message.
+    pub(super) fn break_connection(&mut self, conn: u32, connection: &mut Connection) {
+        if connection.broken_at.is_none() {
+            let at = self.run.world.now() + BROKEN_FOR;
+            connection.broken_at = Some(at);
+            self.wake(conn, at);
+        }
+        self.write_off(connection);
+    }
+
+    /// Returns the number of messages that the rules with this name hold.
+    pub(super) fn held(&self, name: &str) -> usize {
+        let exchanges = self.connections.values().flat_map(|connection| &connection.exchanges);
+        exchanges
+            .filter(|it| matches!(it.gate, Gate::Held(rule) if self.rules[rule].name == name))
+            .count()
+    }
+
+    /// Sets the gate of up to `most` messages that the rules with this name hold. Returns their
+    /// number.
+    pub(super) fn release(&mut self, name: &str, most: u64, gate: Gate) -> u64 {
+        let (mut count, now) = (0, self.run.world.now());
+        for (conn, connection) in &mut self.connections {
+            for exchange in &mut connection.exchanges {
+                if count < most
+                    && matches!(exchange.gate, Gate::Held(it) if self.rules[it].name == name)
+                {
+                    exchange.gate = gate;
+                    self.due.insert((now, *conn));
+                    count += 1;
+                }
+            }
+        }
+        count
+    }
+}
+
+/// Builds the response that gives one error to a whole request.
+fn error_for(request: &Request, error: ErrorCode) -> Option<Response> {
+    let response = error_response::served(request, error)
+        .or_else(|| error_response::coordinated(request, error))
+        .or_else(|| error_response::controlled(request, error));
+    response.filter(|_| seedlog_wire::expects_response(request))
+}
+
+/// Returns a Produce or Fetch request without the partitions of `subject`, if it has others.
+fn without(request: &Request, subject: &Subject, image: &Image) -> Option<Request> {
+    let mut rest = request.clone();
+    let is_empty = if let Request::Produce(it) = &mut rest {
+        it.partitions.retain(|it| !subject.has(&it.topic, it.partition, image));
+        it.partitions.is_empty()
+    } else if let Request::Fetch(it) = &mut rest {
+        it.partitions.retain(|it| !subject.has(&it.topic, it.partition, image));
+        it.partitions.is_empty()
+    } else {
+        true
+    };
+    (!is_empty).then_some(rest)
+}
+
+/// Replaces partitions in an error response with their real results.
+pub fn merge(mut rejected: Response, real: &Response) -> Response {
+    macro_rules! replace {
+        ($($api:ident),*) => {$(
+            if let (Response::$api(rejected), Response::$api(real)) = (&mut rejected, real) {
+                for part in &mut rejected.partitions {
+                    let mut all = real.partitions.iter();
+                    let found = all.find(|it| it.topic == part.topic && it.partition == part.partition);
+                    found.into_iter().for_each(|it| part.clone_from(it));
+                }
+            }
+        )*};
+    }
+    replace!(Produce, Fetch);
+    rejected
+}

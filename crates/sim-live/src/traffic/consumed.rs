@@ -1,0 +1,282 @@
+//! Finds records that a group's offsets have passed although they were never sent to its clients.
+//!
+//! A Fetch request names no group, so fetches are attributed by client ID. If several consumers
+//! share a client ID, each counts as having received what any of them received.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use seedlog::ids::{Offset, PartitionId, TopicName};
+use seedlog::message::commit::OffsetFetchResponse;
+use seedlog::message::fetch::{FetchRequest, FetchResponse};
+use seedlog::record;
+use seedlog::time::Instant;
+use seedlog_sim_check::TransactionOutcome;
+use seedlog_sim_cluster::scenario::claims::ClaimKind;
+use seedlog_sim_run::delivery::{Note, Statement, counted};
+use seedlog_sim_run::run::Run;
+
+use super::ranges::Ranges;
+use super::{Group, checkers, locate, log_end, statement};
+use crate::rule::for_each_record;
+
+type Groups = BTreeMap<Arc<str>, Group>;
+
+/// The reads of external clients.
+#[derive(Debug, Default)]
+pub struct Consumed(BTreeMap<PartitionId, Partition>);
+
+#[derive(Debug, Default)]
+struct Partition {
+    topic: TopicName,
+    clients: BTreeMap<Arc<str>, Fetched>,
+    groups: BTreeMap<Arc<str>, Progress>,
+}
+
+/// What one client ID has received of a partition.
+#[derive(Debug, Default)]
+struct Fetched {
+    offsets: Ranges,
+    /// The highest position that it has reached.
+    reached: Offset,
+}
+
+/// The progress of a group in a partition.
+#[derive(Debug, Default)]
+struct Progress {
+    /// The offset below which records are accounted for. `None` until the group has a position.
+    position: Option<Offset>,
+    /// Whether the group was told that it has no offset, so that its next fetch shows where it
+    /// starts.
+    is_resetting: bool,
+    skipped: Ranges,
+    /// When and why the first record was skipped.
+    cause: Option<(Instant, Cause)>,
+    /// The number of commits past what was fetched, and the two offsets of the first.
+    past: Option<(u64, Offset, Offset)>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Cause {
+    Commit(Offset),
+    Reset(Offset),
+    Deleted,
+}
+
+/// Returns the offsets in a range that have a record for consumers, or had one before deletion.
+fn readable(run: &Run, id: PartitionId, range: Range<i64>) -> Ranges {
+    let (mut found, deleted) = (Ranges::default(), checkers(run).deleted(id).0);
+    // Deleted offsets may have been transaction markers or aborted records.
+    if run.watch.coordinators.committed + run.watch.coordinators.aborted == 0 {
+        found.insert(range.start..range.end.min(deleted));
+    }
+    let range = range.start.max(deleted)..range.end;
+    let Some((_, batches)) = checkers(run).leader_log(id, Offset(range.start)) else {
+        return found;
+    };
+    let batches = batches.take_while(|batch| batch.base.0 < range.end);
+    for batch in batches.filter(|batch| batch.outcome == TransactionOutcome::Visible) {
+        for_each_record(std::slice::from_ref(batch.bytes), |_, record| {
+            if range.contains(&record.offset.0) {
+                found.insert(record.offset.0..record.offset.0 + 1);
+            }
+        });
+    }
+    found
+}
+
+/// Returns what the clients of a group have fetched. If none of them has, returns what the clients
+/// without a group have, because an application may fetch and commit with separate clients.
+fn readers<'a>(
+    clients: &'a BTreeMap<Arc<str>, Fetched>,
+    groups: &Groups,
+    name: &str,
+) -> Vec<&'a Fetched> {
+    let select = |is_wanted: &dyn Fn(&Arc<str>) -> bool| -> Vec<&Fetched> {
+        clients.iter().filter(|(client, _)| is_wanted(client)).map(|(_, it)| it).collect()
+    };
+    let own = select(&|client| groups.get(name).is_some_and(|it| it.clients.contains(client)));
+    match own.is_empty() {
+        true => select(&|client| !groups.values().any(|group| group.clients.contains(client))),
+        false => own,
+    }
+}
+
+impl Progress {
+    /// Moves the position, and notes the records in between that no reader has received.
+    fn move_to(
+        &mut self,
+        run: &Run,
+        id: PartitionId,
+        readers: &[&Fetched],
+        (to, cause): (Offset, Cause),
+    ) {
+        let from = self.position.replace(to).unwrap_or(to);
+        self.skipped.remove(to.0..i64::MAX);
+        let mut missed = Ranges::default();
+        missed.insert(from.0..to.0);
+        readers.iter().flat_map(|it| it.offsets.iter()).for_each(|range| missed.remove(range));
+        let missed: Vec<Ranges> = missed.iter().map(|range| readable(run, id, range)).collect();
+        for range in missed.iter().flat_map(Ranges::iter) {
+            if self.skipped.count() == 0 {
+                let is_deleted = range.start < checkers(run).deleted(id).0;
+                self.cause =
+                    Some((run.world.now(), if is_deleted { Cause::Deleted } else { cause }));
+            }
+            self.skipped.insert(range);
+        }
+    }
+}
+
+impl Consumed {
+    fn partition(&mut self, (id, topic): (PartitionId, TopicName)) -> &mut Partition {
+        self.0.entry(id).or_insert_with(|| Partition { topic, ..Partition::default() })
+    }
+
+    /// Observes the committed offsets that a client received.
+    pub fn offsets_fetched(&mut self, run: &Run, response: &OffsetFetchResponse) {
+        for group in response.groups.iter().filter(|group| group.error.is_ok()) {
+            for fetched in group.partitions.iter().filter(|fetched| fetched.error.is_ok()) {
+                let Some(place) = locate(run, &fetched.topic, fetched.partition) else { continue };
+                let progress = self.partition(place).groups.entry(group.group.clone()).or_default();
+                progress.is_resetting = fetched.offset < Offset::ZERO;
+                if !progress.is_resetting {
+                    progress.position.get_or_insert(fetched.offset);
+                }
+            }
+        }
+    }
+
+    /// Observes a Fetch response that a client received. Returns the number of its records.
+    pub fn fetched(
+        &mut self,
+        run: &Run,
+        groups: &Groups,
+        client: &Arc<str>,
+        (request, response): (&FetchRequest, &FetchResponse),
+    ) -> u64 {
+        let mut total = 0;
+        for (asked, result) in request.partitions.iter().zip(&response.partitions) {
+            let place = locate(run, &asked.topic, asked.partition).filter(|_| result.error.is_ok());
+            let Some(place) = place else { continue };
+            let (id, from, mut to) = (place.0, asked.fetch_offset, asked.fetch_offset);
+            for (header, _) in result.records.chunks().iter().flat_map(record::batches).flatten() {
+                to = to.max(header.last_offset().next());
+                let count = i64::from(header.record_count).min(to - from);
+                total += if header.is_control() { 0 } else { u64::try_from(count).unwrap_or(0) };
+            }
+            let Partition { clients, groups: progress, .. } = self.partition(place);
+            let own = clients.entry(Arc::clone(client)).or_default();
+            own.offsets.insert(from.0..to.0);
+            own.reached = own.reached.max(to);
+            for (name, progress) in progress {
+                let Some(group) = groups.get(name).filter(|it| it.clients.contains(client)) else {
+                    continue;
+                };
+                // After its members have left, this is another consumer with the same client ID.
+                let is_empty =
+                    || run.watch.coordinators.group(name).is_none_or(|it| it.members.is_empty());
+                let has_news = progress.is_resetting || progress.skipped.count() > 0;
+                if !has_news || (group.join.is_some() && is_empty()) {
+                    continue;
+                }
+                if std::mem::take(&mut progress.is_resetting) {
+                    let readers = readers(clients, groups, name);
+                    progress.move_to(run, id, &readers, (from, Cause::Reset(from)));
+                }
+                progress.skipped.remove(from.0..to.0);
+            }
+        }
+        total
+    }
+
+    /// Observes an offset that a coordinator has accepted.
+    pub fn committed(
+        &mut self,
+        run: &Run,
+        groups: &Groups,
+        (group, place): (&Arc<str>, (PartitionId, TopicName)),
+        offset: Offset,
+    ) {
+        let id = place.0;
+        let Some(end) = log_end(run, id).filter(|_| offset >= Offset::ZERO) else { return };
+        let partition = self.partition(place);
+        let readers = readers(&partition.clients, groups, group);
+        let progress = partition.groups.entry(Arc::clone(group)).or_default();
+        let reached = readers.iter().map(|reader| reader.reached).max();
+        progress.position = progress.position.or(reached.map(|reached| reached.min(offset)));
+        // A commit without any fetch sets the initial position, as a reset tool does.
+        if let Some(reached) = reached.max(progress.position.filter(|_| reached.is_some()))
+            && offset > reached
+            && (offset > end || readable(run, id, reached.0..offset.0).count() > 0)
+        {
+            progress.past.get_or_insert((0, offset, reached)).0 += 1;
+        }
+        progress.is_resetting = false;
+        progress.move_to(run, id, &readers, (offset.min(end), Cause::Commit(offset)));
+    }
+
+    pub fn partitions_of<'a>(
+        &'a self,
+        group: &'a str,
+    ) -> impl Iterator<Item = (&'a TopicName, i32)> {
+        let used = self.0.iter().filter(move |(_, partition)| partition.groups.contains_key(group));
+        used.map(|(id, partition)| (&partition.topic, id.partition))
+    }
+
+    /// Returns the topic, partition index, group and progress of everything that a group reads.
+    fn progress(&self) -> impl Iterator<Item = (&TopicName, i32, &Arc<str>, &Progress)> {
+        self.0.iter().flat_map(|(id, partition)| {
+            partition.groups.iter().map(|(group, it)| (&partition.topic, id.partition, group, it))
+        })
+    }
+
+    pub fn statements(&self) -> Vec<Statement> {
+        let each = self.progress().filter_map(|(topic, index, group, progress)| {
+            let (first, (at, cause)) = (progress.skipped.iter().next()?.start, progress.cause?);
+            let count = progress.skipped.count();
+            let records = counted(count, "record");
+            let what = format!(
+                "group {group:?} passed {records} of {topic}-{index} that it never fetched, the \
+                 first at offset {first}"
+            );
+            let reason = match cause {
+                Cause::Commit(offset) => (
+                    "commit-past-fetch",
+                    format!("it committed offset {offset}"),
+                    "commit only the offset after the last processed record",
+                ),
+                Cause::Reset(offset) => (
+                    "offset-reset",
+                    format!("its committed offset was gone, and it started at offset {offset}"),
+                    "set auto.offset.reset=earliest, or raise offsets.retention.minutes",
+                ),
+                Cause::Deleted => (
+                    "deleted",
+                    "the records were deleted before it reached them".into(),
+                    "raise the retention of the topic, or consume faster",
+                ),
+            };
+            let statement = statement((ClaimKind::Skipped, count), (topic, at), what, reason);
+            Some(Statement { group: Some(group.to_string()), ..statement })
+        });
+        each.collect()
+    }
+
+    /// Describes the commits past what was fetched, and returns their number.
+    pub fn notes(&self) -> (Vec<Note>, u64) {
+        let (mut notes, mut total) = (Vec::new(), 0);
+        for (topic, index, group, progress) in self.progress() {
+            let Some((count, offset, reached)) = progress.past else { continue };
+            let text = format!(
+                "group {group:?} committed offset {offset} of {topic}-{index} when it had fetched \
+                 only the records below offset {reached} ({} of this kind)",
+                counted(count, "commit")
+            );
+            notes.push(Note { kind: "commit", text });
+            total += count;
+        }
+        (notes, total)
+    }
+}
