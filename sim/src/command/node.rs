@@ -214,6 +214,7 @@ mod tests {
         });
         written.expect("writing to a vector cannot fail");
         let args = ReplayArgs {
+            html: None,
             recording: PathBuf::new(),
             delays: None,
             exact: false,

@@ -148,7 +148,7 @@ pub fn replay(path: &Path, html: Option<&Path>, json: bool) -> Result<u8, String
     if let Some(html) = html {
         let command = [path, html].map(|path| shell_word(&path.display().to_string()));
         let command = format!("sim replay {} --html {}", command[0], command[1]);
-        execute::write(html, &explain::page_of_ended(session.run, report, &result.text, &command))?;
+        execute::write(html, &explain::page_of_served(session.run, &result, &command))?;
         eprintln!("open {} in a browser", html.display());
     }
     if json {

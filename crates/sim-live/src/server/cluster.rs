@@ -234,19 +234,18 @@ impl Driver {
 
     /// Advances the session to `self.now`, and passes on its outputs.
     fn advance(&mut self) {
-        let waiters = &mut self.waiters;
-        let mut answer = |session: &Session| {
-            for waiter in waiters.extract_if(.., |waiter| session.is_true(&waiter.condition)) {
-                let _ = waiter.response.send(Ok(true));
-            }
+        let (waiters, mut met) = (&mut self.waiters, Vec::new());
+        let mut observe = |session: &Session| {
+            met.extend(waiters.extract_if(.., |waiter| session.is_true(&waiter.condition)));
         };
-        self.session.advance(self.now, &mut answer);
-        answer(&self.session);
+        self.session.advance(self.now, &mut observe);
+        observe(&self.session);
+        self.update_ports();
+        met.into_iter().for_each(|waiter| drop(waiter.response.send(Ok(true))));
         let is_over = |it: &mut Waiter| it.deadline <= self.now || it.response.is_closed();
         self.waiters
             .extract_if(.., is_over)
             .for_each(|waiter| drop(waiter.response.send(Ok(false))));
-        self.update_ports();
         for output in self.session.take_outputs() {
             match output {
                 Output::Reply { conn, bytes } => {

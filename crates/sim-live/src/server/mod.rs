@@ -103,12 +103,18 @@ fn stop_requests(options: &Options) -> Result<tokio::sync::mpsc::Receiver<()>, S
     {
         let mut signal = tokio::signal::unix::signal(kind).map_err(|error| error.to_string())?;
         let stop = stop.clone();
-        tokio::spawn(async move { stop.send(signal.recv().await.unwrap_or_default()).await });
+        tokio::spawn(async move {
+            signal.recv().await;
+            stop.send(()).await
+        });
     }
     #[cfg(not(unix))]
     tokio::spawn({
         let stop = stop.clone();
-        async move { stop.send(tokio::signal::ctrl_c().await.unwrap_or_default()).await }
+        async move {
+            let _ = tokio::signal::ctrl_c().await;
+            stop.send(()).await
+        }
     });
     if options.stops_at_eof {
         let stop = stop.clone();

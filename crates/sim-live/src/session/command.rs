@@ -128,14 +128,16 @@ impl Session {
         if !self.has_rule(name) && (self.holds.contains(name) || is_scripted) {
             return None;
         }
-        Some(match action {
-            Action::Release(_, most @ 1..) if self.has_rule(name) => Ok(format!(
-                "released {}",
-                counted(self.release(name, *most, Gate::Open), "message")
-            )),
-            _ if matches!(action, Action::Drop(_)) => self.remove(name, Gate::Dropped),
-            _ => self.remove(name, Gate::Open),
-        })
+        if let (Action::Release(_, most @ 1..), true) = (action, self.has_rule(name)) {
+            let count = self.release(name, *most, Gate::Open);
+            return Some(Ok(format!("released {}", counted(count, "message"))));
+        }
+        Some(
+            self.remove(
+                name,
+                if let Action::Drop(_) = action { Gate::Dropped } else { Gate::Open },
+            ),
+        )
     }
 
     /// Executes an action of the scenario language.

@@ -189,10 +189,14 @@ impl Session {
         self.run.world.next_at().filter(|_| self.panic.is_none())
     }
 
-    /// Returns whether no client or command is waiting, so that events need not be on time.
+    /// Returns whether no client or command is waiting and no broker is starting, so that events
+    /// need not be on time.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        self.procedures.is_empty() && self.connections.values().all(Connection::is_idle)
+        let mut brokers = self.run.cluster.all(Role::Broker);
+        self.procedures.is_empty()
+            && self.connections.values().all(Connection::is_idle)
+            && brokers.all(|broker| self.run.world.node(broker).is_none_or(Process::listens))
     }
 
     #[must_use]

@@ -22,6 +22,7 @@ use crate::rule::{FaultKind, NamedFault};
 
 /// The member that joins and leaves a group to start a rebalance.
 const VISITOR: &str = "sim-rebalance";
+const LOAD_TIME: Duration = Duration::from_millis(20);
 
 macro_rules! act {
     ($($line:tt)*) => { Step::Act(format!($($line)*)) };
@@ -85,7 +86,11 @@ impl Session {
                     Some(id) => (CoordinatorKind::Transaction, id),
                     None => (CoordinatorKind::Group, group()?),
                 };
-                self.move_leaders(&[self.shard(to.0, &to.1)?])?
+                let part = self.shard(to.0, &to.1)?;
+                // The new coordinator loads its state once its whole log is committed.
+                let at = format!("({part}, leader({part}))");
+                let loaded = vec![wait!("hw{at} == leo{at}"), Step::Sleep(LOAD_TIME)];
+                [self.move_leaders(&[part])?, loaded].concat()
             }
             FaultKind::RebalanceDuringCommit => self.rebalance(&group()?, trigger)?,
             FaultKind::MemberExpired => {

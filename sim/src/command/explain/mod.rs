@@ -14,7 +14,7 @@ use std::ops::Range;
 
 use self::branches::{BRANCHES, Curve};
 use self::mitigation::Mitigation;
-pub use self::page::page_of_ended;
+pub use self::page::page_of_served;
 use super::budget::Budget;
 use super::cli::{ExplainArgs, Seeds};
 use super::print::unwrapped_row as row;

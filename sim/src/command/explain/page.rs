@@ -1,12 +1,13 @@
 //! Writes the HTML page: a self-contained file with the run's data and the scripts that render it.
 
+use seedlog_sim_live::SessionReport;
 use serde::Serialize;
 
 use super::branches::BRANCHES;
 use super::run_data::RunData;
 use super::{Explained, Fault, Row};
 use crate::command::print;
-use crate::run::{Report, Run, SuppressedFaults};
+use crate::run::{Run, SuppressedFaults};
 
 const HTML: &str = include_str!("../../page/page.html");
 const STYLE: &str = include_str!("../../page/page.css");
@@ -98,8 +99,13 @@ pub fn page(explained: &Explained, command: &str) -> String {
     }))
 }
 
-/// Returns the page of a run that cannot be run again from its start, with its report as `text`.
-pub fn page_of_ended(run: Run, report: &Report, text: &str, command: &str) -> String {
+/// Returns the page of a served run.
+pub fn page_of_served(run: Run, result: &SessionReport, command: &str) -> String {
+    let SessionReport { report, text, json: result } = result;
+    let clients = result["clients"].as_array().into_iter().flatten();
+    let clients =
+        clients.map(|it| format!("{} is {}", it["process"].as_str().unwrap_or(""), it["id"]));
+    let clients = Some(clients.collect::<Vec<_>>().join(", ")).filter(|it| !it.is_empty());
     let mut own = RunData::of_ended(run, report, None, report.findings.first());
     own.fit(BYTES);
     let totals = text
@@ -117,6 +123,7 @@ pub fn page_of_ended(run: Run, report: &Report, text: &str, command: &str) -> St
             .into_iter()
             .chain(reason)
             .chain(totals)
+            .chain(clients.map(|clients| ("clients", clients)))
             .chain(notes)
             .collect::<Vec<Row>>(),
         mitigation: &[],

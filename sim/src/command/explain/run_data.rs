@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use seedlog_sim_cluster::cluster::Setup;
 use serde::Serialize;
 
 use crate::command::execute;
@@ -86,7 +87,14 @@ impl RunData {
         let diagram = run.watch.diagram.take().expect("it was set before the run");
         let chronicle = run.watch.chronicle.as_ref().expect("it was set before the run");
         let named = |text: String| run.watch.names.apply(text);
-        let who = run.cluster.everybody().map(|process| run.cluster.who(process));
+        // A served run ends with spare processes for its clients.
+        let is_used = |process: &_| {
+            run.world.incarnation(*process) > 0
+                || !matches!(run.world.config(*process), Setup::External)
+        };
+        let count = run.cluster.everybody().filter(is_used).last().map_or(0, |last| last.0 + 1);
+        let who =
+            run.cluster.everybody().take_while(|it| it.0 < count).map(|it| run.cluster.who(it));
         let mut shown = RunData {
             verdict: report.verdict.name(),
             broken: finding.cloned().map(|Finding { code, name, claim, detail, .. }| {
