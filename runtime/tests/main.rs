@@ -29,6 +29,7 @@ mod peers;
 mod processes;
 mod recordings;
 mod security;
+mod served;
 mod services;
 mod stock_clients;
 mod streams;

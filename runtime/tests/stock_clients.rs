@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{TestProcess, cluster, kcat, python, run};
+use crate::support::{Brokers as _, TestProcess, cluster, kcat, python, run};
 
 #[test]
 fn kcat_reads_back_acknowledged_records() {
@@ -59,8 +59,7 @@ fn kcat_loses_and_repeats_nothing_while_its_leader_stops() {
         while sent.load(Ordering::Relaxed) < 200 {
             thread::sleep(Duration::from_millis(1));
         }
-        cluster.send_line(&format!("broker stop {leader}"));
-        assert_eq!(cluster.next(), format!("broker {leader} stopped"));
+        cluster.stop(leader.parse().expect("a number"));
         assert!(
             sent.load(Ordering::Relaxed) < lines.len(),
             "the producer finished before the stop"
@@ -107,12 +106,10 @@ fn confluent_kafka_loses_and_repeats_nothing_while_leaders_stop() {
         match &words[..] {
             ["stop", leader] => {
                 stopped += 1;
-                cluster.send_line(&format!("broker stop {leader}"));
-                assert_eq!(cluster.next(), format!("broker {leader} stopped"));
+                cluster.stop(leader.parse().expect("a number"));
             }
             ["start", leader] => {
-                cluster.send_line(&format!("broker start {leader}"));
-                assert_eq!(cluster.next(), format!("broker {leader} started"));
+                cluster.start(leader.parse().expect("a number"));
                 client.send_line("started");
             }
             ["done"] => break,

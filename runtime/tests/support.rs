@@ -9,6 +9,8 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::served::Served;
+
 /// Much longer than any process of a test should run.
 const STUCK: Duration = Duration::from_secs(600);
 
@@ -35,6 +37,8 @@ pub struct TestProcess {
     pub process: Child,
     pub stdout: Option<Lines<BufReader<ChildStdout>>>,
     pub stdin: Option<ChildStdin>,
+    /// The control API, if the process is `sim serve`.
+    pub served: Option<Served>,
     _watchdog: Watchdog,
 }
 
@@ -47,7 +51,7 @@ impl TestProcess {
             .expect("the process should start");
         let stdout = process.stdout.take().map(|stdout| BufReader::new(stdout).lines());
         let stdin = process.stdin.take();
-        TestProcess { _watchdog: Watchdog::of(&process), process, stdout, stdin }
+        TestProcess { _watchdog: Watchdog::of(&process), process, stdout, stdin, served: None }
     }
 
     pub fn send_line(&mut self, line: &str) {
@@ -75,6 +79,9 @@ impl Brokers for TestProcess {
     /// Waits for all running brokers to catch up first, as a rolling restart does. A partition goes
     /// offline when its only in-sync replica stops.
     fn stop(&mut self, broker: usize) {
+        if let Some(served) = &mut self.served {
+            return served.stop(broker);
+        }
         let deadline = Instant::now() + Duration::from_secs(60);
         while {
             self.send_line("status");
@@ -89,6 +96,9 @@ impl Brokers for TestProcess {
     }
 
     fn start(&mut self, broker: usize) {
+        if let Some(served) = &mut self.served {
+            return served.start(broker);
+        }
         self.send_line(&format!("broker start {broker}"));
         assert_eq!(self.next(), format!("broker {broker} started"));
     }
@@ -118,8 +128,10 @@ pub fn follow_requests(cluster: &mut dyn Brokers, clients: &mut [TestProcess]) {
 
 impl Drop for TestProcess {
     fn drop(&mut self) {
+        let report = self.served.as_ref().filter(|_| !thread::panicking()).map(Served::report);
         let _ = self.process.kill();
         let _ = self.process.wait();
+        assert!(report.as_ref().is_none_or(|it| it.contains("\nheld after")), "{report:?}");
     }
 }
 
@@ -160,13 +172,17 @@ pub fn cluster_of_processes(settings: &[&str]) -> (TestProcess, String) {
     cluster_of(3, &["--processes"], settings, Stdio::inherit())
 }
 
-/// Starts a cluster with `nodes` brokers and as many controllers.
+/// Starts a cluster with `nodes` brokers and as many controllers. It is a simulated one if
+/// `SEEDLOG_TEST_SIM` is set.
 pub fn cluster_of(
     nodes: u16,
     flags: &[&str],
     settings: &[&str],
     stderr: Stdio,
 ) -> (TestProcess, String) {
+    if let Ok(sim) = std::env::var("SEEDLOG_TEST_SIM") {
+        return Served::start_cluster(sim, nodes, flags, settings);
+    }
     let (port, count) = (free_ports(nodes).to_string(), nodes.to_string());
     let mut command = Command::new(env!("CARGO_BIN_EXE_seedlog"));
     command.args(["up", "--brokers", &count, "--controllers", &count, "--port", &port]);
