@@ -159,14 +159,15 @@ pub fn replay(path: &Path, narrates: bool) -> Result<Replayed, String> {
     }
     let header: Header = serde_json::from_slice(&line()?).map_err(|_| damaged())?;
     let session = Session::boot(&header.setup, Timestamp(header.booted_ms), narrates)?;
-    let (mut now, mut matched) = (session.run.world.now(), 0);
+    let (booted, mut last, mut matched) = (session.run.world.now(), Instant::ZERO, 0);
     let mut replayed = Replayed { session, parted: None, is_complete: false };
     while let Some(entry) = read_entry(&mut file).map_err(unreadable)? {
-        if entry.at < now || entry.at.since(now) > LONGEST_GAP {
+        if entry.at < last || entry.at.since(last) > LONGEST_GAP {
             return Err(damaged());
         }
-        now = entry.at;
-        let session = &mut replayed.session;
+        last = entry.at;
+        // Another release may take longer to boot.
+        let (session, now) = (&mut replayed.session, entry.at.max(booted));
         if entry.kind == CHECKPOINT || entry.kind == END {
             session.advance(now, &mut |_| {});
             if session.run.world.digest().to_string().as_bytes() != entry.payload {
