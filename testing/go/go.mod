@@ -1,0 +1,3 @@
+module seedlog/seedlogtest
+
+go 1.19
