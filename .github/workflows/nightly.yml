@@ -17,6 +17,12 @@ jobs:
         run: |
           cargo test --workspace --tests -- --ignored --skip released:: 2>&1 | tee test.log
           ! grep 'skipped: ' test.log
+      - uses: actions/setup-go@v5
+        if: ${{ !cancelled() }}
+        with: { go-version-file: testing/go/clients/go.mod, cache: false }
+      # The tests above have built target/debug/sim.
+      - if: ${{ !cancelled() }}
+        run: scripts/test-libraries --all
   mutation:
     runs-on: ubuntu-latest
     timeout-minutes: 60
