@@ -17,6 +17,12 @@ jobs:
         run: |
           cargo test --workspace --tests -- --ignored --skip released:: 2>&1 | tee test.log
           ! grep 'skipped: ' test.log
+      - name: the server's tests with stock clients, against sim serve
+        if: ${{ !cancelled() }}
+        run: >
+          SEEDLOG_TEST_SIM=$PWD/target/debug/sim cargo test --workspace --test loopback --
+          peers:: groups:: transactions:: streams:: connect:: consoles:: tools:: load:: limits:: mirror::
+          stock_clients::kcat stock_clients::confluent
       - uses: actions/setup-go@v5
         if: ${{ !cancelled() }}
         with: { go-version-file: testing/go/clients/go.mod, cache: false }
