@@ -16,8 +16,10 @@ mod session;
 mod setup;
 mod traffic;
 
-pub use session::{Input, Output, Session, SessionReport};
+pub use rule::{Subject, for_each_record};
+pub use session::{Input, Observed, Output, Session, SessionReport, Stage};
 pub use setup::Setup;
+pub use traffic::checkers;
 
 /// The reference of rules and named faults, as `sim do --list` prints it.
 pub const REFERENCE: &str = include_str!("commands.md");

@@ -9,7 +9,7 @@
 //!
 //! | Kind | Number | Payload |
 //! |---|---|---|
-//! | 1, open | connection | the number of the broker (4 bytes) |
+//! | 1, open | connection | the number of the broker (4 bytes), and the client if the port has one |
 //! | 2, frame | connection | the request without its length prefix |
 //! | 3, close | connection | |
 //! | 4, command | command | the text |
@@ -59,8 +59,9 @@ impl Recorder {
     /// If the file cannot be written.
     pub fn input(&mut self, at: Instant, input: &Input) -> io::Result<()> {
         match input {
-            Input::Open { conn, broker } => {
-                self.entry(1, at, (*conn).into(), &broker.to_be_bytes())
+            Input::Open { conn, broker, client } => {
+                let client = client.as_deref().unwrap_or_default().as_bytes();
+                self.entry(1, at, (*conn).into(), &[&broker.to_be_bytes(), client].concat())
             }
             Input::Frame { conn, frame } => self.entry(2, at, (*conn).into(), frame),
             Input::Close { conn } => self.entry(3, at, (*conn).into(), &[]),
@@ -130,7 +131,15 @@ impl Entry {
     fn into_input(self) -> Option<Input> {
         let conn = u32::try_from(self.number).ok()?;
         Some(match self.kind {
-            1 => Input::Open { conn, broker: u32::from_be_bytes(self.payload.try_into().ok()?) },
+            1 => {
+                let (broker, client) = self.payload.split_first_chunk()?;
+                let client = Some(str::from_utf8(client).ok()?).filter(|it| !it.is_empty());
+                Input::Open {
+                    conn,
+                    broker: u32::from_be_bytes(*broker),
+                    client: client.map(Into::into),
+                }
+            }
             2 => Input::Frame { conn, frame: self.payload.into() },
             3 => Input::Close { conn },
             4 => Input::Command { id: conn, text: String::from_utf8(self.payload).ok()? },

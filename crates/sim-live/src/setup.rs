@@ -102,7 +102,7 @@ fn apply_defaults(scenario: &mut Scenario, text: &Text) {
     let given: Vec<String> =
         tables.into_iter().flatten().flat_map(Table::settings).map(|(_, name, _)| name).collect();
     let is_open = |name: &str| !given.iter().any(|given| given == name);
-    let Scenario { broker, controller, cluster, phases, .. } = scenario;
+    let Scenario { broker, controller, cluster, phases, topics, .. } = scenario;
     broker.auto_create_topics |= is_open("auto.create.topics.enable");
     if is_open("default.replication.factor") {
         let replicas = i16::try_from(cluster.brokers.min(3)).expect("at most three");
@@ -121,6 +121,16 @@ fn apply_defaults(scenario: &mut Scenario, text: &Text) {
     }
     if text.root.at(&["phases", "safety"]).is_none() {
         phases.safety = ENDLESS;
+    }
+    // The controller would use only the brokers that have registered by then.
+    let (mut first, brokers) = (0, cluster.brokers);
+    for topic in
+        topics.iter_mut().filter(|it| it.assignments.is_empty() && cluster.racks.is_empty())
+    {
+        let replicas =
+            |start| (start..start + topic.replication_factor).map(|it| it % brokers + 1).collect();
+        topic.assignments = (first..first + topic.partitions).map(replicas).collect();
+        first += topic.partitions;
     }
     cluster.added = cluster.added.max(SPARE_BROKERS).min(MAX_BROKERS - cluster.brokers);
     // The reference models know only the simulated clients.

@@ -32,11 +32,12 @@ def producer(cluster: Cluster, **more: object) -> Producer:
     return Producer(settings(cluster, "writer", {"linger.ms": 0, **more}))
 
 
-def consumer(cluster: Cluster, **more: object) -> Consumer:
+def consumer(cluster: Cluster, is_member: bool = True, **more: object) -> Consumer:
     """Return a member of the group `billing` that reads `orders`."""
     own = {"group.id": "billing", "auto.offset.reset": "earliest", "enable.auto.commit": False}
     member = Consumer(settings(cluster, "reader", {**own, "fetch.wait.max.ms": 50, **more}))
-    member.subscribe(["orders"])
+    if is_member:
+        member.subscribe(["orders"])
     return member
 
 

@@ -7,7 +7,8 @@ from collections.abc import Iterator
 
 import pytest
 from clients import TIMEOUT, consumer, producer, read_all, receive, send
-from confluent_kafka import TopicPartition
+from confluent_kafka import ConsumerGroupTopicPartitions, TopicPartition
+from confluent_kafka.admin import AdminClient
 from seedlog_pytest import Cluster
 
 CLAIMS = {"claims.lost": 0, "claims.duplicated": 0, "claims.skipped": 0}
@@ -74,3 +75,16 @@ def test_a_commit_past_the_fetched_records_is_reported(kafka_cluster: Cluster) -
     totals = kafka_cluster.report()["totals"]
     assert (totals["commits_past_fetch"], totals["skipped"]) == (1, 2)
     member.close()
+
+
+@pytest.mark.kafka_cluster(set=CLAIMS)
+def test_another_client_may_commit_what_one_has_fetched(kafka_cluster: Cluster) -> None:
+    send(producer(kafka_cluster), "a", "b")
+    reader = consumer(kafka_cluster, is_member=False, group_id="unused")
+    reader.assign([TopicPartition("orders", 0)])
+    assert receive(reader, 2) == ["a", "b"]
+    admin = AdminClient({"bootstrap.servers": kafka_cluster.bootstrap})
+    for offset in [1, 2]:
+        offsets = ConsumerGroupTopicPartitions("billing", [TopicPartition("orders", 0, offset)])
+        admin.alter_consumer_group_offsets([offsets])["billing"].result(TIMEOUT)
+    reader.close()

@@ -179,6 +179,16 @@ def test_slow_broker(cluster: Cluster) -> None:
     assert fired_at(cluster) == SECOND_WRITE
 
 
+@pytest.mark.parametrize("protocol", PROTOCOLS)
+def test_offsets_expired_under_a_member(kafka_cluster: Cluster, protocol: str) -> None:
+    send(producer(kafka_cluster), "a")
+    member = consumer(kafka_cluster, group_protocol=protocol)
+    assert receive(member, 1) == ["a"] and commit(member) == 1
+    kafka_cluster.inject("offsets-expired group=billing")
+    assert receive(member, 1) == ["a"]
+    member.close()
+
+
 def test_offsets_expired(cluster: Cluster) -> None:
     writer = producer(cluster)
     send(writer, "a")

@@ -169,9 +169,10 @@ impl Filter {
     ) -> Option<Subject> {
         let is =
             |wanted: &Option<String>, found: &str| wanted.as_ref().is_none_or(|it| it == found);
+        let prefix = self.client.as_deref().and_then(|it| it.strip_suffix('*'));
         if self.is_response != response.is_some()
             || !(self.apis.is_empty() || self.apis.contains(&request.api()))
-            || !is(&self.client, client)
+            || !(is(&self.client, client) || prefix.is_some_and(|it| client.starts_with(it)))
             || response.is_some_and(|response| refused(response).is_some())
         {
             return None;

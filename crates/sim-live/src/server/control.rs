@@ -15,7 +15,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::Options;
-use super::cluster::{Cluster, Message, Placement};
+use super::cluster::Cluster;
+use super::driver::{Message, Placement};
 use crate::session::SessionReport;
 use crate::setup::Setup;
 

@@ -1,12 +1,13 @@
 //! The server of `sim serve`: clusters on real sockets, and the API that controls them.
 //!
-//! Each cluster has a thread (`cluster`), so that a busy one does not delay the others. One more
+//! Each cluster has a thread (`cluster`) that runs its `driver`, so that a busy one does not delay the others. One more
 //! thread runs all sockets (`socket`) and the HTTP API (`control`).
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "this is the driver")]
 
 mod cluster;
 mod control;
 pub mod discovery;
+mod driver;
 mod socket;
 
 use std::net::{IpAddr, SocketAddr};
@@ -19,6 +20,7 @@ use tokio::net::TcpListener;
 
 use crate::setup::Setup;
 use control::Control;
+pub use driver::Driver;
 
 /// The options of `sim serve`.
 #[derive(Clone, Debug)]

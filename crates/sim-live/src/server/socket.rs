@@ -23,12 +23,15 @@ const OTHER_WEIGHT: usize = 2 << 20;
 const READ_SIZE: usize = 16 << 10;
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
+/// The index of a listener, and the number of a broker.
+pub type PortId = (usize, u32);
+
 /// What sockets tell their cluster.
 pub enum SocketEvent {
     /// A client connected. The socket closes when `replies` is dropped.
     Open {
         conn: u32,
-        broker: u32,
+        port: PortId,
         replies: UnboundedSender<Bytes>,
     },
     Frame {
@@ -65,7 +68,7 @@ pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
 
 /// The port of one broker.
 pub struct Port<M> {
-    pub broker: u32,
+    pub id: PortId,
     pub address: SocketAddr,
     /// Whether the broker accepts connections. The task ends when the sender is dropped.
     pub is_up: watch::Receiver<bool>,
@@ -104,10 +107,10 @@ impl<M: From<SocketEvent> + Send + 'static> Port<M> {
                 tokio::time::sleep(RETRY_DELAY).await;
                 continue;
             };
-            let (conn, broker) = (self.count.fetch_add(1, Ordering::Relaxed), self.broker);
+            let (conn, port @ (_, broker)) = (self.count.fetch_add(1, Ordering::Relaxed), self.id);
             let mailbox = self.mailbox.clone();
             tokio::spawn(async move {
-                let why = relay(stream, (conn, broker), &mailbox).await.err();
+                let why = relay(stream, (conn, port), &mailbox).await.err();
                 let why = why.map(|why| format!("b{broker} closed a connection: {why}"));
                 mailbox.send(SocketEvent::Close { conn, why }.into()).is_ok()
             });
@@ -118,12 +121,12 @@ impl<M: From<SocketEvent> + Send + 'static> Port<M> {
 /// Passes frames to the cluster and its replies to the client, until one of them closes.
 async fn relay<M: From<SocketEvent>>(
     mut stream: TcpStream,
-    (conn, broker): (u32, u32),
+    (conn, port): (u32, PortId),
     mailbox: &mpsc::Sender<M>,
 ) -> Result<(), String> {
     let _ = stream.set_nodelay(true);
     let (replies, mut received) = unbounded_channel();
-    let _ = mailbox.send(SocketEvent::Open { conn, broker, replies }.into());
+    let _ = mailbox.send(SocketEvent::Open { conn, port, replies }.into());
     let (mut buffer, mut weights, mut total) = (BytesMut::new(), VecDeque::new(), 0);
     loop {
         while total < MAX_WEIGHT

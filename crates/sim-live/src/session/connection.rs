@@ -14,7 +14,7 @@ use seedlog::time::Instant;
 use seedlog_sim_world::ProcessId;
 use seedlog_wire::{self as wire, Body, Head, Role, ServerContext};
 
-use super::{Output, Session};
+use super::{Observed, Output, Session, Stage};
 use crate::traffic::Floors;
 
 /// The ID space of client connections in the world. Procedures use the next one.
@@ -53,6 +53,8 @@ pub struct Connection {
 pub struct Exchange {
     pub correlation: CorrelationId,
     head: Head,
+    /// When the client sent the request.
+    since: Instant,
     /// `None` if the codec has answered the request itself.
     pub request: Option<Arc<Request>>,
     /// The gate of the request until it is sent, and then that of the response.
@@ -118,13 +120,13 @@ fn client_id(frame: &[u8]) -> String {
 }
 
 impl Session {
-    pub(super) fn open(&mut self, conn: u32, broker: u32) {
+    pub(super) fn open(&mut self, conn: u32, broker: u32, client: Option<Arc<str>>) {
         if !self.listening().any(|listening| listening == (broker, true)) {
             return self.outputs.push(Output::Close { conn });
         }
         let connection = Connection {
             broker: ProcessId(broker - 1),
-            client: None,
+            client: client.map(|id| self.client(&id)),
             is_dialed: false,
             is_open: false,
             is_abandoned: false,
@@ -177,6 +179,7 @@ impl Session {
         connection.exchanges.push_back(Exchange {
             correlation,
             head: incoming.head,
+            since: self.run.world.now(),
             floors: request.as_ref().map(|it| Floors::of(&self.run, it)).unwrap_or_default(),
             request,
             gate: Gate::Unchecked,
@@ -184,8 +187,29 @@ impl Session {
             reply,
             is_written_off: false,
         });
+        self.observe(conn, &connection, correlation, || Stage::Sent);
         self.connections.insert(conn, connection);
         self.pump(conn);
+    }
+
+    /// Outputs a stage of a pending request, if the session is observed.
+    pub(super) fn observe(
+        &mut self,
+        conn: u32,
+        connection: &Connection,
+        correlation: CorrelationId,
+        stage: impl FnOnce() -> Stage,
+    ) {
+        if self.is_observed
+            && let Some(exchange) =
+                connection.exchanges.iter().find(|it| it.correlation == correlation)
+            && let (Some(request), Some((client, _))) =
+                (exchange.request.clone(), connection.client.clone())
+        {
+            let (at, sent, id) = (self.run.world.now(), exchange.since, (conn, correlation));
+            self.outputs
+                .push(Output::Observed(Observed { at, sent, id, client, request }, stage()));
+        }
     }
 
     /// Handles the close of a client's socket. The requests that it has sent still arrive.
@@ -212,7 +236,10 @@ impl Session {
                 Some((_, rejected)) => Arc::new(super::rules::merge(rejected, &response)),
                 None => response,
             };
-            exchange.reply = Some(Reply::Response(response));
+            exchange.reply = Some(Reply::Response(Arc::clone(&response)));
+            let Some(connection) = self.connections.remove(&conn) else { return };
+            self.observe(conn, &connection, correlation, || Stage::Answered(response));
+            self.connections.insert(conn, connection);
         } else if let Input::Opened { .. } = input {
             connection.is_open = true;
         } else {
@@ -266,6 +293,11 @@ impl Session {
             && connection.exchanges[0].reply.is_some()
             && self.passes(conn, connection, 0, true)?
         {
+            if let Exchange { correlation, reply: Some(Reply::Response(it)), .. } =
+                &connection.exchanges[0]
+            {
+                self.observe(conn, connection, *correlation, || Stage::Delivered(Arc::clone(it)));
+            }
             let exchange = connection.exchanges.pop_front()?;
             connection.sent -= 1;
             let bytes = self.deliver(&connection.client.as_ref()?.0, exchange)?;
@@ -327,22 +359,23 @@ impl Session {
             let totals = self.run.workload.external.entry(client.process).or_default();
             (totals.acked, totals.consumed) = (totals.acked + acked, totals.consumed + fetched);
         }
-        self.advertise(&mut response);
+        self.advertise(client, &mut response);
         let encoded = wire::encode_response(exchange.head, &response);
         let notice = |error| Output::Notice(format!("cannot encode a response: {error}"));
         encoded.map_err(|error| self.outputs.push(notice(error))).ok()
     }
 
     /// Replaces the names of brokers in the world with their real addresses.
-    fn advertise(&self, response: &mut Arc<Response>) {
+    fn advertise(&self, client: &str, response: &mut Arc<Response>) {
         if !matches!(
             **response,
             Response::Metadata(_) | Response::DescribeCluster(_) | Response::FindCoordinator(_)
         ) {
             return;
         }
+        let addresses = self.own_addresses.get(client).unwrap_or(&self.addresses);
         let replace = |node: NodeId, endpoint: &mut Endpoint| {
-            self.addresses.get(&node).into_iter().for_each(|real| endpoint.clone_from(real));
+            addresses.get(&node).into_iter().for_each(|real| endpoint.clone_from(real));
         };
         let response = Arc::make_mut(response);
         if let Response::Metadata(metadata) = response {

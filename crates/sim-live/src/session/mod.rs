@@ -20,8 +20,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use seedlog::ids::{Endpoint, NodeId};
+use seedlog::ids::{CorrelationId, Endpoint, NodeId};
 use seedlog::machine::{self, Machine as _};
+use seedlog::message::{Request, Response};
 use seedlog::time::{Duration, Instant, Timestamp};
 use seedlog_sim_cluster::cluster::{Process, Timer};
 use seedlog_sim_cluster::scenario::script::Role;
@@ -44,10 +45,12 @@ const TIDY: Duration = Duration::from_millis(500);
 /// and commands.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// A client connected to the broker with this number, counted from 1.
+    /// A client connected to the broker with this number, counted from 1. `client` replaces the
+    /// client ID of its requests.
     Open {
         conn: u32,
         broker: u32,
+        client: Option<Arc<str>>,
     },
     /// A client sent a frame, here without its length prefix.
     Frame {
@@ -81,6 +84,30 @@ pub enum Output {
     },
     /// A line for the operator.
     Notice(String),
+    /// What happened to a request, if the session is observed.
+    Observed(Observed, Stage),
+}
+
+/// A request of an external client.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Observed {
+    /// The time of the stage, and the time at which the client sent the request.
+    pub at: Instant,
+    pub sent: Instant,
+    pub id: (u32, CorrelationId),
+    pub client: Arc<str>,
+    pub request: Arc<Request>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Stage {
+    Sent,
+    /// A broker responded. The client may never learn of it.
+    Answered(Arc<Response>),
+    /// The client received a response.
+    Delivered(Arc<Response>),
+    /// The rule with this name fired at the request or its response, which involves this broker.
+    Fired(String, ProcessId),
 }
 
 /// A simulated cluster with external clients.
@@ -88,6 +115,10 @@ pub struct Session {
     pub run: Run,
     /// The addresses that responses name for the brokers. They do not affect the run.
     pub addresses: BTreeMap<NodeId, Endpoint>,
+    /// The addresses for the clients that have their own ports.
+    pub own_addresses: BTreeMap<Arc<str>, BTreeMap<NodeId, Endpoint>>,
+    /// Whether the outputs include [`Output::Observed`].
+    pub is_observed: bool,
     clients: Clients,
     connections: BTreeMap<u32, Connection>,
     /// The connections that may be able to pass on a message, and when.
@@ -132,6 +163,8 @@ impl Session {
             tidied: run.world.now(),
             run,
             addresses: BTreeMap::new(),
+            own_addresses: BTreeMap::new(),
+            is_observed: false,
             connections: BTreeMap::new(),
             due: BTreeSet::new(),
             rules: Vec::new(),
@@ -169,7 +202,7 @@ impl Session {
         self.guarded(|session| {
             session.run.skip_to(at);
             match input {
-                Input::Open { conn, broker } => session.open(conn, broker),
+                Input::Open { conn, broker, client } => session.open(conn, broker, client),
                 Input::Frame { conn, frame } => session.receive(conn, frame),
                 Input::Close { conn } => session.client_closed(conn),
                 Input::Command { id, text } => session.command(id, &text),

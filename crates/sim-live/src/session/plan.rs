@@ -7,8 +7,9 @@ use seedlog::error::ErrorCode;
 use seedlog::ids::{NodeId, ProducerEpoch, ProducerId};
 use seedlog::message::Request;
 use seedlog::message::admin::ConfigResource;
+use seedlog::message::commit::OffsetDeleteRequest;
 use seedlog::message::coordinator::CoordinatorKind;
-use seedlog::message::group::{DeleteGroupsRequest, LeaveGroupRequest, LeavingMember};
+use seedlog::message::group::{LeaveGroupRequest, LeavingMember};
 use seedlog::message::produce::InitProducerIdRequest;
 use seedlog::metadata::PartitionImage;
 use seedlog::time::Duration;
@@ -68,12 +69,13 @@ impl Session {
             FaultKind::BrokerOutage => {
                 let broker = self.broker(fault, trigger)?;
                 let undo = (fault.lasts, vec![act!("start {broker}")]);
-                return Ok(Plan { steps: vec![act!("crash {broker}")], undo });
+                return Ok(Plan { steps: vec![act!("crash {broker}")], undo, subject: None });
             }
             FaultKind::SlowBroker => {
                 let (broker, by) = (self.broker(fault, trigger)?, print_duration(fault.by));
                 let undo = (fault.lasts, vec![act!("heal {broker} -> clients")]);
-                return Ok(Plan { steps: vec![act!("lag {broker} -> clients by {by}")], undo });
+                let steps = vec![act!("lag {broker} -> clients by {by}")];
+                return Ok(Plan { steps, undo, subject: Some(format!("slow-broker on {broker}")) });
             }
             FaultKind::NotEnoughReplicas => {
                 return self.shrink_isr(&self.partitions(fault, trigger)?, fault.lasts);
@@ -106,8 +108,13 @@ impl Session {
             FaultKind::OffsetsExpired => {
                 let group = group()?;
                 self.shard(CoordinatorKind::Group, &group)?;
-                let delete =
-                    Request::DeleteGroups(DeleteGroupsRequest { groups: vec![group.clone()] });
+                // The group stays, because its deletion is fatal to a member with KIP-848.
+                let used =
+                    self.traffic.partitions_of(&group).map(|(topic, index)| (topic.clone(), index));
+                let delete = Request::OffsetDelete(OffsetDeleteRequest {
+                    group: group.clone(),
+                    partitions: used.collect(),
+                });
                 vec![Step::Expel(Arc::clone(&group), None), group_call(&group, delete)]
             }
             // The parser makes these rules that close the connection.
@@ -238,7 +245,11 @@ impl Session {
             wait!("isr({part}, leader({part})) lacks b{follower}"),
         ];
         let undo = vec![act!("set topic {topic} {SETTING} {before}"), act!("start b{follower}")];
-        Ok(Plan { steps, undo: (lasts, undo) })
+        Ok(Plan {
+            steps,
+            undo: (lasts, undo),
+            subject: Some(format!("not-enough-replicas on {topic}")),
+        })
     }
 
     /// Lets the triggering write reach only the leader, and then elects a replica without it.
@@ -263,7 +274,7 @@ impl Session {
             act!("start {followers}"),
             act!("start {leader}"),
         ];
-        Ok(Plan { steps, undo: (Duration::ZERO, undo) })
+        Ok(Plan { steps, undo: (Duration::ZERO, undo), subject: None })
     }
 
     /// Lets another member join and leave, and rejects the commit as Kafka does in a rebalance.
@@ -307,13 +318,32 @@ impl Session {
         group: &Arc<str>,
         client: Option<&str>,
     ) -> impl Iterator<Item = Step> + use<> {
-        let members =
-            self.run.watch.coordinators.group(group).map(|it| it.members).unwrap_or_default();
-        let client_of =
-            |member| self.traffic.groups.get(group)?.members.get(member).map(|it| &**it);
-        let chosen =
-            members.iter().filter(|member| client.is_none() || client_of(*member) == client);
-        chosen.map(|member| leave(group, member, None)).collect::<Vec<Step>>().into_iter()
+        let mut members = Vec::new();
+        if let Some(client) = client {
+            // The coordinator does not report a member until it has finished joining.
+            let known = self.traffic.groups.get(group).into_iter().flat_map(|it| &it.members);
+            let own = known.filter(|(member, of)| ***of == *client && !member.is_empty());
+            members.extend(own.map(|(member, _)| Arc::clone(member)));
+        } else if let Some(seen) = self.run.watch.coordinators.group(group) {
+            members = seen.members;
+        }
+        members.iter().map(|member| leave(group, member, None)).collect::<Vec<Step>>().into_iter()
+    }
+
+    /// Returns the commands that end the group memberships and the open transactions of a client
+    /// at once, as their timeouts would.
+    #[must_use]
+    pub fn expiry_commands(&self, client: &str) -> Vec<String> {
+        let quoted =
+            |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
+        let groups = self.traffic.groups.keys();
+        let groups = groups.filter(|group| self.leave_calls(group, Some(client)).next().is_some());
+        let groups = groups
+            .map(|it| format!("member-expired group={} client={}", quoted(it), quoted(client)));
+        // A transaction may still be opened by a request that is on its way.
+        let ids = self.traffic.transactions.iter().filter(|(_, user)| ***user == *client);
+        let ids = ids.map(|(id, _)| format!("producer-fenced transactional-id={}", quoted(id)));
+        ids.chain(groups).collect()
     }
 
     /// Initializes a transactional ID, as a second instance of its producer would.

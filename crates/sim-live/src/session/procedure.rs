@@ -63,6 +63,8 @@ pub struct Plan {
     pub steps: Vec<Step>,
     /// The steps that end the fault, and the time until then. They also follow a failure.
     pub undo: (Duration, Vec<Step>),
+    /// What only one fault at a time may change, because the end of one would end the other.
+    pub subject: Option<String>,
 }
 
 /// What a procedure is waiting for.
@@ -84,6 +86,7 @@ pub struct Procedure {
     steps: VecDeque<Step>,
     /// `None` once the job has taken effect or has failed.
     undo: Option<(Duration, Vec<Step>)>,
+    subject: Option<String>,
     waiting: Waiting,
     deadline: Instant,
     rule: Option<usize>,
@@ -109,12 +112,21 @@ impl Session {
             Job::Fault(fault) => self.plan(fault, trigger.as_ref()),
         };
         let (plan, waiting) = match plan {
+            Ok(Plan { subject: Some(own), .. })
+                if self.procedures.iter().any(|it| it.subject.as_ref() == Some(&own)) =>
+            {
+                (
+                    Plan::default(),
+                    Waiting::Failed(format!("{own} is still in effect; remove it first")),
+                )
+            }
             Ok(plan) => (plan, Waiting::Nothing),
             Err(why) => (Plan::default(), Waiting::Failed(why)),
         };
         self.procedures.push(Procedure {
             steps: plan.steps.into(),
             undo: Some(plan.undo),
+            subject: plan.subject,
             waiting,
             deadline: self.run.world.now() + TIMEOUT,
             rule,
@@ -323,7 +335,7 @@ impl Session {
                 procedure.retry(call);
             }
             // A member has joined again.
-            Some(ErrorCode::NonEmptyGroup) => {
+            Some(ErrorCode::NonEmptyGroup | ErrorCode::GroupSubscribedToTopic) => {
                 let group = Arc::clone(&call.to.1);
                 procedure.steps.push_front(Step::Call(call));
                 procedure.steps.push_front(Step::Expel(group, None));
@@ -375,6 +387,8 @@ fn first_error(response: &Response) -> Option<ErrorCode> {
         it.partitions.iter().map(|it| it.error).collect()
     } else if let Response::DeleteGroups(it) = response {
         it.groups.iter().map(|(_, error)| *error).collect()
+    } else if let Response::OffsetDelete(it) = response {
+        it.partitions.iter().map(|(.., error)| *error).chain([it.error]).collect()
     } else if let Response::LeaveGroup(it) = response {
         it.members.iter().map(|(_, error)| *error).chain([it.error]).collect()
     } else {

@@ -72,6 +72,10 @@ impl Session {
             report.why += ": external clients are judged by lost and duplicated once they have \
                            written a record, and by skipped once they have fetched one";
         }
+        if report.why.starts_with("the scenario requires") && !self.run.scenario.workload.automatic
+        {
+            report.why += "; to run its simulated clients, add --set workload.automatic=true";
+        }
         let missed = self.rules.iter().find_map(Rule::why_missed);
         if let (Verdict::Held, Some(why)) = (report.verdict, missed) {
             (report.verdict, report.why) = (Verdict::Undecided, why);

@@ -9,7 +9,7 @@ use seedlog::time::Duration;
 
 use super::connection::{Connection, Exchange, Gate, Reply};
 use super::procedure::Trigger;
-use super::{Output, Session};
+use super::{Output, Session, Stage};
 use crate::rule::{RuleEffect, Subject};
 use crate::traffic::checkers;
 
@@ -27,7 +27,7 @@ impl Session {
         index: usize,
         is_response: bool,
     ) -> Gate {
-        let exchange = &mut connection.exchanges[index];
+        let exchange = &connection.exchanges[index];
         let (Some(request), Some((client, _))) = (&exchange.request, &connection.client) else {
             return Gate::Open;
         };
@@ -55,6 +55,9 @@ impl Session {
             subject,
         };
         self.note_fired(number, &trigger, is_response);
+        let fired = Stage::Fired(self.rules[number].name.clone(), trigger.broker);
+        self.observe(conn, connection, trigger.message.1, || fired);
+        let exchange = &mut connection.exchanges[index];
         let gate = match self.rules[number].effect.clone() {
             RuleEffect::Hold => Gate::Held(number),
             RuleEffect::Delay(by) => {

@@ -55,7 +55,7 @@ impl Client {
 
     fn connect(&mut self) {
         (self.conn, self.pending) = (self.conn + 1, Vec::new());
-        self.session.input(self.now, Input::Open { conn: self.conn, broker: 1 });
+        self.session.input(self.now, Input::Open { conn: self.conn, broker: 1, client: None });
     }
 
     fn send(&mut self, acks: Acks, values: &[&str]) {
@@ -95,7 +95,7 @@ impl Client {
             }
             Output::Close { .. } => Some(Seen::Closed),
             Output::Done { result, .. } => result.map(|_| None).expect("the command succeeds"),
-            Output::Notice(_) => None,
+            Output::Notice(_) | Output::Observed(..) => None,
         });
         seen.collect()
     }
@@ -212,4 +212,37 @@ fn a_rule_that_never_fires_makes_the_verdict_undecided() {
     assert!(report.why.contains("1 of the required 2 messages matched"), "{}", report.why);
     client.command("remove rule-1");
     assert_eq!(client.session.report("").report.verdict, Verdict::Held);
+}
+
+#[test]
+fn every_copy_of_a_retried_record_counts() {
+    let mut client = Client::new(&[]);
+    client.command("on Produce response times=3 error REQUEST_TIMED_OUT");
+    (0..3).for_each(|_| drop(client.write(&["a"])));
+    assert_eq!(client.total("duplicated"), 2);
+    assert_eq!(client.write(&["a"]), [written(3)]);
+    client.command("on Produce response error REQUEST_TIMED_OUT");
+    (0..2).for_each(|_| drop(client.write(&["a"])));
+    assert_eq!(client.total("duplicated"), 4);
+}
+
+#[test]
+fn an_equal_record_at_the_same_offset_does_not_hide_a_loss() {
+    let mut client = Client::new(&[]);
+    client.command("unclean-election");
+    client.send(Acks::Leader, &["a"]);
+    assert_eq!(client.wait(30_000)[0], written(0));
+    client.command("elect orders-0");
+    client.connect();
+    assert_eq!(client.write(&["a"]), [written(0)]);
+    assert_eq!(client.total("lost"), 1);
+}
+
+#[test]
+fn a_lasting_fault_cannot_overlap_itself() {
+    let mut client = Client::new(&[]);
+    client.command("slow-broker broker=1");
+    client.session.input(client.now, Input::Command { id: 2, text: "slow-broker broker=1".into() });
+    let result = Err("slow-broker on b1 is still in effect; remove it first".into());
+    assert_eq!(client.session.take_outputs(), [Output::Done { id: 2, result }]);
 }

@@ -87,7 +87,7 @@ fn readable(run: &Run, id: PartitionId, range: Range<i64>) -> Ranges {
 }
 
 /// Returns what the clients of a group have fetched. If none of them has, returns what the clients
-/// without a group have, because an application may fetch and commit with separate clients.
+/// that have joined no group have, because an application may fetch and commit with separate ones.
 fn readers<'a>(
     clients: &'a BTreeMap<Arc<str>, Fetched>,
     groups: &Groups,
@@ -98,7 +98,10 @@ fn readers<'a>(
     };
     let own = select(&|client| groups.get(name).is_some_and(|it| it.clients.contains(client)));
     match own.is_empty() {
-        true => select(&|client| !groups.values().any(|group| group.clients.contains(client))),
+        true => {
+            let joined = || groups.values().filter(|group| group.join.is_some());
+            select(&|client| !joined().any(|group| group.clients.contains(client)))
+        }
         false => own,
     }
 }
@@ -131,7 +134,18 @@ impl Progress {
 
 impl Consumed {
     fn partition(&mut self, (id, topic): (PartitionId, TopicName)) -> &mut Partition {
-        self.0.entry(id).or_insert_with(|| Partition { topic, ..Partition::default() })
+        if !self.0.contains_key(&id) {
+            // The groups of a deleted topic must read its successor from the beginning.
+            let old = self
+                .0
+                .iter()
+                .filter(|(old, it)| old.partition == id.partition && it.topic == topic);
+            let start = || Progress { position: Some(Offset::ZERO), ..Progress::default() };
+            let groups =
+                old.flat_map(|(_, it)| it.groups.keys()).map(|it| (it.clone(), start())).collect();
+            self.0.insert(id, Partition { topic, groups, ..Partition::default() });
+        }
+        self.0.entry(id).or_default()
     }
 
     /// Observes the committed offsets that a client received.
@@ -249,8 +263,8 @@ impl Consumed {
                 ),
                 Cause::Reset(offset) => (
                     "offset-reset",
-                    format!("its committed offset was gone, and it started at offset {offset}"),
-                    "set auto.offset.reset=earliest, or raise offsets.retention.minutes",
+                    format!("it had no committed offset, and started at offset {offset}"),
+                    "set auto.offset.reset=earliest",
                 ),
                 Cause::Deleted => (
                     "deleted",

@@ -6,6 +6,7 @@
 mod consumed;
 mod produced;
 mod ranges;
+mod retries;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

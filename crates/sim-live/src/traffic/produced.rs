@@ -1,32 +1,29 @@
 //! Finds acknowledged records that are missing from the log, and records that a retry wrote twice.
 
 use std::collections::BTreeMap;
-use std::hash::{Hash as _, Hasher as _};
+use std::hash::BuildHasher as _;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rustc_hash::FxHasher;
+use rustc_hash::FxBuildHasher;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{LeaderEpoch, Offset, PartitionId, ProducerEpoch, ProducerId, TopicName};
 use seedlog::message::Request;
 use seedlog::message::produce::{Acks, ProducePartition, ProduceRequest, ProduceResponse};
 use seedlog::record::BatchHeader;
-use seedlog::time::{Duration, Instant};
+use seedlog::time::Instant;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_run::delivery::{Statement, counted, seconds};
 use seedlog_sim_run::run::Run;
 
+use super::retries::{Retries, Sent};
 use super::{checkers, locate, log_end, statement};
 use crate::rule::for_each_record;
 
-/// How long a retry is expected. librdkafka's `message.timeout.ms` is the longest default.
-const RETRY_WINDOW: Duration = Duration::from_secs(300);
-/// The maximum number of unanswered records that are remembered for each partition.
-const MAX_UNANSWERED: usize = 200_000;
-
-/// For each partition of a Produce request, an offset at or below the one that its batch can get.
+/// For each partition of a Produce request, an offset at or below the one that its batch can get,
+/// and the time of the request.
 #[derive(Clone, Debug, Default)]
-pub struct Floors(BTreeMap<PartitionId, Offset>);
+pub struct Floors(BTreeMap<PartitionId, Offset>, Instant);
 
 impl Floors {
     pub fn of(run: &Run, request: &Request) -> Floors {
@@ -34,7 +31,7 @@ impl Floors {
         let ids = produce.partitions.iter().filter_map(|it| locate(run, &it.topic, it.partition));
         let floor =
             |id| checkers(run).committed_end(id).min(log_end(run, id).unwrap_or(Offset::MAX));
-        Floors(ids.map(|(id, _)| (id, floor(id))).collect())
+        Floors(ids.map(|(id, _)| (id, floor(id))).collect(), run.world.now())
     }
 
     /// Lowers these floors to those of another request.
@@ -43,13 +40,6 @@ impl Floors {
             self.0.entry(*id).and_modify(|own| *own = (*own).min(*floor)).or_insert(*floor);
         }
     }
-}
-
-/// Why a client has no acknowledgment for a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Unanswered {
-    NoResponse,
-    Error(ErrorCode),
 }
 
 /// The writes of external clients.
@@ -68,12 +58,9 @@ struct Partition {
     /// The batches that were not compared with the log of the leader of `epoch` yet.
     unchecked: Vec<BatchKey>,
     epoch: LeaderEpoch,
-    /// The records without an acknowledgment, by hash.
-    unanswered: BTreeMap<u64, Doubt>,
-    /// Those among them that were acknowledged after a retry.
-    retried: BTreeMap<u64, Doubt>,
-    /// The unacknowledged copies of retried records.
-    duplicates: BTreeMap<Offset, Doubt>,
+    /// The lost batches whose offsets and content a later acknowledged batch has.
+    replaced: Vec<(BatchKey, Acked)>,
+    retries: Retries,
 }
 
 #[derive(Clone, Debug)]
@@ -82,36 +69,32 @@ struct Acked {
     client: Arc<str>,
     acks: Acks,
     at: Instant,
-}
-
-/// A record that may have been written although its client has no acknowledgment.
-#[derive(Clone, Debug)]
-struct Doubt {
-    client: Arc<str>,
-    why: Unanswered,
-    at: Instant,
-    floor: Offset,
-    /// The producer and sequence number of its batch.
+    /// The producer and sequence number of the batch.
     sequence: (ProducerId, ProducerEpoch, i32),
-    /// The number of sends without an acknowledgment.
-    sends: u32,
 }
 
-/// Returns the offset and the hash of each record.
-fn hashes(chunks: &[Bytes]) -> Vec<(Offset, u64)> {
+/// Returns the hash of each record.
+fn hashes(chunks: &[Bytes]) -> Vec<u64> {
     let mut all = Vec::new();
-    for_each_record(chunks, |_, record| {
-        let mut hasher = FxHasher::default();
-        (record.key, record.value, record.headers).hash(&mut hasher);
-        all.push((record.offset, hasher.finish()));
+    for_each_record(chunks, |_, it| {
+        all.push(FxBuildHasher.hash_one((it.key, it.value, it.headers)))
     });
     all
 }
 
-fn combined(hashes: &[(Offset, u64)]) -> u64 {
-    let mut hasher = FxHasher::default();
-    hashes.iter().for_each(|(_, hash)| hasher.write_u64(*hash));
-    hasher.finish()
+fn combined(hashes: &[u64]) -> u64 {
+    FxBuildHasher.hash_one(hashes)
+}
+
+fn sent<'a>(
+    client: &'a Arc<str>,
+    (id, floors): (PartitionId, &Floors),
+    header: &BatchHeader,
+    hashes: &'a [u64],
+) -> Sent<'a> {
+    let (floor, at) = (floors.0.get(&id).copied().unwrap_or_default(), floors.1);
+    let fingerprint = (combined(hashes), header.base_timestamp);
+    Sent { client, at, floor, is_idempotent: header.has_producer(), fingerprint, hashes }
 }
 
 fn header_of(part: &ProducePartition) -> Option<BatchHeader> {
@@ -134,7 +117,7 @@ impl Produced {
             && produce.acks != Acks::None
         {
             for part in &produce.partitions {
-                self.doubt(run, client, (part, floors), Unanswered::NoResponse);
+                self.doubt(run, client, (part, floors), None);
             }
         }
     }
@@ -144,24 +127,17 @@ impl Produced {
         run: &Run,
         client: &Arc<str>,
         (part, floors): (&ProducePartition, &Floors),
-        why: Unanswered,
+        error: Option<ErrorCode>,
     ) -> Option<()> {
         // A record of an aborted transaction is sent again on purpose.
         let header = header_of(part).filter(|header| !header.is_transactional())?;
         let (id, partition) = self.partition(run, part)?;
-        let doubt = Doubt {
-            client: Arc::clone(client),
-            why,
-            at: run.world.now(),
-            floor: floors.0.get(&id).copied().unwrap_or_default(),
-            sequence: (header.producer_id, header.producer_epoch, header.base_sequence),
-            sends: 0,
-        };
-        for (_, hash) in hashes(part.records.chunks()) {
-            if partition.unanswered.len() < MAX_UNANSWERED {
-                partition.unanswered.entry(hash).or_insert_with(|| doubt.clone()).sends += 1;
-            }
-        }
+        let hashes = hashes(part.records.chunks());
+        partition.retries.failed(
+            &sent(client, (id, floors), &header, &hashes),
+            error,
+            run.world.now(),
+        );
         Some(())
     }
 
@@ -176,19 +152,21 @@ impl Produced {
         let mut total = 0;
         for (part, result) in request.partitions.iter().zip(&response.partitions) {
             if !result.error.is_ok() {
-                self.doubt(run, client, (part, floors), Unanswered::Error(result.error));
-            } else if let (Some(header), Some((_, partition))) =
+                self.doubt(run, client, (part, floors), Some(result.error));
+            } else if let (Some(header), Some((id, partition))) =
                 (header_of(part), self.partition(run, part))
             {
                 let hashes = hashes(part.records.chunks());
-                partition.note_retries(client, &header, &hashes);
+                let sent = sent(client, (id, floors), &header, &hashes);
+                partition.retries.acknowledged(&sent, result.base_offset);
                 let count = u64::try_from(header.record_count).unwrap_or(0);
                 let (client, at) = (Arc::clone(client), run.world.now());
                 // A batch that cannot be decompressed has no hashes to look for.
                 if hashes.len().try_into() == Ok(count) {
-                    let key = (result.base_offset, combined(&hashes));
-                    partition.acked.insert(key, Acked { count, client, acks: request.acks, at });
-                    partition.unchecked.push(key);
+                    let sequence =
+                        (header.producer_id, header.producer_epoch, header.base_sequence);
+                    let acked = Acked { count, client, acks: request.acks, at, sequence };
+                    partition.add((result.base_offset, sent.fingerprint.0), acked);
                 }
                 total += count;
             }
@@ -219,21 +197,13 @@ impl Produced {
 }
 
 impl Partition {
-    /// Notes the records of an acknowledged batch that their client had sent before.
-    fn note_retries(&mut self, client: &str, header: &BatchHeader, hashes: &[(Offset, u64)]) {
-        if self.unanswered.is_empty() {
-            return;
-        }
-        let sequence = (header.producer_id, header.producer_epoch, header.base_sequence);
-        for (_, hash) in hashes {
-            if self.unanswered.get(hash).is_some_and(|doubt| *doubt.client == *client)
-                && let Some(doubt) = self.unanswered.remove(hash)
-                // A broker recognizes the retry of an idempotent producer.
-                && !(header.has_producer() && doubt.sequence == sequence)
-            {
-                self.retried.insert(*hash, doubt);
-            }
-        }
+    fn add(&mut self, key: BatchKey, acked: Acked) {
+        let is_other =
+            |old: &Acked| old.sequence != acked.sequence || old.sequence.0 == ProducerId::NONE;
+        let old = self.lost.remove(&key).or(self.acked.remove(&key));
+        self.replaced.extend(old.filter(is_other).map(|old| (key, old)));
+        self.acked.insert(key, acked);
+        self.unchecked.push(key);
     }
 
     fn find_losses(&mut self, run: &Run, id: PartitionId, epoch: LeaderEpoch) {
@@ -254,34 +224,24 @@ impl Partition {
     /// Looks for retried records in the batches that no client was told about. The batches from
     /// `in_flight` on may still be acknowledged.
     fn find_duplicates(&mut self, run: &Run, id: PartitionId, in_flight: Option<Offset>) {
-        let is_recent = |doubt: &Doubt| run.world.now().since(doubt.at) < RETRY_WINDOW;
-        self.unanswered.retain(|_, doubt| is_recent(doubt));
-        self.retried.retain(|_, doubt| is_recent(doubt) && doubt.sends > 0);
-        let Some(from) = self.retried.values().map(|doubt| doubt.floor).min() else { return };
+        let Some(from) = self.retries.tidy(run.world.now()) else { return };
         let from = from.max(checkers(run).deleted(id));
         let Some((_, batches)) = checkers(run).leader_log(id, from) else { return };
         let end = in_flight.unwrap_or(Offset::MAX).min(checkers(run).committed_end(id));
-        for batch in batches.take_while(|batch| batch.base < end) {
-            let mut acked = self.acked.range((batch.base, 0)..=(batch.base, u64::MAX));
-            if acked.next().is_some() || batch.base < from {
-                continue;
-            }
-            for (offset, hash) in hashes(std::slice::from_ref(batch.bytes)) {
-                if let Some(doubt) = self.retried.get_mut(&hash)
-                    && doubt.sends > 0
-                    && offset >= doubt.floor
-                    && !self.duplicates.contains_key(&offset)
-                {
-                    doubt.sends -= 1;
-                    self.duplicates.insert(offset, doubt.clone());
-                }
-            }
-        }
+        let batches = batches.take_while(|batch| batch.base < end).filter_map(|batch| {
+            let is_acked =
+                self.acked.range((batch.base, 0)..=(batch.base, u64::MAX)).next().is_some();
+            let header = BatchHeader::parse(batch.bytes).ok().filter(|_| !is_acked)?;
+            let hash = combined(&hashes(std::slice::from_ref(batch.bytes)));
+            Some((batch.base, (hash, header.base_timestamp)))
+        });
+        self.retries.search(batches, end);
     }
 
     fn loss(&self, run: &Run, id: PartitionId) -> Option<Statement> {
-        let ((base, _), first) = self.lost.first_key_value()?;
-        let count = self.lost.values().map(|acked| acked.count).sum();
+        let all = || self.lost.iter().chain(self.replaced.iter().map(|(key, acked)| (key, acked)));
+        let ((base, _), first) = all().min_by_key(|(key, _)| **key)?;
+        let count = all().map(|(_, acked)| acked.count).sum();
         let what = format!(
             "{} of {}-{} {} missing from the log, the first at offset {base} from client {:?}",
             counted(count, "acknowledged record"),
@@ -305,26 +265,25 @@ impl Partition {
     }
 
     fn duplication(&self, id: PartitionId) -> Option<Statement> {
-        let (offset, first) = self.duplicates.first_key_value()?;
-        let count = u64::try_from(self.duplicates.len()).ok()?;
+        let first = self.retries.duplicated().next()?;
+        let offset = first.copies.iter().min()?;
+        let count: usize = self.retries.duplicated().map(|record| record.copies.len() - 1).sum();
+        let count = u64::try_from(count).ok()?;
         let what = format!(
             "{} has {} of retried records, the first at offset {offset}",
             format_args!("{}-{}", self.topic, id.partition),
             counted(count, "duplicate"),
         );
-        let got = match first.why {
-            Unanswered::NoResponse => "no response".into(),
-            Unanswered::Error(error) => error.to_string(),
-        };
+        let got = first.error.map_or("no response".into(), |error| error.to_string());
         let at = seconds(first.at.as_nanos() / 1_000_000);
         let why = format!(
             "client {:?} got {got} at {at} for a request that took effect, and sent the same key, \
              value and headers again",
             first.client
         );
-        let cure = match first.sequence.0 == ProducerId::NONE {
-            true => "set enable.idempotence=true",
-            false => "let the client retry instead of sending the record again, or deduplicate",
+        let cure = match first.is_idempotent {
+            false => "set enable.idempotence=true",
+            true => "let the client retry instead of sending the record again, or deduplicate",
         };
         let reason = ("retry", why, cure);
         Some(statement((ClaimKind::Doubled, count), (&self.topic, first.at), what, reason))

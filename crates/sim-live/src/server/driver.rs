@@ -1,0 +1,401 @@
+//! Connects a session to its sockets, and paces it by the wall clock.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, mpsc};
+use std::time::{Duration, SystemTime};
+
+use bytes::Bytes;
+use seedlog::ids::{Endpoint, NodeId};
+use seedlog::time::{Instant, Timestamp, millis};
+use seedlog_sim_cluster::scenario::script::Condition;
+use seedlog_sim_run::run::shell_word;
+use serde_json::Value;
+use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::{oneshot, watch};
+use tokio::task::JoinHandle;
+
+use super::socket::{self, Port, PortId, SocketEvent};
+use crate::recording::Recorder;
+use crate::session::{Input, Output, Session, SessionReport};
+use crate::setup::Setup;
+
+/// The shortest sleep. Events that are closer together are delivered in one go.
+const MIN_SLEEP: Duration = Duration::from_micros(200);
+/// The sleep while nobody waits for the cluster, which then catches up in one go.
+const IDLE_SLEEP: Duration = Duration::from_millis(250);
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
+/// The maximum number of different notices that a cluster prints.
+const MAX_NOTICES: usize = 1_000;
+
+pub enum Message {
+    Socket(SocketEvent),
+    Command(String, oneshot::Sender<Result<String, String>>),
+    /// Responds with whether the condition became true in time.
+    Wait(String, Duration, oneshot::Sender<Result<bool, String>>),
+    State(oneshot::Sender<Value>),
+    Report(oneshot::Sender<SessionReport>),
+    /// Ends the thread. The tasks of its ports end afterward.
+    Stop(oneshot::Sender<(SessionReport, Vec<JoinHandle<()>>)>),
+}
+
+impl From<SocketEvent> for Message {
+    fn from(event: SocketEvent) -> Self {
+        Message::Socket(event)
+    }
+}
+
+/// Where a cluster listens and records.
+pub struct Placement {
+    /// The prefix of its notices.
+    pub label: String,
+    pub host: IpAddr,
+    pub advertised: Arc<str>,
+    /// The port of the first broker. With 0, every broker gets a free port.
+    pub port: u16,
+    pub record: Option<PathBuf>,
+}
+
+struct Waiter {
+    condition: Condition,
+    deadline: Instant,
+    response: oneshot::Sender<Result<bool, String>>,
+}
+
+/// One port for each broker.
+#[derive(Default)]
+struct Listener {
+    /// The client that all of its connections belong to.
+    client: Option<Arc<str>>,
+    /// The port of the first broker, or 0 for free ports.
+    first: u16,
+    ports: BTreeMap<u32, (watch::Sender<bool>, JoinHandle<()>)>,
+    addresses: BTreeMap<NodeId, Endpoint>,
+}
+
+/// A session with its sockets. It must be used within a tokio runtime that another thread runs.
+pub struct Driver {
+    pub session: Session,
+    /// The outputs that no socket or message is waiting for, if the session is observed.
+    pub unclaimed: Vec<Output>,
+    placement: Placement,
+    mailbox: (mpsc::Sender<Message>, mpsc::Receiver<Message>),
+    /// The same moment on the real clock and on the simulated one.
+    origin: (std::time::Instant, Instant),
+    /// That moment as a wall-clock time.
+    booted: Timestamp,
+    is_stopped: bool,
+    /// The time to which the session has advanced.
+    now: Instant,
+    listeners: BTreeMap<usize, Listener>,
+    connections: Arc<AtomicU32>,
+    sockets: BTreeMap<u32, UnboundedSender<Bytes>>,
+    commands: BTreeMap<u32, oneshot::Sender<Result<String, String>>>,
+    next_command: u32,
+    waiters: Vec<Waiter>,
+    recorder: Option<Recorder>,
+    next_checkpoint: Instant,
+    notices: BTreeSet<String>,
+}
+
+impl Driver {
+    /// Boots a cluster that any client can use, and returns it with its bootstrap servers.
+    pub(super) fn public(setup: &Setup, placement: Placement) -> Result<(Driver, String), String> {
+        let mut driver = Driver::boot(setup, placement)?;
+        let bootstrap = driver.listen(0, None, driver.placement.port)?;
+        driver.start_recording(setup).map(|()| (driver, bootstrap))
+    }
+
+    /// Boots an observed cluster that has no ports yet, and that its caller advances.
+    ///
+    /// # Errors
+    /// Returns a one-line message if the cluster does not boot or the file cannot be written.
+    pub fn observed(setup: &Setup, record: Option<PathBuf>) -> Result<Driver, String> {
+        let (host, advertised) = (IpAddr::from([127, 0, 0, 1]), "127.0.0.1".into());
+        let placement = Placement { label: String::new(), host, advertised, port: 0, record };
+        let mut driver = Driver::boot(setup, placement)?;
+        driver.session.is_observed = true;
+        driver.start_recording(setup).map(|()| driver)
+    }
+
+    fn boot(setup: &Setup, placement: Placement) -> Result<Driver, String> {
+        let wall = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        let (wall, began) = (Timestamp(millis(wall)), std::time::Instant::now());
+        let session = Session::boot(setup, wall, false)?;
+        let now = session.run.world.now();
+        Ok(Driver {
+            session,
+            unclaimed: Vec::new(),
+            placement,
+            mailbox: mpsc::channel(),
+            origin: (began, now),
+            booted: wall,
+            is_stopped: false,
+            now,
+            listeners: BTreeMap::new(),
+            connections: Arc::default(),
+            sockets: BTreeMap::new(),
+            commands: BTreeMap::new(),
+            next_command: 0,
+            waiters: Vec::new(),
+            recorder: None,
+            next_checkpoint: now,
+            notices: BTreeSet::new(),
+        })
+    }
+
+    fn start_recording(&mut self, setup: &Setup) -> Result<(), String> {
+        let Some(path) = &self.placement.record else { return Ok(()) };
+        let hint = "choose a file in a writable directory";
+        let unwritable = |error| format!("{}: cannot be written: {error}; {hint}", path.display());
+        self.recorder = Some(Recorder::create(path, setup, self.booted).map_err(unwritable)?);
+        Ok(())
+    }
+
+    pub(super) fn mailbox(&self) -> mpsc::Sender<Message> {
+        self.mailbox.0.clone()
+    }
+
+    /// Opens the ports of a listener unless they are open, and assigns its future connections to
+    /// `client`. `first` is the port of the first broker, or 0. Returns the bootstrap servers.
+    ///
+    /// # Errors
+    /// Returns a one-line message if a port is not available.
+    pub fn listen(
+        &mut self,
+        index: usize,
+        client: Option<Arc<str>>,
+        first: u16,
+    ) -> Result<String, String> {
+        let listener = self.listeners.entry(index).or_default();
+        (listener.client, listener.first) = (client, first);
+        if listener.ports.is_empty() {
+            for broker in 1..=self.session.run.scenario.cluster.brokers {
+                self.open_port((index, broker), first)?;
+            }
+        }
+        self.publish(index);
+        let each = self.listeners[&index].addresses.values().map(|Endpoint { host, port }| {
+            if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+        });
+        Ok(each.collect::<Vec<_>>().join(","))
+    }
+
+    /// Tells the session the addresses of a listener.
+    fn publish(&mut self, index: usize) {
+        let Listener { client, addresses, .. } = &self.listeners[&index];
+        match client {
+            Some(client) => {
+                drop(self.session.own_addresses.insert(client.clone(), addresses.clone()))
+            }
+            None => self.session.addresses.clone_from(addresses),
+        }
+    }
+
+    fn open_port(&mut self, id @ (index, broker): PortId, first: u16) -> Result<(), String> {
+        let port = if first == 0 { Ok(0) } else { u16::try_from(u32::from(first) + broker - 1) };
+        let port = port.map_err(|_| {
+            format!("port {first} leaves no room for b{broker}; choose a lower one")
+        })?;
+        let address = SocketAddr::new(self.placement.host, port);
+        let failed = |error| socket::bind_error(address, &error, "--port (0 picks free ports)");
+        let socket = socket::listen(address).map_err(failed)?;
+        let address = socket.local_addr().map_err(failed)?;
+        let (sender, is_up) = watch::channel(true);
+        let (mailbox, count) = (self.mailbox(), Arc::clone(&self.connections));
+        let task = tokio::spawn(Port { id, address, is_up, mailbox, count }.serve(socket));
+        let (host, listener) =
+            (&self.placement.advertised, self.listeners.entry(index).or_default());
+        let endpoint = Endpoint { host: Arc::clone(host), port: address.port() };
+        listener.addresses.insert(NodeId(broker.cast_signed()), endpoint);
+        listener.ports.insert(broker, (sender, task));
+        Ok(())
+    }
+
+    /// Returns the time to which the session has advanced, and the same as a wall-clock time.
+    #[must_use]
+    pub fn now(&self) -> (Instant, Timestamp) {
+        (self.now, Timestamp(self.booted.0 + millis(self.now.since(self.origin.1))))
+    }
+
+    /// Converts a real time to the simulated one.
+    #[must_use]
+    pub fn time_of(&self, real: std::time::Instant) -> Instant {
+        self.origin.1 + real.saturating_duration_since(self.origin.0)
+    }
+
+    pub(super) fn run(mut self) {
+        while !self.is_stopped {
+            self.turn(IDLE_SLEEP);
+        }
+    }
+
+    /// Waits up to `longest` for a message or an event, and handles it.
+    pub fn turn(&mut self, longest: Duration) {
+        let is_awaited = !self.session.is_idle() || !self.waiters.is_empty();
+        let next = self.session.next_event().filter(|_| is_awaited);
+        let next = next.into_iter().chain(self.waiters.iter().map(|waiter| waiter.deadline)).min();
+        let now = self.time_of(std::time::Instant::now());
+        let sleep = next.map_or(longest, |at| at.since(now).max(MIN_SLEEP).min(longest));
+        let message = self.mailbox.1.recv_timeout(sleep);
+        self.now = self.time_of(std::time::Instant::now());
+        self.advance();
+        if let Ok(message) = message {
+            self.handle(message);
+            self.advance();
+        }
+        if self.now >= self.next_checkpoint {
+            self.next_checkpoint = self.now + CHECKPOINT_INTERVAL;
+            self.record(|recorder, driver| recorder.checkpoint(driver.now, &driver.session, false));
+        }
+    }
+
+    /// Advances the session to `self.now`, and passes on its outputs.
+    fn advance(&mut self) {
+        let (waiters, mut met) = (&mut self.waiters, Vec::new());
+        let mut observe = |session: &Session| {
+            met.extend(waiters.extract_if(.., |waiter| session.is_true(&waiter.condition)));
+        };
+        self.session.advance(self.now, &mut observe);
+        observe(&self.session);
+        self.update_ports();
+        met.into_iter().for_each(|waiter| drop(waiter.response.send(Ok(true))));
+        let is_over = |it: &mut Waiter| it.deadline <= self.now || it.response.is_closed();
+        self.waiters
+            .extract_if(.., is_over)
+            .for_each(|waiter| drop(waiter.response.send(Ok(false))));
+        for output in self.session.take_outputs() {
+            match output {
+                Output::Reply { conn, bytes } if self.sockets.contains_key(&conn) => {
+                    let _ = self.sockets[&conn].send(bytes);
+                }
+                Output::Close { conn } if self.sockets.remove(&conn).is_some() => {}
+                Output::Done { id, result } if self.commands.contains_key(&id) => {
+                    drop(self.commands.remove(&id).map(|it| it.send(result)));
+                }
+                Output::Notice(text) => self.notice(text),
+                Output::Reply { .. }
+                | Output::Close { .. }
+                | Output::Done { .. }
+                | Output::Observed(..) => {
+                    self.unclaimed.extend(self.session.is_observed.then_some(output));
+                }
+            }
+        }
+        if self.session.has_panicked() {
+            self.commands.clear();
+        }
+    }
+
+    /// Makes the port of each broker accept connections exactly while the broker does.
+    fn update_ports(&mut self) {
+        let mut added = Vec::new();
+        for (broker, is_up) in self.session.listening() {
+            for (index, listener) in &self.listeners {
+                if let Some((port, _)) = listener.ports.get(&broker) {
+                    port.send_if_modified(|old| std::mem::replace(old, is_up) != is_up);
+                } else if is_up {
+                    added.push(((*index, broker), listener.first));
+                }
+            }
+        }
+        for (id, first) in added {
+            match self.open_port(id, first).or_else(|_| self.open_port(id, 0)) {
+                Ok(()) => self.publish(id.0),
+                Err(why) => self.notice(why),
+            }
+        }
+    }
+
+    fn handle(&mut self, message: Message) {
+        match message {
+            Message::Socket(SocketEvent::Open { conn, port: (index, broker), replies }) => {
+                self.sockets.insert(conn, replies);
+                let client = self.listeners.get(&index).and_then(|it| it.client.clone());
+                self.input(Input::Open { conn, broker, client });
+            }
+            Message::Socket(SocketEvent::Frame { conn, frame }) => {
+                self.input(Input::Frame { conn, frame })
+            }
+            Message::Socket(SocketEvent::Close { conn, why }) => {
+                why.into_iter().for_each(|why| self.notice(why));
+                if self.sockets.remove(&conn).is_some() {
+                    self.input(Input::Close { conn });
+                }
+            }
+            Message::Command(text, response) => {
+                let id = self.command(text);
+                self.commands.insert(id, response);
+            }
+            Message::Wait(text, timeout, response) => match self.session.parse_condition(&text) {
+                Ok(condition) => {
+                    self.waiters.push(Waiter { condition, deadline: self.now + timeout, response })
+                }
+                Err(why) => drop(response.send(Err(why))),
+            },
+            Message::State(response) => drop(response.send(self.session.state())),
+            Message::Report(response) => drop(response.send(self.report())),
+            Message::Stop(response) => {
+                self.end_recording();
+                let listeners = std::mem::take(&mut self.listeners).into_values();
+                let tasks = listeners.flat_map(|it| it.ports.into_values()).map(|(_, task)| task);
+                let _ = response.send((self.report(), tasks.collect()));
+                self.is_stopped = true;
+            }
+        }
+    }
+
+    /// Starts a command, and returns the ID of its result.
+    pub fn command(&mut self, text: String) -> u32 {
+        self.next_command = self.next_command.wrapping_add(1);
+        self.input(Input::Command { id: self.next_command, text });
+        self.next_command
+    }
+
+    /// Opens a connection without a socket, and returns its number.
+    pub fn connect(&mut self, broker: u32) -> u32 {
+        let conn = self.connections.fetch_add(1, Ordering::Relaxed);
+        self.input(Input::Open { conn, broker, client: None });
+        conn
+    }
+
+    pub fn input(&mut self, input: Input) {
+        self.record(|recorder, driver| recorder.input(driver.now, &input));
+        self.session.input(self.now, input);
+    }
+
+    /// Writes to the recording. After an error, the cluster continues without one.
+    fn record(&mut self, write: impl FnOnce(&mut Recorder, &Driver) -> std::io::Result<()>) {
+        let Some(mut recorder) = self.recorder.take() else { return };
+        match write(&mut recorder, self) {
+            Ok(()) => self.recorder = Some(recorder),
+            Err(error) => self.notice(format!("the recording ends here: {error}")),
+        }
+    }
+
+    fn report(&mut self) -> SessionReport {
+        let path = self.placement.record.as_ref().map(|it| shell_word(&it.display().to_string()));
+        self.session.report(&path.map(|path| format!("sim replay {path}")).unwrap_or_default())
+    }
+
+    /// Prints a line unless it was printed before, because a misconfigured client retries forever.
+    fn notice(&mut self, text: String) {
+        if self.notices.len() >= MAX_NOTICES || !self.notices.insert(text.clone()) {
+            return;
+        }
+        if self.session.is_observed {
+            self.unclaimed.push(Output::Notice(text));
+        } else {
+            // A closed stderr must not stop the cluster.
+            let line = format!("sim: {}{text}\n", self.placement.label);
+            let _ = std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes());
+        }
+    }
+
+    pub fn end_recording(&mut self) {
+        self.record(|recorder, driver| recorder.checkpoint(driver.now, &driver.session, true));
+        self.recorder = None;
+    }
+}
