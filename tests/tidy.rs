@@ -345,6 +345,7 @@ fn may_be_exempt(name: &str) -> bool {
         "runtime/",
         "crates/recording/",
         "crates/sim-live/src/server/",
+        "crates/sim-test/src/",
         "crates/services/",
         "crates/mutation-",
         "tests/released.rs",

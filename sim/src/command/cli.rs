@@ -8,6 +8,7 @@ use seedlog::time::Duration;
 
 use super::control::DoArgs;
 use super::serve::ServeArgs;
+use super::test::TestArgs;
 use crate::scenario::Client;
 use crate::value::parse_duration;
 
@@ -57,6 +58,20 @@ pub enum Command {
     #[command(after_help = "Examples:\n  sim run consumer-crash\n  \
         sim run my-scenario.toml --seed 42 --set producer.acks=1")]
     Run(RunArgs),
+    /// Find the fault after which your application loses, duplicates or reorders records.
+    ///
+    /// Runs the application, in any language, against many fresh clusters. Each trial writes inputs
+    /// with unique tokens, injects a fault at one of the application's own requests, and looks for
+    /// the tokens in the output. A failure is confirmed, explained, and saved as NAME-1.toml.
+    ///
+    /// The application gets its brokers in KAFKA_BOOTSTRAP_SERVERS and
+    /// SPRING_KAFKA_BOOTSTRAP_SERVERS. In its command, {bootstrap} is replaced with them, {dir} with
+    /// an empty directory for the trial, and {instance} with the number of the instance.
+    #[command(after_help = "Examples:\n  \
+        sim test --input orders --output invoices --claim lost=0 -- python billing.py\n  \
+        sim test --input orders --check 'sqlite3 {dir}/db \"select id from paid\"' -- ./pay {dir}/db\n  \
+        sim test --replay billing-1.toml")]
+    Test(Box<TestArgs>),
     /// Serve a simulated cluster to real Kafka clients, and make it fail on command.
     ///
     /// Prints the bootstrap servers and the address of the control API. Inject faults with `sim do`

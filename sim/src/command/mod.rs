@@ -20,6 +20,7 @@ mod report;
 mod serve;
 mod shrink;
 mod sweep;
+mod test;
 mod trace;
 mod verify;
 
@@ -73,6 +74,7 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> Result<u8, String> {
     match cli.command {
         Command::Check(args) => check::command(&args),
         Command::Run(args) => execute::command(&args),
+        Command::Test(args) => test::command(&args),
         Command::Serve(args) => serve::command(&args),
         Command::Do(args) => control::command(&args),
         Command::New(args) => new::command(&args),

@@ -14,7 +14,7 @@ use std::ops::Range;
 
 use self::branches::{BRANCHES, Curve};
 use self::mitigation::Mitigation;
-pub use self::page::page_of_served;
+pub use self::page::{page_of_served, page_of_test};
 use super::budget::Budget;
 use super::cli::{ExplainArgs, Seeds};
 use super::print::unwrapped_row as row;

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use seedlog::time::Instant;
 use seedlog_sim_cluster::cluster::Setup;
 use serde::Serialize;
 
@@ -125,6 +126,17 @@ impl RunData {
             shown.mark_past(&chronicle.events_about(finding, &named));
         }
         shown
+    }
+
+    /// Adds lines to the timeline, each with its time, its process and its text.
+    pub fn tell<'a>(&mut self, lines: impl Iterator<Item = (Instant, &'a str, &'a str)>) {
+        for (time, who, what) in lines {
+            let event =
+                self.events.partition_point(|row| row.ns <= time.as_nanos()).saturating_sub(1);
+            let ms = Moment { event: 0, time }.ms();
+            self.story.push(TimelineLine { event, ms, who: who.into(), what: what.into() });
+        }
+        self.mark_past(&BTreeSet::new());
     }
 
     /// Returns the first row at a moment.

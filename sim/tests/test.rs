@@ -1,0 +1,83 @@
+//! End-to-end tests of `sim test` with commands that misbehave. `examples/` has real applications.
+
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+/// Starts two children that write their process IDs to a file. One leaves the process group.
+const FORKS: &str =
+    "for how in env setsid; do $how sh -c 'echo $$ >>pids; exec sleep 600' & done; wait";
+
+/// Returns an empty directory with an empty `tmp` in it.
+fn directory(name: &str) -> PathBuf {
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("sim-test").join(name);
+    let _ = std::fs::remove_dir_all(&path);
+    std::fs::create_dir_all(path.join("tmp")).expect("the directory can be created");
+    path
+}
+
+fn start(directory: &Path, args: &[&str]) -> Child {
+    let mut sim = Command::new(env!("CARGO_BIN_EXE_sim"));
+    sim.args(["test", "--input", "orders", "--output", "invoices"]).args(args);
+    sim.current_dir(directory).env("TMPDIR", directory.join("tmp"));
+    sim.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("sim starts")
+}
+
+/// Returns the exit code, and stdout followed by stderr.
+fn finish(sim: Child) -> (Option<i32>, String) {
+    let output = sim.wait_with_output().expect("sim exits");
+    (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into())
+}
+
+#[expect(clippy::disallowed_methods, reason = "the test waits for real processes")]
+fn becomes_true(is_true: impl Fn() -> bool) -> bool {
+    (0..3_000).any(|_| {
+        std::thread::sleep(Duration::from_millis(10));
+        is_true()
+    })
+}
+
+fn pids(directory: &Path) -> Vec<String> {
+    let text = std::fs::read_to_string(directory.join("pids")).unwrap_or_default();
+    text.lines().map(str::to_owned).collect()
+}
+
+fn is_clean(directory: &Path) -> bool {
+    // A process that nobody has reaped has an empty command line.
+    let is_gone =
+        |pid: &String| std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default().is_empty();
+    let is_empty = directory.join("tmp").read_dir().is_ok_and(|mut all| all.next().is_none());
+    is_empty && pids(directory).iter().all(is_gone)
+}
+
+#[test]
+fn a_command_that_never_reads_a_record_gets_a_clear_message() {
+    let cases = [
+        ("missing", "no-such-program", 2, "cannot run \"no-such-program\": No such file"),
+        ("exits", "echo bad config; exit 7", 3, "exited with code 7"),
+        ("floods", "yes flood", 3, "| flood"),
+        ("forks", FORKS, 3, "never connected; it must use the address in KAFKA_BOOTSTRAP_SERVERS"),
+    ];
+    let running = cases.map(|(name, command, ..)| {
+        let directory = directory(name);
+        (start(&directory, &["--budget", "5s", "--", command]), directory)
+    });
+    for ((sim, directory), (name, _, code, expected)) in running.into_iter().zip(cases) {
+        let (found, output) = finish(sim);
+        assert!(found == Some(code) && output.contains(expected), "{name}: {found:?} {output}");
+        assert!(output.len() < 2_000 && becomes_true(|| is_clean(&directory)), "{name}: {output}");
+    }
+}
+
+#[test]
+fn nothing_is_left_after_ctrl_c_or_sigkill() {
+    for (signal, code) in [("-INT", Some(130)), ("-KILL", None)] {
+        let directory = directory(signal);
+        let sim = start(&directory, &["--", FORKS]);
+        assert!(becomes_true(|| pids(&directory).len() == 4) && !is_clean(&directory));
+        let kill = format!("kill {signal} {}", sim.id());
+        assert!(Command::new("sh").args(["-c", &kill]).status().is_ok_and(|it| it.success()));
+        assert_eq!(finish(sim).0, code);
+        assert!(becomes_true(|| is_clean(&directory)), "{signal}");
+    }
+}
