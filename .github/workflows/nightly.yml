@@ -8,7 +8,7 @@ permissions:
 jobs:
   slow-tests:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
       - run: scripts/install-test-tools
@@ -29,6 +29,8 @@ jobs:
       # The tests above have built target/debug/sim.
       - if: ${{ !cancelled() }}
         run: scripts/test-libraries --all
+      - if: ${{ !cancelled() }}
+        run: scripts/test-examples --lint && scripts/test-examples
   mutation:
     runs-on: ubuntu-latest
     timeout-minutes: 60

@@ -1,0 +1,35 @@
+// Writes a receipt for each payment.
+//
+// Fix: a failed send fails the handler, so the payment's offset is not committed.
+
+const { Kafka, Partitioners } = require("kafkajs");
+
+const kafka = new Kafka({ brokers: (process.env.KAFKA_BOOTSTRAP_SERVERS ?? "").split(",") });
+const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner });
+const consumer = kafka.consumer({ groupId: "receipts", maxWaitTimeInMs: 100 });
+
+/**
+ * @param {import("kafkajs").EachMessagePayload} payload
+ * @returns {Promise<void>}
+ */
+async function sendReceipt({ message }) {
+  /** @type {{id: string, amount: number}} */
+  const payment = JSON.parse(String(message.value));
+  const value = JSON.stringify({ payment: payment.id, paid: payment.amount });
+  try {
+    await producer.send({ topic: "receipts", messages: [{ key: message.key, value }] });
+  } catch (error) {
+    console.error(`could not send the receipt for ${payment.id}: ${error}`);
+    throw error;
+  }
+}
+
+/** @returns {Promise<void>} */
+async function main() {
+  consumer.on(consumer.events.CRASH, () => process.exit(1));
+  await Promise.all([producer.connect(), consumer.connect()]);
+  await consumer.subscribe({ topics: ["payments"], fromBeginning: true });
+  await consumer.run({ eachMessage: sendReceipt });
+}
+
+main();

@@ -1,0 +1,67 @@
+// Renders a thumbnail for each upload, with up to eight goroutines per partition.
+//
+// Fix: a message is marked only after the message before it in the partition.
+package main
+
+import (
+	"context"
+	"log"
+	"math/rand/v2"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/IBM/sarama"
+)
+
+type pool struct{ producer sarama.SyncProducer }
+
+func (pool) Setup(sarama.ConsumerGroupSession) error   { return nil }
+func (pool) Cleanup(sarama.ConsumerGroupSession) error { return nil }
+
+func (p pool) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
+	var workers sync.WaitGroup
+	slots := make(chan struct{}, 8)
+	last := new(sync.WaitGroup)
+	for message := range claim.Messages() {
+		slots <- struct{}{}
+		previous, marked := last, new(sync.WaitGroup)
+		marked.Add(1)
+		last = marked
+		workers.Go(func() {
+			time.Sleep(rand.N(100 * time.Millisecond)) // Stands in for rendering.
+			_, _, err := p.producer.SendMessage(&sarama.ProducerMessage{
+				Topic: "thumbnails", Value: sarama.ByteEncoder(message.Value)})
+			check(err)
+			<-slots
+			previous.Wait()
+			s.MarkMessage(message, "")
+			marked.Done()
+		})
+	}
+	workers.Wait()
+	return nil
+}
+
+func main() {
+	brokers := strings.Split(os.Getenv("KAFKA_BOOTSTRAP_SERVERS"), ",")
+	config := sarama.NewConfig()
+	config.Producer.RequiredAcks = sarama.WaitForAll
+	config.Producer.Return.Successes = true
+	config.Consumer.Offsets.Initial = sarama.OffsetOldest
+	config.Consumer.Offsets.AutoCommit.Interval = 250 * time.Millisecond
+	producer, err := sarama.NewSyncProducer(brokers, config)
+	check(err)
+	group, err := sarama.NewConsumerGroup(brokers, "thumbnails", config)
+	check(err)
+	for {
+		check(group.Consume(context.Background(), []string{"uploads"}, pool{producer}))
+	}
+}
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
