@@ -81,3 +81,11 @@ fn nothing_is_left_after_ctrl_c_or_sigkill() {
         assert!(becomes_true(|| is_clean(&directory)), "{signal}");
     }
 }
+
+#[test]
+fn a_replay_file_of_format_1_is_read() {
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/billing-1.toml");
+    let (code, output) =
+        finish(start(&directory("replay"), &["--replay", file, "--", "no-such-program"]));
+    assert!(code == Some(2) && output.contains("cannot run"), "{output}");
+}

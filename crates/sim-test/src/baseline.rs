@@ -39,8 +39,8 @@ pub struct Difference {
     pub lost: Vec<(usize, TopicName)>,
     pub duplicated: Vec<(usize, TopicName)>,
     pub reordered: Vec<(usize, TopicName)>,
-    /// The number of inputs whose output is missing, but which are in a topic that the baseline did
-    /// not use, such as a dead-letter topic.
+    /// The number of inputs whose output is missing, but which are in a topic where the baseline
+    /// did not put them, such as a dead-letter topic.
     pub diverted: usize,
 }
 
@@ -75,8 +75,10 @@ pub fn outputs<'a>(
 pub fn longest_gap(history: &History) -> Duration {
     let mut sends: Vec<(Instant, Instant)> = Vec::new();
     for trace in &history.traces {
-        let fetched = trace.fetches.first().map(|(at, _)| *at);
-        sends.extend(trace.sends.iter().map(|send| (send.at, fetched.unwrap_or(send.at))));
+        for send in &trace.sends {
+            let fetched = trace.fetches.iter().rfind(|(at, by)| *by == send.by && *at <= send.at);
+            sends.push((send.at, fetched.map_or(send.at, |(at, _)| *at)));
+        }
     }
     sends.sort_unstable();
     let before = [Instant::ZERO].into_iter().chain(sends.iter().map(|(at, _)| *at));
@@ -139,15 +141,15 @@ impl Baseline {
     }
 
     pub fn compare(&self, test: &Test, inputs: &[Input], history: &History) -> Difference {
-        let usual: BTreeSet<&TopicName> =
-            self.history.found.keys().map(|(_, topic)| topic).collect();
         let mut difference =
             Difference { reordered: reordered(test, inputs, history), ..Difference::default() };
         for (key, _) in outputs(test, &self.history.found) {
             let (is_lost, is_duplicated) = self.compare_one(&history.found, key);
             let places = &history.traces[key.0].places;
-            let is_diverted =
-                is_lost && places.iter().any(|((topic, _), _)| !usual.contains(topic));
+            let is_diverted = is_lost
+                && places.iter().any(|((topic, _), _)| {
+                    !self.history.found.contains_key(&(key.0, topic.clone()))
+                });
             difference.diverted += usize::from(is_diverted);
             difference.lost.extend((is_lost && !is_diverted).then(|| key.clone()));
             difference.duplicated.extend(is_duplicated.then(|| key.clone()));

@@ -22,6 +22,8 @@ pub struct Coverage {
     pub is_check_only: bool,
     /// The planned trials, and whether each has run.
     planned: BTreeMap<Vec<Fault>, bool>,
+    /// The essential trials without a result, and how often each has stalled.
+    essential: BTreeMap<Vec<Fault>, u32>,
     omitted: Vec<String>,
     pub trials: u64,
     pairs: u64,
@@ -92,6 +94,8 @@ impl Coverage {
 
     pub fn plan(&mut self, plan: &Plan) {
         self.planned = plan.planned.iter().map(|faults| (faults.clone(), false)).collect();
+        self.essential =
+            plan.planned[..plan.essential].iter().map(|faults| (faults.clone(), 0)).collect();
         self.omitted.clone_from(&plan.omitted);
     }
 
@@ -104,7 +108,18 @@ impl Coverage {
         (self.trials, self.planned.values().filter(|it| **it).count(), self.planned.len())
     }
 
+    /// Returns whether a trial is essential and has stalled for the first time.
+    pub fn needs_retry(&self, trial: &Finished) -> bool {
+        matches!(trial.end, End::Stalled(_)) && self.essential.get(&trial.planned) == Some(&1)
+    }
+
     pub fn add(&mut self, trial: &Finished) {
+        if let (End::Stalled(_), Some(stalls)) =
+            (&trial.end, self.essential.get_mut(&trial.planned))
+        {
+            *stalls += 1;
+            self.stalled.1 = Some(trial.clone());
+        }
         match &trial.end {
             End::Aborted(_) => return,
             End::Stalled(_) => {
@@ -112,6 +127,7 @@ impl Coverage {
                     (self.stalled.0 + 1, self.stalled.1.take().or_else(|| Some(trial.clone())))
             }
             End::Judged(difference) => {
+                self.essential.remove(&trial.planned);
                 self.judged += u64::from(!trial.fired.is_empty());
                 let missed = trial.planned.get(trial.fired.len());
                 self.unfired += u64::from(missed.is_some_and(|it| it.when != When::EarlyCommit));
@@ -138,7 +154,7 @@ impl Coverage {
     pub fn doubt(&self) -> Option<(String, Option<Finished>)> {
         match &self.stalled {
             (count, Some(trial @ Finished { end: End::Stalled(why), .. }))
-                if count * 4 > self.trials =>
+                if count * 4 > self.trials || self.essential.values().any(|it| *it > 0) =>
             {
                 let why = format!(
                     "{count} of {} stalled; after {}, {why}",
@@ -149,6 +165,13 @@ impl Coverage {
             }
             _ if self.judged == 0 => {
                 Some(("no trial with a fault finished in time; raise --budget".into(), None))
+            }
+            _ if !self.essential.is_empty() => {
+                let (found, missing) = (counted(self.trials, "trial"), self.essential.len());
+                let why = format!(
+                    "{found} found nothing, but {missing} of the most important did not finish in time; raise --budget or lower --count"
+                );
+                Some((why, None))
             }
             _ => None,
         }
@@ -201,7 +224,7 @@ impl Coverage {
         let mut missed = self.omitted.clone();
         missed.extend((run < planned).then(|| {
             format!(
-                "{} for which --budget was too short",
+                "{} for which there was no time",
                 counted(number(planned - run), "planned fault")
             )
         }));

@@ -25,7 +25,7 @@ const BEFORE_PROCESSING: Cause = Cause(
 const BEFORE_ACK: Cause = Cause(
     "commit-before-ack",
     "offsets are committed before the output is acknowledged",
-    "flush the producer and check its results before committing (without auto-commit), or use a transaction",
+    "commit last, after flushing the producer and checking its results, or use a transaction",
 );
 const IGNORED_ERROR: Cause = Cause(
     "ignored-send-error",
@@ -53,6 +53,11 @@ const NEVER_FETCHED: Cause = Cause(
     "skipped",
     "the group moved past records that it never fetched",
     "commit the offset after the last processed record, and set auto.offset.reset=earliest",
+);
+const NOT_REDONE: Cause = Cause(
+    "ignored-redelivery",
+    "records that are delivered again are ignored, although their output was never written",
+    "mark a record as done only after its output is acknowledged",
 );
 const NOT_IDEMPOTENT: Cause = Cause(
     "retry-without-idempotence",
@@ -143,7 +148,7 @@ pub fn diagnose(test: &Test, baseline: &Baseline, trial: &Finished) -> Diagnosis
 
 impl<'a> Case<'a> {
     fn into_story(mut self) -> Vec<Note> {
-        self.story.extend(self.trial.notes.iter().cloned());
+        self.story.splice(..0, self.trial.notes.iter().cloned());
         self.story.sort_by_key(|note| note.at);
         self.story
     }
@@ -188,7 +193,9 @@ impl<'a> Case<'a> {
             .iter()
             .filter(|it| self.failed_send(**it).map(state) == send.map(state))
             .count();
-        let (some, their) = (records(alike), if alike == 1 { "its" } else { "their" });
+        let (all, their) = (self.inputs.len(), if alike == 1 { "its" } else { "their" });
+        let some =
+            if alike < all { format!("{alike} of the {}", records(all)) } else { records(all) };
         match (send, trace.fetches.last()) {
             (Some(send @ Send { at, by, to: (topic, _), .. }), _) => {
                 let result = match state(send) {
@@ -201,7 +208,10 @@ impl<'a> Case<'a> {
                     Some(_) if send.is_transactional => "in a transaction that was aborted".into(),
                     Some(_) => "and only the leader had the data when it acknowledged".to_owned(),
                 };
-                self.say(*at, format!("{by} sent {some} to {topic}, {result}"));
+                let aborted =
+                    commit.filter(|it| it.is_transactional && send.is_written).map(|it| it.at);
+                let at = aborted.or(send.result.map(|(at, _)| at)).unwrap_or(*at);
+                self.say(at, format!("{by} sent {some} to {topic}, {result}"));
             }
             (None, Some((at, by))) => self
                 .say(*at, format!("{by} fetched {some} and did not get to write {their} output")),
@@ -217,10 +227,27 @@ impl<'a> Case<'a> {
             ),
         );
         self.say_restart(commit);
+        self.cause_of_loss(commit, send, is_sink)
+    }
+
+    fn cause_of_loss(&mut self, commit: &Commit, send: Option<&Send>, is_sink: bool) -> Cause {
+        let (input, Commit { at, by, .. }) = (self.inputs[0], commit);
+        let fetches = &self.history.traces[input].fetches;
+        let fetches: Vec<_> = fetches
+            .iter()
+            .filter(|it| process_of(&it.1) == process_of(by) && it.0 <= *at)
+            .collect();
+        let Some((fetched, _)) = fetches.iter().rfind(|it| it.1 == *by) else {
+            return NEVER_FETCHED;
+        };
+        let is_victim = self.trial.fired.iter().any(|(_, victim)| victim == by);
+        if fetches.len() > 1 && !is_victim && send.is_none_or(|send| send.at < *fetched) {
+            self.say(*fetched, format!("{by} fetched them again, and wrote no output for them"));
+            return NOT_REDONE;
+        }
         let is_transactional =
             self.baseline.history.traces[input].sends.iter().any(|it| it.is_transactional);
         match send.map(|send| (send.acks, send.result)) {
-            _ if trace.fetches.is_empty() => NEVER_FETCHED,
             _ if is_transactional => {
                 if commit.is_transactional {
                     NO_REWIND
@@ -233,7 +260,12 @@ impl<'a> Case<'a> {
             Some((_, Some((failed, _)))) if failed <= *at => IGNORED_ERROR,
             _ if is_sink => BEFORE_PROCESSING,
             // The instance lives on, and has given up a send that the client never put on the wire.
-            _ if self.has_fault(&[Action::FatalError]) && self.trial.exits == 0 => IGNORED_ERROR,
+            _ if self.has_fault(&[Action::FatalError, Action::ServerError])
+                && self.trial.fired.iter().any(|(it, _)| it.request == "Produce")
+                && self.trial.exits == 0 =>
+            {
+                IGNORED_ERROR
+            }
             _ if commits_after_acks(self.baseline, self.history)
                 && commits_after_acks(self.baseline, &self.baseline.history) =>
             {
@@ -253,7 +285,9 @@ impl<'a> Case<'a> {
         });
         let is_unsent = self.inputs.iter().any(|input| self.failed_send(*input).is_none());
         let is_held = self.has_fault(&[Action::Hold, Action::HoldAll, Action::BrokerCrash]);
-        self.baseline.processes_slowly() && (is_usual || (is_unsent && !is_held))
+        // A kill may come before the producer has sent what it has.
+        let had_time = self.baseline.processes_slowly() || !self.has_fault(&[Action::Kill]);
+        (is_usual && self.baseline.processes_slowly()) || (is_unsent && !is_held && had_time)
     }
 
     /// Tells that the affected inputs were fetched twice, and returns whether they were.

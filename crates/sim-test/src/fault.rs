@@ -37,6 +37,8 @@ pub enum When {
 pub enum Action {
     Kill,
     FatalError,
+    /// An error that clients do not retry, and after which they keep working.
+    ServerError,
     LoseResponse,
     Pause,
     BrokerCrash,
@@ -104,6 +106,7 @@ impl Fault {
             (Action::RetriableError, "Metadata") => "error LEADER_NOT_AVAILABLE",
             (Action::RetriableError, _) if is_data => "error NOT_LEADER_OR_FOLLOWER",
             (Action::RetriableError, _) => "error COORDINATOR_NOT_AVAILABLE",
+            (Action::ServerError, "Produce") => "error UNKNOWN_SERVER_ERROR",
             (Action::FatalError, "Produce" | "Fetch") => "error TOPIC_AUTHORIZATION_FAILED",
             (Action::FatalError, "EndTxn" | "AddOffsetsToTxn") => "do producer-fenced",
             (Action::FatalError, _) if is_commit || api.ends_with("Heartbeat") => {
@@ -159,7 +162,7 @@ impl Fault {
                 release,
                 resume,
                 Step::Note(format!(
-                    "{instance} continued (SIGCONT), unaware that it had lost its partitions"
+                    "{instance} continued (SIGCONT), unaware that it had been replaced"
                 )),
                 sleep(400),
             ],
@@ -179,6 +182,7 @@ impl Fault {
             Action::Join => vec![release, Step::Join],
             Action::Hold | Action::HoldAll => vec![Step::Hold],
             Action::FatalError
+            | Action::ServerError
             | Action::LoseResponse
             | Action::Rebalance
             | Action::RetriableError
@@ -203,7 +207,7 @@ impl Fault {
             Action::Kill => format!("{who} was killed {moment}"),
             Action::Terminate => format!("{who} got SIGTERM {moment}"),
             Action::Pause => {
-                format!("{who} was paused (SIGSTOP) {moment}, and its session expired")
+                format!("{who} was paused (SIGSTOP) {moment}, and another instance started")
             }
             Action::LoseResponse => format!("{who} lost its connection {moment}"),
             Action::Hold => format!("one {request} of {who} was delayed in the network"),
@@ -218,14 +222,16 @@ impl Fault {
                 format!("a broker crashed before it had replicated one {request} of {who}")
             }
             Action::BrokerCrash => format!("{who} lost its broker to a crash {moment}"),
-            Action::FatalError | Action::RetriableError => match effect.strip_prefix("error ") {
-                Some(error) if self.when == When::Before => {
-                    format!("{who} got {error} for one {request}")
+            Action::FatalError | Action::ServerError | Action::RetriableError => {
+                match effect.strip_prefix("error ") {
+                    Some(error) if self.when == When::Before => {
+                        format!("{who} got {error} for one {request}")
+                    }
+                    Some(error) => format!("{who} got {error} {moment}"),
+                    None if effect.ends_with("fenced") => format!("{who} was fenced {moment}"),
+                    None => format!("{who} was removed from its group {moment}"),
                 }
-                Some(error) => format!("{who} got {error} {moment}"),
-                None if effect.ends_with("fenced") => format!("{who} was fenced {moment}"),
-                None => format!("{who} was removed from its group {moment}"),
-            },
+            }
         }
     }
 }

@@ -75,6 +75,8 @@ pub struct Cursor {
     next: Offset,
     /// The offset after the last committed record that has a token.
     pub end: i64,
+    /// Whether a committed record has no token.
+    pub has_others: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -97,6 +99,8 @@ pub struct History {
     pub is_pending: bool,
     /// When the application last made progress.
     pub active: Instant,
+    /// The offsets in the open transaction of each transactional ID.
+    staged: BTreeMap<Name, Vec<Commit>>,
     /// The sends in each Produce request that awaits its response.
     awaited: BTreeMap<(u32, CorrelationId), Vec<Awaited>>,
 }
@@ -121,6 +125,13 @@ impl History {
             }
             (Stage::Answered(response), Request::Produce(_)) => {
                 self.update_sends(seen, response, |send, error| send.is_written = error.is_ok());
+            }
+            (Stage::Answered(response), Request::EndTxn(end)) if refused(response).is_none() => {
+                let staged = self.staged.remove(&end.transactional_id).filter(|_| end.commit);
+                staged.into_iter().flatten().for_each(|commit| self.add_commit(commit, seen.at));
+            }
+            (Stage::Answered(_), Request::InitProducerId(init)) => {
+                init.transactional_id.iter().for_each(|id| drop(self.staged.remove(id)));
             }
             (Stage::Delivered(response), _) => self.delivered(seen, response),
             (Stage::Answered(_) | Stage::Fired(..), _) => {}
@@ -217,12 +228,22 @@ impl History {
             let groups = self.groups.entry((process_of(&seen.client).into(), topic.clone()));
             groups.or_default().insert(Arc::clone(&by.group));
             let (of, offset) = ((topic, commit.partition), commit.offset.0);
-            let last = self.commits.iter().rfind(|it| it.of == of && it.by == seen.client);
-            if last.map_or(0, |it| it.offset) != offset {
-                let is_transactional = seen.request.api() == Api::TxnOffsetCommit;
-                let by = Arc::clone(&seen.client);
-                self.commits.push(Commit { at: seen.sent, by, of, offset, is_transactional });
+            let id = Subject::transactional_ids(&seen.request).pop();
+            let (by, is_transactional) = (Arc::clone(&seen.client), id.is_some());
+            let commit = Commit { at: seen.sent, by, of, offset, is_transactional };
+            match id {
+                Some(id) => self.staged.entry(id).or_default().push(commit),
+                None => self.add_commit(commit, seen.at),
             }
+        }
+    }
+
+    /// Keeps a commit unless it repeats the last one.
+    fn add_commit(&mut self, commit: Commit, now: Instant) {
+        let last = self.commits.iter().rfind(|it| it.of == commit.of && it.by == commit.by);
+        if last.map_or(0, |it| it.offset) != commit.offset {
+            self.commits.push(commit);
+            self.active = now;
         }
     }
 
@@ -269,13 +290,21 @@ impl History {
             }
             for_each_record(bytes, |_, record| {
                 let hash = FxBuildHasher.hash_one((record.key, record.value));
-                for input in tokens_of(&record, count) {
+                let inputs = tokens_of(&record, count);
+                cursor.has_others |= inputs.is_empty();
+                for input in inputs {
                     self.traces[input].places.push((partition.clone(), record.offset.0));
                     self.found.entry((input, partition.0.clone())).or_default().push(hash);
                     (cursor.end, self.active) = (record.offset.0 + 1, now);
                 }
             });
         }
+    }
+
+    /// Returns whether a process is a member of a group.
+    pub fn joins(&self, process: &str) -> bool {
+        let has = |api| self.requests.contains_key(&(process.into(), api, None));
+        has(Api::JoinGroup) || has(Api::ConsumerGroupHeartbeat)
     }
 
     /// Returns the first commit that passed a record with the token of an input, in the last topic

@@ -14,7 +14,7 @@ const PREFIX: &str = "7319";
 const MAX_COUNT: usize = 10_000;
 const MAX_SIZE: usize = 100_000;
 const KEYS: usize = 8;
-const VALUE: &str = r#"{"id":"{token}","amount":{n}}"#;
+const VALUE: &str = r#"{"id":"{token}","amount":{index}}"#;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Input {
@@ -45,7 +45,7 @@ pub fn tokens_of(record: &RecordView<'_>, count: usize) -> BTreeSet<usize> {
 
 fn fill(template: &str, index: usize) -> String {
     let filled =
-        template.replace("{token}", &token(index)).replace("{n}", &(index + 1).to_string());
+        template.replace("{token}", &token(index)).replace("{index}", &(index + 1).to_string());
     filled.replace("{key}", &(index % KEYS).to_string())
 }
 

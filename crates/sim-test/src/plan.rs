@@ -9,9 +9,10 @@ use crate::fault::{Fault, When};
 use crate::history::SINK;
 use crate::spec::Test;
 
-const ACTIONS: [Action; 12] = [
+const ACTIONS: [Action; 13] = [
     Kill,
     FatalError,
+    ServerError,
     LoseResponse,
     Pause,
     BrokerCrash,
@@ -40,7 +41,7 @@ const OTHERS: [Api; 11] = [
     Api::Metadata,
 ];
 /// The faults that find most bugs.
-const FIRST: [(Action, When, &str); 10] = [
+const FIRST: [(Action, When, &str); 13] = [
     (Kill, When::After, "OffsetCommit"),
     (FatalError, When::Before, "Produce"),
     (LoseResponse, When::After, "Produce"),
@@ -48,15 +49,20 @@ const FIRST: [(Action, When, &str); 10] = [
     (Kill, When::After, "EndTxn"),
     (Kill, When::Before, "EndTxn"),
     (Pause, When::After, "Fetch"),
+    (Terminate, When::After, "Fetch"),
+    (ServerError, When::Before, "Produce"),
     (BrokerCrash, When::Before, "Produce"),
     (Overtake, When::Before, "Produce"),
     (FatalError, When::Before, "EndTxn"),
+    (Rebalance, When::Before, "OffsetCommit"),
 ];
 
 /// The trials of a search. After the planned ones, it draws pairs without end.
 pub struct Plan {
     /// The single faults, and the combinations of held output and a kill.
     pub planned: Vec<Vec<Fault>>,
+    /// How many of them, from the front, a test must finish to hold.
+    pub essential: usize,
     /// What the search leaves out, and why.
     pub omitted: Vec<String>,
     singles: Vec<Fault>,
@@ -101,6 +107,10 @@ impl Plan {
                 for (action, when) in
                     actions.iter().flat_map(|it| [(*it, When::Before), (*it, When::After)])
                 {
+                    // Without a group, two instances would both read everything.
+                    if action == Join && !history.joins(process) {
+                        continue;
+                    }
                     let (process, request) = (process.clone(), api.name().to_owned());
                     let topic = topic.as_ref().map(ToString::to_string);
                     let fault = Fault { action, process, when, request, topic, after_inputs };
@@ -122,9 +132,11 @@ impl Plan {
         }
         ranked.sort();
         ranked.dedup_by(|one, other| one.1 == other.1);
+        let essential = ranked.iter().filter(|(((tier, _), ..), _)| *tier <= 2).count();
         let planned = ranked.into_iter().map(|(_, faults)| faults).collect();
         Plan {
             planned,
+            essential,
             omitted,
             singles,
             rng: Rng::from_number(test.spec.seed.unwrap_or(1).into()),
@@ -142,6 +154,20 @@ impl Plan {
             self.singles.iter().filter(|it| is_data(it) || restarts || it.after_inputs > 0);
         let second = self.rng.pick(&seconds.collect::<Vec<&Fault>>()).clone();
         Some(vec![first, Fault { after_inputs: 0, ..second }])
+    }
+}
+
+/// Checks a fault of a replay file.
+pub fn validate(test: &Test, fault: &Fault) -> Result<(), String> {
+    let Fault { process, request, .. } = fault;
+    if !test.processes.iter().any(|it| it.name == *process) {
+        Err(format!("test.fault: there is no process {process:?}"))
+    } else if !DATA.iter().chain(&OTHERS).any(|api| api.name() == request)
+        || fault.effect().is_none()
+    {
+        Err(format!("test.fault: this action cannot fire at the request {request:?}"))
+    } else {
+        Ok(())
     }
 }
 

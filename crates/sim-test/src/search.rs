@@ -12,7 +12,7 @@ use crate::baseline::{Baseline, outputs};
 use crate::coverage::{Coverage, summarize};
 use crate::diagnosis::diagnose;
 use crate::fault::{Fault, When};
-use crate::plan::Plan;
+use crate::plan::{Plan, validate};
 use crate::process::Workspace;
 use crate::report::{Finding, Outcome, Verdict};
 use crate::scheduler::{Batch, jobs};
@@ -42,6 +42,17 @@ pub fn search(
     (replays, narrates): (bool, bool),
     console: &Console<'_>,
 ) -> Result<Outcome, String> {
+    if replays {
+        let faults = test.spec.fault.as_ref().ok_or(
+            "--replay: the file has no [[test.fault]]; pass it without --replay to search",
+        )?;
+        faults.iter().try_for_each(|fault| validate(test, fault))?;
+    }
+    if test.spec.port.is_none() && test.spec.reset.is_none() && test.is_shared() {
+        (console.line)(
+            "warning: --check does not use {dir} and there is no --reset, so trials share their sink",
+        );
+    }
     let started = Instant::now();
     let workspace = Workspace::new(console.is_interrupted)?;
     let inputs = crate::inputs::build(test, &workspace)?;
@@ -148,7 +159,7 @@ impl Search<'_> {
         if !differing.is_empty() {
             let why = format!(
                 "the application is not repeatable: in two runs without faults, {} of {} inputs had a different \
-                 number of outputs; clear its state with --reset, or keep it in {{dir}}",
+                 number of outputs; if it keeps state, clear that with --reset or put it in {{dir}}",
                 differing.len(),
                 self.context.inputs.len()
             );
@@ -178,10 +189,14 @@ impl Search<'_> {
         let verdict = loop {
             let (mut failures, mut aborted, status) =
                 (Vec::new(), Vec::new(), Cell::new(coverage.status()));
+            let retry = Cell::new(None);
             let mut done = |index: usize, trial: Finished| {
                 coverage.add(&trial);
                 (self.console.detail)(&summarize(&trial));
                 status.set(coverage.status());
+                retry.set(
+                    coverage.needs_retry(&trial).then(|| trial.planned.clone()).or(retry.take()),
+                );
                 let has_failed = trial.violation(test).is_some();
                 aborted.extend(matches!(trial.end, End::Aborted(_)).then(|| trial.planned.clone()));
                 if has_failed {
@@ -201,7 +216,7 @@ impl Search<'_> {
                 ));
             };
             self.batch(Some(baseline), false).run(
-                &mut || queue.pop_front().or_else(|| plan.pair()),
+                &mut || retry.take().or_else(|| queue.pop_front()).or_else(|| plan.pair()),
                 &mut done,
                 &tick,
             )?;
@@ -306,7 +321,8 @@ impl Search<'_> {
 
     /// Runs the faults of a replay file.
     fn replay(&mut self, baseline: &Baseline, usual: Finished) -> Result<Verdict, String> {
-        let (test, faults) = (self.context.test, &self.context.test.spec.fault);
+        let (test, faults) =
+            (self.context.test, &self.context.test.spec.fault.clone().unwrap_or_default());
         let trials = self.rerun(baseline, vec![faults.clone(); RERUNS], "replaying the faults")?;
         trials.iter().for_each(|trial| self.coverage.add(trial));
         if let Some(violation) = trials.iter().find_map(|trial| trial.violation(test)) {

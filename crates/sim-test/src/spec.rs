@@ -52,8 +52,8 @@ pub struct Spec {
     /// The number of inputs [default: 200, or all lines of the file or command].
     #[arg(long, value_name = "N", help_heading = "Inputs")]
     pub count: Option<usize>,
-    /// The value of each input. `{token}` is its unique number, `{n}` counts from 1, and `{key}`
-    /// cycles from 0 to 7 [default: {"id":"{token}","amount":{n}}].
+    /// The value of each input. `{token}` is its unique number, `{index}` counts from 1, and
+    /// `{key}` cycles from 0 to 7 [default: {"id":"{token}","amount":{index}}].
     #[arg(long, value_name = "TEMPLATE", help_heading = "Inputs")]
     pub value: Option<String>,
     /// The key of each input, or "" for none [default: key-{key}].
@@ -75,8 +75,8 @@ pub struct Spec {
     /// A shell command that clears the sink before each trial.
     #[arg(long, value_name = "COMMAND", help_heading = "Other sinks")]
     pub reset: Option<String>,
-    /// How long a running application may keep a committed input to itself before it counts as
-    /// lost [default: 4s, or more for a slow application].
+    /// How long an idle application may still deliver a committed input [default: 4s; less if only
+    /// a dead instance had it, and more for a slow application].
     #[arg(long, value_name = "TIME", help_heading = "Search")]
     pub idle: Option<String>,
     /// The number of trials at a time [default: as many as the CPU allows].
@@ -102,8 +102,7 @@ pub struct Spec {
     pub process: Vec<Process>,
     /// The faults that `--replay` injects.
     #[arg(skip)]
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub fault: Vec<Fault>,
+    pub fault: Option<Vec<Fault>>,
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -287,6 +286,13 @@ impl Test {
             (setup.file, setup.text) = (path.display().to_string(), without_test(&text));
         }
         let (processes, scenario) = (spec.processes()?, setup.text.clone());
+        if let Some(claim) = spec.claim.iter().find(|claim| !claim.contains('=')) {
+            return Err(format!("claim {claim:?}: write it like lost=0"));
+        }
+        // The faults of a replay file also apply to another command.
+        if let [only] = &processes[..] {
+            spec.fault.iter_mut().flatten().for_each(|fault| fault.process.clone_from(&only.name));
+        }
         setup.overrides = spec.claim.iter().map(|claim| format!("claims.{claim}")).collect();
         setup.overrides.extend(spec.set.iter().cloned());
         let input =
@@ -341,15 +347,18 @@ impl Test {
 
     /// Returns whether trials would disturb each other through the sink or a port.
     pub(crate) fn is_shared(&self) -> bool {
-        let is_own =
-            |command: &&String| command.contains("{dir}") || command.contains("SEEDLOG_DIR");
+        let is_own = |command: &&String| {
+            ["{dir}", "SEEDLOG_DIR", "{bootstrap}", "KAFKA_BOOTSTRAP_SERVERS"]
+                .iter()
+                .any(|it| command.contains(it))
+        };
         self.spec.port.is_some()
             || !self.spec.check.iter().chain(&self.spec.reset).all(|it| is_own(&it))
     }
 
     /// Returns a scenario that repeats the test with these faults, for the current directory.
     pub(crate) fn replay_file(&self, faults: &[Fault]) -> String {
-        let test = Some(Spec { fault: faults.to_vec(), ..self.spec.clone() });
+        let test = Some(Spec { fault: Some(faults.to_vec()), ..self.spec.clone() });
         let test = toml::to_string(&File { test }).expect("a test is serializable");
         let lines: Vec<&str> = self.scenario.lines().filter(|it| !it.trim().is_empty()).collect();
         format!("{}\n\n{test}", lines.join("\n"))

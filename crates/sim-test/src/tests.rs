@@ -56,6 +56,10 @@ fn a_duplicate_does_not_hide_the_loss_of_another_output() {
 fn an_input_in_a_dead_letter_topic_is_not_lost() {
     let usual = [(0, "invoices", 1), (0, "audit", 1), (1, "invoices", 1), (1, "audit", 1)];
     let found = compare(&usual, &[(0, "failed", 1), (1, "audit", 1)]);
+    // The topic may also have other inputs without faults.
+    let poison =
+        compare(&[(0, "invoices", 1), (1, "failed", 1)], &[(0, "failed", 1), (1, "failed", 1)]);
+    assert_eq!((poison.diverted, poison.lost.len()), (1, 0));
     assert_eq!((found.diverted, found.lost), (1, vec![(1, "invoices".into())]));
 }
 
@@ -68,7 +72,7 @@ fn only_the_first_copy_of_an_output_has_an_order() {
 
 #[test]
 fn lines_get_their_token_in_a_field_of_the_same_type() {
-    let lines = r#"printf '{"id":7}\r\n\n{"id":"a"}\n{token},{n}\n'"#;
+    let lines = r#"printf '{"id":7}\r\n\n{"id":"a"}\n{token},{index}\n'"#;
     let inputs = build(Spec { input_command: Some(lines.into()), ..spec() }).expect("valid inputs");
     let values: Vec<&str> = inputs.iter().map(|input| &*input.value).collect();
     assert_eq!(values, [r#"{"id":731900001}"#, r#"{"id":"731900002"}"#, "731900003,3"]);

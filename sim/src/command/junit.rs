@@ -29,7 +29,7 @@ pub fn print(suites: &[(String, Vec<Case>)]) -> String {
         let suite = escape(suite);
         let _ = writeln!(text, "  <testsuite name=\"{suite}\" {}>", counts(cases.iter().collect()));
         for Case { name, failure, detail } in cases {
-            let detail = escape(detail);
+            let detail = detail.split('\n').map(escape).collect::<Vec<_>>().join("\n");
             let _ = write!(text, "    <testcase classname=\"{suite}\" name=\"{}\"", escape(name));
             let _ = match failure {
                 None if detail.is_empty() => writeln!(text, "/>"),

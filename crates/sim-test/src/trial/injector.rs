@@ -99,8 +99,10 @@ impl Trial<'_> {
             (self.next_burst, self.history.active) = (self.now + BURST_INTERVAL, self.now);
             self.halfway = if written * 2 <= inputs.len() { self.now } else { self.halfway };
         } else if written >= early && !self.injections.iter().any(Injection::is_active) {
-            self.are_faults_over |=
-                self.injections.iter().all(|it| it.victim.is_some()) || self.has_missed();
+            // The last inputs arrive after the recovery, so that a commit passes what was skipped.
+            let has_recovered = self.injections.is_empty() || self.is_caught_up(false);
+            let have_fired = self.injections.iter().all(|it| it.victim.is_some());
+            self.are_faults_over |= (have_fired && has_recovered) || self.has_missed();
         }
     }
 

@@ -53,13 +53,11 @@ impl Trial<'_> {
         let quiet = Duration::from_millis(least).max(gap * 3);
         let long = self.context.test.idle.max(quiet * 2) * if self.is_rerun { 2 } else { 1 };
         let hold = secs(2).max(commit + secs(1)).max(quiet);
-        Limits {
-            quiet,
-            short: quiet.max(secs(1)),
-            long,
-            hold,
-            stall: secs(10).max(long + hold).max(startup * 4),
-        }
+        let short = match self.context.test.spec.idle {
+            Some(_) => long,
+            None => quiet.max(secs(if self.is_rerun { 3 } else { 1 })),
+        };
+        Limits { quiet, short, long, hold, stall: secs(10).max(long + hold).max(startup * 4) }
     }
 
     pub(super) fn have_all_started(&self) -> bool {
@@ -132,7 +130,7 @@ impl Trial<'_> {
                 let group = self.context.workspace.start(
                     std::slice::from_ref(command),
                     test,
-                    &self.parameters(),
+                    &self.parameters(&self.bootstrap),
                     true,
                 )?;
                 self.checking = Some((self.now, group));
@@ -205,10 +203,23 @@ impl Trial<'_> {
                 return Ok(Some(End::Judged(difference)));
             }
         }
-        if self.now.since(self.began) > (baseline.duration * 5).max(limits.stall * 4) {
+        if self.now.since(self.began)
+            > (baseline.duration * 5).max(limits.stall * 4) + START_TIMEOUT
+        {
             return Ok(Some(End::Stalled("the application did not finish in time".into())));
         }
-        if self.now.since(self.history.active) < limits.stall
+        let stall =
+            if self.have_all_started() { limits.stall } else { limits.stall.max(START_TIMEOUT) };
+        if baseline.history.groups.is_empty()
+            && self.history.groups.is_empty()
+            && settled.is_some_and(|idle| idle >= limits.long.max(COMMIT_TIMEOUT))
+        {
+            let why = self.why_unfinished();
+            return Ok(Some(End::Stalled(format!(
+                "{why}; the application commits no offsets, so a loss cannot be proven"
+            ))));
+        }
+        if self.now.since(self.history.active) < stall
             || self.injections.iter().any(|it| it.is_active())
         {
             return Ok(None);
@@ -243,8 +254,13 @@ impl Trial<'_> {
         }
         let mut fetches =
             difference.lost.iter().flat_map(|(input, _)| &self.history.traces[*input].fetches);
-        let needed =
-            if fetches.any(|(_, by)| self.is_alive(by)) { limits.long } else { limits.short };
+        // A file may hold the work of a dead instance, as an outbox does.
+        let has_files = self.directory.read_dir().is_ok_and(|mut files| files.next().is_some());
+        let needed = if has_files || fetches.any(|(_, by)| self.is_alive(by)) {
+            limits.long
+        } else {
+            limits.short
+        };
         difference.lost.iter().all(|(input, _)| self.is_passed(*input)).then_some(needed)
     }
 
@@ -270,12 +286,21 @@ impl Trial<'_> {
             } else {
                 limits.long
             });
-            if idle >= needed && (self.is_caught_up(true) || idle >= COMMIT_TIMEOUT) {
+            let commit = if is_whole || self.history.commits.is_empty() {
+                COMMIT_TIMEOUT
+            } else {
+                COMMIT_TIMEOUT * 2
+            };
+            if idle >= needed && (self.is_caught_up(true) || idle >= commit) {
                 return Some(End::Judged(Difference::default()));
             }
         }
-        let timeout = START_TIMEOUT.min(test.budget / 2).max(test.idle * 3);
-        let timeout = if self.ready.is_some() { timeout.min(test.idle * 3) } else { timeout };
+        let least = if self.ready.is_some() && self.have_all_started() {
+            COMMIT_TIMEOUT * 5 / 2
+        } else {
+            START_TIMEOUT
+        };
+        let timeout = least.max(test.idle * 3).max(longest_gap(&self.history) * 4);
         (self.now.since(self.history.active) >= timeout)
             .then(|| End::Stalled(self.why_unfinished()))
     }
@@ -303,22 +328,29 @@ impl Trial<'_> {
             "the application left a transaction open".into()
         } else if let Some(failure) = self.checked.as_ref().and_then(|it| it.failure.as_ref()) {
             format!("the check command {failure}")
-        } else if done.is_empty() {
+        } else if !self.have_all_started() {
+            "an instance did not start".into()
+        } else if done.is_empty() && !test.outputs.is_empty() {
             let others = topics(
                 history.found.keys().map(|(_, it)| it).filter(|it| **it != test.input).collect(),
             );
-            let hint = if others.is_empty() {
-                "an output must contain the token of its input".into()
+            let mut cursors =
+                history.cursors.iter().filter(|((topic, _), _)| test.outputs.contains(topic));
+            let outputs = topics(test.outputs.iter().collect());
+            if cursors.any(|(_, cursor)| cursor.has_others) {
+                format!(
+                    "no record in {outputs} contains the token of an input as text; decode them with --check"
+                )
+            } else if others.is_empty() {
+                format!("the application produced nothing in {outputs}")
             } else {
-                format!("it wrote to {others}")
-            };
-            format!(
-                "the application produced nothing in {}; {hint}",
-                topics(test.outputs.iter().collect())
-            )
+                format!("the application produced nothing in {outputs}; it wrote to {others}")
+            }
+        } else if done.len() == history.traces.len() {
+            "the application had written everything, but had not committed it".into()
         } else {
             format!(
-                "{} of {} inputs have an output, and the others are not committed or still in work",
+                "{} of {} inputs have an output, and no commit has passed the others",
                 done.len(),
                 history.traces.len()
             )

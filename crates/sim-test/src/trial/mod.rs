@@ -16,9 +16,9 @@ use seedlog_sim_live::server::Driver;
 use seedlog_sim_live::{Output, Stage, checkers};
 
 use crate::baseline::{Baseline, Difference, KINDS};
-use crate::fault::Fault;
+use crate::fault::{Fault, When};
 use crate::history::{History, Name};
-use crate::inputs::Input;
+use crate::inputs::{Input, tokens};
 use crate::process::{Group, Workspace};
 use crate::spec::Test;
 use feeder::Feeder;
@@ -91,6 +91,8 @@ pub struct Finished {
     pub notes: Vec<Note>,
     pub log: Vec<Note>,
     pub notice: Option<String>,
+    /// How long the application was idle at the end.
+    pub idle: Duration,
     pub exits: u32,
     pub was_restarted: bool,
     pub recording: Option<PathBuf>,
@@ -118,6 +120,8 @@ struct Trial<'a> {
     checking: Option<(Instant, Group<'a>)>,
     checked: Option<Checked>,
     driver: Driver,
+    /// The brokers for the check and reset commands.
+    bootstrap: String,
     directory: PathBuf,
     history: History,
     feeder: Feeder,
@@ -159,7 +163,8 @@ pub fn run(
     let created = std::fs::create_dir(&directory);
     created.map_err(|error| format!("cannot create {}: {error}", directory.display()))?;
     let recording = context.records.then(|| directory.with_extension("rec"));
-    let driver = Driver::observed(&context.test.setup, recording.clone())?;
+    let mut driver = Driver::observed(&context.test.setup, recording.clone())?;
+    let bootstrap = driver.listen(0, Some(feeder::CLIENT.into()), 0)?;
     let now = driver.now().0;
     let mut trial = Trial {
         context,
@@ -169,6 +174,7 @@ pub fn run(
         checking: None,
         checked: None,
         driver,
+        bootstrap,
         directory,
         history: History::new(context.inputs.len()),
         feeder: Feeder::default(),
@@ -197,7 +203,15 @@ impl Trial<'_> {
     fn run(&mut self, is_aborted: &dyn Fn() -> bool) -> Result<End, String> {
         let Context { test, workspace, .. } = self.context;
         if let Some(reset) = &test.spec.reset {
-            workspace.run(("reset", reset), test, &self.parameters())?;
+            workspace.run(("reset", reset), test, &self.parameters(&self.bootstrap))?;
+        }
+        if let (Some(check), None, true) = (&test.spec.check, self.baseline, test.is_shared()) {
+            let found = workspace.run(("check", check), test, &self.parameters(""));
+            if tokens(&found.unwrap_or_default(), self.context.inputs.len()).next().is_some() {
+                return Ok(End::Stalled(
+                    "the sink has tokens before any input; clear it with --reset".into(),
+                ));
+            }
         }
         let groups = self.baseline.iter().flat_map(|it| &it.history.groups);
         let groups =
@@ -262,7 +276,12 @@ impl Trial<'_> {
                     if let Some(index) =
                         (0..self.injections.len()).find(|it| rule_name(*it) == rule)
                     {
-                        self.fire(index, (&seen.client, &broker), seen.at);
+                        let is_before = self.injections[index].fault.when == When::Before;
+                        self.fire(
+                            index,
+                            (&seen.client, &broker),
+                            if is_before { seen.sent } else { seen.at },
+                        );
                         has_fired = true;
                     }
                 }
@@ -304,6 +323,7 @@ impl Trial<'_> {
                 .filter_map(|it| Some((it.fault, it.victim?)))
                 .collect(),
             end,
+            idle: self.now.since(self.history.active),
             check_failure: self.checked.and_then(|checked| checked.failure),
             observed: Baseline::new(self.history, self.halfway, startup, duration),
             notes: self.notes,

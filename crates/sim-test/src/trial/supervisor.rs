@@ -55,8 +55,13 @@ impl<'a> Trial<'a> {
     }
 
     /// Returns the parameters that all commands of the trial get.
-    pub(super) fn parameters(&self) -> Vec<Parameter> {
+    pub(super) fn parameters(&self, bootstrap: &str) -> Vec<Parameter> {
         vec![
+            (
+                "{bootstrap}",
+                &["KAFKA_BOOTSTRAP_SERVERS", "SPRING_KAFKA_BOOTSTRAP_SERVERS"],
+                bootstrap.into(),
+            ),
             ("{dir}", &["SEEDLOG_DIR"], self.directory.display().to_string()),
             ("{inputs}", &["SEEDLOG_INPUTS"], self.context.inputs_file().display().to_string()),
         ]
@@ -71,12 +76,7 @@ impl<'a> Trial<'a> {
             (1..).find(|free| !own().any(|it| it.is_alive() && it.number == *free)).unwrap_or(1);
         let (listener, port) = (number * all.len() + index, test.spec.port.unwrap_or(0));
         let bootstrap = self.driver.listen(listener, Some(name.clone()), port)?;
-        let mut parameters = self.parameters();
-        parameters.push((
-            "{bootstrap}",
-            &["KAFKA_BOOTSTRAP_SERVERS", "SPRING_KAFKA_BOOTSTRAP_SERVERS"],
-            bootstrap,
-        ));
+        let mut parameters = self.parameters(&bootstrap);
         parameters.push(("{instance}", &["SEEDLOG_INSTANCE"], number.to_string()));
         let group: Group<'a> =
             self.context.workspace.start(&all[index].command, test, &parameters, false)?;
@@ -128,7 +128,11 @@ impl<'a> Trial<'a> {
                 group.status().filter(|_| instance.deadline.is_none() || group.is_silent());
             let is_late = instance.deadline.is_some_and(|at| at <= now);
             let late = || format!("was killed {} s after SIGTERM", GRACE.as_secs());
-            if let Some(how) = status.map(describe).or_else(|| is_late.then(late)) {
+            // After SIGTERM, the status may be only that of the shell.
+            let how = status.map(|it| {
+                if instance.deadline.is_some() { "shut down".into() } else { describe(it) }
+            });
+            if let Some(how) = how.or_else(|| is_late.then(late)) {
                 instance.group = None;
                 let is_success =
                     instance.deadline.is_none() && status.is_some_and(|it| it.success());
@@ -145,7 +149,7 @@ impl<'a> Trial<'a> {
             let mut fetches = self.history.traces.iter().flat_map(|trace| &trace.fetches);
             self.failed_starts =
                 if fetches.any(|(_, by)| *by == name) { 0 } else { self.failed_starts + 1 };
-            self.exits += 1;
+            self.exits += u32::from(!is_success);
             self.restart_at = now + BACKOFF * self.failed_starts.min(5);
             self.notes.push(Note::new(now, format!("{name} {how}")));
         }

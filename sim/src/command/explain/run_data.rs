@@ -88,14 +88,7 @@ impl RunData {
         let diagram = run.watch.diagram.take().expect("it was set before the run");
         let chronicle = run.watch.chronicle.as_ref().expect("it was set before the run");
         let named = |text: String| run.watch.names.apply(text);
-        // A served run ends with spare processes for its clients.
-        let is_used = |process: &_| {
-            run.world.incarnation(*process) > 0
-                || !matches!(run.world.config(*process), Setup::External)
-        };
-        let count = run.cluster.everybody().filter(is_used).last().map_or(0, |last| last.0 + 1);
-        let who =
-            run.cluster.everybody().take_while(|it| it.0 < count).map(|it| run.cluster.who(it));
+        let who = run.cluster.everybody().map(|process| run.cluster.who(process));
         let mut shown = RunData {
             verdict: report.verdict.name(),
             broken: finding.cloned().map(|Finding { code, name, claim, detail, .. }| {
@@ -125,7 +118,22 @@ impl RunData {
         if let Some(finding) = finding {
             shown.mark_past(&chronicle.events_about(finding, &named));
         }
+        if run.cluster.everybody().any(|it| matches!(run.world.config(it), Setup::External)) {
+            // A served run has spare brokers and spare processes for its clients.
+            let used: Vec<bool> =
+                run.cluster.everybody().map(|it| run.world.incarnation(it) > 0).collect();
+            shown.keep_processes(&used);
+        }
         shown
+    }
+
+    /// Removes the columns of the other processes.
+    fn keep_processes(&mut self, kept: &[bool]) {
+        let column = |old: u32| (0..old).zip(kept).map(|(_, is_kept)| u32::from(*is_kept)).sum();
+        self.events.iter_mut().for_each(|row| row.p = row.p.map(column));
+        self.replicas.iter_mut().for_each(|replica| replica.p = column(replica.p));
+        let mut kept = kept.iter();
+        self.processes.retain(|_| kept.next() == Some(&true));
     }
 
     /// Adds lines to the timeline, each with its time, its process and its text.
