@@ -71,6 +71,16 @@ pub fn outputs<'a>(
     found.iter().filter(|((_, topic), _)| &**topic == SINK || test.outputs.contains(topic))
 }
 
+/// Returns the inputs after the last one with an output in their partition. An application that
+/// writes in blocks keeps them in its buffer until more arrive.
+pub fn tail(test: &Test, inputs: &[Input], found: &Found) -> BTreeSet<usize> {
+    let last: BTreeMap<i32, usize> =
+        outputs(test, found).map(|((input, _), _)| (inputs[*input].partition, *input)).collect();
+    (0..inputs.len())
+        .filter(|it| last.get(&inputs[*it].partition).is_some_and(|last| it > last))
+        .collect()
+}
+
 /// Returns the longest time for which the application was silent before it sent an output.
 pub fn longest_gap(history: &History) -> Duration {
     let mut sends: Vec<(Instant, Instant)> = Vec::new();
@@ -143,7 +153,11 @@ impl Baseline {
     pub fn compare(&self, test: &Test, inputs: &[Input], history: &History) -> Difference {
         let mut difference =
             Difference { reordered: reordered(test, inputs, history), ..Difference::default() };
-        for (key, _) in outputs(test, &self.history.found) {
+        let buffers = !tail(test, inputs, &self.history.found).is_empty();
+        let buffered = if buffers { tail(test, inputs, &history.found) } else { BTreeSet::new() };
+        for (key, _) in
+            outputs(test, &self.history.found).filter(|(key, _)| !buffered.contains(&key.0))
+        {
             let (is_lost, is_duplicated) = self.compare_one(&history.found, key);
             let places = &history.traces[key.0].places;
             let is_diverted = is_lost

@@ -403,16 +403,14 @@ impl<'a> Case<'a> {
 
 /// Returns whether each commit came after the acknowledgment for the last input that it covers.
 fn commits_after_acks(baseline: &Baseline, history: &History) -> bool {
-    history.commits.iter().all(|commit| {
+    let each = history.commits.iter().filter_map(|commit| {
         let last = (commit.of.clone(), commit.offset - 1);
-        let Some(input) = history.traces.iter().position(|trace| trace.places.contains(&last))
-        else {
-            return true;
-        };
+        let input = history.traces.iter().position(|trace| trace.places.contains(&last))?;
         let is_own = |send: &&Send| process_of(&send.by) == process_of(&commit.by);
+        baseline.history.traces[input].sends.iter().find(is_own)?;
         let mut results =
             history.traces[input].sends.iter().filter(is_own).filter_map(|send| send.result);
-        results.any(|(at, error)| error.is_ok() && at <= commit.at)
-            || !baseline.history.traces[input].sends.iter().any(|send| is_own(&send))
-    })
+        Some(results.any(|(at, error)| error.is_ok() && at <= commit.at))
+    });
+    each.min() == Some(true)
 }

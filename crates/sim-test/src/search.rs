@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_run::delivery::counted;
 
-use crate::baseline::{Baseline, outputs};
+use crate::baseline::{Baseline, outputs, tail};
 use crate::coverage::{Coverage, summarize};
 use crate::diagnosis::diagnose;
 use crate::fault::{Fault, When};
@@ -87,6 +87,25 @@ fn is_judged(trial: &Finished) -> bool {
     matches!(trial.end, End::Judged(_))
 }
 
+/// Returns the inputs that have different numbers of outputs in two trials, except those that both
+/// may have left in a buffer.
+fn differing(
+    Context { test, inputs, .. }: &Context<'_>,
+    trials: [&Finished; 2],
+) -> BTreeSet<usize> {
+    let found = trials.map(|trial| &trial.observed.history.found);
+    let [one, other] = found
+        .map(|it| outputs(test, it).map(|(key, all)| (key, all.len())).collect::<BTreeSet<_>>());
+    let tails = found.map(|it| tail(test, inputs, it));
+    let is_buffered = |input: &usize| {
+        tails.iter().all(|it| !it.is_empty()) && tails.iter().any(|it| it.contains(input))
+    };
+    one.symmetric_difference(&other)
+        .map(|((input, _), _)| *input)
+        .filter(|it| !is_buffered(it))
+        .collect()
+}
+
 struct Search<'a> {
     context: &'a Context<'a>,
     console: &'a Console<'a>,
@@ -118,16 +137,12 @@ impl Search<'_> {
     /// Returns what the application does without faults, or why that is unclear.
     fn baseline(&mut self) -> Result<Result<(Baseline, Finished), Verdict>, String> {
         let test = self.context.test;
-        let counts = |trial: &Finished| -> BTreeSet<_> {
-            outputs(test, &trial.observed.history.found)
-                .map(|(key, all)| (key.clone(), all.len()))
-                .collect()
-        };
+        let context = self.context;
         let (mut trials, mut can_coexist) = (self.run_twice()?, true);
         if let ([one, other], 2..) = (&trials[..], self.jobs.0) {
             can_coexist = one.exits == other.exits && is_judged(one) == is_judged(other);
             if (is_judged(one) || is_judged(other))
-                && !(can_coexist && counts(one) == counts(other))
+                && !(can_coexist && differing(context, [one, other]).is_empty())
             {
                 (self.console.line)("two runs at the same time differed; running one at a time");
                 self.jobs = (1, 1);
@@ -153,9 +168,7 @@ impl Search<'_> {
                 None,
             )));
         };
-        let (first, second) = (counts(one), counts(other));
-        let differing: BTreeSet<usize> =
-            first.symmetric_difference(&second).map(|((input, _), _)| *input).collect();
+        let differing = differing(context, [one, other]);
         if !differing.is_empty() {
             let why = format!(
                 "the application is not repeatable: in two runs without faults, {} of {} inputs had a different \

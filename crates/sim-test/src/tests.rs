@@ -18,10 +18,10 @@ fn build(spec: Spec) -> Result<Vec<Input>, String> {
     inputs::build(&Test::new(None, spec)?, &Workspace::new(|| false)?)
 }
 
-/// Compares two runs with two inputs of one key. A record is its input, topic and content.
+/// Compares two runs with three inputs of one key. A record is its input, topic and content.
 fn compare(usual: &[(usize, &str, u64)], actual: &[(usize, &str, u64)]) -> Difference {
     let history = |records: &[(usize, &str, u64)]| {
-        let mut history = History::new(2);
+        let mut history = History::new(3);
         for (offset, (input, topic, hash)) in (0..).zip(records) {
             history.traces[*input].places.push((((*topic).into(), 0), offset));
             history.found.entry((*input, (*topic).into())).or_default().push(*hash);
@@ -31,11 +31,7 @@ fn compare(usual: &[(usize, &str, u64)], actual: &[(usize, &str, u64)]) -> Diffe
     let baseline = Baseline::new(history(usual), Instant::ZERO, Duration::ZERO, Duration::ZERO);
     let input = Input { key: Some("k".into()), value: String::new(), partition: 0 };
     let test = Test::new(None, spec()).expect("a valid test");
-    Baseline { is_exact: true, ..baseline }.compare(
-        &test,
-        &[input.clone(), input],
-        &history(actual),
-    )
+    Baseline { is_exact: true, ..baseline }.compare(&test, &vec![input; 3], &history(actual))
 }
 
 #[test]
@@ -61,6 +57,14 @@ fn an_input_in_a_dead_letter_topic_is_not_lost() {
         compare(&[(0, "invoices", 1), (1, "failed", 1)], &[(0, "failed", 1), (1, "failed", 1)]);
     assert_eq!((poison.diverted, poison.lost.len()), (1, 0));
     assert_eq!((found.diverted, found.lost), (1, vec![(1, "invoices".into())]));
+}
+
+#[test]
+fn the_last_inputs_are_not_lost_if_the_application_always_buffers_some() {
+    let all = [0, 1, 2].map(|input| (input, "invoices", 1));
+    assert_eq!(compare(&all[..2], &all[..1]).lost, []);
+    assert_eq!(compare(&all[..2], &all[1..2]).lost.len(), 1);
+    assert_eq!(compare(&all, &all[..1]).lost.len(), 2);
 }
 
 #[test]
