@@ -4,12 +4,12 @@
 //!
 //! Users keep these files, so every later release must read them. A file begins with the line
 //! `seedlog served cluster 1`, and a line with a JSON object: `setup` and `booted_ms`. Entries
-//! follow. Each has a kind (1 byte), the simulated time in nanoseconds (8), a number (8), the length
-//! of its payload (4) and the payload. Numbers are big-endian.
+//! follow. Each has a kind (1 byte), the simulated time in nanoseconds (8), a number (8), the
+//! length of its payload (4) and the payload. Numbers are big-endian.
 //!
 //! | Kind | Number | Payload |
 //! |---|---|---|
-//! | 1, open | connection | the number of the broker (4 bytes), and the client if the port has one |
+//! | 1, open | connection | the broker (4 bytes), and the client if the port has one |
 //! | 2, frame | connection | the request without its length prefix |
 //! | 3, close | connection | |
 //! | 4, command | command | the text |

@@ -169,7 +169,8 @@ impl Coverage {
             _ if !self.essential.is_empty() => {
                 let (found, missing) = (counted(self.trials, "trial"), self.essential.len());
                 let why = format!(
-                    "{found} found nothing, but {missing} of the most important did not finish in time; raise --budget or lower --count"
+                    "{found} found nothing, but {missing} of the most important did not finish in \
+                     time; raise --budget or lower --count"
                 );
                 Some((why, None))
             }

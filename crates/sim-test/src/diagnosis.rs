@@ -20,7 +20,8 @@ pub struct Cause(pub &'static str, pub &'static str, pub &'static str);
 const BEFORE_PROCESSING: Cause = Cause(
     "commit-before-processing",
     "offsets are committed before their records are processed",
-    "commit an offset only when all records up to it are done; with background work, turn off auto-commit",
+    "commit an offset only when all records up to it are done; with background work, turn off \
+     auto-commit",
 );
 const BEFORE_ACK: Cause = Cause(
     "commit-before-ack",
@@ -72,7 +73,8 @@ const RESEND: Cause = Cause(
 const ZOMBIE: Cause = Cause(
     "zombie",
     "an instance keeps writing after it has lost its partitions",
-    "check and write in one atomic step of the sink, such as with a unique key; for Kafka output, use a transaction",
+    "check and write in one atomic step of the sink, such as with a unique key; for Kafka output, \
+     use a transaction",
 );
 const SINK_WRITE: Cause = Cause(
     "non-idempotent-write",
@@ -87,7 +89,8 @@ const REPROCESSING: Cause = Cause(
 const ABORT_ASSUMED: Cause = Cause(
     "transaction-repeated",
     "the inputs of a committed transaction were processed again",
-    "put the offsets of all its inputs into the transaction, and do not treat a failed commit as an abort",
+    "put the offsets of all its inputs into the transaction, and do not treat a failed commit as \
+     an abort",
 );
 const CONCURRENT: Cause = Cause(
     "out-of-order-processing",

@@ -171,8 +171,8 @@ pub fn validate(test: &Test, fault: &Fault) -> Result<(), String> {
     }
 }
 
-/// Returns the trials that kill a process when it has committed too early, with their tiers. Holding
-/// its output makes that likely.
+/// Returns the trials that kill a process when it has committed too early, with their tiers.
+/// Holding its output makes that likely.
 fn early_commits(baseline: &Baseline, middle: usize) -> Vec<(usize, Vec<Fault>)> {
     let (requests, mut trials) = (&baseline.history.requests, Vec::new());
     for (process, api, topic) in requests.keys() {

@@ -85,8 +85,9 @@ impl Workspace {
         parameters: &[Parameter],
         captures: bool,
     ) -> Result<Group<'_>, String> {
-        let is_script = captures
-            || matches!(words, [one] if one.contains(char::is_whitespace) && !test.directory.join(one).is_file());
+        let is_line =
+            |it: &str| it.contains(char::is_whitespace) && !test.directory.join(it).is_file();
+        let is_script = captures || matches!(words, [one] if is_line(one));
         let fill = |word: &String| {
             parameters.iter().fold(word.clone(), |word, (name, _, value)| {
                 word.replace(name, &if is_script { shell_word(value) } else { value.clone() })

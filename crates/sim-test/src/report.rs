@@ -97,15 +97,17 @@ impl Outcome {
                 let Diagnosis { summary, kind, count, cause: Cause(id, cause, fix), .. } =
                     diagnosis;
                 let waited = format!(
-                    "the application was then idle for {} s; if it can deliver later than that, raise --idle",
+                    "the application was then idle for {} s; if it can deliver later than that, \
+                     raise --idle",
                     trial.idle.as_secs()
                 );
                 rows.splice(..0, matches!(kind, "lost" | "check").then_some(("waited", waited)));
                 rows.splice(..0, [("cause", cause.into()), ("fix", fix.into())]);
                 (story, replay) = (diagnosis.story, Some(test.replay_file(&faults)));
                 let more = json!({
-                    "kind": kind, "count": count, "cause": id, "explanation": cause, "fix": fix, "faults": faults,
-                    "reproduced": reproduced, "reruns": reruns, "found_after_ms": seedlog::time::millis(found_after),
+                    "kind": kind, "count": count, "cause": id, "explanation": cause, "fix": fix,
+                    "faults": faults, "reproduced": reproduced, "reruns": reruns,
+                    "found_after_ms": seedlog::time::millis(found_after),
                 });
                 more.as_object()
                     .into_iter()

@@ -50,7 +50,8 @@ pub fn search(
     }
     if test.spec.port.is_none() && test.spec.reset.is_none() && test.is_shared() {
         (console.line)(
-            "warning: --check does not use {dir} and there is no --reset, so trials share their sink",
+            "warning: --check does not use {dir} and there is no --reset, so trials share their \
+             sink",
         );
     }
     let started = Instant::now();
@@ -171,8 +172,9 @@ impl Search<'_> {
         let differing = differing(context, [one, other]);
         if !differing.is_empty() {
             let why = format!(
-                "the application is not repeatable: in two runs without faults, {} of {} inputs had a different \
-                 number of outputs; if it keeps state, clear that with --reset or put it in {{dir}}",
+                "the application is not repeatable: in two runs without faults, {} of {} inputs \
+                 had a different number of outputs; if it keeps state, clear that with --reset or \
+                 put it in {{dir}}",
                 differing.len(),
                 self.context.inputs.len()
             );
@@ -361,7 +363,8 @@ impl Search<'_> {
             (End::Judged(_), fault) => {
                 let request = fault.map_or("", |fault| &fault.request);
                 format!(
-                    "the application sent no {request} request at which the fault could fire; search again without --replay"
+                    "the application sent no {request} request at which the fault could fire; \
+                     search again without --replay"
                 )
             }
         };

@@ -116,7 +116,9 @@ fn an_application_is_named_after_its_code() {
 
 proptest! {
     #[test]
-    fn a_token_is_found_in_any_text(index in 0..10_000_usize, before in "\\PC{0,9}", after in "\\PC{0,9}") {
+    fn a_token_is_found_in_any_text(
+        index in 0..10_000_usize, before in "\\PC{0,9}", after in "\\PC{0,9}"
+    ) {
         let text = format!("{before}{}{after}", token(index));
         prop_assert!(tokens(text.as_bytes(), 10_000).any(|found| found == index));
         prop_assert!(!tokens(text.as_bytes(), index).any(|found| found >= index));

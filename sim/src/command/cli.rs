@@ -65,11 +65,11 @@ pub enum Command {
     /// the tokens in the output. A failure is confirmed, explained, and saved as NAME-1.toml.
     ///
     /// The application gets its brokers in KAFKA_BOOTSTRAP_SERVERS and
-    /// SPRING_KAFKA_BOOTSTRAP_SERVERS. In its command, {bootstrap} is replaced with them, {dir} with
-    /// an empty directory for the trial, and {instance} with the number of the instance.
+    /// SPRING_KAFKA_BOOTSTRAP_SERVERS. In its command, {bootstrap} is replaced with them, {dir}
+    /// with an empty directory for the trial, and {instance} with the number of the instance.
     #[command(after_help = "Examples:\n  \
         sim test --input orders --output invoices --claim lost=0 -- python billing.py\n  \
-        sim test --input orders --check 'sqlite3 {dir}/db \"select id from paid\"' -- ./pay {dir}/db\n  \
+        sim test --input orders --check './list-paid {dir}/db' -- ./pay {dir}/db\n  \
         sim test --replay billing-1.toml")]
     Test(Box<TestArgs>),
     /// Serve a simulated cluster to real Kafka clients, and make it fail on command.
@@ -130,8 +130,8 @@ pub enum Command {
     /// disk delays and the random choices of processes (backoff, election timeouts, IDs) come from
     /// the recorded seed.
     ///
-    /// The recording of a served cluster (`sim serve --record`) contains the requests of its clients
-    /// and its commands. The replay runs the cluster's side again, without the clients.
+    /// The recording of a served cluster (`sim serve --record`) contains the requests of its
+    /// clients and its commands. The replay runs the cluster's side again, without the clients.
     ///
     /// A node recording (`seedlog broker --record`) contains every input of the node. The replay
     /// feeds them to the same state machine, and checks its internal invariants after every step.

@@ -57,7 +57,9 @@ pub struct ServeArgs {
     #[arg(long, value_name = "ADDRESS", value_parser = control_address)]
     pub control: Option<SocketAddr>,
     /// Start only the control API, through which tests create their clusters.
-    #[arg(long, conflicts_with_all = ["scenario", "port", "topic", "set", "inject", "claim", "seed", "json"])]
+    #[arg(long, conflicts_with_all = [
+        "scenario", "port", "topic", "set", "inject", "claim", "seed", "json",
+    ])]
     pub no_cluster: bool,
     /// Stop when standard input closes, so that the server ends with its parent process.
     #[arg(long)]

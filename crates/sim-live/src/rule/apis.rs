@@ -1,5 +1,5 @@
-//! The APIs that rules can match, with the filters and error codes of each. The codes are those that
-//! Kafka 4.3 documents or returns for the API.
+//! The APIs that rules can match, with the filters and error codes of each. The codes are those
+//! that Kafka 4.3 documents or returns for the API.
 
 use seedlog::config::suggestion;
 use seedlog::error::ErrorCode::{self, *};

@@ -1,7 +1,7 @@
 //! The server of `sim serve`: clusters on real sockets, and the API that controls them.
 //!
-//! Each cluster has a thread (`cluster`) that runs its `driver`, so that a busy one does not delay the others. One more
-//! thread runs all sockets (`socket`) and the HTTP API (`control`).
+//! Each cluster has a thread (`cluster`) that runs its `driver`, so that a busy one does not delay
+//! the others. One more thread runs all sockets (`socket`) and the HTTP API (`control`).
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "this is the driver")]
 
 mod cluster;

@@ -211,7 +211,8 @@ pub fn merge(mut rejected: Response, real: &Response) -> Response {
             if let (Response::$api(rejected), Response::$api(real)) = (&mut rejected, real) {
                 for part in &mut rejected.partitions {
                     let mut all = real.partitions.iter();
-                    let found = all.find(|it| it.topic == part.topic && it.partition == part.partition);
+                    let key = (&part.topic, part.partition);
+                    let found = all.find(|it| (&it.topic, it.partition) == key);
                     found.into_iter().for_each(|it| part.clone_from(it));
                 }
             }

@@ -16,8 +16,12 @@ impl Session {
         let brokers = cluster.all(Role::Broker).filter(|it| view.world.incarnation(*it) > 0);
         let brokers = brokers.map(|broker| {
             let address = cluster.node(broker).and_then(|node| self.addresses.get(&node));
-            let state = self.process_state(broker, if view.serves(broker) { "serving" } else { "fenced" });
-            json!({ "name": self.name(broker), "address": address.map(ToString::to_string), "state": state })
+            let role = if view.serves(broker) { "serving" } else { "fenced" };
+            json!({
+                "name": self.name(broker),
+                "address": address.map(ToString::to_string),
+                "state": self.process_state(broker, role),
+            })
         });
         let controllers = cluster.all(Role::Controller).map(|controller| {
             let role = if view.controller() == Some(controller) { "active" } else { "standby" };
@@ -32,8 +36,12 @@ impl Session {
         });
         let transactions = self.traffic.transactions.keys().filter_map(|id| {
             let seen = view.coordinators.transaction(id)?;
-            let coordinator = view.coordinator(CoordinatorKind::Transaction, id).map(|it| self.name(it));
-            let state = json!({ "state": seen.state.name(), "epoch": seen.epoch.0, "coordinator": coordinator });
+            let coordinator = view.coordinator(CoordinatorKind::Transaction, id);
+            let state = json!({
+                "state": seen.state.name(),
+                "epoch": seen.epoch.0,
+                "coordinator": coordinator.map(|it| self.name(it)),
+            });
             Some((id.to_string(), state))
         });
         let groups = self.traffic.groups.keys().map(|it| (it.to_string(), self.group_json(it)));
@@ -80,6 +88,7 @@ impl Session {
     fn group_json(&self, name: &std::sync::Arc<str>) -> Value {
         let view = self.run.view();
         let seen = view.coordinators.group(name);
+        let members: Vec<&str> = seen.iter().flat_map(|it| &it.members).map(|it| &**it).collect();
         let offsets = self.traffic.partitions_of(name).filter_map(|(topic, index)| {
             Some((
                 format!("{topic}-{index}"),
@@ -89,7 +98,7 @@ impl Session {
         json!({
             "coordinator": view.coordinator(CoordinatorKind::Group, name).map(|it| self.name(it)),
             "generation": seen.as_ref().map(|seen| seen.generation),
-            "members": seen.iter().flat_map(|it| &it.members).map(|it| &**it).collect::<Vec<&str>>(),
+            "members": members,
             "offsets": offsets.collect::<Map<String, Value>>(),
         })
     }
@@ -122,7 +131,7 @@ impl Session {
                 "fired": rule.fired,
                 "held": self.held(&rule.name),
                 "armed": rule.is_armed(),
-                "event": rule.first.as_ref().filter(|_| rule.filter.is_some()).map(|(_, event)| event),
+                "event": rule.filter.as_ref().and(rule.first.as_ref()).map(|(_, event)| event),
                 "error": rule.failure,
             })
         });

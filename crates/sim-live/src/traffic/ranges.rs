@@ -50,7 +50,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn ranges_behave_like_a_set(steps in prop::collection::vec((any::<bool>(), 0..40_i64, 0..40_i64), 0..30)) {
+        fn ranges_behave_like_a_set(
+            steps in prop::collection::vec((any::<bool>(), 0..40_i64, 0..40_i64), 0..30)
+        ) {
             let (mut ranges, mut model) = (Ranges::default(), BTreeSet::new());
             for (inserts, start, end) in steps {
                 if inserts {
@@ -61,7 +63,8 @@ mod tests {
                     model.retain(|offset| !(start..end).contains(offset));
                 }
                 prop_assert!(ranges.iter().flatten().eq(model.iter().copied()));
-                prop_assert!(ranges.iter().zip(ranges.iter().skip(1)).all(|(a, b)| a.end < b.start));
+                let mut pairs = ranges.iter().zip(ranges.iter().skip(1));
+                prop_assert!(pairs.all(|(a, b)| a.end < b.start));
             }
         }
     }

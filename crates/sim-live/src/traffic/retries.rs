@@ -1,8 +1,8 @@
 //! Finds the records of one partition that a retry wrote again.
 //!
-//! A send is a retry if the same client has sent the same key, value and headers before, and already
-//! knew that it had no acknowledgment for that. The copies of a record are its acknowledged write,
-//! and the batches in the log that equal one of its unacknowledged requests.
+//! A send is a retry if the same client has sent the same key, value and headers before, and
+//! already knew that it had no acknowledgment for that. The copies of a record are its acknowledged
+//! write, and the batches in the log that equal one of its unacknowledged requests.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

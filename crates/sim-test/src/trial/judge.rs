@@ -339,7 +339,8 @@ impl Trial<'_> {
             let outputs = topics(test.outputs.iter().collect());
             if cursors.any(|(_, cursor)| cursor.has_others) {
                 format!(
-                    "no record in {outputs} contains the token of an input as text; decode them with --check"
+                    "no record in {outputs} contains the token of an input as text; decode them \
+                     with --check"
                 )
             } else if others.is_empty() {
                 format!("the application produced nothing in {outputs}")
