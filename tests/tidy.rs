@@ -346,6 +346,7 @@ fn may_be_exempt(name: &str) -> bool {
         "crates/recording/",
         "crates/sim-live/src/server/",
         "crates/sim-test/src/",
+        "sim/tests/test.rs",
         "crates/services/",
         "crates/mutation-",
         "tests/released.rs",
