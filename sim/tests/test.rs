@@ -43,7 +43,7 @@ fn pids(directory: &Path) -> Vec<String> {
 }
 
 fn is_clean(directory: &Path) -> bool {
-    // A process that nobody has reaped has an empty command line.
+    // A zombie process has an empty command line.
     let is_gone =
         |pid: &String| std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default().is_empty();
     let is_empty = directory.join("tmp").read_dir().is_ok_and(|mut all| all.next().is_none());

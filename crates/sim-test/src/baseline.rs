@@ -71,6 +71,11 @@ pub fn outputs<'a>(
     found.iter().filter(|((_, topic), _)| &**topic == SINK || test.outputs.contains(topic))
 }
 
+/// Returns the number of inputs that have an output.
+pub fn count_with_output(test: &Test, found: &Found) -> usize {
+    outputs(test, found).map(|((input, _), _)| input).collect::<BTreeSet<_>>().len()
+}
+
 /// Returns the inputs after the last one with an output in their partition. An application that
 /// writes in blocks keeps them in its buffer until more arrive.
 pub fn tail(test: &Test, inputs: &[Input], found: &Found) -> BTreeSet<usize> {

@@ -1,12 +1,12 @@
 //! Counts the trials of a search, and says what they have covered.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use seedlog_sim_run::delivery::counted;
 use seedlog_sim_run::print::seconds;
 
-use crate::baseline::{Baseline, KINDS, outputs};
+use crate::baseline::{Baseline, KINDS, count_with_output, outputs};
 use crate::fault::{Fault, When};
 use crate::history::SINK;
 use crate::plan::Plan;
@@ -71,10 +71,8 @@ fn number(count: usize) -> u64 {
 impl Coverage {
     pub fn describe_baseline(&mut self, test: &Test, baseline: &Baseline) {
         let mut totals: BTreeMap<&str, usize> = test.outputs.iter().map(|it| (&**it, 0)).collect();
-        let mut inputs = BTreeSet::new();
-        for ((input, topic), all) in outputs(test, &baseline.history.found) {
+        for ((_, topic), all) in outputs(test, &baseline.history.found) {
             *totals.entry(topic).or_default() += all.len();
-            inputs.insert(input);
         }
         let mut parts: Vec<String> = totals
             .iter()
@@ -87,8 +85,9 @@ impl Coverage {
         self.is_check_only = totals.is_empty();
         let count = baseline.history.traces.len();
         self.baseline = format!("{} give {}", counted(number(count), "input"), parts.join(" and "));
-        if (1..count).contains(&inputs.len()) {
-            let _ = write!(self.baseline, "; {} have no output", count - inputs.len());
+        let done = count_with_output(test, &baseline.history.found);
+        if (1..count).contains(&done) {
+            let _ = write!(self.baseline, "; {} have no output", count - done);
         }
     }
 
@@ -114,17 +113,15 @@ impl Coverage {
     }
 
     pub fn add(&mut self, trial: &Finished) {
-        if let (End::Stalled(_), Some(stalls)) =
-            (&trial.end, self.essential.get_mut(&trial.planned))
-        {
-            *stalls += 1;
-            self.stalled.1 = Some(trial.clone());
-        }
         match &trial.end {
             End::Aborted(_) => return,
             End::Stalled(_) => {
-                self.stalled =
-                    (self.stalled.0 + 1, self.stalled.1.take().or_else(|| Some(trial.clone())))
+                let essential = self.essential.get_mut(&trial.planned).map(|stalls| *stalls += 1);
+                // Show the latest essential trial, or else the first trial.
+                if essential.is_some() || self.stalled.1.is_none() {
+                    self.stalled.1 = Some(trial.clone());
+                }
+                self.stalled.0 += 1;
             }
             End::Judged(difference) => {
                 self.essential.remove(&trial.planned);
@@ -151,7 +148,7 @@ impl Coverage {
     }
 
     /// Returns why a search without a failure shows too little, if it does, and a trial for that.
-    pub fn doubt(&self) -> Option<(String, Option<Finished>)> {
+    pub fn why_undecided(&self) -> Option<(String, Option<Finished>)> {
         match &self.stalled {
             (count, Some(trial @ Finished { end: End::Stalled(why), .. }))
                 if count * 4 > self.trials || self.essential.values().any(|it| *it > 0) =>

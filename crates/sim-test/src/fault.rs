@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
+use strum::VariantArray;
 
 /// Replay files store this, so fields and variants can only be added.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
@@ -32,7 +33,9 @@ pub enum When {
 }
 
 /// The order is that of the search.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, VariantArray,
+)]
 #[serde(rename_all = "kebab-case")]
 pub enum Action {
     Kill,

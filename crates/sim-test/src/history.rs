@@ -301,6 +301,11 @@ impl History {
         }
     }
 
+    /// Returns whether a committed record of a topic has a token.
+    pub fn has_tokens(&self, topic: &TopicName) -> bool {
+        self.found.keys().any(|(_, it)| it == topic)
+    }
+
     /// Returns whether a process is a member of a group.
     pub fn joins(&self, process: &str) -> bool {
         let has = |api| self.requests.contains_key(&(process.into(), api, None));

@@ -2,28 +2,14 @@
 
 use seedlog::message::Api;
 use seedlog::rng::Rng;
+use strum::VariantArray as _;
 
 use crate::baseline::Baseline;
 use crate::fault::Action::{self, *};
 use crate::fault::{Fault, When};
-use crate::history::SINK;
+
 use crate::spec::Test;
 
-const ACTIONS: [Action; 13] = [
-    Kill,
-    FatalError,
-    ServerError,
-    LoseResponse,
-    Pause,
-    BrokerCrash,
-    Terminate,
-    Overtake,
-    Rebalance,
-    RetriableError,
-    Join,
-    Failover,
-    Hold,
-];
 /// The requests that move records or offsets.
 const DATA: [Api; 5] =
     [Api::OffsetCommit, Api::EndTxn, Api::Produce, Api::Fetch, Api::TxnOffsetCommit];
@@ -74,7 +60,9 @@ impl Plan {
         let (history, count) = (&baseline.history, baseline.history.traces.len());
         let middle = (count * 2 / 5).max(1);
         let (mut ranked, mut omitted) = (Vec::new(), Vec::new());
-        let mut actions = ACTIONS.to_vec();
+        // Holding all output is tried only together with a kill.
+        let mut actions: Vec<Action> =
+            Action::VARIANTS.iter().copied().filter(|it| *it != HoldAll).collect();
         if !baseline.can_coexist || test.spec.port.is_some() {
             actions.retain(|action| !matches!(action, Pause | Join));
             omitted.push("zombies and joining instances, because only one instance can run".into());
@@ -86,9 +74,9 @@ impl Plan {
         }
         for ((process, api, topic), last) in &history.requests {
             let Some(rank) = DATA.iter().chain(&OTHERS).position(|it| it == api) else { continue };
-            let has_tokens = |topic| history.found.keys().any(|(_, it)| it == topic);
+
             let is_steady = *last >= baseline.halfway;
-            if topic.as_ref().is_some_and(|topic| !has_tokens(topic))
+            if topic.as_ref().is_some_and(|topic| !history.has_tokens(topic))
                 || (*api == Api::Fetch && !is_steady)
             {
                 continue;
@@ -176,10 +164,8 @@ pub fn validate(test: &Test, fault: &Fault) -> Result<(), String> {
 fn early_commits(baseline: &Baseline, middle: usize) -> Vec<(usize, Vec<Fault>)> {
     let (requests, mut trials) = (&baseline.history.requests, Vec::new());
     for (process, api, topic) in requests.keys() {
-        let has_tokens =
-            |topic| baseline.history.found.keys().any(|(_, it)| it == topic && &**it != SINK);
         if *api != Api::Produce
-            || !topic.as_ref().is_some_and(has_tokens)
+            || !topic.as_ref().is_some_and(|topic| baseline.history.has_tokens(topic))
             || !requests.contains_key(&(process.clone(), Api::OffsetCommit, None))
         {
             continue;

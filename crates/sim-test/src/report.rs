@@ -31,7 +31,7 @@ pub struct Finding {
 
 /// The end of a search, with a trial to show.
 pub enum Verdict {
-    Held(Option<Finished>),
+    Held(Finished),
     Undecided(String, Option<Finished>),
     Found(Box<Finding>),
 }
@@ -87,7 +87,7 @@ impl Outcome {
                         claims.join(", "),
                         counted(coverage.trials - coverage.stalled.0, "trial")
                     ),
-                    trial,
+                    Some(trial),
                 )
             }
             Verdict::Undecided(why, trial) => (run::Verdict::Undecided, why, trial),

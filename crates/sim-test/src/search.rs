@@ -137,8 +137,7 @@ impl Search<'_> {
 
     /// Returns what the application does without faults, or why that is unclear.
     fn baseline(&mut self) -> Result<Result<(Baseline, Finished), Verdict>, String> {
-        let test = self.context.test;
-        let context = self.context;
+        let (context, test) = (self.context, self.context.test);
         let (mut trials, mut can_coexist) = (self.run_twice()?, true);
         if let ([one, other], 2..) = (&trials[..], self.jobs.0) {
             can_coexist = one.exits == other.exits && is_judged(one) == is_judged(other);
@@ -249,10 +248,10 @@ impl Search<'_> {
                 .for_each(|faults| queue.push_front(faults));
         };
         self.coverage = coverage;
-        Ok(match (verdict, self.coverage.doubt()) {
+        Ok(match (verdict, self.coverage.why_undecided()) {
             (Some(finding), _) => Verdict::Found(Box::new(finding)),
             (None, Some((why, trial))) => Verdict::Undecided(why, trial),
-            (None, None) => Verdict::Held(Some(usual)),
+            (None, None) => Verdict::Held(usual),
         })
     }
 
@@ -351,11 +350,10 @@ impl Search<'_> {
         }
         // An application without the bug never commits early.
         let needed = || faults.iter().filter(|fault| fault.when != When::EarlyCommit);
-        let is_whole = |trial: &&Finished| {
-            matches!(trial.end, End::Judged(_)) && trial.fired.len() >= needed().count()
-        };
+        let is_whole =
+            |trial: &&Finished| is_judged(trial) && trial.fired.len() >= needed().count();
         if let Some(trial) = trials.iter().find(is_whole) {
-            return Ok(Verdict::Held(Some(trial.clone())));
+            return Ok(Verdict::Held(trial.clone()));
         }
         let trial = trials.into_iter().next().unwrap_or(usual);
         let why = match (&trial.end, faults.get(trial.fired.len())) {

@@ -24,7 +24,7 @@ use crate::setup::Setup;
 
 /// The shortest sleep. Events that are closer together are delivered in one go.
 const MIN_SLEEP: Duration = Duration::from_micros(200);
-/// The sleep while nobody waits for the cluster, which then catches up in one go.
+/// The sleep while no request or command is pending. The due events are then delivered together.
 const IDLE_SLEEP: Duration = Duration::from_millis(250);
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of different notices that a cluster prints.

@@ -117,12 +117,12 @@ impl Produced {
             && produce.acks != Acks::None
         {
             for part in &produce.partitions {
-                self.doubt(run, client, (part, floors), None);
+                self.unacknowledged(run, client, (part, floors), None);
             }
         }
     }
 
-    fn doubt(
+    fn unacknowledged(
         &mut self,
         run: &Run,
         client: &Arc<str>,
@@ -152,7 +152,7 @@ impl Produced {
         let mut total = 0;
         for (part, result) in request.partitions.iter().zip(&response.partitions) {
             if !result.error.is_ok() {
-                self.doubt(run, client, (part, floors), Some(result.error));
+                self.unacknowledged(run, client, (part, floors), Some(result.error));
             } else if let (Some(header), Some((id, partition))) =
                 (header_of(part), self.partition(run, part))
             {

@@ -9,7 +9,7 @@ use seedlog::time::Instant;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 
 use super::{End, Note, Trial};
-use crate::baseline::{Baseline, Difference, longest_gap, outputs};
+use crate::baseline::{Baseline, Difference, count_with_output, longest_gap};
 use crate::history::{Name, Partition, SINK, process_of};
 use crate::inputs::tokens;
 use crate::process::{COMMAND_TIMEOUT, describe};
@@ -36,10 +36,10 @@ pub struct Limits {
 }
 
 /// The result of the check command.
-#[derive(Clone, Debug, Default)]
 pub struct Checked {
     started: Instant,
-    stdout: Vec<u8>,
+    /// The number of tokens that it printed.
+    tokens: usize,
     /// How it failed, with its last line.
     pub failure: Option<String>,
 }
@@ -159,16 +159,17 @@ impl Trial<'_> {
             .take(200)
             .collect();
         let failure = (!status.success()).then(|| format!("{}{last}", describe(status)));
-        let (checked, count) =
-            (Checked { started: *started, stdout, failure }, self.context.inputs.len());
+        let count = self.context.inputs.len();
+        let checked =
+            Checked { started: *started, tokens: tokens(&stdout, count).count(), failure };
         // The text around the tokens may change with every run, as a time does.
-        let gist = |it: &Checked| (it.failure.is_some(), tokens(&it.stdout, count).count());
-        if self.checked.as_ref().is_none_or(|it| gist(it) != gist(&checked)) {
+        let result = |it: &Checked| (it.failure.is_some(), it.tokens);
+        if self.checked.as_ref().is_none_or(|it| result(it) != result(&checked)) {
             self.history.active = self.now;
         }
         let sink = TopicName::from(SINK);
         self.history.found.retain(|(_, topic), _| *topic != sink);
-        for line in checked.stdout.split(|byte| *byte == b'\n') {
+        for line in stdout.split(|byte| *byte == b'\n') {
             for input in tokens(line, count).collect::<BTreeSet<usize>>() {
                 self.history.found.entry((input, sink.clone())).or_default().push(0);
             }
@@ -199,7 +200,7 @@ impl Trial<'_> {
         if let Some(idle) = settled.filter(|idle| *idle >= limits.quiet) {
             let difference =
                 baseline.compare(self.context.test, self.context.inputs, &self.history);
-            if self.patience(&difference).is_some_and(|needed| idle >= needed) {
+            if self.required_idle_time(&difference).is_some_and(|needed| idle >= needed) {
                 return Ok(Some(End::Judged(difference)));
             }
         }
@@ -241,7 +242,7 @@ impl Trial<'_> {
 
     /// Returns the idle time after which a difference is final, or `None` if the application may
     /// still make up for it.
-    fn patience(&self, difference: &Difference) -> Option<Duration> {
+    fn required_idle_time(&self, difference: &Difference) -> Option<Duration> {
         let (test, limits) = (self.context.test, self.limits());
         if self.checked.as_ref().is_some_and(|it| it.failure.is_some()) {
             return self.is_caught_up(true).then_some(limits.long);
@@ -273,14 +274,13 @@ impl Trial<'_> {
                 "the application keeps exiting before it reads a record: {last}"
             )));
         }
-        let done: BTreeSet<usize> =
-            outputs(test, &self.history.found).map(|((input, _), _)| *input).collect();
+        let done = count_with_output(test, &self.history.found);
         let is_checked = self.checked.as_ref().map(|it| it.failure.is_none());
         if let Some(idle) = settled.filter(|idle| *idle >= limits.quiet)
-            && is_checked.unwrap_or(!done.is_empty())
+            && is_checked.unwrap_or(done > 0)
         {
             // Inputs without an output are filtered, unless the application is slow.
-            let is_whole = done.len() == self.context.inputs.len() || done.is_empty();
+            let is_whole = done == self.context.inputs.len() || done == 0;
             let needed = (longest_gap(&self.history) * 3).max(if is_whole {
                 limits.quiet
             } else {
@@ -311,8 +311,7 @@ impl Trial<'_> {
         let topics = |all: BTreeSet<&TopicName>| {
             all.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
         };
-        let done: BTreeSet<usize> =
-            outputs(test, &history.found).map(|((input, _), _)| *input).collect();
+        let done = count_with_output(test, &history.found);
         if history.connected.is_none() {
             let hint =
                 "it must use the address in KAFKA_BOOTSTRAP_SERVERS or {bootstrap}, or pass --port";
@@ -330,7 +329,7 @@ impl Trial<'_> {
             format!("the check command {failure}")
         } else if !self.have_all_started() {
             "an instance did not start".into()
-        } else if done.is_empty() && !test.outputs.is_empty() {
+        } else if done == 0 && !test.outputs.is_empty() {
             let others = topics(
                 history.found.keys().map(|(_, it)| it).filter(|it| **it != test.input).collect(),
             );
@@ -347,12 +346,12 @@ impl Trial<'_> {
             } else {
                 format!("the application produced nothing in {outputs}; it wrote to {others}")
             }
-        } else if done.len() == history.traces.len() {
+        } else if done == history.traces.len() {
             "the application had written everything, but had not committed it".into()
         } else {
             format!(
                 "{} of {} inputs have an output, and no commit has passed the others",
-                done.len(),
+                done,
                 history.traces.len()
             )
         }

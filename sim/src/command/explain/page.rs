@@ -149,7 +149,7 @@ pub fn page_of_test(name: &str, mut outcome: Outcome) -> Option<String> {
     let first =
         around.saturating_sub(LOG_LINES / 2).min(outcome.log.len().saturating_sub(LOG_LINES));
     outcome.log = outcome.log.into_iter().skip(first).take(LOG_LINES).collect();
-    own.tell(outcome.timeline().into_iter().map(|it| (it.at, &*it.who, &*it.what)));
+    own.extend_timeline(outcome.timeline().into_iter().map(|it| (it.at, &*it.who, &*it.what)));
     own.fit(BYTES);
     let verdict = (outcome.verdict.name(), outcome.summary.clone());
     let rerun =

@@ -137,7 +137,10 @@ impl RunData {
     }
 
     /// Adds lines to the timeline, each with its time, its process and its text.
-    pub fn tell<'a>(&mut self, lines: impl Iterator<Item = (Instant, &'a str, &'a str)>) {
+    pub fn extend_timeline<'a>(
+        &mut self,
+        lines: impl Iterator<Item = (Instant, &'a str, &'a str)>,
+    ) {
         for (time, who, what) in lines {
             let event =
                 self.events.partition_point(|row| row.ns <= time.as_nanos()).saturating_sub(1);
