@@ -40,10 +40,10 @@ impl Server {
         Some(server)
     }
 
-    fn flush_all(&self) {
+    fn run(&self, command: &str) {
         let at = self.url.strip_prefix("redis://").expect("the URL has a scheme");
         let mut stream = TcpStream::connect(at).expect("Redis is listening");
-        stream.write_all(b"FLUSHALL\r\n").expect("the command is sent");
+        stream.write_all(format!("{command}\r\n").as_bytes()).expect("the command is sent");
         let mut response = [0; 5];
         stream.read_exact(&mut response).expect("Redis responds");
         assert_eq!(&response, b"+OK\r\n");
@@ -68,7 +68,8 @@ fn fence() -> impl Strategy<Value = Fence> {
 }
 
 fn request() -> impl Strategy<Value = StoreRequest> {
-    let amount = prop_oneof![-20..20_i64, Just(1 << 40)];
+    let large = prop::sample::select(vec![1 << 53, i64::MAX, i64::MIN]);
+    let amount = prop_oneof![8 => -20..20_i64, 1 => large, 1 => any::<i64>()];
     let change = (key(), amount, prop::option::of(-5..5_i64))
         .prop_map(|(key, delta, floor)| Change { key, delta, floor });
     let once = prop::option::of((0..30).prop_map(|id: i32| id.to_string().into()));
@@ -102,7 +103,7 @@ fn redis_matches_the_simulated_store() {
     let _inside = runtime.enter();
     let config = ProptestConfig { cases: 100, failure_persistence: None, ..Default::default() };
     proptest!(config, |(requests in prop::collection::vec(request(), 1..60))| {
-        server.flush_all();
+        server.run("FLUSHALL");
         let memory = Memory::default();
         let redis = Redis::open(&server.url).expect("the URL is valid");
         for request in requests {
@@ -114,15 +115,37 @@ fn redis_matches_the_simulated_store() {
     });
 }
 
+fn add(delta: i64) -> StoreRequest {
+    let changes = vec![Change { key: "balance:ann".into(), delta, floor: None }];
+    let (request, by) = ("r".into(), "x1".into());
+    StoreRequest::Apply(Apply { request, by, once: None, changes, fence: None })
+}
+
 #[test]
-fn a_number_that_lua_would_round_is_rejected() {
+fn a_balance_is_exact_and_an_overflow_is_refused() {
     let Some(server) = Server::start() else { return };
     let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     let _inside = runtime.enter();
     let redis = Redis::open(&server.url).expect("the URL is valid");
-    let change = Change { key: "balance:ann".into(), delta: i64::MAX, floor: None };
-    let (request, by, changes) = ("r".into(), "x1".into(), vec![change]);
-    let apply = Apply { request, by, once: None, changes, fence: None };
-    let response = runtime.block_on(redis.ask(StoreRequest::Apply(apply)));
-    assert_eq!(response, Ok(StoreResponse::Refused));
+    let ask = |request| runtime.block_on(redis.ask(request));
+    assert_eq!(ask(add(1 << 53)), Ok(StoreResponse::Applied(vec![1 << 53])));
+    assert_eq!(ask(add(1)), Ok(StoreResponse::Applied(vec![(1 << 53) + 1])));
+    assert_eq!(ask(add(i64::MAX)), Ok(StoreResponse::Refused));
+    let get = StoreRequest::Get { key: "balance:ann".into() };
+    assert_eq!(ask(get), Ok(StoreResponse::Value(Some((1 << 53) + 1))));
+}
+
+#[test]
+fn nothing_is_applied_while_redis_may_evict_request_ids() {
+    let Some(server) = Server::start() else { return };
+    let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
+    let _inside = runtime.enter();
+    let redis = Redis::open(&server.url).expect("the URL is valid");
+    for policy in ["volatile-lru", "allkeys-lfu", "volatile-ttl"] {
+        server.run(&format!("CONFIG SET maxmemory-policy {policy}"));
+        let error = runtime.block_on(redis.ask(add(1))).expect_err(policy);
+        assert!(error.contains("maxmemory-policy to noeviction"), "{error}");
+    }
+    server.run("CONFIG SET maxmemory-policy noeviction");
+    assert_eq!(runtime.block_on(redis.ask(add(1))), Ok(StoreResponse::Applied(vec![1])));
 }

@@ -13,27 +13,44 @@ use crate::store::{Memory, Store, StoreFuture};
 /// How long a request ID is kept, in seconds. One day is far longer than any client retries.
 const ID_TTL_SECONDS: u64 = 86_400;
 
-/// Lua uses floating point, so integers above 2^53 would be rounded.
-const MAX_EXACT: i64 = 1 << 53;
-
-/// Checks all conditions before it makes any change.
+/// Checks all conditions before it makes any change. Lua's numbers are floating point, so integers
+/// are passed as text, and are added as a high and a low part.
 const APPLY: &str = "
+if not string.find(redis.call('INFO', 'memory'), 'maxmemory_policy:noeviction', 1, true) then
+  return {'evicts', {}}
+end
+local function is_below(terms, limit)
+  local high, low = 0, 0
+  for i = 0, #terms do
+    local sign, digits = string.match(i == 0 and limit or terms[i], '^(-?)(%d+)$')
+    local factor = (sign == '-') == (i == 0) and 1 or -1
+    high = high + factor * (tonumber(string.sub(digits, 1, -10)) or 0)
+    low = low + factor * tonumber(string.sub(digits, -9))
+  end
+  return high * 1e9 + low < 0
+end
 local scope, id = KEYS[1], KEYS[2]
 local token, remembered = ARGV[1], ARGV[2]
 if token ~= '' and redis.call('GET', scope) ~= token then return {'fenced', {}} end
 local decided = id ~= '' and redis.call('GET', id)
 if decided then return {decided == '1' and 'duplicate' or 'refused', {}} end
+local sums = {}
 for i = 3, #KEYS do
-    local floor = ARGV[2 * i - 2]
-    local after = tonumber(redis.call('GET', KEYS[i]) or '0') + tonumber(ARGV[2 * i - 3])
-    if floor ~= '' and after < tonumber(floor) then
-        if id ~= '' then redis.call('SET', id, '0', 'EX', remembered) end
-        return {'refused', {}}
-    end
+  local delta, floor = ARGV[2 * i - 3], ARGV[2 * i - 2]
+  local sum = sums[KEYS[i]] or {redis.call('GET', KEYS[i]) or '0'}
+  sums[KEYS[i]], sum[#sum + 1] = sum, delta
+  local fits = is_below(sum, '9223372036854775808') and not is_below(sum, '-9223372036854775808')
+  if not fits or (floor ~= '' and is_below({sum[1], delta}, floor)) then
+    if id ~= '' then redis.call('SET', id, '0', 'EX', remembered) end
+    return {'refused', {}}
+  end
 end
 if id ~= '' then redis.call('SET', id, '1', 'EX', remembered) end
 local numbers = {}
-for i = 3, #KEYS do numbers[i - 2] = redis.call('INCRBY', KEYS[i], ARGV[2 * i - 3]) end
+for i = 3, #KEYS do
+  redis.call('INCRBY', KEYS[i], ARGV[2 * i - 3])
+  numbers[i - 2] = redis.call('GET', KEYS[i])
+end
 return {'applied', numbers}
 ";
 
@@ -43,10 +60,10 @@ redis.call('SET', KEYS[2], ARGV[2])
 return {'done', {}}
 ";
 
-/// Reads all keys. A missing key yields the value of the first argument.
+/// Reads all keys. A missing key yields nil.
 const READ: &str = "
 local numbers = {}
-for i, key in ipairs(KEYS) do numbers[i] = tonumber(redis.call('GET', key) or ARGV[1]) end
+for i, key in ipairs(KEYS) do numbers[i] = redis.call('GET', key) end
 return {'read', numbers}
 ";
 
@@ -68,6 +85,9 @@ return {'claimed', given}
 ///
 /// Use one server, with or without replicas. Redis Cluster is not supported, because a request may
 /// touch keys in different slots. Set `appendfsync always`, or Redis can lose acknowledged writes.
+///
+/// A request ID is kept for one day. Redis must not evict it earlier, so changes fail unless
+/// `maxmemory-policy` is `noeviction`. The store reads that policy with `INFO`.
 pub struct Redis {
     server: ConnectionManager,
     apply: Script,
@@ -112,20 +132,14 @@ impl Redis {
         match &request {
             StoreRequest::Get { key } => {
                 call = self.read.key(&**key);
-                call.arg(NONE);
             }
             StoreRequest::Put { key, value, fence, .. } => {
                 call = self.put.key(scope(fence.as_ref()));
                 call.key(&**key).arg(token(fence.as_ref())).arg(*value);
             }
-            StoreRequest::Apply(apply) => {
-                if apply.changes.iter().any(|change| !is_exact(change)) {
-                    return Ok(StoreResponse::Refused);
-                }
-                call = self.apply(apply);
-            }
+            StoreRequest::Apply(apply) => call = self.apply(apply),
             StoreRequest::Tokens { scopes } => {
-                call = self.read.arg(0);
+                call = self.read.prepare_invoke();
                 for name in scopes {
                     call.key(key(name));
                 }
@@ -138,9 +152,10 @@ impl Redis {
             }
         }
         let mut server = self.server.clone();
-        let reply: (String, Vec<i64>) =
+        let reply: (String, Vec<Option<i64>>) =
             call.invoke_async(&mut server).await.map_err(|error| error.to_string())?;
-        let (what, numbers) = reply;
+        let (what, found) = reply;
+        let numbers: Vec<i64> = found.iter().map(|number| number.unwrap_or(0)).collect();
         Ok(match (&*what, &request) {
             ("applied", _) => StoreResponse::Applied(numbers),
             ("done", _) => StoreResponse::Done,
@@ -151,8 +166,13 @@ impl Redis {
                 StoreResponse::Claimed(numbers.into_iter().map(|given| given == 1).collect())
             }
             ("read", StoreRequest::Tokens { .. }) => StoreResponse::Tokens(numbers),
-            ("read", _) => {
-                StoreResponse::Value(numbers.into_iter().next().filter(|number| *number != NONE))
+            ("read", _) => StoreResponse::Value(found.first().copied().flatten()),
+            ("evicts", _) => {
+                return Err(
+                    "Redis may evict request IDs, which would apply a repeated request twice; \
+                            set its maxmemory-policy to noeviction"
+                        .to_owned(),
+                );
             }
             _ => return Err(format!("unexpected response from Redis: {what:?}")),
         })
@@ -168,14 +188,6 @@ impl Redis {
         }
         call
     }
-}
-
-/// Marks a missing key. It is outside the range of stored numbers.
-const NONE: i64 = -MAX_EXACT * 2;
-
-fn is_exact(change: &Change) -> bool {
-    let fits = |number: i64| (-MAX_EXACT..=MAX_EXACT).contains(&number);
-    fits(change.delta) && change.floor.is_none_or(fits)
 }
 
 fn key(scope: &str) -> String {

@@ -87,10 +87,14 @@ impl Store {
             Some(false) => return StoreResponse::Refused,
             None => {}
         }
-        let falls = |change: &Change| {
-            change.floor.is_some_and(|floor| self.number(&change.key) + change.delta < floor)
+        let is_invalid = |(index, change): (usize, &Change)| {
+            let before = self.number(&change.key);
+            let mut same = apply.changes[..=index].iter().filter(|other| other.key == change.key);
+            let fits = same.try_fold(before, |sum, other| sum.checked_add(other.delta)).is_some();
+            let after = i128::from(before) + i128::from(change.delta);
+            !fits || change.floor.is_some_and(|floor| after < floor.into())
         };
-        let is_refused = apply.changes.iter().any(falls);
+        let is_refused = apply.changes.iter().enumerate().any(is_invalid);
         if let Some(id) = &apply.once {
             self.processed.insert(Arc::clone(id), (now, !is_refused));
         }
