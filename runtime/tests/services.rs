@@ -102,6 +102,8 @@ fn services_pass_records_on_and_are_started_again_when_they_die_or_hang() {
     // The kernel still accepts connections for a stopped process.
     replace(&cluster, "producer", producer, "-STOP");
     assert_eq!(call(producer, "POST /produce", "{\"value\": \"seat 3\"}").0, 200);
+    // A monitor's HEAD request must not take the record.
+    assert_eq!(call(consumer, "HEAD /records?wait=5", ""), (200, Vec::new()));
     assert_eq!(values(consumer), ["seat 3"]);
 
     // A long poll must not delay the shutdown.

@@ -265,8 +265,14 @@ pub async fn consumer(args: ConsumerArgs) -> Result<(), Error> {
     service.poll(&mut client);
     let host = ServiceHost { name: "consumer", listen: args.listen, bootstrap: args.bootstrap };
     host.check_open(args.allow_unauthenticated)?;
-    let routes = |sender| Router::new().route("/records", get(records)).with_state(sender);
+    let routes =
+        |sender| Router::new().route("/records", get(records).head(no_records)).with_state(sender);
     Ok(host.run(client, service, routes).await?)
+}
+
+/// Responds to HEAD, which must neither take records nor commit earlier ones (RFC 9110, 9.2.1).
+async fn no_records() -> Lines {
+    lines(StatusCode::OK, Vec::new())
 }
 
 async fn records(
