@@ -5,8 +5,10 @@
 //! out, all its in-flight requests fail and the owner decides which to retry. [`RequestQueues`]
 //! handles the server side of a connection.
 
+mod fetch_session;
 mod request_queues;
 
+pub(crate) use fetch_session::FetchSessionHandler;
 pub use request_queues::RequestQueues;
 
 use alloc::collections::VecDeque;

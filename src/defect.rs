@@ -259,6 +259,9 @@ pub enum Defect {
     /// non-atomically. Correct: fsync and rename, and tolerate a missing file. (KAFKA-16541, 9892,
     /// 1647)
     CheckpointNotFsynced,
+    /// The last leader of a partition is elected again although its log has lost durable records.
+    /// Correct: elect the replica with the longest log. (KIP-966)
+    IncompleteLogLeads,
 }
 
 impl Defect {

@@ -79,6 +79,8 @@ pub enum Event {
         quota: ByteRate,
         time: Duration,
     },
+    /// A broker found at startup that a log has lost durable records. It now ends at `end`.
+    LogIncomplete { topic: TopicName, partition: i32, end: Offset },
 }
 
 /// A coverage point: a rare code path that some run is expected to reach.

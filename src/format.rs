@@ -1,11 +1,14 @@
 //! The identity that a node stores on its disk: Kafka's `meta.properties`.
 
 use alloc::format;
+use alloc::string::String;
 use alloc::sync::Arc;
 
 use bytes::Bytes;
 
 use crate::ids::{NodeId, Uuid};
+use crate::machine::{Effect, Effects, FileKey};
+use crate::message::raft::ReplicaKey;
 use crate::rng::Rng;
 
 /// The identity written when a disk is formatted. A wiped disk gets a new directory id, so the node
@@ -56,6 +59,26 @@ pub fn identity(
     let directory = Uuid::random(rng);
     let properties = MetaProperties { cluster_id: Arc::clone(cluster_id), node, directory };
     (directory, Some(properties.encode()))
+}
+
+/// Generates a cluster id in Kafka's format: 16 bytes in URL-safe Base64 (KIP-78).
+pub(crate) fn new_cluster_id(rng: &mut Rng) -> Arc<str> {
+    // Without `-` and `_`, a command line cannot mistake the id for an option.
+    const DIGITS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
+    // The last digit has only two bits of the id.
+    const LAST: &[u8] = b"AQgw";
+    let alphabets = [DIGITS; 21].into_iter().chain([LAST]);
+    alphabets.map(|digits| char::from(digits[rng.index(digits.len())])).collect::<String>().into()
+}
+
+/// Stores the cluster id that the controllers generated, where operators look for it.
+pub(crate) fn save_cluster_id(
+    id: &Arc<str>,
+    ReplicaKey { node, directory }: ReplicaKey,
+    out: &mut Effects,
+) {
+    let value = MetaProperties { cluster_id: Arc::clone(id), node, directory }.encode();
+    out.push(Effect::Save { file: FileKey::MetaProperties, value });
 }
 
 #[cfg(test)]

@@ -135,6 +135,19 @@ pub enum FileKey {
     /// The log start offset, if retention or DeleteRecords advanced it
     /// (`log-start-offset-checkpoint`).
     LogStart(LogId),
+    /// Marks a log that has lost durable records, until its partition has a leader again. A driver
+    /// that detects such a loss adds this file at startup. It is empty, or has the offset of a gap
+    /// in the log ([`crate::log::encode_offset`]).
+    Incomplete(LogId),
+}
+
+impl FileKey {
+    /// Returns the files that belong to a log.
+    #[must_use]
+    pub const fn of_log(log: LogId) -> [FileKey; 4] {
+        use FileKey::{Incomplete, LeaderEpochs, LogStart, Producers};
+        [LeaderEpochs(log), Producers(log), LogStart(log), Incomplete(log)]
+    }
 }
 
 /// The name of a log. On a real disk, it determines the directory name.

@@ -42,6 +42,7 @@ claims! {
     broken_connections = "broken_connections" over 0..4,
     slow_disk = "slow_disk" over 0..4,
     disk_faults = "disk_faults" over 0..4,
+    damaged_logs = "damaged_logs" over 0..4,
     clock_skew = "clock_skew" over 0..4,
     rolling_restart = "rolling_restart" over 0..4,
     reassignment = "reassignment" over 0..4,
@@ -111,6 +112,22 @@ fn weaker_producer_settings_cause_no_false_violation() {
         for seed in seeds {
             let report = execute(&scenario, seed);
             assert_eq!(report.verdict, Verdict::Held, "{setting} {seed}: {}", report.why);
+        }
+    }
+}
+
+/// With two slots, sessions are also denied and evicted.
+#[test]
+fn fetch_sessions_break_no_guarantee() {
+    for (name, slots) in [("swarm_replicas", 1000), ("swarm", 1000), ("topic_churn", 2)] {
+        let file = format!("{}/scenarios/{name}.toml", env!("CARGO_MANIFEST_DIR"));
+        let slots = format!("broker.max.incremental.fetch.session.cache.slots={slots}");
+        let settings = [slots, "conformance=false".to_owned()];
+        let scenario = Scenario::load(Path::new(&file), &settings);
+        let scenario = Arc::new(scenario.unwrap_or_else(|error| panic!("{error}")));
+        for seed in 0..6 {
+            let report = execute(&scenario, seed);
+            assert_eq!(report.verdict, Verdict::Held, "{name} {seed}: {}", report.why);
         }
     }
 }

@@ -73,12 +73,18 @@ impl ControllerRequests {
     }
 
     /// Sends the requests that are due.
-    pub(super) fn run(&mut self, now: Now, node: &mut Node, out: &mut Effects) {
+    pub(super) fn run(
+        &mut self,
+        now: Now,
+        node: &mut Node,
+        partitions: &Partitions,
+        out: &mut Effects,
+    ) {
         let due = |at: Option<Instant>| at.is_some_and(|at| at <= now.mono);
         if due(node.lifecycle.deadline())
             && self.channel.ready(now.mono, Connection::Life, &node.setup.server, out)
         {
-            self.report(now, node, out);
+            self.report(now, node, partitions, out);
         }
         if due(self.isr_due(node))
             && self.channel.ready(now.mono, Connection::Isr, &node.setup.server, out)
@@ -93,7 +99,7 @@ impl ControllerRequests {
     }
 
     #[inline(never)]
-    fn report(&mut self, now: Now, node: &mut Node, out: &mut Effects) {
+    fn report(&mut self, now: Now, node: &mut Node, partitions: &Partitions, out: &mut Effects) {
         let caught_up = node.metadata.is_published();
         let applied = node.metadata.applied();
         // The timeout is short enough to retry a heartbeat before the session expires.
@@ -103,7 +109,8 @@ impl ControllerRequests {
                 LifecycleRequest::Register(request) => {
                     (Request::BrokerRegistration(request), ControllerRequest::Registration)
                 }
-                LifecycleRequest::Heartbeat(request) => {
+                LifecycleRequest::Heartbeat(mut request) => {
+                    request.logs = partitions.leaderless_logs(node.setup.server.defects);
                     (Request::BrokerHeartbeat(request), ControllerRequest::Heartbeat)
                 }
             };

@@ -99,7 +99,9 @@ pub(super) fn fetch(
         is_idle &= arrival.is_ok();
         arrivals.push(arrival);
     }
-    let may_wait = !watched.is_empty() && request.min_bytes > 0 && !request.max_wait.is_zero();
+    // The idle partitions of a session are not in the request, and may receive records too.
+    let has_partitions = !watched.is_empty() || request.is_incremental();
+    let may_wait = has_partitions && request.min_bytes > 0 && !request.max_wait.is_zero();
     // Most fetches find no records and are delayed. For those, building the response is deferred.
     if !(is_idle && may_wait) {
         let arrived = request.partitions.iter().zip(&arrivals);
@@ -116,6 +118,18 @@ pub(super) fn fetch(
     }
     let deadline = replicas.now.mono + request.max_wait;
     fetches.park(client, deadline, Arc::clone(shared), watched);
+}
+
+/// Adds a partition of its session to a client's fetch, if that is delayed.
+pub(super) fn extend(
+    fetches: &mut Fetches,
+    client: Requester,
+    id: PartitionId,
+    ask: &FetchPartition,
+) {
+    if let Some(Request::Fetch(request)) = fetches.extend(client, (id, ())).map(Arc::make_mut) {
+        request.partitions.push(ask.clone());
+    }
 }
 
 /// Completes the delayed fetches on this partition that are now satisfied. If `role` is true, the

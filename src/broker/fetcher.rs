@@ -10,13 +10,18 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::broker::component::Component;
-use crate::broker::partitions::Replicas;
-use crate::channel::{Backoff, Channels};
+use crate::broker::fetch_sessions::CHECKED_PARTITIONS;
+use crate::broker::partitions::{Partitions, Replicas};
+use crate::channel::{Backoff, Channels, FetchSessionHandler};
 use crate::coordinator::Requester;
+use crate::error::ErrorCode;
 use crate::ids::{ConnId, NodeId, PartitionId, TopicRef};
 use crate::machine::Effects;
-use crate::message::fetch::{FetchPartition, FetchRequest, Isolation};
+use crate::message::fetch::{
+    FetchPartition, FetchRequest, FetchSession, FetchedPartition, Isolation,
+};
 use crate::message::{Request, Response};
+use crate::replica::Context;
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, earliest};
 
@@ -30,14 +35,66 @@ const RECONNECT: Backoff = Backoff { base: Duration::from_millis(50), max: Durat
 pub(super) struct Fetchers {
     channels: Channels<NodeId, Arc<Request>>,
     followed: BTreeMap<PartitionId, NodeId>,
-    leaders: BTreeMap<NodeId, BTreeSet<PartitionId>>,
+    leaders: BTreeMap<NodeId, Fetcher>,
     /// Leaders for which a fetch may be ready, because of a response, a timer, or a change to a
     /// connection or partition.
     awake: BTreeSet<NodeId>,
     /// The time at which the reconnect backoff for each leader ends.
     dial_at: BTreeMap<NodeId, Instant>,
     /// Fetches that failed with their connection and have not been reported to the replicas yet.
-    failed: Vec<Arc<Request>>,
+    failed: Vec<FetchPartition>,
+}
+
+/// The partitions that this broker fetches from one leader.
+#[derive(Clone, Debug, Default)]
+struct Fetcher {
+    partitions: BTreeSet<PartitionId>,
+    session: FetchSessionHandler,
+    /// The partitions whose fetch may differ from the one in the session.
+    changed: BTreeSet<PartitionId>,
+}
+
+impl Fetcher {
+    fn mark_changed(&mut self, id: PartitionId) {
+        if self.session.is_open() {
+            self.changed.insert(id);
+        }
+    }
+
+    /// Returns the partitions and the session fields of the next request, or `None` if no partition
+    /// can be fetched.
+    fn next_fetch(
+        &mut self,
+        replicas: &Replicas<'_>,
+    ) -> Option<(Vec<FetchPartition>, FetchSession)> {
+        let ctx = replicas.ctx();
+        let ask = |id: &PartitionId| replicas.partitions.get(*id)?.fetch_request(&ctx);
+        let (mut asks, mut forgotten) = (Vec::new(), Vec::new());
+        let changed = core::mem::take(&mut self.changed);
+        if !self.session.is_open() {
+            asks.reserve(self.partitions.len());
+            asks.extend(self.partitions.iter().filter_map(ask));
+            return (!asks.is_empty()).then(|| (asks, self.session.header(forgotten)));
+        }
+        for id in changed {
+            match self.partitions.get(&id).and_then(ask) {
+                Some(ask) if self.session.update(&ask) => asks.push(ask),
+                None if self.session.forget(&key_of(id)) => forgotten.push(key_of(id)),
+                Some(_) | None => {}
+            }
+        }
+        if self.session.is_empty() {
+            self.session.reset();
+            return None;
+        }
+        Some((asks, self.session.header(forgotten)))
+    }
+
+    /// Ends the session after a request has failed. Returns all that the request was fetching.
+    fn abandon(&mut self, sent: &Request) -> Vec<FetchPartition> {
+        let (sent, cached) = (fetch_of(sent), self.session.reset());
+        if sent.is_incremental() { cached } else { sent.partitions.clone() }
+    }
 }
 
 impl Fetchers {
@@ -57,6 +114,7 @@ impl Fetchers {
         let old = self.followed.get(&id).copied();
         if let Some(leader) = leader {
             self.awake.insert(leader);
+            self.leaders.entry(leader).or_default().mark_changed(id);
         }
         if old == leader {
             return;
@@ -64,8 +122,9 @@ impl Fetchers {
         if let Some(old) = old {
             self.followed.remove(&id);
             let others = self.leaders.get_mut(&old).expect("a followed leader has a fetcher");
-            others.remove(&id);
-            if others.is_empty() {
+            others.partitions.remove(&id);
+            others.mark_changed(id);
+            if others.partitions.is_empty() {
                 self.leaders.remove(&old);
                 self.awake.remove(&old);
                 self.dial_at.remove(&old);
@@ -75,19 +134,36 @@ impl Fetchers {
         }
         if let Some(leader) = leader {
             self.followed.insert(id, leader);
-            self.leaders.entry(leader).or_default().insert(id);
+            self.leaders.entry(leader).or_default().partitions.insert(id);
         }
-        let partitions: usize = self.leaders.values().map(BTreeSet::len).sum();
+        let partitions: usize = self.leaders.values().map(|each| each.partitions.len()).sum();
         assert_eq!(partitions, self.followed.len(), "each partition has exactly one fetcher");
         assert!(
-            self.leaders.values().all(|each| !each.is_empty()),
+            self.leaders.values().all(|each| !each.partitions.is_empty()),
             "every fetcher has a partition"
         );
     }
 
     /// Marks the fetcher for `leader` as having a partition that is ready to fetch.
-    pub(super) fn wake(&mut self, leader: NodeId) {
+    pub(super) fn wake(&mut self, leader: NodeId, id: PartitionId) {
         self.awake.insert(leader);
+        self.leaders.get_mut(&leader).into_iter().for_each(|fetcher| fetcher.mark_changed(id));
+    }
+
+    /// Makes each session compare all its partitions before its next request. Call it after a
+    /// change that replicas do not report, such as retention.
+    pub(super) fn invalidate(&mut self) {
+        for fetcher in self.leaders.values_mut().filter(|fetcher| fetcher.session.is_open()) {
+            fetcher.changed.extend(&fetcher.partitions);
+        }
+    }
+
+    /// Handles the end of a connection, which also ends its session.
+    fn disconnected(&mut self, leader: NodeId, lost: impl IntoIterator<Item = Arc<Request>>) {
+        self.awake.insert(leader);
+        let Some(fetcher) = self.leaders.get_mut(&leader) else { return };
+        self.failed.extend(lost.into_iter().flat_map(|sent| fetcher.abandon(&sent)));
+        fetcher.session.reset();
     }
 
     pub(super) fn opened(&mut self, conn: ConnId) {
@@ -96,16 +172,14 @@ impl Fetchers {
 
     pub(super) fn closed(&mut self, now: Instant, conn: ConnId, rng: &mut Rng) {
         if let Some((leader, lost)) = self.channels.closed(now, conn, rng) {
-            self.awake.insert(leader);
-            self.failed.extend(lost);
+            self.disconnected(leader, lost);
         }
     }
 
     /// Fails fetches that have timed out, and wakes the fetchers whose reconnect backoff has ended.
     pub(super) fn expire(&mut self, now: Instant, rng: &mut Rng, out: &mut Effects) {
         for (leader, lost) in self.channels.expire(now, rng, out) {
-            self.awake.insert(leader);
-            self.failed.extend(lost);
+            self.disconnected(leader, lost);
         }
         let Fetchers { dial_at, awake, .. } = self;
         dial_at.retain(|leader, at| {
@@ -150,10 +224,23 @@ impl Component for Fetchers {
 impl Fetchers {
     /// Reports failed fetches to the replicas.
     pub(super) fn report_lost(&mut self, replicas: &mut Replicas<'_>) {
-        for lost in &self.failed {
-            failed(replicas, lost);
+        if !self.failed.is_empty() {
+            failed(replicas, core::mem::take(&mut self.failed));
         }
-        self.failed.clear();
+    }
+
+    /// Checks that each session has the current fetch of every partition that is not marked as
+    /// changed.
+    pub(super) fn check_sessions(&self, ctx: &Context<'_>, partitions: &Partitions) {
+        for fetcher in self.leaders.values().filter(|fetcher| fetcher.session.is_open()) {
+            for id in fetcher.partitions.iter().take(CHECKED_PARTITIONS) {
+                let replica = partitions.get(*id).expect("a followed partition is hosted");
+                let is_current = fetcher.changed.contains(id)
+                    || replica.deadline().is_some()
+                    || replica.fetch_request(ctx).as_ref() == fetcher.session.asked(&key_of(*id));
+                assert!(is_current, "a fetcher has missed a change of {id}");
+            }
+        }
     }
 
     /// Sends the fetches that are ready.
@@ -167,17 +254,18 @@ impl Fetchers {
     fn fetch_from(&mut self, replicas: &Replicas<'_>, leader: NodeId, out: &mut Effects) {
         let (now, ctx) = (replicas.now, replicas.ctx());
         let Fetchers { channels, leaders, dial_at, .. } = self;
-        let Some(ids) = leaders.get(&leader) else { return };
+        let Some(fetcher) = leaders.get_mut(&leader) else { return };
         if channels.in_flight(&leader) > 0 {
             return;
         }
-        let followed = ids.iter().filter_map(|id| replicas.partitions.get(*id));
-        let mut partitions = Vec::with_capacity(ids.len());
-        partitions.extend(followed.filter_map(|replica| replica.fetch_request(&ctx)));
-        if partitions.is_empty() {
-            return;
+        let endpoint = ctx.image.brokers.get(&leader).map(|broker| &broker.endpoint);
+        if fetcher.session.is_open()
+            && !endpoint.is_some_and(|endpoint| channels.ready(now.mono, &leader, endpoint, out))
+        {
+            fetcher.session.reset();
         }
-        let Some(endpoint) = ctx.image.brokers.get(&leader).map(|broker| &broker.endpoint) else {
+        let Some((partitions, session)) = fetcher.next_fetch(replicas) else { return };
+        let Some(endpoint) = endpoint else {
             // The leader is not in the metadata. A later metadata update will assign a new leader.
             return;
         };
@@ -196,6 +284,7 @@ impl Fetchers {
             partitions,
             rack: None,
             client_id: None,
+            session: Some(session),
         }));
         let deadline = now.mono + ctx.config.request_timeout;
         channels.send(&leader, Arc::clone(&request), deadline, request, out);
@@ -210,33 +299,61 @@ impl Fetchers {
     ) {
         let Some((leader, sent)) = self.channels.answered(conn, correlation) else { return };
         self.awake.insert(leader);
-        let Response::Fetch(answer) = response else { return failed(replicas, &sent) };
-        let asked = fetch_of(&sent);
-        let ctx = replicas.ctx();
+        let Some(fetcher) = self.leaders.get_mut(&leader) else { return };
+        let (asked, ctx) = (fetch_of(&sent), replicas.ctx());
+        let Response::Fetch(answer) = response else {
+            return failed(replicas, fetcher.abandon(&sent));
+        };
+        let session_errors =
+            [ErrorCode::FetchSessionIdNotFound, ErrorCode::InvalidFetchSessionEpoch];
+        if asked.is_incremental() && session_errors.contains(&answer.error) {
+            // A full request follows without a backoff.
+            fetcher.session.reset();
+            return;
+        }
         // KIP-903: a response cannot belong to another incarnation of this broker, but it could
         // belong to another broker epoch of the same process.
         let own = asked.replica.is_some_and(|(_, epoch)| epoch == ctx.broker_epoch);
-        if !answer.error.is_ok() || answer.partitions.len() != asked.partitions.len() || !own {
-            return failed(replicas, &sent);
+        let is_whole = asked.is_incremental() || answer.partitions.len() == asked.partitions.len();
+        if !answer.error.is_ok() || !is_whole || !own {
+            return failed(replicas, fetcher.abandon(&sent));
         }
-        for (ask, partition) in asked.partitions.iter().zip(&answer.partitions) {
-            let Some(replica) = replicas.partitions.touch(id_of(ask)) else { continue };
-            if replica.follows() == Some(leader) {
+        let mut apply = |ask: &FetchPartition, partition: &FetchedPartition| {
+            let replica = replicas.partitions.touch(id_of(ask));
+            if let Some(replica) = replica.filter(|replica| replica.follows() == Some(leader)) {
                 replica.fetched(&ctx, ask, partition, out);
             }
+        };
+        if asked.is_incremental() {
+            for partition in &answer.partitions {
+                let Some(ask) = fetcher.session.asked(&partition.key()) else { continue };
+                apply(ask, partition);
+                fetcher.changed.insert(id_of(ask));
+            }
+        } else {
+            asked.partitions.iter().zip(&answer.partitions).for_each(|(ask, it)| apply(ask, it));
+        }
+        fetcher.session.answered(answer);
+        if !asked.is_incremental() && fetcher.session.is_open() {
+            fetcher.changed.extend(asked.partitions.iter().map(id_of));
+            fetcher.changed.extend(&fetcher.partitions);
         }
     }
 }
 
 /// Reports a failed fetch to its replicas, so that they back off.
 #[cold]
-fn failed(replicas: &mut Replicas<'_>, sent: &Request) {
+fn failed(replicas: &mut Replicas<'_>, asks: Vec<FetchPartition>) {
     let ctx = replicas.ctx();
-    for ask in &fetch_of(sent).partitions {
-        if let Some(replica) = replicas.partitions.touch(id_of(ask)) {
-            replica.fetch_failed(&ctx, ask);
+    for ask in asks {
+        if let Some(replica) = replicas.partitions.touch(id_of(&ask)) {
+            replica.fetch_failed(&ctx, &ask);
         }
     }
+}
+
+fn key_of(id: PartitionId) -> (TopicRef, i32) {
+    (TopicRef::Id(id.topic), id.partition)
 }
 
 fn fetch_of(request: &Request) -> &FetchRequest {

@@ -1,18 +1,21 @@
 //! Applies metadata changes to the replicas: which partitions this broker hosts, their settings and
 //! the leaders that they follow.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
-use alloc::vec::Vec;
+
+use bytes::Bytes;
 
 use crate::broker::metadata_log::Changes;
 use crate::broker::node::Node;
 use crate::broker::partitions::{Partitions, Replicas};
 use crate::config::{Setting, known};
-use crate::defect::Defect;
-use crate::ids::{LogId, NodeId, PartitionId, TopicName};
-use crate::log::{Log, LogConfig};
+use crate::defect::{Defect, Defects};
+use crate::event::Event;
+use crate::ids::{LeaderEpoch, LogPoint, NodeId, PartitionId, TopicName};
+use crate::log::{Log, LogConfig, decode_offset};
 use crate::machine::{Effect, Effects, FileKey, LogName};
+use crate::message::cluster::LogReport;
 use crate::metadata::{Image, PartitionImage};
 use crate::replica::Replica;
 use crate::time::{Duration, Now};
@@ -41,34 +44,102 @@ impl Partitions {
     }
 
     /// Creates the replica of a partition, and recovers its log if one was found on disk.
-    fn host(&mut self, now: Now, node: &Node, id: PartitionId, out: &mut Effects) {
+    fn host(
+        &mut self,
+        now: Now,
+        node: &Node,
+        id: PartitionId,
+        state: &PartitionImage,
+        out: &mut Effects,
+    ) {
         let topic = &node.image().topics[&id.topic];
         let defects = node.setup.server.defects;
         let mut config = LogConfig::new(Arc::clone(&topic.config), &node.setup.broker, defects);
         config.producer_id_expiration = producer_id_expiration(node);
         config.codecs = node.codecs;
         let log_name = LogName::Partition { topic: topic.name.clone(), id };
-        let survived = self.found.take(|log| match log {
-            // KIP-516: a topic that was deleted and created again is a different topic. The defect
-            // ignores this.
-            LogName::Partition { topic: name, id: old } if defects.has(Defect::NoTopicIdCheck) => {
-                *name == topic.name && old.partition == id.partition
-            }
-            LogName::Partition { .. } | LogName::Metadata => *log == log_name,
-        });
+        // KIP-516: a topic that was deleted and created again is a different topic. The defect
+        // ignores this.
+        let survived = if defects.has(Defect::NoTopicIdCheck) {
+            let same_name = self.found.find(|log| {
+                matches!(log, LogName::Partition { topic: name, id: old }
+                    if *name == topic.name && old.partition == id.partition)
+            });
+            same_name.and_then(|name| self.found.take(&name))
+        } else {
+            self.found.take(&log_name)
+        };
+        // The log of a replica that is being added may have been removed on purpose.
+        let is_incomplete = self.found.incomplete.contains(&id)
+            && (survived.is_some() || !state.adding.contains(&node.id()));
         let replica = match survived {
             None => {
                 let log = self.new_log();
-                Replica::new(id, Log::create(log, Arc::new(log_name), config, out))
+                let replica = Replica::new(id, Log::create(log, Arc::new(log_name), config, out));
+                if is_incomplete {
+                    out.push(Effect::Save { file: FileKey::Incomplete(log), value: Bytes::new() });
+                }
+                replica
             }
             Some(survived) => {
                 let files = self.found.files();
-                let log = Log::recover(survived.log, &survived, files, config, now, out);
+                let mut log = Log::recover(survived.log, &survived, files, config, now, out);
+                // A follower fetches only at its end, so it could never fill a gap.
+                let gap =
+                    files.file(FileKey::Incomplete(log.id())).and_then(|it| decode_offset(it));
+                if let Some(gap) = gap.filter(|gap| *gap > log.start_offset())
+                    && state.replicas.len() > 1
+                {
+                    log.truncate(log.end_before(gap.min(log.end_offset())), out);
+                }
                 let high_watermark = self.found.high_watermark(id, &log);
                 Replica::recover(id, log, high_watermark)
             }
         };
+        if is_incomplete {
+            let (topic, end) = (topic.name.clone(), replica.log().end_offset());
+            out.note(Event::LogIncomplete { topic, partition: id.partition, end });
+            self.leaderless.insert(id, true);
+        }
         self.insert(replica);
+    }
+
+    /// Updates whether heartbeats report a partition's log.
+    fn track_leader(&mut self, id: PartitionId, state: &PartitionImage, out: &mut Effects) {
+        if state.has_no_candidate() {
+            self.leaderless.entry(id).or_default();
+        } else if state.leader != NodeId::NONE {
+            self.stop_reporting(id, out);
+        }
+    }
+
+    /// Stops reporting a partition's log, and removes its mark if it was incomplete.
+    pub(super) fn stop_reporting(&mut self, id: PartitionId, out: &mut Effects) {
+        if self.leaderless.remove(&id) == Some(true)
+            && let Some(replica) = self.get(id)
+        {
+            out.push(Effect::Delete { file: FileKey::Incomplete(replica.log().id()) });
+        }
+    }
+
+    /// Returns the logs that the controller needs to compare, because their partitions have no
+    /// leader and a replica may be incomplete.
+    pub(super) fn leaderless_logs(&self, defects: Defects) -> BTreeMap<PartitionId, LogReport> {
+        let report = |(id, is_incomplete): (&PartitionId, &bool)| {
+            let replica = self.get(*id)?;
+            let (log, offset) = (replica.log(), replica.log().end_offset());
+            let epoch = log.epoch_at(offset + -1).unwrap_or(LeaderEpoch::NONE);
+            let report = LogReport {
+                leader_epoch: replica.leader_epoch(),
+                start: log.start_offset(),
+                end: LogPoint { epoch, offset },
+                // A replica that has lost durable records must not lead while another replica has
+                // them. The defect ignores this.
+                is_incomplete: *is_incomplete && !defects.has(Defect::IncompleteLogLeads),
+            };
+            Some((*id, report))
+        };
+        self.leaderless.iter().filter_map(report).collect()
     }
 }
 
@@ -82,8 +153,9 @@ impl Replicas<'_> {
         out: &mut Effects,
     ) -> Option<NodeId> {
         if self.partitions.get(id).is_none() {
-            self.partitions.host(self.now, self.node, id, out);
+            self.partitions.host(self.now, self.node, id, state, out);
         }
+        self.partitions.track_leader(id, state, out);
         let ctx = self.ctx();
         let replica = self.touch(id);
         replica.apply(&ctx, state, out);
@@ -97,14 +169,4 @@ fn producer_id_expiration(node: &Node) -> Duration {
     let set = node.image().broker_values(known::PRODUCER_ID_EXPIRATION);
     let set = set.first().and_then(|(value, _)| Setting::parse(value).ok());
     set.unwrap_or(node.setup.broker.producer_id_expiration)
-}
-
-/// Removes a log and its checkpoint files.
-pub(super) fn remove_log(log: LogId, out: &mut Effects) {
-    out.push(Effect::Remove { log });
-    let files: Vec<FileKey> =
-        alloc::vec![FileKey::LeaderEpochs(log), FileKey::Producers(log), FileKey::LogStart(log)];
-    for file in files {
-        out.push(Effect::Delete { file });
-    }
 }

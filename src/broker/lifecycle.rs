@@ -1,5 +1,6 @@
 //! Broker registration, heartbeats and controlled shutdown (KIP-631).
 
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 
 use crate::broker::BrokerSetup;
@@ -121,6 +122,7 @@ impl Lifecycle {
                 metadata_offset: applied,
                 want_fence: !caught_up,
                 want_shutdown: self.want_shutdown,
+                logs: BTreeMap::new(),
             });
         }
         LifecycleRequest::Register(BrokerRegistrationRequest {

@@ -44,7 +44,7 @@ pub(super) fn metadata(
         }
     };
     let response = MetadataResponse {
-        cluster_id: Arc::clone(&server.cluster_id),
+        cluster_id: cluster_id(server, image),
         controller: any_broker(server.node, image),
         brokers: brokers(image, false, listener),
         topics,
@@ -60,10 +60,14 @@ pub(super) fn describe_cluster(
 ) -> DescribeClusterResponse {
     DescribeClusterResponse {
         error: ErrorCode::None,
-        cluster_id: Arc::clone(&server.cluster_id),
+        cluster_id: cluster_id(server, image),
         controller: any_broker(server.node, image),
         brokers: brokers(image, request.include_fenced_brokers, listener),
     }
+}
+
+fn cluster_id(server: &ServerConfig, image: &Image) -> Arc<str> {
+    Arc::clone(image.cluster_id.as_ref().unwrap_or(&server.cluster_id))
 }
 
 /// Returns the broker to report to clients as the controller. Every live broker forwards admin

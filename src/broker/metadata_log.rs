@@ -59,6 +59,10 @@ impl Metadata {
         &self.image
     }
 
+    pub(super) fn digest(&self) -> u64 {
+        self.digest
+    }
+
     pub(super) fn applied(&self) -> Offset {
         self.applied
     }

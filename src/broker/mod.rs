@@ -9,6 +9,7 @@
 //! - `partitions`, with `hosting`, `maintenance` and `checkpoint`: the local replicas.
 //! - `produce`, `fetch`, `lookup` and `offsets`: request handlers for those replicas. Delayed
 //!   requests wait in `purgatory`.
+//! - `fetch_sessions`: the partitions of each fetch session, and which of them are idle.
 //! - `fetcher`: replica fetchers, one for each leader that this broker follows.
 //! - `controller_requests`: requests to the active controller. `forwards`, `isr_changes` and
 //!   `producer_ids` hold the pending ones.
@@ -30,6 +31,7 @@ mod controller_channel;
 mod controller_requests;
 mod coordination;
 mod fetch;
+mod fetch_sessions;
 mod fetcher;
 mod forwards;
 mod hosting;

@@ -59,7 +59,7 @@ fn log_dirs(partitions: &Partitions, request: &DescribeLogDirsRequest) -> Descri
         }
         LogName::Partition { .. } | LogName::Metadata => None,
     });
-    DescribeLogDirsResponse { error: ErrorCode::None, logs: logs.collect() }
+    DescribeLogDirsResponse { error: ErrorCode::None, logs: logs.collect(), directory: None }
 }
 
 /// Returns one page of topics and their partitions, with at most `most` partitions.

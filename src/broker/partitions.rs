@@ -116,6 +116,8 @@ pub(super) struct Partitions {
     /// The logs found on disk at startup. They are kept here until the metadata shows which are
     /// still needed.
     pub found: RecoveredLogs,
+    /// The partitions whose logs the heartbeats report, and whether each log is incomplete.
+    pub leaderless: BTreeMap<PartitionId, bool>,
     /// The last high watermark checkpoint written, to skip writing an identical one.
     pub written_high_watermarks: Bytes,
 }
@@ -131,6 +133,7 @@ impl Partitions {
             changed: Vec::new(),
             due: None,
             found,
+            leaderless: BTreeMap::new(),
             written_high_watermarks: Bytes::new(),
         }
     }
@@ -161,6 +164,17 @@ impl Partitions {
 
     pub(super) fn get(&self, id: PartitionId) -> Option<&Replica> {
         self.hosted.get(&id).map(|hosted| &*hosted.replica)
+    }
+
+    /// Returns a replica without marking it as touched. The caller must not change anything that
+    /// delayed requests wait for.
+    pub(super) fn get_mut(&mut self, id: PartitionId) -> Option<&mut Replica> {
+        self.hosted.get_mut(&id).map(|hosted| &mut *hosted.replica)
+    }
+
+    /// Returns the replica at a position in the order of partition ids.
+    pub(super) fn nth(&self, index: usize) -> Option<&Replica> {
+        self.hosted.get_index(index).map(|(_, hosted)| &*hosted.replica)
     }
 
     /// Returns the replica for a call that may affect delayed requests. The replica is marked as

@@ -96,7 +96,6 @@ impl<K: Copy + Eq + Hash, T, W> Purgatory<K, T, W> {
         request: T,
         waits: Vec<(K, W)>,
     ) {
-        assert!(!waits.is_empty(), "a delayed request waits for at least one key");
         let number = self.next;
         self.next += 1;
         let place = self.free.pop().unwrap_or_else(|| {
@@ -114,6 +113,17 @@ impl<K: Copy + Eq + Hash, T, W> Purgatory<K, T, W> {
             self.watchers.retain(|_, list| list.iter().any(|it| it.is_in(&self.parked)));
             self.most_lists = 2 * self.watchers.len() + SPARE_LISTS;
         }
+    }
+
+    /// Makes a client's delayed request wait for another key too, and returns the request.
+    pub(super) fn extend(&mut self, client: Requester, wait: (K, W)) -> Option<&mut T> {
+        let is_own =
+            |it: &Ticket| self.parked[it.place].as_ref().is_some_and(|it| it.client == client);
+        let ticket = self.deadlines.iter().map(|(_, ticket)| *ticket).find(is_own)?;
+        self.watch(wait.0, ticket);
+        let parked = self.parked[ticket.place].as_mut()?;
+        parked.waits.push(wait);
+        Some(&mut parked.request)
     }
 
     /// Adds a request to a key's watch list, unless it is already on the list.
@@ -207,7 +217,7 @@ impl<K: Copy + Eq + Hash, T, W> Purgatory<K, T, W> {
         let (_, ticket) = *self.deadlines.front().filter(|(deadline, _)| *deadline <= now)?;
         let late = self.take(ticket);
         assert!(
-            self.watchers[&late.waits[0].0].contains(&ticket),
+            late.waits.first().is_none_or(|(key, _)| self.watchers[key].contains(&ticket)),
             "a parked request is on its key's watch list"
         );
         Some(late)

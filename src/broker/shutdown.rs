@@ -10,6 +10,7 @@ use crate::broker::partitions::Partitions;
 use crate::ids::CallId;
 use crate::machine::{Effect, Effects, FileKey};
 use crate::op::Outcome;
+use crate::replica::Replica;
 
 /// The controlled shutdown in progress, if any: the call to return from when it ends, and its
 /// stage.
@@ -20,8 +21,8 @@ pub(super) struct Shutdown(Option<(CallId, Stage)>);
 enum Stage {
     /// The controller is moving this broker's leaderships to other brokers (KIP-631).
     Leaving,
-    /// The logs are being flushed.
-    Flushing,
+    /// The logs are being flushed. Those before this position are done.
+    Flushing(usize),
     /// The clean shutdown file is being written.
     Marking,
 }
@@ -48,7 +49,7 @@ impl Shutdown {
     /// Flushes all logs.
     pub(super) fn flush(&mut self, partitions: &mut Partitions, out: &mut Effects) {
         if let Some((_, stage)) = &mut self.0 {
-            *stage = Stage::Flushing;
+            *stage = Stage::Flushing(0);
         }
         for replica in partitions.iter_mut() {
             let log = replica.log_mut();
@@ -61,10 +62,13 @@ impl Shutdown {
     /// Kafka's `LogManager.shutdown`, skips the file if logs from an earlier crash have not been
     /// recovered.
     pub(super) fn mark_clean(&mut self, node: &Node, partitions: &Partitions, out: &mut Effects) {
-        let Some((call, stage @ Stage::Flushing)) = &mut self.0 else { return };
-        let mut logs = partitions.iter().map(|(_, replica)| replica.log());
-        if !logs.all(|log| log.flushed_offset() >= log.end_offset()) {
-            return;
+        let Some((call, stage)) = &mut self.0 else { return };
+        let Stage::Flushing(done) = stage else { return };
+        while let Some(log) = partitions.nth(*done).map(Replica::log) {
+            if log.flushed_offset() < log.end_offset() {
+                return;
+            }
+            *done += 1;
         }
         if partitions.found.is_unknown() {
             end(*call, out);

@@ -52,6 +52,9 @@ settings! {
         replica_fetch_backoff: Duration = Duration::from_millis(1_000), "replica.fetch.backoff.ms";
         replica_fetch_max_bytes: u32 = 1 << 20, "replica.fetch.max.bytes";
         replica_fetch_response_max_bytes: u32 = 10 << 20, "replica.fetch.response.max.bytes";
+        /// The maximum number of fetch sessions (KIP-227). The server uses Kafka's default of
+        /// 1,000. Simulated clusters have few partitions, and run faster without sessions.
+        fetch_session_slots: usize = 0, "max.incremental.fetch.session.cache.slots";
         /// See [`BrokerConfig::selects_replica_by_rack`].
         replica_selector_class: Arc<str> = Arc::default(), "replica.selector.class";
         /// The number of samples over which a client's byte rate is measured.
@@ -253,6 +256,7 @@ settings! {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ServerConfig {
     pub node: crate::ids::NodeId,
+    /// If this is empty, the controllers generate an id and store it in the metadata.
     pub cluster_id: Arc<str>,
     pub endpoint: crate::ids::Endpoint,
     pub listeners: crate::ids::Listeners,

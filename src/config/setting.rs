@@ -282,6 +282,12 @@ pub fn suggestion(unknown: &str, known: &[&str]) -> String {
     }
 }
 
+/// Returns whether a name differs from a known one by at most two characters.
+#[must_use]
+pub fn is_misspelled(name: &str, known: &[&str]) -> bool {
+    known.iter().any(|other| distance(name, other) <= 2)
+}
+
 /// Returns the Levenshtein distance between two names.
 fn distance(a: &str, b: &str) -> usize {
     let mut row: Vec<usize> = (0..=b.len()).collect();

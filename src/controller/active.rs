@@ -23,6 +23,7 @@ use crate::controller::topics::{create_partitions, create_topics, delete_topics}
 use crate::controller::{Controller, ControllerSetup, Timer};
 use crate::error::ErrorCode;
 use crate::event::{CoveragePoint, Event};
+use crate::format::new_cluster_id;
 use crate::ids::{BrokerEpoch, ConnId, CorrelationId};
 use crate::machine::Effects;
 use crate::message::cluster::BrokerRegistrationResponse;
@@ -195,6 +196,9 @@ impl Context<'_> {
         Some(match request {
             Request::BrokerRegistration(request) => {
                 let response = if request.cluster_id == setup.server.cluster_id {
+                    if request.cluster_id.is_empty() && draft.state().cluster_id.is_none() {
+                        draft.push(MetadataRecord::ClusterId { id: new_cluster_id(rng) });
+                    }
                     register(draft, rules, sessions, now, request)
                 } else {
                     let error = ErrorCode::InconsistentClusterId;

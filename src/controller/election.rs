@@ -22,13 +22,15 @@ pub(super) struct Proposal {
     pub recovery: LeaderRecovery,
     /// A broker that shut down uncleanly, and so must leave the ELR.
     pub unclean: Option<NodeId>,
-    /// A broker that restarted with a new disk. It has no records and no longer counts as the last
-    /// known leader.
+    /// A broker that restarted with a new disk or an incomplete log. It no longer counts as the
+    /// last known leader.
     pub wiped: Option<NodeId>,
     /// Whether to elect the preferred leader if it is eligible.
     pub prefer_first: bool,
     /// Whether to elect a replica outside the ISR and ELR if no other can lead.
     pub allow_unclean: bool,
+    /// The replica to elect if none is in the ISR or the ELR.
+    pub longest_log: Option<NodeId>,
 }
 
 /// The resulting state of the partition.
@@ -63,6 +65,7 @@ impl Proposal {
             wiped: None,
             prefer_first: false,
             allow_unclean: false,
+            longest_log: None,
         }
     }
 
@@ -209,6 +212,9 @@ impl Proposal {
         }
         if let Some(node) = self.replicas.iter().copied().find(|node| valid(*node)) {
             return Elected::Clean(node);
+        }
+        if let Some(node) = self.longest_log {
+            return Elected::Unclean(node);
         }
         let balanced = rules.config.eligible_leader_replicas;
         if balanced && self.isr.is_empty() && elr.is_empty() {

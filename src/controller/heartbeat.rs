@@ -4,6 +4,7 @@
 use alloc::vec::Vec;
 
 use crate::controller::election::{elect_leaderless, leave};
+use crate::controller::recovery::{elect_longest_logs, exclude_incomplete};
 use crate::controller::rules::{Draft, Rules};
 use crate::controller::session::Sessions;
 use crate::error::ErrorCode;
@@ -71,7 +72,7 @@ pub(super) fn heartbeat(
     now: Instant,
     request: &BrokerHeartbeatRequest,
 ) -> BrokerHeartbeatResponse {
-    let BrokerHeartbeatRequest { node, epoch, metadata_offset, want_fence, want_shutdown } =
+    let BrokerHeartbeatRequest { node, epoch, metadata_offset, want_fence, want_shutdown, .. } =
         *request;
     let state = match check_epoch(draft.state(), node, epoch) {
         Ok(broker) => state_of(broker),
@@ -85,6 +86,8 @@ pub(super) fn heartbeat(
         }
     };
     sessions.touch(node, epoch, metadata_offset, now + rules.config.broker_session_timeout);
+    sessions.report_logs(node, &request.logs);
+    exclude_incomplete(draft, rules, request);
     let wish = TransitionInput {
         fence: want_fence,
         shutdown: want_shutdown,
@@ -96,6 +99,7 @@ pub(super) fn heartbeat(
     if next != state {
         transition(draft, rules, sessions, node, epoch, next);
     }
+    elect_longest_logs(draft, rules, sessions, request);
     BrokerHeartbeatResponse {
         error: ErrorCode::None,
         caught_up: wish.caught_up,

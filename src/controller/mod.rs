@@ -10,6 +10,7 @@
 //! | `registration` | which incarnation of a broker is registered |
 //! | `heartbeat`, `session` | fencing, unfencing and controlled shutdown |
 //! | `election` | the ISR, ELR and leader that result from a change |
+//! | `recovery` | the leader of a partition whose last leader has lost records |
 //! | `isr` | validation of a leader's ISR proposals |
 //! | `topics`, `placement`, `configs` | topics, replica placement and settings |
 //! | `reassignment`, `leaders`, `balance` | reassignment, leader election and rebalancing |
@@ -34,6 +35,7 @@ mod placement;
 mod producer_ids;
 mod quotas;
 mod reassignment;
+mod recovery;
 mod registration;
 mod response;
 mod rules;
@@ -239,6 +241,9 @@ impl Controller {
             // Only the active controller reports the coverage point, so that it is counted once.
             if let Some(mark) = mark.filter(|_| self.timeline.is_leading()) {
                 out.note(Event::Sometimes(mark));
+            }
+            if let MetadataRecord::ClusterId { id } = record {
+                format::save_cluster_id(id, self.raft.key(), out);
             }
             self.timeline.apply(record, *offset);
         }

@@ -4,7 +4,8 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::ids::{BrokerEpoch, NodeId, Offset};
+use crate::ids::{BrokerEpoch, NodeId, Offset, PartitionId};
+use crate::message::cluster::LogReport;
 use crate::metadata::Image;
 use crate::time::Instant;
 
@@ -14,7 +15,7 @@ pub(super) struct Sessions {
     by_node: BTreeMap<NodeId, Session>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 struct Session {
     epoch: BrokerEpoch,
     expires: Instant,
@@ -23,6 +24,8 @@ struct Session {
     /// For a broker that is shutting down, the last record that moved a leadership away from it.
     /// The broker may stop once all active brokers have applied that record.
     shutdown_after: Option<Offset>,
+    /// The logs in the last heartbeat.
+    logs: BTreeMap<PartitionId, LogReport>,
 }
 
 impl Sessions {
@@ -58,6 +61,17 @@ impl Sessions {
         }
         session.expires = expires;
         session.metadata_offset = session.metadata_offset.max(metadata_offset);
+    }
+
+    pub fn report_logs(&mut self, node: NodeId, logs: &BTreeMap<PartitionId, LogReport>) {
+        if let Some(session) = self.by_node.get_mut(&node) {
+            session.logs.clone_from(logs);
+        }
+    }
+
+    /// Returns a broker's log of a partition, if its last heartbeat reported it.
+    pub fn log(&self, node: NodeId, id: PartitionId) -> Option<&LogReport> {
+        self.by_node.get(&node)?.logs.get(&id)
     }
 
     /// Returns when a broker's session expires.
@@ -107,6 +121,12 @@ impl Sessions {
 
 impl Session {
     fn new(epoch: BrokerEpoch, expires: Instant) -> Self {
-        Session { epoch, expires, metadata_offset: Offset::NONE, shutdown_after: None }
+        Session {
+            epoch,
+            expires,
+            metadata_offset: Offset::NONE,
+            shutdown_after: None,
+            logs: BTreeMap::new(),
+        }
     }
 }

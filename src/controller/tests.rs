@@ -251,6 +251,7 @@ fn heartbeat(node: i32, epoch: BrokerEpoch) -> Request {
         metadata_offset: Offset(epoch.0),
         want_fence: false,
         want_shutdown: false,
+        logs: Default::default(),
     })
 }
 

@@ -23,7 +23,7 @@ use crate::message::partition::LeaderRecovery;
 use crate::metadata::{Image, MetadataRecord, PartitionImage};
 use crate::rng::Rng;
 
-/// The maximum number of partitions to create for a topic at once. Guards against typos.
+/// The maximum number of partitions that one request may create, as in Kafka.
 const MAX_PARTITIONS: usize = 10_000;
 
 /// An error code with a message for the user.
@@ -31,6 +31,16 @@ type ApiError = (ErrorCode, String);
 
 fn refusal(error: ErrorCode, message: &str) -> ApiError {
     (error, message.to_string())
+}
+
+/// Rejects a request that would create too many partitions in all. A count that is too large by
+/// itself is rejected with its topic.
+fn check_total(counts: impl Iterator<Item = usize>) -> Result<(), ApiError> {
+    if counts.filter(|count| *count <= MAX_PARTITIONS).sum::<usize>() <= MAX_PARTITIONS {
+        return Ok(());
+    }
+    let message = format!("one request can create at most {MAX_PARTITIONS} partitions; split it");
+    Err((ErrorCode::PolicyViolation, message))
 }
 
 /// Creates topics. Each one succeeds or fails as a whole.
@@ -42,8 +52,18 @@ pub(super) fn create_topics(
 ) -> CreateTopicsResponse {
     let twice =
         |name: &TopicName| request.topics.iter().filter(|topic| topic.name == *name).count() > 1;
+    let total = check_total(request.topics.iter().map(|topic| {
+        let count = match topic.num_partitions {
+            -1 if !topic.assignments.is_empty() => return topic.assignments.len(),
+            -1 => rules.config.num_partitions,
+            count => count,
+        };
+        usize::try_from(count).unwrap_or(0)
+    }));
     let topics = request.topics.iter().map(|topic| {
-        let created = if twice(&topic.name) {
+        let created = if let Err(error) = &total {
+            Err(error.clone())
+        } else if twice(&topic.name) {
             Err(refusal(ErrorCode::InvalidRequest, "the request names the topic twice"))
         } else {
             create_topic(draft, rules, rng, topic, request.validate_only)
@@ -120,6 +140,10 @@ fn check_name(image: &Image, name: &Arc<str>) -> Result<(), ApiError> {
     if let Some(fault) = topic_name_fault(name) {
         return Err(refusal(ErrorCode::InvalidTopicException, fault));
     }
+    if &**name == "__cluster_metadata" {
+        let message = "__cluster_metadata is the name of the metadata log";
+        return Err(refusal(ErrorCode::InvalidRequest, message));
+    }
     if image.names.contains_key(name) {
         let message = format!("Topic '{name}' already exists.");
         return Err((ErrorCode::TopicAlreadyExists, message));
@@ -149,7 +173,8 @@ fn assign(
     let count = default(topic.num_partitions, rules.config.num_partitions);
     let count = usize::try_from(count).ok().filter(|count| (1..=MAX_PARTITIONS).contains(count));
     let count = count.ok_or_else(|| {
-        refusal(ErrorCode::InvalidPartitions, "the number of partitions is wrong")
+        let message = format!("a new topic has 1 to {MAX_PARTITIONS} partitions");
+        (ErrorCode::InvalidPartitions, message)
     })?;
     let factor = match topic.replication_factor {
         -1 => rules.config.default_replication_factor,
@@ -278,8 +303,14 @@ pub(super) fn create_partitions(
 ) -> CreatePartitionsResponse {
     let twice =
         |name: &TopicName| request.topics.iter().filter(|topic| topic.name == *name).count() > 1;
+    let total = check_total(request.topics.iter().filter_map(|topic| {
+        let old = draft.state().topics[draft.state().names.get(&topic.name)?].partitions.len();
+        usize::try_from(topic.count).ok()?.checked_sub(old)
+    }));
     let topics = request.topics.iter().map(|topic| {
-        let grown = if twice(&topic.name) {
+        let grown = if let Err(error) = &total {
+            Err(error.clone())
+        } else if twice(&topic.name) {
             Err(refusal(ErrorCode::InvalidRequest, "the request names the topic twice"))
         } else {
             grow(draft, rng, topic, request.validate_only)

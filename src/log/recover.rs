@@ -88,7 +88,8 @@ impl Log {
         let mut log = Log::empty(id, Arc::clone(&survived.name), config);
         let start = files.file(FileKey::LogStart(id)).and_then(|file| file::decode_offset(file));
         let start = start.unwrap_or_default();
-        let clean_end = clean_end(survived, files);
+        let is_complete = Log::keeps_clean_end(survived, files);
+        let clean_end = if is_complete { clean_end(survived, files) } else { Offset::ZERO };
         let is_whole = log.scan(survived, clean_end);
         let has_fallen = log.cut_before_fall(start, clean_end);
         if !is_whole || has_fallen {
@@ -134,9 +135,13 @@ impl Log {
     }
 
     /// Returns whether the log still reaches the end offset that it had at the clean shutdown.
-    /// Corrupt batches count, as long as the next batch can be located.
+    /// Corrupt batches count, as long as the next batch can be located. Returns `false` for a log
+    /// that is marked as incomplete.
     #[must_use]
     pub fn keeps_clean_end(survived: &SurvivedLog, files: &Survived) -> bool {
+        if files.file(FileKey::Incomplete(survived.log)).is_some() {
+            return false;
+        }
         let clean_end = clean_end(survived, files);
         let mut next = Offset::ZERO;
         for (header, _) in known(&survived.headers) {

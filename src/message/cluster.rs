@@ -1,10 +1,14 @@
 //! Broker requests to the active controller: registration, heartbeats and producer id blocks
 //! (KIP-631, KIP-730).
 
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 
 use crate::error::ErrorCode;
-use crate::ids::{BrokerEpoch, Endpoint, Listeners, NodeId, Offset, ProducerId, Uuid};
+use crate::ids::{
+    BrokerEpoch, Endpoint, LeaderEpoch, Listeners, LogPoint, NodeId, Offset, PartitionId,
+    ProducerId, Uuid,
+};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct BrokerRegistrationRequest {
@@ -27,7 +31,7 @@ pub struct BrokerRegistrationResponse {
     pub epoch: BrokerEpoch,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerHeartbeatRequest {
     pub node: NodeId,
     pub epoch: BrokerEpoch,
@@ -35,6 +39,24 @@ pub struct BrokerHeartbeatRequest {
     pub metadata_offset: Offset,
     pub want_fence: bool,
     pub want_shutdown: bool,
+    /// seedlog extension: the broker's logs of the partitions that have no leader, if its log is
+    /// incomplete or no replica is a candidate.
+    pub logs: BTreeMap<PartitionId, LogReport>,
+}
+
+sparse_hash!(BrokerHeartbeatRequest { node, epoch, metadata_offset, want_fence, want_shutdown }
+    optional {} ignored { logs });
+
+/// The extent of a replica's log, for an election of the longest log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogReport {
+    /// The partition's leader epoch in the broker's metadata.
+    pub leader_epoch: LeaderEpoch,
+    pub start: Offset,
+    /// The log end offset, and the epoch of the last record.
+    pub end: LogPoint,
+    /// Whether the log has lost records that were durable.
+    pub is_incomplete: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

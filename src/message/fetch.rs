@@ -29,10 +29,44 @@ pub struct FetchRequest {
     pub rack: Option<Arc<str>>,
     /// The consumer's `client.id`, which selects its quota. No quota applies to `None`.
     pub client_id: Option<Arc<str>>,
+    /// `None` for a fetch outside a session.
+    pub session: Option<FetchSession>,
 }
 
 sparse_hash!(FetchRequest { replica, max_wait, min_bytes, max_bytes, isolation, partitions }
-    optional { rack } ignored { client_id });
+    optional { rack } ignored { client_id, session });
+
+/// The session fields of a request (KIP-227).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FetchSession {
+    /// The session, or 0 if the client has none.
+    pub id: i32,
+    /// Counts the incremental requests of the session. With 0, the request is a full one that
+    /// replaces the session.
+    pub epoch: i32,
+    /// The partitions to remove from the session.
+    pub forgotten: Vec<(TopicRef, i32)>,
+}
+
+impl FetchSession {
+    /// The epoch of a full request that closes the session.
+    pub const CLOSE: i32 = -1;
+
+    pub(crate) const fn next_epoch(epoch: i32) -> i32 {
+        epoch % i32::MAX + 1
+    }
+}
+
+impl FetchRequest {
+    /// Returns whether the request names only the changes to its session.
+    #[must_use]
+    pub fn is_incremental(&self) -> bool {
+        self.session.as_ref().is_some_and(|session| session.epoch > 0)
+    }
+}
+
+/// The high watermark, the last stable offset and the log start offset of a partition.
+pub(crate) type Marks = (Offset, Offset, Offset);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct FetchPartition {
@@ -50,22 +84,37 @@ pub struct FetchPartition {
     pub max_bytes: u32,
 }
 
+impl FetchPartition {
+    pub(crate) fn key(&self) -> (TopicRef, i32) {
+        (self.topic.clone(), self.partition)
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchResponse {
     pub error: ErrorCode,
-    /// In request order. Empty if the fetch was throttled.
+    /// In request order. Empty if the fetch was throttled. The response to an incremental request
+    /// has only the partitions with something new, in any order.
     pub partitions: Vec<FetchedPartition>,
     /// How long the broker reads no further request, because a quota was exceeded.
     pub throttle_time: Duration,
+    /// The session that the request opened or continued, or 0.
+    pub session_id: i32,
 }
 
-sparse_hash!(FetchResponse { error, partitions } optional { throttle_time });
+sparse_hash!(FetchResponse { error, partitions } optional { throttle_time, session_id });
 
 impl FetchResponse {
     /// Returns a response without a top-level error or a throttle time.
     #[must_use]
     pub const fn of(partitions: Vec<FetchedPartition>) -> Self {
-        FetchResponse { error: ErrorCode::None, partitions, throttle_time: Duration::ZERO }
+        let (throttle_time, session_id) = (Duration::ZERO, 0);
+        FetchResponse { error: ErrorCode::None, partitions, throttle_time, session_id }
+    }
+
+    /// Returns a response that has only a top-level error.
+    pub(crate) fn failed(error: ErrorCode) -> Self {
+        FetchResponse { error, ..FetchResponse::of(Vec::new()) }
     }
 }
 
@@ -96,6 +145,14 @@ sparse_hash!(FetchedPartition {
 } optional { preferred_read_replica });
 
 impl FetchedPartition {
+    pub(crate) fn key(&self) -> (TopicRef, i32) {
+        (self.topic.clone(), self.partition)
+    }
+
+    pub(crate) fn marks(&self) -> Marks {
+        (self.high_watermark, self.last_stable_offset, self.log_start_offset)
+    }
+
     /// Returns an empty result without an error.
     pub(crate) fn blank(asked: &FetchPartition) -> Self {
         Self::refused(asked, ErrorCode::None)

@@ -17,12 +17,24 @@ pub struct DescribeLogDirsRequest {
     pub partitions: Option<Vec<(TopicName, i32)>>,
 }
 
-/// Describes the broker's single log directory. Only the driver has its path.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+/// Describes the broker's single log directory.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DescribeLogDirsResponse {
     pub error: ErrorCode,
     /// Each partition with the size of its log in bytes.
     pub logs: Vec<(TopicName, i32, u64)>,
+    /// Set by a driver that stores the logs in files.
+    pub directory: Option<LogDirectory>,
+}
+
+sparse_hash!(DescribeLogDirsResponse { error, logs } optional { directory });
+
+/// The path of a log directory, and the size of its volume (KIP-827).
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct LogDirectory {
+    pub path: Arc<str>,
+    pub total_bytes: u64,
+    pub usable_bytes: u64,
 }
 
 /// Describes the metadata quorum, which is the only quorum.

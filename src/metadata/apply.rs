@@ -118,6 +118,10 @@ impl Image {
                 Changed::ProducerIds
             }
             MetadataRecord::NoOp => Changed::Nothing,
+            MetadataRecord::ClusterId { id } => {
+                self.cluster_id = Some(Arc::clone(id));
+                Changed::Nothing
+            }
         }
     }
 
@@ -163,6 +167,9 @@ impl Image {
             }
             MetadataRecord::RemoveAccessControlEntry { acl } => {
                 rule(self.acls.contains(acl), "only a known ACL is removed")
+            }
+            MetadataRecord::ClusterId { .. } => {
+                rule(self.cluster_id.is_none(), "a cluster has one id")
             }
             MetadataRecord::AccessControlEntry { .. }
             | MetadataRecord::Config { .. }

@@ -22,6 +22,7 @@ const SHARDS: u8 = 12;
 const SCRAM_CREDENTIAL: u8 = 13;
 const ACCESS_CONTROL_ENTRY: u8 = 14;
 const REMOVE_ACCESS_CONTROL_ENTRY: u8 = 15;
+const CLUSTER_ID: u8 = 16;
 
 impl MetadataRecord {
     #[must_use]
@@ -58,9 +59,7 @@ impl MetadataRecord {
                 w.text(name);
                 w.uuid(*id);
             }
-            MetadataRecord::RemoveTopic { id } => {
-                w.uuid(*id);
-            }
+            MetadataRecord::RemoveTopic { id } => w.uuid(*id),
             MetadataRecord::Partition { id, state } => {
                 w.partition_id(*id);
                 w.partition(state);
@@ -94,6 +93,7 @@ impl MetadataRecord {
                 w.long(next.0);
             }
             MetadataRecord::NoOp => {}
+            MetadataRecord::ClusterId { id } => w.text(id),
         }
         w.bytes.into()
     }
@@ -116,6 +116,7 @@ impl MetadataRecord {
             MetadataRecord::RemoveAccessControlEntry { .. } => REMOVE_ACCESS_CONTROL_ENTRY,
             MetadataRecord::ProducerIds { .. } => PRODUCER_IDS,
             MetadataRecord::NoOp => NO_OP,
+            MetadataRecord::ClusterId { .. } => CLUSTER_ID,
         }
     }
 
@@ -181,6 +182,7 @@ impl MetadataRecord {
                 next: ProducerId(r.long()?),
             },
             NO_OP => MetadataRecord::NoOp,
+            CLUSTER_ID => MetadataRecord::ClusterId { id: r.text()? },
             _ => return Err(Corrupt),
         };
         r.end()?;
@@ -335,7 +337,7 @@ mod tests {
         Listeners([("B".into(), Endpoint { host: "b".into(), port: u16::MAX })].into())
     }
 
-    fn of_cluster() -> [MetadataRecord; 13] {
+    fn of_cluster() -> [MetadataRecord; 14] {
         let id = PartitionId { topic: Uuid([1, 2, 3, 4]), partition: 7 };
         let nodes = |ids: &[i32]| ids.iter().map(|id| NodeId(*id)).collect::<vec::Vec<_>>();
         [
@@ -357,6 +359,7 @@ mod tests {
             },
             MetadataRecord::Topic { name: "orders".into(), id: id.topic },
             MetadataRecord::Shards { id: id.topic, count: 50 },
+            MetadataRecord::ClusterId { id: "own".into() },
             MetadataRecord::RemoveTopic { id: id.topic },
             MetadataRecord::Partition {
                 id,

@@ -35,6 +35,8 @@ pub struct Image {
     pub shards: BTreeMap<TopicId, i32>,
     pub credentials: ScramCredentials,
     pub acls: Acls,
+    /// The id that the controllers generated. It is `None` if the id is configured.
+    pub cluster_id: Option<Arc<str>>,
 }
 
 /// A registered broker.
@@ -137,6 +139,7 @@ impl Image {
         for acl in self.acls.iter() {
             acl.hash(&mut hasher);
         }
+        self.cluster_id.iter().for_each(|id| id.hash(&mut hasher));
         hasher.finish()
     }
 
@@ -176,6 +179,11 @@ impl PartitionImage {
     pub fn min_isr(&self, config: &TopicConfig) -> usize {
         let wanted = usize::try_from(config.min_insync_replicas).expect("a u32 fits usize");
         wanted.min(self.replicas.len())
+    }
+
+    /// Returns whether the metadata names no replica that could lead without an unclean election.
+    pub(crate) fn has_no_candidate(&self) -> bool {
+        self.isr.is_empty() && self.elr.is_empty() && self.last_known_elr.is_empty()
     }
 
     #[must_use]

@@ -95,6 +95,10 @@ pub enum MetadataRecord {
     },
     /// Keeps the high watermark advancing on an idle cluster (KIP-835).
     NoOp,
+    /// Sets the id of a cluster that has none configured (KIP-78).
+    ClusterId {
+        id: Arc<str>,
+    },
 }
 
 /// The changed fields of a partition. `None` means unchanged.

@@ -11,6 +11,9 @@ use crate::ids::{BrokerEpoch, NodeId, ProducerId, TopicId, Uuid};
 use crate::metadata::codec::{Corrupt, Reader, Writer};
 use crate::metadata::{BrokerImage, Image, TopicImage};
 
+/// Precedes the cluster id, in the place of a topic id.
+const CLUSTER_ID_SECTION: Uuid = Uuid([u32::MAX; 4]);
+
 impl Image {
     /// Encodes the image for a snapshot.
     #[must_use]
@@ -26,6 +29,7 @@ impl Image {
             shards,
             credentials,
             acls,
+            cluster_id,
         } = self;
         let mut w = Writer::default();
         w.length(brokers.len());
@@ -68,6 +72,10 @@ impl Image {
             w.uuid(*id);
             w.int(*count);
         }
+        if let Some(id) = cluster_id {
+            w.uuid(CLUSTER_ID_SECTION);
+            w.text(id);
+        }
         // The zero id, which no topic has, marks the access section. The section is omitted if
         // there are no ACLs or credentials.
         if !credentials.is_empty() || !acls.is_empty() {
@@ -109,6 +117,8 @@ impl Image {
             if id == Uuid::ZERO {
                 r.access(&mut image)?;
                 r.end()?;
+            } else if id == CLUSTER_ID_SECTION {
+                image.cluster_id = Some(r.text()?);
             } else {
                 image.shards.insert(id, r.int()?);
             }

@@ -194,7 +194,8 @@ impl Raft {
             | FileKey::CleanShutdown
             | FileKey::LeaderEpochs(_)
             | FileKey::Producers(_)
-            | FileKey::LogStart(_) => return false,
+            | FileKey::LogStart(_)
+            | FileKey::Incomplete(_) => return false,
         }
         self.pump(now, out);
         true

@@ -322,6 +322,18 @@ impl Replica {
         Ok(())
     }
 
+    /// Records that a follower had the whole log at `at`, when its session skipped the partition.
+    pub(crate) fn record_skipped_fetch(&mut self, node: NodeId, ask: &FetchPartition, at: Instant) {
+        if let Role::Leader(leader) = &mut self.role
+            && let Some(remote) = leader.followers.iter_mut().find(|remote| remote.node == node)
+            && let Some(broker_epoch) = remote.broker_epoch
+            && (self.leader_epoch, remote.end) == (ask.current_leader_epoch, ask.fetch_offset)
+            && remote.last_fetch < Some(at)
+        {
+            remote.fetched(at, remote.end, remote.log_start, remote.end, broker_epoch);
+        }
+    }
+
     /// Ends an expired proposal backoff, and periodically checks for lagging followers.
     pub(super) fn check_followers(&mut self, ctx: &Context<'_>, out: &mut Effects) {
         let Role::Leader(leader) = &mut self.role else { return };

@@ -15,7 +15,7 @@ pub(super) struct Remote {
     /// The broker epoch in the last fetch (KIP-903), or `None` before the first fetch.
     pub broker_epoch: Option<BrokerEpoch>,
     /// The time of the last fetch. `leader_end` is the leader's LEO at that time.
-    last_fetch: Option<Instant>,
+    pub last_fetch: Option<Instant>,
     leader_end: Offset,
     /// The last time that the follower was fully caught up, if ever.
     caught_up: Option<Instant>,

@@ -8,7 +8,9 @@ use crate::error::ErrorCode;
 use crate::ids::{LeaderEpoch, LogPoint, NodeId, Offset};
 use crate::machine::Effects;
 use crate::message::Records;
-use crate::message::fetch::{AbortedTransaction, FetchPartition, FetchedPartition, Isolation};
+use crate::message::fetch::{
+    AbortedTransaction, FetchPartition, FetchedPartition, Isolation, Marks,
+};
 use crate::message::offsets::{
     EpochEnd, EpochPartition, ListOffsetsPartition, ListedOffset, OffsetSpec,
 };
@@ -130,6 +132,29 @@ impl Replica {
     /// built for a fetch that can be delayed.
     pub(crate) fn is_idle(&self, arrival: Arrival, ask: &FetchPartition, reader: Reader) -> bool {
         arrival.position == Ok(Position::Within) && ask.fetch_offset >= self.end_for(reader)
+    }
+
+    /// Returns whether a fetch session may skip this partition until it changes: a fetch would
+    /// return only `marks`, and would change nothing but the time of a follower's last fetch.
+    pub(crate) fn may_skip_fetch(
+        &self,
+        ctx: &Context<'_>,
+        ask: &FetchPartition,
+        reader: Reader,
+        marks: Marks,
+    ) -> bool {
+        if let (Reader::Replica(node, _), Role::Leader(leader)) = (reader, &self.role) {
+            let known = leader.follower(node).map(|remote| (remote.end, remote.log_start));
+            let is_in_sync = known == Some((self.high_watermark, ask.log_start_offset))
+                && ask.fetch_offset == self.high_watermark
+                && leader.isr().pending().is_none()
+                && leader.isr().committed().contains(&node);
+            if !is_in_sync {
+                return false;
+            }
+        }
+        marks == (self.high_watermark, self.last_stable_offset(), self.log.start_offset())
+            && self.is_idle(self.look(ctx, ask, reader), ask, reader)
     }
 
     /// Builds the response to a delayed fetch. The follower's position was recorded on arrival.

@@ -23,7 +23,7 @@ use crate::encoding::{Recordable, Result, Sink, Source, Unreadable, enums};
 pub const HEAD: &[u8] = b"seedlog recording\n";
 
 /// The latest format. Each start records its format, because a later release may append to a file.
-pub const FORMAT: u32 = 2;
+pub const FORMAT: u32 = 3;
 
 /// The size of a block's length and checksum.
 const BLOCK_HEAD: usize = 8;

@@ -142,6 +142,8 @@ pub struct Checkers {
     raised: BTreeMap<TopicId, Offset>,
     /// The partitions for which an operator requested an unclean election.
     unclean: BTreeSet<PartitionId>,
+    /// The replicas that have lost durable records, and have not joined the ISR since.
+    damaged: BTreeSet<(PartitionId, NodeId)>,
     nodes: BTreeMap<NodeId, Server>,
     history: RecordHistory,
     transactions: Transactions,
@@ -201,6 +203,7 @@ impl Checkers {
             reborn: BTreeMap::new(),
             raised: BTreeMap::new(),
             unclean: BTreeSet::new(),
+            damaged: BTreeSet::new(),
             nodes: BTreeMap::new(),
             history: RecordHistory::default(),
             transactions: Transactions::default(),

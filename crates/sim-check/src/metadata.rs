@@ -108,14 +108,35 @@ impl Checkers {
     }
 
     fn follow_election(&mut self, transition: &Transition, restarted: &BTreeSet<NodeId>) {
-        let Transition { id, new, .. } = transition;
+        let Transition { id, old, new } = transition;
         let allowed = self.unclean.contains(id)
             || self.image.topic_config(id.topic).is_some_and(|c| c.unclean_leader_election);
-        if elected_unclean(allowed, transition, restarted) {
-            self.with_partition(*id, |partition, _, _| {
+        // After a replica has lost durable records, the controller elects the longest log.
+        let is_recovery = self.damaged.iter().any(|(damaged, node)| {
+            damaged == id && (*node == new.leader || old.last_known_elr.is_empty())
+        });
+        let is_recovery = is_recovery && old.isr.is_empty() && old.elr.is_empty();
+        if elected_unclean(allowed || is_recovery, transition, restarted) {
+            self.with_partition(*id, |partition, around, checks| {
+                // An election may be committed after its leader has restarted with a damaged log.
+                if is_recovery && !allowed && (around.current)(new.leader) {
+                    let wanted = partition.true_high_watermark();
+                    let is_best =
+                        partition.holds(new.leader, wanted) || !partition.is_held_somewhere();
+                    checks.expect(Check::CandidateCompleteness, is_best, || {
+                        detail!(
+                            [server(new.leader), at(*id, wanted)],
+                            "{} is elected leader of {id} with an incomplete log, but another \
+                             replica has all committed records below offset {wanted}",
+                            naming::server(new.leader)
+                        )
+                    });
+                }
                 partition.elected_unclean(new.leader, new.leader_epoch);
             });
         }
+        let has_joined = |node: &NodeId| new.isr.contains(node) && !old.isr.contains(node);
+        self.damaged.retain(|(damaged, node)| damaged != id || !has_joined(node));
     }
 
     /// Returns the `min.insync.replicas` of all topics if the record may change one.
@@ -179,6 +200,7 @@ impl Checkers {
             | MetadataRecord::ScramCredential { .. }
             | MetadataRecord::ProducerIds { .. }
             | MetadataRecord::Shards { .. }
+            | MetadataRecord::ClusterId { .. }
             | MetadataRecord::NoOp => {}
         }
     }

@@ -218,7 +218,7 @@ impl Partition {
     }
 
     /// Returns whether a replica has every committed, undeleted batch below `upto`.
-    fn holds(&mut self, node: NodeId, upto: Offset) -> bool {
+    pub fn holds(&mut self, node: NodeId, upto: Offset) -> bool {
         self.replicas.entry(node).or_default().holds(&self.committed, (self.deleted, upto))
     }
 
@@ -331,7 +331,7 @@ impl Partition {
     }
 
     /// Returns whether some replica, running or not, holds every committed record.
-    fn is_held_somewhere(&mut self) -> bool {
+    pub fn is_held_somewhere(&mut self) -> bool {
         let range = (self.deleted, self.true_high_watermark());
         self.replicas.values_mut().any(|replica| replica.holds(&self.committed, range))
     }

@@ -353,6 +353,11 @@ const RULES: [(Defect, &str); Defect::ALL.len()] = [
         "A checkpoint may be older than its log, so recovery relies on the batches (KAFKA-9892, \
          KAFKA-16541).",
     ),
+    (
+        Defect::IncompleteLogLeads,
+        "A replica that has lost durable records does not lead while another replica has them \
+         (KIP-966).",
+    ),
 ];
 
 #[cfg(test)]

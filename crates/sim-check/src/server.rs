@@ -123,6 +123,18 @@ impl Checkers {
         }
     }
 
+    /// Observes that a stopped broker's log lost durable records, or all of them if `is_gone`.
+    pub fn log_damaged(&mut self, node: NodeId, log: LogId, is_gone: bool) {
+        let Some(ShadowName::Partition(id)) = self.name(node, log) else { return };
+        self.damaged.insert((id, node));
+        if is_gone {
+            self.nodes.entry(node).or_default().logs.remove(&log);
+            self.with_partition(id, |partition, around, checks| {
+                partition.removed(node, true, around, checks);
+            });
+        }
+    }
+
     /// Observes that a server's log was flushed up to an offset.
     pub fn flushed(&mut self, node: NodeId, log: LogId, upto: Offset) {
         if self.name(node, log) == Some(ShadowName::Metadata) {
@@ -342,6 +354,7 @@ impl Checkers {
             | Event::Reset(_)
             | Event::Sometimes(_)
             | Event::Throttled { .. }
+            | Event::LogIncomplete { .. }
             | Event::SettingWithoutEffect { .. } => {}
         }
         self.applications.invariants.noted(event, &mut self.checks);

@@ -239,6 +239,8 @@ const fn fault_noun(fault: Fault) -> &'static str {
         Fault::DiskStall => "stalled disk operation",
         Fault::DiskSlow => "slow disk operation",
         Fault::BitRot => "on-disk bit flip",
+        Fault::CutLog => "cut log",
+        Fault::LostLog => "lost log",
         Fault::ClockSkew => "skewed clock",
         Fault::ClockDrift => "drifting clock",
         Fault::ClockJump => "clock jump",

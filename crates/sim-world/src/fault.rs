@@ -85,6 +85,10 @@ pub enum Fault {
     Trim,
     /// An admin tool sent a request.
     Tool,
+    /// The end of a stopped broker's log was cut off, although it was durable.
+    CutLog,
+    /// The directory entry of a stopped broker's log was lost, and with it the whole log.
+    LostLog,
 }
 
 impl Fault {

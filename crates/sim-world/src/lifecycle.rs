@@ -284,4 +284,28 @@ impl<N: Node> World<N> {
         }
         rots
     }
+
+    /// Cuts off the end of a log of a stopped process. Returns false if the log is empty.
+    ///
+    /// # Panics
+    /// If the process is up.
+    pub fn cut_log(&mut self, process: ProcessId, log: seedlog::ids::LogId) -> bool {
+        assert!(!self.is_up(process), "cannot cut a log of a running process");
+        let (disk, _, mut dice) = self.disk_and_dice(process);
+        let is_cut = disk.cut(log, &mut dice);
+        if is_cut {
+            self.faults.count(Fault::CutLog);
+        }
+        is_cut
+    }
+
+    /// Loses the directory entry of a log of a stopped process.
+    ///
+    /// # Panics
+    /// If the process is up.
+    pub fn unlink_log(&mut self, process: ProcessId, log: seedlog::ids::LogId) {
+        assert!(!self.is_up(process), "cannot remove a log of a running process");
+        self.disk_and_faults(process).0.unlink(log);
+        self.faults.count(Fault::LostLog);
+    }
 }

@@ -1,21 +1,24 @@
 //! Requests from a broker to the active controller: AlterPartition (56), BrokerRegistration (62),
 //! BrokerHeartbeat (63) and AllocateProducerIds (67), in their latest versions.
 
+use bytes::{Buf, BufMut};
 use kafka_protocol::messages as wire;
 use kafka_protocol::messages::broker_registration_request::Listener;
 use kafka_protocol::messages::{
     alter_partition_request as requested, alter_partition_response as results,
 };
-use seedlog::ids::{BrokerEpoch, Endpoint, Listeners, NodeId, PartitionId, Uuid};
+use seedlog::ids::{
+    BrokerEpoch, Endpoint, LeaderEpoch, Listeners, LogPoint, NodeId, Offset, PartitionId, Uuid,
+};
 use seedlog::message::cluster::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, BrokerHeartbeatRequest,
-    BrokerHeartbeatResponse, BrokerRegistrationRequest, BrokerRegistrationResponse,
+    BrokerHeartbeatResponse, BrokerRegistrationRequest, BrokerRegistrationResponse, LogReport,
 };
 use seedlog::message::partition::{
     AlterPartition, AlterPartitionRequest, AlterPartitionResponse, AlteredPartition, LeaderRecovery,
 };
 
-use super::convert::{Wire, by_topic, fields, string, tuple};
+use super::convert::{OWN_TAG, Wire, by_topic, fields, string, tuple};
 use super::shape::{I8, I16, I32, I64, Shape, TEXT, UUID, UUIDS, list};
 
 pub const BROKER_REGISTRATION: Shape = &[
@@ -71,10 +74,52 @@ fields!(BrokerRegistrationResponse = wire::BrokerRegistrationResponse {
 });
 
 pub const BROKER_HEARTBEAT: Shape = &[I32, I64, I64, I8, I8];
-fields!(BrokerHeartbeatRequest = wire::BrokerHeartbeatRequest {
-    node = broker_id, epoch = broker_epoch, metadata_offset = current_metadata_offset,
-    want_fence = want_fence, want_shutdown = want_shut_down,
-});
+
+/// The size of one log in the tagged field of a heartbeat.
+const LOG_REPORT_BYTES: usize = 45;
+
+impl Wire<wire::BrokerHeartbeatRequest> for BrokerHeartbeatRequest {
+    fn out(&self, version: i16) -> wire::BrokerHeartbeatRequest {
+        let mut out = wire::BrokerHeartbeatRequest::default()
+            .with_broker_id(self.node.out(version))
+            .with_broker_epoch(self.epoch.0)
+            .with_current_metadata_offset(self.metadata_offset.0)
+            .with_want_fence(self.want_fence)
+            .with_want_shut_down(self.want_shutdown);
+        let mut logs = Vec::with_capacity(self.logs.len() * LOG_REPORT_BYTES);
+        for (id, log) in &self.logs {
+            logs.put_slice(&id.topic.to_bytes());
+            logs.put_i32(id.partition);
+            logs.put_i32(log.leader_epoch.0);
+            logs.put_i64(log.start.0);
+            logs.put_i32(log.end.epoch.0);
+            logs.put_i64(log.end.offset.0);
+            logs.put_u8(log.is_incomplete.into());
+        }
+        out.unknown_tagged_fields.extend((!logs.is_empty()).then(|| (OWN_TAG, logs.into())));
+        out
+    }
+
+    fn back(mut wire: wire::BrokerHeartbeatRequest, version: i16) -> Self {
+        let logs = wire.unknown_tagged_fields.remove(&OWN_TAG).unwrap_or_default();
+        let logs = logs.chunks_exact(LOG_REPORT_BYTES).map(|mut log| {
+            let topic = Uuid::from_bytes(log.get_u128().to_be_bytes());
+            let id = PartitionId { topic, partition: log.get_i32() };
+            let (leader_epoch, start) = (LeaderEpoch(log.get_i32()), Offset(log.get_i64()));
+            let end = LogPoint { epoch: LeaderEpoch(log.get_i32()), offset: Offset(log.get_i64()) };
+            (id, LogReport { leader_epoch, start, end, is_incomplete: log.get_u8() != 0 })
+        });
+        BrokerHeartbeatRequest {
+            node: Wire::back(wire.broker_id, version),
+            epoch: BrokerEpoch(wire.broker_epoch),
+            metadata_offset: Offset(wire.current_metadata_offset),
+            want_fence: wire.want_fence,
+            want_shutdown: wire.want_shut_down,
+            logs: logs.collect(),
+        }
+    }
+}
+
 fields!(BrokerHeartbeatResponse = wire::BrokerHeartbeatResponse {
     error = error_code, caught_up = is_caught_up, fenced = is_fenced,
     should_shutdown = should_shut_down,

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use kafka_protocol::messages as wire;
 use kafka_protocol::protocol::StrBytes;
-use seedlog::ids::{BrokerEpoch, NodeId};
+use seedlog::ids::{BrokerEpoch, NodeId, TopicRef};
 use seedlog::message::fetch::{
-    AbortedTransaction, FetchPartition, FetchRequest, FetchResponse, FetchedPartition,
+    AbortedTransaction, FetchPartition, FetchRequest, FetchResponse, FetchSession, FetchedPartition,
 };
 
-use super::convert::{Wire, fields, string, topics};
+use super::convert::{Wire, fields, numbers, set_field, string, topics};
 use super::shape::{I8, I32, I32S, I64, Shape, TEXT, UUID, list, since, until};
 
 const PARTITION: Shape = &[I32, since(9, I32), I64, since(12, I32), since(5, I64), I32];
@@ -25,12 +25,45 @@ pub const FETCH: Shape = &[
     since(7, list(&[until(12, TEXT), since(13, UUID), I32S])),
     since(11, TEXT),
 ];
-// Fetch sessions (KIP-227) are declined, by leaving the session ID at its default of 0.
-fields!(FetchRequest = wire::FetchRequest {
-    replica = replica_state [15], max_wait = max_wait_ms, min_bytes = min_bytes,
-    max_bytes = max_bytes, isolation = isolation_level, partitions = topics,
-    rack = rack_id [11],
-} core |_version| { client_id: None });
+/// The defaults of the session fields, which older versions lack, mean that there is no session.
+impl Wire<wire::FetchRequest> for FetchRequest {
+    fn out(&self, version: i16) -> wire::FetchRequest {
+        let mut out = wire::FetchRequest::default()
+            .with_max_wait_ms(self.max_wait.out(version))
+            .with_min_bytes(self.min_bytes.out(version))
+            .with_max_bytes(self.max_bytes.out(version))
+            .with_isolation_level(self.isolation.out(version))
+            .with_topics(self.partitions.out(version));
+        set_field!(out.replica_state, &self.replica, version, 15);
+        set_field!(out.rack_id, &self.rack, version, 11);
+        if let Some(session) = self.session.as_ref().filter(|_| version >= 7) {
+            (out.session_id, out.session_epoch) = (session.id, session.epoch);
+            out.forgotten_topics_data = session.forgotten.out(version);
+        }
+        out
+    }
+
+    fn back(wire: wire::FetchRequest, version: i16) -> Self {
+        let (id, epoch) = (wire.session_id, wire.session_epoch);
+        let forgotten = Wire::back(wire.forgotten_topics_data, version);
+        let has_session = (id, epoch) != (0, FetchSession::CLOSE);
+        FetchRequest {
+            replica: Wire::back(wire.replica_state, version),
+            max_wait: Wire::back(wire.max_wait_ms, version),
+            min_bytes: Wire::back(wire.min_bytes, version),
+            max_bytes: Wire::back(wire.max_bytes, version),
+            isolation: Wire::back(wire.isolation_level, version),
+            partitions: Wire::back(wire.topics, version),
+            rack: Wire::back(wire.rack_id, version),
+            client_id: None,
+            session: has_session.then_some(FetchSession { id, epoch, forgotten }),
+        }
+    }
+}
+
+numbers! {
+    (TopicRef, i32) = wire::fetch_request::ForgottenTopic { topic, partitions, topic_id };
+}
 
 /// KIP-392. An empty rack ID means that the client has no rack.
 impl Wire<StrBytes> for Option<Arc<str>> {
@@ -64,6 +97,7 @@ fields!(FetchResponse = wire::FetchResponse {
     error = error_code [7],
     partitions = responses,
     throttle_time = throttle_time_ms,
+    session_id = session_id [7],
 });
 topics!(FetchedPartition =
 wire::fetch_response::FetchableTopicResponse { topic, partitions, topic_id }

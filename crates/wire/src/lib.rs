@@ -390,6 +390,9 @@ pub fn correlation_id(frame: &Bytes) -> Result<i32> {
 pub fn decode_response(request: &Request, version: i16, mut frame: Bytes) -> Result<Response> {
     let row = table::by_api(request.api())?;
     let mut response = (row.read_response)(&mut frame, version)?;
+    if matches!(request, Request::Fetch(fetch) if fetch.is_incremental()) {
+        return Ok(response);
+    }
     // The core's clients expect partitions in request order, but brokers group them by topic.
     macro_rules! sort {
         ($($api:ident),*) => {

@@ -23,15 +23,15 @@ use seedlog::message::metadata::PartitionInfo;
 use seedlog::message::overview::{
     DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeQuorumRequest, DescribeQuorumResponse,
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, ListConfigResourcesRequest,
-    ListConfigResourcesResponse, PagedPartition, PagedTopic, QuorumReplica,
+    ListConfigResourcesResponse, LogDirectory, PagedPartition, PagedTopic, QuorumReplica,
 };
 use seedlog::message::raft::ReplicaKey;
 
 use super::configs::{place, resource};
-use super::convert::{ON_TOPIC, Wire, by_topic, fields, numbers, string, tuple};
+use super::convert::{ON_TOPIC, Wire, by_topic, fields, numbers, set_field, string, tuple};
 use super::shape::{I8S, I32, I32S, Shape, TEXT, list, option, since};
 
-/// The log directory name that brokers report.
+/// The log directory name of a broker that keeps its logs in memory.
 pub const LOG_DIR: &str = "memory";
 
 pub const DESCRIBE_LOG_DIRS: Shape = &[list(&[TEXT, I32S])];
@@ -54,8 +54,13 @@ impl Wire<wire::DescribeLogDirsResponse> for DescribeLogDirsResponse {
                 out.with_partitions(partitions.collect())
             },
         );
-        // The total and usable bytes stay at -1, which means unknown.
-        let directory = DescribeLogDirsResult::default().with_log_dir(string(LOG_DIR));
+        // The total and usable bytes default to -1, which means unknown.
+        let mut directory = DescribeLogDirsResult::default().with_log_dir(string(LOG_DIR));
+        if let Some(LogDirectory { path, total_bytes, usable_bytes }) = &self.directory {
+            directory.log_dir = string(path);
+            set_field!(directory.total_bytes, total_bytes, version, 4);
+            set_field!(directory.usable_bytes, usable_bytes, version, 4);
+        }
         let out = wire::DescribeLogDirsResponse::default();
         if !self.error.is_ok() {
             // Versions before 3 have no top-level error, so they get an empty list.
@@ -65,13 +70,20 @@ impl Wire<wire::DescribeLogDirsResponse> for DescribeLogDirsResponse {
     }
     fn back(wire: wire::DescribeLogDirsResponse, version: i16) -> Self {
         let (error, mut logs) = (ErrorCode::from_code(wire.error_code), Vec::new());
+        let directory = wire.results.first().and_then(|result| {
+            Some(LogDirectory {
+                path: result.log_dir.as_str().into(),
+                total_bytes: result.total_bytes.try_into().ok()?,
+                usable_bytes: result.usable_bytes.try_into().ok()?,
+            })
+        });
         for topic in wire.results.into_iter().flat_map(|directory| directory.topics) {
             let name: TopicName = Wire::back(topic.name, version);
             let sizes = topic.partitions.into_iter();
             let sizes = sizes.map(|log| (log.partition_index, log.partition_size));
             logs.extend(sizes.map(|(at, size)| (name.clone(), at, size.try_into().unwrap_or(0))));
         }
-        DescribeLogDirsResponse { error, logs }
+        DescribeLogDirsResponse { error, logs, directory }
     }
 }
 

@@ -161,6 +161,12 @@ impl<'a> Walk<'a> {
         } else {
             usize::try_from(i16::from_be_bytes(*self.fixed()?)).unwrap_or(0)
         };
+        // As in Kafka, the limit of older versions also applies to compact strings.
+        if i16::try_from(size).is_err() {
+            return Err(CodecError::new(format!(
+                "a string has {size} bytes, but the limit is 32767"
+            )));
+        }
         self.skip(size)
     }
 

@@ -62,6 +62,7 @@ fn request(is_copy: bool) -> Arc<Request> {
         metadata_offset: Offset(1),
         want_fence: is_copy,
         want_shutdown: false,
+        logs: Default::default(),
     }))
 }
 

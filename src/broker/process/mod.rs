@@ -15,6 +15,7 @@ use crate::broker::component::Component;
 use crate::broker::controller_requests::ControllerRequests;
 use crate::broker::coordination::{Coordinators, Resources};
 use crate::broker::fetch::Fetches;
+use crate::broker::fetch_sessions::FetchSessions;
 use crate::broker::fetcher::{self, Fetchers};
 use crate::broker::lifecycle::Lifecycle;
 use crate::broker::lookup::Lookups;
@@ -23,11 +24,11 @@ use crate::broker::node::Node;
 use crate::broker::offsets::Deletions;
 use crate::broker::partitions::{Partitions, Replicas};
 use crate::broker::produce::Produces;
-use crate::broker::recovery::{RecoveredLogs, last_clean_epoch};
+use crate::broker::recovery::RecoveredLogs;
 use crate::broker::shutdown::Shutdown;
 use crate::broker::throttle::Throttles;
 use crate::broker::transaction::{self, Transactions, WaitingMarkers};
-use crate::broker::{BrokerSetup, controller_channel, lookup};
+use crate::broker::{BrokerSetup, controller_channel, lookup, recovery};
 use crate::channel::RequestQueues;
 use crate::coordinator::group::GroupCoordinator;
 use crate::coordinator::transaction::TransactionCoordinator;
@@ -69,6 +70,7 @@ pub struct Broker {
     fetchers: Fetchers,
     produces: Produces,
     fetches: Fetches,
+    sessions: FetchSessions,
     deletions: Deletions,
     lookups: Lookups,
     markers: WaitingMarkers,
@@ -84,7 +86,7 @@ pub struct Broker {
 /// a field without handling it here is a compile error.
 macro_rules! components {
     ($broker:ident, |$each:ident| $call:expr; $($component:ident),*) => {{
-        let Broker { turns: _, node: _, timers: _, shutdown: _, $($component),* } = $broker;
+        let Broker { turns: _, node: _, timers: _, shutdown: _, sessions: _, $($component),* } = $broker;
         [$({ let $each = $component; $call }),*]
     }};
     ($broker:ident, |$each:ident| $call:expr) => {
@@ -114,7 +116,8 @@ impl Broker {
         if let Some(value) = file {
             out.push(Effect::Save { file: FileKey::MetaProperties, value });
         }
-        let previous_epoch = last_clean_epoch(&survived, out);
+        let incomplete = recovery::incomplete_logs(&survived, out);
+        let previous_epoch = recovery::last_clean_epoch(&survived, &incomplete, out);
         let incarnation = Uuid::random(&mut rng);
         let key = ReplicaKey { node: server.node, directory };
         let mut seed = [0; 32];
@@ -123,6 +126,7 @@ impl Broker {
         }
         let raft = Raft::start(server, key, Rng::new(seed), now, &survived, METADATA_LOG, out);
         let last_log = survived.logs.iter().map(|log| log.log).max().unwrap_or(METADATA_LOG);
+        let found = RecoveredLogs::new(survived, incomplete);
         let mut timers = Timers::default();
         let every = setup.broker.high_watermark_checkpoint_interval;
         timers.set(Timer::Checkpoint, now.mono + every);
@@ -141,10 +145,11 @@ impl Broker {
             raft,
             node,
             errands: ControllerRequests::new(),
-            partitions: Partitions::new(LogId(last_log.0 + 1), RecoveredLogs::new(survived)),
+            partitions: Partitions::new(LogId(last_log.0 + 1), found),
             fetchers: Fetchers::new(),
             produces: Produces::default(),
             fetches: Fetches::default(),
+            sessions: FetchSessions::default(),
             deletions: Deletions::default(),
             lookups: Lookups::default(),
             markers: WaitingMarkers::default(),
@@ -258,6 +263,9 @@ impl Broker {
     pub fn check(&self) {
         self.node.lifecycle.check();
         components!(self, |room| Component::check(room));
+        let ctx = self.node.for_replicas(Now::default());
+        self.sessions.check(&ctx, &self.partitions);
+        self.fetchers.check_sessions(&ctx, &self.partitions);
     }
 
     fn opened(&mut self, now: Now, conn: ConnId, out: &mut Effects) {
@@ -286,6 +294,7 @@ impl Broker {
     /// Drops the delayed requests of a closed client connection.
     fn hang_up(&mut self, conn: ConnId) {
         components!(self, |room| Component::hang_up(room, conn));
+        self.sessions.hang_up(conn, &mut self.partitions);
     }
 
     fn call(&mut self, now: Now, call: CallId, op: &Op, out: &mut Effects) {
@@ -373,6 +382,7 @@ impl Broker {
                     let every = config.log_retention_check_interval;
                     self.timers.set(Timer::Retention, now.mono + every);
                     self.partitions.retain(now, out);
+                    self.invalidate_sessions();
                 }
                 Timer::Shutdown => self.flush_and_leave(out),
             }
@@ -396,8 +406,14 @@ impl Broker {
             !replica.log().is_lost()
         });
         if !goes_on {
+            self.invalidate_sessions();
             out.push(Effect::Halt);
         }
+    }
+
+    fn invalidate_sessions(&mut self) {
+        self.sessions.invalidate();
+        self.fetchers.invalidate();
     }
 
     fn loaded(
@@ -474,6 +490,8 @@ impl Machine for Broker {
             for closed in self.access.complete(self.node.image(), out, seen) {
                 self.hang_up(closed);
             }
+            let replicas = &mut Replicas::new(now, &self.node, &mut self.partitions);
+            self.sessions.complete(replicas, out, seen);
             next = self.turns.next(out, &mut seen);
             if is_woken && next.is_none() {
                 next = self.turns.unmute(now.mono);

@@ -14,6 +14,7 @@ use crate::broker::{
 use crate::coordinator::{Requester, refuse, respond};
 use crate::error::ErrorCode;
 use crate::machine::{Effect, Effects};
+use crate::message::fetch::FetchResponse;
 use crate::message::metadata::MetadataRequest;
 use crate::message::store::StoreResponse;
 use crate::message::transaction::WriteTxnMarkersRequest;
@@ -32,13 +33,20 @@ impl Broker {
             // The final flush has started, and nothing may be appended after it.
             return;
         }
-        let part;
+        let mut active = None;
+        if let Request::Fetch(fetch) = &**request {
+            let replicas = &mut Replicas::new(now, &self.node, &mut self.partitions);
+            match self.sessions.begin(replicas, client, fetch) {
+                Ok(fetch) => active = fetch.map(|fetch| Arc::new(Request::Fetch(fetch))),
+                Err(error) => {
+                    return respond(client, Response::Fetch(FetchResponse::failed(error)), out);
+                }
+            }
+        }
+        let (request, part) = (active.as_ref().unwrap_or(request), &mut None);
         let request = match self.access.check(&self.node, client, request) {
             Verdict::Serve => request,
-            Verdict::ServePart(served) => {
-                part = served;
-                &part
-            }
+            Verdict::ServePart(served) => part.insert(served),
             Verdict::Refuse(refusal) => return respond(client, refusal, out),
             Verdict::HangUp => {
                 out.push(Effect::Close { conn: client.0 });

@@ -4,14 +4,15 @@
 use alloc::vec::Vec;
 
 use crate::broker::coordination::Resources;
-use crate::broker::hosting::remove_log;
 use crate::broker::metadata_log::Changes;
 use crate::broker::partitions::Replicas;
 use crate::broker::process::Broker;
+use crate::broker::recovery::remove_log;
 use crate::broker::transaction::markers;
 use crate::broker::{fetch, lookup, offsets, produce};
 use crate::coordinator::kind_of;
 use crate::coordinator::transaction::{MarkerOutcome, PendingMarker};
+use crate::format;
 use crate::ids::PartitionId;
 use crate::machine::{Effect, Effects};
 use crate::message::coordinator::CoordinatorKind;
@@ -28,7 +29,7 @@ impl Broker {
             self.follow_metadata(now, out);
             self.settle_partitions(now, out);
             self.fetchers.run(&Replicas::new(now, &self.node, &mut self.partitions), out);
-            self.errands.run(now, &mut self.node, out);
+            self.errands.run(now, &mut self.node, &self.partitions, out);
             let markers = self.coordinators.take_markers();
             let is_idle = markers.is_empty() && !self.transactions.is_due(now.mono);
             let is_settled = is_idle || self.settle_transactions(now, markers, out);
@@ -77,6 +78,7 @@ impl Broker {
         let defects = self.node.setup.server.defects;
         while let Some(event) = self.raft.next_event() {
             let Broker { node, errands, partitions, .. } = self;
+            let before = node.metadata.digest();
             match event {
                 RaftEvent::Committed { last, batch, .. } => node.metadata.commit(&batch, last, out),
                 RaftEvent::LoadSnapshot { point, state } => {
@@ -90,6 +92,9 @@ impl Broker {
                 RaftEvent::Leading { .. } | RaftEvent::Resigned { .. } => {
                     panic!("a broker only observes the metadata quorum")
                 }
+            }
+            if node.metadata.digest() != before {
+                self.sessions.invalidate();
             }
         }
         let metadata = &mut self.node.metadata;
@@ -119,10 +124,11 @@ impl Broker {
             if self.partitions.found.is_checkpoint_wrong {
                 self.partitions.checkpoint(out);
             }
-            // Remove logs that are no longer needed before the broker serves clients.
-            for stray in core::mem::take(&mut self.partitions.found).into_strays() {
-                remove_log(stray.log, out);
+            if let Some(id) = &self.node.image().cluster_id {
+                format::save_cluster_id(id, self.raft.key(), out);
             }
+            // Remove logs that are no longer needed before the broker serves clients.
+            core::mem::take(&mut self.partitions.found).remove_strays(out);
             // The controller can unfence this broker as soon as a heartbeat reports that it has
             // caught up.
             self.node.lifecycle.heartbeat_now(now.mono);
@@ -169,6 +175,7 @@ impl Broker {
         replica.stop(out);
         self.fetchers.follow(id, None, out);
         self.settle_partitions(now, out);
+        self.partitions.stop_reporting(id, out);
         let replica = self.partitions.remove(id).expect("the replica was found above");
         self.coordinators.evict(id, out);
         remove_log(replica.log().id(), out);
@@ -182,7 +189,7 @@ impl Broker {
             if changes.fetch
                 && let Some(leader) = replica.follows()
             {
-                self.fetchers.wake(leader);
+                self.fetchers.wake(leader, id);
             }
             if changes.proposal
                 && let Some(proposal) = replica.isr_proposal(&self.node.for_replicas(now))
@@ -195,6 +202,8 @@ impl Broker {
 
     #[inline(never)]
     fn moved(&mut self, now: Now, id: PartitionId, changes: Moved, out: &mut Effects) {
+        let Broker { partitions, sessions, fetches, .. } = self;
+        sessions.changed(id, partitions, |client, ask| fetch::extend(fetches, client, id, ask));
         let Broker { node, partitions, errands, coordinators, .. } = self;
         let replicas = Replicas::new(now, node, partitions);
         if changes.role || changes.high_watermark || changes.proposal {

@@ -6,6 +6,7 @@ mod forwarded;
 mod ordering;
 mod responses;
 pub(in crate::broker) mod rig;
+mod sessions;
 mod verification;
 
 use alloc::sync::Arc;

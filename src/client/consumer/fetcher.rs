@@ -194,6 +194,7 @@ impl Consumer {
         }
         self.turn = self.turn.wrapping_add(1);
         self.fetching.push(node);
+        let session = self.sessions.entry(node).or_default().reduce(&mut partitions);
         let config = &self.setup.config;
         let request = Request::Fetch(FetchRequest {
             replica: None,
@@ -204,6 +205,7 @@ impl Consumer {
             partitions,
             rack: (!config.client_rack.is_empty()).then(|| Arc::clone(&config.client_rack)),
             client_id: Some(Arc::clone(&self.setup.client_id)),
+            session: Some(session),
         });
         // If `fetch.max.wait.ms` is at least the request timeout, wait for their sum, as librdkafka
         // does.
@@ -274,10 +276,15 @@ impl Consumer {
             && response.error.is_ok()
         {
             self.fetching.retain(|other| other != node);
-            for ((fence, position), answer) in of.iter().zip(&response.partitions) {
+            let session = self.sessions.entry(*node).or_default();
+            let is_incremental = session.is_open() && response.throttle_time.is_zero();
+            let expanded = is_incremental.then(|| session.expand(response));
+            session.answered(response);
+            let partitions = expanded.as_ref().unwrap_or(&response.partitions);
+            for ((fence, position), answer) in of.iter().zip(partitions) {
                 self.fetched(now, *fence, *position, answer, out);
             }
-            let left_out = of.iter().skip(response.partitions.len()).map(|(fence, _)| *fence);
+            let left_out = of.iter().skip(partitions.len()).map(|(fence, _)| *fence);
             if response.throttle_time.is_zero() {
                 return self.left_out(now, left_out);
             }
@@ -320,6 +327,7 @@ impl Consumer {
         for asked in requests {
             if let RequestTag::Records { node, .. } = &asked {
                 self.fetching.retain(|other| other != node);
+                self.sessions.entry(*node).or_default().reset();
             }
             self.group_unanswered(now, &asked);
             for fence in asked.fences() {

@@ -29,7 +29,7 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::channel::Backoff;
+use crate::channel::{Backoff, FetchSessionHandler};
 use crate::client::consumer::assignor::CustomAssignor;
 use crate::client::consumer::autocommit::Moment;
 use crate::client::consumer::fetcher::{NodeRequests, RequestTag};
@@ -86,6 +86,8 @@ pub struct Consumer {
     fences: u64,
     /// Brokers with a fetch in flight.
     fetching: Vec<NodeId>,
+    /// The fetch session with each broker.
+    sessions: BTreeMap<NodeId, FetchSessionHandler>,
     /// This field and the next are scratch buffers. They are empty between steps.
     questions: Vec<NodeRequests>,
     taken: Vec<ConsumedRecord>,
@@ -129,6 +131,7 @@ impl Consumer {
             placed: None,
             fences: 0,
             fetching: Vec::new(),
+            sessions: BTreeMap::new(),
             questions: Vec::new(),
             taken: Vec::new(),
             turn: 0,

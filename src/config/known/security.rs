@@ -1,7 +1,7 @@
 //! Broker settings for authentication, authorization and TLS.
 
 /// The settings that the driver uses to open listeners. The core has no sockets.
-pub(super) const OF_LISTENERS: [&str; 33] = [
+pub(super) const OF_LISTENERS: [&str; 34] = [
     "advertised.listeners",
     "connection.failed.authentication.delay.ms",
     "connections.max.idle.ms",
@@ -21,6 +21,7 @@ pub(super) const OF_LISTENERS: [&str; 33] = [
     "sasl.server.max.receive.size",
     "security.inter.broker.protocol",
     "socket.request.max.bytes",
+    "ssl.cipher.suites",
     "ssl.client.auth",
     "ssl.enabled.protocols",
     "ssl.endpoint.identification.algorithm",

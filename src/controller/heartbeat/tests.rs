@@ -79,6 +79,7 @@ fn beat(
         metadata_offset: Offset(metadata_offset),
         want_fence: false,
         want_shutdown,
+        logs: Default::default(),
     };
     let response = heartbeat(&mut draft, fixture::rules(&config), sessions, NOW, &request);
     (response, draft.finish().len())
@@ -108,6 +109,7 @@ fn an_old_incarnation_gets_stale_broker_epoch() {
             metadata_offset: Offset(99),
             want_fence: false,
             want_shutdown: false,
+            logs: Default::default(),
         };
         heartbeat(&mut draft, fixture::rules(&config), &mut sessions, NOW, &request).error
     };

@@ -11,6 +11,9 @@ use super::waiting::{Waiting, WaitingList};
 use crate::event::Event;
 use crate::ids::{ConnId, LeaderEpoch, Offset, ProducerId};
 
+/// The longest part of a client ID or instance ID that a member ID starts with.
+const MAX_PREFIX_BYTES: usize = 32_000;
+
 #[derive(Clone, Debug)]
 pub(super) struct CoordinatorLog {
     /// The partition of `__consumer_offsets`.
@@ -97,6 +100,8 @@ impl CoordinatorLog {
     pub fn make_member_id(&mut self, prefix: &str) -> Arc<str> {
         self.ids_made += 1;
         let (partition, epoch, number) = (self.partition, self.epoch, self.ids_made);
+        // A record stores at most `i16::MAX` bytes of the id, and the prefix may have that many.
+        let prefix = &prefix[..prefix.floor_char_boundary(MAX_PREFIX_BYTES)];
         format!("{prefix}-{partition:08x}-{:08x}-{number:08x}", epoch.0).into()
     }
 

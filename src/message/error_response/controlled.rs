@@ -197,6 +197,7 @@ mod tests {
                 metadata_offset: Offset(1),
                 want_fence: false,
                 want_shutdown: false,
+                logs: Default::default(),
             }),
         ];
         for request in refused {

@@ -79,7 +79,11 @@ fn metadata(request: &Request, error: ErrorCode) -> Option<Response> {
         let refused = DescribeClientQuotasResponse { error, message, entries };
         Response::DescribeClientQuotas(refused)
     } else if matches!(request, Request::DescribeLogDirs(_)) {
-        Response::DescribeLogDirs(DescribeLogDirsResponse { error, logs: Vec::new() })
+        Response::DescribeLogDirs(DescribeLogDirsResponse {
+            error,
+            logs: Vec::new(),
+            directory: None,
+        })
     } else if matches!(request, Request::ListConfigResources(_)) {
         let resources = Vec::new();
         Response::ListConfigResources(ListConfigResourcesResponse { error, resources })

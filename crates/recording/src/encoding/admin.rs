@@ -13,7 +13,7 @@ use seedlog::message::admin::{
 use seedlog::message::overview::{
     DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeQuorumRequest, DescribeQuorumResponse,
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, ListConfigResourcesRequest,
-    ListConfigResourcesResponse, PagedPartition, PagedTopic, QuorumReplica,
+    ListConfigResourcesResponse, LogDirectory, PagedPartition, PagedTopic, QuorumReplica,
 };
 use seedlog::message::quota::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, DescribeClientQuotasRequest,
@@ -80,7 +80,8 @@ structs! {
     ElectLeadersResponse { error, partitions }
 
     DescribeLogDirsRequest { partitions }
-    DescribeLogDirsResponse { error, logs }
+    DescribeLogDirsResponse { error, logs, directory [3] }
+    LogDirectory { path, total_bytes, usable_bytes }
     DescribeQuorumResponse { error, leader, epoch, high_watermark, voters, observers, nodes }
     QuorumReplica { key, end, fetched, caught_up }
     DescribeTopicPartitionsRequest { topics, limit, cursor }

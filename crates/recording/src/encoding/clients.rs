@@ -6,7 +6,8 @@ use seedlog::message::commit::{
     OffsetFetchRequest, OffsetFetchResponse, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
 use seedlog::message::fetch::{
-    AbortedTransaction, FetchPartition, FetchRequest, FetchResponse, FetchedPartition, Isolation,
+    AbortedTransaction, FetchPartition, FetchRequest, FetchResponse, FetchSession,
+    FetchedPartition, Isolation,
 };
 use seedlog::message::metadata::{
     BrokerInfo, DescribeClusterRequest, DescribeClusterResponse, MetadataRequest, MetadataResponse,
@@ -55,12 +56,14 @@ structs! {
 
     FetchRequest {
         replica, max_wait, min_bytes, max_bytes, isolation, partitions, rack [2], client_id [2],
+        session [3],
     }
+    FetchSession { id, epoch, forgotten }
     FetchPartition {
         topic, partition, current_leader_epoch, fetch_offset, last_fetched_epoch, log_start_offset,
         max_bytes,
     }
-    FetchResponse { error, partitions, throttle_time [2] }
+    FetchResponse { error, partitions, throttle_time [2], session_id [3] }
     FetchedPartition {
         topic, partition, error, high_watermark, last_stable_offset, log_start_offset, diverging,
         current_leader, aborted, records, preferred_read_replica [2],

@@ -83,7 +83,7 @@ enums! {
     LogName { 0 Metadata, 1 Partition { topic, id } }
     FileKey {
         0 MetaProperties, 1 QuorumState, 2 Snapshot, 3 HighWatermarks, 4 CleanShutdown,
-        5 LeaderEpochs(log), 6 Producers(log), 7 LogStart(log),
+        5 LeaderEpochs(log), 6 Producers(log), 7 LogStart(log), 8 Incomplete(log),
     }
     Input {
         0 Wake, 1 Opened { conn }, 2 Closed { conn }, 3 Request { from, correlation, request },

@@ -2,7 +2,7 @@
 
 use seedlog::message::cluster::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, BrokerHeartbeatRequest,
-    BrokerHeartbeatResponse, BrokerRegistrationRequest, BrokerRegistrationResponse,
+    BrokerHeartbeatResponse, BrokerRegistrationRequest, BrokerRegistrationResponse, LogReport,
     UnregisterBrokerRequest, UnregisterBrokerResponse,
 };
 use seedlog::message::partition::{
@@ -34,7 +34,8 @@ structs! {
         node, cluster_id, incarnation, directory, endpoint, listeners, rack, previous_epoch,
     }
     BrokerRegistrationResponse { error, epoch }
-    BrokerHeartbeatRequest { node, epoch, metadata_offset, want_fence, want_shutdown }
+    BrokerHeartbeatRequest { node, epoch, metadata_offset, want_fence, want_shutdown, logs [3] }
+    LogReport { leader_epoch, start, end, is_incomplete }
     BrokerHeartbeatResponse { error, caught_up, fenced, should_shutdown }
     UnregisterBrokerRequest { node }
     UnregisterBrokerResponse { error }

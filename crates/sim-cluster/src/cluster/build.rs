@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use seedlog::broker::BrokerSetup;
 use seedlog::client::{AdminSetup, ConsumerSetup, GroupSetup, ProducerSetup, SPACE};
-use seedlog::config::{ConsumerConfig, Pair, ProducerConfig, ServerConfig, Voter};
+use seedlog::config::{BrokerConfig, ConsumerConfig, Pair, ProducerConfig, ServerConfig, Voter};
 use seedlog::controller::ControllerSetup;
 use seedlog::defect::Defect;
 use seedlog::format::MetaProperties;
@@ -293,7 +293,15 @@ fn setup(scenario: &Scenario, cluster: &Cluster, seed: Seed, process: ProcessId)
     match who.role {
         Role::Broker => Setup::Broker(Arc::new(BrokerSetup {
             server: server(scenario, cluster, seed, process),
-            broker: scenario.broker.clone(),
+            broker: BrokerConfig {
+                // The reference models compare each response with its own request.
+                fetch_session_slots: if scenario.conduct {
+                    0
+                } else {
+                    scenario.broker.fetch_session_slots
+                },
+                ..scenario.broker.clone()
+            },
         })),
         Role::Controller => Setup::Controller(Arc::new(ControllerSetup {
             server: Arc::unwrap_or_clone(server(scenario, cluster, seed, process)),

@@ -91,6 +91,7 @@ impl Coordinators {
             | Event::SettingWithoutEffect { .. }
             | Event::Damaged { .. }
             | Event::Throttled { .. }
+            | Event::LogIncomplete { .. }
             | Event::Sometimes(_) => {}
         }
     }

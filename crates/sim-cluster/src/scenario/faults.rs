@@ -107,6 +107,10 @@ named!(
         Lose,
         /// An admin tool sends a random request, which may be invalid.
         Tool,
+        /// A broker shuts down, and the end of one of its logs is cut off.
+        DiskCut,
+        /// A broker shuts down, and loses the directory entry of one of its logs.
+        DiskUnlink,
     }
 );
 
@@ -318,6 +322,8 @@ impl FaultKind {
             FaultKind::DiskError => Fault::DiskError,
             FaultKind::DiskFull => Fault::DiskFull,
             FaultKind::DiskRot => Fault::BitRot,
+            FaultKind::DiskCut => Fault::CutLog,
+            FaultKind::DiskUnlink => Fault::LostLog,
             FaultKind::ClockJump => Fault::ClockJump,
             FaultKind::ClockFreeze => Fault::ClockFreeze,
             FaultKind::Reassign => Fault::Reassign,
@@ -335,7 +341,14 @@ impl FaultKind {
 fn default_target(kind: FaultKind) -> Target {
     use FaultKind as F;
     match kind {
-        F::Wipe | F::Shutdown | F::Roll | F::DiskFull | F::DiskRot | F::DiskError => Target::Broker,
+        F::Wipe
+        | F::Shutdown
+        | F::Roll
+        | F::DiskFull
+        | F::DiskRot
+        | F::DiskCut
+        | F::DiskUnlink
+        | F::DiskError => Target::Broker,
         F::Crash
         | F::Power
         | F::Pause

@@ -112,8 +112,14 @@ impl Probe<'_> {
     pub fn beat(&mut self, node: NodeId, want_fence: bool, cx: &mut CheckContext<'_>) {
         let Some(epoch) = self.term.image.brokers.get(&node).map(|it| it.epoch) else { return };
         let (metadata_offset, want_shutdown) = (Offset(epoch.0), false);
-        let beat =
-            BrokerHeartbeatRequest { node, epoch, metadata_offset, want_fence, want_shutdown };
+        let beat = BrokerHeartbeatRequest {
+            node,
+            epoch,
+            metadata_offset,
+            want_fence,
+            want_shutdown,
+            logs: Default::default(),
+        };
         self.ask(Request::BrokerHeartbeat(beat), cx);
     }
 
@@ -163,6 +169,7 @@ pub fn of_broker(fuzzer: &mut Fuzzer<'_>) -> Option<Request> {
             metadata_offset: Offset(fuzzer.rng.pick(&[epoch.0 - 1, epoch.0, i64::MAX])),
             want_fence: fuzzer.rng.chance(1, 2),
             want_shutdown: fuzzer.rng.chance(1, 3),
+            logs: Default::default(),
         }),
         4 | 5 => registration(fuzzer, node)?,
         6 => Request::UnregisterBroker(UnregisterBrokerRequest { node }),

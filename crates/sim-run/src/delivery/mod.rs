@@ -375,6 +375,7 @@ impl DeliveryReport {
             | Event::ControllerReplied { .. }
             | Event::SettingWithoutEffect { .. }
             | Event::Damaged { .. }
+            | Event::LogIncomplete { .. }
             | Event::Sometimes(_) => {}
         }
     }

@@ -55,6 +55,24 @@ impl Survivors<'_> {
         })
     }
 
+    /// Plans a controlled shutdown, and damage to a log just before the restart.
+    pub(super) fn damage_log(&self, source: &mut Source, act: DiskAct) -> Option<PlannedFault> {
+        let process = self.target_disk(source)?;
+        if !self.may_be_away(process) || !self.may_lose(process) {
+            return None;
+        }
+        let group = self.view.cluster.only(process);
+        Some(PlannedFault {
+            begin: vec![Action::Process(ProcessAct::Shutdown, group.clone())],
+            end: vec![
+                Action::Disk(group.clone(), act),
+                Action::Process(ProcessAct::Restart, group),
+            ],
+            away: vec![process],
+            loses: Some(process),
+        })
+    }
+
     /// Plans a crash and a bit flip in one of the process's logs. Log recovery finds it at the next
     /// start.
     pub(super) fn rot_disk(&self, source: &mut Source) -> Option<PlannedFault> {

@@ -40,6 +40,8 @@ impl Survivors<'_> {
             F::DiskError => self.fail_disk(source, DiskAct::Error),
             F::DiskFull => self.fail_disk(source, DiskAct::Full),
             F::DiskRot => self.rot_disk(source),
+            F::DiskCut => self.damage_log(source, DiskAct::Cut(None)),
+            F::DiskUnlink => self.damage_log(source, DiskAct::Unlink(None)),
             F::ClockJump => self.jump_clock(source),
             F::ClockFreeze => self.freeze_clock(source),
             F::Reassign => self.reassign(source),

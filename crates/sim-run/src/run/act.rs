@@ -280,7 +280,7 @@ impl Run {
             }
             Action::Disk(group, act) => {
                 for process in now.group(group)? {
-                    self.disks.act(process, act, &mut self.world);
+                    self.disks.act(process, act, &mut self.world, &mut self.watch);
                 }
             }
             Action::End => self.script.end(),

@@ -6,7 +6,7 @@ use seedlog_sim_cluster::cluster::{Cluster, Process, Timer};
 use seedlog_sim_cluster::scenario::script::{DiskAct, Part};
 use seedlog_sim_world::{DiskFaults, ProcessId, World};
 
-use super::Watch;
+use super::{Watch, processes};
 
 /// The default disk settings, and how often each disk has been formatted.
 #[derive(Clone, Debug)]
@@ -21,7 +21,13 @@ impl Disks {
         Disks { usual, formatted: vec![0; cluster.everybody().count()] }
     }
 
-    pub fn act(&self, process: ProcessId, act: &DiskAct, world: &mut World<Process>) {
+    pub fn act(
+        &self,
+        process: ProcessId,
+        act: &DiskAct,
+        world: &mut World<Process>,
+        watch: &mut Watch,
+    ) {
         match act {
             DiskAct::Error => world.fail_disk(process, None),
             DiskAct::Full => world.fill_disk(process, true),
@@ -39,6 +45,20 @@ impl Disks {
                 if let Some(log) = log_with_records(process, part.as_ref(), world) {
                     world.rot(process, log, None);
                 }
+            }
+            DiskAct::Cut(part) | DiskAct::Unlink(part) => {
+                processes::crash(process, world, watch);
+                let log = log_with_records(process, part.as_ref(), world);
+                let Some((node, log)) = watch.cluster.node(process).zip(log) else { return };
+                let is_gone = matches!(act, DiskAct::Unlink(_));
+                if is_gone {
+                    world.unlink_log(process, log);
+                } else {
+                    world.cut_log(process, log);
+                }
+                // The reference models assume that durable records stay.
+                watch.conformance = None;
+                watch.checkers.iter_mut().for_each(|it| it.log_damaged(node, log, is_gone));
             }
         }
     }

@@ -151,6 +151,7 @@ impl Coverage {
             | Event::SettingWithoutEffect { .. }
             | Event::Damaged { .. }
             | Event::Throttled { .. }
+            | Event::LogIncomplete { .. }
             | Event::Reset(_) => {}
         }
     }

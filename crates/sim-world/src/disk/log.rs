@@ -232,6 +232,24 @@ impl DiskLog {
         faults
     }
 
+    /// Durably removes a random number of batches from the end, and may leave a part of the first of
+    /// them. Returns false if there are none.
+    pub(super) fn cut(&mut self, rng: &mut impl Draw) -> bool {
+        let count = self.batches.iter().count();
+        if count == 0 {
+            return false;
+        }
+        let first_lost = (0..=rng.place(count)).filter_map(|_| self.batches.pop()).last();
+        if let Some(Stored { base, bytes }) = first_lost.filter(|it| it.bytes.len() > 1)
+            && rng.chance(1, 2)
+        {
+            self.batches
+                .push(Stored { base, bytes: bytes.slice(..1 + rng.place(bytes.len() - 1)) });
+        }
+        self.flushed(self.writes);
+        true
+    }
+
     /// Undoes the last write. Returns the batch if the write was an append.
     fn undo_last(&mut self) -> Option<Stored> {
         let last = self.undo.back_mut()?;

@@ -360,6 +360,24 @@ impl Disk {
         true
     }
 
+    /// Cuts a log off at or inside a random batch, and marks it as a driver does that finds less
+    /// than it has flushed. Returns false if the log is empty.
+    pub(super) fn cut(&mut self, id: LogId, rng: &mut impl Draw) -> bool {
+        let is_cut = self.logs.get_mut(&id).is_some_and(|log| log.cut(rng));
+        if is_cut {
+            self.files.insert(FileKey::Incomplete(id), Bytes::new());
+        }
+        is_cut
+    }
+
+    /// Removes a log with its files.
+    pub(super) fn unlink(&mut self, log: LogId) {
+        self.remove(log);
+        for file in FileKey::of_log(log) {
+            self.delete(file);
+        }
+    }
+
     /// Flips a bit in the stored batch at `base`, or in a random batch if `base` is `None`.
     pub(super) fn rot(&mut self, log: LogId, base: Option<Offset>, rng: &mut impl Draw) -> bool {
         let Some(log) = self.logs.get_mut(&log) else { return false };
@@ -393,7 +411,8 @@ fn is_checkpoint(file: FileKey) -> bool {
         FileKey::MetaProperties
         | FileKey::QuorumState
         | FileKey::Snapshot
-        | FileKey::CleanShutdown => false,
+        | FileKey::CleanShutdown
+        | FileKey::Incomplete(_) => false,
     }
 }
 

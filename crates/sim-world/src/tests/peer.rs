@@ -84,6 +84,7 @@ pub(super) fn numbered(number: i64) -> Arc<Request> {
         metadata_offset: Offset(number),
         want_fence: false,
         want_shutdown: false,
+        logs: Default::default(),
     }))
 }
 

@@ -68,12 +68,16 @@ fn register(_version: i16) -> Request {
 }
 
 fn heartbeat(_version: i16) -> Request {
+    let end = LogPoint { epoch: LeaderEpoch(2), offset: Offset(30) };
+    let log =
+        LogReport { leader_epoch: LeaderEpoch(3), start: Offset(7), end, is_incomplete: true };
     Request::BrokerHeartbeat(BrokerHeartbeatRequest {
         node: NodeId(2),
         epoch: BrokerEpoch(9),
         metadata_offset: Offset(70),
         want_fence: true,
         want_shutdown: true,
+        logs: [(PartitionId { topic: Uuid([1, 2, 3, 4]), partition: 5 }, log)].into(),
     })
 }
 

@@ -8,7 +8,7 @@ use seedlog::message::admin::{
     DescribeConfigsRequest, ElectLeadersRequest, Election,
 };
 use seedlog::message::coordinator::{CoordinatorKind, FindCoordinatorRequest};
-use seedlog::message::fetch::{FetchPartition, FetchRequest, Isolation};
+use seedlog::message::fetch::{FetchPartition, FetchRequest, FetchSession, Isolation};
 use seedlog::message::metadata::{DescribeClusterRequest, MetadataRequest};
 use seedlog::message::offsets::{
     DeleteRecordsPartition, DeleteRecordsRequest, EpochPartition, ListOffsetsPartition,
@@ -57,6 +57,11 @@ fn fetch(version: i16) -> Request {
         partitions: vec![partition],
         rack: (version >= 11).then(|| "east".into()),
         client_id: (version < 15).then(|| "client".into()),
+        session: (version >= 7).then(|| FetchSession {
+            id: 6,
+            epoch: 2,
+            forgotten: vec![(topic(version, 13), 4)],
+        }),
     })
 }
 

@@ -10,7 +10,7 @@ use seedlog::message::metadata::PartitionInfo;
 use seedlog::message::overview::{
     DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeQuorumRequest, DescribeQuorumResponse,
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, ListConfigResourcesRequest,
-    ListConfigResourcesResponse, PagedPartition, PagedTopic, QuorumReplica,
+    ListConfigResourcesResponse, LogDirectory, PagedPartition, PagedTopic, QuorumReplica,
 };
 use seedlog::message::quota::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, DescribeClientQuotasRequest,
@@ -93,9 +93,11 @@ pub const REQUESTS: &[Sample<Request>] = &[
     (pages, 0),
 ];
 
-fn sizes(_version: i16) -> Response {
+fn sizes(version: i16) -> Response {
     let logs = vec![("orders".into(), 1, 100), ("orders".into(), 2, 0)];
-    Response::DescribeLogDirs(DescribeLogDirsResponse { error: ErrorCode::None, logs })
+    let directory = LogDirectory { path: "/data".into(), total_bytes: 9, usable_bytes: 4 };
+    let directory = (version >= 4).then_some(directory);
+    Response::DescribeLogDirs(DescribeLogDirsResponse { error: ErrorCode::None, logs, directory })
 }
 
 fn reassigned(_version: i16) -> Response {

@@ -182,6 +182,7 @@ pub fn fetch(replica: Option<(NodeId, BrokerEpoch)>, offset: i64, epoch: i32) ->
         }],
         rack: None,
         client_id: None,
+        session: None,
     })
 }
 

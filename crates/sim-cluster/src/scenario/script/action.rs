@@ -204,6 +204,10 @@ pub enum DiskAct {
     Slow(Span),
     /// Flips a bit in the stored log of a partition, or of any partition if `None`.
     Rot(Option<Part>),
+    /// Cuts off the end of a log, and stops the process first if it is running.
+    Cut(Option<Part>),
+    /// Loses the directory entry of a log, and stops the process first if it is running.
+    Unlink(Option<Part>),
 }
 
 const VERBS: [&str; 43] = [
@@ -534,16 +538,21 @@ fn clock(cursor: &mut Cursor) -> Result<ClockAct, String> {
 }
 
 fn disk(cursor: &mut Cursor) -> Result<DiskAct, String> {
+    let log = |cursor: &mut Cursor| (!cursor.at_end()).then(|| part(cursor)).transpose();
     Ok(match () {
         () if cursor.keyword("error") => DiskAct::Error,
         () if cursor.keyword("full") => DiskAct::Full,
         () if cursor.keyword("ok") => DiskAct::Ok,
         () if cursor.keyword("stall") => DiskAct::Stall(duration(cursor)?),
         () if cursor.keyword("slow") => DiskAct::Slow(span(cursor)?),
-        () if cursor.keyword("rot") => {
-            DiskAct::Rot(if cursor.at_end() { None } else { Some(part(cursor)?) })
+        () if cursor.keyword("rot") => DiskAct::Rot(log(cursor)?),
+        () if cursor.keyword("cut") => DiskAct::Cut(log(cursor)?),
+        () if cursor.keyword("unlink") => DiskAct::Unlink(log(cursor)?),
+        () => {
+            return Err(
+                cursor.expected("error, full, ok, stall 5s, slow 1ms..9ms, rot, cut or unlink")
+            );
         }
-        () => return Err(cursor.expected("error, full, ok, stall 5s, slow 1ms..9ms or rot")),
     })
 }
 

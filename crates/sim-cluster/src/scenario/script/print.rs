@@ -246,6 +246,10 @@ fn disk(f: &mut fmt::Formatter<'_>, group: &ProcessSet, act: &DiskAct) -> fmt::R
         DiskAct::Ok => write!(f, "disk {group} ok"),
         DiskAct::Stall(time) => write!(f, "disk {group} stall {}", print_duration(*time)),
         DiskAct::Slow(span) => write!(f, "disk {group} slow {span}"),
+        DiskAct::Cut(None) => write!(f, "disk {group} cut"),
+        DiskAct::Cut(Some(part)) => write!(f, "disk {group} cut {part}"),
+        DiskAct::Unlink(None) => write!(f, "disk {group} unlink"),
+        DiskAct::Unlink(Some(part)) => write!(f, "disk {group} unlink {part}"),
         DiskAct::Rot(None) => write!(f, "disk {group} rot"),
         DiskAct::Rot(Some(part)) => write!(f, "disk {group} rot {part}"),
     }

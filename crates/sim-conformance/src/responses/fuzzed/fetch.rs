@@ -94,6 +94,7 @@ impl Fuzzer {
             isolation: Isolation::ReadUncommitted,
             rack: None,
             client_id: None,
+            session: None,
         };
         let (is_enough, before) = (self.rng.chance(1, 2), answers(&fetch, &self.broker));
         if !before.iter().all(|it| QUIET.contains(&it.error)) {
@@ -141,6 +142,7 @@ impl Fuzzer {
             partitions,
             rack: None,
             client_id: None,
+            session: None,
         }
     }
 

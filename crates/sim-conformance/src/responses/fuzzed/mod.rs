@@ -235,6 +235,7 @@ impl Fuzzer {
             }],
             rack: None,
             client_id: None,
+            session: None,
         }));
     }
 

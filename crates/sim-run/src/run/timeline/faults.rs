@@ -100,6 +100,8 @@ fn disk(act: &DiskAct) -> String {
         DiskAct::Ok => "has a healthy disk again".into(),
         DiskAct::Stall(stall) => format!("has a disk that stalls for {}", time(*stall)),
         DiskAct::Slow(_) => "has a slow disk".into(),
+        DiskAct::Cut(_) => "has the end of a log cut off".into(),
+        DiskAct::Unlink(_) => "loses the directory entry of a log".into(),
         DiskAct::Rot(_) => "has a bit flipped on its disk".into(),
     }
 }
