@@ -1,6 +1,6 @@
 //! An embedded cluster.
 
-use std::net::TcpListener;
+use std::net::{Ipv4Addr, TcpListener};
 use std::ops::Range;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -23,7 +23,7 @@ impl Brokers {
     /// # Errors
     /// Returns an error if no ports are free or startup times out.
     pub async fn start(count: u16) -> Result<Self, String> {
-        let ports = Ports { first: free(count)?, http: None };
+        let ports = Ports { host: Ipv4Addr::LOCALHOST.into(), first: free(count)?, http: None };
         let config = (defaults(count), Settings::default(), Vec::new());
         let mut cluster =
             Cluster::start(count, 1, ports, config, Hosting::Shared, None, None).await?;

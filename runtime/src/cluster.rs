@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::future::{Future, poll_fn};
 use std::io::ErrorKind;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -18,16 +19,16 @@ use tokio::task::JoinSet;
 
 use crate::address::LOOPBACK;
 use crate::child::{Child, Program};
-use crate::disk::{Disk, Files, save};
+use crate::disk::{Disk, Files, create_dir, save};
 use crate::http;
 use crate::log::warn;
 use crate::mailbox::{Clock, Handle};
 use crate::node::Network;
-use crate::security::listeners::of_up;
-use crate::security::{Acceptor, Connectors, Limits, Listener, Protocol};
+use crate::security::listeners::{UpListener, check_open, of_up};
+use crate::security::{Acceptor, Connectors, Limits, Listener, Protocol, validate};
 use crate::server::{self, NodeContext, Running, voter, why};
 use crate::services::{SERVICES, Services};
-use crate::settings::{PER_NODE_SETTINGS, Settings, variable};
+use crate::settings::{PER_NODE_SETTINGS, Settings, listener_of, variable};
 use crate::socket::{self, bind};
 
 /// Controller IDs start after this number, because brokers and controllers share one ID space.
@@ -45,6 +46,8 @@ pub enum Hosting {
 /// The ports of the first broker. The other brokers use the following ports.
 #[derive(Clone, Copy, Debug)]
 pub struct Ports {
+    /// The address on which the brokers listen.
+    pub host: IpAddr,
     pub first: u16,
     /// The port of the HTTP endpoints.
     pub http: Option<u16>,
@@ -54,6 +57,11 @@ impl Ports {
     fn of(first: u16, number: usize) -> Endpoint {
         let offset = u16::try_from(number - 1).expect("the broker number should fit");
         Endpoint { host: LOOPBACK.into(), port: first + offset }
+    }
+
+    /// Returns the address on which a broker listens.
+    fn listen(self, number: usize) -> Endpoint {
+        Endpoint { host: self.host.to_string().into(), ..Ports::of(self.first, number) }
     }
 
     fn http_address(self, number: usize) -> Option<Endpoint> {
@@ -72,8 +80,8 @@ pub struct Cluster {
     settings: Settings,
     /// The racks, which are assigned to the brokers round-robin.
     racks: Vec<Arc<str>>,
-    /// The name and security protocol of each broker's listener.
-    listener: (String, Protocol),
+
+    listener: UpListener,
     /// The parent of the nodes' data directories, or `None` to keep data in memory.
     data: Option<PathBuf>,
     /// The directory for the nodes' recordings.
@@ -113,7 +121,7 @@ pub fn defaults(brokers: u16) -> BrokerConfig {
 }
 
 /// Builds the listener of one broker.
-fn listener((name, protocol): &(String, Protocol), at: Endpoint) -> Listener {
+fn listener(UpListener { name, protocol, .. }: &UpListener, at: Endpoint) -> Listener {
     Listener { name: name.as_str().into(), protocol: *protocol, found: at.clone(), at }
 }
 
@@ -124,12 +132,23 @@ fn acceptor(settings: &Settings, listener: &Listener) -> Result<Acceptor, String
 }
 
 /// Rejects listener settings that would prevent clients, services or other nodes from connecting.
+/// Returns the listener of the first broker.
 pub fn check_listener(
     settings: &Settings,
-    (processes, services): (bool, bool),
-) -> Result<(), String> {
-    let nowhere = Endpoint { host: LOOPBACK.into(), port: 0 };
-    let listener = listener(&of_up(settings)?, nowhere);
+    (ports, brokers): (Ports, u16),
+    (processes, services, allow_unauthenticated): (bool, bool, bool),
+) -> Result<Listener, String> {
+    validate(settings, Role::Broker)?;
+    let own = of_up(settings, ports.first)?;
+    if let Some(at) =
+        own.advertised.as_ref().filter(|at| at.port.checked_add(brokers - 1).is_none())
+    {
+        return Err(format!("advertised.listeners: {brokers} ports do not fit after {at}"));
+    }
+    let listener = listener(&own, ports.listen(1));
+    if !allow_unauthenticated {
+        check_open(settings, &listener)?;
+    }
     acceptor(settings, &listener)?;
     if services && listener.protocol != Protocol::Plaintext {
         let protocol = listener.protocol.name();
@@ -140,7 +159,7 @@ pub fn check_listener(
     if processes {
         Connectors::of_node(settings, Some(&listener), Vec::new())?;
     }
-    Ok(())
+    Ok(listener)
 }
 
 impl Cluster {
@@ -174,7 +193,7 @@ impl Cluster {
             clock: Clock::start(),
             voters: voters.collect(),
             config,
-            listener: of_up(&settings)?,
+            listener: of_up(&settings, at.first)?,
             settings,
             racks,
             data,
@@ -204,7 +223,7 @@ impl Cluster {
             cluster.start_broker(number).await?;
         }
         if cluster.has_services() {
-            let behind = (cluster.len() + 1..).map(|number| cluster.endpoint(number));
+            let behind = (cluster.len() + 1..).map(|number| Ports::of(at.first, number));
             cluster.services = Services::new(behind, &cluster.bootstrap());
         }
         Ok(cluster)
@@ -268,6 +287,10 @@ impl Cluster {
             args.extend(["--record".into(), file.into()]);
         }
         args.push("--no-setting-warnings".into());
+        let is_broker = kind == "broker";
+        if is_broker {
+            args.extend(self.address_arguments(number).into_iter().map(OsString::from));
+        }
         if self.is_temporary() {
             args.extend(["--temporary".into(), dir.into()]);
         }
@@ -280,14 +303,14 @@ impl Cluster {
             let value = self.config.get(name).filter(|own| default.get(name).as_ref() != Some(own));
             Some((variable(name), value?))
         });
-        let of_listeners = self.settings.of_listeners();
-        let own = of_listeners.map(|(name, value)| (variable(name), value.to_owned()));
-        let (listener, protocol) = (&self.listener.0, self.listener.1.name());
+        let (listener, protocol) = (&self.listener.name, self.listener.protocol.name());
+        let own =
+            self.settings.iter().filter(|(name, _)| listener_of(name).as_ref() == Some(listener));
+        let own = own.map(|(name, given)| (variable(name), given.value.clone()));
         let of_brokers = [
             ("listeners", format!("{listener}://{listen}")),
             ("listener.security.protocol.map", format!("{listener}:{protocol}")),
         ];
-        let is_broker = kind == "broker";
         let rack = self.rack(number).map(|(name, rack)| (name, rack.to_string()));
         let of_brokers = of_brokers.into_iter().chain(rack).filter(|_| is_broker);
         let of_brokers = of_brokers.map(|(name, value)| (variable(name), value));
@@ -297,13 +320,25 @@ impl Cluster {
         Child::new(Program { name, args, settings, health })
     }
 
+    /// Returns the options that tell a broker's process about --host and `advertised.listeners`.
+    fn address_arguments(&self, number: usize) -> Vec<String> {
+        let mut args = Vec::new();
+        if self.at.host != Ipv4Addr::LOCALHOST {
+            args.push(format!("--advertise={}", self.endpoint(number)));
+            // `check_listener` has made this check.
+            args.push("--allow-unauthenticated".to_owned());
+        }
+        args.extend(self.advertised(number).map(|at| format!("--advertise-to-clients={at}")));
+        args
+    }
+
     fn broker_process(&self, number: usize) -> Child {
         let id = NodeId(i32::try_from(number).expect("the broker number should fit"));
         self.child_process(
             "broker",
             number,
             id,
-            &self.endpoint(number),
+            &self.at.listen(number),
             self.at.http_address(number),
         )
     }
@@ -328,8 +363,19 @@ impl Cluster {
         Ok(())
     }
 
+    /// Returns the address at which this machine reaches a broker.
     fn endpoint(&self, number: usize) -> Endpoint {
-        Ports::of(self.at.first, number)
+        if self.at.host.is_unspecified() {
+            Ports::of(self.at.first, number)
+        } else {
+            self.at.listen(number)
+        }
+    }
+
+    /// Returns the address that a broker gives to clients, if `advertised.listeners` sets it.
+    pub fn advertised(&self, number: usize) -> Option<Endpoint> {
+        let first = self.listener.advertised.as_ref()?;
+        Some(Endpoint { host: Arc::clone(&first.host), ..Ports::of(first.port, number) })
     }
 
     /// Starts a broker with the data of its previous incarnation.
@@ -344,7 +390,7 @@ impl Cluster {
         }
         let endpoint = self.endpoint(number);
         let acceptor = acceptor(&self.settings, &listener(&self.listener, endpoint.clone()))?;
-        let listener = bind(&endpoint).await?;
+        let listener = bind(&self.at.listen(number)).await?;
         let http_listener = http::bind(self.at.http_address(number).as_ref()).await?;
         let mut disk = match &mut self.brokers[number - 1] {
             Slot::Down { disk, .. } => disk.take(),
@@ -354,7 +400,8 @@ impl Cluster {
         let id = NodeId(i32::try_from(number).expect("the broker number should fit"));
         let mut context = self.context(&format!("broker-{number}"));
         context.config.others.extend(self.rack(number));
-        let found = (endpoint.clone(), Listeners::default());
+        let advertised = self.advertised(number).map(|at| (self.listener.name.as_str().into(), at));
+        let found = (endpoint.clone(), Listeners(advertised.into_iter().collect()));
         let broker = match context.broker(id, found, &mut disk) {
             Ok(broker) => broker,
             Err(error) => {
@@ -550,7 +597,7 @@ fn check_controllers(data: &Path, controllers: u16) -> Result<(), String> {
         ));
     }
     if !is_known {
-        std::fs::create_dir_all(data).map_err(failed)?;
+        create_dir(data).map_err(failed)?;
         save(&path, format!("{controllers}\n").as_bytes()).map_err(failed)?;
     }
     Ok(())

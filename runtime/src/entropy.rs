@@ -1,13 +1,11 @@
 //! Random bytes from the operating system.
 
-use std::fs::File;
-use std::io::Read;
+use ring::rand::{SecureRandom, SystemRandom};
 
-/// Returns `N` random bytes.
+/// Returns `N` random bytes. This needs no file descriptor, of which there may be none left.
 pub fn random_bytes<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
-    let read = File::open("/dev/urandom").and_then(|mut file| file.read_exact(&mut bytes));
-    read.expect("/dev/urandom should be readable");
+    SystemRandom::new().fill(&mut bytes).expect("the system should provide random bytes");
     bytes
 }
 

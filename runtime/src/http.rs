@@ -1,12 +1,14 @@
 //! HTTP endpoints for monitoring: `/healthz` (liveness), `/readyz` (readiness) and `/metrics`.
 
 use std::future::IntoFuture;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use axum::Router;
 use axum::extract::State;
 use axum::http::{HeaderName, StatusCode, header};
 use axum::routing::get;
+use axum::serve::Listener;
 use seedlog::ids::Endpoint;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -14,7 +16,7 @@ use tokio::sync::oneshot;
 
 use crate::mailbox::{Handle, NodeMessage};
 use crate::signal::shutdown_signal;
-use crate::socket;
+use crate::{descriptors, socket};
 
 /// A node that takes longer than this to respond is considered stuck.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -34,7 +36,28 @@ pub async fn bind(at: Option<&Endpoint>) -> Result<Option<TcpListener>, String> 
 /// Serves the endpoints of a node until the future is dropped.
 pub async fn serve(listener: TcpListener, node: Handle) {
     // The server handles connection errors itself.
-    let _ = axum::serve(listener, pages(node)).await;
+    let _ = axum::serve(LimitedListener(listener), pages(node)).await;
+}
+
+/// A listener that leaves the node enough descriptors for its files.
+struct LimitedListener(TcpListener);
+
+impl Listener for LimitedListener {
+    type Io = TcpStream;
+    type Addr = SocketAddr;
+
+    async fn accept(&mut self) -> (TcpStream, SocketAddr) {
+        loop {
+            let accepted = Listener::accept(&mut self.0).await;
+            if descriptors::may_keep(&accepted.0) {
+                return accepted;
+            }
+        }
+    }
+
+    fn local_addr(&self) -> std::io::Result<SocketAddr> {
+        self.0.local_addr()
+    }
 }
 
 /// Serves `pages` on `at` until SIGTERM or Ctrl-C, then waits for the requests in progress.

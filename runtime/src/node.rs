@@ -7,6 +7,7 @@ use seedlog::access::{ScramCredential, ScramMechanism};
 use seedlog::event::Event;
 use seedlog::ids::{CallId, ConnId, CorrelationId, Endpoint};
 use seedlog::machine::{Effect, Effects, Input, Machine};
+use seedlog::message::overview::DescribeLogDirsResponse;
 use seedlog::message::{Records, Response};
 use seedlog::op::Outcome;
 use seedlog::time::{Instant, Now};
@@ -190,6 +191,12 @@ impl<M: Machine> Node<M> {
                  this node's data directory from a backup, or recreate the whole cluster",
                 self.view.name
             )),
+            Effect::Note(Event::LogIncomplete { topic, partition, end }) => warn(format_args!(
+                "{}: the log of {topic}-{partition} has lost flushed records, and now ends at offset \
+                 {end}; this replica copies them from the leader, or, if it was the last leader, \
+                 waits for all replicas so that the longest log leads",
+                self.view.name
+            )),
             Effect::Note(event) => log::note(&self.view.name, &event),
             Effect::Halt => self.halted = true,
             other => panic!("the disk should have handled {other:?}"),
@@ -239,8 +246,12 @@ impl<M: Machine> Node<M> {
         }
     }
 
-    /// Replaces references to stored batches in a fetch response with their bytes.
+    /// Adds what only the disk knows to a response: the bytes of stored batches, or the directory.
     fn resolve(&self, mut response: Arc<Response>) -> Arc<Response> {
+        if let Response::DescribeLogDirs(own) = &*response {
+            let own = DescribeLogDirsResponse { directory: self.disk.describe(), ..own.clone() };
+            return Arc::new(Response::DescribeLogDirs(own));
+        }
         let stored = |records: &Records| matches!(records, Records::Stored(_));
         let Response::Fetch(fetch) = &*response else { return response };
         if !fetch.partitions.iter().any(|partition| stored(&partition.records)) {

@@ -24,8 +24,8 @@ use crate::metrics::Metrics;
 use crate::node::{Network, Node, View};
 use crate::recorder::Recorder;
 
-/// The ID of every cluster. Clusters are distinguished only by their controllers' addresses.
-const CLUSTER_ID: &str = "seedlog";
+/// No cluster ID is configured, so the controllers generate one.
+const CLUSTER_ID: &str = "";
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the default server settings. The heartbeat interval is shorter than Kafka's, which would
@@ -34,6 +34,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 pub fn defaults() -> BrokerConfig {
     BrokerConfig {
         auto_create_topics: true,
+        fetch_session_slots: 1_000,
         broker_heartbeat_interval: Duration::from_millis(100),
         ..BrokerConfig::default()
     }

@@ -8,10 +8,11 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use java_properties::{LineContent, PropertiesIter};
-use seedlog::config::{BrokerConfig, Known, Pair, known};
+use seedlog::config::{BrokerConfig, Known, Pair, is_misspelled, known};
 use toml::de::{DeTable, DeValue};
 
 use crate::credentials::{Jaas, Mechanism};
+use crate::providers::{Entry, Providers};
 
 /// The prefix of environment variables that hold settings. The name follows in upper case, with `_`
 /// for a dot and `__` for an underscore.
@@ -52,13 +53,44 @@ pub fn variable(name: &str) -> String {
 const LISTENER_PREFIX: &str = "listener.name.";
 
 /// Returns a setting name without its listener and mechanism prefix.
-fn bare(name: &str) -> &str {
+pub fn bare(name: &str) -> &str {
     let Some(rest) = name.strip_prefix(LISTENER_PREFIX) else { return name };
     let rest = rest.split_once('.').map_or("", |(_, setting)| setting);
     let behind = |mechanism: Mechanism| {
         rest.strip_prefix(&mechanism.name().to_lowercase()).and_then(|rest| rest.strip_prefix('.'))
     };
     Mechanism::ALL.into_iter().find_map(behind).unwrap_or(rest)
+}
+
+/// Returns the listener that a setting applies to, in upper case, if it applies to only one.
+pub fn listener_of(name: &str) -> Option<String> {
+    Some(name.strip_prefix(LISTENER_PREFIX)?.split('.').next()?.to_uppercase())
+}
+
+/// The first words of the settings that concern security.
+const SECURITY_WORDS: [&str; 11] = [
+    "acl",
+    "advertised.listener",
+    "allow.everyone",
+    "authorizer",
+    "listener",
+    "principal",
+    "sasl",
+    "security",
+    "ssl",
+    "super",
+    "tls",
+];
+
+/// Returns whether a file may have this name although it is not a setting. Kafka ignores such
+/// names, which come from vendors, plugins and older versions. A typing error or a security setting
+/// must not be ignored.
+fn may_ignore(name: &str) -> bool {
+    let plain = name.to_lowercase().replace(['_', '-'], ".");
+    BrokerConfig::default().get(bare(name)).is_none()
+        && known::of_broker(bare(name)).is_none()
+        && !SECURITY_WORDS.iter().any(|word| plain.starts_with(word))
+        && !is_misspelled(&plain, &BrokerConfig::all_names())
 }
 
 /// Parses `name=value` for a server or one of its listeners.
@@ -79,10 +111,12 @@ fn is_secret(name: &str) -> bool {
 }
 
 /// Parses a `--set` argument. If it may contain a password, an error is deferred, because clap
-/// would print the whole argument.
+/// would print the whole argument. The same applies to config providers and their references.
 pub fn argument(text: &str) -> Result<Pair, String> {
+    let is_deferred =
+        |name| text.contains("password") || text.contains("${") || Providers::is_declaration(name);
     pair(text).or_else(|why| match text.split_once('=') {
-        Some((name, value)) if text.contains("password") => Ok((name.into(), value.into())),
+        Some((name, value)) if is_deferred(name) => Ok((name.into(), value.into())),
         _ => Err(why),
     })
 }
@@ -152,28 +186,52 @@ const JAAS: &str = "sasl.jaas.config";
 
 /// Settings by name.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Settings(BTreeMap<String, SourcedValue>);
+pub struct Settings {
+    values: BTreeMap<String, SourcedValue>,
+    /// The name and source of each line of the file that is not a setting.
+    pub ignored: Vec<(String, String)>,
+}
 
 impl Settings {
     /// Merges the file, the environment and the `--set` arguments. Later sources take precedence.
     pub fn gather(file: Option<&Path>, arguments: &[Pair]) -> Result<Settings, String> {
-        let mut settings = file.map_or_else(|| Ok(Settings::default()), read)?;
-        settings.add_variables(environment_variables())?;
-        for (name, value) in arguments {
+        let mut others: Vec<Entry> = environment_variables().filter_map(of_variable).collect();
+        others.extend(arguments.iter().map(|(name, value)| {
             let is_secret = is_secret(name) || value.contains("password");
             let shown = if is_secret { String::new() } else { format!("={value}") };
-            settings.add(name, value, format!("--set {name}{shown}"))?;
+            (name.clone(), value.clone(), format!("--set {name}{shown}"))
+        }));
+        Settings::merge(file.map_or_else(|| Ok(Vec::new()), lines)?, others)
+    }
+
+    fn merge(mut file: Vec<Entry>, others: Vec<Entry>) -> Result<Settings, String> {
+        let providers = Providers::read(file.iter().chain(&others));
+        let is_foreign =
+            |(name, ..): &mut Entry| may_ignore(name) && !Providers::is_declaration(name);
+        let ignored =
+            file.extract_if(.., is_foreign).map(|(name, _, place)| (name, place)).collect();
+        let mut settings = Settings { values: BTreeMap::new(), ignored };
+        for (name, value, place) in file.into_iter().chain(others) {
+            if Providers::is_declaration(&name) {
+                continue;
+            }
+            let value = providers.resolve(&value, lines);
+            let (name, value) = value
+                .and_then(|value| pair(&format!("{name}={value}")))
+                .map_err(|why| if why.contains(&name) { why } else { format!("{name}: {why}") })
+                .map_err(|why| format!("{place}: {why}"))?;
+            settings.values.insert(name, SourcedValue { value, place });
         }
         Ok(settings)
     }
 
     /// Removes and returns a setting.
     pub fn take(&mut self, name: &str) -> Option<SourcedValue> {
-        self.0.remove(name)
+        self.values.remove(name)
     }
 
     pub fn get(&self, name: &str) -> Option<&SourcedValue> {
-        self.0.get(name)
+        self.values.get(name)
     }
 
     /// Returns the settings as they apply to one listener.
@@ -183,55 +241,31 @@ impl Settings {
 
     /// Inserts a setting without validating it.
     pub fn put(&mut self, name: &str, value: &str, place: String) {
-        self.0.insert(name.to_owned(), SourcedValue { value: value.trim().to_owned(), place });
+        self.values.insert(name.to_owned(), SourcedValue { value: value.trim().to_owned(), place });
     }
 
     /// Applies the settings to the core's configuration, except for per-listener ones.
     pub fn apply(&self, config: &mut BrokerConfig) -> Result<(), String> {
-        let mut of_all = self.0.iter().filter(|(name, _)| !name.starts_with(LISTENER_PREFIX));
+        let mut of_all = self.values.iter().filter(|(name, _)| !name.starts_with(LISTENER_PREFIX));
         of_all.try_for_each(|(name, given)| {
             config.set(name, &given.value).map_err(|why| given.wrong(why))
         })
     }
 
-    /// Returns the per-listener settings.
-    pub fn of_listeners(&self) -> impl Iterator<Item = (&str, &str)> {
-        let all = self.0.iter().filter(|(name, _)| name.starts_with(LISTENER_PREFIX));
-        all.map(|(name, given)| (&**name, &*given.value))
-    }
-
-    fn add(&mut self, name: &str, value: &str, place: String) -> Result<(), String> {
-        let (name, value) = pair(&format!("{name}={value}"))
-            .map_err(|why| if why.contains(name) { why } else { format!("{name}: {why}") })
-            .map_err(|why| format!("{place}: {why}"))?;
-        self.0.insert(name, SourcedValue { value, place });
-        Ok(())
-    }
-
-    fn add_variables(
-        &mut self,
-        variables: impl Iterator<Item = (String, String)>,
-    ) -> Result<(), String> {
-        for (variable, value) in variables {
-            let Some(name) = variable.strip_prefix(PREFIX) else { continue };
-            let words = name.split("__").map(|part| part.replace('_', "."));
-            let name = words.collect::<Vec<String>>().join("_").to_lowercase();
-            self.add(&name, &value, format!("environment variable {variable}"))?;
-        }
-        Ok(())
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &SourcedValue)> {
+        self.values.iter().map(|(name, given)| (&**name, given))
     }
 }
 
-fn read(path: &Path) -> Result<Settings, String> {
-    let mut settings = Settings::default();
-    for (name, value, place) in lines(path)? {
-        settings.add(&name, &value, place)?;
-    }
-    Ok(settings)
+/// Returns the setting in an environment variable, if it holds one.
+fn of_variable((variable, value): (String, String)) -> Option<Entry> {
+    let words = variable.strip_prefix(PREFIX)?.split("__").map(|part| part.replace('_', "."));
+    let name = words.collect::<Vec<String>>().join("_").to_lowercase();
+    Some((name, value, format!("environment variable {variable}")))
 }
 
 /// Reads a settings file. Returns the name, value and `file:line` of each setting.
-pub fn lines(path: &Path) -> Result<Vec<(String, String, String)>, String> {
+pub fn lines(path: &Path) -> Result<Vec<Entry>, String> {
     let shown = path.display();
     let bytes = std::fs::read(path).map_err(|error| format!("{shown}: {error}"))?;
     if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) {
@@ -320,7 +354,7 @@ mod tests {
     fn file(name: &str, text: &[u8]) -> Result<Settings, String> {
         let path = std::env::temp_dir().join(format!("seedlog-{}-{name}", std::process::id()));
         std::fs::write(&path, text).expect("the write should succeed");
-        let settings = read(&path);
+        let settings = lines(&path).and_then(|file| Settings::merge(file, Vec::new()));
         std::fs::remove_file(&path).expect("the file should be removed");
         settings.map_err(|error| {
             error.split_once(name).expect("the error should name the file").1.to_owned()
@@ -328,7 +362,7 @@ mod tests {
     }
 
     fn retention(settings: &Settings) -> &str {
-        &settings.0["log.retention.ms"].value
+        &settings.values["log.retention.ms"].value
     }
 
     #[test]
@@ -343,7 +377,7 @@ mod tests {
         ];
         for (name, text) in texts {
             let settings = file(name, text.as_bytes()).unwrap_or_else(|e| panic!("{name}{e}"));
-            assert_eq!((settings.0.len(), retention(&settings)), (1, "60000"), "{name}");
+            assert_eq!((settings.values.len(), retention(&settings)), (1, "60000"), "{name}");
         }
     }
 
@@ -363,16 +397,56 @@ mod tests {
         }
     }
 
+    fn entry(name: &str, value: &str) -> Entry {
+        (name.to_owned(), value.to_owned(), "file".to_owned())
+    }
+
     #[test]
     fn the_environment_wins_over_a_file() {
-        let text = b"log.retention.ms=1\nnum.partitions=3";
-        let mut settings = file("own.properties", text).expect("the input is valid");
-        let of = |name: &str| (name.to_owned(), "5".to_owned());
-        let variables = [of("SEEDLOG_SET_LOG_RETENTION_MS"), of("LOG_RETENTION_MS")];
-        settings.add_variables(variables.into_iter()).expect("the input is valid");
-        assert_eq!((settings.0.len(), retention(&settings)), (2, "5"));
-        let error = settings.add_variables([of("SEEDLOG_SET_LOG_RETENTOIN_MS")].into_iter());
-        let place = "environment variable SEEDLOG_SET_LOG_RETENTOIN_MS: ";
-        assert!(error.expect_err("the name is misspelled").starts_with(place));
+        let merged = |variable: &str| {
+            let variables = [variable, "LOG_RETENTION_MS"].map(|name| (name.into(), "5".into()));
+            let file = vec![entry("log.retention.ms", "1"), entry("num.partitions", "3")];
+            Settings::merge(file, variables.into_iter().filter_map(of_variable).collect())
+        };
+        let settings = merged("SEEDLOG_SET_LOG_RETENTION_MS").expect("the input is valid");
+        assert_eq!((settings.values.len(), retention(&settings)), (2, "5"));
+        let error = merged("SEEDLOG_SET_LOG_RETENTOIN_MS").expect_err("the name is misspelled");
+        assert!(error.starts_with("environment variable SEEDLOG_SET_LOG_RETENTOIN_MS: "));
+    }
+
+    #[test]
+    fn a_file_may_have_foreign_settings_but_no_unknown_security_setting() {
+        let merged = |name| Settings::merge(vec![entry(name, "x")], Vec::new());
+        for name in ["confluent.license", "zookeeper.connection.timeout.ms", "port", "retention.ms"]
+        {
+            assert_eq!(merged(name).expect(name).ignored, [(name.to_owned(), "file".to_owned())]);
+        }
+        for name in [
+            "ssl.client.authentication",
+            "SSL_CLIENT_AUTH",
+            "listener.name.ssl.own",
+            "num.partition",
+        ] {
+            assert!(merged(name).expect_err(name).contains(name));
+        }
+    }
+
+    #[test]
+    fn references_to_config_providers_are_replaced() {
+        let path = std::env::temp_dir().join(format!("seedlog-{}-provided", std::process::id()));
+        std::fs::write(&path, "days=7").expect("the write should succeed");
+        let merged = |value: &str| {
+            let class = "org.apache.kafka.common.config.provider.FileConfigProvider";
+            let value = value.replace("FILE", &path.display().to_string());
+            let declared =
+                [entry("config.providers", "own"), entry("config.providers.own.class", class)];
+            Settings::merge(declared.into(), vec![entry("log.retention.ms", &value)])
+        };
+        assert_eq!(retention(&merged("1${own:FILE:days}0").expect("the key exists")), "170");
+        assert!(
+            merged("${own:FILE:weeks}").expect_err("no such key").contains("does not set weeks")
+        );
+        assert!(merged("${other:days}").expect_err("no provider").contains("\"${other:days}\""));
+        std::fs::remove_file(&path).expect("the file should be removed");
     }
 }

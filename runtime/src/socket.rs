@@ -18,6 +18,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use crate::descriptors;
 use crate::disk::RELEASE_TIMEOUT;
 use crate::entropy::random_bytes;
 use crate::log::warn;
@@ -40,6 +41,9 @@ pub async fn accept(from: TcpListener, node: Handle, acceptor: Acceptor) {
     loop {
         let free = if acceptor.inter_node { None } else { Some(acceptor.limits.free().await) };
         match from.accept().await {
+            Ok((stream, address)) if !descriptors::may_keep(&stream) => {
+                acceptor.warn(address.ip().to_canonical(), &descriptors::limit_reached());
+            }
             Ok((stream, address)) => {
                 let address = address.ip().to_canonical();
                 match acceptor.limits.admit(address, free) {
@@ -57,8 +61,13 @@ pub async fn accept(from: TcpListener, node: Handle, acceptor: Acceptor) {
                     ),
                 }
             }
-            // Too many files are open, or the client has already disconnected.
-            Err(_) => tokio::time::sleep(RETRY_DELAY).await,
+            Err(error) => {
+                // Any other error means that the client has already disconnected.
+                if descriptors::is_exhausted(&error) {
+                    acceptor.warn_of_listener(&descriptors::limit_reached());
+                }
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
         }
     }
 }
@@ -185,7 +194,8 @@ const CLOSED_AT_FIRST_REQUEST: &str = "the connection was closed at the first re
     security.protocol and the client's credentials match the listener";
 
 impl ConnectionContext {
-    fn warn(&self, of: Endpoint, error: String) {
+    /// Logs a connection error once it has repeated.
+    pub fn warn(&self, of: Endpoint, error: String) {
         let at_once = self.is_awaited && error != CLOSED_AT_FIRST_REQUEST;
         let threshold = if at_once { 1 } else { FAILURES_BEFORE_WARNING };
         let mut last_errors = self.last_errors.lock().expect("the lock should not be poisoned");
@@ -239,6 +249,24 @@ async fn establish(
         known.verify(to, directory)?;
     }
     Ok(Some(Established { frames, write, versions, again }))
+}
+
+/// Sends one request on a new connection, and returns its response.
+pub async fn request(
+    to: &Endpoint,
+    context: &ConnectionContext,
+    request: &Request,
+) -> Result<Response, Failure> {
+    let exchange = async {
+        let Established { mut frames, mut write, versions, .. } =
+            establish(to, context).await?.ok_or(CLOSED_AT_FIRST_REQUEST)?;
+        let (bytes, version) = wire::encode_request(&versions, 0, CLIENT_ID, request)?;
+        write.write_all(&bytes).await?;
+        write.flush().await?;
+        let frame = frames.next().await.ok_or(CLOSED_AT_FIRST_REQUEST)?;
+        Ok(wire::decode_response(request, version, frame)?)
+    };
+    tokio::time::timeout(SETUP_TIMEOUT, exchange).await.map_err(|_| "timed out while connecting")?
 }
 
 /// Sleeps until `at`, or forever if it is `None`.

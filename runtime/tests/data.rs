@@ -38,7 +38,7 @@ pub fn up(data: &Path, port: u16, more: &[&str]) -> (TestProcess, String) {
     (cluster, line.strip_prefix("bootstrap: ").expect("the first line").to_owned())
 }
 
-fn produce(bootstrap: &str, lines: &str) {
+pub fn produce(bootstrap: &str, lines: &str) {
     let mut command = seedlog();
     command.args(["produce", "--topic", "orders", "--bootstrap", bootstrap]);
     let mut producer = command.stdin(Stdio::piped()).spawn().expect("the process should start");
@@ -51,10 +51,15 @@ fn produce(bootstrap: &str, lines: &str) {
     );
 }
 
-/// Returns the values in the topic, in order.
 fn consumed(bootstrap: &str, count: usize) -> Vec<String> {
+    consumed_from(bootstrap, "orders", count)
+}
+
+/// Returns the values in the topic, in order.
+pub fn consumed_from(bootstrap: &str, topic: &str, count: usize) -> Vec<String> {
     let mut command = seedlog();
-    command.args(["consume", "--topic", "orders", "--from-beginning", "--bootstrap", bootstrap]);
+    let topic = format!("--topic={topic}");
+    command.args(["consume", &topic, "--from-beginning", "--bootstrap", bootstrap]);
     command.args(["--idle-seconds", "20", "--count", &count.to_string()]);
     let output = command.output().expect("the process should start").stdout;
     let text = String::from_utf8(output).expect("valid UTF-8");
@@ -111,7 +116,7 @@ fn consumed_if_any(bootstrap: &str, sent: &[String]) -> Vec<String> {
     if sent.is_empty() { Vec::new() } else { consumed(bootstrap, sent.len()) }
 }
 
-fn copy(from: &Path, to: &Path) {
+pub fn copy(from: &Path, to: &Path) {
     std::fs::create_dir(to).expect("the directory should be created");
     for entry in std::fs::read_dir(from).expect("a directory") {
         let entry = entry.expect("the read should succeed");
@@ -127,9 +132,13 @@ fn copy(from: &Path, to: &Path) {
 /// `released/data-N` was written when `N` was the latest format. It never changes, because every
 /// later release must open it.
 #[test]
-fn a_released_data_directory_still_opens() {
-    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/data-1");
-    let data = Directory::new("released");
+fn released_data_directories_still_open() {
+    ["data-1", "data-2"].into_iter().for_each(opens);
+}
+
+fn opens(name: &str) {
+    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(name);
+    let data = Directory::new(name);
     copy(&released, &data.0);
     let (_cluster, bootstrap) = up(&data.0, free_ports(1), &["--brokers", "1"]);
     let mut kept = consumed(&bootstrap, 4);

@@ -36,8 +36,6 @@ fn a_broker_serves_health_readiness_and_metrics() {
         let (port, http) = (ports.to_string(), (ports + 2).to_string());
         let mut command = seedlog();
         command.args(["up", "--brokers", "2", "--port", &port, "--http", &http]).args(more);
-        // This setting applies to a single node, so it must not affect a cluster of two.
-        command.args(["--set", "advertised.listeners=PLAINTEXT://127.0.0.1:1"]);
         let mut cluster = TestProcess::start(command.stderr(Stdio::null()));
         let bootstrap = cluster.next().split_off("bootstrap: ".len());
         let sent = ["produce", "--topic", "orders", "--bootstrap", &bootstrap];

@@ -389,7 +389,8 @@ fn invalid_ids_and_listeners_are_usage_errors() {
             "set ssl.keystore.location to a PEM file",
         ),
         (
-            "broker --id 1 --voters 4@h:1 --set listeners=A://127.0.0.1:1,B://127.0.0.1:2",
+            "broker --id 1 --voters 4@h:1 --set listeners=A://127.0.0.1:1,B://127.0.0.1:2 \
+             --set listener.security.protocol.map=A:PLAINTEXT,B:PLAINTEXT",
             "set inter.broker.listener.name=NAME",
         ),
         (

@@ -63,7 +63,7 @@ impl Secure {
         let text = format!(
             "controller.quorum.voters=9@{controller}\n\
              listeners={all}\ninter.broker.listener.name=INSIDE\n\
-             listener.security.protocol.map=EXPIRED:SSL,MISNAMED:SSL\n\
+             listener.security.protocol.map=INSIDE:PLAINTEXT,EXPIRED:SSL,MISNAMED:SSL\n\
              listener.name.expired.ssl.keystore.location={}\n\
              listener.name.misnamed.ssl.keystore.location={}\n\
              ssl.keystore.type=PEM\nssl.keystore.location={}\nssl.truststore.location={}\n\

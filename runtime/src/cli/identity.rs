@@ -2,17 +2,31 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use clap::{Args, value_parser};
+use seedlog::config::known::items;
 use seedlog::config::{BrokerConfig, Voter};
 use seedlog::ids::{Endpoint, NodeId};
+use seedlog::message::overview::DescribeQuorumRequest;
+use seedlog::message::{Request, Response};
 use seedlog_wire::Role;
 
 use super::settings::{SettingsArgs, warn_about_ignored};
-use crate::address::endpoint;
-use crate::security::{Acceptor, Connectors, Limits, Listener, listeners};
+use crate::address::{endpoint, endpoints};
+use crate::security::listeners::{ADVERTISED, LISTENERS, addresses, is_loopback};
+use crate::security::{Acceptor, Connectors, Limits, Listener, validate};
 use crate::server::{self, voter};
 use crate::settings::{Settings, VOTERS};
+use crate::socket::{self, ConnectionContext};
+
+const ROLES: &str = "process.roles";
+
+/// The setting with the addresses of controllers, which can replace the list of voters.
+const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
+
+/// The pause between attempts to ask the controllers for the voters.
+const DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Options shared by brokers and controllers.
 #[derive(Args)]
@@ -36,12 +50,12 @@ pub struct NodeArgs {
     pub record: Option<PathBuf>,
     /// Allow unauthenticated listeners on non-loopback addresses.
     #[arg(long, alias = "allow-anyone")]
-    allow_unauthenticated: bool,
+    pub allow_unauthenticated: bool,
     #[command(flatten)]
     settings: SettingsArgs,
     /// Do not warn about settings that have no effect. `seedlog up` has already done so.
     #[arg(long, hide = true, alias = "told")]
-    no_setting_warnings: bool,
+    pub no_setting_warnings: bool,
     /// Temporary directory to remove if the parent `seedlog up` exits without removing it.
     #[arg(long, hide = true)]
     pub temporary: Option<PathBuf>,
@@ -50,6 +64,7 @@ pub struct NodeArgs {
 /// The resolved configuration of a node.
 pub struct Identity {
     pub id: NodeId,
+    /// Empty until [`Identity::discover`] has found them, if only their addresses are configured.
     pub voters: Arc<[Voter]>,
     pub data: PathBuf,
     pub config: BrokerConfig,
@@ -57,36 +72,114 @@ pub struct Identity {
 }
 
 impl NodeArgs {
-    pub fn identity(&self) -> Result<Identity, String> {
+    pub fn identity(&self, role: Role) -> Result<Identity, String> {
         let mut settings = self.settings.gather()?;
         let own = (settings.take("node.id"), settings.take("broker.id"));
         let id = own.0.or(own.1).map(|given| given.parse(number)).transpose()?;
-        let listed = settings.take(VOTERS);
+        let listed = settings.take(VOTERS).filter(|given| !given.value.is_empty());
         let listed = listed.map(|given| given.parse(voters)).transpose()?;
         let own = (settings.take("log.dirs"), settings.take("log.dir"));
         let data = own.0.or(own.1).map(|given| given.parse(directory)).transpose()?;
         let mut config = server::defaults();
         settings.apply(&mut config)?;
+        validate(&settings, role)?;
         if !self.no_setting_warnings {
-            warn_about_ignored(&config, &settings);
+            let used = if self.voters.is_none() && listed.is_none() {
+                &[ROLES, BOOTSTRAP][..]
+            } else {
+                &[ROLES]
+            };
+            warn_about_ignored(&config, &settings, used);
         }
+        let id = NodeId(given(self.id, id, "--id N", "node.id")?);
+        let voters = match self.voters.clone().or(listed) {
+            Some(voters) => Some(voters),
+            None => bootstrap_voters(&settings, id, role)?,
+        };
         Ok(Identity {
-            id: NodeId(given(self.id, id, "--id N", "node.id")?),
-            voters: given(self.voters.clone(), listed, "--voters ID@HOST:PORT,..", VOTERS)?,
+            id,
+            voters: given(voters, None, "--voters ID@HOST:PORT,..", VOTERS)?,
             data: given(self.data.clone(), data, "--data DIR", "log.dirs")?,
             config,
             settings,
         })
     }
+}
 
-    /// Rejects unauthenticated non-loopback listeners, unless `--allow-unauthenticated` is set.
-    pub fn check_open(&self, settings: &Settings, open: &[Listener]) -> Result<(), String> {
-        let mut open = open.iter().filter(|_| !self.allow_unauthenticated);
-        open.try_for_each(|listener| listeners::check_open(settings, listener))
+fn has_role(settings: &Settings, role: &str) -> bool {
+    settings.get(ROLES).is_some_and(|given| items(&given.value).any(|it| it == role))
+}
+
+/// Returns the addresses in `controller.quorum.bootstrap.servers`.
+fn bootstrap(settings: &Settings) -> Result<Option<Arc<[Endpoint]>>, String> {
+    let given = settings.get(BOOTSTRAP).filter(|given| !given.value.is_empty());
+    given.map(|given| given.parse(endpoints)).transpose()
+}
+
+/// Returns the voters that the bootstrap addresses imply: this node if it is the only controller,
+/// and none if it is a broker, which has to ask for them.
+fn bootstrap_voters(
+    settings: &Settings,
+    id: NodeId,
+    role: Role,
+) -> Result<Option<Arc<[Voter]>>, String> {
+    let Some(all) = bootstrap(settings)? else { return Ok(None) };
+    if role == Role::Broker && !has_role(settings, "controller") {
+        return Ok(Some([].into()));
+    }
+    let own = [LISTENERS, ADVERTISED].map(|setting| addresses(settings, setting, Role::Controller));
+    let own = own.into_iter().collect::<Result<Vec<_>, _>>()?.concat();
+    match &*all {
+        [only]
+            if own
+                .iter()
+                .any(|(_, at)| at == only || (at.port == only.port && is_loopback(only))) =>
+        {
+            Ok(Some([voter(id, only.clone())].into()))
+        }
+        _ => Err(format!(
+            "{BOOTSTRAP} names other controllers, and seedlog's quorum cannot change; list all \
+             controllers in {VOTERS}"
+        )),
     }
 }
 
 impl Identity {
+    /// Returns whether this node is one of the controllers.
+    pub fn is_voter(&self) -> bool {
+        self.voters.iter().any(|voter| voter.key.node == self.id)
+    }
+
+    /// Returns whether `process.roles` has both roles.
+    pub fn is_combined(&self) -> bool {
+        has_role(&self.settings, "broker") && has_role(&self.settings, "controller")
+    }
+
+    /// Asks the controllers for the voters if only their addresses are configured, and waits until
+    /// one responds.
+    pub async fn discover(&mut self) -> Result<(), String> {
+        let addresses = bootstrap(&self.settings)?.filter(|_| self.voters.is_empty());
+        let Some(addresses) = addresses else { return Ok(()) };
+        let connectors = Connectors::of_node(&self.settings, None, addresses.to_vec())?;
+        let context = ConnectionContext { connectors, ..ConnectionContext::default() };
+        let request = Request::DescribeQuorum(DescribeQuorumRequest);
+        for address in addresses.iter().cycle() {
+            let why = match socket::request(address, &context, &request).await {
+                Ok(Response::DescribeQuorum(quorum)) if quorum.error.is_ok() => {
+                    self.voters = quorum.nodes.into_iter().map(|(id, at)| voter(id, at)).collect();
+                    break;
+                }
+                Ok(Response::DescribeQuorum(quorum)) => quorum.error.to_string(),
+                Ok(_) => "unexpected response".to_owned(),
+                Err(error) => error.to_string(),
+            };
+            context
+                .warn(address.clone(), format!("{why}; waiting for a controller in {BOOTSTRAP}"));
+            tokio::time::sleep(DISCOVERY_INTERVAL).await;
+        }
+        Ok(())
+    }
+
     /// Returns the connectors to other nodes. On a broker, `brokers` is the inter-broker listener.
     pub fn connectors(&self, brokers: Option<&Listener>) -> Result<Connectors, String> {
         let controllers = self.voters.iter().map(|voter| voter.endpoint.clone()).collect();

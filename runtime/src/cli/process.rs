@@ -1,6 +1,6 @@
 //! `seedlog controller` and `seedlog broker`, which each run one node.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,16 +14,16 @@ use super::error::Error;
 use super::identity::{Identity, NodeArgs};
 use super::settings::settings_help;
 use super::terminal::{print, warn_if_slow};
-use crate::address::endpoint;
+use crate::address::{LOOPBACK, endpoint};
 use crate::disk::{Disk, Files};
 use crate::mailbox::Clock;
 use crate::node::Network;
 use crate::quorum::{self, ControllerDirectories};
 use crate::security::listeners::{self, Arguments};
-use crate::security::{Acceptor, Listener, raise_open_file_limit};
+use crate::security::{Acceptor, Listener, warn_about_unused};
 use crate::server::{Ended, NodeContext, Running, why};
 use crate::socket::{self, ConnectionContext, bind};
-use crate::{http, log};
+use crate::{descriptors, http, log};
 
 /// How often a starting broker is polled for readiness.
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -47,6 +47,10 @@ Brokers store records and serve clients. They need a controller (see `seedlog co
 Example with two brokers:
   seedlog broker --id 1 --listen 127.0.0.1:9092 --voters 101@127.0.0.1:9191 --data ./broker-1
   seedlog broker --id 2 --listen 127.0.0.1:9093 --voters 101@127.0.0.1:9191 --data ./broker-2
+
+Kafka's own configuration files work too. With process.roles=broker,controller, the process also
+runs the controller:
+  seedlog broker --config config/server.properties
 
 The broker prints `bootstrap:` and its address when it is ready. SIGTERM, Ctrl-C or `quit` on stdin
 starts a controlled shutdown, which moves leadership to other brokers. `status` on stdin prints the
@@ -80,23 +84,58 @@ pub struct BrokerArgs {
     /// the listen address).
     #[arg(long, value_name = "HOST:PORT", value_parser = endpoint)]
     advertise: Option<Endpoint>,
+    /// Address for clients only, while brokers use --advertise. `seedlog up` passes it.
+    #[arg(long, hide = true, value_parser = endpoint)]
+    advertise_to_clients: Option<Endpoint>,
 }
 
 impl Identity {
-    /// Opens the data directory and builds the node's context.
+    /// Opens a data directory and builds the context of one node.
     fn open(
-        self,
+        &self,
+        data: &Path,
         connections: ConnectionContext,
         record: Option<PathBuf>,
     ) -> Result<(Disk, NodeContext), String> {
         let context = NodeContext {
-            voters: self.voters,
-            config: self.config,
+            voters: Arc::clone(&self.voters),
+            config: self.config.clone(),
             network: Network::Sockets(Arc::new(connections)),
             clock: Clock::start(),
             record,
         };
-        Ok((Disk::Files(Box::new(Files::open(&self.data)?)), context))
+        Ok((Disk::Files(Box::new(Files::open(data)?)), context))
+    }
+
+    /// Starts this node's controller, and returns it with its listeners.
+    async fn start_controller(
+        &self,
+        arguments: &Arguments,
+        (data, record): (&Path, Option<PathBuf>),
+        with_brokers: bool,
+    ) -> Result<(Running, Vec<Listener>), Error> {
+        let id = self.id;
+        let Some(own) = self.voters.iter().find(|voter| voter.key.node == id) else {
+            let message = format!("this controller is missing from --voters; add {id}@HOST:PORT");
+            return Err(Error::Usage(message));
+        };
+        let prepare = || {
+            let all =
+                listeners::read(&self.settings, Role::Controller, arguments, own.endpoint.clone())?;
+            let acceptors = self.acceptors(&all, Role::Controller, 0)?;
+            Ok((all, acceptors, self.connectors(None)?))
+        };
+        let (all, mut acceptors, connectors) = prepare().map_err(Error::Usage)?;
+        let connections = ConnectionContext { connectors, ..ConnectionContext::default() };
+        let (disk, context) = self.open(data, connections, record)?;
+        let directory: Arc<str> = quorum::directory_id(data)?.into();
+        for acceptor in &mut acceptors {
+            acceptor.server.directory = Some(Arc::clone(&directory));
+        }
+        let listening = open(&all).await?;
+        let running = context.controller(own, disk, with_brokers)?;
+        accept(listening, acceptors, &running);
+        Ok((running, all))
     }
 }
 
@@ -140,33 +179,14 @@ fn addresses(all: &[Listener], address: fn(&Listener) -> &Endpoint) -> String {
 
 pub async fn controller(args: ControllerArgs) -> Result<(), Error> {
     let ControllerArgs { node, listen, with_brokers } = args;
-    raise_open_file_limit();
-    let identity = node.identity().map_err(Error::Usage)?;
-    let id = identity.id;
+    descriptors::raise_limit();
+    let identity = node.identity(Role::Controller).map_err(Error::Usage)?;
+    let (id, allow_unauthenticated) = (identity.id, node.allow_unauthenticated);
     log::set_node_name(format!("controller {id}"));
-    let Some(own) = identity.voters.iter().find(|voter| voter.key.node == id).cloned() else {
-        let message = format!("this controller is missing from --voters; add {id}@HOST:PORT");
-        return Err(Error::Usage(message));
-    };
-    let prepare = || {
-        let (settings, arguments) = (&identity.settings, Arguments { listen, advertise: None });
-        let all = listeners::read(settings, Role::Controller, arguments, own.endpoint.clone())?;
-        node.check_open(settings, &all)?;
-        let acceptors = identity.acceptors(&all, Role::Controller, 0)?;
-        Ok((all, acceptors, identity.connectors(None)?))
-    };
-    let (all, mut acceptors, connectors) = prepare().map_err(Error::Usage)?;
-    let data = identity.data.clone();
-    let connections = ConnectionContext { connectors, ..ConnectionContext::default() };
-    let (disk, context) = identity.open(connections, node.record)?;
-    let directory: Arc<str> = quorum::directory_id(&data)?.into();
-    for acceptor in &mut acceptors {
-        acceptor.server.directory = Some(Arc::clone(&directory));
-    }
-    let listening = open(&all).await?;
+    let arguments = Arguments { listen, advertise: None, allow_unauthenticated };
     let http_listener = http::bind(node.http.as_ref()).await?;
-    let mut running = context.controller(&own, disk, with_brokers)?;
-    accept(listening, acceptors, &running);
+    let files = (&*identity.data, node.record);
+    let (mut running, all) = identity.start_controller(&arguments, files, with_brokers).await?;
     serve_http(http_listener, &running);
     print(format!("controller {id} listens on {}\n", addresses(&all, |listener| &listener.at)));
     let end = supervise(&mut running, None).await?;
@@ -177,48 +197,78 @@ pub async fn controller(args: ControllerArgs) -> Result<(), Error> {
 }
 
 pub async fn broker(args: BrokerArgs) -> Result<(), Error> {
-    let BrokerArgs { node, listen, advertise } = args;
-    raise_open_file_limit();
-    let identity = node.identity().map_err(Error::Usage)?;
-    let id = identity.id;
+    let BrokerArgs { node, listen, advertise, advertise_to_clients } = args;
+    descriptors::raise_limit();
+    let mut identity = node.identity(Role::Broker).map_err(Error::Usage)?;
+    let (id, allow_unauthenticated) = (identity.id, node.allow_unauthenticated);
     log::set_node_name(format!("broker {id}"));
-    if identity.voters.iter().any(|voter| voter.key.node == id) {
-        return Err(Error::Usage(format!(
-            "--id {id} is the ID of a controller in --voters; choose another"
-        )));
-    }
     let prepare = || {
-        let (settings, arguments) = (&identity.settings, Arguments { listen, advertise });
-        let default = Endpoint { host: "127.0.0.1".into(), port: 9092 };
-        let all = listeners::read(settings, Role::Broker, arguments, default)?;
-        node.check_open(settings, &all)?;
-        let of_brokers = listeners::of_brokers(settings, &all)?;
+        let arguments = Arguments { listen, advertise, allow_unauthenticated };
+        let default = Endpoint { host: LOOPBACK.into(), port: 9092 };
+        let all = listeners::read(&identity.settings, Role::Broker, &arguments, default)?;
+        let of_brokers = listeners::of_brokers(&identity.settings, &all)?;
         let acceptors = identity.acceptors(&all, Role::Broker, of_brokers)?;
-        let connectors = identity.connectors(Some(&all[of_brokers]))?;
-        Ok((all, of_brokers, acceptors, connectors))
+        Ok((all, of_brokers, acceptors))
     };
-    let prepared = prepare().map_err(Error::Usage)?;
-    let (all, of_brokers, acceptors, connectors) = prepared;
-    let controllers = Some(ControllerDirectories::open(&identity.voters, &identity.data)?);
+    let (all, of_brokers, acceptors) = prepare().map_err(Error::Usage)?;
+    if !node.no_setting_warnings {
+        warn_about_unused(&identity.settings, &all);
+    }
+    identity.discover().await.map_err(Error::Usage)?;
+    let connectors = identity.connectors(Some(&all[of_brokers])).map_err(Error::Usage)?;
+    let (data, mut controller) = start_own_controller(&identity, allow_unauthenticated).await?;
+    let controllers = Some(ControllerDirectories::open(&identity.voters, &data)?);
     let connections = ConnectionContext { connectors, controllers, ..ConnectionContext::default() };
-    let (mut disk, context) = identity.open(connections, node.record)?;
+    let (mut disk, context) = identity.open(&data, connections, node.record)?;
     let listening = open(&all).await?;
     let http_listener = http::bind(node.http.as_ref()).await?;
     let ready = format!("bootstrap: {}\n", addresses(&all, |listener| &listener.found));
     let found = |listener: &Listener| (Arc::clone(&listener.name), listener.found.clone());
     let mut others: Vec<_> = all.iter().map(found).collect();
-    let (_, own) = others.remove(of_brokers);
+    let (name, own) = others.remove(of_brokers);
+    others.extend(advertise_to_clients.map(|at| (name, at)));
     let mut running = context.broker(id, (own, Listeners(others.into())), &mut disk)?;
     accept(listening, acceptors, &running);
     serve_http(http_listener, &running);
-    let end = supervise(&mut running, Some(ready)).await?;
+    let end = tokio::select! {
+        end = supervise(&mut running, Some(ready)) => end?,
+        Some(ended) = async { Some((&mut controller.as_mut()?.node).await.ok()) } => {
+            return Err(format!("the controller stopped: {}", why(ended.as_ref())).into());
+        }
+    };
     match end {
         End::Requested => running.close(),
         End::Orphaned => running.stop(),
     }
     running.stopped().await;
+    if let Some(controller) = controller {
+        controller.stop();
+        controller.stopped().await;
+    }
     clean_up(node.temporary, &end);
     Ok(())
+}
+
+/// Starts the controller of a node that has both roles. Returns the broker's data directory, and
+/// the controller if there is one.
+async fn start_own_controller(
+    identity: &Identity,
+    allow_unauthenticated: bool,
+) -> Result<(PathBuf, Option<Running>), Error> {
+    let Identity { id, data, .. } = identity;
+    if !identity.is_voter() {
+        return Ok((data.clone(), None));
+    }
+    if !identity.is_combined() {
+        return Err(Error::Usage(format!(
+            "--id {id} is the ID of a controller in --voters; choose another, run `seedlog \
+             controller`, or set process.roles=broker,controller to run both"
+        )));
+    }
+    let arguments = Arguments { allow_unauthenticated, ..Arguments::default() };
+    let own = data.join(format!("controller-{id}"));
+    let (controller, _) = identity.start_controller(&arguments, (&own, None), false).await?;
+    Ok((data.join(format!("broker-{id}")), Some(controller)))
 }
 
 /// Handles stdin commands until shutdown. Prints the text in `ready` as soon as the node accepts

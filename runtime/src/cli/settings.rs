@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use seedlog::config::{BrokerConfig, Pair, known};
 
-use crate::log::warn_no_effect;
+use crate::log::{warn, warn_no_effect};
 use crate::settings::{Settings, argument};
 
 /// Options that supply server settings.
@@ -42,12 +42,16 @@ pub fn settings_help() -> String {
     )
 }
 
-/// Warns about each given setting that has no effect.
-pub fn warn_about_ignored(config: &BrokerConfig, settings: &Settings) {
-    let applies = |name| known::broker_applies(name) || known::listeners_heed(name);
+/// Warns about each given setting that has no effect. The command itself uses those in `used`.
+pub fn warn_about_ignored(config: &BrokerConfig, settings: &Settings, used: &[&str]) {
+    let applies =
+        |name| known::broker_applies(name) || known::listeners_heed(name) || used.contains(&name);
     for name in config.others.keys().filter(|name| !applies(name)) {
         // The source of a `--set` argument is obvious, so omit it.
         let place = settings.get(name).map(|given| &*given.place);
         warn_no_effect(name, place.filter(|place| !place.starts_with("--set")));
+    }
+    for (name, place) in &settings.ignored {
+        warn(format_args!("{place}: {name} is not a broker setting of Kafka 4, and has no effect"));
     }
 }

@@ -1,19 +1,25 @@
 //! `seedlog up`: runs a cluster until a signal or a console command stops it.
 
+use std::net::IpAddr;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 
 use clap::{Args, value_parser};
+use seedlog_wire::Role;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::console::Console;
 use super::error::Error;
 use super::settings::{SettingsArgs, warn_about_ignored};
 use super::terminal::{print, warn_if_slow};
+use crate::address::LOOPBACK;
 use crate::cluster::{self, Cluster, Hosting, Ports};
+use crate::descriptors;
 use crate::entropy::random_bytes;
 use crate::log::warn;
-use crate::security;
+use crate::security::listeners::{LISTENERS, addresses};
+use crate::security::{Listener, warn_about_unused};
+use crate::settings::Settings;
 
 #[derive(Args)]
 pub struct UpArgs {
@@ -23,6 +29,13 @@ pub struct UpArgs {
     /// Port of the first broker.
     #[arg(long, default_value_t = 9092, value_parser = value_parser!(u16).range(1..=65_000))]
     port: u16,
+    /// Address on which the brokers listen. In a container, use 0.0.0.0, and set
+    /// advertised.listeners to the address at which clients reach the first broker.
+    #[arg(long, value_name = "IP", default_value = LOOPBACK)]
+    host: IpAddr,
+    /// Allow a --host other than loopback although the brokers do not authenticate clients.
+    #[arg(long)]
+    allow_unauthenticated: bool,
     /// Number of controllers in the metadata quorum.
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u16).range(1..=5))]
     controllers: u16,
@@ -60,14 +73,18 @@ pub async fn up(args: UpArgs) -> Result<(), Error> {
     let UpArgs { brokers, port, controllers, data, services, http, record, settings, .. } = args;
     let processes = !args.in_process && (args.processes || services);
     let mut config = cluster::defaults(brokers);
-    security::raise_open_file_limit();
+    descriptors::raise_limit();
+    // Liveness checks need the brokers' HTTP endpoints. These use the ports after the services.
+    let http = http.or(services.then_some(port + brokers + 2));
+    let ports = Ports { host: args.host, first: port, http };
     let given = settings.gather().and_then(|settings| {
         settings.apply(&mut config)?;
-        cluster::check_listener(&settings, (processes, services))?;
-        Ok(settings)
+        let options = (processes, services, args.allow_unauthenticated);
+        Ok((cluster::check_listener(&settings, (ports, brokers), options)?, settings))
     });
-    let settings = given.map_err(Error::Usage)?;
-    warn_about_ignored(&config, &settings);
+    let (listener, settings) = given.map_err(Error::Usage)?;
+    warn_about_ignored(&config, &settings, &[]);
+    warn_about_listeners(&settings, listener);
     config.check_replicas(brokers).map_err(Error::Usage)?;
     let temporary = if processes && data.is_none() { Some(temporary()?) } else { None };
     let storage_notice = match (&data, &temporary) {
@@ -88,9 +105,6 @@ pub async fn up(args: UpArgs) -> Result<(), Error> {
         Hosting::Shared
     };
     let data = data.or_else(|| temporary.clone());
-    // Liveness checks need the brokers' HTTP endpoints. These use the ports after the services.
-    let http = http.or(services.then_some(port + brokers + 2));
-    let ports = Ports { first: port, http };
     let config = (config, settings, args.racks.into_iter().map(Into::into).collect());
     let start = Cluster::start(brokers, controllers, ports, config, home, data, record);
     let done = match start.await {
@@ -101,6 +115,26 @@ pub async fn up(args: UpArgs) -> Result<(), Error> {
         let _ = std::fs::remove_dir_all(dir);
     }
     Ok(done?)
+}
+
+/// Warns about the parts of the listener settings that `seedlog up` does not use.
+fn warn_about_listeners(settings: &Settings, own: Listener) {
+    let roles = [Role::Broker, Role::Controller];
+    for (name, at) in roles.iter().flat_map(|role| addresses(settings, LISTENERS, *role)).flatten()
+    {
+        let is_own_host = [&*own.at.host, "localhost", ""].contains(&&*at.host);
+        if name != *own.name {
+            warn(format_args!(
+                "{LISTENERS}: {name} has no effect; `seedlog up` opens only {}",
+                own.name
+            ));
+        } else if at.port != own.at.port || !is_own_host {
+            warn(format_args!(
+                "{LISTENERS}: the address {at} has no effect; use --host and --port"
+            ));
+        }
+    }
+    warn_about_unused(settings, &[own]);
 }
 
 /// Creates a temporary directory that only the current user can access.
@@ -126,6 +160,14 @@ async fn supervise(mut cluster: Cluster, port: u16, storage_notice: &str) -> Res
         return ready.map(drop);
     }
     warn(storage_notice);
+    let advertised = (1..=cluster.len()).filter_map(|number| cluster.advertised(number));
+    let advertised: Vec<String> = advertised.map(|at| at.to_string()).collect();
+    if !advertised.is_empty() {
+        warn(format_args!(
+            "clients are directed to {} (advertised.listeners)",
+            advertised.join(",")
+        ));
+    }
     let console = Console::open(port);
     let services = cluster.services.addresses();
     if print(format!("bootstrap: {}\n{services}", cluster.bootstrap())) {

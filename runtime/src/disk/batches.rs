@@ -3,10 +3,7 @@
 //! The file holds a summary of each batch ([`essence`]), so that startup does not have to read the
 //! segment. A batch is added after it has been flushed. Startup reads and validates only the part
 //! of the segment after the last indexed batch. A missing or corrupt index is rebuilt.
-//!
-//! The file starts with [`MAGIC`], whose last byte is the format version. Blocks follow, each with
-//! the payload length, the payload's CRC-32C, and the payload. Reading stops at the first truncated
-//! or corrupt block.
+//! The summaries are the payload of its [blocks](super::blocks).
 
 use std::fs::File;
 use std::io;
@@ -16,23 +13,21 @@ use std::sync::{Mutex, MutexGuard};
 
 use seedlog::ids::Offset;
 use seedlog::log::{essence, essence_length};
-use seedlog::record::{BatchHeader, crc32c};
+use seedlog::record::BatchHeader;
 
-const MAGIC: &[u8; 4] = b"SLB\x01";
+use super::blocks::{self, Magic, wide};
+use super::sync::read_if_exists;
+use crate::descriptors::retrying;
+
+const MAGIC: Magic = *b"SLB\x01";
+
 /// The position of the first block.
-const HEAD: u64 = 4;
-const BLOCK_HEAD: usize = 8;
+pub const HEAD: u64 = 4;
 
-/// Converts a length to a file position.
-pub fn wide(length: usize) -> u64 {
-    u64::try_from(length).expect("a length should fit in u64")
-}
-
-/// The index file. The node's thread truncates it, and the disk worker appends to it.
+/// The state of the index file, which is open only during a change. The node's thread truncates it, and the disk worker appends to it.
 pub struct BatchIndex(Mutex<Known>);
 
 struct Known {
-    file: File,
     /// The position of the next block.
     end: u64,
     /// The segment position up to which batches are indexed.
@@ -84,28 +79,27 @@ pub struct Covered {
     pub essences: Vec<u8>,
     /// The segment position after the last indexed batch.
     pub upto: u64,
+    /// The number of indexed bytes that the segment lacks. If there are any, the index is empty.
+    pub missing: u64,
 }
 
 impl BatchIndex {
-    /// Opens or creates the index of a segment of `size` bytes, and reads it.
+    /// Creates an empty index, overwriting any file with its name.
+    pub fn create(path: &Path) -> io::Result<Self> {
+        retrying(|| std::fs::write(path, MAGIC))?;
+        Ok(BatchIndex(Mutex::new(Known { end: HEAD, covers: 0, cuts: 0 })))
+    }
+
+    /// Reads the index of a segment of `size` bytes, or creates it.
     pub fn open(path: &Path, size: u64) -> io::Result<(Self, Covered)> {
-        let file =
-            File::options().read(true).write(true).create(true).truncate(false).open(path)?;
-        let mut bytes = vec![0; usize::try_from(file.metadata()?.len()).unwrap_or(0)];
-        file.read_exact_at(&mut bytes, 0)?;
-        let (essences, end) = blocks(&bytes);
-        let mut covered = Covered { essences, upto: 0 };
-        covered.upto = sizes(&covered.essences).sum();
-        let mut end = end;
-        if covered.upto > size || end == 0 {
-            // The index is new, invalid, or does not match this segment.
-            covered = Covered { essences: Vec::new(), upto: 0 };
-            file.set_len(0)?;
-            file.write_all_at(MAGIC, 0)?;
-            end = HEAD;
+        let (essences, end) = blocks::decode(MAGIC, &read_if_exists(path)?.unwrap_or_default());
+        let upto: u64 = sizes(&essences).sum();
+        let missing = upto.saturating_sub(size);
+        if missing > 0 || end == 0 {
+            return Ok((Self::create(path)?, Covered { essences: Vec::new(), upto: 0, missing }));
         }
-        let known = Known { file, end, covers: covered.upto, cuts: 0 };
-        Ok((BatchIndex(Mutex::new(known)), covered))
+        let known = Known { end, covers: upto, cuts: 0 };
+        Ok((BatchIndex(Mutex::new(known)), Covered { essences, upto, missing }))
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {
@@ -120,18 +114,17 @@ impl BatchIndex {
     }
 
     /// Adds batches to the index after the segment has been flushed.
-    pub fn flushed(&self, batches: &Unflushed) -> io::Result<()> {
+    pub fn flushed(
+        &self,
+        batches: &Unflushed,
+        open: impl Fn() -> io::Result<File>,
+    ) -> io::Result<()> {
         let mut known = self.known();
         if batches.cuts != known.cuts || batches.from != known.covers || batches.is_empty() {
             return Ok(());
         }
-        let length = u32::try_from(batches.essences.len())
-            .expect("a block should be smaller than a segment");
-        let mut block = Vec::with_capacity(BLOCK_HEAD + batches.essences.len());
-        block.extend_from_slice(&length.to_be_bytes());
-        block.extend_from_slice(&crc32c(&batches.essences).to_be_bytes());
-        block.extend_from_slice(&batches.essences);
-        known.file.write_all_at(&block, known.end)?;
+        let block = blocks::encode(&batches.essences);
+        open()?.write_all_at(&block, known.end)?;
         known.end += wide(block.len());
         known.covers = batches.upto;
         Ok(())
@@ -139,7 +132,7 @@ impl BatchIndex {
 
     /// Durably removes the entries beyond `position`. This must finish before the segment is
     /// truncated there and other batches take their place.
-    pub fn cut(&self, position: u64) -> io::Result<()> {
+    pub fn cut(&self, position: u64, open: impl Fn() -> io::Result<File>) -> io::Result<()> {
         let mut known = self.known();
         known.cuts += 1;
         if known.covers <= position {
@@ -147,8 +140,9 @@ impl BatchIndex {
         }
         let mut bytes =
             vec![0; usize::try_from(known.end).expect("the index should fit in memory")];
-        known.file.read_exact_at(&mut bytes, 0)?;
-        let (mut essences, _) = blocks(&bytes);
+        let file = open()?;
+        file.read_exact_at(&mut bytes, 0)?;
+        let (mut essences, _) = blocks::decode(MAGIC, &bytes);
         let (mut covers, mut kept) = (0, 0);
         for (size, length) in sizes(&essences).zip(lengths(&essences)) {
             if covers + size > position {
@@ -158,33 +152,14 @@ impl BatchIndex {
             kept += length;
         }
         essences.truncate(kept);
-        known.file.set_len(HEAD)?;
+        file.set_len(HEAD)?;
         (known.end, known.covers) = (HEAD, 0);
         let cuts = known.cuts;
-        let file = known.file.try_clone()?;
+
         drop(known);
-        self.flushed(&Unflushed { from: 0, upto: covers, essences, cuts })?;
+        self.flushed(&Unflushed { from: 0, upto: covers, essences, cuts }, open)?;
         file.sync_data()
     }
-}
-
-/// Returns the payload of the valid blocks and the position after them. The position is 0 if the
-/// magic number is missing.
-fn blocks(bytes: &[u8]) -> (Vec<u8>, u64) {
-    let mut essences = Vec::new();
-    let Some(mut rest) = bytes.strip_prefix(MAGIC) else { return (essences, 0) };
-    while let Some((head, behind)) = rest.split_at_checked(BLOCK_HEAD) {
-        let number =
-            |at: usize| u32::from_be_bytes([head[at], head[at + 1], head[at + 2], head[at + 3]]);
-        let length = usize::try_from(number(0)).expect("u32 should fit in usize");
-        let Some((block, behind)) = behind.split_at_checked(length) else { break };
-        if crc32c(block) != number(4) {
-            break;
-        }
-        essences.extend_from_slice(block);
-        rest = behind;
-    }
-    (essences, wide(bytes.len() - rest.len()))
 }
 
 /// Iterates over the headers in a sequence of batch summaries.

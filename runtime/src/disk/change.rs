@@ -14,8 +14,10 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use seedlog::ids::Offset;
 
+use super::batches::BatchIndex;
 use super::content::SegmentFile;
-use super::segment::{CLEANED, file_name, remove, rename};
+use super::segment::{CLEANED, file_name, file_names, remove, rename};
+use crate::descriptors::retrying;
 
 pub enum Change {
     /// Removes segments.
@@ -30,13 +32,14 @@ pub struct Rewrite {
     /// The previous size of the compacted segment, or `None` if it is new.
     pub grows: Option<u64>,
     pub size: u64,
+    pub source: Arc<SegmentFile>,
     /// The base offset of the source segment.
     pub old: Offset,
     /// The new base offset of the source segment, or `None` if nothing remains of it.
     pub rest: Option<Offset>,
 }
 
-/// The disk worker's handle to a log directory. It is invalidated when the log is removed, because
+/// A handle to a log directory, for the disk worker and for reopening files. It is invalidated when the log is removed, because
 /// another log may reuse the name. It is also invalidated when a change fails, because later
 /// changes depend on it.
 pub struct LogDir(Mutex<Option<PathBuf>>);
@@ -73,33 +76,43 @@ impl LogDir {
     }
 
     /// Runs a quick operation, such as a rename, under the lock. It must not sync.
-    fn with<T>(&self, act: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<Option<T>> {
+    pub fn with<T>(&self, act: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<Option<T>> {
         self.dir().as_deref().map(act).transpose()
     }
 
     /// Like `with`, then syncs the directory outside the lock.
     fn with_durable(&self, act: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<()> {
-        let dir = self.with(|dir| act(dir).and_then(|()| File::open(dir)))?;
+        let dir = self.with(|dir| act(dir).and_then(|()| retrying(|| File::open(dir))))?;
         dir.map_or(Ok(()), |dir| dir.sync_all())
     }
 
     fn rewrite(&self, rewrite: &Rewrite) -> io::Result<()> {
-        let Rewrite { clean, base, grows, size, old, rest } = rewrite;
+        let Rewrite { clean, base, grows, size, source, old, rest } = rewrite;
         if let Some(before) = grows {
             let name = format!("{:020}-{:020}-{before}.grows", base.0, old.0);
-            self.with_durable(|dir| File::create(dir.join(&name)).map(drop))?;
+            self.with_durable(|dir| retrying(|| File::create(dir.join(&name))).map(drop))?;
             clean.write(*size)?;
             self.with(|dir| {
                 rest.map_or_else(|| remove(dir, *old), |rest| rename(dir, *old, rest))?;
+                *source.names() = rest.map(file_names);
                 std::fs::remove_file(dir.join(name))
             })?;
         } else {
             clean.write(*size)?;
-            let rest = rest.unwrap_or(*base);
+            let (source_names, rest) = (rest.map(file_names), rest.unwrap_or(*base));
             let name = format!("{:020}-{:020}.swap", base.0, rest.0);
-            let [_, cleaned] = CLEANED.map(|ending| file_name(*base, ending));
-            self.with_durable(|dir| std::fs::rename(dir.join(cleaned), dir.join(&name)))?;
-            self.with(|dir| swap(dir, &dir.join(name), *base, rest))?;
+            let [index, cleaned] = CLEANED.map(|ending| file_name(*base, ending));
+            self.with_durable(|dir| {
+                std::fs::rename(dir.join(cleaned), dir.join(&name))?;
+                *clean.names() = Some([index, name.clone()]);
+                Ok(())
+            })?;
+            self.with(|dir| {
+                swap(dir, &dir.join(name), *base, rest)?;
+                *clean.names() = Some(file_names(*base));
+                *source.names() = source_names;
+                Ok(())
+            })?;
         }
         Ok(())
     }
@@ -107,7 +120,7 @@ impl LogDir {
 
 /// Completes or rolls back the changes that a crash interrupted.
 pub fn finish(dir: &Path) -> io::Result<()> {
-    for entry in std::fs::read_dir(dir)? {
+    for entry in retrying(|| std::fs::read_dir(dir))? {
         let path = entry?.path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let Some((name, ending)) = name.rsplit_once('.') else { continue };
@@ -120,7 +133,10 @@ pub fn finish(dir: &Path) -> io::Result<()> {
             ("grows", [base, old, size]) => {
                 if log(Offset(number(old)?)).exists() {
                     let size = size.parse().map_err(io::Error::other)?;
-                    let grown = File::options().write(true).open(log(Offset(number(base)?)))?;
+                    let base = Offset(number(base)?);
+                    // The index may cover the bytes that are removed, which is not damage.
+                    BatchIndex::create(&dir.join(file_name(base, "batches")))?;
+                    let grown = retrying(|| File::options().write(true).open(log(base)))?;
                     grown.set_len(size)?;
                     grown.sync_all()?;
                 }

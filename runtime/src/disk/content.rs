@@ -4,36 +4,39 @@
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockWriteGuard, Weak};
 
 use bytes::Bytes;
 use seedlog::record::{BatchHeader, batches};
 
-use super::batches::{BatchIndex, wide};
+use super::batches::{BatchIndex, Unflushed};
+use super::blocks::wide;
+use super::change::LogDir;
+use crate::descriptors::{CachedFile, retrying};
 
 /// The number of bytes to copy at a time.
 const COPY_BYTES: u64 = 4 << 20;
 
 /// The part of a segment that the node's thread and the disk worker share.
 pub struct SegmentFile {
-    /// The directory of the log.
-    pub dir: PathBuf,
-    pub log: File,
+    place: Weak<LogDir>,
+    /// The current names of the index and the log file, or `None` once they are removed. They
+    /// change only under the lock of the directory.
+    names: Mutex<Option<[String; 2]>>,
+    log: CachedFile,
     pub known: BatchIndex,
-    /// The ranges after the end of the file that have not been written yet, in order.
-    pending: Mutex<Vec<Part>>,
+    /// The ranges after the end of the file that have not been written yet, in order. A reader
+    /// holds the lock, so that the files of their sources stay in place.
+    pending: RwLock<Vec<Part>>,
 }
 
 /// A range of bytes that has not been written yet.
-#[derive(Clone)]
 struct Part {
     from: u64,
     to: u64,
     source: Source,
 }
 
-#[derive(Clone)]
 pub enum Source {
     /// Another segment, starting at a position.
     Old(Arc<SegmentFile>, u64),
@@ -50,12 +53,48 @@ pub fn whole(bytes: &Bytes) -> usize {
 }
 
 impl SegmentFile {
-    pub fn new(dir: &Path, log: File, known: BatchIndex) -> Self {
-        SegmentFile { dir: dir.to_owned(), log, known, pending: Mutex::default() }
+    pub fn new(place: &Arc<LogDir>, names: [String; 2], known: BatchIndex) -> Self {
+        let (place, names) = (Arc::downgrade(place), Mutex::new(Some(names)));
+        SegmentFile { place, names, log: CachedFile::default(), known, pending: RwLock::default() }
     }
 
-    fn pending(&self) -> MutexGuard<'_, Vec<Part>> {
-        self.pending.lock().expect("the lock should not be poisoned")
+    /// Returns the names of the files. Hold the lock of the directory to change them.
+    pub fn names(&self) -> MutexGuard<'_, Option<[String; 2]>> {
+        self.names.lock().expect("the lock should not be poisoned")
+    }
+
+    /// Returns whether the segment or its log has been removed.
+    pub fn is_removed(&self) -> bool {
+        self.names().is_none() || LogDir::is_invalid(&self.place)
+    }
+
+    fn open(&self, index: usize) -> io::Result<File> {
+        let removed = || io::Error::from(io::ErrorKind::NotFound);
+        let file = self.place.upgrade().ok_or_else(removed)?.with(|dir| {
+            let path = dir.join(&self.names().as_ref().ok_or_else(removed)?[index]);
+            retrying(|| File::options().read(true).write(true).open(&path))
+        });
+        file?.ok_or_else(removed)
+    }
+
+    pub fn open_index(&self) -> io::Result<File> {
+        self.open(0)
+    }
+
+    pub fn log(&self) -> io::Result<Arc<File>> {
+        self.log.get(|| self.open(1))
+    }
+
+    /// Syncs the file, unless `is_synced` says that this is done, and adds batches to the index.
+    pub fn flush(&self, batches: &Unflushed, is_synced: bool) -> io::Result<()> {
+        if !is_synced {
+            self.log()?.sync_data()?;
+        }
+        self.known.flushed(batches, || self.open_index())
+    }
+
+    fn pending(&self) -> RwLockWriteGuard<'_, Vec<Part>> {
+        self.pending.write().expect("the lock should not be poisoned")
     }
 
     /// Adds a pending range, which is readable immediately.
@@ -71,12 +110,13 @@ impl SegmentFile {
     }
 
     fn fill(&self, from: u64, bytes: &mut [u8]) -> io::Result<()> {
-        // Copy the list, so that the lock is not held during I/O.
-        let parts = self.pending().clone();
+        let parts = self.pending.read().expect("the lock should not be poisoned");
         let to = from + wide(bytes.len());
         let written = parts.first().map_or(to, |part| part.from.clamp(from, to));
-        self.log.read_exact_at(&mut bytes[..length(written - from)], from)?;
-        for part in &parts {
+        if written > from {
+            self.log()?.read_exact_at(&mut bytes[..length(written - from)], from)?;
+        }
+        for part in &*parts {
             let (begin, end) = (part.from.max(from), part.to.min(to));
             if begin >= end {
                 continue;
@@ -107,13 +147,12 @@ impl SegmentFile {
                 }
                 length => block.truncate(length),
             }
-            self.log.write_all_at(&block, from)?;
+            self.log()?.write_all_at(&block, from)?;
             for batch in batches(&block) {
                 written.add(&batch.map_err(io::Error::other)?.1);
             }
         }
-        self.log.sync_data()?;
-        self.known.flushed(&written)?;
+        self.flush(&written, false)?;
         self.pending().retain(|part| part.to > to);
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! File storage with the layout of a Kafka log directory: one directory per partition, and some
 //! small files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,37 +9,50 @@ use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use std::time::{Duration, Instant};
 
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use bytes::Bytes;
-use seedlog::ids::{LogId, PartitionId, Uuid};
+use nix::sys::statvfs::statvfs;
+use seedlog::ids::LogId;
+use seedlog::log::encode_offset;
 use seedlog::machine::{Effect, FileKey, Input, LogName, Survived, SurvivedLog};
 use seedlog::message::LogRange;
+use seedlog::message::overview::LogDirectory;
 
 use super::RELEASE_TIMEOUT;
 use super::change::Change;
+use super::checkpoints::{Checkpoints, Kind, LogKey};
 use super::log::{FoundLog, LogFiles};
-use super::worker::{self, Job};
+use super::naming::{self, DELETE_SUFFIX, PARTITION};
+use super::sync::{create_dir, read_if_exists, save};
+use super::worker::{Job, Worker};
+use crate::descriptors::retrying;
 use crate::log::warn;
 use crate::mailbox::{Mailbox, NodeMessage};
 
-/// The version of the layout, stored in the file `format`.
-const FORMAT: &str = "1";
-const METADATA: &str = "__cluster_metadata-0";
-/// The suffix of a directory that is waiting to be deleted.
-const DELETE_SUFFIX: &str = "-delete";
+/// The version of the layout, stored in the file `format`. Format 1 has the checkpoints of each log
+/// in its directory, and is migrated at startup.
+const FORMAT: &str = "2";
 
 /// The interval between attempts to take a lock.
 const LOCK_PAUSE: Duration = Duration::from_millis(10);
+
+/// The files that do not belong to a log.
+const NODE_FILES: [(FileKey, &str); 5] = [
+    (FileKey::MetaProperties, "meta.properties"),
+    (FileKey::QuorumState, "quorum-state"),
+    (FileKey::Snapshot, "metadata-snapshot"),
+    (FileKey::HighWatermarks, "replication-offset-checkpoint"),
+    (FileKey::CleanShutdown, ".kafka_cleanshutdown"),
+];
 
 /// A data directory, locked by this process.
 pub struct Files {
     root: PathBuf,
     /// Held as long as this process uses the directory.
     _lock: File,
+    has_old_format: bool,
     logs: BTreeMap<LogId, LogFiles>,
-    jobs: Sender<Job>,
-    mail: Option<Mailbox>,
+    /// The disk worker and the mailbox of the current incarnation.
+    running: Option<(Sender<Job>, Mailbox)>,
 }
 
 /// Returns a function that prefixes an I/O error with the path.
@@ -64,114 +77,164 @@ pub fn hold(lock: &File, what: &Path) -> Result<(), String> {
     })
 }
 
+/// Startup.
 impl Files {
     /// Locks and opens a data directory, creating it if needed.
     pub fn open(root: &Path) -> Result<Files, String> {
-        std::fs::create_dir_all(root).map_err(at(root))?;
+        create_dir(root).map_err(at(root))?;
         let path = root.join(".lock");
-        let lock = File::create(&path).map_err(at(&path))?;
+        let lock = retrying(|| File::create(&path)).map_err(at(&path))?;
         hold(&lock, root)?;
-        let format = root.join("format");
-        match std::fs::read_to_string(&format) {
-            Ok(found) if found.trim() == FORMAT => {}
-            Ok(found) => {
-                return Err(format!(
-                    "{}: has format {:?}, but this version supports {FORMAT}; use the newer \
-                     seedlog that wrote it",
-                    root.display(),
-                    found.trim()
-                ));
-            }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                worker::save(&format, format!("{FORMAT}\n").as_bytes()).map_err(at(&format))?;
-            }
-            Err(error) => return Err(at(&format)(error)),
+        let path = root.join("format");
+        let found = read_if_exists(&path).map_err(at(&path))?;
+        let found = found.map(|bytes| String::from_utf8_lossy(&bytes).trim().to_owned());
+        let has_old_format = found.as_deref() == Some("1");
+        let files = Files {
+            root: root.to_owned(),
+            _lock: lock,
+            has_old_format,
+            logs: BTreeMap::new(),
+            running: None,
+        };
+        match found.as_deref() {
+            None => files.save_format().map(|()| files),
+            Some("1" | FORMAT) => Ok(files),
+            Some(found) => Err(format!(
+                "{}: has format {found:?}, but this version supports up to {FORMAT}; use the newer \
+                 seedlog that wrote it",
+                root.display()
+            )),
         }
-        let (root, jobs) = (root.to_owned(), worker::start());
-        Ok(Files { root, _lock: lock, logs: BTreeMap::new(), jobs, mail: None })
+    }
+
+    fn save_format(&self) -> Result<(), String> {
+        let path = self.root.join("format");
+        save(&path, format!("{FORMAT}\n").as_bytes()).map_err(at(&path))
     }
 
     /// Reads the state that the previous incarnation left.
     pub fn survived(&mut self, mail: &Mailbox) -> Result<Survived, String> {
-        self.job(Job::Restart);
         // Finish the jobs of the previous incarnation first.
         self.wait_for_worker();
-        self.mail = Some(mail.clone());
+        self.running = None;
         self.logs.clear();
         let mut survived = Survived::default();
-        let mut next = 1;
-        for (dir, name) in self.directories()? {
-            let id = if name == LogName::Metadata { LogId(0) } else { LogId(next) };
-            next += u32::from(id != LogId(0));
-            let name = Arc::new(name);
-            let (log, found) = LogFiles::open(Arc::clone(&name), dir.clone()).map_err(at(&dir))?;
-            let FoundLog { headers, chunks } = found;
+        for (file, name) in NODE_FILES {
+            let path = self.root.join(name);
+            let value = read_if_exists(&path).map_err(at(&path))?;
+            survived.files.extend(value.map(|value| (file, value.into())));
+        }
+        let (directories, deleted) = self.directories()?;
+        let (mut checkpoints, is_whole) = self.checkpoints(&directories)?;
+        let mut is_clean = survived.file(FileKey::CleanShutdown).is_some();
+        if is_clean && !is_whole {
+            let path = checkpoints.path.display();
+            warn(format_args!("{path}: the file is corrupt; recovering as after a crash"));
+            let marker = self.root.join(NODE_FILES[4].1);
+            std::fs::remove_file(&marker).map_err(at(&marker))?;
+            survived.files.retain(|(file, _)| *file != FileKey::CleanShutdown);
+            is_clean = false;
+        }
+        let mut ids = (1..).map(LogId);
+        for (dir, name, key) in directories {
+            let id = if name == LogName::Metadata { Some(LogId(0)) } else { ids.next() };
+            let (id, name) = (id.expect("the range is endless"), Arc::new(name));
+            let mut log = LogFiles::new(Arc::clone(&name), key, dir.clone());
+            let segments = checkpoints.get(key, Kind::SEGMENTS).filter(|_| is_clean);
+            let found = log.open(segments.map_or(&[], |list| list)).map_err(at(&dir))?;
+            let FoundLog { headers, chunks, damage } = found;
+            for (file, (_, kind)) in
+                FileKey::of_log(id).into_iter().filter_map(|it| Some((it, Kind::of(it)?)))
+            {
+                if let (FileKey::Incomplete(_), Some(damage)) = (file, &damage) {
+                    warn(format_args!("{}: {}", dir.display(), damage.what));
+                    let value = damage.gap.map(encode_offset).unwrap_or_default();
+                    checkpoints.set(key, kind, (id != LogId(0)).then_some(value));
+                }
+                survived
+                    .files
+                    .extend(checkpoints.get(key, kind).map(|value| (file, value.clone())));
+            }
             survived.logs.push(SurvivedLog { log: id, name, headers, chunks });
             self.logs.insert(id, log);
         }
         survived.logs.sort_by_key(|log| log.log);
-        let of_logs = self.logs.keys().flat_map(|log| {
-            [FileKey::LeaderEpochs(*log), FileKey::Producers(*log), FileKey::LogStart(*log)]
-        });
-        for file in NODE_FILES.into_iter().chain(of_logs) {
-            let Some(path) = self.path(file) else { continue };
-            match std::fs::read(&path) {
-                Ok(value) => survived.files.push((file, value.into())),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                Err(error) => return Err(at(&path)(error)),
-            }
-        }
         survived.files.sort_by_key(|(file, _)| *file);
+        checkpoints.commit().map_err(at(&checkpoints.path))?;
+        let root = retrying(|| File::open(&self.root)).map_err(at(&self.root))?;
+        self.running = Some((Worker::start(root, checkpoints, mail.clone()), mail.clone()));
+        deleted.into_iter().for_each(|path| self.job(Job::Remove(path)));
         Ok(survived)
     }
 
-    /// Returns the log directories in order, and deletes those that are marked for deletion.
-    fn directories(&self) -> Result<Vec<(PathBuf, LogName)>, String> {
-        let mut found = Vec::new();
-        for entry in std::fs::read_dir(&self.root).map_err(at(&self.root))? {
+    /// Returns the log directories in order, and those that are marked for deletion.
+    fn directories(&self) -> Result<(Vec<Directory>, Vec<PathBuf>), String> {
+        let (mut found, mut deleted) = (Vec::new(), Vec::new());
+        for entry in retrying(|| std::fs::read_dir(&self.root)).map_err(at(&self.root))? {
             let path = entry.map_err(at(&self.root))?.path();
             let Some(dir) = path.file_name().and_then(|name| name.to_str()) else { continue };
             if dir.ends_with(DELETE_SUFFIX) {
-                self.job(Job::Remove(path));
+                deleted.push(path);
             } else if path.is_dir() {
-                match log_name(&path, dir) {
-                    Err(_) if is_unfinished(&path) => {}
-                    name => found.push((path, name?)),
+                match naming::read_identity(&path, dir) {
+                    Ok((name, key)) => found.push((path, name, key)),
+                    Err(_) if naming::is_unfinished(&path) => {}
+                    Err(error) => return Err(error),
                 }
             }
         }
         found.sort();
-        Ok(found)
+        Ok((found, deleted))
     }
 
+    /// Reads the checkpoints of these logs, and returns whether their file is intact. Migrates a
+    /// directory of format 1, whose files stay valid until the new format is recorded.
+    fn checkpoints(&mut self, logs: &[Directory]) -> Result<(Checkpoints, bool), String> {
+        let mut checkpoints = Checkpoints::new(&self.root);
+        if self.has_old_format {
+            for (dir, _, key) in logs {
+                checkpoints.import(*key, dir).map_err(at(dir))?;
+            }
+            checkpoints.commit().map_err(at(&checkpoints.path))?;
+            self.save_format()?;
+            self.has_old_format = false;
+            logs.iter().for_each(|(dir, ..)| Checkpoints::remove_imported(dir));
+            return Ok((checkpoints, true));
+        }
+        let is_whole = checkpoints.load().map_err(at(&checkpoints.path))?;
+        let keys: BTreeSet<LogKey> = logs.iter().map(|(.., key)| *key).collect();
+        checkpoints.retain(|key| keys.contains(&key));
+        Ok((checkpoints, is_whole))
+    }
+}
+
+/// The path, name and key of a log.
+type Directory = (PathBuf, LogName, LogKey);
+
+impl Files {
     fn job(&self, job: Job) {
-        self.jobs.send(job).expect("the disk worker should outlive its sender");
+        let (jobs, _) = self.running.as_ref().expect("`survived` should have been called");
+        jobs.send(job).expect("the disk worker should outlive its sender");
     }
 
     /// Waits until the worker has finished all queued jobs.
     fn wait_for_worker(&self) {
-        let (done, reached) = channel();
-        self.job(Job::Reach(done));
-        let _ = reached.recv();
-    }
-
-    fn mail(&self) -> Mailbox {
-        self.mail.clone().expect("`survived` should have been called")
-    }
-
-    /// Returns the path of a small file, or `None` if its log has been removed.
-    fn path(&self, file: FileKey) -> Option<PathBuf> {
-        let of_log = |log: LogId, name| Some(self.logs.get(&log)?.dir.join(name));
-        match file {
-            FileKey::MetaProperties => Some(self.root.join("meta.properties")),
-            FileKey::QuorumState => Some(self.root.join("quorum-state")),
-            FileKey::Snapshot => Some(self.root.join("metadata-snapshot")),
-            FileKey::HighWatermarks => Some(self.root.join("replication-offset-checkpoint")),
-            FileKey::CleanShutdown => Some(self.root.join(".kafka_cleanshutdown")),
-            FileKey::LeaderEpochs(log) => of_log(log, "leader-epochs"),
-            FileKey::Producers(log) => of_log(log, "producers"),
-            FileKey::LogStart(log) => of_log(log, "log-start"),
+        if self.running.is_some() {
+            let (done, reached) = channel();
+            self.job(Job::Reach(done));
+            let _ = reached.recv();
         }
+    }
+
+    /// Returns the path of the directory and the size of its volume, if that can be determined.
+    pub fn describe(&self) -> Option<LogDirectory> {
+        let volume = statvfs(&self.root).ok()?;
+        let bytes = |blocks| u64::try_from(u128::from(blocks) * u128::from(volume.fragment_size()));
+        Some(LogDirectory {
+            path: std::path::absolute(&self.root).ok()?.to_string_lossy().into(),
+            total_bytes: bytes(volume.blocks()).ok()?,
+            usable_bytes: bytes(volume.blocks_available()).ok()?,
+        })
     }
 
     /// Reads the batches for a fetch response. On a disk failure, notifies the node and returns
@@ -182,8 +245,8 @@ impl Files {
             // A corrupt batch header fails only this read, not the whole node.
             let is_damage = error.kind() == io::ErrorKind::Other;
             warn(at(&log.dir)(error));
-            if !is_damage {
-                let _ = self.mail().send(NodeMessage::Input(Input::Lost { log: range.log }));
+            if let Some((_, mail)) = self.running.as_ref().filter(|_| !is_damage) {
+                let _ = mail.send(NodeMessage::Input(Input::Lost { log: range.log }));
             }
             Vec::new()
         })
@@ -196,13 +259,13 @@ impl Files {
                 let done = self.with(log, |files| files.append(base, &batch));
                 let overdue = self.logs.get_mut(&log).filter(|files| files.is_overdue());
                 if let Some(dirty) = overdue.map(LogFiles::dirty) {
-                    self.job(Job::Settle { log, dirty, mail: self.mail() });
+                    self.job(Job::Flush { log, upto: None, dirty });
                 }
                 (log, done)
             }
             Effect::Flush { log, upto } => {
                 if let Some(dirty) = self.logs.get_mut(&log).map(LogFiles::dirty) {
-                    self.job(Job::Flush { log, upto, dirty, mail: self.mail() });
+                    self.job(Job::Flush { log, upto: Some(upto), dirty });
                 }
                 return Ok(None);
             }
@@ -223,19 +286,12 @@ impl Files {
                 return Ok(None);
             }
             Effect::Remove { log } => (log, self.remove(log)),
-            Effect::Save { file, value } => {
-                let Some(path) = self.path(file) else { return Ok(Some(Input::Saved { file })) };
-                let log = log_of(file).and_then(|log| self.logs.get(&log));
-                let place = log.map(|files| Arc::downgrade(&files.place));
-                self.job(Job::Save { file, path, value, place, mail: self.mail() });
-                return Ok(None);
-            }
-            Effect::Delete { file } => return Ok(self.delete(file)),
+            Effect::Save { file, value } => return Ok(self.set_file(file, Some(value))),
+            Effect::Delete { file } => return Ok(self.set_file(file, None)),
             Effect::Load { log, from, max_bytes } => {
                 let most = usize::try_from(max_bytes).expect("u32 should fit in usize");
                 let stored = self.logs.get(&log).map_or(Ok(None), |files| files.load(from, most));
-                let mail = self.mail();
-                (log, stored.map(|stored| self.job(Job::Load { log, from, stored, mail })))
+                (log, stored.map(|stored| self.job(Job::Load { log, from, stored })))
             }
             other @ (Effect::Connect { .. }
             | Effect::Close { .. }
@@ -254,10 +310,32 @@ impl Files {
         }))
     }
 
-    /// Deletes a small file immediately, because the clean-shutdown marker must not cover later
+    /// Saves a small file, or deletes it if there is no value.
+    fn set_file(&self, file: FileKey, value: Option<Bytes>) -> Option<Input> {
+        let reply = value.as_ref().map(|_| file);
+        if let Some((log, kind)) = Kind::of(file) {
+            let Some(log) = self.logs.get(&log) else {
+                return reply.map(|file| Input::Saved { file });
+            };
+            self.job(Job::Checkpoint { log: log.key, kind, value, file: reply });
+            return None;
+        }
+        let (_, name) = NODE_FILES.into_iter().find(|(own, _)| *own == file)?;
+        let path = self.root.join(name);
+        let Some(value) = value else { return self.delete(file, path) };
+        if file == FileKey::CleanShutdown {
+            for log in self.logs.values() {
+                let value = Some(log.segment_sizes()).filter(|list| !list.is_empty());
+                self.job(Job::Checkpoint { log: log.key, kind: Kind::SEGMENTS, value, file: None });
+            }
+        }
+        self.job(Job::Save { file, path, value });
+        None
+    }
+
+    /// Deletes a file of the node immediately, because the clean shutdown file must not cover later
     /// appends. Deletes it again on the worker, because a queued save would recreate it.
-    fn delete(&self, file: FileKey) -> Option<Input> {
-        let path = self.path(file)?;
+    fn delete(&self, file: FileKey, path: PathBuf) -> Option<Input> {
         match std::fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 warn(at(&path)(error));
@@ -284,42 +362,40 @@ impl Files {
         act: impl FnOnce(&mut LogFiles) -> io::Result<Change>,
     ) -> io::Result<()> {
         let Some(files) = self.logs.get_mut(&log) else { return Ok(()) };
-        let (change, place) = (act(files)?, Arc::clone(&files.place));
-        let dir = files.dir.clone();
-        self.job(Job::Change { log, dir, place, change, mail: self.mail() });
+        let (change, place, dir) = (act(files)?, Arc::clone(&files.place), files.dir.clone());
+        if !matches!(&change, Change::Trim(segments) if segments.is_empty()) {
+            self.job(Job::Change { log, dir, place, change });
+        }
         Ok(())
     }
 
     fn create(&mut self, log: LogId, name: Arc<LogName>) -> io::Result<()> {
         self.remove(log)?;
-        let dir = self.root.join(directory_name(&name));
-        // The topic was recreated, and the old log has not been removed yet.
-        let old = self.logs.iter().find(|(_, files)| files.dir == dir).map(|(old, _)| *old);
-        if let Some(old) = old {
-            self.remove(old)?;
+        let dir = self.root.join(naming::directory_name(&name));
+        if std::fs::create_dir(&dir).is_err() {
+            // The topic was recreated, and the old log has not been removed yet.
+            let mut all = self.logs.iter();
+            let old = all.find(|(_, files)| files.dir.as_os_str() == dir.as_os_str());
+            old.map(|(old, _)| *old).map_or(Ok(()), |old| self.remove(old))?;
+            std::fs::create_dir_all(&dir)?;
         }
-        std::fs::create_dir_all(&dir)?;
-        if let LogName::Partition { id, .. } = &*name {
-            let topic = BASE64.encode(id.topic.to_bytes());
-            std::fs::write(dir.join(PARTITION), format!("version: 0\ntopic_id: {topic}\n"))?;
-            self.job(Job::Sync(dir.join(PARTITION)));
+        let key = naming::write_identity(&dir, &name)?;
+        // The key of the metadata log is always the same.
+        self.job(Job::Forget(key));
+        for path in [dir.join(PARTITION), dir.clone(), self.root.clone()] {
+            self.job(Job::Sync(path));
         }
-        self.job(Job::Sync(dir.clone()));
-        self.job(Job::Sync(self.root.clone()));
-        self.logs.insert(log, LogFiles::new(name, dir));
+        self.logs.insert(log, LogFiles::new(name, key, dir));
         Ok(())
     }
 
     fn remove(&mut self, log: LogId) -> io::Result<()> {
         let Some(files) = self.logs.remove(&log) else { return Ok(()) };
         files.place.invalidate();
-        let name = directory_name(&files.name);
-        let id = match &*files.name {
-            LogName::Partition { id, .. } => id.topic.to_string(),
-            LogName::Metadata => log.0.to_string(),
-        };
-        let gone = self.root.join(format!("{name}.{id}{DELETE_SUFFIX}"));
+        let gone = self.root.join(naming::deleted_name(&files.name));
         std::fs::rename(&files.dir, &gone)?;
+        self.job(Job::Sync(self.root.clone()));
+        self.job(Job::Forget(files.key));
         self.job(Job::Remove(gone));
         Ok(())
     }
@@ -330,61 +406,4 @@ impl Drop for Files {
     fn drop(&mut self) {
         self.wait_for_worker();
     }
-}
-
-/// The files that do not belong to a log.
-const NODE_FILES: [FileKey; 5] = [
-    FileKey::MetaProperties,
-    FileKey::QuorumState,
-    FileKey::Snapshot,
-    FileKey::HighWatermarks,
-    FileKey::CleanShutdown,
-];
-
-/// Returns the log that a small file belongs to.
-fn log_of(file: FileKey) -> Option<LogId> {
-    match file {
-        FileKey::LeaderEpochs(log) | FileKey::Producers(log) | FileKey::LogStart(log) => Some(log),
-        FileKey::MetaProperties
-        | FileKey::QuorumState
-        | FileKey::Snapshot
-        | FileKey::HighWatermarks
-        | FileKey::CleanShutdown => None,
-    }
-}
-
-/// Kafka's file for the topic ID of a partition.
-const PARTITION: &str = "partition.metadata";
-
-fn directory_name(name: &LogName) -> String {
-    match name {
-        LogName::Metadata => METADATA.to_owned(),
-        LogName::Partition { topic, id } => format!("{topic}-{}", id.partition),
-    }
-}
-
-/// Returns whether a log directory has no data, because a crash or a full disk interrupted its
-/// creation. Such a directory is reused.
-fn is_unfinished(dir: &Path) -> bool {
-    let files = std::fs::read_dir(dir);
-    files.is_ok_and(|mut files| files.all(|file| file.is_ok_and(|it| it.file_name() == PARTITION)))
-}
-
-/// Identifies the log in a directory.
-fn log_name(path: &Path, dir: &str) -> Result<LogName, String> {
-    if dir == METADATA {
-        return Ok(LogName::Metadata);
-    }
-    let file = path.join(PARTITION);
-    let text = std::fs::read_to_string(&file).map_err(at(&file))?;
-    let topic = text.lines().find_map(|line| line.strip_prefix("topic_id: "));
-    let topic = topic.and_then(|id| BASE64.decode(id).ok()?.try_into().ok()).map(Uuid::from_bytes);
-    let named = dir.rsplit_once('-').and_then(|(name, number)| Some((name, number.parse().ok()?)));
-    let (Some(topic), Some((name, partition))) = (topic, named) else {
-        return Err(format!(
-            "{}: not a partition directory; move it out of the data directory",
-            path.display()
-        ));
-    };
-    Ok(LogName::Partition { topic: name.into(), id: PartitionId { topic, partition } })
 }

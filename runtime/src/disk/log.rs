@@ -1,19 +1,24 @@
 //! A log stored as a directory of segments, as in Kafka.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use seedlog::ids::Offset;
 use seedlog::machine::LogName;
 use seedlog::message::LogRange;
 use seedlog::record::{BatchHeader, HEADER_BYTES};
 
-use super::batches::{Unflushed, wide};
+use super::batches::{HEAD, Unflushed};
+use super::blocks::wide;
 use super::change::{Change, LogDir, Rewrite, finish};
+use super::checkpoints::LogKey;
 use super::content::{SegmentFile, whole};
-use super::segment::{Segment, remove};
+use super::segment::{Segment, file_names, remove};
+use super::sync::sync;
+use crate::descriptors::retrying;
 
 /// The number of unflushed bytes that triggers a background flush.
 const MAX_UNFLUSHED: u64 = 64 << 20;
@@ -22,6 +27,7 @@ const MAX_COMPACTED: u64 = 64 << 20;
 
 pub struct LogFiles {
     pub name: Arc<LogName>,
+    pub key: LogKey,
     pub dir: PathBuf,
     /// The worker's handle to `dir`.
     pub place: Arc<LogDir>,
@@ -29,16 +35,28 @@ pub struct LogFiles {
     segments: Vec<Segment>,
     /// The next batch starts a new segment.
     rolls: bool,
+    /// Whether a segment may have been added or removed since the directory was last synced.
+    is_dir_dirty: bool,
 }
 
 /// The contents of a log at startup.
 pub struct FoundLog {
     pub headers: Bytes,
     pub chunks: Vec<Bytes>,
+    pub damage: Option<Damage>,
+}
+
+/// The loss of flushed bytes.
+pub struct Damage {
+    /// A description for the operator.
+    pub what: String,
+    /// The first missing offset, unless only the oldest segments are missing.
+    pub gap: Option<Offset>,
 }
 
 /// A range of batches for the worker to read.
 pub struct Stored {
+    pub dir: PathBuf,
     pub file: Arc<SegmentFile>,
     pub from: u64,
     pub to: u64,
@@ -46,25 +64,64 @@ pub struct Stored {
     _place: Arc<LogDir>,
 }
 
-/// Segments with their unflushed batches.
-pub type Dirty = Vec<(Arc<SegmentFile>, Unflushed)>;
+/// What a flush of a log must make durable.
+pub struct Dirty {
+    pub dir: PathBuf,
+    /// Whether the directory has new entries. Syncing a file does not make its entry durable.
+    has_new_entries: bool,
+    segments: Vec<(Arc<SegmentFile>, Unflushed)>,
+}
 
-impl LogFiles {
-    /// Creates a log in an empty directory.
-    pub fn new(name: Arc<LogName>, dir: PathBuf) -> Self {
-        let place = Arc::new(LogDir::new(dir.clone()));
-        LogFiles { name, dir, place, segments: Vec::new(), rolls: false }
+impl Dirty {
+    /// Returns the number of syncs that a flush takes.
+    pub fn len(&self) -> usize {
+        self.segments.len() + usize::from(self.has_new_entries)
     }
 
-    pub fn open(name: Arc<LogName>, dir: PathBuf) -> io::Result<(Self, FoundLog)> {
-        let mut log = LogFiles::new(name, dir);
-        finish(&log.dir)?;
+    /// Flushes the segments. `is_synced` means that the whole file system has just been synced.
+    pub fn flush(&self, is_synced: bool) -> io::Result<()> {
+        let mut entries = (self.has_new_entries && !is_synced).then_some(&self.dir);
+        self.segments.iter().try_for_each(|(file, batches)| {
+            let synced = entries.take().map_or(Ok(()), |dir| sync(dir));
+            let flushed = synced.and_then(|()| file.flush(batches, is_synced));
+            flushed.or_else(|error| if file.is_removed() { Ok(()) } else { Err(error) })
+        })
+    }
+}
+
+impl LogFiles {
+    /// Creates a log without segments.
+    pub fn new(name: Arc<LogName>, key: LogKey, dir: PathBuf) -> Self {
+        let place = Arc::new(LogDir::new(dir.clone()));
+        LogFiles { name, key, dir, place, segments: Vec::new(), rolls: false, is_dir_dirty: true }
+    }
+
+    /// Opens the segments in the directory. `sizes` is the result of [`Self::segment_sizes`] if the
+    /// shutdown was clean, and empty otherwise.
+    pub fn open(&mut self, mut sizes: &[u8]) -> io::Result<FoundLog> {
+        finish(&self.dir)?;
+        let next = || Some((Offset(sizes.try_get_i64().ok()?), sizes.try_get_u64().ok()?));
+        let sizes: BTreeMap<Offset, u64> = std::iter::from_fn(next).collect();
+        let (bases, lost) = list_segments(&self.dir, &sizes)?;
+        let mut damage = lost
+            .iter()
+            .map(|base| Damage {
+                what: format!("the segment {} is missing", file_names(*base)[1]),
+                gap: Some(*base).filter(|base| bases.first().is_some_and(|first| first < base)),
+            })
+            .collect::<Vec<_>>();
         let (mut headers, mut chunks) = (BytesMut::new(), Vec::new());
         // The metadata log is small and is always read in full.
-        let mut is_known = *log.name != LogName::Metadata;
+        let mut is_known = *self.name != LogName::Metadata;
         let mut end = Offset::ZERO;
-        for base in bases(&log.dir, ".log")? {
-            let (segment, found) = Segment::open(&log.dir, base, end)?;
+        for base in bases {
+            let flushed = sizes.get(&base).copied().unwrap_or(0);
+            let (segment, found) = Segment::open((&self.dir, &self.place), base, end, flushed)?;
+            if found.missing > 0 {
+                let (name, missing) = (&file_names(base)[1], found.missing);
+                let what = format!("{name} lacks {missing} bytes that were flushed");
+                damage.push(Damage { what, gap: Some(segment.end()) });
+            }
             if is_known {
                 headers.extend_from_slice(&found.essences);
             } else if !found.essences.is_empty() {
@@ -79,9 +136,20 @@ impl LogFiles {
                 is_known = false;
             }
             end = end.max(segment.end());
-            log.segments.push(segment);
+            self.segments.push(segment);
         }
-        Ok((log, FoundLog { headers: headers.freeze(), chunks }))
+        let damage = damage.into_iter().min_by_key(|it| it.gap.unwrap_or(Offset::MAX));
+        Ok(FoundLog { headers: headers.freeze(), chunks, damage })
+    }
+
+    /// Encodes the base offset and size of each segment that has batches.
+    pub fn segment_sizes(&self) -> Bytes {
+        let mut sizes = BytesMut::new();
+        for segment in self.segments.iter().filter(|segment| !segment.is_empty()) {
+            sizes.put_i64(segment.base.0);
+            sizes.put_u64(segment.size());
+        }
+        sizes.freeze()
     }
 
     /// The next batch starts a new segment.
@@ -91,7 +159,8 @@ impl LogFiles {
 
     pub fn append(&mut self, base: Offset, batch: &Bytes) -> io::Result<()> {
         if self.segments.last().is_none_or(|last| self.rolls && !last.is_empty()) {
-            self.segments.push(Segment::create(&self.dir, base)?);
+            self.segments.push(Segment::create(&self.dir, &self.place, base)?);
+            self.is_dir_dirty = true;
         }
         self.rolls = false;
         self.segments.last_mut().expect("the log should have a segment").append(batch)
@@ -133,7 +202,13 @@ impl LogFiles {
             let first = BatchHeader::parse_torn(&head).map_err(io::Error::other)?;
             let to = segment.size().min(position + wide(most.max(first.size())));
             let (file, place) = (Arc::clone(&segment.file), Arc::clone(&self.place));
-            return Ok(Some(Stored { file, from: position, to, _place: place }));
+            return Ok(Some(Stored {
+                dir: self.dir.clone(),
+                file,
+                from: position,
+                to,
+                _place: place,
+            }));
         }
         Ok(None)
     }
@@ -146,7 +221,11 @@ impl LogFiles {
     /// Removes all batches that start at or after `to`, and any torn write after them.
     pub fn truncate(&mut self, to: Offset) -> io::Result<()> {
         while let Some(last) = self.segments.pop_if(|last| last.base >= to) {
-            remove(&self.dir, last.base)?;
+            self.place.with(|dir| {
+                *last.file.names() = None;
+                remove(dir, last.base)
+            })?;
+            self.is_dir_dirty = true;
         }
         let Some(last) = self.segments.last_mut() else { return Ok(()) };
         let position = last.find(to, |batch| batch.base_offset >= to)?;
@@ -179,7 +258,7 @@ impl LogFiles {
         let at = if grows.is_some() {
             at
         } else {
-            self.segments.insert(at, Segment::clean(&self.dir, old.base)?);
+            self.segments.insert(at, Segment::clean(&self.dir, &self.place, old.base)?);
             at + 1
         };
         let (clean, rest) = self.segments.split_at_mut(at);
@@ -190,6 +269,7 @@ impl LogFiles {
             base: clean.base,
             grows,
             size: clean.size(),
+            source: Arc::clone(&old.file),
             old: old.base,
             rest: (!is_over).then_some(to),
         };
@@ -208,18 +288,35 @@ impl LogFiles {
     /// Takes the batches appended since the last call.
     pub fn dirty(&mut self) -> Dirty {
         let dirty = self.segments.iter_mut().filter(|segment| !segment.unflushed.is_empty());
-        dirty.map(|segment| (Arc::clone(&segment.file), segment.unflushed.take())).collect()
+        let segments: Vec<_> =
+            dirty.map(|segment| (Arc::clone(&segment.file), segment.unflushed.take())).collect();
+        let has_new_entries = !segments.is_empty() && std::mem::take(&mut self.is_dir_dirty);
+        Dirty { dir: self.dir.clone(), has_new_entries, segments }
     }
 }
 
-/// Returns the sorted base offsets of the files with this suffix.
-fn bases(dir: &Path, ending: &str) -> io::Result<Vec<Offset>> {
-    let mut bases = Vec::new();
-    for entry in std::fs::read_dir(dir)? {
+/// Returns the base offsets of the segments in a directory, and of those that are missing although
+/// they are in `expected` or have an index. Removes such indexes.
+fn list_segments(
+    dir: &Path,
+    expected: &BTreeMap<Offset, u64>,
+) -> io::Result<(BTreeSet<Offset>, BTreeSet<Offset>)> {
+    let (mut logs, mut indexes) = (BTreeSet::new(), BTreeSet::new());
+    for entry in retrying(|| std::fs::read_dir(dir))? {
         let file = entry?.file_name();
-        let base = file.to_str().and_then(|file| file.strip_suffix(ending)?.parse().ok());
-        bases.extend(base.map(Offset));
+        let base = |ending| file.to_str()?.strip_suffix(ending)?.parse().ok().map(Offset);
+        logs.extend(base(".log"));
+        indexes.extend(base(".batches"));
     }
-    bases.sort_unstable();
-    Ok(bases)
+    let mut lost: BTreeSet<Offset> =
+        expected.keys().copied().filter(|it| !logs.contains(it)).collect();
+    for base in indexes.difference(&logs) {
+        let index = dir.join(&file_names(*base)[0]);
+        // A crash during a rename separates an index from its segment, which then has none.
+        if indexes.is_superset(&logs) && index.metadata()?.len() > HEAD {
+            lost.insert(*base);
+        }
+        std::fs::remove_file(index)?;
+    }
+    Ok((logs, lost))
 }

@@ -1,12 +1,16 @@
 //! The storage of a node, in memory or in files.
 
 mod batches;
+mod blocks;
 mod change;
+mod checkpoints;
 mod content;
 mod files;
 mod log;
 mod memory;
+mod naming;
 mod segment;
+mod sync;
 #[cfg(test)]
 mod tests;
 mod worker;
@@ -16,10 +20,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use seedlog::machine::{Effect, Input, Survived};
 use seedlog::message::LogRange;
+use seedlog::message::overview::LogDirectory;
 
 pub use files::{Files, hold};
 pub use memory::Memory;
-pub use worker::save;
+pub use sync::{create_dir, save};
 
 use crate::mailbox::Mailbox;
 
@@ -56,6 +61,14 @@ impl Disk {
         match self {
             Disk::Memory(memory) => memory.read(range),
             Disk::Files(files) => files.read(range),
+        }
+    }
+
+    /// Returns the data directory, if the logs are in files.
+    pub fn describe(&self) -> Option<LogDirectory> {
+        match self {
+            Disk::Memory(_) => None,
+            Disk::Files(files) => files.describe(),
         }
     }
 

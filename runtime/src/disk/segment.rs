@@ -10,8 +10,11 @@ use bytes::{Bytes, BytesMut};
 use seedlog::ids::Offset;
 use seedlog::record::{BatchHeader, HEADER_BYTES, batches};
 
-use super::batches::{BatchIndex, Unflushed, headers, since, wide};
+use super::batches::{BatchIndex, Unflushed, headers, since};
+use super::blocks::wide;
+use super::change::LogDir;
 use super::content::{SegmentFile, Source, length};
+use crate::descriptors::retrying;
 
 /// The distance in bytes between entries of the in-memory offset index.
 const INDEX_INTERVAL: u64 = 16 << 10;
@@ -26,6 +29,11 @@ pub const CLEANED: [&str; 2] = ["batches.cleaned", "log.cleaned"];
 /// Returns a file name such as `00000000000000000042.log`.
 pub fn file_name(base: Offset, ending: &str) -> String {
     format!("{:020}.{ending}", base.0)
+}
+
+/// Returns the names of the index and the log file of a segment.
+pub fn file_names(base: Offset) -> [String; 2] {
+    EXTENSIONS.map(|ending| file_name(base, ending))
 }
 
 pub struct Segment {
@@ -48,23 +56,34 @@ pub struct RecoveredSegment {
     pub essences: Bytes,
     /// All bytes after those batches.
     pub rest: Bytes,
+    /// The number of flushed bytes that the file lacks.
+    pub missing: u64,
 }
 
 impl Segment {
     /// Creates an empty segment, overwriting any stale files with its name.
-    pub fn create(dir: &Path, base: Offset) -> io::Result<Segment> {
-        for ending in EXTENSIONS {
-            File::create(dir.join(file_name(base, ending)))?;
-        }
-        Ok(Segment::open(dir, base, base)?.0)
+    pub fn create(dir: &Path, place: &Arc<LogDir>, base: Offset) -> io::Result<Segment> {
+        Segment::create_as(dir, place, base, file_names(base))
     }
 
     /// Creates a segment for the output of a compaction.
-    pub fn clean(dir: &Path, base: Offset) -> io::Result<Segment> {
-        let [known, log] = CLEANED.map(|ending| dir.join(file_name(base, ending)));
-        let log = File::options().read(true).write(true).create_new(true).open(log)?;
-        let (known, _) = BatchIndex::open(&known, 0)?;
-        Ok(Segment { is_clean: true, ..Segment::new(base, SegmentFile::new(dir, log, known)) })
+    pub fn clean(dir: &Path, place: &Arc<LogDir>, base: Offset) -> io::Result<Segment> {
+        let names = CLEANED.map(|ending| file_name(base, ending));
+        if dir.join(&names[1]).exists() {
+            return Err(io::ErrorKind::AlreadyExists.into());
+        }
+        Ok(Segment { is_clean: true, ..Segment::create_as(dir, place, base, names)? })
+    }
+
+    fn create_as(
+        dir: &Path,
+        place: &Arc<LogDir>,
+        base: Offset,
+        names: [String; 2],
+    ) -> io::Result<Segment> {
+        let known = BatchIndex::create(&dir.join(&names[0]))?;
+        retrying(|| File::create(dir.join(&names[1])))?;
+        Ok(Segment::new(base, SegmentFile::new(place, names, known)))
     }
 
     fn new(base: Offset, file: SegmentFile) -> Segment {
@@ -79,12 +98,18 @@ impl Segment {
         }
     }
 
-    /// Opens a segment, ignoring the batches below `from`.
-    pub fn open(dir: &Path, base: Offset, from: Offset) -> io::Result<(Segment, RecoveredSegment)> {
-        let log = File::options().read(true).write(true).open(dir.join(file_name(base, "log")))?;
-        let size = log.metadata()?.len();
-        let (known, covered) = BatchIndex::open(&dir.join(file_name(base, "batches")), size)?;
-        let mut segment = Segment::new(base, SegmentFile::new(dir, log, known));
+    /// Opens a segment, ignoring the batches below `from`. It had at least `flushed` bytes.
+    pub fn open(
+        (dir, place): (&Path, &Arc<LogDir>),
+        base: Offset,
+        from: Offset,
+        flushed: u64,
+    ) -> io::Result<(Segment, RecoveredSegment)> {
+        let names = file_names(base);
+        let size = dir.join(&names[1]).metadata()?.len();
+        let (known, covered) = BatchIndex::open(&dir.join(&names[0]), size)?;
+        let missing = covered.missing.max(flushed.saturating_sub(size));
+        let mut segment = Segment::new(base, SegmentFile::new(place, names, known));
         let rest = segment.file.read(covered.upto, size)?;
         headers(&covered.essences).for_each(|header| segment.count(&header));
         let first = base.max(from);
@@ -96,7 +121,7 @@ impl Segment {
             below += if header.base_offset < first { batch.len() } else { 0 };
         }
         let essences = Bytes::copy_from_slice(since(&covered.essences, first));
-        Ok((segment, RecoveredSegment { essences, rest: rest.slice(below..) }))
+        Ok((segment, RecoveredSegment { essences, rest: rest.slice(below..), missing }))
     }
 
     fn count(&mut self, header: &BatchHeader) {
@@ -122,7 +147,7 @@ impl Segment {
 
     /// Writes batches into the page cache.
     pub fn append(&mut self, bytes: &Bytes) -> io::Result<()> {
-        self.file.log.write_all_at(bytes, self.size)?;
+        self.file.log()?.write_all_at(bytes, self.size)?;
         for (header, batch) in batches(bytes).map_while(Result::ok) {
             self.unflushed.add(&batch);
             self.count(&header);
@@ -180,8 +205,8 @@ impl Segment {
 
     /// Truncates the segment at a position.
     pub fn truncate(&mut self, position: u64) -> io::Result<()> {
-        self.file.known.cut(position)?;
-        self.file.log.set_len(position)?;
+        self.file.known.cut(position, || self.file.open_index())?;
+        self.file.log()?.set_len(position)?;
         self.unflushed = self.file.known.unflushed();
         let known = self.unflushed.upto();
         self.index.retain(|(_, at)| *at < position);

@@ -2,6 +2,7 @@
 //! as the in-memory disk.
 
 #[cfg(target_os = "linux")]
+mod damage;
 mod failures;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -65,6 +66,8 @@ impl Directory {
             let copied = files.keys().all(|path| {
                 std::fs::copy(path, copy.log().join(path.file_name().unwrap())).is_ok()
             });
+            // The checkpoints are saved before the files change, and may not exist yet.
+            let _ = std::fs::copy(self.0.join("checkpoints"), copy.0.join("checkpoints"));
             // The copy is consistent only if no file was renamed while it was made.
             if copied && self.files() == files {
                 return copy;
@@ -446,7 +449,7 @@ fn a_directory_belongs_to_one_process_and_to_one_format() {
     let error = Files::open(&directory.0).err().unwrap();
     assert!(error.contains("in use by another process"), "{error}");
     drop(files);
-    std::fs::write(directory.0.join("format"), "2\n").unwrap();
+    std::fs::write(directory.0.join("format"), "3\n").unwrap();
     let error = Files::open(&directory.0).err().unwrap();
     assert!(error.contains("newer seedlog that wrote it"), "{error}");
 }

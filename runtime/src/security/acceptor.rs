@@ -104,6 +104,15 @@ impl Acceptor {
 
     /// Logs why a connection was rejected or closed, subject to a rate limit.
     pub fn warn(&self, from: IpAddr, why: &str) {
+        self.log(format_args!("connection from {from} to listener {}: {why}", self.name));
+    }
+
+    /// Logs why no connection can be accepted, subject to the same rate limit.
+    pub fn warn_of_listener(&self, why: &str) {
+        self.log(format_args!("listener {}: {why}", self.name));
+    }
+
+    fn log(&self, message: std::fmt::Arguments<'_>) {
         let mut warnings = self.warnings.lock().expect("the lock should not be poisoned");
         if warnings.0.elapsed() > MINUTE {
             *warnings = (Instant::now(), 0);
@@ -111,9 +120,7 @@ impl Acceptor {
         warnings.1 = warnings.1.saturating_add(1);
         let name = &self.name;
         match warnings.1 {
-            ..=MAX_WARNINGS => {
-                warn(format_args!("connection from {from} to listener {name}: {why}"))
-            }
+            ..=MAX_WARNINGS => warn(message),
             count if count == MAX_WARNINGS + 1 => {
                 warn(format_args!(
                     "listener {name}: suppressing further warnings for up to a minute"

@@ -15,7 +15,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use super::frames::{Frames, MAX_FRAME};
-use super::listeners::{Listener, Protocol, of_controllers, protocol};
+use super::listeners::{Listener, Protocol, controller_protocol, of_controllers};
 use super::scram::{ClientExchange, constant_time_eq};
 use super::stream::{self, Writer};
 use super::tls;
@@ -29,7 +29,7 @@ pub const CLIENT_ID: &str = "seedlog";
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// The Kafka client settings that configure TLS and SASL.
-pub const CLIENT_SECURITY_SETTINGS: [&str; 15] = [
+pub const CLIENT_SECURITY_SETTINGS: [&str; 16] = [
     "security.protocol",
     "sasl.mechanism",
     "sasl.jaas.config",
@@ -45,6 +45,7 @@ pub const CLIENT_SECURITY_SETTINGS: [&str; 15] = [
     "ssl.key.password",
     "ssl.endpoint.identification.algorithm",
     "ssl.enabled.protocols",
+    "ssl.cipher.suites",
 ];
 
 /// Opens outbound connections. The default uses neither TLS nor SASL.
@@ -199,7 +200,7 @@ impl Connectors {
             Connector::read(scope, listener.protocol, "sasl.mechanism.inter.broker.protocol")
         });
         let name = of_controllers(settings);
-        let (scope, protocol) = (settings.of(&name), protocol(settings, &name)?);
+        let (scope, protocol) = (settings.of(&name), controller_protocol(settings)?);
         let connector = Connector::read(scope, protocol, "sasl.mechanism.controller.protocol")?;
         let to_brokers = to_brokers.transpose()?.unwrap_or_default();
         Ok(Connectors { to_brokers, to_controllers: Some((controllers, connector)) })

@@ -1,11 +1,11 @@
 //! Limits on connections, request sizes, request memory and idle time.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use seedlog::config::known::items;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::settings::{Scope, Settings};
@@ -14,15 +14,6 @@ use crate::settings::{Scope, Settings};
 const UNIT: usize = 1_024;
 /// Stands for an unlimited duration.
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
-
-/// Raises the limit on open files, and so on connections, to the hard limit. The default is often
-/// 1,024.
-pub fn raise_open_file_limit() {
-    if let Ok((_, most)) = getrlimit(Resource::RLIMIT_NOFILE) {
-        // On failure, keep the current limit.
-        let _ = setrlimit(Resource::RLIMIT_NOFILE, most, most);
-    }
-}
 
 /// The limits of one node, shared by all its listeners.
 pub struct Limits {
@@ -99,20 +90,20 @@ impl Limits {
     }
 }
 
-/// Parses per-address limits such as `127.0.0.1:100,10.0.0.7:5`.
+/// Parses per-address limits such as `localhost:100,10.0.0.7:5`.
 fn overrides(settings: Scope<'_>) -> Result<BTreeMap<IpAddr, u32>, String> {
-    let Some(given) = settings.get("max.connections.per.ip.overrides") else {
-        return Ok(BTreeMap::new());
-    };
-    given.parse(|list| {
-        let items = list.split(',').map(str::trim).filter(|item| !item.is_empty());
-        let read = |item: &str| {
-            let (address, most) = item.rsplit_once(':')?;
-            Some((address.trim_matches(['[', ']']).parse().ok()?, most.parse().ok()?))
-        };
-        let wrong = |item| format!("{item:?}: expected ADDRESS:NUMBER, such as 127.0.0.1:100");
-        items.map(|item| read(item).ok_or_else(|| wrong(item))).collect()
-    })
+    let mut all = BTreeMap::new();
+    let Some(given) = settings.get("max.connections.per.ip.overrides") else { return Ok(all) };
+    for item in items(&given.value) {
+        let parts = item.rsplit_once(':').and_then(|(host, most)| Some((host, most.parse().ok()?)));
+        let wrong =
+            || given.wrong(format!("{item:?}: expected HOST:NUMBER, such as 127.0.0.1:100"));
+        let (host, most): (&str, u32) = parts.ok_or_else(wrong)?;
+        let found = (host.trim_matches(['[', ']']), 0).to_socket_addrs();
+        let found = found.map_err(|error| given.wrong(format!("{host}: {error}")))?;
+        all.extend(found.map(|address| (address.ip(), most)));
+    }
+    Ok(all)
 }
 
 /// A connection slot, which is released on drop.

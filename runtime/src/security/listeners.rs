@@ -1,13 +1,16 @@
 //! Reads a node's listeners and their security protocols from Kafka's settings.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::Arc;
 
+use seedlog::config::known::items;
 use seedlog::ids::Endpoint;
 use seedlog_wire::Role;
 
 use super::tls::ClientAuth;
-use crate::address::endpoint;
+use crate::address::{LOOPBACK, endpoint};
+use crate::log::warn;
 use crate::settings::Settings;
 
 /// The security protocol of a listener.
@@ -33,7 +36,8 @@ impl Protocol {
     }
 
     pub fn read(name: &str) -> Result<Protocol, String> {
-        let found = Protocol::ALL.into_iter().find(|protocol| protocol.name() == name.trim());
+        let is_named = |protocol: &Protocol| protocol.name().eq_ignore_ascii_case(name.trim());
+        let found = Protocol::ALL.into_iter().find(is_named);
         let all = Protocol::ALL.map(Protocol::name).join(", ");
         found.ok_or_else(|| format!("{name:?}: expected one of {all}"))
     }
@@ -57,76 +61,124 @@ pub struct Listener {
     pub found: Endpoint,
 }
 
-const LISTENERS: &str = "listeners";
-const ADVERTISED: &str = "advertised.listeners";
+pub const LISTENERS: &str = "listeners";
+pub const ADVERTISED: &str = "advertised.listeners";
 const PROTOCOLS: &str = "listener.security.protocol.map";
 const CONTROLLERS: &str = "controller.listener.names";
 const BROKERS: &str = "inter.broker.listener.name";
 
-/// Splits a comma-separated list.
-fn items(list: &str) -> impl Iterator<Item = &str> {
-    list.split(',').map(str::trim).filter(|item| !item.is_empty())
+/// Returns the entries of `listener.security.protocol.map`. As in Kafka, listener names are
+/// converted to upper case everywhere.
+fn protocols(settings: &Settings) -> Result<BTreeMap<String, Protocol>, String> {
+    let mut all = BTreeMap::new();
+    let Some(given) = settings.get(PROTOCOLS) else { return Ok(all) };
+    for item in items(&given.value) {
+        let wrong = |why: String| given.wrong(format!("{PROTOCOLS}: {why}"));
+        let parts = item.split_once(':');
+        let (name, protocol) =
+            parts.ok_or_else(|| wrong(format!("{item:?}: expected NAME:PROTOCOL")))?;
+        let (name, protocol) =
+            (name.trim().to_uppercase(), Protocol::read(protocol).map_err(wrong)?);
+        if all.insert(name.clone(), protocol).is_some_and(|other| other != protocol) {
+            return Err(wrong(format!("listener {name} has two protocols")));
+        }
+    }
+    Ok(all)
 }
 
-/// Returns the security protocol of a listener. If it is not mapped, the listener's name decides.
-pub fn protocol(settings: &Settings, name: &str) -> Result<Protocol, String> {
-    let by_name = Protocol::read(name).unwrap_or(Protocol::Plaintext);
-    let Some(given) = settings.get(PROTOCOLS) else { return Ok(by_name) };
-    let of_this = |item: &str| {
-        let (other, protocol) = item.split_once(':')?;
-        (other.trim() == name).then(|| Protocol::read(protocol))
-    };
-    given.parse(|list| items(list).find_map(of_this).unwrap_or(Ok(by_name)))
+/// Returns the names in `controller.listener.names`.
+fn controller_names(settings: &Settings) -> Vec<String> {
+    items(settings.get(CONTROLLERS).map_or("", |given| &given.value))
+        .map(str::to_uppercase)
+        .collect()
+}
+
+/// Returns the security protocol of a listener, which must be mapped or be its name.
+fn protocol(settings: &Settings, name: &str) -> Result<Protocol, String> {
+    if let Some(protocol) = protocols(settings)?.get(name).copied().or(Protocol::read(name).ok()) {
+        return Ok(protocol);
+    }
+    // As in Kafka, a controller listener is PLAINTEXT if no setting mentions any other protocol.
+    let controllers = controller_names(settings);
+    let listeners = entries(settings, LISTENERS)?.into_iter().map(|(name, _)| name);
+    let mut named =
+        listeners.chain(controllers.clone()).filter_map(|name| Protocol::read(&name).ok());
+    if controllers.iter().any(|it| it == name)
+        && settings.get(PROTOCOLS).is_none()
+        && named.all(|protocol| protocol == Protocol::Plaintext)
+    {
+        return Ok(Protocol::Plaintext);
+    }
+    let all = Protocol::ALL.map(Protocol::name).join(", ");
+    Err(format!(
+        "listener {name} has no security protocol; name it one of {all}, or add {name}:PROTOCOL to \
+         {PROTOCOLS}"
+    ))
 }
 
 /// Returns the name of the controller listener.
 pub fn of_controllers(settings: &Settings) -> String {
-    let named = settings.get(CONTROLLERS);
-    let first = named.and_then(|given| items(&given.value).next());
-    first.unwrap_or("CONTROLLER").to_owned()
+    controller_names(settings).into_iter().next().unwrap_or_else(|| "CONTROLLER".to_owned())
 }
 
-/// Returns the names and addresses in a listener setting that belong to this role.
-fn addresses(settings: &Settings, name: &str, role: Role) -> Result<Vec<(String, String)>, String> {
-    let controllers = settings.get(CONTROLLERS).map(|given| &*given.value).unwrap_or_default();
-    let is_own =
-        |name: &str| items(controllers).any(|other| other == name) == (role == Role::Controller);
-    let Some(given) = settings.get(name) else { return Ok(Vec::new()) };
-    given.parse(|list| {
-        let split = |item: &str| {
-            let parts = item.split_once("://").map(|(name, at)| (name.to_owned(), at.to_owned()));
-            parts.ok_or_else(|| format!("{item:?}: expected NAME://HOST:PORT"))
-        };
-        let all = items(list).map(split).collect::<Result<Vec<_>, String>>()?;
-        let own: Vec<_> = all.into_iter().filter(|(name, _)| is_own(name)).collect();
-        for (at, (name, _)) in own.iter().enumerate() {
-            if own[..at].iter().any(|(other, _)| other == name) {
-                return Err(format!("listener {name} is listed twice"));
-            }
+/// Returns the security protocol of the controller listener. It is PLAINTEXT if no setting names
+/// that listener.
+pub fn controller_protocol(settings: &Settings) -> Result<Protocol, String> {
+    let name = of_controllers(settings);
+    if controller_names(settings).is_empty() && !protocols(settings)?.contains_key(&name) {
+        return Ok(Protocol::Plaintext);
+    }
+    protocol(settings, &name)
+}
+
+/// Returns all listener names that the settings define. Fails if one has no security protocol.
+pub fn known_names(settings: &Settings) -> Result<BTreeSet<String>, String> {
+    let (own, advertised) = (entries(settings, LISTENERS)?, entries(settings, ADVERTISED)?);
+    let mut names: BTreeSet<String> = own.iter().map(|(name, _)| name.clone()).collect();
+    if own.is_empty() {
+        names.insert(Protocol::Plaintext.name().to_owned());
+    }
+    names.extend(controller_names(settings));
+    for name in names.iter().chain(advertised.iter().map(|(name, _)| name)) {
+        protocol(settings, name)?;
+    }
+    names.extend(protocols(settings)?.into_keys().chain([of_controllers(settings)]));
+    Ok(names)
+}
+
+/// Returns the names and addresses in a listener setting. A host may be empty.
+fn entries(settings: &Settings, setting: &str) -> Result<Vec<(String, Endpoint)>, String> {
+    let mut all: Vec<(String, Endpoint)> = Vec::new();
+    let Some(given) = settings.get(setting) else { return Ok(all) };
+    for item in items(&given.value) {
+        let wrong = || given.wrong(format!("{item:?}: expected NAME://HOST:PORT"));
+        let (name, at) = item.split_once("://").ok_or_else(wrong)?;
+        let name = name.to_uppercase();
+        if all.iter().any(|(other, _)| *other == name) {
+            return Err(given.wrong(format!("listener {name} is listed twice")));
         }
-        Ok(own)
-    })
+        all.push((name, endpoint(at).map_err(|why| given.wrong(why))?));
+    }
+    Ok(all)
 }
 
-fn address(
+/// Returns the entries of a listener setting that belong to this role.
+pub fn addresses(
     settings: &Settings,
     setting: &str,
-    (name, at): &(String, String),
-) -> Result<Endpoint, String> {
-    let read = if at.starts_with(':') {
-        Err(format!("{name}://{at}: the host is missing; add one, such as 127.0.0.1"))
-    } else {
-        endpoint(at)
-    };
-    // The default address is always valid, so the error comes from the setting.
-    read.map_err(|why| settings.get(setting).map_or_else(|| why.clone(), |given| given.wrong(&why)))
+    role: Role,
+) -> Result<Vec<(String, Endpoint)>, String> {
+    let (controllers, mut all) = (controller_names(settings), entries(settings, setting)?);
+    all.retain(|(name, _)| controllers.contains(name) == (role == Role::Controller));
+    Ok(all)
 }
 
-/// The command-line options that override listener settings.
+/// The command-line options that affect listeners.
 #[derive(Default)]
 pub struct Arguments {
     pub listen: Option<Endpoint>,
     pub advertise: Option<Endpoint>,
+    pub allow_unauthenticated: bool,
 }
 
 /// Returns a node's listeners with their advertised addresses. Uses `default` if none is
@@ -134,13 +186,12 @@ pub struct Arguments {
 pub fn read(
     settings: &Settings,
     role: Role,
-    arguments: Arguments,
+    arguments: &Arguments,
     default: Endpoint,
 ) -> Result<Vec<Listener>, String> {
     let mut own = addresses(settings, LISTENERS, role)?;
     let mut found = addresses(settings, ADVERTISED, role)?;
-    let Arguments { listen, advertise } = arguments;
-    if own.len() > 1 && (listen.is_some() || advertise.is_some()) {
+    if own.len() > 1 && (arguments.listen.is_some() || arguments.advertise.is_some()) {
         let why = format!(
             "--listen and --advertise require a single listener, but there are {}",
             own.len()
@@ -148,60 +199,121 @@ pub fn read(
         return Err(format!("{why}; set {LISTENERS} and {ADVERTISED} instead"));
     }
     if own.is_empty() {
+        // A listener of the other role on this port was meant for this node.
+        let port = arguments.listen.as_ref().unwrap_or(&default).port;
+        if let Some((name, _)) = entries(settings, LISTENERS)?.iter().find(|it| it.1.port == port) {
+            return Err(format!(
+                "listener {name} has this node's port {port}, but belongs to the other role; \
+                 correct {CONTROLLERS}"
+            ));
+        }
         let name = match role {
-            Role::Broker => "PLAINTEXT".to_owned(),
+            Role::Broker => Protocol::Plaintext.name().to_owned(),
             Role::Controller => of_controllers(settings),
         };
-        own.push((name, default.to_string()));
+        own.push((name, default));
     }
-    // With a single listener, the names do not have to match.
-    if let ([(name, _)], [(other, _)]) = (&own[..], &mut found[..]) {
+    // With a single listener, the names do not have to match, but the protocols do.
+    if let ([(name, _)], [(other, _)]) = (&own[..], &mut found[..])
+        && protocol(settings, name).ok() == protocol(settings, other).ok()
+    {
         other.clone_from(name);
     }
     let unknown = found.iter().find(|(name, _)| !own.iter().any(|(own, _)| own == name));
     if let Some((name, _)) = unknown {
         return Err(format!("{ADVERTISED} contains {name}, which is not in {LISTENERS}"));
     }
-    let listener = |item: &(String, String)| {
-        let at = listen.clone().map_or_else(|| address(settings, LISTENERS, item), Ok)?;
-        let elsewhere = found.iter().find(|(name, _)| *name == item.0);
-        let elsewhere = elsewhere.map(|item| address(settings, ADVERTISED, item)).transpose()?;
-        let found = advertise.clone().or(elsewhere);
-        if role == Role::Broker && found.is_none() && matches!(&*at.host, "0.0.0.0" | "::" | "[::]")
-        {
-            let host = &at.host;
-            return Err(format!(
-                "clients cannot connect to {host}; pass --advertise HOST:PORT, or set {ADVERTISED}"
-            ));
-        }
-        let found = found.unwrap_or_else(|| at.clone());
-        let protocol = protocol(settings, &item.0)?;
-        Ok(Listener { name: (&*item.0).into(), protocol, at, found })
+    let listener = |(name, at): (String, Endpoint)| {
+        let protocol = match role {
+            Role::Controller if name == of_controllers(settings) => controller_protocol(settings)?,
+            Role::Controller | Role::Broker => protocol(settings, &name)?,
+        };
+        let found = found.iter().find(|(other, _)| *other == name).map(|(_, at)| at.clone());
+        let at = arguments.listen.clone().unwrap_or(at);
+        let found = arguments.advertise.clone().or(found).unwrap_or_else(|| at.clone());
+        let listener = Listener { name: name.into(), protocol, at, found };
+        complete(settings, listener, role, arguments.allow_unauthenticated)
     };
-    own.iter().map(listener).collect()
+    own.into_iter().map(listener).collect()
 }
 
-/// Returns the name and protocol of the single listener that each broker of `seedlog up` has.
-pub fn of_up(settings: &Settings) -> Result<(String, Protocol), String> {
+/// Fills in the hosts that a listener leaves empty, and checks its addresses.
+fn complete(
+    settings: &Settings,
+    mut listener: Listener,
+    role: Role,
+    allow_unauthenticated: bool,
+) -> Result<Listener, String> {
+    if role == Role::Broker && matches!(&*listener.found.host, "0.0.0.0" | "::" | "[::]") {
+        let host = &listener.found.host;
+        return Err(format!(
+            "clients cannot connect to {host}; pass --advertise HOST:PORT, or set {ADVERTISED}"
+        ));
+    }
+    if listener.at.host.is_empty() {
+        // In Kafka, an empty host means all interfaces.
+        listener.at.host = "0.0.0.0".into();
+        if !allow_unauthenticated && check_open(settings, &listener).is_err() {
+            listener.at.host = LOOPBACK.into();
+            warn(format_args!(
+                "listener {} does not authenticate clients, so it listens only on {}; pass \
+                 --allow-unauthenticated to listen on all interfaces",
+                listener.name, listener.at
+            ));
+        }
+    }
+    if listener.found.host.is_empty() {
+        let name = nix::unistd::gethostname().ok().filter(|_| !is_loopback(&listener.at));
+        listener.found.host = name.map_or(LOOPBACK.into(), |name| name.to_string_lossy().into());
+    }
+    if !allow_unauthenticated {
+        check_open(settings, &listener)?;
+    }
+    Ok(listener)
+}
+
+/// The single listener that each broker of `seedlog up` has.
+pub struct UpListener {
+    pub name: String,
+    pub protocol: Protocol,
+    /// The address that the first broker advertises to clients, if it is set.
+    pub advertised: Option<Endpoint>,
+}
+
+/// Returns the listener of the brokers of `seedlog up`, of which the first listens on `port`.
+pub fn of_up(settings: &Settings, port: u16) -> Result<UpListener, String> {
     let first = addresses(settings, LISTENERS, Role::Broker)?.into_iter().next();
-    let name = first.map_or_else(|| "PLAINTEXT".to_owned(), |(name, _)| name);
+    let (name, given_port) =
+        first.map_or(("PLAINTEXT".to_owned(), port), |(name, at)| (name, at.port));
     let protocol = protocol(settings, &name)?;
-    Ok((name, protocol))
+    let all = addresses(settings, ADVERTISED, Role::Broker)?;
+    let advertised = all.iter().find(|(other, _)| *other == name).map(|(_, at)| Endpoint {
+        host: if at.host.is_empty() { LOOPBACK.into() } else { Arc::clone(&at.host) },
+        // A port that is not mapped to another follows --port.
+        port: if at.port == given_port { port } else { at.port },
+    });
+    if let (None, Some((other, _))) = (&advertised, all.first()) {
+        return Err(format!("{ADVERTISED} contains {other}, but the brokers' listener is {name}"));
+    }
+    Ok(UpListener { name, protocol, advertised })
 }
 
 /// Returns the index of the inter-broker listener.
 pub fn of_brokers(settings: &Settings, all: &[Listener]) -> Result<usize, String> {
-    let by_name = |name: &str| all.iter().position(|listener| &*listener.name == name);
-    if let Some(given) = settings.get(BROKERS) {
+    let by_name = |name: &str| all.iter().position(|it| it.name.eq_ignore_ascii_case(name));
+    if let Some(given) = settings.get(BROKERS).filter(|given| !given.value.is_empty()) {
         let missing =
             || given.wrong(format!("{} is not a listener name in {LISTENERS}", given.value));
-        return by_name(given.value.trim()).ok_or_else(missing);
+        return by_name(&given.value).ok_or_else(missing);
     }
-    let protocol = settings.get("security.inter.broker.protocol");
-    let protocol = protocol.map_or("PLAINTEXT", |given| given.value.trim());
     let only = (all.len() == 1).then_some(0);
+    if let Some(given) = settings.get("security.inter.broker.protocol") {
+        let only = only.filter(|only| all[*only].protocol.name() == given.value);
+        let why = format!("security.inter.broker.protocol: no listener is named {}", given.value);
+        return by_name(&given.value).or(only).ok_or_else(|| given.wrong(why));
+    }
     let missing = || format!("there are several listeners; set {BROKERS}=NAME to choose one");
-    by_name(protocol).or(only).ok_or_else(missing)
+    by_name("PLAINTEXT").or(only).ok_or_else(missing)
 }
 
 /// Returns whether an address is reachable only from this machine.

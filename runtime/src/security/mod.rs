@@ -6,11 +6,15 @@
 //! - `connector`: outbound connections of nodes and clients;
 //! - `limits`: limits on connections, requests and idle time;
 //! - `scram`: the SCRAM exchange (RFC 5802);
-//! - `pem`, `subject`, `mapping`: keys, certificates and principal names;
+//! - `validate`: checks of the settings as a whole;
+//! - `pem`, `encrypted_key`, `der`, `verifier`: keys and certificates;
+//! - `subject`, `mapping`: principal names;
 //! - `stream`, `frames`: the byte stream, with or without TLS, and its frames.
 
 mod acceptor;
 mod connector;
+mod der;
+mod encrypted_key;
 mod frames;
 mod limits;
 pub mod listeners;
@@ -21,12 +25,16 @@ mod scram;
 mod stream;
 mod subject;
 mod tls;
+mod validate;
+mod verifier;
 
 pub use acceptor::{Acceptor, AuthenticatedConnection};
 pub use connector::{CLIENT_ID, CLIENT_SECURITY_SETTINGS, Connector, Connectors, Failure};
 pub use frames::Frames;
-#[cfg(feature = "cli")]
-pub use limits::raise_open_file_limit;
+
 pub use limits::{ConnectionPermit, Limits};
 pub use listeners::{Listener, Protocol};
 pub use stream::Writer;
+pub use validate::validate;
+#[cfg(feature = "cli")]
+pub use validate::warn_about_unused;

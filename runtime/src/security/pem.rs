@@ -1,9 +1,12 @@
 //! Loads PEM keys and certificates from Kafka's keystore and truststore settings.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
 use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
+use super::encrypted_key::decrypt;
 use crate::settings::Scope;
 
 /// The usual locations of the system's CA bundle.
@@ -26,7 +29,11 @@ fn store(
     inline: &[&str],
     convert: impl FnOnce(&str, bool) -> String,
 ) -> Result<Option<Store>, String> {
-    let texts: Vec<_> = inline.iter().filter_map(|name| settings.get(name)).collect();
+    let texts: Vec<_> = inline
+        .iter()
+        .filter_map(|name| settings.get(name))
+        .filter(|it| !it.value.is_empty())
+        .collect();
     if let Some(first) = texts.first() {
         let text = texts.iter().flat_map(|given| [given.value.as_bytes(), b"\n"].concat());
         return Ok(Some(Store { text: text.collect(), place: first.place.clone() }));
@@ -49,11 +56,52 @@ fn store(
     Ok(Some(Store { text, place: format!("{}: {path}", given.place) }))
 }
 
-fn certificates(store: &Store) -> Result<Vec<CertificateDer<'static>>, String> {
-    let found = CertificateDer::pem_slice_iter(&store.text).collect::<Result<Vec<_>, _>>();
-    let found = found.map_err(|error| format!("{}: {error}", store.place))?;
-    let missing = || format!("{}: no certificate found (BEGIN CERTIFICATE)", store.place);
-    if found.is_empty() { Err(missing()) } else { Ok(found) }
+impl Store {
+    fn wrong(&self, why: impl std::fmt::Display) -> String {
+        format!("{}: {why}", self.place)
+    }
+
+    /// Returns the label and content of each block whose label ends in `kind`. Line breaks are
+    /// optional, because a value in a properties file has none (KIP-651).
+    fn blocks(&self, kind: &str) -> Result<Vec<(String, Vec<u8>)>, String> {
+        let text = String::from_utf8_lossy(&self.text);
+        let blocks = text.split("-----BEGIN").skip(1).filter_map(|block| block.split_once("-----"));
+        let decode = |(label, rest): (&str, &str)| {
+            let (label, body) = (label.trim(), rest.split("-----END").next().unwrap_or_default());
+            if body.contains("Proc-Type") {
+                return Err(self.wrong(
+                    "the key has OpenSSL's traditional encryption; convert it with \
+                     `openssl pkcs8 -topk8 -in KEY -out NEW`",
+                ));
+            }
+            let digits = body.replace(|it: char| it.is_whitespace() || it == '=', "");
+            let content = BASE64.decode(digits);
+            let content =
+                content.map_err(|_| self.wrong(format!("the {label} is not valid Base64")));
+            Ok((label.to_owned(), content?))
+        };
+        blocks.filter(|(label, _)| label.trim().ends_with(kind)).map(decode).collect()
+    }
+
+    fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, String> {
+        let found = self.blocks("CERTIFICATE")?;
+        if found.is_empty() {
+            return Err(self.wrong("no certificate found (BEGIN CERTIFICATE)"));
+        }
+        Ok(found.into_iter().map(|(_, content)| content.into()).collect())
+    }
+
+    fn key(&self, password: Option<&str>) -> Result<PrivateKeyDer<'static>, String> {
+        let first = self.blocks("PRIVATE KEY")?.into_iter().next();
+        let missing = || self.wrong("no private key found (BEGIN PRIVATE KEY)");
+        let (label, mut content) = first.ok_or_else(missing)?;
+        if label.starts_with("ENCRYPTED") {
+            let missing = || self.wrong("the key is encrypted; set ssl.key.password");
+            content =
+                decrypt(&content, password.ok_or_else(missing)?).map_err(|it| self.wrong(it))?;
+        }
+        content.try_into().map_err(|_| self.wrong("the private key is corrupt"))
+    }
 }
 
 /// A private key, its certificate chain, and their source.
@@ -78,33 +126,35 @@ pub fn own(settings: &Scope<'_>) -> Result<Option<KeyStore>, String> {
     let Some(store) = store(settings, "ssl.keystore.location", &inline, convert)? else {
         return Ok(None);
     };
-    let key = PrivateKeyDer::from_pem_slice(&store.text).map_err(|_| {
-        let encrypted = store.text.windows(9).any(|part| part == b"ENCRYPTED");
-        let hint = "the key is encrypted; decrypt it with `openssl pkey -in FILE -out KEY`";
-        let why = if encrypted { hint } else { "no private key found (BEGIN PRIVATE KEY)" };
-        format!("{}: {why}", store.place)
-    })?;
-    Ok(Some(KeyStore { key, chain: certificates(&store)?, place: store.place }))
+    let key = store.key(settings.get("ssl.key.password").map(|given| &*given.value))?;
+    Ok(Some(KeyStore { key, chain: store.certificates()?, place: store.place }))
+}
+
+/// The trusted certificates.
+pub struct TrustStore {
+    pub roots: RootCertStore,
+    /// The certificates that are trusted as they are.
+    pub trusted: Vec<CertificateDer<'static>>,
 }
 
 /// Loads the trusted certificates, if configured.
-pub fn trusted(settings: &Scope<'_>) -> Result<Option<RootCertStore>, String> {
+pub fn trusted(settings: &Scope<'_>) -> Result<Option<TrustStore>, String> {
     let inline = ["ssl.truststore.certificates"];
     let convert = |path: &str, _: bool| format!("keytool -list -rfc -keystore {path} > {path}.pem");
     let Some(store) = store(settings, "ssl.truststore.location", &inline, convert)? else {
         return Ok(None);
     };
-    let mut roots = RootCertStore::empty();
-    for certificate in certificates(&store)? {
-        roots.add(certificate).map_err(|error| format!("{}: {error}", store.place))?;
+    let (mut roots, trusted) = (RootCertStore::empty(), store.certificates()?);
+    for certificate in &trusted {
+        roots.add(certificate.clone()).map_err(|error| store.wrong(error))?;
     }
-    Ok(Some(roots))
+    Ok(Some(TrustStore { roots, trusted }))
 }
 
 /// Loads the system's trusted certificates.
-pub fn system() -> RootCertStore {
+pub fn system() -> TrustStore {
     let text = SYSTEM.iter().find_map(|path| std::fs::read(path).ok()).unwrap_or_default();
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&text).flatten());
-    roots
+    TrustStore { roots, trusted: Vec::new() }
 }

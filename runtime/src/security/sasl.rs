@@ -28,6 +28,7 @@ pub struct Rules {
 impl Rules {
     pub fn read(settings: &Scope<'_>, role: Role) -> Result<Rules, String> {
         const ENABLED: &str = "sasl.enabled.mechanisms";
+        const REAUTH: &str = "connections.max.reauth.ms";
         let listener = settings.listener;
         let Some(enabled) = settings.get(ENABLED) else {
             return Err(format!(
@@ -53,8 +54,16 @@ impl Rules {
                 ));
             }
         }
-        let lifetime = settings.millis("connections.max.reauth.ms", 0)?;
-        Ok(Rules { mechanisms, users, lifetime: Some(lifetime).filter(|time| !time.is_zero()) })
+        // A mechanism can have its own lifetime. The shortest applies to all.
+        let mut lifetimes = Vec::new();
+        for mechanism in &mechanisms {
+            let own = format!("{}.{REAUTH}", mechanism.name().to_lowercase());
+            lifetimes.push(
+                settings.millis(if settings.own(&own).is_some() { &own } else { REAUTH }, 0)?,
+            );
+        }
+        let lifetime = lifetimes.into_iter().filter(|time| !time.is_zero()).min();
+        Ok(Rules { mechanisms, users, lifetime })
     }
 }
 

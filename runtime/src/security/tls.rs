@@ -2,42 +2,81 @@
 
 use std::sync::Arc;
 
+use seedlog::config::known::items;
 use tokio_rustls::rustls::client::WebPkiServerVerifier;
-use tokio_rustls::rustls::client::danger::{
-    HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
-};
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
+use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, ServerConfig, SignatureScheme,
-    SupportedProtocolVersion,
+    CertificateError, ClientConfig, Error, PeerIncompatible, ServerConfig, SupportedProtocolVersion,
 };
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::pem;
+use super::pem::{self, KeyStore, TrustStore};
+use super::verifier::{ClientVerifier, ServerVerifier, is_library_error};
 use crate::settings::Scope;
 
+/// The keys that the TLS library supports, and how to create one.
+const SUPPORTED_KEYS: &str = "the TLS library supports RSA keys of 2048 to 4096 bits, EC keys on \
+    P-256 or P-384, and Ed25519 keys. Create a key with `openssl genpkey -algorithm EC -pkeyopt \
+    ec_paramgen_curve:P-256`, and a certificate for it";
+
+/// Protocols that Kafka's settings may name, but that Java and the TLS library no longer use.
+const OLD_VERSIONS: [&str; 4] = ["SSLv2Hello", "SSLv3", "TLSv1", "TLSv1.1"];
+
+/// Returns the cryptography provider, with only the suites in `ssl.cipher.suites` if that is set.
 #[expect(deprecated, reason = "ring builds in seconds, although it has fewer key exchanges")]
-fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
+fn provider(settings: &Scope<'_>) -> Result<Arc<CryptoProvider>, String> {
+    let mut provider = ring::default_provider();
+    if let Some(given) = settings.get("ssl.cipher.suites").filter(|given| !given.value.is_empty()) {
+        let names = provider.cipher_suites.iter().map(|suite| format!("{:?}", suite.suite()));
+        let names: Vec<String> = names.map(|name| name.replace("TLS13_", "TLS_")).collect();
+        let mut is_listed = names.iter().map(|name| items(&given.value).any(|it| it == name));
+        provider.cipher_suites.retain(|_| is_listed.next() == Some(true));
+        if provider.cipher_suites.is_empty() {
+            let why = format!("ssl.cipher.suites has no supported suite; use {}", names.join(", "));
+            return Err(given.wrong(why));
+        }
+    }
+    Ok(Arc::new(provider))
 }
 
 /// Returns the enabled TLS versions.
 fn versions(settings: &Scope<'_>) -> Result<Vec<&'static SupportedProtocolVersion>, String> {
     let read = |list: &str| {
-        let version = |name: &str| match name.trim() {
-            "TLSv1.2" => Ok(&TLS12),
-            "TLSv1.3" => Ok(&TLS13),
-            other => Err(format!("{other} is not supported; use TLSv1.2, TLSv1.3 or both")),
-        };
-        list.split(',').map(version).collect()
+        let wrong =
+            |what| format!("ssl.enabled.protocols has {what}; use TLSv1.2, TLSv1.3 or both");
+        let versions =
+            items(list).filter(|name| !OLD_VERSIONS.contains(name)).map(|name| match name {
+                "TLSv1.2" => Ok(&TLS12),
+                "TLSv1.3" => Ok(&TLS13),
+                other => Err(wrong(format!("the unknown protocol {other}"))),
+            });
+        let versions = Some(versions.collect::<Result<Vec<_>, _>>()?).filter(|all| !all.is_empty());
+        versions.ok_or_else(|| wrong("no supported protocol".to_owned()))
     };
-    match settings.get("ssl.enabled.protocols") {
+    match settings.get("ssl.enabled.protocols").filter(|given| !given.value.is_empty()) {
         Some(given) => given.parse(read),
         None => Ok(vec![&TLS12, &TLS13]),
     }
+}
+
+fn no_suite(error: Error) -> String {
+    format!("ssl.cipher.suites has no suite for ssl.enabled.protocols ({error})")
+}
+
+/// Pairs a key with its certificates. The library's own check would reject an X.509 version 1
+/// certificate, which only the peer has to understand.
+fn certified(own: KeyStore, provider: &CryptoProvider) -> Result<Arc<SingleCertAndKey>, String> {
+    let KeyStore { key, chain, place } = own;
+    let key = provider.key_provider.load_private_key(key);
+    let key =
+        key.map_err(|_| format!("{place}: the private key cannot be used; {SUPPORTED_KEYS}"))?;
+    if key.public_key().is_some_and(|own| !chain[0].windows(own.len()).any(|part| *part == *own)) {
+        return Err(format!("{place}: the first certificate does not belong to the private key"));
+    }
+    Ok(Arc::new(CertifiedKey::new(chain, key).into()))
 }
 
 /// Whether clients must present a certificate.
@@ -50,105 +89,57 @@ pub enum ClientAuth {
 
 /// Builds the TLS acceptor of a listener.
 pub fn acceptor(settings: &Scope<'_>, clients: ClientAuth) -> Result<TlsAcceptor, String> {
-    let listener = settings.listener;
+    let (listener, provider) = (settings.listener, provider(settings)?);
     let own = pem::own(settings)?.ok_or_else(|| {
         let what = "a PEM file with the key and certificate";
         format!("listener {listener} uses TLS; set ssl.keystore.location to {what}")
     })?;
-    let config = ServerConfig::builder_with_provider(provider())
+    let own = certified(own, &provider)?;
+    let config = ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(&versions(settings)?)
-        .map_err(|error| error.to_string())?;
+        .map_err(no_suite)?;
     let config = if clients == ClientAuth::None {
         config.with_no_client_auth()
     } else {
-        let trusted = pem::trusted(settings)?.ok_or_else(|| {
+        let TrustStore { roots, trusted } = pem::trusted(settings)?.ok_or_else(|| {
             let what = "a PEM file with the CA of the clients";
             format!(
                 "listener {listener} verifies client certificates; set ssl.truststore.location \
                  to {what}"
             )
         })?;
-        let verifier = WebPkiClientVerifier::builder_with_provider(trusted.into(), provider());
+        let library = WebPkiClientVerifier::builder_with_provider(roots.into(), provider);
         let optional = clients == ClientAuth::Requested;
-        let verifier = if optional { verifier.allow_unauthenticated() } else { verifier };
-        config.with_client_cert_verifier(verifier.build().map_err(|error| error.to_string())?)
+        let library = if optional { library.allow_unauthenticated() } else { library };
+        let library = library.build().map_err(|error| error.to_string())?;
+        config.with_client_cert_verifier(Arc::new(ClientVerifier { library, trusted }))
     };
-    let place = own.place;
-    let config = config.with_single_cert(own.chain, own.key);
-    Ok(Arc::new(config.map_err(|error| format!("{place}: {error}"))?).into())
+    Ok(Arc::new(config.with_cert_resolver(own)).into())
 }
 
 /// Builds the TLS connector of a client.
 pub fn connector(settings: &Scope<'_>) -> Result<TlsConnector, String> {
-    let roots = pem::trusted(settings)?.unwrap_or_else(pem::system);
-    let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), provider()).build();
+    let provider = provider(settings)?;
+    let TrustStore { roots, trusted } = pem::trusted(settings)?.unwrap_or_else(pem::system);
+    let library = WebPkiServerVerifier::builder_with_provider(roots.into(), Arc::clone(&provider));
     let missing = "no trusted certificates; set ssl.truststore.location to a PEM file";
-    let verifier = verifier.map_err(|error| format!("{missing} ({error})"))?;
-    let any_name = settings
-        .get("ssl.endpoint.identification.algorithm")
-        .is_some_and(|given| given.value.is_empty());
-    let config = ClientConfig::builder_with_provider(provider())
+    let library = library.build().map_err(|error| format!("{missing} ({error})"))?;
+    let algorithm = settings.get("ssl.endpoint.identification.algorithm");
+    let checks_name = algorithm.is_none_or(|given| !given.value.is_empty());
+    let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(&versions(settings)?)
-        .map_err(|error| error.to_string())?;
-    let config = if any_name {
-        config.dangerous().with_custom_certificate_verifier(Arc::new(AnyName(verifier)))
-    } else {
-        config.with_webpki_verifier(verifier)
-    };
+        .map_err(no_suite)?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(ServerVerifier {
+            library,
+            trusted,
+            checks_name,
+        }));
     let config = match pem::own(settings)? {
-        Some(own) => {
-            let config = config.with_client_auth_cert(own.chain, own.key);
-            config.map_err(|error| format!("{}: {error}", own.place))?
-        }
+        Some(own) => config.with_client_cert_resolver(certified(own, &provider)?),
         None => config.with_no_client_auth(),
     };
     Ok(Arc::new(config).into())
-}
-
-/// Verifies the certificate chain, but not the host name.
-#[derive(Debug)]
-struct AnyName(Arc<WebPkiServerVerifier>);
-
-impl ServerCertVerifier for AnyName {
-    fn verify_server_cert(
-        &self,
-        certificate: &CertificateDer<'_>,
-        others: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        ocsp: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        use CertificateError::{NotValidForName, NotValidForNameContext};
-        let checked = self.0.verify_server_cert(certificate, others, name, ocsp, now);
-        // The name is checked last, so a name error means that everything else is valid.
-        let is_name = matches!(
-            &checked,
-            Err(Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. }))
-        );
-        if is_name { Ok(ServerCertVerified::assertion()) } else { checked }
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls12_signature(message, certificate, signed)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls13_signature(message, certificate, signed)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.supported_verify_schemes()
-    }
 }
 
 /// Returns whether the error means that the peer closed the connection.
@@ -159,17 +150,39 @@ pub fn is_gone(error: &std::io::Error) -> bool {
 
 /// Describes a failed handshake and its likely cause.
 pub fn explain(error: &std::io::Error) -> String {
-    let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<Error>());
-    match cause {
-        Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
-            "the peer's certificate is not signed by a trusted CA; check ssl.truststore.location"
-                .into()
-        }
-        Some(Error::InvalidMessage(_)) => "the peer is not using TLS".into(),
-        Some(error) => error.to_string(),
-        None if is_gone(error) => {
-            "the peer closed the connection during the TLS handshake; check that it uses TLS".into()
-        }
-        None => error.to_string(),
+    let Some(cause) = error.get_ref().and_then(|cause| cause.downcast_ref::<Error>()) else {
+        let gone =
+            "the peer closed the connection during the TLS handshake; check that it uses TLS";
+        return if is_gone(error) { gone.to_owned() } else { error.to_string() };
+    };
+    if is_library_error(cause, "UnsupportedCertVersion") {
+        return "the peer's certificate is X.509 version 1, and the TLS library supports only \
+                version 3; issue it again with an extension, such as `openssl x509 -req -extfile \
+                <(echo subjectAltName=DNS:NAME) ...`"
+            .to_owned();
+    }
+    if is_library_error(cause, "CaUsedAsEndEntity") {
+        return "the peer's certificate is a CA certificate; add it to ssl.truststore.location, or \
+                create it with `-addext basicConstraints=CA:FALSE`"
+            .to_owned();
+    }
+    let has_unsupported_key = matches!(
+        cause,
+        Error::PeerIncompatible(PeerIncompatible::NoSignatureSchemesInCommon)
+            | Error::InvalidCertificate(
+                CertificateError::UnsupportedSignatureAlgorithmContext { .. }
+                    | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. }
+            )
+    );
+    if has_unsupported_key {
+        format!("a certificate has an unsupported key, or is signed with SHA-1; {SUPPORTED_KEYS}")
+    } else if *cause == Error::NoCertificatesPresented {
+        format!("the peer sent no certificate; if it has one, {SUPPORTED_KEYS}")
+    } else if *cause == Error::InvalidCertificate(CertificateError::UnknownIssuer) {
+        "the peer's certificate is not signed by a trusted CA; check ssl.truststore.location".into()
+    } else if matches!(cause, Error::InvalidMessage(_)) {
+        "the peer is not using TLS".into()
+    } else {
+        cause.to_string()
     }
 }

@@ -1,0 +1,87 @@
+//! Checks the security settings as a whole, so that none is ignored without a message.
+
+use seedlog::config::known;
+use seedlog_wire::Role;
+
+use super::listeners::{self, Listener, Protocol};
+use crate::log::{warn, warn_no_effect};
+use crate::settings::{Settings, bare, listener_of};
+
+/// Settings that replace a part of authentication with a Java class, unless they name Kafka's own.
+const PLUGINS: [&str; 4] = [
+    "principal.builder.class",
+    "sasl.server.callback.handler.class",
+    "security.providers",
+    "ssl.engine.factory.class",
+];
+
+/// Settings whose values are one of a few words, in any case.
+const CHOICES: [(&str, &[&str]); 3] = [
+    ("ssl.keystore.type", &["PEM", "JKS", "PKCS12"]),
+    ("ssl.truststore.type", &["PEM", "JKS", "PKCS12"]),
+    ("ssl.endpoint.identification.algorithm", &["HTTPS"]),
+];
+
+/// Rejects security settings that seedlog cannot honor, or that name no listener.
+pub fn validate(settings: &Settings, role: Role) -> Result<(), String> {
+    let names = listeners::known_names(settings)?;
+    // A controller may be given the brokers' settings without their listeners.
+    let knows_all = role == Role::Broker || settings.get("listeners").is_some();
+    for (name, given) in settings.iter() {
+        let (setting, value) = (bare(name), &*given.value);
+        if let Some(listener) = listener_of(name).filter(|it| knows_all && !names.contains(it)) {
+            let names = names.into_iter().collect::<Vec<_>>().join(", ");
+            return Err(
+                given.wrong(format!("{name}: there is no listener {listener}, only {names}"))
+            );
+        }
+        if value.is_empty() {
+            continue;
+        }
+        if PLUGINS.contains(&setting) && !value.starts_with("org.apache.kafka.common.security.") {
+            return Err(given.wrong(format!("{name}: seedlog cannot load Java classes; remove it")));
+        }
+        let choices = CHOICES.iter().find(|(own, _)| *own == setting).map(|(_, all)| *all);
+        if let Some(all) = choices.filter(|all| !all.contains(&&*value.to_uppercase())) {
+            return Err(given.wrong(format!("{name} = {value:?}: expected {}", all.join(", "))));
+        }
+    }
+    Ok(())
+}
+
+/// Warns about the listener settings that do not apply to any of a broker's listeners.
+pub fn warn_about_unused(settings: &Settings, open: &[Listener]) {
+    let controllers = listeners::of_controllers(settings);
+    let mut used: Vec<(&str, Protocol)> = open.iter().map(|it| (&*it.name, it.protocol)).collect();
+    used.extend(listeners::controller_protocol(settings).map(|it| (&*controllers, it)));
+    for (name, given) in settings.iter() {
+        let (setting, listener) = (bare(name), listener_of(name));
+        let mut protocols =
+            used.iter().filter(|(own, _)| listener.as_ref().is_none_or(|it| it == own));
+        let is_used = if !known::listeners_heed(setting) {
+            // Such a setting has no effect for one listener. The general ones are reported
+            // elsewhere.
+            listener.is_none()
+        } else if setting == "ssl.client.auth" && listener.is_none() {
+            // KIP-684: for SASL_SSL, only the listener's own setting counts.
+            given.value == "none" || protocols.any(|(_, protocol)| *protocol == Protocol::Ssl)
+        } else if setting.starts_with("ssl.") {
+            protocols.any(|(_, protocol)| protocol.is_encrypted())
+        } else if setting == "sasl.jaas.config" && name.matches('.').count() < 6 {
+            // A server reads this only with a listener and a mechanism in front.
+            false
+        } else if setting.starts_with("sasl.") || setting == "connections.max.reauth.ms" {
+            protocols.any(|(_, protocol)| protocol.has_passwords())
+        } else {
+            listener.is_none()
+        };
+        if is_used {
+            continue;
+        }
+        if known::listeners_heed(setting) {
+            warn(given.wrong(format!("{name} has no effect on the listeners of this node")));
+        } else {
+            warn_no_effect(name, Some(&given.place));
+        }
+    }
+}
