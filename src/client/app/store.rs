@@ -61,7 +61,7 @@ impl Store {
                 if !self.admits(fence.as_ref()) {
                     return StoreResponse::Fenced;
                 }
-                let delta = value - self.number(key);
+                let delta = value.wrapping_sub(self.number(key));
                 let change = Change { key: Arc::clone(key), delta, floor: None };
                 self.change((request, by, true), &[change], out);
                 StoreResponse::Done
@@ -149,7 +149,8 @@ impl Store {
         let mut noted = Vec::new();
         for Change { key, delta, .. } in changes {
             let number = self.numbers.entry(Arc::clone(key)).or_insert(0);
-            *number += delta;
+            // Only the difference that an overwrite makes can wrap.
+            *number = number.wrapping_add(*delta);
             noted.push(AppliedChange { key: Arc::clone(key), delta: *delta, balance: *number });
         }
         let numbers = noted.iter().map(|change| change.balance).collect();
