@@ -8,6 +8,7 @@ use seedlog_sim_check::{Check, Checkers};
 use seedlog_sim_cluster::cluster::{Setup, Timer};
 use seedlog_sim_cluster::scenario::script::{Action, Part, Role};
 use seedlog_sim_conformance::unsettled;
+use seedlog_sim_world::Fault;
 use seedlog_sim_world::value::print_duration;
 
 use super::boot::{awaits_racks, draw_network, not_served, set_clock};
@@ -246,7 +247,7 @@ impl Run {
         if now >= probes.next {
             // Producers may be blocked on a leaderless partition, so elect a leader even if no
             // producer is free.
-            let (has_probed, has_elected) = (self.send_probes(), self.lead_abandoned());
+            let (has_probed, has_elected) = (self.send_probes(), self.lead_abandoned(until));
             if has_probed || has_elected {
                 probes.next = now + PROBE;
             }
@@ -332,7 +333,13 @@ impl Run {
     /// Triggers an unclean election, as an operator would, for each partition without a leader, ISR
     /// or ELR. A change of `min.insync.replicas` clears the ELR (KIP-966). Returns false if there
     /// is no such partition.
-    fn lead_abandoned(&mut self) -> bool {
+    fn lead_abandoned(&mut self, until: Instant) -> bool {
+        // After a log was damaged, the controller gets half of the phase to elect the longest log.
+        let faults = self.world.delivered_faults();
+        let is_damaged = faults.get(Fault::CutLog) + faults.get(Fault::LostLog) > 0;
+        if is_damaged && until.since(self.world.now()) >= self.scenario.phases.liveness / 2 {
+            return false;
+        }
         let view = self.view();
         let is_abandoned = |part: &Part| {
             view.partition(part).is_some_and(|state| {
