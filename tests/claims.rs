@@ -47,7 +47,7 @@ const LOST_DISK: Cause = &[
 ];
 
 /// Each scenario's claims, the settings that violate them, and a seed that shows the violation.
-const CLAIMS: [(&str, &[ClaimKind], Cause, u64); 108] = [
+const CLAIMS: [(&str, &[ClaimKind], Cause, u64); 109] = [
     ("asymmetric_partition", &[ClaimKind::Lost], ACKS_1, 2),
     ("asymmetric_partition", &[ClaimKind::Doubled], ACKS_1, 1),
     ("asymmetric_partition", &[ClaimKind::Reordered], ACKS_1, 0),
@@ -85,6 +85,7 @@ const CLAIMS: [(&str, &[ClaimKind], Cause, u64); 108] = [
     ("deletions", &[ClaimKind::Lost], ACKS_1, 2),
     ("deletions", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
     ("disk_capacity", &[ClaimKind::Blocked], &["topic.retention.bytes=-1"], 0),
+    ("damaged_logs", &[ClaimKind::Lost], ACKS_1, 1),
     ("disk_faults", &[ClaimKind::Lost], ACKS_1, 1),
     ("disk_faults", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
     ("eos_pipeline", &[ClaimKind::Skipped], APP_COMMITS_FIRST, 0),

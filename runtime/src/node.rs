@@ -192,9 +192,9 @@ impl<M: Machine> Node<M> {
                 self.view.name
             )),
             Effect::Note(Event::LogIncomplete { topic, partition, end }) => warn(format_args!(
-                "{}: the log of {topic}-{partition} has lost flushed records, and now ends at offset \
-                 {end}; this replica copies them from the leader, or, if it was the last leader, \
-                 waits for all replicas so that the longest log leads",
+                "{}: the log of {topic}-{partition} has lost flushed records, and now ends at \
+                 offset {end}; this replica copies them from the leader, or, if it was the last \
+                 leader, waits for all replicas so that the longest log leads",
                 self.view.name
             )),
             Effect::Note(event) => log::note(&self.view.name, &event),

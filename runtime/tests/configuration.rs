@@ -27,7 +27,8 @@ fn start(dir: &Directory, port: u16, roles: &str, id: u16) -> (TestProcess, Stri
         own.map(|(_, listener)| listener).collect::<Vec<_>>().join(",")
     };
     let text = format!(
-        "process.roles={roles}\nnode.id={id}\ncontroller.quorum.bootstrap.servers=localhost:{controller}\n\
+        "process.roles={roles}\nnode.id={id}\n\
+         controller.quorum.bootstrap.servers=localhost:{controller}\n\
          listeners={}\nadvertised.listeners={}\ncontroller.listener.names=CONTROLLER\n\
          num.io.threads=8\nlog.dirs={}\noffsets.topic.replication.factor=1\n\
          share.coordinator.state.topic.min.isr=1\nlog.retention.hours=168\n\

@@ -56,7 +56,7 @@ fn action() -> impl Strategy<Value = Action> {
         ("flush.messages", "1"),
     ]);
     prop_oneof![
-        6 => (name(), count(), setting).prop_map(|(name, count, it)| Action::Create(name, count, it)),
+        6 => (name(), count(), setting).prop_map(|it| Action::Create(it.0, it.1, it.2)),
         2 => (name(), count()).prop_map(|(name, count)| Action::Grow(name, count)),
         4 => name().prop_map(Action::Delete),
         1 => select(vec![256, 32_767, 32_768, 70_000]).prop_map(Action::LongStrings),
@@ -190,7 +190,7 @@ fn all_serve(cluster: &mut TestProcess, brokers: usize) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 4, max_shrink_iters: 20, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { max_shrink_iters: 20, ..ProptestConfig::with_cases(4) })]
 
     #[test]
     fn extreme_admin_requests_stop_no_broker_and_lose_nothing(
@@ -200,7 +200,8 @@ proptest! {
         let data = Directory::new("extremes");
         let (cluster, bootstrap) = Harness::start(&data);
         let mut harness = Harness { data, cluster, bootstrap, topics: BTreeMap::new(), written: 0 };
-        actions.iter().chain([&Action::Restart { is_clean }]).for_each(|action| harness.act(action));
+        actions.iter().for_each(|action| harness.act(action));
+        harness.act(&Action::Restart { is_clean });
         for (topic, records) in &harness.topics {
             let mut kept = consumed_from(&harness.bootstrap, topic, records.len());
             kept.sort_unstable();

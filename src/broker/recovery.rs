@@ -7,7 +7,6 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::broker::checkpoint;
-
 use crate::ids::{BrokerEpoch, LogId, Offset, PartitionId};
 use crate::log::Log;
 use crate::machine::{Effect, Effects, FileKey, LogName, Survived, SurvivedLog};

@@ -1,9 +1,9 @@
 //! Elects a leader after the last leader of a partition has lost durable records.
 //!
 //! If the ISR and the ELR are empty, the controller normally elects the last known leader. A broker
-//! whose log is incomplete says so in its heartbeats, and stops being that candidate. The controller
-//! then waits for the log ends of all replicas and elects the longest log, like the unclean recovery
-//! of KIP-966.
+//! whose log is incomplete says so in its heartbeats, and stops being that candidate. The
+//! controller then waits for the log ends of all replicas and elects the longest log, like the
+//! unclean recovery of KIP-966.
 
 use core::cmp::Reverse;
 

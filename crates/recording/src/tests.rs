@@ -191,7 +191,7 @@ fn a_newer_format_is_rejected_with_the_release_that_wrote_it() {
     let message = replay.start().expect_err("it should be rejected").to_string();
     assert_eq!(
         message,
-        "the recording has format 3, but this version supports up to 2; use seedlog 0.1.0"
+        "the recording has format 4, but this version supports up to 3; use seedlog 0.1.0"
     );
 }
 
@@ -200,7 +200,8 @@ fn a_newer_format_is_rejected_with_the_release_that_wrote_it() {
 #[test]
 fn released_recordings_are_still_readable() {
     let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
-    for (file, recorded) in [("broker-1.rec", 259), ("controller-1.rec", 187)] {
+    for (file, recorded) in [("broker-1.rec", 259), ("controller-1.rec", 187), ("broker-2.rec", 54)]
+    {
         let mut replay = Replay::open(&released.join(file)).expect("the value should be valid");
         let mut steps = 0;
         while replay.start().expect("I/O should succeed").is_some() {

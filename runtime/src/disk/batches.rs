@@ -24,7 +24,8 @@ const MAGIC: Magic = *b"SLB\x01";
 /// The position of the first block.
 pub const HEAD: u64 = 4;
 
-/// The state of the index file, which is open only during a change. The node's thread truncates it, and the disk worker appends to it.
+/// The state of the index file, which is open only during a change. The node's thread truncates it,
+/// and the disk worker appends to it.
 pub struct BatchIndex(Mutex<Known>);
 
 struct Known {

@@ -39,9 +39,9 @@ pub struct Rewrite {
     pub rest: Option<Offset>,
 }
 
-/// A handle to a log directory, for the disk worker and for reopening files. It is invalidated when the log is removed, because
-/// another log may reuse the name. It is also invalidated when a change fails, because later
-/// changes depend on it.
+/// A handle to a log directory, for the disk worker and for reopening files. It is invalidated when
+/// the log is removed, because another log may reuse the name. It is also invalidated when a change
+/// fails, because later changes depend on it.
 pub struct LogDir(Mutex<Option<PathBuf>>);
 
 impl LogDir {

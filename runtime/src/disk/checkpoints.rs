@@ -1,9 +1,9 @@
 //! `checkpoints`: the small files of all logs of a node, in one append-only file.
 //!
 //! One write and one sync store the changes of any number of logs, where separate files would take
-//! two syncs each. The payload of each [block](super::blocks) is a list of entries: the key of a log
-//! (16 bytes), a [`Kind`] (1 byte), a length (4 bytes) and the value. The last entry for a log and
-//! kind counts, and a length of -1 removes the value.
+//! two syncs each. The payload of each [block](super::blocks) is a list of entries: the key of a
+//! log (16 bytes), a [`Kind`] (1 byte), a length (4 bytes) and the value. The last entry for a log
+//! and kind counts, and a length of -1 removes the value.
 
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -164,18 +164,19 @@ impl Worker {
             // Errors are ignored, because the first flush of a log syncs its directory again.
             syncs.iter().rev().for_each(|path| drop(sync(path)));
         }
-        for (log, upto, dirty) in flushes {
-            match dirty.flush(is_synced) {
-                // The kernel reports a sync error only once, so it must not be dropped.
-                Err(error) => self.send(lost(log, &dirty.dir, "flushed", &error)),
-                Ok(()) => upto.into_iter().for_each(|upto| self.send(Input::Flushed { log, upto })),
-            }
-        }
+        let flush = |(log, upto, dirty): (_, Option<_>, Dirty)| match dirty.flush(is_synced) {
+            // The kernel reports a sync error only once, so it must not be dropped.
+            Err(error) => Some(lost(log, &dirty.dir, "flushed", &error)),
+            Ok(()) => upto.map(|upto| Input::Flushed { log, upto }),
+        };
+        let flushed: Vec<Input> = flushes.into_iter().filter_map(flush).collect();
         let (result, path) = (self.checkpoints.commit(), self.checkpoints.path.clone());
         let is_saved = self.succeeded(&path, result);
         for file in std::mem::take(&mut self.saves) {
             self.send(if is_saved { Input::Saved { file } } else { Input::LostFile { file } });
         }
+        // A flush is reported only after the checkpoints that were queued before it.
+        flushed.into_iter().for_each(|input| self.send(input));
         is_saved
     }
 

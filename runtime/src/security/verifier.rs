@@ -1,6 +1,6 @@
-//! Certificate verification. It differs from the TLS library's in that a certificate which is itself
-//! in the trust store is accepted, as in Java, even if it is marked as a CA. `openssl req -x509`
-//! creates such certificates.
+//! Certificate verification. It differs from the TLS library's in that a certificate which is
+//! itself in the trust store is accepted, as in Java, even if it is marked as a CA. `openssl req
+//! -x509` creates such certificates.
 
 use std::sync::Arc;
 

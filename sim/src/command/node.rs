@@ -188,7 +188,7 @@ mod tests {
     use std::path::{Path, PathBuf};
 
     use bytes::Bytes;
-    use seedlog::ids::LogId;
+    use seedlog::ids::{LogId, PartitionId, TopicId};
     use seedlog::machine::{FileKey, LogName, Survived, SurvivedLog};
     use seedlog_recording::{HEAD, Writer};
 
@@ -245,9 +245,10 @@ mod tests {
 
     #[test]
     fn a_panic_is_a_finding_with_the_step_that_led_to_it() {
+        let id = PartitionId { topic: TopicId::ZERO, partition: 0 };
         let garbage = SurvivedLog {
-            log: LogId(0),
-            name: LogName::Metadata.into(),
+            log: LogId(1),
+            name: LogName::Partition { topic: "orders".into(), id }.into(),
             headers: Bytes::from_static(b"garbage"),
             chunks: Vec::new(),
         };

@@ -86,7 +86,8 @@ pub struct Broker {
 /// a field without handling it here is a compile error.
 macro_rules! components {
     ($broker:ident, |$each:ident| $call:expr; $($component:ident),*) => {{
-        let Broker { turns: _, node: _, timers: _, shutdown: _, sessions: _, $($component),* } = $broker;
+        let Broker { turns: _, node: _, timers: _, shutdown: _, sessions: _, $($component),* } =
+            $broker;
         [$({ let $each = $component; $call }),*]
     }};
     ($broker:ident, |$each:ident| $call:expr) => {

@@ -232,8 +232,8 @@ impl DiskLog {
         faults
     }
 
-    /// Durably removes a random number of batches from the end, and may leave a part of the first of
-    /// them. Returns false if there are none.
+    /// Durably removes a random number of batches from the end, and may leave a part of the first
+    /// of them. Returns false if there are none.
     pub(super) fn cut(&mut self, rng: &mut impl Draw) -> bool {
         let count = self.batches.iter().count();
         if count == 0 {
