@@ -142,6 +142,10 @@ pub enum FileKey {
 }
 
 impl FileKey {
+    /// A driver can pass this to a broker whose disk is new. If the broker was the last leader of a
+    /// partition, the longest log then leads without an operator's unclean election.
+    pub const NEW_DISK: FileKey = FileKey::Incomplete(LogId(0));
+
     /// Returns the files that belong to a log.
     #[must_use]
     pub const fn of_log(log: LogId) -> [FileKey; 4] {

@@ -24,7 +24,7 @@ use crate::http;
 use crate::log::warn;
 use crate::mailbox::{Clock, Handle};
 use crate::node::Network;
-use crate::security::listeners::{UpListener, check_open, of_up};
+use crate::security::listeners::{UpListener, check_inter_broker, check_open, of_up};
 use crate::security::{Acceptor, Connectors, Limits, Listener, Protocol, validate};
 use crate::server::{self, NodeContext, Running, voter, why};
 use crate::services::{SERVICES, Services};
@@ -140,6 +140,12 @@ pub fn check_listener(
 ) -> Result<Listener, String> {
     validate(settings, Role::Broker)?;
     let own = of_up(settings, ports.first)?;
+    check_inter_broker(settings)?;
+    if let Some(at) = own.advertised.as_ref().filter(|at| services && at.port != ports.first) {
+        warn(format_args!(
+            "--services are clients too, so {at} (advertised.listeners) must be reachable from here"
+        ));
+    }
     if let Some(at) =
         own.advertised.as_ref().filter(|at| at.port.checked_add(brokers - 1).is_none())
     {

@@ -193,8 +193,8 @@ impl<M: Machine> Node<M> {
             )),
             Effect::Note(Event::LogIncomplete { topic, partition, end }) => warn(format_args!(
                 "{}: the log of {topic}-{partition} has lost flushed records, and now ends at \
-                 offset {end}; this replica copies them from the leader, or, if it was the last \
-                 leader, waits for all replicas so that the longest log leads",
+                 offset {end}; they are copied if another replica has them, and if this one was \
+                 the last leader, the partition waits until all its replicas are running",
                 self.view.name
             )),
             Effect::Note(event) => log::note(&self.view.name, &event),

@@ -151,6 +151,9 @@ impl NodeContext {
         self.check_access()?;
         let Voter { key: ReplicaKey { node, directory }, endpoint } = own.clone();
         let (mail, inbox) = mpsc::unbounded_channel();
+        if let Disk::Files(files) = &mut disk {
+            files.is_only_voter = self.voters.len() == 1;
+        }
         let mut survived = disk.survived(&mail)?;
         check_owner(&survived, node)?;
         if survived.file(FileKey::MetaProperties).is_none() {
@@ -198,8 +201,12 @@ impl NodeContext {
     ) -> Result<Running, String> {
         self.check_access()?;
         let (mail, inbox) = mpsc::unbounded_channel();
-        let survived = disk.survived(&mail)?;
+        let mut survived = disk.survived(&mail)?;
         check_owner(&survived, node)?;
+        if survived.file(FileKey::MetaProperties).is_none() {
+            survived.files.push((FileKey::NEW_DISK, bytes::Bytes::new()));
+            survived.files.sort_by_key(|(file, _)| *file);
+        }
         let rack = self.config.rack();
         let server = Arc::new(ServerConfig { rack, ..self.server(node, endpoint, listeners) });
         let setup = Arc::new(BrokerSetup { server, broker: self.config.clone() });

@@ -67,13 +67,14 @@ pub fn listener_of(name: &str) -> Option<String> {
     Some(name.strip_prefix(LISTENER_PREFIX)?.split('.').next()?.to_uppercase())
 }
 
-/// The first words of the settings that concern security.
-const SECURITY_WORDS: [&str; 11] = [
+/// The words in the names of the settings that concern security.
+const SECURITY_WORDS: [&str; 12] = [
     "acl",
-    "advertised.listener",
-    "allow.everyone",
+    "acls",
+    "auth",
     "authorizer",
     "listener",
+    "listeners",
     "principal",
     "sasl",
     "security",
@@ -89,7 +90,10 @@ fn may_ignore(name: &str) -> bool {
     let plain = name.to_lowercase().replace(['_', '-'], ".");
     BrokerConfig::default().get(bare(name)).is_none()
         && known::of_broker(bare(name)).is_none()
-        && !SECURITY_WORDS.iter().any(|word| plain.starts_with(word))
+        && !plain.split('.').any(|word| SECURITY_WORDS.contains(&word))
+        && !["ssl", "sasl", "listener", "advertised.listener", "allow.everyone"]
+            .iter()
+            .any(|it| plain.starts_with(it))
         && !is_misspelled(&plain, &BrokerConfig::all_names())
 }
 

@@ -154,10 +154,36 @@ fn a_security_setting_that_is_not_understood_stops_the_start() {
             "listeners=SSL://:1 ssl.cipher.suites=TLS_NONE",
             "ssl.cipher.suites has no supported suite",
         ),
+        ("listeners=SSL://:1 controller.listener.names=SSL", "has no listener for brokers"),
+        ("inter.broker.listener.name=NOPE", "NOPE is not in listeners"),
+        ("security.inter.broker.protocol=SSL", "SSL is not in listeners"),
+        ("ssl.protocol=TLSv9", "ssl.protocol = \"TLSv9\""),
+        ("advertised.listeners=PLAINTEXT://0.0.0.0:2", "clients cannot connect to 0.0.0.0:2"),
         ("ssl.client.auht=required", "did you mean \"ssl.client.auth\"?"),
     ] {
         let (code, log) = up_briefly(settings);
         assert!(code == Some(2) && log.contains(message), "{settings}: {code:?} {log}");
+    }
+}
+
+#[test]
+fn an_unknown_name_in_a_file_stops_the_start_if_it_concerns_security() {
+    let dir = Directory::new("names");
+    fs::create_dir(&dir.0).expect("the directory should be created");
+    let file = dir.0.join("server.properties");
+    for (name, code) in [
+        ("listner.name.ssl.ssl.client.auth", 2),
+        ("kafka.ssl.client.auth", 2),
+        ("KAFKA_SSL_CLIENT_AUTH", 2),
+        ("client.auth", 2),
+        ("vendor.license", 0),
+    ] {
+        fs::write(&file, format!("{name}=required\n")).expect("the write should succeed");
+        let mut command = seedlog();
+        command.args(["up", "--brokers", "1", "--port", &free_ports(1).to_string(), "--config"]);
+        let output = command.arg(&file).stdin(Stdio::piped()).output().expect("it should start");
+        let log = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(code) && log.contains(name), "{name}: {log}");
     }
 }
 

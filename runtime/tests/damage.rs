@@ -1,4 +1,4 @@
-//! A replica that has lost flushed records is reported, and does not lead over intact ones.
+//! A node that has lost flushed records says so, and does not lead over intact ones.
 
 use std::fs;
 use std::path::Path;
@@ -7,43 +7,91 @@ use std::process::Stdio;
 use crate::data::{Directory, consumed_from, copy, produce, seedlog, up};
 use crate::support::{TestProcess, free_ports};
 
-fn cut(log: &Path) {
-    let file = fs::File::options().write(true).open(log.join("00000000000000000000.log"));
-    let file = file.expect("the segment should exist");
+const FIRST: &str = "00000000000000000000.log";
+
+/// Writes three records, each to its own segment, and stops the cluster.
+fn stopped(name: &str) -> Directory {
+    let data = Directory::new(name);
+    let (mut cluster, bootstrap) = up(&data.0, free_ports(3), &["--set", "log.segment.bytes=100"]);
+    ["1\n", "2\n", "3\n"].iter().for_each(|line| produce(&bootstrap, line));
+    cluster.send_line("quit");
+    cluster.process.wait().expect("the process should exit");
+    data
+}
+
+fn cut(segment: &Path) {
+    let file = fs::File::options().write(true).open(segment).expect("the segment should exist");
     file.set_len(file.metadata().expect("a size").len() - 20).expect("the file should be cut");
 }
 
-fn remove(log: &Path) {
-    fs::remove_dir_all(log).expect("the directory should exist");
+fn remove(path: &Path) {
+    fs::remove_file(path).or_else(|_| fs::remove_dir_all(path)).expect("it should exist");
+}
+
+/// The kinds of damage to a broker's directory.
+const DAMAGE: [fn(&Path); 4] = [
+    |broker| cut(&broker.join("orders-0/00000000000000000002.log")),
+    |broker| remove(&broker.join("orders-0").join(FIRST)),
+    |broker| remove(&broker.join("orders-0")),
+    |broker| {
+        let segment = broker.join("orders-0/00000000000000000002.log");
+        [broker.join("checkpoints"), segment.with_extension("batches"), segment]
+            .iter()
+            .for_each(|it| remove(it));
+    },
+];
+
+/// Starts a damaged cluster, reads all records, and stops it. Returns its log.
+fn recovers(data: &Directory) -> String {
+    let mut command = seedlog();
+    command.args(["up", "--port", &free_ports(3).to_string(), "--data"]).arg(&data.0);
+    let mut cluster = TestProcess::start(command.stderr(Stdio::piped()));
+    let bootstrap = cluster.next().split_off("bootstrap: ".len());
+    assert_eq!(consumed_from(&bootstrap, "orders", 3), ["1", "2", "3"]);
+    // This write needs every replica that is in sync.
+    produce(&bootstrap, "4\n");
+    cluster.send_line("quit");
+    std::io::read_to_string(cluster.process.stderr.take().expect("piped")).expect("text")
 }
 
 /// Any broker may have been the last leader, so each one is damaged in turn.
 #[test]
 fn a_damaged_replica_is_logged_and_repaired() {
-    let data = Directory::new("undamaged");
-    let (mut cluster, bootstrap) = up(&data.0, free_ports(3), &[]);
-    ["1\n", "2\n", "3\n"].iter().for_each(|line| produce(&bootstrap, line));
-    cluster.send_line("quit");
-    cluster.process.wait().expect("the process should exit");
-    let kinds: [(fn(&Path), _); 2] = [(cut, "--in-process"), (remove, "--processes")];
-    for (broker, (damage, more)) in (1..=3).flat_map(|broker| kinds.map(|kind| (broker, kind))) {
+    let data = stopped("undamaged");
+    for (broker, (kind, damage)) in
+        (1..=3).flat_map(|it| std::iter::repeat(it).zip(DAMAGE.iter().enumerate()))
+    {
         let damaged = Directory::new("damaged");
         copy(&data.0, &damaged.0);
-        let log = |broker| damaged.0.join(format!("broker-{broker}/orders-0"));
-        damage(&log(broker));
-        let mut command = seedlog();
-        command.args(["up", "--port", &free_ports(3).to_string(), "--data"]).arg(&damaged.0);
-        let mut cluster = TestProcess::start(command.arg(more).stderr(Stdio::piped()));
-        let bootstrap = cluster.next().split_off("bootstrap: ".len());
-        assert_eq!(
-            consumed_from(&bootstrap, "orders", 3),
-            ["1", "2", "3"],
-            "broker {broker} {more:?}"
-        );
-        cluster.send_line("quit");
-        let output = std::io::read_to_string(cluster.process.stderr.take().expect("piped"));
-        let (output, message) =
-            (output.expect("text"), format!("broker {broker}: the log of orders-0 has lost"));
-        assert!(output.contains(&message) && output.matches("has lost").count() == 1, "{output}");
+        damage(&damaged.0.join(format!("broker-{broker}")));
+        let (log, message) =
+            (recovers(&damaged), format!("broker {broker}: the log of orders-0 has lost"));
+        assert!(log.contains(&message) && log.matches("has lost").count() == 1, "{kind}: {log}");
+        recovers(&damaged);
     }
+}
+
+#[test]
+fn a_replaced_broker_directory_needs_no_operator() {
+    let data = stopped("replaced");
+    for broker in 1..=3 {
+        let damaged = Directory::new("emptied");
+        copy(&data.0, &damaged.0);
+        remove(&damaged.0.join(format!("broker-{broker}")));
+        recovers(&damaged);
+    }
+}
+
+#[test]
+fn the_only_controller_does_not_start_with_an_incomplete_log() {
+    let data = stopped("controller");
+    cut(&data.0.join("controller-1/__cluster_metadata-0").join(FIRST));
+    for _ in 0..2 {
+        let mut command = seedlog();
+        command.args(["up", "--port", &free_ports(3).to_string(), "--data"]).arg(&data.0);
+        let output = command.stdin(Stdio::piped()).output().expect("the process should start");
+        let log = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(1) && log.contains("from a backup"), "{log}");
+    }
+    assert!(data.0.join("broker-1/orders-0").join(FIRST).exists());
 }

@@ -70,7 +70,9 @@ impl Partitions {
             self.found.take(&log_name)
         };
         // The log of a replica that is being added may have been removed on purpose.
-        let is_incomplete = self.found.incomplete.contains(&id)
+        let is_replaced =
+            self.found.files().file(FileKey::NEW_DISK).is_some() && state.has_no_candidate();
+        let is_incomplete = (is_replaced || self.found.incomplete.contains(&id))
             && (survived.is_some() || !state.adding.contains(&node.id()));
         let replica = match survived {
             None => {
@@ -85,12 +87,16 @@ impl Partitions {
                 let files = self.found.files();
                 let mut log = Log::recover(survived.log, &survived, files, config, now, out);
                 // A follower fetches only at its end, so it could never fill a gap.
+                let offset = |file| files.file(file).and_then(|it| decode_offset(it));
                 let gap =
-                    files.file(FileKey::Incomplete(log.id())).and_then(|it| decode_offset(it));
-                if let Some(gap) = gap.filter(|gap| *gap > log.start_offset())
-                    && state.replicas.len() > 1
-                {
-                    log.truncate(log.end_before(gap.min(log.end_offset())), out);
+                    offset(FileKey::Incomplete(log.id())).filter(|_| state.replicas.len() > 1);
+                let start = offset(FileKey::LogStart(log.id())).unwrap_or_default();
+                match gap {
+                    Some(gap) if gap > log.start_offset() => {
+                        log.truncate(log.end_before(gap.min(log.end_offset())), out);
+                    }
+                    Some(_) if start < log.start_offset() => log.reset(start, out),
+                    Some(_) | None => {}
                 }
                 let high_watermark = self.found.high_watermark(id, &log);
                 Replica::recover(id, log, high_watermark)

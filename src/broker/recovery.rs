@@ -95,10 +95,13 @@ fn high_watermarks(survived: &Survived) -> BTreeMap<PartitionId, Offset> {
 /// checkpoint but not on the disk. Marks the former on disk, because the evidence of the loss does
 /// not survive this start.
 pub(super) fn incomplete_logs(survived: &Survived, out: &mut Effects) -> BTreeSet<PartitionId> {
-    let mut incomplete: BTreeSet<PartitionId> = high_watermarks(survived).into_keys().collect();
+    let committed = high_watermarks(survived);
+    let mut incomplete: BTreeSet<PartitionId> = committed.keys().copied().collect();
     for log in &survived.logs {
         let LogName::Partition { id, .. } = *log.name else { continue };
-        if Log::keeps_clean_end(log, survived) {
+        let is_short =
+            committed.get(&id).is_some_and(|it| Log::is_known_to_end_before(*it, log, survived));
+        if !is_short && Log::keeps_clean_end(log, survived) {
             incomplete.remove(&id);
             continue;
         }

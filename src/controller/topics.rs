@@ -336,7 +336,10 @@ fn grow(
     let old = &image.topics[&id].partitions;
     let more = usize::try_from(topic.count).ok().and_then(|count| count.checked_sub(old.len()));
     let Some(more) = more.filter(|more| (1..=MAX_PARTITIONS).contains(more)) else {
-        let message = format!("the topic has {} partitions and only grows", old.len());
+        let now = old.len();
+        let message = format!(
+            "the topic has {now} partitions and only grows, by at most {MAX_PARTITIONS} at a time"
+        );
         return Err((ErrorCode::InvalidPartitions, message));
     };
     let factor = old.first().map_or(1, |first| first.replicas.len() - first.adding.len());

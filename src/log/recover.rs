@@ -162,6 +162,21 @@ impl Log {
         true
     }
 
+    /// Returns whether a log that was flushed by a clean shutdown ends before `offset`, as far as
+    /// its headers show without validation.
+    pub(crate) fn is_known_to_end_before(
+        offset: Offset,
+        survived: &SurvivedLog,
+        files: &Survived,
+    ) -> bool {
+        let start =
+            files.file(FileKey::LogStart(survived.log)).and_then(|it| file::decode_offset(it));
+        let end = known(&survived.headers).last().map(|(header, _)| header.last_offset().next());
+        files.file(FileKey::CleanShutdown).is_some()
+            && survived.chunks.is_empty()
+            && end.max(start).unwrap_or_default() < offset
+    }
+
     /// Returns the first offset of truncated batches that reappeared after a power loss. They are
     /// detected because the leader epoch checkpoint still describes the batches that had replaced
     /// them.

@@ -32,6 +32,7 @@ pub type LogKey = u128;
 pub struct Kind(u8);
 
 impl Kind {
+    pub const LOG_START: Kind = Kind(2);
     /// The base offset and size of each segment at the last clean shutdown.
     pub const SEGMENTS: Kind = Kind(4);
 
@@ -40,7 +41,7 @@ impl Kind {
         match file {
             FileKey::LeaderEpochs(log) => Some((log, Kind(0))),
             FileKey::Producers(log) => Some((log, Kind(1))),
-            FileKey::LogStart(log) => Some((log, Kind(2))),
+            FileKey::LogStart(log) => Some((log, Kind::LOG_START)),
             FileKey::Incomplete(log) => Some((log, Kind(3))),
             FileKey::MetaProperties
             | FileKey::QuorumState
@@ -100,6 +101,10 @@ impl Checkpoints {
     /// Removes the files that [`Self::import`] reads. A file that remains is ignored.
     pub fn remove_imported(dir: &Path) {
         FORMAT_1_FILES.iter().for_each(|(_, name)| drop(std::fs::remove_file(dir.join(name))));
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.values.is_empty()
     }
 
     pub fn get(&self, log: LogKey, kind: Kind) -> Option<&Bytes> {

@@ -1,6 +1,7 @@
 //! File storage with the layout of a Kafka log directory: one directory per partition, and some
 //! small files.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, TryLockError};
 use std::io;
@@ -11,8 +12,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use nix::sys::statvfs::statvfs;
-use seedlog::ids::LogId;
-use seedlog::log::encode_offset;
+use seedlog::ids::{LogId, Offset};
+use seedlog::log::{decode_offset, encode_offset};
 use seedlog::machine::{Effect, FileKey, Input, LogName, Survived, SurvivedLog};
 use seedlog::message::LogRange;
 use seedlog::message::overview::LogDirectory;
@@ -20,7 +21,7 @@ use seedlog::message::overview::LogDirectory;
 use super::RELEASE_TIMEOUT;
 use super::change::Change;
 use super::checkpoints::{Checkpoints, Kind, LogKey};
-use super::log::{FoundLog, LogFiles};
+use super::log::{Damage, FoundLog, LogFiles};
 use super::naming::{self, DELETE_SUFFIX, PARTITION};
 use super::sync::{create_dir, read_if_exists, save};
 use super::worker::{Job, Worker};
@@ -31,6 +32,9 @@ use crate::mailbox::{Mailbox, NodeMessage};
 /// The version of the layout, stored in the file `format`. Format 1 has the checkpoints of each log
 /// in its directory, and is migrated at startup.
 const FORMAT: &str = "2";
+
+/// The file that keeps the only controller from starting with an incomplete metadata log.
+const INCOMPLETE_METADATA: &str = "metadata-log-incomplete";
 
 /// The interval between attempts to take a lock.
 const LOCK_PAUSE: Duration = Duration::from_millis(10);
@@ -50,6 +54,10 @@ pub struct Files {
     /// Held as long as this process uses the directory.
     _lock: File,
     has_old_format: bool,
+    /// Whether this is the directory of a controller that no other can restore.
+    pub is_only_voter: bool,
+    /// The log whose last read has failed, so that a client's retries are not all logged.
+    unreadable: Cell<Option<LogId>>,
     logs: BTreeMap<LogId, LogFiles>,
     /// The disk worker and the mailbox of the current incarnation.
     running: Option<(Sender<Job>, Mailbox)>,
@@ -93,6 +101,8 @@ impl Files {
             root: root.to_owned(),
             _lock: lock,
             has_old_format,
+            is_only_voter: false,
+            unreadable: Cell::new(None),
             logs: BTreeMap::new(),
             running: None,
         };
@@ -127,7 +137,10 @@ impl Files {
         let (directories, deleted) = self.directories()?;
         let (mut checkpoints, is_whole) = self.checkpoints(&directories)?;
         let mut is_clean = survived.file(FileKey::CleanShutdown).is_some();
-        if is_clean && !is_whole {
+        if is_clean && directories.len() > 1 && checkpoints.is_empty() {
+            let path = checkpoints.path.display();
+            warn(format_args!("{path}: the file is missing or empty; rebuilding it from the logs"));
+        } else if is_clean && !is_whole {
             let path = checkpoints.path.display();
             warn(format_args!("{path}: the file is corrupt; recovering as after a crash"));
             let marker = self.root.join(NODE_FILES[4].1);
@@ -141,15 +154,21 @@ impl Files {
             let (id, name) = (id.expect("the range is endless"), Arc::new(name));
             let mut log = LogFiles::new(Arc::clone(&name), key, dir.clone());
             let segments = checkpoints.get(key, Kind::SEGMENTS).filter(|_| is_clean);
-            let found = log.open(segments.map_or(&[], |list| list)).map_err(at(&dir))?;
-            let FoundLog { headers, chunks, damage } = found;
+            let start = match survived.file(FileKey::Snapshot).filter(|_| id == LogId(0)) {
+                Some(_) => Some(Offset::MAX),
+                None => checkpoints.get(key, Kind::LOG_START).and_then(|it| decode_offset(it)),
+            };
+            let found = log.open(segments.map_or(&[], |list| list), start.unwrap_or_default());
+            let FoundLog { headers, chunks, damage } = found.map_err(at(&dir))?;
+            if id == LogId(0) && self.is_only_voter {
+                self.check_metadata(&dir, damage.as_ref())?;
+            }
             for (file, (_, kind)) in
                 FileKey::of_log(id).into_iter().filter_map(|it| Some((it, Kind::of(it)?)))
             {
                 if let (FileKey::Incomplete(_), Some(damage)) = (file, &damage) {
                     warn(format_args!("{}: {}", dir.display(), damage.what));
-                    let value = damage.gap.map(encode_offset).unwrap_or_default();
-                    checkpoints.set(key, kind, (id != LogId(0)).then_some(value));
+                    checkpoints.set(key, kind, (id != LogId(0)).then(|| encode_offset(damage.gap)));
                 }
                 survived
                     .files
@@ -165,6 +184,24 @@ impl Files {
         self.running = Some((Worker::start(root, checkpoints, mail.clone()), mail.clone()));
         deleted.into_iter().for_each(|path| self.job(Job::Remove(path)));
         Ok(survived)
+    }
+
+    /// Fails if the metadata log has lost flushed records, which this start or an earlier one
+    /// found.
+    fn check_metadata(&self, dir: &Path, damage: Option<&Damage>) -> Result<(), String> {
+        let marker = self.root.join(INCOMPLETE_METADATA);
+        if let Some(damage) = damage {
+            save(&marker, damage.what.as_bytes()).map_err(at(&marker))?;
+        }
+        let Some(what) = read_if_exists(&marker).map_err(at(&marker))? else { return Ok(()) };
+        Err(format!(
+            "{}: {}, and no other controller has a copy. Starting would delete the topics that \
+             the lost part describes. Restore this directory from a backup and delete {}, or only \
+             delete that file to accept the loss",
+            dir.display(),
+            String::from_utf8_lossy(&what),
+            marker.display()
+        ))
     }
 
     /// Returns the log directories in order, and those that are marked for deletion.
@@ -244,7 +281,9 @@ impl Files {
         log.read(range).unwrap_or_else(|error| {
             // A corrupt batch header fails only this read, not the whole node.
             let is_damage = error.kind() == io::ErrorKind::Other;
-            warn(at(&log.dir)(error));
+            if self.unreadable.replace(Some(range.log)) != Some(range.log) {
+                warn(at(&log.dir)(error));
+            }
             if let Some((_, mail)) = self.running.as_ref().filter(|_| !is_damage) {
                 let _ = mail.send(NodeMessage::Input(Input::Lost { log: range.log }));
             }

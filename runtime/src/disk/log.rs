@@ -50,8 +50,8 @@ pub struct FoundLog {
 pub struct Damage {
     /// A description for the operator.
     pub what: String,
-    /// The first missing offset, unless only the oldest segments are missing.
-    pub gap: Option<Offset>,
+    /// The first missing offset.
+    pub gap: Offset,
 }
 
 /// A range of batches for the worker to read.
@@ -97,19 +97,17 @@ impl LogFiles {
     }
 
     /// Opens the segments in the directory. `sizes` is the result of [`Self::segment_sizes`] if the
-    /// shutdown was clean, and empty otherwise.
-    pub fn open(&mut self, mut sizes: &[u8]) -> io::Result<FoundLog> {
+    /// shutdown was clean, and empty otherwise. The records below `start` are not needed.
+    pub fn open(&mut self, mut sizes: &[u8], start: Offset) -> io::Result<FoundLog> {
         finish(&self.dir)?;
         let next = || Some((Offset(sizes.try_get_i64().ok()?), sizes.try_get_u64().ok()?));
         let sizes: BTreeMap<Offset, u64> = std::iter::from_fn(next).collect();
         let (bases, lost) = list_segments(&self.dir, &sizes)?;
-        let mut damage = lost
-            .iter()
-            .map(|base| Damage {
-                what: format!("the segment {} is missing", file_names(*base)[1]),
-                gap: Some(*base).filter(|base| bases.first().is_some_and(|first| first < base)),
-            })
-            .collect::<Vec<_>>();
+        let was_deleted = |base: Offset| bases.first().is_some_and(|it| base < *it && *it <= start);
+        let missing =
+            |gap| Damage { what: format!("the segment {} is missing", file_names(gap)[1]), gap };
+        let mut damage: Vec<_> =
+            lost.into_iter().filter(|it| !was_deleted(*it)).map(missing).collect();
         let (mut headers, mut chunks) = (BytesMut::new(), Vec::new());
         // The metadata log is small and is always read in full.
         let mut is_known = *self.name != LogName::Metadata;
@@ -120,7 +118,7 @@ impl LogFiles {
             if found.missing > 0 {
                 let (name, missing) = (&file_names(base)[1], found.missing);
                 let what = format!("{name} lacks {missing} bytes that were flushed");
-                damage.push(Damage { what, gap: Some(segment.end()) });
+                damage.push(Damage { what, gap: segment.end() });
             }
             if is_known {
                 headers.extend_from_slice(&found.essences);
@@ -138,7 +136,7 @@ impl LogFiles {
             end = end.max(segment.end());
             self.segments.push(segment);
         }
-        let damage = damage.into_iter().min_by_key(|it| it.gap.unwrap_or(Offset::MAX));
+        let damage = damage.into_iter().min_by_key(|it| it.gap);
         Ok(FoundLog { headers: headers.freeze(), chunks, damage })
     }
 

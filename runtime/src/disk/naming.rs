@@ -62,13 +62,17 @@ pub fn read_identity(path: &Path, dir: &str) -> Result<(LogName, LogKey), String
     }
     let file = path.join(PARTITION);
     let text = retrying(|| std::fs::read_to_string(&file));
+    let text = text.or_else(|it| {
+        if it.kind() == io::ErrorKind::NotFound { Ok(String::new()) } else { Err(it) }
+    });
     let text = text.map_err(|error| format!("{}: {error}", file.display()))?;
     let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
     let id = field("topic_id: ").and_then(|id| BASE64.decode(id).ok()?.try_into().ok());
     let named = dir.rsplit_once('-').and_then(|(name, number)| Some((name, number.parse().ok()?)));
     let (Some(id), Some((name, partition))) = (id, named) else {
         return Err(format!(
-            "{}: not a partition directory; move it out of the data directory",
+            "{}: not a partition directory, or its {PARTITION} is damaged; move it out of the data \
+             directory, and the broker copies the partition from another replica",
             path.display()
         ));
     };

@@ -237,6 +237,10 @@ pub fn read(
     own.into_iter().map(listener).collect()
 }
 
+fn is_wildcard(at: &Endpoint) -> bool {
+    matches!(&*at.host, "0.0.0.0" | "::" | "[::]")
+}
+
 /// Fills in the hosts that a listener leaves empty, and checks its addresses.
 fn complete(
     settings: &Settings,
@@ -244,7 +248,7 @@ fn complete(
     role: Role,
     allow_unauthenticated: bool,
 ) -> Result<Listener, String> {
-    if role == Role::Broker && matches!(&*listener.found.host, "0.0.0.0" | "::" | "[::]") {
+    if role == Role::Broker && is_wildcard(&listener.found) {
         let host = &listener.found.host;
         return Err(format!(
             "clients cannot connect to {host}; pass --advertise HOST:PORT, or set {ADVERTISED}"
@@ -283,6 +287,9 @@ pub struct UpListener {
 /// Returns the listener of the brokers of `seedlog up`, of which the first listens on `port`.
 pub fn of_up(settings: &Settings, port: u16) -> Result<UpListener, String> {
     let first = addresses(settings, LISTENERS, Role::Broker)?.into_iter().next();
+    if first.is_none() && !entries(settings, LISTENERS)?.is_empty() {
+        return Err(format!("{LISTENERS} has no listener for brokers; correct {CONTROLLERS}"));
+    }
     let (name, given_port) =
         first.map_or(("PLAINTEXT".to_owned(), port), |(name, at)| (name, at.port));
     let protocol = protocol(settings, &name)?;
@@ -295,7 +302,27 @@ pub fn of_up(settings: &Settings, port: u16) -> Result<UpListener, String> {
     if let (None, Some((other, _))) = (&advertised, all.first()) {
         return Err(format!("{ADVERTISED} contains {other}, but the brokers' listener is {name}"));
     }
+    if let Some(at) = advertised.as_ref().filter(|at| at.port == 0 || is_wildcard(at)) {
+        return Err(format!("{ADVERTISED}: clients cannot connect to {at}"));
+    }
     Ok(UpListener { name, protocol, advertised })
+}
+
+/// Fails if the settings select an inter-broker listener that they do not define.
+pub fn check_inter_broker(settings: &Settings) -> Result<(), String> {
+    let mut names: Vec<String> =
+        addresses(settings, LISTENERS, Role::Broker)?.into_iter().map(|it| it.0).collect();
+    names.extend(names.is_empty().then(|| Protocol::Plaintext.name().to_owned()));
+    for setting in [BROKERS, "security.inter.broker.protocol"] {
+        let Some(given) = settings.get(setting).filter(|it| !it.value.is_empty()) else { continue };
+        let wanted = given.value.to_uppercase();
+        let has_protocol =
+            |name: &str| protocol(settings, name).is_ok_and(|it| it.name() == wanted);
+        if !names.iter().any(|name| *name == wanted || (setting != BROKERS && has_protocol(name))) {
+            return Err(given.wrong(format!("{setting}: {wanted} is not in {LISTENERS}")));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the index of the inter-broker listener.

@@ -6,6 +6,7 @@ use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
+use super::der::Items;
 use super::encrypted_key::decrypt;
 use crate::settings::Scope;
 
@@ -88,7 +89,9 @@ impl Store {
         if found.is_empty() {
             return Err(self.wrong("no certificate found (BEGIN CERTIFICATE)"));
         }
-        Ok(found.into_iter().map(|(_, content)| content.into()).collect())
+        // OpenSSL's TRUSTED CERTIFICATE has trust settings after the certificate.
+        let first = |der: &[u8]| Items(der).next().map_or(der, |item| item.whole).to_vec();
+        Ok(found.iter().map(|(_, content)| first(content).into()).collect())
     }
 
     fn key(&self, password: Option<&str>) -> Result<PrivateKeyDer<'static>, String> {

@@ -7,7 +7,15 @@ use super::listeners::{self, Listener, Protocol};
 use crate::log::{warn, warn_no_effect};
 use crate::settings::{Settings, bare, listener_of};
 
-/// Settings that replace a part of authentication with a Java class, unless they name Kafka's own.
+/// Kafka's own classes for the settings in [`PLUGINS`], whose behavior seedlog has built in.
+const BUILT_IN: [&str; 4] = [
+    "authenticator.DefaultKafkaPrincipalBuilder",
+    "plain.internals.PlainServerCallbackHandler",
+    "scram.internals.ScramServerCallbackHandler",
+    "ssl.DefaultSslEngineFactory",
+];
+
+/// Settings that replace a part of authentication with a Java class.
 const PLUGINS: [&str; 4] = [
     "principal.builder.class",
     "sasl.server.callback.handler.class",
@@ -16,7 +24,8 @@ const PLUGINS: [&str; 4] = [
 ];
 
 /// Settings whose values are one of a few words, in any case.
-const CHOICES: [(&str, &[&str]); 3] = [
+const CHOICES: [(&str, &[&str]); 4] = [
+    ("ssl.protocol", &["TLS", "TLSV1.2", "TLSV1.3"]),
     ("ssl.keystore.type", &["PEM", "JKS", "PKCS12"]),
     ("ssl.truststore.type", &["PEM", "JKS", "PKCS12"]),
     ("ssl.endpoint.identification.algorithm", &["HTTPS"]),
@@ -38,7 +47,8 @@ pub fn validate(settings: &Settings, role: Role) -> Result<(), String> {
         if value.is_empty() {
             continue;
         }
-        if PLUGINS.contains(&setting) && !value.starts_with("org.apache.kafka.common.security.") {
+        let class = value.strip_prefix("org.apache.kafka.common.security.");
+        if PLUGINS.contains(&setting) && !class.is_some_and(|class| BUILT_IN.contains(&class)) {
             return Err(given.wrong(format!("{name}: seedlog cannot load Java classes; remove it")));
         }
         let choices = CHOICES.iter().find(|(own, _)| *own == setting).map(|(_, all)| *all);

@@ -45,7 +45,7 @@ fn missing_flushed_bytes_mark_the_log_as_incomplete() {
         (true, 14, 2, &["batches"], Some(Some(19))),
         (true, 14, 0, &["batches", "log"], Some(Some(14))),
         (true, 7, 0, &["batches", "log"], Some(Some(7))),
-        (true, 0, 0, &["batches", "log"], Some(None)),
+        (true, 0, 0, &["batches", "log"], Some(Some(0))),
     ];
     for (is_clean, base, cut, removed, expected) in table {
         let bench = stopped(is_clean);
