@@ -312,7 +312,8 @@ impl Replica {
         if broker_epoch != BrokerEpoch::NONE && newest.is_some_and(|epoch| epoch > broker_epoch) {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        if remote.log_start != ask.log_start_offset {
+        // A delayed fetch rewinds the follower, so its session must fetch the partition again.
+        if remote.log_start != ask.log_start_offset || remote.end > ask.fetch_offset {
             self.changes.start_offset = true;
         }
         let (now, log_start) = (ctx.now.mono, ask.log_start_offset);
