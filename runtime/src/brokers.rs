@@ -39,7 +39,10 @@ impl Brokers {
     /// # Errors
     /// Returns an error if the environment is invalid or the brokers fail to start.
     pub async fn at_hand() -> Result<(Option<Self>, Config), String> {
-        let config = Config::new().environment()?;
+        Brokers::unless_named_in(Config::new().environment()?).await
+    }
+
+    pub(crate) async fn unless_named_in(config: Config) -> Result<(Option<Self>, Config), String> {
         if config.names("bootstrap.servers") {
             return Ok((None, config));
         }

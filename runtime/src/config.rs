@@ -62,8 +62,13 @@ impl Config {
 
     /// Sets a value. It is validated when a client or service starts with these settings.
     #[must_use]
-    pub fn set(mut self, name: &str, value: &str) -> Self {
-        self.entries.push((name.to_owned(), value.to_owned(), "in the program".to_owned()));
+    pub fn set(self, name: &str, value: &str) -> Self {
+        self.set_from(name, value, "in the program")
+    }
+
+    /// Sets a value whose errors name `source`.
+    pub(crate) fn set_from(mut self, name: &str, value: &str, source: &str) -> Self {
+        self.entries.push((name.to_owned(), value.to_owned(), source.to_owned()));
         self
     }
 

@@ -7,6 +7,7 @@
 //! # Features
 //!
 //! - `cli` (default): the `seedlog` command and its dependencies. The library API does not need it.
+//! - `args`: the module `args`, with command line options for services.
 //! - `redis`: a [`Store`] backed by Redis.
 
 #![cfg_attr(
@@ -43,6 +44,8 @@ mod signal;
 mod socket;
 mod store;
 
+#[cfg(feature = "args")]
+pub use crate::app::args;
 #[cfg(feature = "redis")]
 pub use crate::app::redis::Redis;
 pub use crate::app::{Running, Service};

@@ -82,7 +82,8 @@ pub fn open_once() -> Result<(), String> {
     open_as(None).map(drop)
 }
 
-fn open_as(given: Option<Log>) -> Result<bool, String> {
+/// Returns whether this call has opened the log.
+pub fn open_as(given: Option<Log>) -> Result<bool, String> {
     let of_environment = || match std::env::var(VARIABLE) {
         Ok(text) => text.parse().map_err(|why| format!("environment variable {VARIABLE}: {why}")),
         Err(_) => Ok(Log::default()),

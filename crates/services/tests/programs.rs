@@ -1,17 +1,26 @@
 //! Tests of the service binaries. They also make Cargo build the binaries, which the tests of other
 //! crates run.
 
-use std::process::Command;
+use std::io::{Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use seedlog_runtime::Brokers;
+
+const GATEWAY: &str = env!("CARGO_BIN_EXE_gateway");
+const LEDGER: &str = env!("CARGO_BIN_EXE_ledger");
+const PROGRAMS: [&str; 5] = [
+    env!("CARGO_BIN_EXE_copy"),
+    GATEWAY,
+    LEDGER,
+    env!("CARGO_BIN_EXE_retry"),
+    env!("CARGO_BIN_EXE_tickets"),
+];
 
 #[test]
 fn a_misconfigured_service_exits_with_the_reason() {
-    for program in [
-        env!("CARGO_BIN_EXE_copy"),
-        env!("CARGO_BIN_EXE_gateway"),
-        env!("CARGO_BIN_EXE_ledger"),
-        env!("CARGO_BIN_EXE_retry"),
-        env!("CARGO_BIN_EXE_tickets"),
-    ] {
+    for program in PROGRAMS {
         let mut service = Command::new(program);
         service.env("KAFKA_BROKERS", "127.0.0.1:1").env("KAFKA_CONSUMER_WORKERS", "many");
         let output = service.output().expect("the service starts");
@@ -21,5 +30,75 @@ fn a_misconfigured_service_exits_with_the_reason() {
             stderr.contains("environment variable KAFKA_CONSUMER_WORKERS"),
             "{program}: {stderr}"
         );
+    }
+}
+
+#[test]
+fn a_service_has_help_a_version_and_options_that_override_its_variables() {
+    for program in PROGRAMS {
+        let run = |args: &[&str]| {
+            let output =
+                Command::new(program).args(args).env("KAFKA_BROKERS", "127.0.0.1:1").output();
+            let output = output.expect("the service starts");
+            (
+                output.status.code(),
+                String::from_utf8([output.stdout, output.stderr].concat()).expect("text"),
+            )
+        };
+        for (args, code, text) in [
+            (&["--help"][..], 0, "[env: KAFKA_BROKERS]"),
+            (&["--version"], 0, env!("CARGO_PKG_VERSION")),
+            (&["--brokres"], 2, "'--brokers'"),
+            (&["--brokers", "no port"], 1, "error: --brokers: "),
+            (&["--set", "producer.acks=some"], 1, "error: --set: "),
+        ] {
+            let output = run(args);
+            assert!(
+                output.0 == Some(code) && output.1.contains(text),
+                "{program} {args:?}: {output:?}"
+            );
+        }
+    }
+}
+
+/// Waits until a response contains `text`.
+async fn expect(address: &str, path: &str, text: &str) {
+    let (began, mut response) = (Instant::now(), String::new());
+    while !response.contains(text) {
+        assert!(began.elapsed() < Duration::from_secs(40), "{path} lacks {text:?}: {response}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        if let Ok(mut stream) = TcpStream::connect(address) {
+            let request =
+                format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
+            stream.write_all(request.as_bytes()).expect("the request is sent");
+            response.clear();
+            stream.read_to_string(&mut response).expect("the service responds");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn readiness_fails_while_kafka_or_redis_is_unreachable() {
+    let Some(redis) = crate::store::Server::start() else { return };
+    let brokers = Brokers::start(3).await.expect("the brokers start");
+    let start = |program: &str, more: &[&str]| {
+        let free = TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr());
+        let address = free.expect("a port is free").to_string();
+        let mut command = tokio::process::Command::new(program);
+        command.args(["--brokers", &brokers.bootstrap(), "--listen", &address]).args(more);
+        command.stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
+        (address, command.spawn().expect("the service starts"))
+    };
+    let services = [start(LEDGER, &["--redis-url", &redis.url]), start(GATEWAY, &[])];
+    for (address, _) in &services {
+        expect(address, "/readyz", "200 OK").await;
+    }
+    drop(redis);
+    expect(&services[0].0, "/readyz", "the store is unreachable").await;
+    brokers.end().await;
+    for (address, _) in &services {
+        expect(address, "/readyz", "503 Service Unavailable").await;
+        expect(address, "/readyz", "Kafka is unreachable").await;
+        expect(address, "/healthz", "200 OK").await;
     }
 }

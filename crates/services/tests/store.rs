@@ -12,14 +12,14 @@ use seedlog::message::store::{Apply, Change, Fence, StoreRequest, StoreResponse}
 use seedlog_runtime::{Memory, Redis, Store};
 
 /// A `redis-server` process with persistence disabled.
-struct Server {
+pub struct Server {
     process: Child,
-    url: String,
+    pub url: String,
     dir: PathBuf,
 }
 
 impl Server {
-    fn start() -> Option<Self> {
+    pub fn start() -> Option<Self> {
         let free = TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr());
         let port = free.expect("a port is free").port().to_string();
         let dir = std::env::temp_dir().join(format!("seedlog-redis-{port}"));

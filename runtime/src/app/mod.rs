@@ -1,9 +1,13 @@
 //! Runs a processor, the same one that the simulator tests, against any Kafka cluster.
 //!
 //! - [`Service`]: inputs, delivery guarantee, startup and shutdown;
+//! - `monitor`: readiness and metrics;
 //! - `topics`: the input and changelog topics;
 //! - `worker`: one member of the consumer group, with its metrics.
 
+#[cfg(feature = "args")]
+pub mod args;
+mod monitor;
 #[cfg(feature = "redis")]
 pub mod redis;
 mod topics;
@@ -24,6 +28,7 @@ use seedlog::record::Compression;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
+use self::monitor::Monitor;
 use self::topics::{Ends, ServiceTopics};
 use self::worker::Worker;
 use crate::client::topics::Topics;
@@ -33,7 +38,6 @@ use crate::entropy::seed;
 use crate::http;
 use crate::log::warn;
 use crate::mailbox::{Clock, Handle, Mailbox, NodeMessage};
-use crate::metrics::Metrics;
 use crate::node::{Network, Node, View};
 use crate::security::Connectors;
 use crate::signal::shutdown_signal;
@@ -219,14 +223,10 @@ impl<P: Processor + Send + 'static> Service<P> {
             nodes.spawn(async move { drop(node.run(start, inbox).await) });
             members.push(Member { mail, closed });
         }
-        Ok(Running {
-            name: self.name,
-            members,
-            nodes,
-            times,
-            service_topics,
-            _preparing: preparing,
-        })
+        let handles = members.iter().map(|member| Handle::new(member.mail.clone())).collect();
+        let monitor =
+            Monitor { members: handles, times, topics: service_topics, store: self.store };
+        Ok(Running { name: self.name, members, nodes, monitor, _preparing: preparing })
     }
 
     /// Runs the service until SIGTERM or Ctrl-C, then finishes and commits the records in progress.
@@ -239,16 +239,7 @@ impl<P: Processor + Send + 'static> Service<P> {
     pub async fn run(mut self) -> Result<(), String> {
         crate::log::open_once()?;
         self.config = self.config.environment()?;
-        let mut running = self.start()?;
-        if let Some(at) = std::env::var("LISTEN").ok().filter(|at| !at.is_empty()) {
-            return running.serve(&at, Router::new()).await;
-        }
-        tokio::select! {
-            ended = shutdown_signal() => ended?,
-            why = running.failed() => return Err(why),
-        }
-        running.stop().await;
-        Ok(())
+        self.start()?.run(std::env::var("LISTEN").ok().filter(|at| !at.is_empty())).await
     }
 }
 
@@ -269,8 +260,7 @@ pub struct Running {
     name: Arc<str>,
     members: Vec<Member>,
     nodes: JoinSet<()>,
-    times: Histogram,
-    service_topics: ServiceTopics,
+    monitor: Monitor,
     /// The task that waits for the topics. It is aborted when the service is dropped.
     _preparing: JoinSet<()>,
 }
@@ -315,25 +305,10 @@ impl Running {
     /// Returns routes for `/healthz`, `/readyz` and `/metrics`, to merge into an HTTP server.
     pub fn pages(&self) -> Router {
         let (mail, mut inbox) = mpsc::unbounded_channel();
-        let (members, times) = (self.handles(), self.times.clone());
-        let service_topics = self.service_topics.clone();
+        let monitor = self.monitor.clone();
         tokio::spawn(async move {
-            while let Some(mail) = inbox.recv().await {
-                service_topics.refresh().await;
-                if let NodeMessage::Inspect(reply) = mail {
-                    let _ = reply.send(status(&members).await);
-                } else if let NodeMessage::Measure(reply) = mail {
-                    let mut all = Metrics::default();
-                    for member in &members {
-                        all.absorb(
-                            http::ask(member, NodeMessage::Measure).await.unwrap_or_default(),
-                        );
-                    }
-                    let help =
-                        "Time from a record's first attempt until it is processed, sampled 1 in 16";
-                    all.observe("service_record_time_seconds", help, times.clone());
-                    let _ = reply.send(all);
-                }
+            while let Some(request) = inbox.recv().await {
+                tokio::spawn(monitor.clone().respond(request));
             }
         });
         http::pages(Handle::new(mail))
@@ -354,23 +329,26 @@ impl Running {
         Ok(())
     }
 
-    /// Returns whether all members have joined the group, and a status line for each.
+    /// Runs until SIGTERM or Ctrl-C, then stops the service. Serves [`Self::pages`] if there is an
+    /// address.
+    ///
+    /// # Errors
+    /// See [`Self::serve`].
+    pub async fn run(mut self, listen: Option<String>) -> Result<(), String> {
+        if let Some(at) = listen {
+            return self.serve(&at, Router::new()).await;
+        }
+        tokio::select! {
+            ended = shutdown_signal() => ended?,
+            why = self.failed() => return Err(why),
+        }
+        self.stop().await;
+        Ok(())
+    }
+
+    /// Returns whether the service is ready, and a status line for each member and each problem. It
+    /// is ready if all members have joined the group, and Kafka and the store respond.
     pub async fn status(&self) -> (bool, String) {
-        status(&self.handles()).await
+        self.monitor.status().await
     }
-
-    fn handles(&self) -> Vec<Handle> {
-        self.members.iter().map(|member| Handle::new(member.mail.clone())).collect()
-    }
-}
-
-async fn status(members: &[Handle]) -> (bool, String) {
-    let (mut all, mut texts) = (true, Vec::new());
-    for member in members {
-        let status = http::ask(member, NodeMessage::Inspect).await;
-        let (serves, text) = status.unwrap_or_else(|| (false, "does not answer".to_owned()));
-        all &= serves;
-        texts.push(text);
-    }
-    (all, texts.join("\n"))
 }

@@ -102,8 +102,17 @@ impl Redis {
     /// # Errors
     /// Returns an error if `REDIS_URL` is not a Redis URL.
     pub fn at_hand() -> Result<Arc<dyn Store>, String> {
+        Redis::at(None)
+    }
+
+    /// Like [`Redis::at_hand`], but `url` overrides `REDIS_URL`.
+    ///
+    /// # Errors
+    /// Returns an error if the URL is not a Redis URL.
+    pub fn at(url: Option<&str>) -> Result<Arc<dyn Store>, String> {
         crate::log::open_once()?;
-        if let Some(url) = std::env::var("REDIS_URL").ok().filter(|url| !url.is_empty()) {
+        let url = url.map(str::to_owned).or_else(|| std::env::var("REDIS_URL").ok());
+        if let Some(url) = url.filter(|url| !url.is_empty()) {
             return Ok(Redis::open(&url)?);
         }
         warn("REDIS_URL is not set, so the store is in memory and is lost on exit");

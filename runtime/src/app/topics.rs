@@ -12,8 +12,6 @@ use crate::log::warn;
 
 /// Interval between checks for missing topics.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
-/// How long an HTTP endpoint of the service waits for end offsets.
-const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The end offsets of the input partitions. They are fetched separately, because a member with a
 /// full buffer stops fetching and would report a stale lag.
@@ -73,16 +71,20 @@ impl ServiceTopics {
         Ok(())
     }
 
-    /// Fetches the end offsets of the inputs.
-    pub async fn refresh(&self) {
+    /// Fetches the end offsets of the inputs. Returns whether a broker responded within `timeout`.
+    pub async fn refresh(&self, timeout: Duration) -> bool {
+        let mut is_reachable = false;
         let fetch = async {
             for input in &self.inputs {
-                let Ok(topic) = self.topics.find(input).await else { return };
+                let found = self.topics.find(input).await;
+                is_reachable |= matches!(found, Ok(_) | Err(ErrorCode::UnknownTopicOrPartition));
+                let Ok(topic) = found else { return };
                 let Ok(ends) = self.topics.ends(&topic).await else { return };
                 let ends = ends.into_iter().map(|(at, end)| ((topic.name.clone(), at), end));
                 self.ends.0.lock().expect("the lock should not be poisoned").extend(ends);
             }
         };
-        let _ = tokio::time::timeout(REFRESH_TIMEOUT, fetch).await;
+        let _ = tokio::time::timeout(timeout, fetch).await;
+        is_reachable
     }
 }

@@ -1,13 +1,17 @@
 //! Copies each record from `orders` to `copies` exactly once.
 //!
 //! `cargo run --release -p seedlog-services --bin copy` starts the service with embedded brokers.
-//! Set `KAFKA_BROKERS` to use an existing cluster.
+//! Pass `--brokers` to use an existing cluster.
 
+use std::process::ExitCode;
+
+use clap::Parser;
 use seedlog::client::app::{Context, Processor};
 use seedlog::config::Delivery;
 use seedlog::ids::TopicName;
 use seedlog::op::{ConsumedRecord, SendRecord};
-use seedlog_runtime::{Brokers, Service};
+use seedlog_runtime::Service;
+use seedlog_runtime::args::{ProcessorArgs, exit_code};
 
 #[derive(Clone)]
 struct Copier {
@@ -27,14 +31,31 @@ impl Processor for Copier {
     }
 }
 
+/// Copies each record from the topic `orders` to the topic `copies` exactly once.
+#[derive(Parser)]
+#[command(name = "copy", version)]
+struct Cli {
+    #[command(flatten)]
+    args: ProcessorArgs,
+}
+
 #[tokio::main]
-async fn main() -> Result<(), String> {
-    let (brokers, config) = Brokers::at_hand().await?;
+async fn main() -> ExitCode {
+    exit_code(run(Cli::parse()).await)
+}
+
+async fn run(cli: Cli) -> Result<(), String> {
+    let (brokers, config) = cli.args.connect().await?;
     if let Some(brokers) = &brokers {
         println!("bootstrap: {}", brokers.bootstrap());
     }
     let copier = Service::new("copier", Copier { output: "copies".into() }).input("orders");
-    copier.delivery(Delivery::ExactlyOnce).config(config).run().await
+    copier
+        .delivery(Delivery::ExactlyOnce)
+        .config(config)
+        .start()?
+        .run(cli.args.service.listen())
+        .await
 }
 
 #[cfg(test)]

@@ -13,9 +13,10 @@
 //! With `?wait=10`, the response waits up to ten seconds for the outcome. The `id` is an
 //! idempotency key: a later request with the same id gets the outcome of the first.
 //!
-//! Set `KAFKA_BROKERS` to use an existing cluster, and `REDIS_URL` to keep the balances in Redis.
+//! Pass `--brokers` to use an existing cluster, and `--redis-url` to keep the balances in Redis.
 
 use std::collections::BTreeMap;
+use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -25,21 +26,23 @@ use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
 use axum::response::Json;
 use axum::routing::{get, post};
+use clap::Parser;
 use seedlog::client::app::format::Format;
 use seedlog::client::app::ledger::format::{Action, Formats, LedgerRequest, Receipt};
 use seedlog::client::app::ledger::{Design, EXTERNAL, Ledger, LedgerSetup, TRANSIT, balance_key};
 use seedlog::defect::Defects;
 use seedlog::message::store::{StoreRequest, StoreResponse};
 use seedlog::op::{SeekTo, SendRecord};
-use seedlog_runtime::{Brokers, Consumer, Producer, Redis, Service, Store, Topics};
+use seedlog_runtime::args::{ProcessorArgs, exit_code};
+use seedlog_runtime::{Consumer, Producer, Redis, Service, Store, Topics};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
-/// The default listen address. The `LISTEN` environment variable overrides it.
+/// The default listen address.
 const LISTEN: &str = "127.0.0.1:8080";
 const PARTITIONS: i32 = 6;
-/// The largest amount per request. Keeps balances in the range that every store represents exactly.
+/// The largest amount per request.
 const MAX_AMOUNT: i64 = 1_000_000_000_000;
 /// The maximum length of a request id or account name, in bytes.
 const MAX_NAME_BYTES: usize = 200;
@@ -67,16 +70,30 @@ struct AppState {
     waiting: Waiting,
 }
 
+/// Keeps accounts behind an HTTP API, which listens on 127.0.0.1:8080 by default.
+#[derive(Parser)]
+#[command(name = "ledger", version)]
+struct Cli {
+    #[command(flatten)]
+    args: ProcessorArgs,
+    /// Redis server of the store. Without it, the store is in memory [env: REDIS_URL]
+    #[arg(long, value_name = "URL")]
+    redis_url: Option<String>,
+}
+
 #[tokio::main]
-async fn main() -> Result<(), String> {
-    seedlog_runtime::open_log()?;
-    let (_brokers, config) = Brokers::at_hand().await?;
+async fn main() -> ExitCode {
+    exit_code(run(Cli::parse()).await)
+}
+
+async fn run(cli: Cli) -> Result<(), String> {
+    let (_brokers, config) = cli.args.connect().await?;
     let topics = Topics::of(&config)?;
     for topic in ["requests", "receipts"] {
         // If the topic already exists, it keeps its partition count.
         let _ = topics.create(topic, Some(PARTITIONS), None).await;
     }
-    let store = Redis::at_hand()?;
+    let store = Redis::at(cli.redis_url.as_deref())?;
     let waiting = Waiting::default();
     let receipts = Consumer::of_topic(&config, "receipts", SeekTo::Latest).await?;
     tokio::spawn(dispatch_receipts(receipts, Arc::clone(&waiting)));
@@ -88,7 +105,7 @@ async fn main() -> Result<(), String> {
         .route("/transaction", post(transact))
         .route("/balance/{account}", get(balance))
         .with_state(state);
-    let listen = std::env::var("LISTEN").unwrap_or_else(|_| LISTEN.to_owned());
+    let listen = cli.args.service.listen().unwrap_or_else(|| LISTEN.to_owned());
     println!("ledger: http://{listen}");
     running.serve(&listen, router).await
 }

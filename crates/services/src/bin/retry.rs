@@ -9,30 +9,50 @@
 //!     cargo seedlog produce --bootstrap BOOTSTRAP --topic mail
 //! ```
 
+use std::process::ExitCode;
+
+use clap::Parser;
 use seedlog::client::app::format::Format;
 use seedlog::client::app::retry::{Retry, Schedule};
-use seedlog_runtime::{Brokers, Redis, Service, Topics};
+use seedlog_runtime::args::{ProcessorArgs, exit_code};
+use seedlog_runtime::{Redis, Service, Topics};
 
 fn pipeline() -> Retry {
     let (format, schedule) = (Format::json(), Schedule::default());
     Retry { name: "mail".into(), output: "handled".into(), format, schedule }
 }
 
+/// Handles the messages in the topic `mail`, with three retry topics and a dead-letter topic.
+#[derive(Parser)]
+#[command(name = "retry", version)]
+struct Cli {
+    #[command(flatten)]
+    args: ProcessorArgs,
+    /// Redis server of the store. Without it, the store is in memory [env: REDIS_URL]
+    #[arg(long, value_name = "URL")]
+    redis_url: Option<String>,
+}
+
 #[tokio::main]
-async fn main() -> Result<(), String> {
-    let (brokers, config) = Brokers::at_hand().await?;
+async fn main() -> ExitCode {
+    exit_code(run(Cli::parse()).await)
+}
+
+async fn run(cli: Cli) -> Result<(), String> {
+    let (brokers, config) = cli.args.connect().await?;
     if let Some(brokers) = &brokers {
         println!("bootstrap: {}", brokers.bootstrap());
     }
     let topics = Topics::of(&config)?;
     // The store records which messages have been handled.
-    let mut service = Service::new("mail", pipeline()).config(config).store(Redis::at_hand()?);
+    let mut service =
+        Service::new("mail", pipeline()).config(config).store(Redis::at(cli.redis_url.as_deref())?);
     for topic in pipeline().inputs() {
         // If the topic already exists, it keeps its partition count.
         let _ = topics.create(&topic, None, None).await;
         service = service.input(&topic);
     }
-    service.run().await
+    service.start()?.run(cli.args.service.listen()).await
 }
 
 #[cfg(test)]

@@ -9,23 +9,40 @@
 //!     cargo seedlog produce --bootstrap BOOTSTRAP --topic tickets --key-separator :
 //! ```
 
+use std::process::ExitCode;
+
+use clap::Parser;
 use seedlog::client::app::format::Format;
 use seedlog::client::app::tickets::Tickets;
-use seedlog_runtime::{Brokers, Service, Topics};
+use seedlog_runtime::args::{ProcessorArgs, exit_code};
+use seedlog_runtime::{Service, Topics};
 
 fn tickets() -> Tickets {
     Tickets { output: "handled".into(), format: Format::json() }
 }
 
+/// Handles each customer's tickets in the topic `tickets` in order.
+#[derive(Parser)]
+#[command(name = "tickets", version)]
+struct Cli {
+    #[command(flatten)]
+    args: ProcessorArgs,
+}
+
 #[tokio::main]
-async fn main() -> Result<(), String> {
-    let (brokers, config) = Brokers::at_hand().await?;
+async fn main() -> ExitCode {
+    exit_code(run(Cli::parse()).await)
+}
+
+async fn run(cli: Cli) -> Result<(), String> {
+    let (brokers, config) = cli.args.connect().await?;
     if let Some(brokers) = &brokers {
         println!("bootstrap: {}", brokers.bootstrap());
     }
     // If the topic already exists, it keeps its partition count.
     let _ = Topics::of(&config)?.create("tickets", Some(6), None).await;
-    Service::new("tickets", tickets()).input("tickets").config(config).run().await
+    let service = Service::new("tickets", tickets()).input("tickets").config(config);
+    service.start()?.run(cli.args.service.listen()).await
 }
 
 #[cfg(test)]

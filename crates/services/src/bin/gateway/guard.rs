@@ -11,7 +11,9 @@ use axum::extract::{Query, Request, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use clap::Args;
 use jsonschema::Validator;
+use seedlog_runtime::args::or_variable;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -29,27 +31,43 @@ pub struct Caller {
     sent: Mutex<(Instant, usize)>,
 }
 
+#[derive(Args)]
+pub struct GuardArgs {
+    /// Tokens to accept in `Authorization: Bearer TOKEN`. Other users of this machine can see
+    /// options, so prefer the variable [env: TOKENS]
+    #[arg(long, value_name = "TOKEN,..")]
+    tokens: Option<String>,
+    /// Messages per second that each token may send [env: RATE] [default: 10000]
+    #[arg(long, value_name = "N")]
+    rate: Option<String>,
+    /// Directory in which TOPIC.json is the JSON Schema of a topic's values [env: SCHEMAS]
+    #[arg(long, value_name = "DIR")]
+    schemas: Option<String>,
+}
+
 pub struct Guard {
     callers: Vec<SharedCaller>,
     schemas: BTreeMap<String, Validator>,
 }
 
 impl Guard {
-    pub fn from_env() -> Result<Self, String> {
-        let given = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-        let rate = given("RATE").unwrap_or_else(|| "10000".to_owned());
-        let rate = rate.parse().map_err(|_| "RATE must be a number of messages per second")?;
+    pub fn new(args: &GuardArgs) -> Result<Self, String> {
+        let rate = or_variable(args.rate.as_deref(), "RATE").unwrap_or_else(|| "10000".to_owned());
+        let rate =
+            rate.parse().map_err(|_| "--rate or RATE must be a number of messages per second")?;
         let caller =
             |token| Arc::new(Caller { token, rate, sent: Mutex::new((Instant::now(), 0)) });
-        let callers = match given("TOKENS") {
+        let callers = match or_variable(args.tokens.as_deref(), "TOKENS") {
             Some(tokens) => {
                 let tokens = tokens.split(',').map(str::trim).filter(|token| !token.is_empty());
                 tokens.map(|token| caller(Some(token.to_owned()))).collect()
             }
             None => vec![caller(None)],
         };
-        let schemas = match given("SCHEMAS") {
-            Some(dir) => schemas(Path::new(&dir)).map_err(|why| format!("SCHEMAS={dir}: {why}"))?,
+        let schemas = match or_variable(args.schemas.as_deref(), "SCHEMAS") {
+            Some(dir) => {
+                schemas(Path::new(&dir)).map_err(|why| format!("schemas in {dir}: {why}"))?
+            }
             None => BTreeMap::new(),
         };
         Ok(Guard { callers, schemas })

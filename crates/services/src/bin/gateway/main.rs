@@ -12,14 +12,6 @@
 //! `/api/v1/subscribe?topic=chat`. That endpoint also accepts `from` (`earliest` or an offset),
 //! `key` and `group`. A group member acknowledges each message by sending any text frame.
 //! Unacknowledged messages are redelivered.
-//!
-//! | Variable | Meaning |
-//! |---|---|
-//! | `KAFKA_BROKERS` | An existing cluster. Other client settings have `KAFKA_*` variables too. |
-//! | `LISTEN` | The listen address. Default: `127.0.0.1:8080`. |
-//! | `TOKENS` | Comma-separated tokens to accept in `Authorization: Bearer TOKEN`. |
-//! | `RATE` | The rate limit per token, in messages per second. Default: 10000. |
-//! | `SCHEMAS` | A directory in which `TOPIC.json` is the JSON Schema for that topic's values. |
 
 mod error;
 mod guard;
@@ -29,6 +21,7 @@ mod send;
 mod subscribe;
 
 use std::collections::BTreeSet;
+use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -39,14 +32,16 @@ use axum::http::StatusCode;
 use axum::response::{Html, Json};
 use axum::routing::{get, post};
 use axum::{Router, middleware};
-use seedlog_runtime::{Brokers, Config, Producer, Topics};
+use clap::Parser;
+use seedlog_runtime::args::{ServiceArgs, exit_code};
+use seedlog_runtime::{Config, Producer, Topics};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use self::error::{ApiError, JsonResponse, kafka_error};
-use self::guard::Guard;
+use self::guard::{Guard, GuardArgs};
 use self::hub::Hubs;
 
 /// The maximum size of a request body. Roughly the broker's default batch size limit.
@@ -54,6 +49,9 @@ const MAX_BODY_BYTES: usize = 1 << 20;
 
 /// How long shutdown waits for subscriptions to close.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Kafka counts as unreachable if it takes longer than this to respond.
+const READINESS_TIMEOUT: Duration = Duration::from_secs(1);
 
 struct Gateway {
     config: Config,
@@ -68,21 +66,34 @@ struct Gateway {
     end: watch::Sender<()>,
 }
 
+/// Gives HTTP and WebSocket clients access to Kafka. Listens on 127.0.0.1:8080 by default.
+#[derive(Parser)]
+#[command(name = "gateway", version)]
+struct Cli {
+    #[command(flatten)]
+    args: ServiceArgs,
+    #[command(flatten)]
+    guard: GuardArgs,
+}
+
 #[tokio::main]
-async fn main() -> Result<(), String> {
-    seedlog_runtime::open_log()?;
-    let (_brokers, config) = Brokers::at_hand().await?;
+async fn main() -> ExitCode {
+    exit_code(run(Cli::parse()).await)
+}
+
+async fn run(cli: Cli) -> Result<(), String> {
+    let (_brokers, config) = cli.args.connect().await?;
     let gateway = Arc::new(Gateway {
         producer: Producer::start(&config)?,
         topics: Topics::of(&config)?,
         known: Mutex::default(),
         hubs: Hubs::default(),
-        guard: Guard::from_env()?,
+        guard: Guard::new(&cli.guard)?,
         published: AtomicU64::new(0),
         end: watch::Sender::new(()),
         config,
     });
-    let listen = std::env::var("LISTEN").unwrap_or_else(|_| "127.0.0.1:8080".to_owned());
+    let listen = cli.args.listen().unwrap_or_else(|| "127.0.0.1:8080".to_owned());
     println!("gateway: http://{listen}");
     seedlog_runtime::serve(&listen, router(Arc::clone(&gateway))).await?;
     gateway.end.send_replace(());
@@ -102,10 +113,19 @@ fn router(gateway: Arc<Gateway>) -> Router {
         .nest("/api/v1", api)
         .route("/", get(async || Html(include_str!("page.html"))))
         .route("/healthz", get(async || "ok\n"))
-        .route("/readyz", get(async |state| topics(state).await.map(|_| "serving\n")))
+        .route("/readyz", get(readiness))
         .route("/metrics", get(metrics))
         .layer(middleware::map_response(error::errors_as_json))
         .with_state(gateway)
+}
+
+async fn readiness(state: State<Arc<Gateway>>) -> Result<&'static str, ApiError> {
+    match timeout(READINESS_TIMEOUT, topics(state)).await {
+        Ok(Ok(_)) => Ok("serving\n"),
+        Ok(Err(_)) | Err(_) => {
+            Err((StatusCode::SERVICE_UNAVAILABLE, "Kafka is unreachable".into()))
+        }
+    }
 }
 
 async fn topics(State(gateway): State<Arc<Gateway>>) -> Result<Json<Value>, ApiError> {
