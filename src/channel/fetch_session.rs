@@ -68,22 +68,6 @@ impl FetchSessionHandler {
         self.partitions.swap_remove(key).is_some()
     }
 
-    /// Reduces the list of all partitions to those that the next request must name, and returns its
-    /// session fields.
-    pub fn reduce(&mut self, all: &mut Vec<FetchPartition>) -> FetchSession {
-        if !self.is_open() {
-            return self.header(Vec::new());
-        }
-        let mut old = core::mem::take(&mut self.partitions);
-        all.retain(|ask| {
-            let key = ask.key();
-            let cached = old.swap_remove(&key).unwrap_or_default();
-            self.partitions.insert(key, cached);
-            self.update(ask)
-        });
-        self.header(old.into_keys().collect())
-    }
-
     /// Handles a response without a top-level error.
     pub fn answered(&mut self, response: &FetchResponse) {
         if response.session_id == 0 {
@@ -102,23 +86,11 @@ impl FetchSessionHandler {
         (self.id, self.epoch) = (response.session_id, FetchSession::next_epoch(self.epoch));
     }
 
-    /// Returns an incremental response as a full request would have received it: with every
-    /// partition, in the order that [`Self::reduce`] was given.
-    pub fn expand(&self, response: &FetchResponse) -> Vec<FetchedPartition> {
-        let unchanged = self.partitions.values().filter_map(|Cached { ask, marks }| {
-            let blank = FetchedPartition::blank(ask.as_ref()?);
-            let Some((high_watermark, last_stable_offset, log_start_offset)) = *marks else {
-                return Some(blank);
-            };
-            Some(FetchedPartition { high_watermark, last_stable_offset, log_start_offset, ..blank })
-        });
-        let mut all: Vec<FetchedPartition> = unchanged.collect();
-        for answer in &response.partitions {
-            let index = self.partitions.get_index_of(&answer.key());
-            if let Some(slot) = index.and_then(|index| all.get_mut(index)) {
-                *slot = answer.clone();
-            }
-        }
-        all
+    /// Returns what a full response would say about a partition that the last response omitted.
+    pub fn unchanged(&self, key: &(TopicRef, i32)) -> Option<FetchedPartition> {
+        let Cached { ask, marks } = self.partitions.get(key)?;
+        let (high_watermark, last_stable_offset, log_start_offset) = (*marks)?;
+        let blank = FetchedPartition::blank(ask.as_ref()?);
+        Some(FetchedPartition { high_watermark, last_stable_offset, log_start_offset, ..blank })
     }
 }

@@ -160,6 +160,11 @@ pub(crate) fn reference(id: TopicId, name: &TopicName) -> TopicRef {
 }
 
 impl Metadata {
+    /// Returns a number that changes whenever a topic or a leader does.
+    pub(crate) fn version(&self) -> u64 {
+        self.version.0
+    }
+
     #[must_use]
     pub fn topic(&self, name: &str) -> Option<&TopicMetadata> {
         self.topics.get(name)

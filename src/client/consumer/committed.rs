@@ -53,7 +53,7 @@ impl Consumer {
             let slot = &self.slots[*index];
             slot.state == State::Committed && !slot.asked
         };
-        let waiting: Vec<usize> = (0..self.slots.len()).filter(waits).collect();
+        let waiting: Vec<usize> = self.active.iter().copied().filter(waits).collect();
         let may_ask = waiting.iter().all(|index| self.slots[*index].not_before <= now);
         if may_ask { waiting } else { Vec::new() }
     }
@@ -73,7 +73,8 @@ impl Consumer {
     /// Returns the next wake-up for fetching offsets. Requests that are already due are waiting for
     /// the coordinator and need no timer.
     pub(super) fn committed_deadline(&self, now: Instant) -> Option<Instant> {
-        let slots = self.slots.iter().filter(|slot| slot.state == State::Committed && !slot.asked);
+        let slots =
+            self.active_slots().filter(|slot| slot.state == State::Committed && !slot.asked);
         let slots = slots.map(|slot| slot.not_before).max().filter(|at| *at > now);
         let lookups = self.group.iter().flat_map(|group| &group.lookups);
         let lookups = lookups.map(|lookup| {

@@ -48,6 +48,8 @@ pub(crate) enum RequestTag {
 #[derive(Clone, Debug, Default)]
 pub(super) struct NodeRequests {
     node: NodeId,
+    /// Whether a fetch is due even without `records`, because the session has idle partitions.
+    is_fetch_due: bool,
     records: Vec<(usize, Position, LeaderEpoch)>,
     offsets: Vec<(usize, OffsetSpec, LeaderEpoch)>,
     epoch_ends: Vec<(usize, Position, LeaderEpoch)>,
@@ -64,10 +66,11 @@ impl NodeRequests {
     }
 
     fn is_empty(&self) -> bool {
-        self.records.is_empty() && self.offsets.is_empty() && self.epoch_ends.is_empty()
+        !self.is_fetch_due && self.offsets.is_empty() && self.epoch_ends.is_empty()
     }
 
     fn clear(&mut self) {
+        self.is_fetch_due = false;
         self.records.clear();
         self.offsets.clear();
         self.epoch_ends.clear();
@@ -75,7 +78,10 @@ impl NodeRequests {
 
     fn add(&mut self, index: usize, question: LeaderRequest, epoch: LeaderEpoch) {
         match question {
-            LeaderRequest::Records(position) => self.records.push((index, position, epoch)),
+            LeaderRequest::Records(position) => {
+                self.is_fetch_due = true;
+                self.records.push((index, position, epoch));
+            }
             LeaderRequest::Offset(spec) => self.offsets.push((index, spec, epoch)),
             LeaderRequest::EpochEnd(position) => self.epoch_ends.push((index, position, epoch)),
         }
@@ -105,8 +111,18 @@ impl Consumer {
     /// ends.
     fn gather_questions(&mut self, now: Instant) -> Option<Instant> {
         let (mut next, mut lacks_leader) = (None, false);
+        let version = self.network.metadata.version();
+        if core::mem::replace(&mut self.metadata_version, version) != version {
+            self.wake_all();
+        }
+        for (node, session) in &self.sessions {
+            if session.has_idle() && !self.fetching.contains(node) {
+                NodeRequests::to(*node, &mut self.questions).is_fetch_due = true;
+            }
+        }
         let metadata = &self.network.metadata;
-        for (index, slot) in self.slots.iter_mut().enumerate() {
+        for &index in &self.active {
+            let slot = &mut self.slots[index];
             let Some((leader, topic)) = slot.leader(metadata) else {
                 if let Some(error) = metadata.refusal(&slot.topic) {
                     slot.state = State::Failed(error);
@@ -144,7 +160,7 @@ impl Consumer {
         if !questions.epoch_ends.is_empty() {
             self.ask_epoch_ends(now, node, &questions.epoch_ends, out);
         }
-        if !questions.records.is_empty() {
+        if questions.is_fetch_due {
             self.ask_records(now, node, &questions.records, out);
         }
     }
@@ -175,7 +191,7 @@ impl Consumer {
         let mut of = Vec::with_capacity(questions.len());
         let max_bytes = self.setup.config.max_partition_fetch_bytes;
         // Rotate the order, because a size limit may leave the last partitions without records.
-        let (last, first) = questions.split_at(self.turn % questions.len());
+        let (last, first) = questions.split_at(self.turn % questions.len().max(1));
         for &(index, position, epoch) in first.iter().chain(last) {
             let slot = &mut self.slots[index];
             slot.asked = true;
@@ -209,12 +225,12 @@ impl Consumer {
         });
         // If `fetch.max.wait.ms` is at least the request timeout, wait for their sum, as librdkafka
         // does.
-        let mut patience = config.request_timeout;
-        if config.fetch_max_wait >= patience {
-            patience += config.fetch_max_wait;
+        let mut timeout = config.request_timeout;
+        if config.fetch_max_wait >= timeout {
+            timeout += config.fetch_max_wait;
         }
         let asked = RequestTag::Records { node, of };
-        self.network.send_within(now + patience, node, request, asked, out);
+        self.network.send_within(now + timeout, node, request, asked, out);
     }
 
     #[cold]
@@ -275,24 +291,7 @@ impl Consumer {
         if let (RequestTag::Records { node, of }, Response::Fetch(response)) = (&asked, response)
             && response.error.is_ok()
         {
-            self.fetching.retain(|other| other != node);
-            let session = self.sessions.entry(*node).or_default();
-            let is_incremental = session.is_open() && response.throttle_time.is_zero();
-            let expanded = is_incremental.then(|| session.expand(response));
-            session.answered(response);
-            let partitions = expanded.as_ref().unwrap_or(&response.partitions);
-            for ((fence, position), answer) in of.iter().zip(partitions) {
-                self.fetched(now, *fence, *position, answer, out);
-            }
-            let left_out = of.iter().skip(partitions.len()).map(|(fence, _)| *fence);
-            if response.throttle_time.is_zero() {
-                return self.left_out(now, left_out);
-            }
-            // A throttled fetch is empty, and is sent again after the throttle time.
-            for fence in left_out {
-                self.answered_slot(fence);
-            }
-            return;
+            return self.records_answered(now, *node, of, response, out);
         }
         let of = asked.fences();
         if let (RequestTag::Offsets(of), Response::ListOffsets(response)) = (&asked, response) {
@@ -314,7 +313,7 @@ impl Consumer {
     }
 
     /// Fails the partitions that a response omitted.
-    fn left_out(&mut self, now: Instant, fences: impl Iterator<Item = u64>) {
+    pub(super) fn left_out(&mut self, now: Instant, fences: impl Iterator<Item = u64>) {
         for fence in fences {
             if let Some(index) = self.slot(fence).filter(|index| self.slots[*index].asked) {
                 self.failed(now, index, ErrorCode::NetworkException);
@@ -327,7 +326,7 @@ impl Consumer {
         for asked in requests {
             if let RequestTag::Records { node, .. } = &asked {
                 self.fetching.retain(|other| other != node);
-                self.sessions.entry(*node).or_default().reset();
+                self.end_session(*node);
             }
             self.group_unanswered(now, &asked);
             for fence in asked.fences() {
@@ -338,8 +337,10 @@ impl Consumer {
         }
     }
 
-    fn slot(&self, fence: u64) -> Option<usize> {
-        self.slots.iter().position(|slot| slot.fence == fence)
+    pub(super) fn slot(&self, fence: u64) -> Option<usize> {
+        // Fences ascend with the index, until partitions are reassigned or repositioned.
+        let found = self.slots.binary_search_by_key(&fence, |slot| slot.fence).ok();
+        found.or_else(|| self.slots.iter().position(|slot| slot.fence == fence))
     }
 
     /// Clears the in-flight flag of the slot with this fence and returns its index. Returns `None`
@@ -369,7 +370,7 @@ impl Consumer {
         }
     }
 
-    fn fetched(
+    pub(super) fn fetched(
         &mut self,
         now: Instant,
         fence: u64,

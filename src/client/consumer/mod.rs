@@ -3,6 +3,7 @@
 //!
 //! - `position` tracks the position in a partition and the request needed to continue.
 //! - `fetcher` sends one fetch at a time to each leader, and resets and validates positions.
+//! - `sessions` keeps the fetch sessions, and skips the partitions that are idle in them.
 //! - `buffer` holds fetched batches, which are decoded only when the application polls.
 //! - `poll` completes polls with records or a rebalance notification.
 //! - `group` sends the requests to the group coordinator.
@@ -20,6 +21,7 @@ mod group;
 mod membership;
 mod poll;
 mod position;
+mod sessions;
 #[cfg(test)]
 mod tests;
 
@@ -29,7 +31,7 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::channel::{Backoff, FetchSessionHandler};
+use crate::channel::Backoff;
 use crate::client::consumer::assignor::CustomAssignor;
 use crate::client::consumer::autocommit::Moment;
 use crate::client::consumer::fetcher::{NodeRequests, RequestTag};
@@ -37,6 +39,7 @@ use crate::client::consumer::group::Group;
 use crate::client::consumer::membership::holding::Partitions;
 use crate::client::consumer::poll::Poll;
 use crate::client::consumer::position::{Position, Slot, State};
+use crate::client::consumer::sessions::Session;
 use crate::client::metadata::ObservedEpoch;
 use crate::client::network::{Network, NetworkConfig, NetworkEvent};
 use crate::config::ConsumerConfig;
@@ -87,7 +90,11 @@ pub struct Consumer {
     /// Brokers with a fetch in flight.
     fetching: Vec<NodeId>,
     /// The fetch session with each broker.
-    sessions: BTreeMap<NodeId, FetchSessionHandler>,
+    sessions: BTreeMap<NodeId, Session>,
+    /// The indexes of the slots that are not idle in a session, in ascending order.
+    active: Vec<usize>,
+    /// The version of the metadata for which slots are idle.
+    metadata_version: u64,
     /// This field and the next are scratch buffers. They are empty between steps.
     questions: Vec<NodeRequests>,
     taken: Vec<ConsumedRecord>,
@@ -132,6 +139,8 @@ impl Consumer {
             fences: 0,
             fetching: Vec::new(),
             sessions: BTreeMap::new(),
+            active: Vec::new(),
+            metadata_version: 0,
             questions: Vec::new(),
             taken: Vec::new(),
             turn: 0,
@@ -153,6 +162,10 @@ impl Consumer {
     fn backoff(&self) -> Backoff {
         let config = &self.setup.config;
         Backoff { base: config.retry_backoff, max: config.retry_backoff_max }
+    }
+
+    fn active_slots(&self) -> impl Iterator<Item = &Slot> {
+        self.active.iter().map(|index| &self.slots[*index])
     }
 
     fn next_fence(&mut self) -> u64 {
@@ -232,11 +245,13 @@ impl Consumer {
     fn place(&mut self, partitions: &[(TopicName, i32)]) {
         assert!(partitions.is_sorted(), "the assignment must be sorted");
         self.placed = None;
-        let mut old = core::mem::take(&mut self.slots);
+        self.wake_all();
+        self.active = (0..partitions.len()).collect();
+        let mut old = core::mem::take(&mut self.slots).into_iter().peekable();
         for (topic, partition) in partitions {
-            let kept = old.iter().position(|s| s.topic == *topic && s.partition == *partition);
-            if let Some(index) = kept {
-                self.slots.push(old.swap_remove(index));
+            while old.next_if(|it| (&it.topic, it.partition) < (topic, *partition)).is_some() {}
+            if let Some(kept) = old.next_if(|it| it.topic == *topic && it.partition == *partition) {
+                self.slots.push(kept);
                 continue;
             }
             let fence = self.next_fence();
@@ -250,10 +265,9 @@ impl Consumer {
     }
 
     fn find(&self, topic: &str, partition: i32) -> Result<usize, ErrorCode> {
-        self.slots
-            .iter()
-            .position(|slot| *slot.topic == *topic && slot.partition == partition)
-            .ok_or(ErrorCode::UnknownTopicOrPartition)
+        let found =
+            self.slots.binary_search_by_key(&(topic, partition), |it| (&*it.topic, it.partition));
+        found.map_err(|_| ErrorCode::UnknownTopicOrPartition)
     }
 
     fn seek(&mut self, topic: &str, partition: i32, to: SeekTo) -> Result<(), ErrorCode> {
@@ -267,6 +281,7 @@ impl Consumer {
             }
             SeekTo::Offset(offset) => State::At(Position::at(offset)),
         };
+        self.wake_all();
         let fence = self.next_fence();
         self.slots[index].move_to(fence, state);
         Ok(())
@@ -274,6 +289,7 @@ impl Consumer {
 
     fn pause(&mut self, topic: &str, partition: i32, paused: bool) -> Result<(), ErrorCode> {
         let index = self.find(topic, partition)?;
+        self.wake_all();
         self.slots[index].paused = paused;
         Ok(())
     }
@@ -288,6 +304,8 @@ impl Consumer {
             group.fail_lookups(ErrorCode::NetworkException, out);
         }
         self.slots.clear();
+        self.active.clear();
+        self.sessions.clear();
         self.placed = None;
         self.network.shut_down(out);
         self.closed = true;
@@ -356,7 +374,8 @@ impl Consumer {
     /// # Panics
     /// Panics if an invariant is violated, which is a bug in this crate.
     pub fn check(&self) {
-        for slot in &self.slots {
+        self.check_sessions();
+        for slot in self.active_slots() {
             assert!(slot.fence <= self.fences, "a slot's fence must not exceed the counter");
             let waits = slot.buffer.is_empty() || slot.position().is_some();
             assert!(waits, "a slot with buffered records must have a position");

@@ -84,15 +84,15 @@ impl Consumer {
         if self.group.as_ref().is_some_and(|group| group.holding.is_acknowledged()) {
             return None;
         }
-        if let Some(error) = self.slots.iter().find_map(Slot::failure) {
+        if let Some(error) = self.active_slots().find_map(Slot::failure) {
             return Some(Outcome::Failed(error));
         }
-        if self.slots.iter().all(|slot| slot.buffer.is_empty()) {
+        if self.active_slots().all(|slot| slot.buffer.is_empty()) {
             return None;
         }
         let taken = &mut self.taken;
-        let first = self.turn % self.slots.len();
-        for index in (first..self.slots.len()).chain(0..first) {
+        let (last, first) = self.active.split_at(self.turn % self.active.len());
+        for &index in first.iter().chain(last) {
             if taken.len() == poll.max_records {
                 break;
             }
@@ -113,7 +113,7 @@ impl Consumer {
             }
         }
         if taken.is_empty() {
-            return self.slots.iter().find_map(Slot::failure).map(Outcome::Failed);
+            return self.active_slots().find_map(Slot::failure).map(Outcome::Failed);
         }
         self.turn = self.turn.wrapping_add(1);
         self.auto_commit(now, Moment::Delivery);
@@ -126,7 +126,7 @@ impl Consumer {
     #[must_use]
     pub fn unreadable(&self) -> Option<(TopicName, i32, Offset)> {
         let is_it = |slot: &&Slot| slot.failure().is_some() && slot.position().is_some();
-        let slot = self.slots.iter().find(is_it)?;
+        let slot = self.active_slots().find(is_it)?;
         Some((slot.topic.clone(), slot.partition, slot.position()?.offset))
     }
 }

@@ -18,6 +18,8 @@ pub(crate) struct Accumulator {
     topics: Vec<Topic>,
     by_name: BTreeMap<TopicName, usize>,
     pub queues: Vec<Queue>,
+    /// The indexes of the queues that may have batches, in ascending order.
+    pub busy: Vec<usize>,
     /// The total size of all batches in bytes.
     used: usize,
     /// The number of the next record.
@@ -148,6 +150,9 @@ impl Accumulator {
         limit: Limit,
     ) -> Appended {
         let queue = self.queue(topic, placed.partition);
+        if let Err(place) = self.busy.binary_search(&queue) {
+            self.busy.insert(place, queue);
+        }
         let queue = &mut self.queues[queue];
         let new_batch =
             !queue.batches.back().is_some_and(|batch| batch.has_room(placed.size, limit));
@@ -165,6 +170,15 @@ impl Accumulator {
         Appended { new_batch, full: crowded || batch.is_full(limit) }
     }
 
+    /// Removes the empty queues from [`Self::busy`].
+    pub fn prune(&mut self) {
+        self.busy.retain(|index| !self.queues[*index].batches.is_empty());
+    }
+
+    pub fn busy_queues(&self) -> impl Iterator<Item = &Queue> {
+        self.busy.iter().map(|index| &self.queues[*index])
+    }
+
     /// Frees the memory of a batch that has left its queue.
     pub fn release(&mut self, batch: &Batch) {
         self.used -= batch.size;
@@ -180,7 +194,7 @@ impl Accumulator {
         if self.flushes.is_empty() {
             return Vec::new();
         }
-        let queued = self.queues.iter().flat_map(|queue| &queue.batches).map(|batch| batch.ticket);
+        let queued = self.busy_queues().flat_map(|queue| &queue.batches).map(|batch| batch.ticket);
         let waiting = self.waiting.iter().map(|waiting| waiting.ticket);
         let oldest = queued.chain(waiting).min().unwrap_or(u64::MAX);
         let (done, left): (Vec<Flush>, Vec<Flush>) =
@@ -195,7 +209,7 @@ impl Accumulator {
 
     pub fn check(&self, idempotent: bool) {
         let mut used = 0;
-        for queue in self.queues.iter().filter(|queue| !queue.batches.is_empty()) {
+        for queue in self.busy_queues().filter(|queue| !queue.batches.is_empty()) {
             queue.check(idempotent);
             used += queue.batches.iter().map(|batch| batch.size).sum::<usize>();
         }

@@ -362,6 +362,7 @@ impl Producer {
 
     /// Performs all work that is possible now and schedules the next wake-up.
     fn work(&mut self, now: Now, out: &mut Effects) {
+        self.accumulator.prune();
         self.expire_batches(now.mono, out);
         self.admit(now, out);
         let next_request = self.transact(now.mono, out);

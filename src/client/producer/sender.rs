@@ -89,7 +89,8 @@ impl Producer {
         let mut next = self.ensure_identity(now, out);
         let (order, readiness) = (self.order(), self.readiness());
         let (mut nodes, mut later) = (Vec::new(), None);
-        for index in 0..self.accumulator.queues.len() {
+        for place in 0..self.accumulator.busy.len() {
+            let index = self.accumulator.busy[place];
             let queue = &self.accumulator.queues[index];
             let Some(candidate) = queue.candidate(order, readiness) else { continue };
             later = earliest([later, (candidate.ready > now).then_some(candidate.ready)]);
@@ -121,7 +122,7 @@ impl Producer {
             return earliest([next, later]);
         }
         // The batches after those just sent may still be lingering or backing off.
-        let queues = self.accumulator.queues.iter().filter(|queue| !queue.batches.is_empty());
+        let queues = self.accumulator.busy_queues().filter(|queue| !queue.batches.is_empty());
         let left = queues.filter_map(|queue| queue.candidate(order, readiness));
         let later = left.map(|candidate| candidate.ready).filter(|ready| *ready > now);
         earliest([next, later.min()])
@@ -141,8 +142,9 @@ impl Producer {
             usize::try_from(self.setup.config.max_request_size).expect("a u32 fits in a usize");
         let count = self.accumulator.queues.len();
         let (mut picked, mut size, mut any_ready) = (Vec::new(), 0, false);
-        let first = self.turn % count;
-        for index in (first..count).chain(0..first) {
+        let first = self.accumulator.busy.partition_point(|index| *index < self.turn % count);
+        for place in (first..self.accumulator.busy.len()).chain(0..first) {
+            let index = self.accumulator.busy[place];
             let queue = &self.accumulator.queues[index];
             let candidate = queue.candidate(order, readiness);
             let Some(candidate) = candidate.filter(|_| self.is_enrolled(queue)) else { continue };
@@ -427,8 +429,8 @@ impl Producer {
     /// Fails batches that have exceeded the delivery timeout, even if they are in flight (KIP-91).
     pub(super) fn expire_batches(&mut self, now: Instant, out: &mut Effects) {
         let (timeout, order) = (self.setup.config.delivery_timeout, self.order());
-        for index in 0..self.accumulator.queues.len() {
-            let mut expired = false;
+        for busy in 0..self.accumulator.busy.len() {
+            let (index, mut expired) = (self.accumulator.busy[busy], false);
             loop {
                 let queue = &mut self.accumulator.queues[index];
                 let late = queue.oldest(order).filter(|(_, batch)| batch.created + timeout <= now);
@@ -449,7 +451,7 @@ impl Producer {
     /// Returns when the next batch reaches its delivery timeout.
     pub(super) fn next_expiry(&self) -> Option<Instant> {
         let order = self.order();
-        let oldest = self.accumulator.queues.iter().filter_map(|queue| queue.oldest(order));
+        let oldest = self.accumulator.busy_queues().filter_map(|queue| queue.oldest(order));
         Some(
             earliest(oldest.map(|(_, batch)| Some(batch.created)))?
                 + self.setup.config.delivery_timeout,
