@@ -98,3 +98,5 @@ pub mod record;
 pub mod replica;
 pub mod rng;
 pub mod time;
+#[doc(hidden)]
+pub mod tuning;

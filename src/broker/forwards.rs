@@ -14,9 +14,7 @@ use crate::ids::ConnId;
 use crate::machine::{Effect, Effects};
 use crate::message::{Request, Response, error_response};
 use crate::time::{Duration, Instant, Now};
-
-/// The delay before a forwarded request is retried.
-const RETRY_BACKOFF: Duration = Duration::from_millis(50);
+use crate::tuning::FORWARD_RETRY_BACKOFF;
 
 #[derive(Clone, Debug)]
 struct Forwarded {
@@ -30,7 +28,7 @@ pub(super) struct Forwards(Retries<Forwarded>);
 
 impl Forwards {
     pub(super) fn new() -> Self {
-        Forwards(Retries::new(RETRY_BACKOFF))
+        Forwards(Retries::new(FORWARD_RETRY_BACKOFF))
     }
 
     /// Queues a request for forwarding. It expires after its own timeout or the broker's request

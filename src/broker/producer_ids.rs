@@ -10,12 +10,9 @@ use crate::ids::{ConnId, ProducerEpoch, ProducerId};
 use crate::message::Response;
 use crate::message::cluster::AllocateProducerIdsResponse;
 use crate::message::produce::InitProducerIdResponse;
-use crate::time::{Duration, Instant};
-
-/// How long a producer waits for a new block before it receives a retriable error.
-const BLOCK_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The delay before a failed AllocateProducerIds request is retried.
-const RETRY_BACKOFF: Duration = Duration::from_millis(50);
+use crate::time::Instant;
+use crate::tuning::FORWARD_RETRY_BACKOFF;
+use crate::tuning::PRODUCER_ID_TIMEOUT;
 
 /// The unused ids of the current block.
 #[derive(Clone, Debug, Default)]
@@ -51,7 +48,7 @@ impl ProducerIds {
     pub(super) fn take(&mut self, now: Instant, client: Requester) -> Option<ProducerId> {
         let id = self.block.draw();
         if id.is_none() {
-            self.waiting.park(client, now + BLOCK_WAIT_TIMEOUT, None, [((), ())].into());
+            self.waiting.park(client, now + PRODUCER_ID_TIMEOUT, None, [((), ())].into());
         }
         id
     }
@@ -98,7 +95,7 @@ impl ProducerIds {
 
     pub(super) fn failed(&mut self, now: Instant) {
         self.in_flight = false;
-        self.retry_at = now + RETRY_BACKOFF;
+        self.retry_at = now + FORWARD_RETRY_BACKOFF;
     }
 
     /// Removes and returns the next waiting producer that has timed out.
@@ -175,8 +172,8 @@ mod tests {
         ids.take(now, client(1));
         ids.asked();
         ids.failed(now);
-        assert_eq!(ids.due(), Some(now + RETRY_BACKOFF));
-        assert_eq!(ids.expire(now + BLOCK_WAIT_TIMEOUT), Some(client(1)));
+        assert_eq!(ids.due(), Some(now + FORWARD_RETRY_BACKOFF));
+        assert_eq!(ids.expire(now + PRODUCER_ID_TIMEOUT), Some(client(1)));
         assert_eq!(ids.due(), None);
     }
 }

@@ -151,3 +151,16 @@ impl PendingObligations {
         passed >= MIN_AUDIT_INTERVAL
     }
 }
+
+/// The shortest and the longest backoff after a failure, where no setting determines it.
+pub const ANY_BACKOFF: (Duration, Duration) = (Duration::from_millis(1), Duration::from_secs(5));
+
+/// Returns whether two sequences have the same items, in any order.
+pub fn is_permutation<T: Ord>(
+    one: impl IntoIterator<Item = T>,
+    other: impl IntoIterator<Item = T>,
+) -> bool {
+    let mut both = [Vec::from_iter(one), Vec::from_iter(other)];
+    both.iter_mut().for_each(|items| items.sort_unstable());
+    both[0] == both[1]
+}

@@ -11,6 +11,7 @@ use seedlog::message::produce::Acks;
 use seedlog::message::{Api, Request};
 use seedlog::op::Op;
 use seedlog::time::{Duration, Instant};
+use seedlog::tuning::VERIFICATION_TIMEOUT;
 
 use super::context::{CheckContext, SentResponse, Step};
 use super::stabilization::error_of;
@@ -62,8 +63,6 @@ struct RequestQueue {
 const FLOOD: usize = 64;
 /// The attempts that one admin call may make between two audits, given its backoff.
 const TRIES: usize = 3;
-/// How long a broker waits for a coordinator to add a partition to a transaction.
-const ADD_PARTITIONS_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of in-flight requests of a process.
 const IN_FLIGHT: usize = 2_000;
 
@@ -314,9 +313,9 @@ fn longest_wait(request: &Request, step: &Step<'_>) -> Option<Duration> {
         Request::QuorumFetch(fetch) => Some(fetch.max_wait),
         Request::Produce(produce) if produce.transactional_id.is_none() => Some(produce.timeout),
         // Its partitions may have to be added to the transaction first.
-        Request::Produce(produce) => Some(produce.timeout + ADD_PARTITIONS_TIMEOUT),
+        Request::Produce(produce) => Some(produce.timeout + VERIFICATION_TIMEOUT),
         Request::TxnOffsetCommit(_) => {
-            Some(ADD_PARTITIONS_TIMEOUT + step.scenario.broker.offsets_commit_timeout)
+            Some(VERIFICATION_TIMEOUT + step.scenario.broker.offsets_commit_timeout)
         }
         Request::DeleteRecords(delete) => Some(delete.timeout),
         Request::InitProducerId(init) if init.transactional_id.is_none() => None,

@@ -107,7 +107,7 @@ fn heading(report: &Report) -> String {
     );
     let findings = report.findings.iter().enumerate();
     let named = findings.filter(|(index, finding)| *index == 0 || finding.is_of_claims());
-    text.extend(named.map(|(_, finding)| row("violated", &property(finding))));
+    text.extend(named.map(|(_, finding)| row(finding.label(), &property(finding))));
     if !report.why.is_empty() {
         text += &unwrapped_row("reason", &report.why);
     }
@@ -150,6 +150,7 @@ pub fn check_label(code: &str) -> String {
         // Users' tests match this text.
         "U1" => "U1 user".into(),
         "panic" => code.into(),
+        _ if code.starts_with('D') => format!("reference model, check {code}"),
         _ => format!("check {code}"),
     }
 }

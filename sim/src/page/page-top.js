@@ -17,7 +17,7 @@ function ruleText(text) {
 
 /** Converts a row of the text output to a pair of label and content. */
 function labeledRow([label, text]) {
-  const attributes = label === "violated" ? { class: "claim" } : {};
+  const attributes = ["violated", "deviation"].includes(label) ? { class: "claim" } : {};
   return [label[0].toUpperCase() + label.slice(1), element("p", attributes, text)];
 }
 

@@ -35,14 +35,12 @@ use crate::metadata::Image;
 use crate::replica::Replica;
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, earliest};
+use crate::tuning::PEER_RETRY_BACKOFF;
 
 /// The connection id space of the transaction connections.
 pub(super) const SPACE: u8 = 4;
 
 const RECONNECT: Backoff = Backoff { base: Duration::from_millis(50), max: Duration::from_secs(1) };
-
-/// The delay before a request is retried.
-const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
 /// The two connections to another broker. As in Kafka, markers have their own connection, because
 /// their responses wait for replication.
@@ -88,7 +86,7 @@ impl Transactions {
     pub(super) fn new() -> Self {
         Transactions {
             channels: Channels::new(SPACE, RECONNECT),
-            deliveries: Retries::new(RETRY_BACKOFF),
+            deliveries: Retries::new(PEER_RETRY_BACKOFF),
             enrolments: Verifications::new(),
         }
     }

@@ -15,9 +15,7 @@ use alloc::vec::Vec;
 use crate::broker::node::Node;
 use crate::broker::partitions::Replicas;
 use crate::broker::retries::Retries;
-use crate::broker::transaction::{
-    Connection, PeerRequest, RETRY_BACKOFF, Transactions, VerificationResult,
-};
+use crate::broker::transaction::{Connection, PeerRequest, Transactions, VerificationResult};
 use crate::coordinator::{Requester, shard_of};
 use crate::defect::Defect;
 use crate::error::ErrorCode;
@@ -30,9 +28,8 @@ use crate::message::transaction::{
 };
 use crate::metadata::Image;
 use crate::time::{Duration, Instant, earliest};
-
-/// How long a client request waits for the coordinator.
-const VERIFICATION_TIMEOUT: Duration = Duration::from_secs(5);
+use crate::tuning::PEER_RETRY_BACKOFF;
+use crate::tuning::VERIFICATION_TIMEOUT;
 
 /// How long the broker retries while the producer's previous transaction is being completed
 /// (Kafka's `add.partitions.to.txn.retry.backoff.max.ms`). Completion is usually quick, so this
@@ -64,7 +61,7 @@ struct Verification {
 
 impl Verifications {
     pub(super) fn new() -> Self {
-        Verifications(Retries::new(RETRY_BACKOFF))
+        Verifications(Retries::new(PEER_RETRY_BACKOFF))
     }
 
     /// Fails the client's request because the coordinator is unavailable.

@@ -12,11 +12,7 @@ use crate::error::ErrorCode;
 use crate::event::ApplicationNote;
 use crate::op::{ConsumedRecord, GroupMetadata, Op, Outcome, Rebalance};
 use crate::time::{Duration, Instant};
-
-/// How long a poll waits for records. An application with a full buffer also polls at this
-/// interval, for zero records. Otherwise it would exceed `max.poll.interval.ms` and lose its
-/// partitions (KIP-62) without detecting it.
-const POLL_TIMEOUT: Duration = Duration::from_millis(500);
+use crate::tuning::APP_POLL_TIMEOUT;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Membership {
@@ -86,9 +82,9 @@ impl<P: Processor> Engine<P> {
         let was_paused = replace(&mut self.membership.paused, room == 0);
         let (not_before, timeout) = if room == 0 {
             self.counters.paused += u64::from(!was_paused);
-            (poll_not_before.max(heard + POLL_TIMEOUT), Duration::ZERO)
+            (poll_not_before.max(heard + APP_POLL_TIMEOUT), Duration::ZERO)
         } else {
-            (poll_not_before, POLL_TIMEOUT)
+            (poll_not_before, APP_POLL_TIMEOUT)
         };
         if not_before > now {
             return self.wake_at(not_before);

@@ -20,10 +20,9 @@ use crate::message::fetch::Isolation;
 use crate::message::offsets::{ListOffsetsPartition, ListOffsetsRequest, ListedOffset, OffsetSpec};
 use crate::message::{Request, Response};
 use crate::op::{Op, Outcome, Position, SeekTo, SendRecord};
-use crate::time::{Duration, Instant};
-
-const POLL_TIMEOUT: Duration = Duration::from_millis(100);
-const POLL_RECORDS: usize = 500;
+use crate::time::Instant;
+use crate::tuning::RESTORE_POLL_RECORDS;
+use crate::tuning::RESTORE_POLL_TIMEOUT;
 
 /// The partitions that are being restored. They go through the steps together.
 #[derive(Clone, Debug)]
@@ -134,7 +133,10 @@ impl<P: Processor> Engine<P> {
                 }
                 if !self.restore.polling {
                     self.restore.polling = true;
-                    let poll = Op::Poll { max_records: POLL_RECORDS, timeout: POLL_TIMEOUT };
+                    let poll = Op::Poll {
+                        max_records: RESTORE_POLL_RECORDS,
+                        timeout: RESTORE_POLL_TIMEOUT,
+                    };
                     todo.asks.push(Command::Restorer(Purpose::RestorePoll, poll));
                 }
             }

@@ -8,16 +8,13 @@ use seedlog::ids::{BrokerEpoch, ConnId, NodeId, Offset};
 use seedlog::machine::{Effect, FileKey, Input};
 use seedlog::message::{Request, Response};
 use seedlog::op::Op;
-use seedlog::time::{Duration, Instant};
+use seedlog::time::Instant;
 
 use super::forwards::Forwards;
 use super::links::CONTROLLER;
-use crate::context::{CheckContext, Step};
-use crate::quorum::{backoff, closed, controller_at};
+use crate::context::{ANY_BACKOFF, CheckContext, Step};
+use crate::quorum::{closed, controller_at};
 use crate::requests::Requests;
-
-/// The initial and the maximum backoff after a failed registration or heartbeat.
-const RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
 
 #[derive(Clone, Default)]
 pub struct ControllerRequests {
@@ -42,20 +39,17 @@ struct Reports {
     in_flight_since: Option<Instant>,
     /// The earliest and the latest time for the next request.
     due: (Instant, Instant),
-    /// The number of consecutive failures.
-    failures: u32,
 }
 
 impl Reports {
     fn fails(&mut self, now: Instant) {
         if self.in_flight_since.take().is_some() {
-            let (least, most) = backoff(RETRY.0, RETRY.1, self.failures);
-            (self.due, self.failures) = ((now + least, now + most), self.failures + 1);
+            self.due = (now + ANY_BACKOFF.0, now + ANY_BACKOFF.1);
         }
     }
 
     fn succeeds(&mut self, next: Instant) {
-        (self.in_flight_since, self.failures, self.due) = (None, 0, (next, next));
+        (self.in_flight_since, self.due) = (None, (next, next));
     }
 }
 

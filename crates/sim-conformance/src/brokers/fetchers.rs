@@ -8,35 +8,23 @@ use seedlog::machine::{Effect, Input};
 use seedlog::message::fetch::FetchRequest;
 use seedlog::message::{Request, Response};
 use seedlog::replica::Replica;
-use seedlog::time::{Duration, Instant};
+use seedlog::time::Instant;
 
 use super::StepView;
 use super::links::{LEADERS, Links, SentRequest};
-use crate::context::CheckContext;
-use crate::quorum::backoff;
+use crate::context::{ANY_BACKOFF, CheckContext, is_permutation};
 use crate::responses::replica;
 
-/// The initial and the maximum backoff after a connection failure.
-const RECONNECT: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
-
-/// The leaders with connection failures since their last response.
+/// The leaders with connection failures since their last response, and the latest end of each
+/// backoff.
 #[derive(Clone, Default)]
-pub struct Fetchers(BTreeMap<Endpoint, Failures>);
-
-#[derive(Clone, Copy, Default)]
-struct Failures {
-    count: u32,
-    /// The latest end of the backoff.
-    until: Instant,
-}
+pub struct Fetchers(BTreeMap<Endpoint, Instant>);
 
 impl Fetchers {
     pub fn step(&mut self, at: StepView<'_>, links: &Links, cx: &mut CheckContext<'_>) {
         let applies_metadata = at.step.applies_metadata();
         for link in links.ended.iter().filter(|link| link.conn.space() == LEADERS) {
-            let failures = self.0.entry(link.to.clone()).or_default();
-            let (_, longest) = backoff(RECONNECT.0, RECONNECT.1, failures.count);
-            *failures = Failures { count: failures.count + 1, until: at.now() + longest };
+            self.0.insert(link.to.clone(), at.now() + ANY_BACKOFF.1);
             link.asked.iter().filter(|_| !applies_metadata).for_each(|it| pauses(it, at, cx));
         }
         if let Some(asked) = &links.answered
@@ -68,7 +56,7 @@ impl Fetchers {
                     "stayed connected to b{node}, but follows none of its partitions"
                 );
             } else if followers(*node, at).any(|own| own.deadline().is_none()) {
-                let pause = self.0.get(&leader.endpoint).map(|failures| failures.until);
+                let pause = self.0.get(&leader.endpoint).copied();
                 let rests = |until| at.wakes_by(until) && (!at.is_woken() || at.now() < until);
                 let is_busy = match link {
                     Some(link) => !link.is_open || !link.asked.is_empty(),
@@ -102,7 +90,7 @@ fn is_whole(fetch: &FetchRequest, leader: NodeId, at: StepView<'_>) -> bool {
     let ready = followers(leader, at).filter(|own| own.deadline().is_none_or(|it| it <= at.now()));
     let asked = fetch.partitions.iter().map(|ask| replica(at.broker, &ask.topic, ask.partition));
     !fetch.partitions.is_empty()
-        && asked.map(|own| own.map(Replica::id)).eq(ready.map(|own| Some(own.id())))
+        && is_permutation(asked.map(|own| own.map(Replica::id)), ready.map(|own| Some(own.id())))
 }
 
 fn pauses(failed: &SentRequest, at: StepView<'_>, cx: &mut CheckContext<'_>) {

@@ -9,15 +9,12 @@ use seedlog::machine::{Effect, Input};
 use seedlog::message::error_response::error_of;
 use seedlog::message::{Request, Response};
 use seedlog::time::{Duration, Instant};
+use seedlog::tuning::FORWARD_RETRY_BACKOFF;
+use seedlog::tuning::PRODUCER_ID_TIMEOUT;
 
 use crate::context::{CheckContext, SentResponse, Step};
 use crate::quorum::closed;
 use crate::requests::{AttemptId, Requests};
-
-/// The backoff between two attempts.
-const RETRY_BACKOFF: Duration = Duration::from_millis(50);
-/// The longest time that a producer waits for a producer id.
-const PRODUCER_ID_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Default)]
 pub struct Forwards {
@@ -54,7 +51,7 @@ impl Attempts {
     fn ends(&mut self, is_meant: impl Fn((ConnId, CorrelationId)) -> bool, now: Instant) -> bool {
         let ends = self.in_flight.take_if(|id| is_meant(*id)).is_some();
         if ends {
-            self.due = now + RETRY_BACKOFF;
+            self.due = now + FORWARD_RETRY_BACKOFF;
         }
         ends
     }

@@ -2,13 +2,11 @@
 
 use seedlog::ids::Endpoint;
 use seedlog::machine::Input;
-use seedlog::time::{Duration, Instant};
+use seedlog::time::Instant;
+use seedlog::tuning::PEER_RETRY_BACKOFF;
 
 use super::StepView;
 use super::links::{Links, PEERS, Purpose, RequestId};
-
-/// The backoff between two attempts.
-const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Attempt {
@@ -20,7 +18,7 @@ pub enum Attempt {
 
 impl Attempt {
     pub fn again(at: StepView<'_>) -> Self {
-        Attempt::Due(at.now() + RETRY_BACKOFF)
+        Attempt::Due(at.now() + PEER_RETRY_BACKOFF)
     }
 
     pub fn is_due(self, at: StepView<'_>) -> bool {

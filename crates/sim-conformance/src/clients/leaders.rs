@@ -166,7 +166,9 @@ impl Leaders {
                 read_replicas: BTreeSet::new(),
             },
         );
-        for (led, info) in topic.partitions.iter_mut().zip(&info.partitions) {
+        let mut listed: Vec<_> = info.partitions.iter().collect();
+        listed.sort_by_key(|it| it.partition);
+        for (led, info) in topic.partitions.iter_mut().zip(listed) {
             if info.leader_epoch >= led.epoch {
                 led.epoch = info.leader_epoch;
                 led.reported.retain(|(epoch, _)| *epoch > info.leader_epoch);

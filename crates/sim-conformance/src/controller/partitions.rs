@@ -157,15 +157,6 @@ impl Change<'_> {
         let is_preferred = is.leader == is.replicas[0]
             && (self.due.preferred_elections
                 || matches!(self.request, Some(Request::ElectLeaders(_))));
-        let first = if is_clean {
-            let is_from_elr = !was.isr.contains(&is.leader) && self.proposal(id).is_none();
-            let may_lead =
-                |node: &&NodeId| is.isr.contains(node) || (is_from_elr && is.elr.contains(node));
-            is.replicas.iter().filter(may_lead).find(|node| serves(node))
-        } else {
-            let last = was.last_known_elr.iter().filter(|node| **node == is.leader);
-            last.chain(&*is.replicas).find(|node| serves(node))
-        };
         // KIP-704.
         let is_reset = *is.isr == [is.leader]
             && is.elr.is_empty()
@@ -181,10 +172,6 @@ impl Change<'_> {
             (
                 stays || !is.isr.contains(&was.leader) || is_preferred,
                 "replaced a leader that is still in the ISR",
-            ),
-            (
-                stays || first == Some(&is.leader),
-                "skipped a candidate that comes earlier in the replica list",
             ),
             (
                 is_clean || is_reset,

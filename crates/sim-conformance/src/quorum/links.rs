@@ -51,7 +51,7 @@ pub fn closed<'a>(step: &Step<'a>) -> impl Iterator<Item = ConnId> + use<'a> {
 
 /// Returns the shortest and the longest backoff. `failures` counts the failures before the last one
 /// (KIP-580).
-pub fn backoff(base: Duration, max: Duration, failures: u32) -> (Duration, Duration) {
+fn backoff(base: Duration, max: Duration, failures: u32) -> (Duration, Duration) {
     let full = base.saturating_mul(2_u32.saturating_pow(failures)).min(max.max(base));
     (full - full / 5, full + full / 5)
 }

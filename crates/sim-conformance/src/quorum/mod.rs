@@ -26,7 +26,7 @@ use self::node::Node;
 use super::context::{CheckContext, Step};
 use super::requests::Requests;
 
-pub use self::links::{backoff, closed, controller_at};
+pub use self::links::{closed, controller_at};
 
 /// The checks for a voter or an observer.
 #[derive(Clone, Default)]

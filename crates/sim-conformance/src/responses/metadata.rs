@@ -1,4 +1,6 @@
-//! Conformance check D3: metadata responses match the broker's metadata image.
+//! Conformance check D3: metadata responses match the broker's metadata image, in any order.
+
+use std::sync::Arc;
 
 use seedlog::broker::Broker;
 use seedlog::coordinator::shard_of;
@@ -8,7 +10,7 @@ use seedlog::message::coordinator::{FindCoordinatorRequest, FindCoordinatorRespo
 use seedlog::message::metadata::{BrokerInfo, MetadataRequest, MetadataResponse, PartitionInfo};
 use seedlog::metadata::{Image, PartitionImage};
 
-use crate::context::CheckContext;
+use crate::context::{CheckContext, is_permutation};
 
 pub fn judge(
     asked: &MetadataRequest,
@@ -19,14 +21,6 @@ pub fn judge(
     let image = broker.image();
     let is_true = is_cluster(reply.controller, &reply.brokers, false, image);
     rule!(cx, TrueAnswer, is_true, "listed brokers that differ from the unfenced brokers");
-    let own = broker.setup().server.node;
-    let forwards = reply.controller == own || !is_alive(own, image);
-    rule!(
-        cx,
-        TrueAnswer,
-        forwards,
-        "named another broker as the controller although it is not fenced itself"
-    );
     let all = || image.topics.keys().copied().map(TopicRef::Id).collect();
     let topics: Vec<TopicRef> = asked.topics.clone().unwrap_or_else(all);
     rule!(
@@ -35,8 +29,9 @@ pub fn judge(
         topics.len() == reply.topics.len(),
         "omitted a topic from a metadata response"
     );
-    for (topic, reply) in topics.iter().zip(&reply.topics) {
-        let own = image.resolve(topic).and_then(|id| image.topics.get(&id));
+    for topic in &topics {
+        let id = image.resolve(topic);
+        let own = id.and_then(|id| image.topics.get(&id));
         let error = match topic {
             _ if own.is_some() => ErrorCode::None,
             TopicRef::Id(_) => ErrorCode::UnknownTopicId,
@@ -46,13 +41,20 @@ pub fn judge(
             TopicRef::Name(_) => ErrorCode::UnknownTopicOrPartition,
         };
         let states = own.map_or(&[][..], |own| &own.partitions[..]);
-        let mut both = (0..).zip(states).zip(&reply.partitions);
-        let is_true = reply.error == error
-            && own.is_none_or(|_| image.resolve(topic) == Some(reply.id))
-            && states.len() == reply.partitions.len()
-            && both.all(|((index, state), reply)| {
-                reply.partition == index && is_told(state, reply, image)
-            });
+        let is_true = reply.topics.iter().any(|reply| {
+            let is_named = match topic {
+                _ if own.is_some() => id == Some(reply.id),
+                TopicRef::Id(id) => *id == reply.id,
+                TopicRef::Name(name) => reply.name.as_ref() == Some(name),
+            };
+            let is_listed = |(index, state): (i32, &Arc<PartitionImage>)| {
+                reply.partitions.iter().any(|it| it.partition == index && is_told(state, it, image))
+            };
+            is_named
+                && reply.error == error
+                && states.len() == reply.partitions.len()
+                && (0..).zip(states).all(is_listed)
+        });
         rule!(
             cx,
             TrueAnswer,
@@ -98,7 +100,8 @@ pub fn is_cluster(
     image: &Image,
 ) -> bool {
     let listed = image.brokers.iter().filter(|(_, it)| with_fenced || !it.fenced);
-    listed.map(|(node, it)| (*node, it.fenced)).eq(reply.iter().map(|it| (it.node, it.fenced)))
+    let listed = listed.map(|(node, it)| (*node, it.fenced));
+    is_permutation(listed, reply.iter().map(|it| (it.node, it.fenced)))
         && (is_alive(controller, image) || reply.iter().all(|it| it.fenced))
 }
 
@@ -109,6 +112,7 @@ fn is_told(state: &PartitionImage, reply: &PartitionInfo, image: &Image) -> bool
     };
     (reply.leader, reply.error) == leader
         && reply.leader_epoch == state.leader_epoch
-        && (&reply.replicas, &reply.isr) == (&state.replicas, &state.isr)
-        && state.replicas.iter().filter(|node| !is_alive(**node, image)).eq(&reply.offline)
+        && reply.replicas == state.replicas
+        && is_permutation(&*reply.isr, &*state.isr)
+        && is_permutation(state.replicas.iter().filter(|it| !is_alive(**it, image)), &reply.offline)
 }

@@ -39,6 +39,11 @@ pub(super) fn of_invariant(
             format!("Apache Kafka has this issue: {}", issue.steps()),
         );
     }
+    if finding.is_deviation() {
+        let why = "a process deviates from the reference model, but no guarantee is broken so far; \
+                   use --set conformance=false to see whether one follows";
+        return Reason::new("seedlog-bug", why);
+    }
     if finding.code == "S1" {
         let why = "the cluster was not in the state that the script asserts";
         return Reason::new("assertion", why);

@@ -73,6 +73,18 @@ impl Finding {
         self.code == RUN_INVARIANTS[2]
     }
 
+    /// Returns whether a conformance check reports the finding, which need not break any guarantee.
+    #[must_use]
+    pub fn is_deviation(&self) -> bool {
+        self.code.starts_with('D')
+    }
+
+    /// Returns the label under which reports print the finding.
+    #[must_use]
+    pub fn label(&self) -> &'static str {
+        if self.is_deviation() { "deviation" } else { "violated" }
+    }
+
     /// Returns whether the finding concerns applications, so that the application timeline explains
     /// it.
     #[must_use]

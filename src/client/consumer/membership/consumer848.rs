@@ -15,16 +15,12 @@ use crate::message::consumer_group::{
 };
 use crate::message::{Request, Response};
 use crate::time::{Duration, Instant};
+use crate::tuning::MAX_INCREMENTAL_HEARTBEATS;
 
 /// The member epoch with which a member leaves permanently.
 const LEAVE_EPOCH: i32 = -1;
 /// The member epoch with which a static member leaves temporarily.
 const STATIC_LEAVE_EPOCH: i32 = -2;
-/// After this many incremental heartbeats, the member sends a full one, which requests the whole
-/// assignment. The coordinator reports a change only once, possibly in the response to a delayed
-/// heartbeat that the member never reads. Within one epoch nothing else reveals the change, so the
-/// new partitions would not be consumed.
-const MAX_INCREMENTAL_HEARTBEATS: u32 = 9;
 
 #[derive(Clone, Debug)]
 pub(super) struct Consumer848 {

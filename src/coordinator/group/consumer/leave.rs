@@ -14,9 +14,7 @@ use crate::message::consumer_group::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
 };
 use crate::time::Duration;
-
-/// The delay before retrying a member's removal after a failed append.
-const RETRY_BACKOFF: Duration = Duration::from_millis(500);
+use crate::tuning::REMOVAL_RETRY_BACKOFF;
 
 impl Groups {
     pub(super) fn consumer_leave(
@@ -101,7 +99,7 @@ impl Groups {
     ) {
         if self.fence(step, name, core::slice::from_ref(id)).is_err() {
             step.deadlines
-                .set(Timer::Session(name.clone(), id.clone()), step.now() + RETRY_BACKOFF);
+                .set(Timer::Session(name.clone(), id.clone()), step.now() + REMOVAL_RETRY_BACKOFF);
         }
     }
 }

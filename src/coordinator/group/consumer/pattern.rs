@@ -11,10 +11,7 @@ use crate::coordinator::group::deadlines::Timer;
 use crate::coordinator::group::groups::Groups;
 use crate::coordinator::group::record::{ConsumerRecord, PatternValue};
 use crate::coordinator::pattern;
-use crate::time::Duration;
-
-/// How often a group's patterns are resolved.
-const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
+use crate::tuning::PATTERN_REFRESH_INTERVAL;
 
 impl Groups {
     /// Resolves the members' patterns, and bumps the group epoch if the matching topics changed.
@@ -45,7 +42,7 @@ impl Groups {
         }
         // If the append fails, the next refresh retries.
         let _refused = self.write_draft(step, name, draft.finish());
-        step.deadlines.set(Timer::Patterns(name.clone()), step.now() + REFRESH_INTERVAL);
+        step.deadlines.set(Timer::Patterns(name.clone()), step.now() + PATTERN_REFRESH_INTERVAL);
     }
 }
 

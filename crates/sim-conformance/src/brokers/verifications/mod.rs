@@ -17,6 +17,7 @@ use seedlog::message::transaction::{AddPartitionsToTxnResponse, TransactionVersi
 use seedlog::message::{Request, Response};
 use seedlog::record::BatchHeader;
 use seedlog::time::{Duration, Instant};
+use seedlog::tuning::VERIFICATION_TIMEOUT;
 
 use self::txn_write::{TxnWrite, is_mixed, producers};
 use super::StepView;
@@ -26,8 +27,6 @@ use crate::context::CheckContext;
 use crate::requests::AttemptId;
 use crate::responses::replica;
 
-/// How long a request waits for the coordinator.
-const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(5);
 /// `add.partitions.to.txn.retry.backoff.max.ms`.
 const MAX_RETRY_TIME: Duration = Duration::from_millis(100);
 
@@ -209,7 +208,7 @@ impl Verifications {
             }
         } else if let Some(txn_write) = TxnWrite::of(request, at.broker) {
             let (request, since) = (Arc::clone(request), at.now());
-            let (attempt, until) = (Attempt::Due(since), Some(since + COORDINATOR_TIMEOUT));
+            let (attempt, until) = (Attempt::Due(since), Some(since + VERIFICATION_TIMEOUT));
             self.waiting.push(Verification { turn, request, txn_write, attempt, since, until });
         }
     }

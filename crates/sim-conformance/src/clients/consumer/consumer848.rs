@@ -9,6 +9,7 @@ use seedlog::ids::{TopicId, TopicName};
 use seedlog::message::consumer_group::TopicPartitions;
 use seedlog::message::{Request, Response};
 use seedlog::time::{Duration, Instant};
+use seedlog::tuning::MAX_INCREMENTAL_HEARTBEATS;
 
 use super::Reply;
 use super::member::{Member, Stage};
@@ -16,10 +17,6 @@ use super::ownership::Partitions;
 use super::view::View;
 use crate::clients::context::{Bound, ClientContext, Retry, is_passing};
 use crate::clients::links::InFlight;
-
-/// After this many partial heartbeats, the member requests its full assignment, because a change
-/// may have been sent in the response to a delayed heartbeat.
-const MAX_PARTIAL_HEARTBEATS: u32 = 9;
 
 /// The member state that is specific to KIP-848.
 #[derive(Clone, Default)]
@@ -112,7 +109,8 @@ impl Member {
         let (topics, owned) = (self.topics.clone(), self.holding.owned.clone());
         let report = Report { epoch: self.generation, topics, owned, untaken: self.untaken() };
         let has_all = beat.rebalance_timeout.is_some();
-        let checks = self.reports.brief >= MAX_PARTIAL_HEARTBEATS && self.reports.target.is_none();
+        let checks =
+            self.reports.brief >= MAX_INCREMENTAL_HEARTBEATS && self.reports.target.is_none();
         let remembers = is_confirmed && !checks && !(self.reports.has_new_coordinator && has_all);
         let known = self.reports.acknowledged.as_ref().filter(|_| remembers);
         // The epoch may have changed because of a delayed heartbeat with an earlier subscription.

@@ -6,13 +6,12 @@ use seedlog::client::app::journal::{Command, Purpose};
 use seedlog::error::ErrorCode;
 use seedlog::op::{ConsumedRecord, GroupMetadata, Op, Outcome, Rebalance};
 use seedlog::time::{Duration, Instant};
+use seedlog::tuning::APP_POLL_TIMEOUT;
 
 use super::expected::Expectation;
 use super::partition::PartitionState;
 use super::{Engine, Lifecycle};
 use crate::clients::context::Partition;
-
-const POLL: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Default)]
 pub struct Membership {
@@ -57,8 +56,8 @@ impl Engine {
         let was_full = std::mem::replace(&mut own.is_full, max_records == 0);
         self.counters.paused += u64::from(own.is_full && !was_full);
         let (due, timeout) = match own.is_full {
-            true => (own.not_before.max(own.polled + POLL), Duration::ZERO),
-            false => (own.not_before, POLL),
+            true => (own.not_before.max(own.polled + APP_POLL_TIMEOUT), Duration::ZERO),
+            false => (own.not_before, APP_POLL_TIMEOUT),
         };
         if expected.has_come(due) {
             own.is_calling = true;

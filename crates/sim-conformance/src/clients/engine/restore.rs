@@ -8,13 +8,14 @@ use seedlog::message::fetch::Isolation;
 use seedlog::message::offsets::{ListOffsetsPartition, ListOffsetsRequest, OffsetSpec};
 use seedlog::message::{Request, Response};
 use seedlog::op::{Op, Outcome, Position, SeekTo};
-use seedlog::time::{Duration, Instant};
+use seedlog::time::Instant;
+use seedlog::tuning::{RESTORE_POLL_RECORDS, RESTORE_POLL_TIMEOUT};
 
 use super::Engine;
 use super::expected::{Action, Expectation};
 use crate::clients::context::Partition;
 
-const POLL: Op = Op::Poll { max_records: 500, timeout: Duration::from_millis(100) };
+const POLL: Op = Op::Poll { max_records: RESTORE_POLL_RECORDS, timeout: RESTORE_POLL_TIMEOUT };
 
 #[derive(Clone, Default)]
 pub struct Restore {

@@ -12,6 +12,8 @@ use seedlog::message::consumer_group::{
     ConsumerGroupHeartbeatRequest as Beat, ConsumerGroupHeartbeatResponse,
 };
 use seedlog::time::Duration;
+use seedlog::tuning::PATTERN_REFRESH_INTERVAL;
+use seedlog::tuning::REMOVAL_RETRY_BACKOFF;
 
 use super::super::pattern;
 use super::classic::{is_below, require};
@@ -20,10 +22,6 @@ use super::{Id, Model, Outcome, Partitions};
 
 /// The member epoch of a static member that leaves temporarily.
 const STATIC_LEAVE_EPOCH: i32 = -2;
-/// The backoff after the log rejected a member's removal.
-const RETRY: Duration = Duration::from_millis(500);
-/// The interval at which subscription patterns are resolved.
-const REFRESH: Duration = Duration::from_secs(10);
 
 /// Returns whether a heartbeat has all the fields that a member may omit when they are unchanged.
 fn is_full(asked: &Beat) -> bool {
@@ -223,7 +221,7 @@ impl Model<'_> {
 
     pub(super) fn time_out(&mut self, id: &Id) {
         if self.fence(std::slice::from_ref(id)).is_err() {
-            self.set(self.session(id), RETRY);
+            self.set(self.session(id), REMOVAL_RETRY_BACKOFF);
         }
     }
 
@@ -243,7 +241,7 @@ impl Model<'_> {
         let Some(mut group) = self.consumer.clone().filter(|_| !patterns.is_empty()) else {
             return;
         };
-        self.set(Timer::Patterns(self.name.clone()), REFRESH);
+        self.set(Timer::Patterns(self.name.clone()), PATTERN_REFRESH_INTERVAL);
         for name in patterns {
             let topics = self.image.names.keys().filter(|topic| pattern::matches(&name, topic));
             let topics = topics.cloned().collect();
