@@ -340,7 +340,9 @@ fn the_dist_profile_optimizes_every_crate_fully() {
 fn may_be_exempt(name: &str) -> bool {
     let prefixes = [
         "sim/src/command/",
+        "sim/src/analysis/",
         "sim/src/bench/",
+        "sim/examples/",
         "sim/src/simulation/",
         "runtime/",
         "crates/recording/",

@@ -2,9 +2,11 @@
 //! some seats twice, which the simulator finds. The second one is correct.
 //!
 //! `cargo run --release --example seats` runs both, and `cargo test --example seats` asserts the
-//! results.
+//! results. With arguments, the example is the `sim` command with the first processor:
+//! `cargo run --release --example seats -- explain sim/examples/seats.toml --seed 0`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::process::ExitCode;
 
 use bytes::Bytes;
 use seedlog::client::app::{Context, Processor};
@@ -127,9 +129,15 @@ fn describe(report: Option<Report>) -> String {
     }
 }
 
-fn main() {
+#[cfg_attr(feature = "cli", expect(clippy::disallowed_methods, reason = "the entry point"))]
+fn main() -> ExitCode {
+    #[cfg(feature = "cli")]
+    if std::env::args_os().len() > 1 {
+        return in_memory().main();
+    }
     println!("the in-memory clerk: {}", describe(in_memory().first_failure(0..20)));
     println!("the stateful clerk:  {}", describe(stateful().first_failure(0..20)));
+    ExitCode::SUCCESS
 }
 
 #[cfg(test)]
@@ -141,6 +149,22 @@ mod tests {
         let report = in_memory().first_failure(0..20).expect("it is found within 20 seeds");
         assert_eq!(report.broken(), ["U1"], "{report:?}");
         assert!(report.findings[0].detail.starts_with("SoldOnce: "), "{report:?}");
+    }
+
+    #[test]
+    fn a_failed_check_prints_a_short_story_and_writes_a_page_and_a_scenario() {
+        let failed = std::panic::catch_unwind(|| in_memory().check(0..20));
+        let text = *failed.expect_err("a seat is sold twice").downcast::<String>().expect("text");
+        assert!(text.lines().count() <= 25 && text.contains("): emits sales \"seat "), "{text}");
+        let row = |label| text.lines().find_map(|it| it.strip_prefix(label)).expect(label).trim();
+        assert!(row("rerun").starts_with("SEED=0 cargo test -p seedlog-sim --example seats "));
+        assert!(std::fs::read_to_string(row("page")).expect("a page").contains("SoldOnce"));
+
+        let regression = Simulation::of(row("scenario"))
+            .processor("clerk", |setup| InMemory { sales: setup.output(), sold: BTreeSet::new() })
+            .feed("requests", Requests::default())
+            .invariant(SoldOnce::default());
+        assert_eq!(regression.first_failure(0..120).expect("it fails").broken(), ["U1"]);
     }
 
     #[test]

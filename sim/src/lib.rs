@@ -2,8 +2,9 @@
 //! its invariants. The same scenario and seed always give the same run.
 //!
 //! Use this crate to test your own processor. [`check`](fn@check) runs a scenario over a range of
-//! seeds in a `#[test]`. [`Simulation`] adds your own processors, feeds and invariants. [`replay`]
-//! runs the recorded inputs of a real node again, which turns an incident into a regression test.
+//! seeds in a `#[test]`. [`Simulation`] adds your own processors, feeds and invariants, to a test
+//! or to the `sim` command. [`replay`] runs the recorded inputs of a real node again, which turns
+//! an incident into a regression test.
 //!
 //! # Modules
 //!
@@ -21,6 +22,8 @@
 //! `cli` (on by default) adds the `sim` command and the modules `command` and `bench`. Set
 //! `default-features = false` to leave out the dependencies of the command line.
 
+#[cfg_attr(not(feature = "cli"), allow(unused, reason = "the command line uses all of it"))]
+mod analysis;
 #[cfg(feature = "cli")]
 pub mod bench;
 #[cfg(feature = "cli")]

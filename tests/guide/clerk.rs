@@ -59,7 +59,7 @@ impl Invariant for SoldOnce {
 }
 
 #[test]
-#[should_panic(expected = "seed 0: violated after 6,442 events, 41.540s simulated")]
+#[should_panic(expected = "seats seed 0: violated; shrunk to ")]
 fn each_seat_is_sold_once() {
     Simulation::of("sim/examples/seats.toml")
         .processor("clerk", |setup| Clerk { sales: setup.output(), sold: BTreeSet::new() })

@@ -35,7 +35,7 @@ impl<N: Node> World<N> {
         let mut out = std::mem::take(&mut self.out);
         let node = N::start(&slot.config, seed, now, slot.disk.survived(), &mut out);
         let node = (self.after_start)(node);
-        if self.self_checks {
+        if self.self_checks.is_some() {
             node.check();
         }
         slot.node = Some(node);

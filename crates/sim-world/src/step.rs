@@ -23,6 +23,21 @@ const MAX_EVENTS_AT_SAME_TIME: u64 = 1_000_000;
 const NEVER: Instant = Instant::from_nanos(1 << 62);
 
 impl<N: Node> World<N> {
+    /// Stops computing the digest, which is then meaningless. The run does not change.
+    pub fn skip_digest(&mut self) {
+        self.has_digest = false;
+    }
+
+    /// Makes processes check their own state only at every event whose number is a multiple of
+    /// `interval`, a power of two, or never.
+    pub fn set_self_checks(&mut self, interval: Option<u64>) {
+        self.self_checks = interval.map(|interval| interval - 1);
+    }
+
+    fn content_hash(&self, content: &impl Hash) -> ContentHash {
+        if self.has_digest { ContentHash::of(content) } else { ContentHash::of(&()) }
+    }
+
     /// Advances time to the next event and delivers it.
     pub fn step(&mut self, observer: &mut impl Observer<N>) -> Stepped {
         self.step_until(Instant::FAR, observer).unwrap_or(Stepped::Idle)
@@ -182,13 +197,15 @@ impl<N: Node> World<N> {
             Arc::make_mut(disk).fenced.retain(|fenced| fenced != log);
         }
         let mut step = DigestStep::default();
-        (process.0, now).hash(&mut step);
-        step.input(&input, content_hash);
+        if self.has_digest {
+            (process.0, now).hash(&mut step);
+            step.input(&input, content_hash);
+        }
         observer.delivered(self, process, &input);
         let mut out = std::mem::take(&mut self.out);
         let node = self.processes[process.index()].node.as_mut().expect("the process is up");
         node.step(now, input, &mut out);
-        if self.self_checks {
+        if self.self_checks.is_some_and(|mask| self.events & mask == 0) {
             node.check();
         }
         self.apply_effects(process, step, out, observer);
@@ -211,19 +228,20 @@ impl<N: Node> World<N> {
             let is_aside =
                 matches!(&effect, Effect::Note(Noted::Application(note)) if note.is_aside());
             let is_aside = is_aside || matches!(effect, Effect::Roll { .. });
-            if !is_aside && !matches!(effect, Effect::Send { .. } | Effect::Respond { .. }) {
+            let is_message = matches!(effect, Effect::Send { .. } | Effect::Respond { .. });
+            if self.has_digest && !is_aside && !is_message {
                 effect.hash(&mut step);
             }
             match effect {
                 Effect::Send { conn, correlation, request } => {
-                    let content_hash = ContentHash::of(&request);
+                    let content_hash = self.content_hash(&request);
                     step.request(conn, correlation, content_hash);
                     self.send(process, conn, || {
                         Message::Request(correlation, request, content_hash)
                     });
                 }
                 Effect::Respond { to, correlation, response } => {
-                    let content_hash = ContentHash::of(&response);
+                    let content_hash = self.content_hash(&response);
                     step.response(to, correlation, content_hash);
                     self.respond(process, to, correlation, (response, content_hash));
                 }
@@ -277,7 +295,7 @@ impl<N: Node> World<N> {
         (mut response, mut content_hash): (Arc<Response>, ContentHash),
     ) {
         if self.resolve(process, &mut response) {
-            content_hash = ContentHash::of(&response);
+            content_hash = self.content_hash(&response);
         }
         self.send(process, to, || Message::Response(correlation, response, content_hash));
     }

@@ -4,6 +4,7 @@ mod everything;
 mod failover;
 mod footprint;
 mod measure;
+mod scale;
 mod toy;
 
 use std::io::Write;
@@ -39,7 +40,8 @@ const TOYS: [Toy; 8] = [
 /// Returns the names of all workloads, in the order in which they run.
 pub fn workloads() -> impl Iterator<Item = &'static str> {
     let real = [failover::WITH_CHECKERS, failover::WITHOUT, failover::FORK];
-    TOYS.iter().map(|toy| toy.name).chain(real).chain(failover::LONG).chain([everything::NAME])
+    let real = real.into_iter().chain(failover::LONG).chain([everything::NAME]);
+    TOYS.iter().map(|toy| toy.name).chain(real).chain(scale::NAMES)
 }
 
 /// Runs the workloads whose names contain one of `filters`, or all if it is empty. Prints one line
@@ -55,6 +57,7 @@ pub fn run(filters: &[String], json: bool, out: &mut impl Write) -> std::io::Res
             Some(toy) => run_toy(toy, EVENTS),
             None if name == failover::FORK => failover::fork(),
             None if name == everything::NAME => Measure::median(everything::run),
+            None if scale::NAMES.contains(&name) => scale::run(name),
             None if failover::LONG.contains(&name) => failover::long(name),
             None => Measure::median(|| failover::run(name == failover::WITH_CHECKERS)),
         };

@@ -8,7 +8,7 @@ use seedlog::machine::{Effect, LogName};
 
 use super::cli::CrashesArgs;
 use super::progress::{INTERRUPTED, bar, catch_ctrl_c, is_interrupted};
-use super::{execute, parallel, print, sweep};
+use super::{execute, parallel, print};
 use crate::run::{Line, Report, Run, Verdict};
 use crate::value::print_duration;
 use crate::world::{CrashPoint, Crashed, Seed};
@@ -110,7 +110,7 @@ fn recoveries(run: &Run, write: u64, args: &CrashesArgs) -> Result<Vec<Recovery>
         let fork = run.lock().expect("the lock is not poisoned").clone();
         recover(fork, CrashPoint { write, image: others[at] }, args)
     };
-    let threads = args.jobs.map_or_else(sweep::cores, usize::from);
+    let threads = args.jobs.map_or_else(parallel::cores, usize::from);
     let others = parallel::until(threads, others.len(), attempt, |_| is_interrupted());
     Ok(std::iter::once(first).chain(others).collect())
 }

@@ -2,14 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::sync::Mutex;
 
-use indicatif::ProgressBar;
-
-use super::cli::{ForkArgs, Seeds};
+use super::cli::ForkArgs;
 use super::progress::{INTERRUPTED, bar, catch_ctrl_c, is_interrupted};
-use super::{execute, parallel, print, sweep};
-use crate::run::{Phase, Recording, Report, Run, SuppressedFaults, Verdict, shell_word};
+use super::{execute, parallel, print};
+use crate::analysis::explain::run_branches;
+use crate::run::{Phase, Recording, Run, SuppressedFaults, Verdict, shell_word};
 use crate::scenario::script::condition::condition;
 use crate::world::Seed;
 
@@ -39,9 +37,9 @@ pub fn command(args: &ForkArgs) -> Result<u8, String> {
     }
     let at = (run.world.events(), print::seconds(run.simulated_ms()));
     catch_ctrl_c();
-    let threads = args.jobs.map_or_else(sweep::cores, usize::from);
+    let threads = args.jobs.map_or_else(parallel::cores, usize::from);
     let bar = bar(args.branches.end - args.branches.first, "{bar:40} {pos}/{len} {eta}");
-    let reports = run_branches(&run, args.branches, threads, &bar);
+    let reports = run_branches(&run, args.branches.first..args.branches.end, threads, &bar);
     bar.finish_and_clear();
     let mut kinds: BTreeMap<(Verdict, String), (u64, u64)> = BTreeMap::new();
     for (branch, report) in &reports {
@@ -107,25 +105,4 @@ fn advance(run: &mut Run, args: &ForkArgs) -> Result<(), String> {
             .into());
     }
     Ok(())
-}
-
-/// Runs the selected branches to the end, each with different network and disk delays.
-pub fn run_branches(
-    run: &Run,
-    which: Seeds,
-    threads: usize,
-    bar: &ProgressBar,
-) -> Vec<(u64, Report)> {
-    // `Run` is `Send` but not `Sync`.
-    let run = Mutex::new(run.clone());
-    let attempt = |at: usize| {
-        let branch = which.first + u64::try_from(at).expect("a count fits");
-        let mut fork = run.lock().expect("the lock is not poisoned").clone();
-        fork.world.part_ways(Seed(branch));
-        let report = execute::finish_while(fork, |_| !is_interrupted())?;
-        bar.inc(1);
-        Some((branch, report))
-    };
-    let count = usize::try_from(which.end - which.first).unwrap_or(usize::MAX);
-    parallel::until(threads, count, attempt, Option::is_none).into_iter().flatten().collect()
 }

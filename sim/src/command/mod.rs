@@ -1,7 +1,6 @@
 //! The `sim` command.
 
 mod bench;
-mod budget;
 mod check;
 mod cli;
 mod control;
@@ -13,7 +12,6 @@ mod fork;
 mod junit;
 mod new;
 mod node;
-mod parallel;
 mod progress;
 mod replay;
 mod report;
@@ -22,7 +20,6 @@ mod shrink;
 mod sweep;
 mod test;
 mod trace;
-mod verify;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -36,10 +33,11 @@ pub use execute::{
 };
 pub use print::{USAGE, out as print_out, report as print_report};
 pub use replay::{Replayed, replay};
-pub use sweep::cores;
 
 use cli::{Cli, Command};
 
+pub use crate::analysis::parallel::cores;
+use crate::analysis::{parallel, verify};
 use crate::check::Check;
 
 /// Runs the command line of this process and returns its exit code.

@@ -1,18 +1,14 @@
-//! Progress bars and Ctrl-C handling for long-running commands.
+//! Ctrl-C handling, and the progress of a single run.
 
-use std::io::IsTerminal as _;
 use std::sync::Once;
-use std::sync::atomic::{AtomicBool, Ordering};
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use seedlog::time::{Duration, Instant};
 
+pub use crate::analysis::progress::{ProgressBar, bar, interrupt, is_interrupted};
 use crate::run::Run;
 
 /// Exit code after Ctrl-C.
 pub const INTERRUPTED: u8 = 130;
-
-static STOP: AtomicBool = AtomicBool::new(false);
 
 /// Installs a Ctrl-C handler. The first Ctrl-C stops the work, and finished results are still
 /// reported. The second exits immediately.
@@ -21,27 +17,11 @@ pub fn catch_ctrl_c() {
     ONCE.call_once(|| {
         // Ignore the error on platforms without signals.
         let _ = ctrlc::set_handler(|| {
-            if STOP.swap(true, Ordering::Relaxed) {
+            if interrupt() {
                 std::process::exit(INTERRUPTED.into());
             }
         });
     });
-}
-
-#[must_use]
-pub fn is_interrupted() -> bool {
-    STOP.load(Ordering::Relaxed)
-}
-
-/// Creates a progress bar, which is hidden unless stderr is a terminal.
-#[must_use]
-pub fn bar(length: u64, template: &str) -> ProgressBar {
-    if !std::io::stderr().is_terminal() {
-        return ProgressBar::hidden();
-    }
-    let bar = ProgressBar::with_draw_target(Some(length), ProgressDrawTarget::stderr());
-    let style = ProgressStyle::with_template(template);
-    bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
 }
 
 /// A progress bar for a single run, in simulated time.

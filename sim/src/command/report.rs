@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::cli::{ReportArgs, RunSelector};
 use super::shrink::{self, ENOUGH, Failure, PROOF};
-use super::{execute, parallel, print, sweep};
+use super::{execute, parallel, print};
 use crate::run::{Report, Size};
 
 /// Generates a report from a directory of scenarios.
@@ -67,7 +67,8 @@ fn rows<T: Send>(
     row: impl Fn(&Path) -> Result<T, String> + Sync,
 ) -> Result<Vec<T>, String> {
     let files = files(folder)?;
-    let rows = parallel::until(sweep::cores(), files.len(), |at| row(&files[at]), Result::is_err);
+    let rows =
+        parallel::until(parallel::cores(), files.len(), |at| row(&files[at]), Result::is_err);
     rows.into_iter().collect()
 }
 

@@ -1,5 +1,6 @@
 //! [`Simulation`]: runs a scenario with your own processors, feeds and invariants in a `#[test]`.
 
+mod failure;
 mod reproduce;
 #[cfg(test)]
 mod tests;
@@ -8,6 +9,7 @@ use std::fmt::Write as _;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use seedlog::client::app::Processor;
 use seedlog::client::consumer::assignor::CustomAssignor;
@@ -18,7 +20,7 @@ use crate::app::{AppKind, AppTable, Feed, HostSetup, ProcessorKind, Registry};
 use crate::check::{ExpectedOutputs, Invariant};
 use crate::run::{Format, Report, Run, Trace, Verdict};
 use crate::scenario::Scenario;
-use seedlog_sim_run::execute::{around, finish, trace};
+use seedlog_sim_run::execute::{finish, trace};
 use seedlog_sim_run::print::{out as print_out, report as print_report};
 
 use reproduce::{again, env_var};
@@ -41,8 +43,8 @@ pub struct Simulation {
     file: PathBuf,
     overrides: Vec<String>,
     registry: Registry,
-    invariants: Vec<Box<dyn Invariant>>,
-    assignor: Option<CustomAssignor>,
+    /// The time limit for shrinking a failure.
+    shrink_time: Duration,
     /// The additions that the scenario must refer to by name.
     added: Vec<(Added, String)>,
     /// Whether it contains user code, so that `sim run` cannot reproduce its runs.
@@ -72,8 +74,7 @@ impl Simulation {
             file: file.into(),
             overrides: Vec::new(),
             registry: Registry::built_in(),
-            invariants: Vec::new(),
-            assignor: None,
+            shrink_time: Duration::from_secs(5),
             added: Vec::new(),
             has_user_code: false,
         }
@@ -175,7 +176,7 @@ impl Simulation {
     /// Adds an invariant that every run checks.
     #[must_use]
     pub fn invariant(mut self, invariant: impl Invariant + 'static) -> Self {
-        self.invariants.push(Box::new(invariant));
+        self.registry.invariants.push(Box::new(invariant));
         self.has_user_code = true;
         self
     }
@@ -183,9 +184,35 @@ impl Simulation {
     /// Sets the partition assignor that the members of `[group]` use with the classic protocol.
     #[must_use]
     pub fn assignor(mut self, assign: CustomAssignor) -> Self {
-        self.assignor = Some(assign);
+        self.registry.assignor = Some(assign);
         self.has_user_code = true;
         self
+    }
+
+    /// Sets how long [`Simulation::check`] shrinks a failure. The default is five seconds. The
+    /// environment variable `SHRINK`, such as `SHRINK=60s`, overrides it.
+    #[must_use]
+    pub fn shrink_for(mut self, time: Duration) -> Self {
+        self.shrink_time = time;
+        self
+    }
+
+    /// Runs the `sim` command line with these processors, feeds and invariants, and returns its
+    /// exit code. The command line selects the scenario and its overrides. Requires the `cli`
+    /// feature.
+    ///
+    /// ```no_run
+    /// # use seedlog::client::app::copy::Copy;
+    /// fn main() -> std::process::ExitCode {
+    ///     seedlog_sim::Simulation::of("scenarios/mine.toml")
+    ///         .processor("mine", |setup| Copy { output: setup.output() })
+    ///         .main()
+    /// }
+    /// ```
+    #[cfg(feature = "cli")]
+    #[must_use]
+    pub fn main(self) -> std::process::ExitCode {
+        self.registry.scope(crate::command::main)
     }
 
     /// Loads the scenario.
@@ -195,7 +222,7 @@ impl Simulation {
     /// be checked.
     fn scenario(&self) -> Arc<Scenario> {
         let scenario = match Scenario::load_with(&self.file, &self.overrides, &self.registry) {
-            Ok(scenario) => Arc::new(Scenario { assignor: self.assignor, ..scenario }),
+            Ok(scenario) => Arc::new(scenario),
             Err(error) => panic!("{error}"),
         };
         for (added, name) in &self.added {
@@ -209,18 +236,6 @@ impl Simulation {
             }
         }
         scenario
-    }
-
-    fn begin(&self, scenario: &Arc<Scenario>, seed: u64) -> Run {
-        let mut run = Run::new(scenario, seed, true);
-        for invariant in &self.invariants {
-            run.watch
-                .checkers
-                .as_mut()
-                .expect("the run was created with checkers")
-                .watch(invariant.clone_box());
-        }
-        run
     }
 
     /// Runs to the end. If the simulation has user code, the report's command reruns the test.
@@ -238,7 +253,7 @@ impl Simulation {
     /// Panics if the scenario cannot be read.
     #[must_use]
     pub fn run(&self, seed: u64) -> Report {
-        self.finish(self.begin(&self.scenario(), seed))
+        self.finish(Run::new(&self.scenario(), seed, true))
     }
 
     /// Runs one seed and passes every event to `write`, in the format of `sim trace`.
@@ -246,7 +261,7 @@ impl Simulation {
     /// # Panics
     /// Panics if the scenario cannot be read.
     pub fn trace(&self, seed: u64, write: impl FnMut(&str)) -> Report {
-        let mut run = self.begin(&self.scenario(), seed);
+        let mut run = Run::new(&self.scenario(), seed, true);
         run.watch.trace = Some(Trace::new(0, u64::MAX, Format::Text, Vec::new()));
         trace(run, u64::MAX, write)
     }
@@ -269,7 +284,7 @@ impl Simulation {
         let scenario = self.scenario();
         let mut first = None;
         for seed in seeds {
-            let report = self.finish(self.begin(&scenario, seed));
+            let report = self.finish(Run::new(&scenario, seed, true));
             if report.verdict != Verdict::Held {
                 return report;
             }
@@ -282,9 +297,10 @@ impl Simulation {
     /// event of the first seed.
     ///
     /// # Panics
-    /// Panics if a run does not hold, with its report and the command that reproduces it. Also
-    /// panics if the range is empty, the scenario cannot be read, or running a seed twice gives
-    /// different results.
+    /// Panics if a run does not hold. The message has the timeline of the shrunk run, the paths of
+    /// its HTML page and its scenario in Cargo's target directory, and the command that reproduces
+    /// it. Also panics if the range is empty, the scenario cannot be read, or running a seed twice
+    /// gives different results.
     pub fn check(self, seeds: Range<u64>) {
         let seeds = match env_var("SEED").map(|seed| seed.parse::<u64>()) {
             Some(Ok(seed)) => seed..seed + 1,
@@ -301,8 +317,11 @@ impl Simulation {
         if report.verdict == Verdict::Held {
             return;
         }
-        let same = self.begin(&self.scenario(), report.seed);
-        let mut text = print_report(&report, &around(same, &report));
+        if report.is_red() {
+            let explained = self.registry.scope(|| failure::describe(&self, &report));
+            panic!("{}", explained.unwrap_or_else(|why| why));
+        }
+        let mut text = print_report(&report, &[]);
         if !self.has_user_code {
             let _ = writeln!(text, "{}", again(report.seed));
         }

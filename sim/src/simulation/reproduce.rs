@@ -1,7 +1,7 @@
-//! Reads a test's environment variables, and builds the command that reproduces its run.
+//! The environment of a test: its variables, its output files, and the command that reruns it.
 
 use std::fmt::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Reads an environment variable.
 #[expect(
@@ -16,9 +16,23 @@ pub(super) fn env_var(name: &str) -> Option<String> {
 #[expect(clippy::disallowed_methods, reason = "the path of the test does not affect any run")]
 pub(super) fn again(seed: u64) -> String {
     let program = std::env::current_exe().ok();
-    let thread = std::thread::current();
-    let test = thread.name().filter(|name| *name != "main");
-    command(seed, env_var("CARGO_PKG_NAME").as_deref(), program.as_deref(), test)
+    command(seed, env_var("CARGO_PKG_NAME").as_deref(), program.as_deref(), test_name().as_deref())
+}
+
+#[expect(clippy::disallowed_methods, reason = "the name of the test does not affect any run")]
+fn test_name() -> Option<String> {
+    std::thread::current().name().filter(|name| *name != "main").map(str::to_owned)
+}
+
+/// Returns `seedlog/TEST.EXTENSION` in Cargo's target directory, or else in the temporary one.
+#[expect(clippy::disallowed_methods, reason = "the path of the test does not affect any run")]
+pub(super) fn output_path(scenario: &str, extension: &str) -> PathBuf {
+    let program = std::env::current_exe().unwrap_or_default();
+    let target = program.ancestors().find(|folder| folder.join("CACHEDIR.TAG").is_file());
+    let name = test_name().unwrap_or_else(|| scenario.to_owned()).replace("::", "-");
+    let name = name.replace(|it: char| !it.is_alphanumeric() && it != '-', "_");
+    let folder = target.map_or_else(std::env::temp_dir, Path::to_owned);
+    folder.join(format!("seedlog/{name}.{extension}"))
 }
 
 pub(super) fn command(

@@ -7,6 +7,7 @@ use seedlog::client::app::tickets::Tickets;
 use seedlog::client::consumer::assignor::{Assignments, Counts, Member};
 use seedlog::op::ConsumedRecord;
 
+use seedlog_sim_run::execute::around;
 use std::path::Path;
 
 use super::reproduce::command;
@@ -224,7 +225,7 @@ fn the_timeline_of_a_violation_shows_application_events() {
         context.emit(copied(record));
     });
     let report = duplicated.run(1);
-    let timeline = around(duplicated.begin(&duplicated.scenario(), 1), &report);
+    let timeline = around(Run::new(&duplicated.scenario(), 1, true), &report);
     assert!((3..=44).contains(&timeline.len()), "{timeline:#?}");
     for part in [" processes in-", " is assigned in-0", " emits out "] {
         assert!(timeline.iter().any(|line| line.contains(part)), "{part}: {timeline:#?}");
@@ -250,7 +251,7 @@ fn a_stuck_application_is_reported_with_its_record_and_error() {
             ["L0"],
             "an aborted and restarted transaction is not a hanging one"
         );
-        let timeline = around(large.begin(&large.scenario(), 1), &report);
+        let timeline = around(Run::new(&large.scenario(), 1, true), &report);
         for part in [" processes in-0 offset 5 "].iter().chain(expected) {
             assert!(timeline.iter().any(|line| line.contains(part)), "{part}: {timeline:#?}");
         }
@@ -377,4 +378,24 @@ fn a_record_to_a_topic_that_does_not_exist_is_found_at_once() {
         detail.starts_with("application lost emits a record for in-") && detail.ends_with(end),
         "{detail}"
     );
+}
+
+#[cfg(feature = "cli")]
+#[test]
+fn the_command_line_runs_user_code_on_every_thread() {
+    let (own, path) = simulation("silent");
+    let own = own.processor("silent", |_| FnProcessor(|_, _| {}));
+    let own = own.expect_output("silent", |input| vec![copied(input)]);
+    for line in [
+        "run",
+        "sweep --jobs 2",
+        "fork --at 900 --jobs 2",
+        "shrink --budget 1s --jobs 2",
+        "explain --budget 1s --seeds 2",
+    ] {
+        let words = ["sim"].into_iter().chain(line.split(' ')).map(Into::into);
+        let words: Vec<_> = words.chain([path.clone().into_os_string()]).collect();
+        assert_eq!(own.registry.scope(|| crate::command::run(words.clone())), Ok(1), "{line}");
+        assert!(crate::command::run(words).is_err_and(|it| it.contains("unknown application")));
+    }
 }

@@ -69,6 +69,18 @@ pub trait Invariant: Send + Sync {
     fn clone_box(&self) -> Box<dyn Invariant>;
 }
 
+impl Clone for Box<dyn Invariant> {
+    fn clone(&self) -> Self {
+        self.clone_box()
+    }
+}
+
+impl fmt::Debug for dyn Invariant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
 /// An invariant, with cached values that would otherwise be queried for every event.
 struct Watched {
     invariant: Box<dyn Invariant>,

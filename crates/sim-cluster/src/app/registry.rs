@@ -1,9 +1,11 @@
 //! The registry of application and feed kinds.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use seedlog_sim_check::ExpectedOutputs;
+use seedlog::client::consumer::assignor::CustomAssignor;
+use seedlog_sim_check::{ExpectedOutputs, Invariant};
 
 use super::copy::CopyKind;
 use super::ledger::{LedgerFeed, LedgerKind};
@@ -15,6 +17,10 @@ use super::{AppKind, HostedFeed};
 /// The kind name of the external store.
 pub const STORE: &str = "store";
 
+thread_local! {
+    static CURRENT: Cell<Registry> = Cell::new(Registry::built_in());
+}
+
 /// The built-in and user-defined kinds that `[[app]]` and `[[feed]]` can name.
 #[derive(Clone, Debug, Default)]
 pub struct Registry {
@@ -23,6 +29,10 @@ pub struct Registry {
     makes: BTreeMap<Arc<str>, ExpectedOutputs>,
     /// User-defined `[[app]]` keys, by kind.
     keys: BTreeMap<Arc<str>, Vec<Arc<str>>>,
+    /// The invariants that every run checks.
+    pub invariants: Vec<Box<dyn Invariant>>,
+    /// The partition assignor of `[group]`.
+    pub assignor: Option<CustomAssignor>,
 }
 
 impl Registry {
@@ -39,6 +49,27 @@ impl Registry {
         registry.add_feed("tickets", Box::new(TicketsFeed::default()));
         registry.add_app(STORE, Box::new(StoreKind));
         registry
+    }
+
+    /// Returns the registry with which this thread parses scenarios and recordings. Outside
+    /// [`Registry::scope`], it is the built-in one.
+    #[must_use]
+    pub fn current() -> Self {
+        let current = CURRENT.take();
+        CURRENT.set(current.clone());
+        current
+    }
+
+    /// Makes this the current registry of this thread while `work` runs.
+    pub fn scope<R>(&self, work: impl FnOnce() -> R) -> R {
+        struct Restore(Registry);
+        impl Drop for Restore {
+            fn drop(&mut self) {
+                CURRENT.set(std::mem::take(&mut self.0));
+            }
+        }
+        let _restore = Restore(CURRENT.replace(self.clone()));
+        work()
     }
 
     /// Adds an application kind.

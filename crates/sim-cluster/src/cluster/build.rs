@@ -161,18 +161,12 @@ impl Cluster {
     /// Returns the node id of a server.
     #[must_use]
     pub fn node(&self, process: ProcessId) -> Option<NodeId> {
-        let who = self.who(process);
-        let number = i32::try_from(who.number).expect("the process number is small");
-        match who.role {
-            Role::Broker => Some(NodeId(number)),
-            Role::Controller => Some(NodeId(CONTROLLER_BASE + number)),
-            Role::Producer
-            | Role::Consumer
-            | Role::Admin
-            | Role::Store
-            | Role::Feed
-            | Role::App => None,
-        }
+        let (base, index) = match process.0.checked_sub(self.brokers) {
+            None => (0, process.0),
+            Some(index) if index < self.controllers => (CONTROLLER_BASE, index),
+            Some(_) => return None,
+        };
+        Some(NodeId(base + index.cast_signed() + 1))
     }
 
     /// Returns the process with this node id.

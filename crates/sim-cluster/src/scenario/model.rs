@@ -63,6 +63,8 @@ pub struct Scenario {
     pub group: Option<GroupWork>,
     /// A user-defined assignor for the group leader.
     pub assignor: Option<CustomAssignor>,
+    /// User-defined invariants.
+    pub invariants: Vec<Box<dyn seedlog_sim_check::Invariant>>,
     /// The settings of transactional producers, if there are any.
     pub transactions: Option<TransactionSettings>,
     /// The applications. Their processes are named x1, x2, ... in this order.

@@ -37,13 +37,25 @@ use super::unsimulated::reject_unsimulated;
 use super::workload::{WorkloadSettings, workload};
 use crate::app::{AppTable, FeedTable, Registry};
 
+/// Returns whether the topics have so many partitions that idle ones would dominate a run's cost.
+fn is_wide(topics: &[super::Topic]) -> bool {
+    topics.iter().map(|topic| u64::from(topic.partitions)).sum::<u64>() > 64
+}
+
 impl Scenario {
+    /// Returns whether the scenario has more than 64 partitions. Its brokers then use fetch
+    /// sessions by default, and its processes check their own state less often.
+    #[must_use]
+    pub fn is_wide(&self) -> bool {
+        is_wide(&self.topics)
+    }
+
     /// Parses a scenario from text. `file` is the name to show in errors.
     ///
     /// # Errors
     /// Returns the first error, with its location and a suggested fix.
     pub fn parse(file: &str, text: &str, overrides: &[String]) -> Result<Scenario, Error> {
-        Scenario::parse_with(file, text, overrides, &Registry::built_in())
+        Scenario::parse_with(file, text, overrides, &Registry::current())
     }
 
     /// Parses a scenario that can use the application and feed kinds in `registry`.
@@ -90,10 +102,11 @@ impl Scenario {
         let mut names = names(&cluster, &workload, (&apps[..], &feeds[..], store.is_some()));
         cluster.added = added_brokers(text, names);
         names.brokers += cluster.added;
-        let (broker, controller, quorum) = servers::configs(&mut root, text, &cluster)?;
+        let (broker, controller, quorum) =
+            servers::configs(&mut root, text, &cluster, is_wide(&topics))?;
         let (phases, has_liveness) = phases(&mut root)?;
         let (require, limits) = requirements(&mut root, &workload)?;
-        let mut scenario = Scenario {
+        let scenario = Scenario {
             name: stem(&text.file),
             file: Arc::clone(&text.file),
             claim: text.claim.clone(),
@@ -125,7 +138,8 @@ impl Scenario {
             drawn: Vec::new(),
             notes,
             group,
-            assignor: None,
+            assignor: registry.assignor,
+            invariants: registry.invariants.clone(),
             transactions,
             apps,
             store,
@@ -134,11 +148,9 @@ impl Scenario {
             topics,
             workload,
         };
-        scenario = validate(scenario, root, text)?;
-        if !has_liveness {
-            scenario.phases.liveness = scenario.recovery_time();
-        }
-        Ok(scenario)
+        let scenario = validate(scenario, root, text)?;
+        let liveness = if has_liveness { phases.liveness } else { scenario.recovery_time() };
+        Ok(Scenario { phases: super::Phases { liveness, ..scenario.phases }, ..scenario })
     }
 
     /// Loads a scenario file, or a starter by its name.
@@ -146,7 +158,7 @@ impl Scenario {
     /// # Errors
     /// If the scenario cannot be read or is invalid.
     pub fn load(path: &Path, overrides: &[String]) -> Result<Scenario, Error> {
-        Scenario::load_with(path, overrides, &Registry::built_in())
+        Scenario::load_with(path, overrides, &Registry::current())
     }
 
     /// Loads a scenario that can use the application and feed kinds in `registry`.

@@ -50,9 +50,14 @@ pub(super) fn configs(
     root: &mut Table<'_>,
     text: &Text,
     cluster: &Servers,
+    is_wide: bool,
 ) -> Result<(BrokerConfig, ControllerConfig, QuorumConfig), Error> {
     let mut broker = settings(root, "broker", &BrokerConfig::all_names(), BrokerConfig::set)?;
     size_internal_topics(text, cluster, &mut broker);
+    let slots = setting_location(text, "broker", "max.incremental.fetch.session.cache.slots");
+    if is_wide && slots.is_none() {
+        broker.fetch_session_slots = 1_000;
+    }
     let names = ControllerConfig::all_names();
     let mut controller = settings(root, "controller", &names, ControllerConfig::set)?;
     controller.follow(&broker);

@@ -27,6 +27,7 @@ pub fn checkers(scenario: &Scenario, cluster: &Cluster) -> Checkers {
         checkers.watch(Box::new(Counted::new(app)));
         app.kind.invariants(app).into_iter().for_each(|invariant| checkers.watch(invariant));
     }
+    scenario.invariants.iter().for_each(|invariant| checkers.watch(invariant.clone_box()));
     checkers
 }
 

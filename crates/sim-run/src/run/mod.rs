@@ -140,6 +140,11 @@ pub struct Run {
 /// How long a process that stopped itself stays down.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 
+/// The number of events between two checks of a process's own state: in a quick run, and in a
+/// scenario with many partitions. The invariant checkers always see every event.
+const QUICK_SELF_CHECKS: u64 = 16;
+const WIDE_SELF_CHECKS: u64 = 128;
+
 /// Constructors, and views of the state.
 impl Run {
     /// Returns why the run was abandoned as undecided, if it was.
@@ -157,6 +162,9 @@ impl Run {
         let seed = Seed(seed);
         let scenario = scenario.drawn_by(seed);
         let (mut world, cluster) = cluster::build(&scenario, seed);
+        if scenario.is_wide() {
+            world.set_self_checks(Some(WIDE_SELF_CHECKS));
+        }
         Timer::Boot.set(&mut world, Instant::ZERO);
         let conformance =
             (with_checkers && scenario.conduct).then(|| Conformance::new(&scenario, &world));
@@ -210,6 +218,17 @@ impl Run {
         run.world.replay_chances(Arc::clone(&recording.chances));
         run.decisions.replay(recording);
         Ok(run)
+    }
+
+    /// Returns the same run for a search. Its digest is meaningless, and without conformance checks
+    /// an inconsistent process may be noticed some events later.
+    #[must_use]
+    pub fn quick(mut self) -> Run {
+        self.world.skip_digest();
+        if !self.scenario.conduct && !self.scenario.is_wide() {
+            self.world.set_self_checks(Some(QUICK_SELF_CHECKS));
+        }
+        self
     }
 
     /// Starts recording decisions for a [`Recording`].

@@ -75,6 +75,8 @@ pub struct Disk {
     saves: VecDeque<(FileKey, Option<Bytes>)>,
     /// A save has failed in this incarnation of the process.
     pub(super) has_lost_save: bool,
+    /// Whether a log may have trimmed batches that are not removed yet.
+    has_trimmed: bool,
     /// The completion time of the last pending save or load.
     busy_until: Instant,
     /// Unflushed checkpoint files and the times of their saves. Used only with `torn_saves`.
@@ -237,13 +239,14 @@ impl Disk {
 
     pub(super) fn trim(&mut self, now: Instant, log: LogId, to: Offset) {
         self.log(log).trim(to);
+        self.has_trimmed = true;
         self.remove_trimmed(now);
     }
 
     /// Removes trimmed batches, unless a save is pending or has failed. A trim never overtakes a
     /// save.
     fn remove_trimmed(&mut self, now: Instant) {
-        if self.saves.is_empty() && !self.has_lost_save {
+        if self.saves.is_empty() && !self.has_lost_save && std::mem::take(&mut self.has_trimmed) {
             self.logs.values_mut().for_each(|log| log.remove_trimmed(now));
         }
     }

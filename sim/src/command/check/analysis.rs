@@ -11,7 +11,7 @@ use crate::command::progress::is_interrupted;
 use crate::command::verify::{Experiment, Verified};
 use crate::command::{execute, parallel};
 use crate::delivery::{Fix, Statement, broken};
-use crate::run::{Report, Verdict};
+use crate::run::{Report, Run, Verdict};
 use crate::scenario::claims::{Claim, ClaimKind};
 use crate::scenario::deployment::{Change, Deployment};
 use crate::scenario::{Error, Notes, Scenario};
@@ -178,8 +178,8 @@ impl Plan<'_> {
             rows.push(Row { failure, text, reports: Vec::new() });
         }
         self.progress.stage(format!("running {} simulations of {topic}", runs.len()));
-        let run =
-            |index: usize| (!self.is_canceled()).then(|| execute(&runs[index].1, runs[index].2));
+        let begin = |index: usize| Run::new(&runs[index].1, runs[index].2, true).quick();
+        let run = |index: usize| (!self.is_canceled()).then(|| execute::finish(begin(index)));
         let reports = parallel::until(self.threads, runs.len(), run, Option::is_none);
         for ((row, ..), report) in runs.iter().zip(reports) {
             let Some(report) = report else { return Ok(None) };

@@ -15,7 +15,7 @@ use self::analysis::{Analysis, Plan, Progress};
 use self::summary::Summary;
 use super::cli::CheckArgs;
 use super::progress::{INTERRUPTED, bar, catch_ctrl_c};
-use super::{execute, print, sweep};
+use super::{execute, parallel, print};
 use crate::scenario::Client;
 use crate::scenario::deployment::{Deployment, Options};
 use crate::scenario::read::suggestion;
@@ -49,7 +49,7 @@ pub fn command(args: &CheckArgs) -> Result<u8, String> {
             seeds: args.seeds,
             per_record: args.processing_time,
             workers: args.workers,
-            threads: args.jobs.map_or_else(sweep::cores, usize::from),
+            threads: args.jobs.map_or_else(parallel::cores, usize::from),
             progress: &progress,
         };
         plan.analyze(topics.clone())

@@ -55,13 +55,6 @@ pub fn command(args: &SweepArgs) -> Result<u8, String> {
     Ok(outcome::worst(&outcomes).exit_code())
 }
 
-/// Returns the number of threads that can run in parallel.
-#[expect(clippy::disallowed_methods, reason = "the thread count does not affect any run")]
-#[must_use]
-pub fn cores() -> usize {
-    std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
-}
-
 /// Runs all jobs in parallel, and returns the results in job order. Prints the line of a job as
 /// soon as all earlier jobs have finished.
 fn run_all(jobs: &[Job], args: &SweepArgs) -> (Vec<Report>, Vec<Outcome>) {
@@ -73,7 +66,10 @@ fn run_all(jobs: &[Job], args: &SweepArgs) -> (Vec<Report>, Vec<Outcome>) {
     let pending = Mutex::new((0, BTreeMap::new()));
     let attempt = |index: usize| {
         let Job { scenario, seed, place } = &jobs[index];
-        let report = execute::finish_while(Run::new(scenario, *seed, true), |_| !is_interrupted())?;
+        let run = Run::new(scenario, *seed, true);
+        // Only the JSON output has the digest.
+        let run = if args.json { run } else { run.quick() };
+        let report = execute::finish_while(run, |_| !is_interrupted())?;
         let mut json = report.json();
         json["sweep"] = serde_json::json!(place);
         let outcome = Outcome::deserialize(&json).expect("the JSON report has these keys");
@@ -91,7 +87,7 @@ fn run_all(jobs: &[Job], args: &SweepArgs) -> (Vec<Report>, Vec<Outcome>) {
         }
         Some((report, outcome))
     };
-    let threads = args.jobs.map_or_else(cores, usize::from);
+    let threads = args.jobs.map_or_else(parallel::cores, usize::from);
     let done = parallel::until(threads, jobs.len(), attempt, |done| {
         done.as_ref().is_none_or(|(_, outcome)| ends(outcome))
     });

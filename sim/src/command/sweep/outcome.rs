@@ -61,6 +61,8 @@ impl Outcome {
             format!("{claim} ({}); observed: {detail}", print::check_label(code))
         };
         let what = self.violations.first().map_or_else(|| self.why.clone(), describe);
+        let is_deviation = self.violations.first().is_some_and(|it| it.code.starts_with('D'));
+        let verdict = if is_deviation { "deviates from the reference model" } else { verdict };
         format!("{scenario} seed {seed}: {verdict}: {what}\n{repro}\n")
     }
 }

@@ -18,7 +18,7 @@ use super::recorded::fails_with_other_delays;
 use super::search::halves;
 use super::variants::{Goal, RunVariant, Score};
 use super::{reliable, roles, simpler};
-use crate::command::parallel::until;
+use crate::analysis::parallel::until;
 
 /// The number of seeds in a final round. Up to `ROUNDS` rounds run, each with new seeds.
 const SEEDS: usize = 24;

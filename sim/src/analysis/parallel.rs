@@ -4,6 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use crate::app::Registry;
+
+/// Returns the number of threads that can run in parallel.
+#[expect(clippy::disallowed_methods, reason = "the thread count does not affect any run")]
+#[must_use]
+pub fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
+}
+
 /// Returns the results of `attempt` for `0..count`, up to and including the first one for which
 /// `ends` is true. The result does not depend on the number of threads, which only work ahead.
 pub fn until<T: Send>(
@@ -27,9 +36,10 @@ pub fn until<T: Send>(
             results.lock().expect("the lock is not poisoned").insert(index, result);
         }
     };
+    let registry = Registry::current();
     std::thread::scope(|scope| {
         for _ in 1..threads.min(count) {
-            scope.spawn(work);
+            scope.spawn(|| registry.scope(work));
         }
         work();
     });

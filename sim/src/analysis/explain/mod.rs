@@ -1,4 +1,4 @@
-//! `sim explain`: explains a failure as text and as an HTML page.
+//! Explains a failure as text and as an HTML page.
 //!
 //! - `branches` finds the point at which the failure became inevitable.
 //! - `mitigation` searches for a change that prevents it.
@@ -12,35 +12,49 @@ mod run_data;
 use std::fmt::Write as _;
 use std::ops::Range;
 
+use seedlog::time::Duration;
+
+pub use self::branches::run_branches;
 use self::branches::{BRANCHES, Curve};
 use self::mitigation::Mitigation;
-pub use self::page::{page_of_served, page_of_test};
+pub use self::page::{page, page_of_run};
+pub use self::run_data::RunData;
 use super::budget::Budget;
-use super::cli::{ExplainArgs, Seeds};
 use super::print::unwrapped_row as row;
-use super::progress::{INTERRUPTED, bar, catch_ctrl_c, is_interrupted};
-use super::shrink::{self, Changes, Effort, Failure, replay, word};
+use super::progress::{bar, is_interrupted};
+use super::shrink::{self, Changes, Effort, Failure, replay};
 use super::{execute, print};
 use crate::check::rule;
-use crate::run::{Finding, Line, Recording, Report, Run, SuppressedFaults, shell_word};
+use crate::run::{Finding, Line, Recording, Report, Run, SuppressedFaults};
 
 /// The number of lines printed, unless that leaves fewer than `TIMELINE` lines for the timeline.
-const LINES: usize = 25;
+pub const LINES: usize = 25;
 const TIMELINE: usize = 15;
-/// The default number of seeds on which a fix is tested.
-const SEEDS: u64 = 40;
 /// The maximum number of faults to test by omitting them. A failed run uses the last ones. A run
 /// that holds uses the first ones, and prefers process faults.
 const FAULTS: usize = 12;
 
 /// The label and the text of one line of an explanation.
-type Row = (&'static str, String);
+pub type Row = (&'static str, String);
+
+/// What an explanation contains, and how long its searches take.
+pub struct Options {
+    pub effort: Effort,
+    pub shrinks: bool,
+    pub has_page: bool,
+    /// The seeds on which fixes are tested, and the time limit for that and for finding the point
+    /// at which the failure became inevitable. `None` omits both.
+    pub fixes: Option<(Range<u64>, Duration)>,
+    pub lines: usize,
+}
 
 /// The explanation of a run.
-struct Explained {
+pub struct Explained {
     /// The run before its first event.
     run: Run,
-    report: Report,
+    pub report: Report,
+    /// The shrunk run as a scenario, if a script was found.
+    pub script: Option<String>,
     /// Names the requested run, and how much of it remains after shrinking.
     heading: String,
     /// The violations of the requested run, and how the shrunk run differs from it.
@@ -60,72 +74,38 @@ struct Fault {
     is_needed: bool,
 }
 
-/// Explains why a run fails, or what happened in a run that holds.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn command(args: &ExplainArgs) -> Result<u8, String> {
-    if seedlog_sim_live::recording::is_recording(&args.which.scenario) {
-        let file = word(&args.which.scenario);
-        return Err(format!(
-            "{file} is a recording of `sim serve`; run `sim replay {file} --html FILE`"
-        ));
-    }
-    let whole = shrink::whole(&args.which)?;
-    args.html.as_deref().map(execute::may_write).transpose()?;
-    let place = |path: &std::path::PathBuf| path.canonicalize().ok();
-    if args.html.as_ref().and_then(place).is_some_and(|it| place(&args.which.scenario) == Some(it))
-    {
-        return Err("--html: would overwrite the scenario; choose a different file".into());
-    }
-    catch_ctrl_c();
-    let explained = explain(&whole, args)?;
-    if let Some(path) = &args.html {
-        let command = format!("{} --html {}", command_of(args), word(path));
-        execute::write(path, &page::page(&explained, &command))?;
-    }
-    print::out(&explained.print());
-    args.html.iter().for_each(|path| eprintln!("open {} in a browser", path.display()));
-    Ok(if is_interrupted() { INTERRUPTED } else { explained.report.verdict.exit_code() })
-}
-
-/// Returns the command that reproduces this explanation.
-fn command_of(args: &ExplainArgs) -> String {
-    let mut line = format!("sim explain {}", word(&args.which.scenario));
-    line.extend(args.which.seed.map(|seed| format!(" --seed {seed}")));
-    line.extend(args.which.set.iter().map(|set| format!(" --set {}", shell_word(set))));
-    line.extend(args.seeds.map(|Seeds { first, end }| format!(" --seeds {first}..{end}")));
-    line + if args.no_shrink { " --no-shrink" } else { "" }
-}
-
 /// Returns the seeds on which fixes are tested. A search skips the failing seed among them.
-fn fresh_seeds(seeds: Option<Seeds>, failing: u64) -> Range<u64> {
-    let Seeds { first, end } = seeds.unwrap_or(Seeds { first: 0, end: SEEDS });
-    first..end.saturating_add((first..end).contains(&failing).into())
+fn fresh_seeds(seeds: &Range<u64>, failing: u64) -> Range<u64> {
+    seeds.start..seeds.end.saturating_add(seeds.contains(&failing).into())
 }
 
 /// Describes the first violation of a run with its cause, and every other violated claim.
-fn violations(report: &Report) -> Vec<Row> {
+pub fn violations(report: &Report) -> Vec<Row> {
     let findings = report.findings.iter().enumerate();
     let findings = findings.filter(|(at, finding)| *at == 0 || finding.is_of_claims());
     let rows = findings.flat_map(|(_, finding)| {
         // The detail of a violated claim includes its cause.
         let cause = report.cause().filter(|_| !finding.is_of_claims());
-        let rows = [("violated", print::property(finding)), ("observed", finding.detail.clone())];
+        let rows =
+            [(finding.label(), print::property(finding)), ("observed", finding.detail.clone())];
         rows.into_iter().chain(cause.map(|cause| ("cause", cause)))
     });
     rows.collect()
 }
 
-fn explain(whole: &Recording, args: &ExplainArgs) -> Result<Explained, String> {
+/// Explains why a run fails, or what happened in a run that holds.
+///
+/// # Errors
+/// Fails if the recorded scenario cannot be parsed.
+pub fn explain(whole: &Recording, options: &Options) -> Result<Explained, String> {
     let (original, size) = shrink::measure(whole);
     let (failure, mut summary) = (Failure::of(&original), violations(&original));
     let mut heading =
         format!("{} seed {}: {}", original.scenario, original.seed, original.verdict.name());
-    let effort = Effort::new(args.jobs, args.budget);
+    let (effort, mut script) = (&options.effort, None);
     let (mut report, mut recording, mut shrunk) = (original.clone(), whole.clone(), None);
-    if let Some(failure) = failure.as_ref().filter(|_| !args.no_shrink) {
-        let small = shrink::smallest(whole, failure, &effort)?;
+    if let Some(failure) = failure.as_ref().filter(|_| options.shrinks) {
+        let small = shrink::smallest(whole, failure, effort)?;
         recording = shrink::without_needless_faults(small.recording.clone(), failure);
         let changes = Changes::between(whole, &recording).map_err(|error| error.to_string())?;
         let left;
@@ -137,39 +117,41 @@ fn explain(whole: &Recording, args: &ExplainArgs) -> Result<Explained, String> {
             .extend(detail.filter(|it| *it != failure.finding.detail).map(|it| ("shrunk run", it)));
         let changes = changes.list();
         summary.extend((!changes.is_empty()).then(|| ("changed", changes.join(", "))));
+        script = small.script().map(str::to_owned);
         shrunk = Some(small.recording);
     }
     let run = replay(recording);
     let ended = execute::narrated(run.clone());
-    let needs_faults = (failure.is_some() || args.html.is_some()) && !is_interrupted();
+    let needs_faults = (failure.is_some() || options.has_page) && !is_interrupted();
     let faults = if needs_faults { faults(&run, &ended, failure.as_ref()) } else { Vec::new() };
     let rule = failure.as_ref().and(run.scenario.defects.iter().next()).map(rule);
     summary.retain(|(label, _)| rule.is_none() || *label != "cause");
-    let search = Mitigation {
+    let search = options.fixes.as_ref().map(|(seeds, budget)| Mitigation {
         whole,
         report: &original,
         shrunk: shrunk.as_ref(),
-        fresh: fresh_seeds(args.seeds, whole.seed),
+        fresh: fresh_seeds(seeds, whole.seed),
         threads: effort.threads,
-        budget: args.budget,
-    };
-    let mut mitigation = if failure.is_some() { search.rows() } else { Vec::new() };
+        budget: *budget,
+    });
+    let mut mitigation = failure.as_ref().and(search).map(|it| it.rows()).unwrap_or_default();
     // The cause is the injected bug, so settings that do not help are of no interest.
     mitigation.retain(|(label, _)| rule.is_none() || *label != "tried");
     let (story, curve) = (Vec::new(), None);
     let mut explained =
-        Explained { run, report, heading, summary, story, faults, curve, rule, mitigation };
+        Explained { run, report, script, heading, summary, story, faults, curve, rule, mitigation };
     let finding = explained.report.findings.first();
     // Reserve one line for the point at which the failure became inevitable.
-    let available = LINES.saturating_sub(explained.print().lines().count() + 1);
+    let available = options.lines.saturating_sub(explained.print().lines().count() + 1);
     let available = if finding.is_some() { available.max(TIMELINE) } else { available };
     let needed = explained.faults.iter().filter(|fault| fault.is_needed).map(|fault| fault.number);
     explained.story = ended.story(finding, &needed.collect::<Vec<usize>>(), available);
-    let bar = bar(0, "{bar:40} {pos} of {len} branches");
-    let (run, budget) = (explained.run.clone(), Budget::of(args.budget));
-    explained.curve =
-        finding.and_then(|it| Curve::of(run, it, &explained.story, effort.threads, budget, &bar));
-    bar.finish_and_clear();
+    if let Some((finding, (_, budget))) = finding.zip(options.fixes.as_ref()) {
+        let bar = bar(0, "{bar:40} {pos} of {len} branches");
+        let (run, budget) = (explained.run.clone(), Budget::of(*budget));
+        explained.curve = Curve::of(run, finding, &explained.story, effort.threads, budget, &bar);
+        bar.finish_and_clear();
+    }
     Ok(explained)
 }
 
@@ -207,7 +189,7 @@ fn faults(run: &Run, ended: &Run, failure: Option<&Failure>) -> Vec<Fault> {
 }
 
 impl Explained {
-    fn print(&self) -> String {
+    pub fn print(&self) -> String {
         let Explained { report, heading, summary, story, faults, rule, mitigation, .. } = self;
         let mut text = format!("{heading}\n");
         text.extend(summary.iter().map(|(label, it)| row(label, it)));

@@ -1,14 +1,14 @@
 //! Finds the point of a run at which its failure became inevitable.
 
 use std::cmp::Reverse;
+use std::ops::Range;
+use std::sync::Mutex;
 
-use indicatif::ProgressBar;
-
-use crate::command::budget::Budget;
-use crate::command::cli::Seeds;
-use crate::command::execute;
-use crate::command::fork::run_branches;
-use crate::run::{Finding, Line, Moment, Run, SuppressedFaults};
+use crate::analysis::budget::Budget;
+use crate::analysis::progress::{ProgressBar, is_interrupted};
+use crate::analysis::{execute, parallel};
+use crate::run::{Finding, Line, Moment, Report, Run, SuppressedFaults};
+use crate::world::Seed;
 
 /// The number of branches forked at each point.
 pub const BRANCHES: u64 = 16;
@@ -50,7 +50,7 @@ impl Curve {
             if reached.is_err() {
                 return Some((at, 0));
             }
-            let which = Seeds { first: 0, end: BRANCHES };
+            let which = 0..BRANCHES;
             let reports =
                 run_branches(&run.clone().spared(SuppressedFaults::Rest), which, threads, bar);
             // After Ctrl-C, some branches are missing.
@@ -73,4 +73,26 @@ impl Curve {
         let last_good = self.points.iter().rposition(|(_, held)| held * 8 > BRANCHES);
         Some(last_good.map_or(0, |at| at + 1)).filter(|turn| *turn < self.points.len())
     }
+}
+
+/// Runs the selected branches to the end, each with different network and disk delays.
+pub fn run_branches(
+    run: &Run,
+    which: Range<u64>,
+    threads: usize,
+    bar: &ProgressBar,
+) -> Vec<(u64, Report)> {
+    // `Run` is `Send` but not `Sync`.
+    let run = Mutex::new(run.clone());
+    let attempt = |at: usize| {
+        let branch = which.start + u64::try_from(at).expect("a count fits");
+        let mut fork = run.lock().expect("the lock is not poisoned").clone();
+        fork.world.part_ways(Seed(branch));
+        fork.world.skip_digest();
+        let report = execute::finish_while(fork, |_| !is_interrupted())?;
+        bar.inc(1);
+        Some((branch, report))
+    };
+    let count = usize::try_from(which.end - which.start).unwrap_or(usize::MAX);
+    parallel::until(threads, count, attempt, Option::is_none).into_iter().flatten().collect()
 }

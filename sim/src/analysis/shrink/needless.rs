@@ -2,8 +2,8 @@
 
 use super::draft::{Draft, quoted, verb};
 use super::failure::Failure;
-use crate::command::execute;
-use crate::command::progress::is_interrupted;
+use crate::analysis::execute;
+use crate::analysis::progress::is_interrupted;
 use crate::run::{Recording, Run};
 use crate::scenario::script::ActionClass;
 

@@ -7,7 +7,7 @@ use seedlog::time::Duration;
 
 use super::draft::{Draft, Step, quoted};
 use super::recorded::replay;
-use crate::command::execute;
+use crate::analysis::execute;
 use crate::run::{Phase, Recording, Run};
 use crate::scenario::Error;
 use crate::scenario::script::{Action, NodeExpr};

@@ -6,7 +6,7 @@ use seedlog::time::{Duration, Instant};
 
 use super::draft::rename;
 use super::terms::terms;
-use crate::command::execute;
+use crate::analysis::execute;
 use crate::run::{Evaluator, Phase, Run};
 use crate::scenario::script::{NodeExpr, Part, Role};
 

@@ -1,6 +1,6 @@
 //! Parallel delta debugging.
 
-use crate::command::parallel::until;
+use crate::analysis::parallel::until;
 
 /// Returns the chunk sizes to try: `count`, half of it, and so on down to one.
 pub fn halves(count: usize) -> impl Iterator<Item = usize> {

@@ -1,14 +1,12 @@
 //! Writes the HTML page: a self-contained file with the run's data and the scripts that render it.
 
-use seedlog_sim_live::SessionReport;
-use seedlog_sim_test::Outcome;
 use serde::Serialize;
 
 use super::branches::BRANCHES;
 use super::run_data::RunData;
 use super::{Explained, Fault, Row};
-use crate::command::print;
-use crate::run::{Report, Run, SuppressedFaults};
+use crate::analysis::print;
+use crate::run::{SuppressedFaults, Verdict};
 
 const HTML: &str = include_str!("../../page/page.html");
 const STYLE: &str = include_str!("../../page/page.css");
@@ -25,8 +23,6 @@ const SCRIPT: [&str; 7] = [
 /// The maximum size of the run's data, and of the data of all runs with one fault omitted. It keeps
 /// the page below 5 MB.
 const BYTES: usize = 2_400_000;
-/// The maximum number of lines of an application's output.
-const LOG_LINES: usize = 200;
 
 #[derive(Serialize)]
 struct Page<'a> {
@@ -66,7 +62,7 @@ struct Point {
 
 /// Returns the complete HTML file. `command` is the command that regenerates it.
 pub fn page(explained: &Explained, command: &str) -> String {
-    let Explained { run, report, heading, summary, story, faults, curve, rule, mitigation } =
+    let Explained { run, report, heading, summary, story, faults, curve, rule, mitigation, .. } =
         explained;
     let finding = report.findings.first();
     let mut own = RunData::of(run.clone(), Some(story), finding);
@@ -102,82 +98,27 @@ pub fn page(explained: &Explained, command: &str) -> String {
     }))
 }
 
-/// Returns the page of a served run.
-pub fn page_of_served(run: Run, result: &SessionReport, command: &str) -> String {
-    let SessionReport { report, text, json: result } = result;
-    let mut own = RunData::of_ended(run, report, None, report.findings.first());
-    own.fit(BYTES);
-    let totals = text
-        .lines()
-        .find_map(|line| Some(("records", line.strip_prefix("records")?.trim().into())));
-    let reason = (!report.why.is_empty()).then(|| ("reason", report.why.clone()));
-    let notes = report.notes.iter().map(|note| (note.kind, note.text.clone()));
+/// Returns the page of a run that cannot be repeated with other faults.
+pub fn page_of_run(
+    (scenario, claim): (&str, &str),
+    verdict: Verdict,
+    command: &str,
+    summary: &[Row],
+    mut run: RunData,
+) -> String {
+    run.fit(BYTES);
     fill_template(&json(&Page {
-        scenario: &report.scenario,
-        heading: &format!("{}: {}", report.scenario, report.verdict.name()),
-        claim: &report.claim,
+        scenario,
+        heading: &format!("{scenario}: {}", verdict.name()),
+        claim,
         command,
         rule: None,
-        summary: &super::violations(report)
-            .into_iter()
-            .chain(reason)
-            .chain(totals)
-            .chain(clients(result))
-            .chain(notes)
-            .collect::<Vec<Row>>(),
+        summary,
         mitigation: &[],
         faults: Vec::new(),
         branches: None,
-        runs: vec![own],
+        runs: vec![run],
     }))
-}
-
-/// Returns the page of the trial that the outcome of `sim test` shows, if it has one.
-pub fn page_of_test(name: &str, mut outcome: Outcome) -> Option<String> {
-    let mut session = outcome.session.take()?;
-    let report = Report {
-        verdict: outcome.verdict,
-        findings: Vec::new(),
-        account: Vec::new(),
-        ..session.report("").report
-    };
-    let clients = clients(&session.state());
-    let mut own = RunData::of_ended(session.run, &report, Some(&[]), None);
-    // Keep the lines of the application that are closest to the story.
-    let around =
-        outcome.story.first().map_or(0, |first| outcome.log.partition_point(|it| it.at < first.at));
-    let first =
-        around.saturating_sub(LOG_LINES / 2).min(outcome.log.len().saturating_sub(LOG_LINES));
-    outcome.log = outcome.log.into_iter().skip(first).take(LOG_LINES).collect();
-    own.extend_timeline(outcome.timeline().into_iter().map(|it| (it.at, &*it.who, &*it.what)));
-    own.fit(BYTES);
-    let verdict = (outcome.verdict.name(), outcome.summary.clone());
-    let rerun =
-        outcome.rows.iter().find(|(label, _)| *label == "rerun").map_or("sim test", |it| &it.1);
-    Some(fill_template(&json(&Page {
-        scenario: name,
-        heading: &format!("{name}: {}", outcome.verdict.name()),
-        claim: "",
-        command: &format!("{rerun} --html FILE"),
-        rule: None,
-        summary: &[verdict]
-            .into_iter()
-            .chain(outcome.rows.iter().cloned())
-            .chain(clients)
-            .collect::<Vec<Row>>(),
-        mitigation: &[],
-        faults: Vec::new(),
-        branches: None,
-        runs: vec![own],
-    })))
-}
-
-/// Returns a row that names the process of each client in the state or the report of a session.
-fn clients(json: &serde_json::Value) -> Option<Row> {
-    let all = json["clients"].as_array()?.iter();
-    let all: Vec<String> =
-        all.map(|it| format!("{} is {}", it["process"].as_str().unwrap_or(""), it["id"])).collect();
-    (!all.is_empty()).then(|| ("clients", all.join(", ")))
 }
 
 /// Serializes data for a `<script>` element. Escapes `<`, so that no string can close the element.

@@ -2,17 +2,18 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use indicatif::ProgressBar;
 use seedlog::time::Duration;
 
 use super::failure::Failure;
-use crate::command::budget::Budget;
-use crate::command::progress::{bar, is_interrupted};
-use crate::command::{execute, sweep};
+use crate::analysis::budget::Budget;
+use crate::analysis::progress::{ProgressBar, bar, is_interrupted};
+use crate::analysis::{execute, parallel};
 use crate::run::Run;
 
 pub struct Effort {
     pub threads: usize,
+    /// How many of the validation seeds must reproduce the violation for a script to be kept.
+    pub enough: usize,
     budget: Budget,
     was_cut_short: AtomicBool,
     bar: ProgressBar,
@@ -21,7 +22,8 @@ pub struct Effort {
 impl Effort {
     pub fn new(jobs: Option<u16>, time: Duration) -> Self {
         Effort {
-            threads: jobs.map_or_else(sweep::cores, usize::from),
+            threads: jobs.map_or_else(parallel::cores, usize::from),
+            enough: super::ENOUGH,
             budget: Budget::of(time),
             was_cut_short: AtomicBool::new(false),
             bar: bar(0, "{spinner} {pos} runs tried: {msg}"),
@@ -50,6 +52,7 @@ impl Effort {
     pub fn breaks(&self, run: &mut Run, failure: &Failure, may_yet: impl Fn(&Run) -> bool) -> bool {
         let finding = &failure.finding;
         self.bar.inc(1);
+        run.world.skip_digest();
         let report = execute::advance(run, |run| {
             let is_late = run.world.events().is_multiple_of(1_024) && self.is_spent();
             !is_late && (finding.is_of_claims() || may_yet(run))

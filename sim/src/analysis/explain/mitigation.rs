@@ -5,9 +5,9 @@ use std::ops::Range;
 use seedlog::time::Duration;
 
 use super::{Row, short_name};
-use crate::command::budget::Budget;
-use crate::command::progress::{bar, is_interrupted};
-use crate::command::verify::{Experiment, Passed, Rejection, Search, Tally};
+use crate::analysis::budget::Budget;
+use crate::analysis::progress::{bar, is_interrupted};
+use crate::analysis::verify::{Experiment, Passed, Rejection, Search, Tally};
 use crate::delivery::Fix;
 use crate::run::{Finding, Recording, Report, shell_word};
 

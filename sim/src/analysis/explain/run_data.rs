@@ -7,7 +7,7 @@ use seedlog::time::Instant;
 use seedlog_sim_cluster::cluster::Setup;
 use serde::Serialize;
 
-use crate::command::execute;
+use crate::analysis::execute;
 use crate::run::diagram::{Fact, Kind, Replica, Row};
 use crate::run::{Diagram, Finding, Line, Moment, Report, Run};
 use crate::scenario::script::Role;

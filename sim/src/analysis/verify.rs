@@ -248,7 +248,14 @@ impl<'a> Search<'a> {
         let run = |at: usize| {
             let run = |scenario: &Arc<Scenario>| {
                 let is_needed = (1..=*fewest_seeds).contains(&at) && !is_interrupted();
-                (!(experiment.is_canceled)() || is_needed).then(|| execute(scenario, seeds[at]))
+                (!(experiment.is_canceled)() || is_needed).then(|| {
+                    let mut run = Run::new(scenario, seeds[at], true);
+                    // Only the digest of the failing seed is compared.
+                    if at > 0 {
+                        run.world.skip_digest();
+                    }
+                    execute::finish(run)
+                })
             };
             let report = run(scenario)?;
             let without = match baseline.get(&seeds[at]) {

@@ -1,4 +1,4 @@
-//! `sim shrink`: finds the smallest run that still has the same `failure`.
+//! Finds the smallest run that still has the same `failure`.
 //!
 //! 1. `recorded` removes decisions from the recorded run. `parts` defines what can be removed.
 //! 2. `script` converts the rest to a `draft` script that uses only times and process names.
@@ -27,7 +27,6 @@ mod terms;
 mod variants;
 
 use std::cmp::Ordering;
-use std::fmt::Write as _;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
@@ -39,16 +38,11 @@ pub use self::failure::Failure;
 pub use self::needless::without_needless_faults;
 pub use self::recorded::replay;
 use self::variants::{Goal, RunVariant};
-use super::cli::{RunSelector, ShrinkArgs};
-use super::progress::{INTERRUPTED, catch_ctrl_c, is_interrupted};
-use super::{execute, parallel, print};
+use super::{execute, parallel};
 use crate::delivery::{counted, thousands};
 use crate::run::{Recording, Report, Size, shell_word};
 use crate::scenario::Scenario;
-use crate::scenario::starter::read_scenario;
 
-/// The maximum number of decisions printed.
-const LINES: usize = 60;
 /// The seeds that validate a script. The search never uses them.
 pub const PROOF: Range<u64> = 100..120;
 /// How many of the validation seeds must reproduce the violation for a script to be kept.
@@ -60,63 +54,17 @@ pub struct Smallest {
     pub recording: Recording,
     pub report: Report,
     /// The number of validation seeds with which the best script reproduces the violation.
-    breaks: usize,
+    pub breaks: usize,
+    is_script: bool,
     /// What stopped the search early, if anything did.
     pub cut_short: Option<&'static str>,
 }
 
 impl Smallest {
     /// Returns the scenario file, if a script was found that also fails with other seeds.
-    fn script(&self) -> Option<&str> {
-        (self.breaks >= ENOUGH).then_some(&self.recording.text)
+    pub fn script(&self) -> Option<&str> {
+        self.is_script.then_some(&self.recording.text)
     }
-}
-
-/// Shrinks one run.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn command(args: &ShrinkArgs) -> Result<u8, String> {
-    let whole = whole(&args.which)?;
-    args.record.iter().chain(&args.script).try_for_each(|path| execute::may_write(path))?;
-    let (report, size) = measure(&whole);
-    let Some(failure) = Failure::of(&report) else {
-        let verdict = report.verdict.name();
-        print::out(&format!(
-            "{} seed {}: {verdict}: there is nothing to shrink; use `sim sweep` to find a \
-             failing seed\n",
-            report.scenario, report.seed
-        ));
-        return Ok(report.verdict.exit_code());
-    };
-    catch_ctrl_c();
-    let small = smallest(&whole, &failure, &Effort::new(args.jobs, args.budget))?;
-    let mut text = format!(
-        "{} seed {}: violated: {}\n",
-        report.scenario,
-        report.seed,
-        print::property(&failure.finding)
-    );
-    for other in report.findings.iter().skip(1).filter(|it| it.is_of_claims()) {
-        let _ = writeln!(text, "also violated, but not preserved: {}", print::property(other));
-    }
-    let changes = Changes::between(&whole, &small.recording).map_err(|error| error.to_string())?;
-    text.push_str(&describe(&small, size, &changes));
-    let recording = small.recording.print();
-    let script = small.script().map_or((&*recording, "replay"), |script| (script, "run"));
-    for (path, (content, verb)) in [(&args.record, (&*recording, "replay")), (&args.script, script)]
-    {
-        if let Some(path) = path {
-            execute::write(path, content)?;
-            let _ = writeln!(text, "sim {verb} {}", word(path));
-        }
-    }
-    if args.record.is_none() && args.script.is_none() {
-        let flag = if small.script().is_some() { "--script" } else { "--record" };
-        let _ = writeln!(text, "`{flag} FILE` writes this run to a file");
-    }
-    print::out(&text);
-    Ok(if is_interrupted() { INTERRUPTED } else { small.report.verdict.exit_code() })
 }
 
 /// Quotes a path for a shell command.
@@ -146,57 +94,6 @@ pub fn left(small: Size, whole: Size, changes: &Changes) -> String {
     }
 }
 
-fn describe(small: &Smallest, whole: Size, changes: &Changes) -> String {
-    let mut text = format!("shrunk to {}\n", left(measure(&small.recording).1, whole, changes));
-    text += &print::list_row("changed", changes.list());
-    if let Some(why) = small.cut_short {
-        let _ = writeln!(text, "{why} stopped the search; a smaller run may exist");
-    }
-    if let Some(script) = small.script() {
-        text.push('\n');
-        text.extend(script.lines().map(|line| format!("    {line}").trim_end().to_owned() + "\n"));
-    } else {
-        let (most, of) = (small.breaks, PROOF.count());
-        let _ = writeln!(
-            text,
-            "no script reproduces this with most seeds (best: {most} of {of}), so the result is \
-             a recording:"
-        );
-        let lines = small.recording.lines();
-        text.extend(lines.iter().take(LINES).map(|line| format!("  {line}\n")));
-        if lines.len() > LINES {
-            let _ = writeln!(text, "  ... and {} more", lines.len() - LINES);
-        }
-    }
-    text.push_str("\nFailure timeline:\n");
-    let story = execute::around(replay(small.recording.clone()), &small.report);
-    let seen = small.report.findings.first().map(|finding| &finding.detail);
-    text.extend(story.iter().chain(seen).map(|line| format!("  {line}\n")));
-    text + "\n"
-}
-
-/// Loads a recording, or runs a scenario and records it.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn whole(which: &RunSelector) -> Result<Recording, String> {
-    let path = &which.scenario;
-    let text = read_scenario(path).map_err(|error| error.to_string())?;
-    if Recording::is_one(&text) {
-        if which.seed.is_some() || !which.set.is_empty() {
-            let path = path.display();
-            return Err(format!(
-                "{path}: is a recording, which fixes the seed and settings; omit --seed and --set"
-            ));
-        }
-        let recording = Recording::parse(&path.display().to_string(), &text);
-        let recording = recording.and_then(|it| it.scenario().map(|_| it));
-        return recording.map_err(|error| error.to_string());
-    }
-    let (scenario, seed) = execute::load(which)?;
-    Ok(execute::record(&scenario, text, seed).1)
-}
-
 /// Searches for the smallest run that has `failure`.
 ///
 /// # Errors
@@ -212,9 +109,11 @@ pub fn smallest(whole: &Recording, failure: &Failure, effort: &Effort) -> Result
     // Removing the steps before a script assertion makes it fail for that reason alone. Only a run
     // without the injected bug can distinguish the two cases.
     let may_change = failure.finding.code != "S1" || goal.has_defect();
-    let best = if may_change { hill_climb::best(&goal, &first) } else { Some(first) };
+    let best = if may_change { hill_climb::best(&goal, &first) } else { Some(first.clone()) };
     let cut_short = effort.end();
+    let best = best.or(cut_short.map(|_| first));
     let (breaks, script) = best.map(|best| validate(&goal, &goal.ended(&best))).unwrap_or_default();
+    let is_script = script.is_some();
     let (report, recording) = match script {
         Some(text) => {
             let scenario = Arc::new(Scenario::parse(&whole.file, &text, &[]).map_err(message)?);
@@ -222,7 +121,17 @@ pub fn smallest(whole: &Recording, failure: &Failure, effort: &Effort) -> Result
         }
         None => execute::observe_again(small)?,
     };
-    Ok(Smallest { recording, report, breaks, cut_short })
+    Ok(Smallest { recording, report, breaks, is_script, cut_short })
+}
+
+/// Returns the scenario of a run as one file, with the run's seed and overrides.
+///
+/// # Errors
+/// Fails if the recorded scenario cannot be parsed.
+pub fn pinned(whole: &Recording, failure: &Failure, effort: &Effort) -> Result<String, String> {
+    let draft = Draft::parse(&whole.file, &whole.text, &whole.overrides);
+    let (draft, note) = (draft.map_err(|error| error.to_string())?, "No smaller script was found.");
+    Ok(Goal::new(whole, failure, effort).text(&draft, whole.seed, note))
 }
 
 /// Counts the validation seeds with which a scenario has `failure`.
@@ -237,7 +146,7 @@ pub fn breaks(scenario: &Arc<Scenario>, failure: &Failure, threads: usize) -> us
 fn validate(goal: &Goal<'_>, draft: &Draft) -> (usize, Option<String>) {
     let Some(scenario) = goal.scenario(draft, &[]) else { return (0, None) };
     let breaks = breaks(&scenario, goal.failure, goal.effort.threads);
-    if breaks < ENOUGH {
+    if breaks < goal.effort.enough {
         return (breaks, None);
     }
     let own = (0..PROOF.end).filter(|seed| goal.failure.is_in(&execute(&scenario, *seed)));

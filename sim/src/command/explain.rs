@@ -1,0 +1,114 @@
+//! `sim explain`, and the HTML pages of `sim serve` and `sim test`.
+
+use seedlog_sim_live::SessionReport;
+use seedlog_sim_test::Outcome;
+
+use super::cli::{ExplainArgs, Seeds};
+use super::progress::{INTERRUPTED, catch_ctrl_c, is_interrupted};
+use super::shrink::{self, word};
+use super::{execute, print};
+use crate::analysis::explain::{
+    LINES, Options, Row, RunData, explain, page, page_of_run, violations,
+};
+use crate::analysis::shrink::Effort;
+use crate::run::{Report, Run, shell_word};
+
+/// The default number of seeds on which a fix is tested.
+const SEEDS: u64 = 40;
+/// The maximum number of lines of an application's output.
+const LOG_LINES: usize = 200;
+
+/// Explains why a run fails, or what happened in a run that holds.
+///
+/// # Errors
+/// Returns a one-line message for the user.
+pub fn command(args: &ExplainArgs) -> Result<u8, String> {
+    if seedlog_sim_live::recording::is_recording(&args.which.scenario) {
+        let file = word(&args.which.scenario);
+        return Err(format!(
+            "{file} is a recording of `sim serve`; run `sim replay {file} --html FILE`"
+        ));
+    }
+    let whole = shrink::whole(&args.which)?;
+    args.html.as_deref().map(execute::may_write).transpose()?;
+    let place = |path: &std::path::PathBuf| path.canonicalize().ok();
+    if args.html.as_ref().and_then(place).is_some_and(|it| place(&args.which.scenario) == Some(it))
+    {
+        return Err("--html: would overwrite the scenario; choose a different file".into());
+    }
+    catch_ctrl_c();
+    let explained = explain(
+        &whole,
+        &Options {
+            effort: Effort::new(args.jobs, args.budget),
+            shrinks: !args.no_shrink,
+            has_page: args.html.is_some(),
+            fixes: Some((args.seeds.map_or(0..SEEDS, |it| it.first..it.end), args.budget)),
+            lines: LINES,
+        },
+    )?;
+    if let Some(path) = &args.html {
+        let command = format!("{} --html {}", command_of(args), word(path));
+        execute::write(path, &page(&explained, &command))?;
+    }
+    print::out(&explained.print());
+    args.html.iter().for_each(|path| eprintln!("open {} in a browser", path.display()));
+    Ok(if is_interrupted() { INTERRUPTED } else { explained.report.verdict.exit_code() })
+}
+
+/// Returns the command that reproduces this explanation.
+fn command_of(args: &ExplainArgs) -> String {
+    let mut line = format!("sim explain {}", word(&args.which.scenario));
+    line.extend(args.which.seed.map(|seed| format!(" --seed {seed}")));
+    line.extend(args.which.set.iter().map(|set| format!(" --set {}", shell_word(set))));
+    line.extend(args.seeds.map(|Seeds { first, end }| format!(" --seeds {first}..{end}")));
+    line + if args.no_shrink { " --no-shrink" } else { "" }
+}
+
+/// Returns the page of a served run.
+pub fn page_of_served(run: Run, result: &SessionReport, command: &str) -> String {
+    let SessionReport { report, text, json: result } = result;
+    let own = RunData::of_ended(run, report, None, report.findings.first());
+    let totals = text
+        .lines()
+        .find_map(|line| Some(("records", line.strip_prefix("records")?.trim().into())));
+    let reason = (!report.why.is_empty()).then(|| ("reason", report.why.clone()));
+    let notes = report.notes.iter().map(|note| (note.kind, note.text.clone()));
+    let rows = violations(report).into_iter().chain(reason).chain(totals).chain(clients(result));
+    let summary: Vec<Row> = rows.chain(notes).collect();
+    page_of_run((&report.scenario, &report.claim), report.verdict, command, &summary, own)
+}
+
+/// Returns the page of the trial that the outcome of `sim test` shows, if it has one.
+pub fn page_of_test(name: &str, mut outcome: Outcome) -> Option<String> {
+    let mut session = outcome.session.take()?;
+    let report = Report {
+        verdict: outcome.verdict,
+        findings: Vec::new(),
+        account: Vec::new(),
+        ..session.report("").report
+    };
+    let clients = clients(&session.state());
+    let mut own = RunData::of_ended(session.run, &report, Some(&[]), None);
+    // Keep the lines of the application that are closest to the story.
+    let around =
+        outcome.story.first().map_or(0, |first| outcome.log.partition_point(|it| it.at < first.at));
+    let first =
+        around.saturating_sub(LOG_LINES / 2).min(outcome.log.len().saturating_sub(LOG_LINES));
+    outcome.log = outcome.log.into_iter().skip(first).take(LOG_LINES).collect();
+    own.extend_timeline(outcome.timeline().into_iter().map(|it| (it.at, &*it.who, &*it.what)));
+    let verdict = (outcome.verdict.name(), outcome.summary.clone());
+    let rerun =
+        outcome.rows.iter().find(|(label, _)| *label == "rerun").map_or("sim test", |it| &it.1);
+    let rows = [verdict].into_iter().chain(outcome.rows.iter().cloned());
+    let (summary, command) = (Vec::from_iter(rows.chain(clients)), format!("{rerun} --html FILE"));
+    Some(page_of_run((name, ""), outcome.verdict, &command, &summary, own))
+}
+
+/// Returns a row that names the process of each client in the state or the report of a session.
+fn clients(json: &serde_json::Value) -> Option<Row> {
+    let all = json["clients"].as_array()?.iter();
+    let all: Vec<String> =
+        all.map(|it| format!("{} is {}", it["process"].as_str().unwrap_or(""), it["id"])).collect();
+    (!all.is_empty()).then(|| ("clients", all.join(", ")))
+}

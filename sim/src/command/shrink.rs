@@ -1,0 +1,112 @@
+//! `sim shrink`: prints the smallest run that still has the same failure.
+
+use std::fmt::Write as _;
+
+use super::cli::{RunSelector, ShrinkArgs};
+use super::progress::{INTERRUPTED, catch_ctrl_c, is_interrupted};
+use super::{execute, print};
+use crate::analysis::shrink::{Changes, Effort, Smallest, left, replay, smallest};
+pub use crate::analysis::shrink::{ENOUGH, Failure, PROOF, breaks, measure, word};
+use crate::run::{Recording, Size};
+use crate::scenario::starter::read_scenario;
+
+/// The maximum number of decisions printed.
+const LINES: usize = 60;
+
+/// Shrinks one run.
+///
+/// # Errors
+/// Returns a one-line message for the user.
+pub fn command(args: &ShrinkArgs) -> Result<u8, String> {
+    let whole = whole(&args.which)?;
+    args.record.iter().chain(&args.script).try_for_each(|path| execute::may_write(path))?;
+    let (report, size) = measure(&whole);
+    let Some(failure) = Failure::of(&report) else {
+        let verdict = report.verdict.name();
+        print::out(&format!(
+            "{} seed {}: {verdict}: there is nothing to shrink; use `sim sweep` to find a \
+             failing seed\n",
+            report.scenario, report.seed
+        ));
+        return Ok(report.verdict.exit_code());
+    };
+    catch_ctrl_c();
+    let small = smallest(&whole, &failure, &Effort::new(args.jobs, args.budget))?;
+    let mut text = format!(
+        "{} seed {}: violated: {}\n",
+        report.scenario,
+        report.seed,
+        print::property(&failure.finding)
+    );
+    for other in report.findings.iter().skip(1).filter(|it| it.is_of_claims()) {
+        let _ = writeln!(text, "also violated, but not preserved: {}", print::property(other));
+    }
+    let changes = Changes::between(&whole, &small.recording).map_err(|error| error.to_string())?;
+    text.push_str(&describe(&small, size, &changes));
+    let recording = small.recording.print();
+    let script = small.script().map_or((&*recording, "replay"), |script| (script, "run"));
+    for (path, (content, verb)) in [(&args.record, (&*recording, "replay")), (&args.script, script)]
+    {
+        if let Some(path) = path {
+            execute::write(path, content)?;
+            let _ = writeln!(text, "sim {verb} {}", word(path));
+        }
+    }
+    if args.record.is_none() && args.script.is_none() {
+        let flag = if small.script().is_some() { "--script" } else { "--record" };
+        let _ = writeln!(text, "`{flag} FILE` writes this run to a file");
+    }
+    print::out(&text);
+    Ok(if is_interrupted() { INTERRUPTED } else { small.report.verdict.exit_code() })
+}
+
+fn describe(small: &Smallest, whole: Size, changes: &Changes) -> String {
+    let mut text = format!("shrunk to {}\n", left(measure(&small.recording).1, whole, changes));
+    text += &print::list_row("changed", changes.list());
+    if let Some(why) = small.cut_short {
+        let _ = writeln!(text, "{why} stopped the search; a smaller run may exist");
+    }
+    if let Some(script) = small.script() {
+        text.push('\n');
+        text.extend(script.lines().map(|line| format!("    {line}").trim_end().to_owned() + "\n"));
+    } else {
+        let (most, of) = (small.breaks, PROOF.count());
+        let _ = writeln!(
+            text,
+            "no script reproduces this with most seeds (best: {most} of {of}), so the result is \
+             a recording:"
+        );
+        let lines = small.recording.lines();
+        text.extend(lines.iter().take(LINES).map(|line| format!("  {line}\n")));
+        if lines.len() > LINES {
+            let _ = writeln!(text, "  ... and {} more", lines.len() - LINES);
+        }
+    }
+    text.push_str("\nFailure timeline:\n");
+    let story = execute::around(replay(small.recording.clone()), &small.report);
+    let seen = small.report.findings.first().map(|finding| &finding.detail);
+    text.extend(story.iter().chain(seen).map(|line| format!("  {line}\n")));
+    text + "\n"
+}
+
+/// Loads a recording, or runs a scenario and records it.
+///
+/// # Errors
+/// Returns a one-line message for the user.
+pub fn whole(which: &RunSelector) -> Result<Recording, String> {
+    let path = &which.scenario;
+    let text = read_scenario(path).map_err(|error| error.to_string())?;
+    if Recording::is_one(&text) {
+        if which.seed.is_some() || !which.set.is_empty() {
+            let path = path.display();
+            return Err(format!(
+                "{path}: is a recording, which fixes the seed and settings; omit --seed and --set"
+            ));
+        }
+        let recording = Recording::parse(&path.display().to_string(), &text);
+        let recording = recording.and_then(|it| it.scenario().map(|_| it));
+        return recording.map_err(|error| error.to_string());
+    }
+    let (scenario, seed) = execute::load(which)?;
+    Ok(execute::record(&scenario, text, seed).1)
+}

@@ -1,0 +1,47 @@
+//! The message of a failed test, and the files that it names.
+
+use std::fmt::Write as _;
+
+use seedlog_sim_run::execute::record;
+use seedlog_sim_run::print::unwrapped_row as row;
+
+use super::Simulation;
+use super::reproduce::{again, env_var, output_path};
+use crate::analysis::explain::{LINES, Options, explain, page};
+use crate::analysis::shrink::{Effort, Failure, pinned};
+use crate::app::duration;
+use crate::run::Report;
+use crate::scenario::starter::read_scenario;
+
+/// The lines that follow the explanation.
+const FOOTER_LINES: usize = 3;
+
+/// Shrinks a failed run, and writes its page and its scenario. Returns the text for the test.
+pub fn describe(simulation: &Simulation, report: &Report) -> Result<String, String> {
+    let time = env_var("SHRINK").map(|time| duration(&time)).transpose();
+    let time = time.map_err(|why| format!("SHRINK: {why}"))?.unwrap_or(simulation.shrink_time);
+    let text = read_scenario(&simulation.file).map_err(|error| error.to_string())?;
+    let (_, whole) = record(&simulation.scenario(), text, report.seed);
+    let mut effort = Effort::new(None, time);
+    effort.enough = 1;
+    let (shrinks, lines) = (!time.is_zero(), LINES - FOOTER_LINES);
+    let options = Options { effort, shrinks, has_page: true, fixes: None, lines };
+    let explained = explain(&whole, &options)?;
+    let failure = Failure::of(report).expect("a failed run has a finding");
+    let scenario = explained.script.clone();
+    let scenario = scenario.map_or_else(|| pinned(&whole, &failure, &options.effort), Ok)?;
+    let (mut text, rerun) =
+        (explained.print().replacen("--budget", "SHRINK", 1), again(report.seed));
+    for (label, extension, content) in
+        [("page", "html", page(&explained, &rerun)), ("scenario", "toml", scenario)]
+    {
+        let path = output_path(&report.scenario, extension);
+        let written = path.parent().map_or(Ok(()), std::fs::create_dir_all);
+        let mut line = path.display().to_string();
+        if let Err(error) = written.and_then(|()| std::fs::write(&path, content)) {
+            let _ = write!(line, " cannot be written: {error}");
+        }
+        text += &row(label, &line);
+    }
+    Ok(text + row("rerun", &rerun).trim_end())
+}
