@@ -30,6 +30,10 @@ claims! {
     swarm_zombies = "swarm_zombies" over 0..8,
     swarm_clients = "swarm_clients" over 0..8,
     swarm_strays = "swarm_strays" over 0..8,
+    swarm_sessions = "swarm_sessions" over 0..8,
+    swarm_recovery = "swarm_recovery" over 0..8,
+    snapshot_catch_up = "snapshot_catch_up" over 0..3,
+    lost_log = "lost_log" over 0..3,
     stale_read = "stale_read" over 19..24,
     broker_failover = "broker_failover" over 0..3,
     broker_failover_rf2 = "broker_failover_rf2" over 0..3,
@@ -114,6 +118,14 @@ fn weaker_producer_settings_cause_no_false_violation() {
             assert_eq!(report.verdict, Verdict::Held, "{setting} {seed}: {}", report.why);
         }
     }
+}
+
+/// A delayed fetch rewinds a follower whose partition is idle, and a consumer's size limit leaves
+/// partitions behind.
+#[test]
+fn regression_seeds_of_fetch_sessions_hold() {
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/swarm_sessions.toml");
+    [12, 317, 380].into_iter().for_each(|seed| seedlog_sim::check(file, seed..seed + 1));
 }
 
 /// With two slots, sessions are also denied and evicted.
