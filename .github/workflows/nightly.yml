@@ -37,6 +37,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: cargo mutation check
+      - run: cargo mutation harmless
   crates:
     runs-on: ubuntu-latest
     timeout-minutes: 60

@@ -12,11 +12,11 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, Parser};
-use seedlog_mutation_switch::{self as switch, CATALOG, MODULES, Mutant, hash};
+use seedlog_mutation_switch::{self as switch, CATALOG, Kind, MODULES, Mutant, hash};
 use seedlog_sim::command::{self, print_out};
 
-use crate::row::{Method, Row, Table};
-use crate::suite::TestCase;
+use crate::row::{Method, Outcome, Row, Table};
+use crate::suite::{Checks, TestCase};
 
 /// The same allocator as in `sim`.
 #[global_allocator]
@@ -46,8 +46,19 @@ enum Command {
         #[arg(long, default_value_t = 2_000_000)]
         events: u64,
     },
-    /// Test a random sample of mutants and write reports/mutation.md (about 30 CPU minutes)
+    /// Test a random sample of mutants and write reports/mutation.md
     Sweep(Sweep),
+    /// Write reports/mutation.md from the files that `sweep --shard I/N --rows FILE` wrote
+    Merge {
+        #[arg(required = true, value_name = "FILE")]
+        shards: Vec<String>,
+    },
+    /// Test the changes in tests/mutation/harmless.toml. Exits with 1 if a check reports one
+    Harmless {
+        /// Budget of simulation events per change
+        #[arg(long, default_value_t = 500_000)]
+        events: u64,
+    },
     /// Regenerate reports/mutation.md, for example after labeling survivors
     Page,
     /// Retest some killed mutants from the report. Exits with 1 if one now survives
@@ -74,20 +85,28 @@ struct Sweep {
     /// Test these mutants, or all mutants in these files, instead of a sample. Writes no report
     only: Vec<String>,
     /// Number of mutants per module
-    #[arg(long, default_value_t = 72)]
+    #[arg(long, default_value_t = 16)]
     each: usize,
     /// Seed for choosing the sample
-    #[arg(long, default_value_t = 5)]
+    #[arg(long, default_value_t = 7)]
     seed: u64,
     /// Budget of simulation events per mutant
-    #[arg(long, default_value_t = 3_500_000)]
+    #[arg(long, default_value_t = 4_500_000)]
     events: u64,
     /// Write the results to this file instead of writing the report
     #[arg(long, value_name = "FILE")]
     rows: Option<PathBuf>,
+    /// Test only shard I of N, counted from 1, such as `2/8`
+    #[arg(long, value_name = "I/N", value_parser = shard, requires = "rows")]
+    shard: Option<(usize, usize)>,
     /// Number of threads [default: one per core]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
+}
+
+fn shard(text: &str) -> Result<(usize, usize), &'static str> {
+    let both = text.split_once('/').and_then(|(i, n)| i.parse().ok().zip(n.parse().ok()));
+    both.filter(|(index, count)| (1..=*count).contains(index)).ok_or("expected I/N, such as 2/8")
 }
 
 fn main() -> ExitCode {
@@ -101,12 +120,23 @@ fn run(command: Command) -> Result<u8, String> {
     let catalog = format!("{}/../../{CATALOG}", env!("CARGO_MANIFEST_DIR"));
     let all: Vec<Mutant> = read(&catalog, |text| serde_json::from_str(text))
         .map_err(|error| format!("{error}; start this with `cargo mutation`"))?;
+    let (harmless, all): (Vec<_>, Vec<_>) =
+        all.into_iter().partition(|it| it.kind == Kind::Harmless);
     match command {
         Command::List { file } => list(&named(&all, &[file.unwrap_or_default()])?),
         Command::Unreached { file, events } => {
             list(&search::unreached(named(&all, &[file.unwrap_or_default()])?, events)?);
         }
         Command::Sweep(args) => sweep(&all, &args)?,
+        Command::Merge { shards } => merge(&shards)?,
+        Command::Harmless { events } => {
+            let rows = search::search(&harmless, Checks::All, events, command::cores())?;
+            rows.iter().for_each(|row| print_out(&format!("{}\n", row.line())));
+            // A change that no run reaches would test nothing.
+            let is_accepted =
+                |row: &Row| matches!(row.outcome, Outcome::Undetected | Outcome::NoEffect);
+            return Ok(u8::from(!rows.iter().all(is_accepted)));
+        }
         Command::Page => write_page()?,
         Command::Check { each, seed } => return check(&all, each, seed),
         Command::Sim { mutant, command, words } => {
@@ -117,7 +147,8 @@ fn run(command: Command) -> Result<u8, String> {
             } else if !has_one_thread {
                 return Err("only `run` and `trace` can be used with a mutant".into());
             }
-            let known = all.iter().find(|it| it.name == mutant).ok_or_else(|| unknown(&mutant))?;
+            let known = all.iter().chain(&harmless).find(|it| it.name == mutant);
+            let known = known.ok_or_else(|| unknown(&mutant))?;
             return switch::with(&[known.number], || command::run(words)).0;
         }
     }
@@ -166,13 +197,15 @@ fn sweep(all: &[Mutant], args: &Sweep) -> Result<(), String> {
     let Sweep { each, seed, events, .. } = *args;
     let mutants =
         if args.only.is_empty() { sample(all, each, seed) } else { named(all, &args.only)? };
-    let rows =
-        search::search(&mutants, events, args.jobs.map_or_else(command::cores, usize::from))?;
+    let (index, count) = args.shard.unwrap_or((1, 1));
+    let mutants: Vec<Mutant> = mutants.into_iter().skip(index - 1).step_by(count).collect();
+    let rows = search::both(&mutants, events, args.jobs.map_or_else(command::cores, usize::from))?;
     rows.iter().for_each(|row| print_out(&format!("{}\n", row.line())));
     print_out(&format!(
-        "killed {} of {}\n",
+        "killed {} of {} by a broken guarantee, and {} with the reference model\n",
+        rows.iter().filter_map(Row::broke).count(),
+        rows.len(),
         rows.iter().filter_map(Row::killed).count(),
-        rows.len()
     ));
     let modules = MODULES.map(|module| all.iter().filter(|it| it.module() == module).count());
     let table = Table { method: Method { mutants: all.len(), modules, seed, events }, rows };
@@ -181,6 +214,20 @@ fn sweep(all: &[Mutant], args: &Sweep) -> Result<(), String> {
         None if args.only.is_empty() => table.write(Path::new(ROWS)).and_then(|()| write_page()),
         None => Ok(()),
     }
+}
+
+fn merge(shards: &[String]) -> Result<(), String> {
+    let mut whole = read(&shards[0], Table::parse)?;
+    for file in &shards[1..] {
+        let Table { method, rows } = read(file, Table::parse)?;
+        let is_known = |row: &Row| whole.rows.iter().any(|it| it.mutant.name == row.mutant.name);
+        if method != whole.method || rows.iter().any(is_known) {
+            return Err(format!("{file}: is not another shard of the sweep in {}", shards[0]));
+        }
+        whole.rows.extend(rows);
+    }
+    whole.rows.sort_by_cached_key(|row| (row.mutant.file.clone(), row.mutant.line));
+    whole.write(Path::new(ROWS)).and_then(|()| write_page())
 }
 
 fn page() -> Result<String, String> {
@@ -194,7 +241,7 @@ fn write_page() -> Result<(), String> {
     std::fs::write(PAGE, page()?).map_err(|error| format!("{PAGE}: {error}"))
 }
 
-/// Repeats the runs that killed a sample of mutants, and returns the exit code.
+/// Repeats the runs in which a sample of mutants broke a guarantee, and returns the exit code.
 ///
 /// A run may no longer kill its mutant after the core or a scenario has changed. Such a mutant gets
 /// a new search with the original budget.
@@ -204,7 +251,7 @@ fn check(all: &[Mutant], each: usize, seed: u64) -> Result<u8, String> {
         return Ok(1);
     }
     let table = read(ROWS, Table::parse)?;
-    let killed = |it: &Mutant| table.rows.iter().find(|row| row.mutant.name == it.name)?.killed();
+    let killed = |it: &Mutant| table.rows.iter().find(|row| row.mutant.name == it.name)?.broke();
     let known: Vec<Mutant> = all.iter().filter(|it| killed(it).is_some()).cloned().collect();
     if known.is_empty() {
         return Err(format!(
@@ -214,7 +261,10 @@ fn check(all: &[Mutant], each: usize, seed: u64) -> Result<u8, String> {
     let mut moved = Vec::new();
     for mutant in sample(&known, each, seed) {
         let then = killed(&mutant).expect("the sample contains only killed mutants");
-        let case = TestCase { scenario: suite::load(Path::new(&then.scenario))?, seed: then.seed };
+        let case = TestCase {
+            scenario: suite::load(Path::new(&then.scenario), Checks::Guarantees)?,
+            seed: then.seed,
+        };
         let baseline = case.baseline();
         let result = case.with(&[mutant.number], &baseline);
         let broken = search::failed_check(&case, mutant.number, &result);
@@ -225,7 +275,7 @@ fn check(all: &[Mutant], each: usize, seed: u64) -> Result<u8, String> {
             None => moved.push(mutant),
         }
     }
-    let rows = search::search(&moved, table.method.events, command::cores())?;
+    let rows = search::search(&moved, Checks::Guarantees, table.method.events, command::cores())?;
     rows.iter().for_each(|row| print_out(&format!("{}\n", row.line())));
     Ok(u8::from(rows.iter().any(|row| row.killed().is_none())))
 }

@@ -35,8 +35,11 @@ pub struct Kill {
 pub struct Row {
     #[serde(rename = "mistake")]
     pub mutant: Mutant,
+    /// The result with all checks.
     #[serde(rename = "fate")]
     pub outcome: Outcome,
+    /// The result without the reference model, if it was measured.
+    pub guarantees: Option<Outcome>,
     /// Number of runs with this mutant that were aborted for taking too long.
     #[serde(rename = "given_up")]
     pub aborted: u32,
@@ -45,6 +48,11 @@ pub struct Row {
 impl Row {
     pub fn killed(&self) -> Option<&Kill> {
         if let Outcome::Killed(killed) = &self.outcome { Some(killed) } else { None }
+    }
+
+    /// Returns the run in which the mutant broke a guarantee.
+    pub fn broke(&self) -> Option<&Kill> {
+        if let Some(Outcome::Killed(killed)) = &self.guarantees { Some(killed) } else { None }
     }
 
     /// Formats the row for the terminal.
@@ -57,6 +65,10 @@ impl Row {
                 other.description().into()
             }
         };
+        let without = self.guarantees.as_ref().filter(|it| **it != self.outcome);
+        let without =
+            without.map(|it| format!("; {} without the reference model", it.description()));
+        let outcome = outcome + &without.unwrap_or_default();
         format!("{}\n    {outcome}", describe(&self.mutant))
     }
 }
@@ -66,9 +78,6 @@ pub fn describe(Mutant { name, file, line, kind, code, .. }: &Mutant) -> String 
 }
 
 impl Outcome {
-    pub const SURVIVED: [Outcome; 3] =
-        [Outcome::NoEffect, Outcome::NotReached, Outcome::Undetected];
-
     pub const fn description(&self) -> &'static str {
         match self {
             Outcome::NotReached => "not reached",
@@ -80,7 +89,7 @@ impl Outcome {
 }
 
 /// The parameters of a sample and its search.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Method {
     /// Total number of mutants in the build.
     #[serde(rename = "mistakes")]

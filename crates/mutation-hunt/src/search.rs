@@ -10,7 +10,7 @@ use seedlog_mutation_switch::Mutant;
 use seedlog_sim::run::Verdict;
 
 use crate::row::{Kill, Outcome, Row};
-use crate::suite::{CaseResult, Suite, TestCase};
+use crate::suite::{CaseResult, Checks, Suite, TestCase};
 
 /// Thread stack size. A mutant can cause unbounded recursion, and the stack must last until the
 /// iteration limit stops it.
@@ -20,11 +20,20 @@ const STACK_SIZE: usize = 1 << 30;
 const MAX_ABORTED_RUNS: u32 = 4;
 
 /// Tests each mutant with a budget of `events` and returns the results.
-pub fn search(mutants: &[Mutant], events: u64, threads: usize) -> Result<Vec<Row>, String> {
-    let row =
-        |mutant: &Mutant| Row { mutant: mutant.clone(), outcome: Outcome::NotReached, aborted: 0 };
+pub fn search(
+    mutants: &[Mutant],
+    checks: Checks,
+    events: u64,
+    threads: usize,
+) -> Result<Vec<Row>, String> {
+    let row = |mutant: &Mutant| Row {
+        mutant: mutant.clone(),
+        outcome: Outcome::NotReached,
+        aborted: 0,
+        guarantees: None,
+    };
     let rows = Mutex::new(mutants.iter().map(row).collect::<Vec<Row>>());
-    let suite = Mutex::new(Suite::load()?);
+    let suite = Mutex::new(Suite::load(checks)?);
     let work = || {
         while let Some(round) = Round::next(&suite, &rows, events) {
             round.take();
@@ -39,9 +48,23 @@ pub fn search(mutants: &[Mutant], events: u64, threads: usize) -> Result<Vec<Row
     Ok(locked(&rows).clone())
 }
 
+/// Tests each mutant against the guarantees alone, and the survivors again with all checks.
+pub fn both(mutants: &[Mutant], events: u64, threads: usize) -> Result<Vec<Row>, String> {
+    let mut rows = search(mutants, Checks::Guarantees, events, threads)?;
+    rows.iter_mut().for_each(|row| row.guarantees = Some(row.outcome.clone()));
+    let mut left: Vec<&mut Row> = rows.iter_mut().filter(|row| row.killed().is_none()).collect();
+    let mutants: Vec<Mutant> = left.iter().map(|row| row.mutant.clone()).collect();
+    eprintln!("mutation: testing {} survivors with the reference model", mutants.len());
+    for (row, again) in left.iter_mut().zip(search(&mutants, Checks::All, events, threads)?) {
+        row.outcome = again.outcome.max(row.outcome.clone());
+        row.aborted += again.aborted;
+    }
+    Ok(rows)
+}
+
 /// Returns the mutants that no run reaches within `events`.
 pub fn unreached(mut mutants: Vec<Mutant>, events: u64) -> Result<Vec<Mutant>, String> {
-    let mut suite = Suite::load()?;
+    let mut suite = Suite::load(Checks::All)?;
     while suite.events() < events && !mutants.is_empty() {
         let (_, baseline) = suite.advance();
         mutants.retain(|mutant| baseline.reached.binary_search(&mutant.number).is_err());
@@ -86,7 +109,7 @@ impl<'a> Round<'a> {
             return;
         }
         let (mut separate, mut batched) = (Vec::new(), Vec::new());
-        for Row { mutant, outcome, aborted } in locked(self.rows).iter() {
+        for Row { mutant, outcome, aborted, .. } in locked(self.rows).iter() {
             match outcome {
                 _ if self.baseline.reached.binary_search(&mutant.number).is_err() => {}
                 _ if *aborted >= MAX_ABORTED_RUNS => {}

@@ -12,6 +12,14 @@ use seedlog_sim::scenario::Scenario;
 /// How many times slower an event may be with a mutant than without. Allows for a busy machine.
 const MAX_SLOWDOWN: u64 = 8;
 
+/// The checks that can kill a mutant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Checks {
+    /// The invariant checkers, without the reference model and the core's checks of its own state.
+    Guarantees,
+    All,
+}
+
 /// A scenario and a seed.
 #[derive(Clone)]
 pub struct TestCase {
@@ -42,7 +50,7 @@ impl TestCase {
     /// wall-clock time, because a mutant can make each event slower than the last.
     pub fn with(&self, mutants: &[u16], baseline: &CaseResult) -> CaseResult {
         let events = baseline.report.events;
-        let mut left = 5 * events + 50_000;
+        let mut left = 10 * events + 200_000;
         let times = u32::try_from(MAX_SLOWDOWN * left / events.max(1)).unwrap_or(u32::MAX);
         let mut last = None;
         self.run(mutants, baseline.took.saturating_mul(times), |run| {
@@ -66,7 +74,9 @@ impl TestCase {
     ) -> CaseResult {
         let (mut has_ended, began) = (true, std::time::Instant::now());
         let (report, reached) = switch::with(mutants, || {
-            advance(&mut Run::new(&self.scenario, self.seed, true), |run| {
+            let mut run = Run::new(&self.scenario, self.seed, true);
+            run.world.set_self_checks(self.scenario.conduct.then_some(1));
+            advance(&mut run, |run| {
                 switch::next_event();
                 let is_late = run.world.events().is_multiple_of(256) && began.elapsed() > limit;
                 has_ended = should_continue(run) && !is_late;
@@ -77,18 +87,19 @@ impl TestCase {
     }
 }
 
-/// Loads a scenario with defects disabled and conformance checks enabled.
-pub fn load(file: &Path) -> Result<Arc<Scenario>, String> {
-    let scenario = Scenario::load(file, &["defects=none".into(), "conformance=true".into()]);
+/// Loads a scenario with defects disabled.
+pub fn load(file: &Path, checks: Checks) -> Result<Arc<Scenario>, String> {
+    let conformance = format!("conformance={}", checks == Checks::All);
+    let scenario = Scenario::load(file, &["defects=none".into(), conformance]);
     scenario.map(Arc::new).map_err(|error| error.to_string())
 }
 
-fn folder(name: &str) -> Result<Vec<Arc<Scenario>>, String> {
+fn folder(name: &str, checks: Checks) -> Result<Vec<Arc<Scenario>>, String> {
     let entries = std::fs::read_dir(name).map_err(|error| format!("{name}: {error}"))?;
     let mut files: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
     files.retain(|file| file.extension().is_some_and(|ending| ending == "toml"));
     files.sort();
-    files.iter().map(|file| load(file)).collect()
+    files.iter().map(|file| load(file, checks)).collect()
 }
 
 /// The project's scenarios in three pools: the zoo, the small swarms, and the rest. Each pool
@@ -105,11 +116,11 @@ struct Pool {
 }
 
 impl Suite {
-    pub fn load() -> Result<Suite, String> {
+    pub fn load(checks: Checks) -> Result<Suite, String> {
         let (swarms, others) =
-            folder("scenarios")?.into_iter().partition(|it| it.name.starts_with("swarm_"));
+            folder("scenarios", checks)?.into_iter().partition(|it| it.name.starts_with("swarm_"));
         let pool = |(scenarios, share)| Pool { scenarios, share, runs: 0, events: 0 };
-        let pools = [(folder("scenarios/zoo")?, 1), (swarms, 12), (others, 7)];
+        let pools = [(folder("scenarios/zoo", checks)?, 1), (swarms, 8), (others, 11)];
         Ok(Suite { pools: pools.map(pool).into() })
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use seedlog_mutation_switch::Mutant;
+use seedlog_mutation_switch::{Kind, Mutant};
 use serde_json::Value;
 
 use crate::tree;
@@ -20,14 +20,12 @@ pub fn runner(root: &Path, profile: &str) -> Result<PathBuf, String> {
         eprintln!("mutation: building the simulator with {} mutants", mutants.len());
         let messages = cargo(&tree, profile)?;
         if let Some(program) = messages.iter().find_map(|line| line["executable"].as_str()) {
-            let names: Vec<String> = rejected.into_iter().collect();
-            tree::update(&remembered, names.join("\n").as_bytes())?;
             return Ok(program.into());
         }
         let errors =
             messages.iter().map(|line| &line["message"]).filter(|it| it["level"] == "error");
         let blamed: Vec<&Mutant> = errors.clone().flat_map(|it| blamed(it, &mutants)).collect();
-        if blamed.is_empty() {
+        if blamed.is_empty() || blamed.iter().any(|mutant| mutant.kind == Kind::Harmless) {
             let errors: String = errors.filter_map(|error| error["rendered"].as_str()).collect();
             return Err(format!(
                 "the rewritten workspace does not build; check that the original does\n{errors}"
@@ -35,6 +33,8 @@ pub fn runner(root: &Path, profile: &str) -> Result<PathBuf, String> {
         }
         eprintln!("mutation: dropping the mutants on lines that do not compile");
         rejected.extend(blamed.into_iter().map(|mutant| mutant.name.clone()));
+        let names: Vec<&str> = rejected.iter().map(String::as_str).collect();
+        tree::update(&remembered, names.join("\n").as_bytes())?;
     }
 }
 
@@ -48,7 +48,7 @@ fn cargo(tree: &Path, profile: &str) -> Result<Vec<Value>, String> {
     Ok(output.stdout.split(|byte| *byte == b'\n').flat_map(serde_json::from_slice).collect())
 }
 
-/// Returns the mutants on the lines that a compiler error points to.
+/// Returns the mutants on the lines that a compiler error points to, or else those of its notes.
 fn blamed<'a>(error: &Value, mutants: &'a [Mutant]) -> Vec<&'a Mutant> {
     let spans = error["spans"].as_array().map_or(&[][..], Vec::as_slice);
     let is_blamed = |mutant: &&Mutant| {
@@ -58,5 +58,7 @@ fn blamed<'a>(error: &Value, mutants: &'a [Mutant]) -> Vec<&'a Mutant> {
             lines.contains(&u64::try_from(mutant.line).ok()) && file.ends_with(&mutant.file)
         })
     };
-    mutants.iter().filter(is_blamed).collect()
+    let own: Vec<&Mutant> = mutants.iter().filter(is_blamed).collect();
+    let notes = error["children"].as_array().filter(|_| own.is_empty()).into_iter().flatten();
+    notes.flat_map(|note| blamed(note, mutants)).chain(own).collect()
 }

@@ -30,6 +30,32 @@ impl Catalog {
         Catalog { rejected, ..Catalog::default() }
     }
 
+    /// Returns `source` with a switch between the expressions `old` and `new`, and adds it to the
+    /// catalog. Returns `None` unless `old` occurs exactly once.
+    pub fn add_harmless(
+        &mut self,
+        name: &str,
+        file: &str,
+        source: &str,
+        [old, new]: [&str; 2],
+    ) -> Option<String> {
+        let (before, after) = source.split_once(old).filter(|(_, after)| !after.contains(old))?;
+        let number = (0..=u16::MAX).find(|number| self.numbers.insert(*number))?;
+        let (line, code) = (before.matches('\n').count() + 1, new.trim().replace('\n', " "));
+        let source = format!("{before}{SWITCH}::either!({number}, {old}, {code}){after}");
+        let (name, file, function) = (name.to_owned(), file.to_owned(), String::new());
+        self.mutants.push(Mutant {
+            name,
+            number,
+            file,
+            line,
+            function,
+            kind: Kind::Harmless,
+            code,
+        });
+        Some(source)
+    }
+
     /// Returns `source` with its mutants inserted, and adds them to the catalog.
     pub fn rewrite(&mut self, file: &str, source: &str) -> syn::Result<String> {
         let edits = Edits::default();

@@ -1,6 +1,6 @@
 //! Writes the copy of the workspace that contains the mutants.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
@@ -9,9 +9,11 @@ use seedlog_mutation_switch::{CATALOG, Mutant};
 use crate::scope;
 use crate::sites::Catalog;
 
-/// The Cargo profiles added to the copy.
-pub const OPTIMIZED: &str = "optimised";
+/// The Cargo profiles of the copy.
+pub const OPTIMIZED: &str = "release";
 pub const PLAIN: &str = "plain";
+
+const HARMLESS: &str = "tests/mutation/harmless.toml";
 
 /// The directories needed to build the workspace.
 const FOLDERS: [&str; 5] = ["src", "sim", "runtime", "crates", "scenarios"];
@@ -19,6 +21,7 @@ const FOLDERS: [&str; 5] = ["src", "sim", "runtime", "crates", "scenarios"];
 /// Writes the copy without the `rejected` mutants, and returns the mutants that it contains.
 pub fn write(root: &Path, tree: &Path, rejected: &BTreeSet<String>) -> Result<Vec<Mutant>, String> {
     let mut catalog = Catalog::without(rejected.clone());
+    let mut changed = with_harmless_changes(root, &mut catalog)?;
     let mut names = vec!["Cargo.toml".to_owned(), "Cargo.lock".to_owned()];
     let mut old = Vec::new();
     for folder in FOLDERS {
@@ -33,7 +36,8 @@ pub fn write(root: &Path, tree: &Path, rejected: &BTreeSet<String>) -> Result<Ve
         let text = || String::from_utf8_lossy(&bytes);
         let new = match name.strip_prefix("src/") {
             Some(file) if scope::has_file(file) => {
-                let new = catalog.rewrite(file, &text());
+                let new =
+                    catalog.rewrite(file, &changed.remove(file).unwrap_or_else(|| text().into()));
                 Some(new.map_err(|error| format!("{name}:{}: {error}", error.span().start().line))?)
             }
             Some("lib.rs") => {
@@ -49,18 +53,33 @@ pub fn write(root: &Path, tree: &Path, rejected: &BTreeSet<String>) -> Result<Ve
     Ok(catalog.mutants)
 }
 
+/// Returns the files of the core that have harmless changes, with a switch for each.
+fn with_harmless_changes(
+    root: &Path,
+    catalog: &mut Catalog,
+) -> Result<BTreeMap<String, String>, String> {
+    let read =
+        |name: &str| fs::read_to_string(root.join(name)).map_err(|it| format!("{name}: {it}"));
+    let all: BTreeMap<String, BTreeMap<String, String>> =
+        toml::from_str(&read(HARMLESS)?).map_err(|error| format!("{HARMLESS}: {error}"))?;
+    let mut changed = BTreeMap::new();
+    for (name, keys) in &all {
+        let [file, old, new] = ["file", "old", "new"].map(|key| keys.get(key).map_or("", |it| it));
+        let source = changed.remove(file).map_or_else(|| read(&format!("src/{file}")), Ok)?;
+        let source = catalog.add_harmless(name, file, &source, [old, new]);
+        let missing = || format!("{HARMLESS}: {name}: `old` must occur once in src/{file}");
+        changed.insert(file.to_owned(), source.ok_or_else(missing)?);
+    }
+    Ok(changed)
+}
+
 fn manifest(text: &str) -> String {
     let with_switch = "\n[dependencies]\nseedlog-mutation-switch.workspace = true";
-    // Drop the workspace's profiles: their package overrides would be inherited.
-    let text = text.split("\n[profile.").next().unwrap_or(text);
-    let mut text = text.replace("\n[dependencies]", with_switch);
-    for (profile, level) in [(OPTIMIZED, 2), (PLAIN, 0)] {
-        text += &format!(
-            "\n[profile.{profile}]\ninherits = \"release\"\nopt-level = {level}\nlto = false\n\
-             overflow-checks = true\nincremental = true\ncodegen-units = 256\n"
-        );
-    }
-    text
+    // With all mutants, the core is several times as large, and is worth compiling in parallel.
+    let core = "\nseedlog = { opt-level = 2";
+    let text = text.replace("\n[dependencies]", with_switch);
+    text.replace(core, &format!("{core}, codegen-units = 4"))
+        + &format!("\n[profile.{PLAIN}]\ninherits = \"dev\"\nopt-level = 0\ndebug = false\n")
 }
 
 /// Appends the files under a directory to `files`, in sorted order.

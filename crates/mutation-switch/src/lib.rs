@@ -64,6 +64,15 @@ fn reach(number: u16) -> bool {
     })
 }
 
+/// Evaluates `$new` if the switch is on, and `$old` otherwise. The rewriter leaves macros alone, so
+/// neither is mutated.
+#[macro_export]
+macro_rules! either {
+    ($number:literal, $old:expr, $new:expr) => {
+        if $crate::on($number) { $new } else { $old }
+    };
+}
+
 /// Returns `condition`, or `value` if the mutant is enabled.
 #[inline]
 #[must_use]

@@ -43,6 +43,8 @@ pub enum Kind {
     TimerNotSet,
     EffectLeftOut,
     EffectsSwapped,
+    /// A handwritten change that the protocol allows.
+    Harmless,
 }
 
 impl Kind {
@@ -60,6 +62,7 @@ impl Kind {
             Kind::TimerNotSet => "timer not set",
             Kind::EffectLeftOut => "effect removed",
             Kind::EffectsSwapped => "effects swapped",
+            Kind::Harmless => "harmless",
         }
     }
 }
