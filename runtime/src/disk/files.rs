@@ -135,11 +135,11 @@ impl Files {
             survived.files.extend(value.map(|value| (file, value.into())));
         }
         let (directories, deleted) = self.directories()?;
+        let had_file = !self.has_old_format;
         let (mut checkpoints, is_whole) = self.checkpoints(&directories)?;
         let mut is_clean = survived.file(FileKey::CleanShutdown).is_some();
-        if is_clean && directories.len() > 1 && checkpoints.is_empty() {
-            let path = checkpoints.path.display();
-            warn(format_args!("{path}: the file is missing or empty; rebuilding it from the logs"));
+        if is_clean && had_file && directories.len() > 1 && checkpoints.is_empty() {
+            distrust(&directories, &mut checkpoints);
         } else if is_clean && !is_whole {
             let path = checkpoints.path.display();
             warn(format_args!("{path}: the file is corrupt; recovering as after a crash"));
@@ -242,6 +242,17 @@ impl Files {
         let keys: BTreeSet<LogKey> = logs.iter().map(|(.., key)| *key).collect();
         checkpoints.retain(|key| keys.contains(&key));
         Ok((checkpoints, is_whole))
+    }
+}
+
+/// Marks every partition's log as incomplete, because nothing shows how long it was. The high
+/// watermark does not: it can lag behind the committed records.
+fn distrust(logs: &[Directory], checkpoints: &mut Checkpoints) {
+    let path = checkpoints.path.display();
+    warn(format_args!("{path}: the file is missing or empty, so any log may be incomplete"));
+    let (_, kind) = Kind::of(FileKey::Incomplete(LogId(1))).expect("it is a file of a log");
+    for (.., key) in logs.iter().filter(|(_, name, _)| *name != LogName::Metadata) {
+        checkpoints.set(*key, kind, Some(Bytes::new()));
     }
 }
 
