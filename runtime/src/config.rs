@@ -15,7 +15,7 @@ use crate::settings::{Settings, environment_variables, lines};
 /// The prefix of environment variables that hold settings.
 const PREFIX: &str = "KAFKA_";
 /// The environment variable that names a settings file.
-const FILE: &str = "KAFKA_CONFIG";
+pub(crate) const FILE: &str = "KAFKA_CONFIG";
 
 /// Environment variables whose names differ from the settings that they set.
 const ALIASES: [(&str, &str); 4] = [

@@ -61,6 +61,18 @@ fn a_service_has_help_a_version_and_options_that_override_its_variables() {
     }
 }
 
+#[test]
+fn the_config_option_replaces_its_variable_and_other_variables_override_the_file() {
+    let file = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join("client.properties");
+    std::fs::write(&file, "bootstrap.servers=127.0.0.1:1\nworkers=some\n").expect("it is written");
+    let mut service = Command::new(LEDGER);
+    service.arg("--config").arg(file).env("KAFKA_CONFIG", "missing.properties");
+    let output = service.env("KAFKA_CONSUMER_WORKERS", "many").output().expect("it starts");
+    let stderr = String::from_utf8(output.stderr).expect("text");
+    // The error names the setting that is applied first.
+    assert!(stderr.contains("client.properties:2"), "{stderr}");
+}
+
 /// Waits until a response contains `text`.
 async fn expect(address: &str, path: &str, text: &str) {
     let (began, mut response) = (Instant::now(), String::new());

@@ -6,8 +6,9 @@ use std::process::ExitCode;
 use clap::Args;
 
 use crate::brokers::Brokers;
-use crate::config::Config;
+use crate::config::{self, Config};
 use crate::log::{self, Log};
+use crate::settings::environment_variables;
 
 /// The options of any service. Add them to a clap parser with `#[command(flatten)]`.
 #[derive(Args, Debug)]
@@ -67,10 +68,13 @@ impl ServiceArgs {
 
     async fn connect_with(&self, more: &[Flag<'_>]) -> Result<(Option<Brokers>, Config), String> {
         log::open_as(self.log)?;
-        let mut config = Config::new().environment()?;
-        if let Some(path) = &self.config {
-            config = config.file(path)?;
-        }
+        let mut config = match &self.config {
+            None => Config::new().environment()?,
+            Some(path) => {
+                let others = environment_variables().filter(|(name, _)| name != config::FILE);
+                Config::new().file(path)?.environment_of(others)?
+            }
+        };
         for pair in &self.set {
             let (name, value) = pair.split_once('=').ok_or("--set: expected NAME=VALUE")?;
             config = config.set_from(name, value, "--set");
