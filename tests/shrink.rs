@@ -49,7 +49,9 @@ fn shrinking_gives_the_same_short_script_with_any_thread_count() {
 #[test]
 fn zero_budget_writes_the_recording_and_a_passing_run_writes_nothing() {
     let folder = folder("unshrunk");
-    let (code, text) = sim_in(&folder, &format!("shrink {RUN} --budget 0s --script s.toml"));
+    // A race, which the unshrunk script reproduces with too few seeds.
+    let run = "scenarios/ledger_double_spend.toml --seed 2 --set app.0.design=check-then-act";
+    let (code, text) = sim_in(&folder, &format!("shrink {run} --budget 0s --script s.toml"));
     assert_eq!(code, Some(1));
     assert!(text.contains("--budget stopped the search") && text.contains("no script"), "{text}");
     let held = "shrink scenarios/reborn_topic.toml --script s.toml --record new.toml";

@@ -215,7 +215,8 @@ impl ModelTest {
         follower.caught_up =
             follower.caught_up.max(if end == leader_end { Some(at) } else { then });
         follower.last = Some(Fetch { broker_epoch, at, start, end, leader_end });
-        fixture.changes.start_offset = last.is_none_or(|last| last.start != start);
+        fixture.changes.start_offset =
+            last.is_none_or(|last| last.start != start || last.end > end);
         let isr = fixture.state.isr.to_vec();
         if !isr.contains(&node) && end >= mark.max(self.began) && self.is_eligible(node) {
             self.propose(isr, Some(node));
