@@ -22,10 +22,22 @@ impl Failure {
     /// Returns whether a run first violates the same property, for the same kind of cause. The
     /// description of a claim's cause may name fewer faults, but not a fault of another kind.
     pub fn is_in(&self, report: &Report) -> bool {
-        report.findings.first().is_some_and(|first| first.is_like(&self.finding))
+        report.findings.first().is_some_and(|first| is_same(first, &self.finding))
             && report.failure() == self.cause
             && (!self.finding.is_of_claims() || words(report).is_subset(&self.words))
     }
+}
+
+/// All user-defined invariants have one code, so only the message tells their failures apart.
+fn is_same(one: &Finding, other: &Finding) -> bool {
+    one.is_like(other) && (one.code != "U1" || template(&one.detail) == template(&other.detail))
+}
+
+/// Returns the words of a message, without quoted text and without words that have digits.
+fn template(message: &str) -> BTreeSet<&str> {
+    let unquoted = message.split('"').step_by(2);
+    let words = unquoted.flat_map(|text| text.split(|c: char| !c.is_alphanumeric()));
+    words.filter(|word| !word.is_empty() && word.chars().all(char::is_alphabetic)).collect()
 }
 
 /// Returns the words of a run's cause, without short words, process names and plural endings.
@@ -34,4 +46,17 @@ fn words(report: &Report) -> BTreeSet<String> {
     let words = cause.split(|c: char| !c.is_alphanumeric()).map(|it| it.trim_end_matches('s'));
     let words = words.filter(|word| word.len() > 3 && word.chars().all(char::is_alphabetic));
     words.map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::template;
+
+    #[test]
+    fn messages_that_differ_only_in_their_values_describe_the_same_failure() {
+        let sold = template(r#"SoldOnce: seat 17 was sold to "Ann" by x1"#);
+        assert_eq!(sold, template(r#"SoldOnce: seat 9 was sold to "Bob" by x2"#));
+        assert_ne!(sold, template("SoldOnce: nothing was sold"));
+        assert_ne!(sold, template(r#"Paid: seat 17 was sold to "Ann" by x1"#));
+    }
 }
