@@ -232,8 +232,9 @@ fn merge(shards: &[String]) -> Result<(), String> {
 
 fn page() -> Result<String, String> {
     let parse = |text: &str| Table::parse(text).map(|table| (table, hash(text)));
-    let (table, results_hash) = read(ROWS, parse)?;
-    let review = read(SURVIVORS, |text| toml::from_str(text))?;
+    let (mut table, results_hash) = read(ROWS, parse)?;
+    let review: page::Review = read(SURVIVORS, |text| toml::from_str(text))?;
+    review.discount_undecided(&mut table);
     Ok(page::page(&table, &format!("{results_hash:016x}"), &review))
 }
 

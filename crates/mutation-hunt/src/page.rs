@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use seedlog_mutation_switch::{MODULES, Mutant};
 use serde::Deserialize;
 
-use crate::row::{Kill, Method, Row, Table};
+use crate::row::{Kill, Method, Outcome, Row, Table};
 
 /// A reviewer's classification of a mutant that broke no guarantee, with the reason.
 #[derive(Debug, Deserialize)]
@@ -34,6 +34,18 @@ pub struct Review {
     sample: Option<SampleInfo>,
     #[serde(flatten)]
     labels: Labels,
+}
+
+impl Review {
+    /// Counts a labeled mutant as a survivor of the first test if it only made runs undecided.
+    pub fn discount_undecided(&self, table: &mut Table) {
+        for row in &mut table.rows {
+            let is_undecided = row.broke().is_some_and(|kill| kill.rule == "undecided");
+            if is_undecided && self.labels.contains_key(&row.mutant.name) {
+                row.guarantees = Some(Outcome::Undetected);
+            }
+        }
+    }
 }
 
 /// Where one particular set of results was measured, and any caveat about it.
@@ -143,9 +155,9 @@ fn by_module(rows: &[&Row], sizes: &[usize], labels: &Labels) -> String {
             rows.len()
         );
     }
-    text + "\nThe [output reference](../docs/reference/output.md) lists the check codes. `panic` is \
-        a crash of a process, or a step that does not terminate. `undecided` is a cluster that does \
-        not start or does no work.\n"
+    text + "\nThe [output reference](../docs/reference/output.md) lists the check codes. `panic` \
+        is a crash of a process, or a step that does not terminate. `undecided` is a cluster that \
+        does not start or does no work.\n"
 }
 
 fn survivors<'a>(title: &str, rows: impl Iterator<Item = &'a &'a Row>, labels: &Labels) -> String {
