@@ -13,7 +13,7 @@ use crate::ids::PartitionId;
 use crate::machine::Effects;
 use crate::message::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchedPartition};
 use crate::message::{Request, Response};
-use crate::replica::{Budget, Reader};
+use crate::replica::{Budget, Reader, Replica};
 
 /// The response that a fetch would receive now.
 struct FetchResult {
@@ -169,6 +169,12 @@ fn is_satisfied(replicas: &Replicas<'_>, id: PartitionId, request: &FetchRequest
         .find(|ask| ask.partition == id.partition && image.resolve(&ask.topic) == Some(id.topic));
     // The topic is no longer in the metadata, so the fetch completes with an error.
     let Some(ask) = own else { return true };
+    // Most changes give a fetch nothing to read, such as a new high watermark for a follower.
+    let reader = Reader::of_request(request);
+    let is_idle = |it: &Replica| it.is_idle(it.look(&replicas.ctx(), ask, reader), ask, reader);
+    if replicas.partitions.get(id).is_some_and(is_idle) {
+        return false;
+    }
     let answer = read(replicas, id, request, ask);
     if !answer.error.is_ok() || answer.diverging.is_some() {
         return true;

@@ -77,8 +77,9 @@ impl<T: Described> Avro<T> {
     }
 
     fn read(&self, writer: &Schema, datum: &mut Datum<'_>) -> Result<T, apache_avro::Error> {
-        let reader = GenericDatumReader::builder(writer);
-        let reader = reader.reader_schema(&self.schemas[&self.own]).build()?;
+        // Schema resolution takes longer than decoding, and only an older schema needs it.
+        let own = Some(&self.schemas[&self.own]).filter(|own| !std::ptr::eq(*own, writer));
+        let reader = GenericDatumReader::builder(writer).maybe_reader_schema(own).build()?;
         from_value(&reader.read_value(datum)?)
     }
 }

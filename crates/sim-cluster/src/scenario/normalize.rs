@@ -89,8 +89,8 @@ impl Normalizer<'_> {
             let is_own = prefix == "controller" && ControllerConfig::NAMES.contains(&&*name);
             let Some(resolved) = section.resolve(client, &name, &value) else {
                 // The servers have settings beyond Kafka's, and report unknown names themselves.
-                let hint = section.hint(client, &name);
-                if is_own || is_server && !hint.starts_with("this is") {
+                let hint = if is_own { String::new() } else { section.hint(client, &name) };
+                if is_server && !hint.starts_with("this is") {
                     settings.insert(name, (place, value));
                     continue;
                 }

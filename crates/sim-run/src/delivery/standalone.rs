@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use indexmap::map::Entry;
 use seedlog::ids::Offset;
 use seedlog::op::ConsumedRecord;
 use seedlog::time::Instant;
@@ -88,8 +89,10 @@ impl StandaloneConsumer {
             let place = (first.topic.clone(), first.partition);
             let since = written.readable_since(first, now);
             let since = since.max(self.up.unwrap_or(now));
-            let is_rewound =
-                self.parts.get(&place).is_some_and(|it| it.is_rewound || first.offset < it.next);
+            let part = self.parts.entry(place.clone());
+            let is_new = matches!(part, Entry::Vacant(_));
+            let part = part.or_default();
+            let is_rewound = !is_new && (part.is_rewound || first.offset < part.next);
             let read = self.read.entry(place.clone()).or_default();
             // After a truncation, an offset that was read before may hold another record.
             for record in records {
@@ -104,11 +107,10 @@ impl StandaloneConsumer {
                 }
             }
             let furthest = self.furthest.entry(place.clone()).or_default();
-            if *furthest < first.offset && !self.parts.contains_key(&place) {
+            if *furthest < first.offset && is_new {
                 self.gaps.push((place.clone(), *furthest, first.offset));
             }
             *furthest = (*furthest).max(last.offset.next());
-            let part = self.parts.entry(place.clone()).or_default();
             let wait = LongestStall { from: since.max(part.last).min(now), to: now };
             *part = Position { next: last.offset + 1, last: now, is_rewound };
             keep_longest(&mut self.longest, wait, &place);

@@ -104,13 +104,10 @@ impl Batches {
             self.sealed.partition_point(begins_by).saturating_sub(1)
         };
         let skip = if segment == 0 { self.skip } else { 0 };
-        let sealed = self.sealed.get(segment..).unwrap_or_default();
-        sealed
-            .iter()
-            .flat_map(|segment| segment.iter())
-            .skip(skip)
-            .chain(self.tail.iter())
-            .skip_while(move |stored| stored.base < from)
+        let mut segments = self.sealed[segment..].iter().chain([&self.tail]);
+        let first = &segments.next().expect("the tail is always there")[skip..];
+        let first = &first[first.partition_point(|stored| stored.base < from)..];
+        first.iter().chain(segments.flat_map(|segment| segment.iter()))
     }
 
     /// Replaces all batches.

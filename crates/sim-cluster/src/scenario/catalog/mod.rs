@@ -98,20 +98,24 @@ impl Section {
     /// Returns the class of a setting, or `None` if the name is unknown.
     #[must_use]
     pub fn class(self, client: Option<Client>, name: &str) -> Option<Class> {
-        let (own, prefixes) = match self {
+        let named = |(known, class): (&str, Class)| (known == name).then_some(class);
+        let own = |names: &[&'static str]| names.iter().copied().find(|known| *known == name);
+        let (class, prefixes) = match self {
             Section::Producer | Section::Consumer | Section::Streams => {
-                (None, names::CLIENT_PLUGINS)
+                (self.settings(client).into_iter().find_map(named), names::CLIENT_PLUGINS)
             }
             Section::Broker => {
-                (known::of_broker(name).map(|it| broker_class(it.name)), names::BROKER_PLUGINS)
+                let known = known::of_broker(name).map(|it| it.name).or(own(BrokerConfig::NAMES));
+                let former = || names::FORMER_BROKER.entries().find_map(named);
+                (known.map(broker_class).or_else(former), names::BROKER_PLUGINS)
             }
             Section::Topic => {
-                (known::of_topic(name).map(|it| topic_class(it.name)), names::TOPIC_PLUGINS)
+                let known = known::of_topic(name).map(|it| it.name).or(own(TopicConfig::NAMES));
+                (known.map(topic_class), names::TOPIC_PLUGINS)
             }
         };
         let is_of_plugin = || prefixes.split_whitespace().any(|prefix| name.starts_with(prefix));
-        let listed = || self.settings(client).into_iter().find(|(known, _)| *known == name);
-        own.or_else(|| Some(listed()?.1)).or_else(|| is_of_plugin().then_some(Class::Irrelevant))
+        class.or_else(|| is_of_plugin().then_some(Class::Irrelevant))
     }
 
     /// Translates a setting, or returns `None` if the name is unknown. Invalid values pass through.
