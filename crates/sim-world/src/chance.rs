@@ -206,6 +206,20 @@ impl<N: Node> World<N> {
         self.chance_log = ChanceLog(Some(Box::new(entries)));
     }
 
+    /// Continues a replay with other recorded decisions. Returns false, and changes nothing, if the
+    /// replay has already reached one that differs.
+    pub fn switch_chances(&mut self, other: &Arc<Chances>) -> bool {
+        let Some(own) = self.chance_log.0.as_ref().and_then(|it| it.recorded.as_ref()) else {
+            return false;
+        };
+        let is_met = |(id, _): &(&DecisionId, &Chance)| self.has_met(**id);
+        let is_same = own.iter().filter(is_met).eq(other.iter().filter(is_met));
+        if let Some(entries) = self.chance_log.0.as_mut().filter(|_| is_same) {
+            entries.recorded = Some(Arc::clone(other));
+        }
+        is_same
+    }
+
     /// Returns the recorded decisions.
     #[must_use]
     pub fn chances(&self) -> Chances {

@@ -249,12 +249,9 @@ impl<'a> Search<'a> {
             let run = |scenario: &Arc<Scenario>| {
                 let is_needed = (1..=*fewest_seeds).contains(&at) && !is_interrupted();
                 (!(experiment.is_canceled)() || is_needed).then(|| {
-                    let mut run = Run::new(scenario, seeds[at], true);
+                    let run = Run::new(scenario, seeds[at], true);
                     // Only the digest of the failing seed is compared.
-                    if at > 0 {
-                        run.world.skip_digest();
-                    }
-                    execute::finish(run)
+                    execute::finish(if at > 0 { run.quick() } else { run })
                 })
             };
             let report = run(scenario)?;

@@ -220,6 +220,18 @@ impl Run {
         Ok(run)
     }
 
+    /// Forks a replay, which continues as a replay of `recording` would. Returns `None` unless
+    /// `recording` only omits decisions that are still ahead.
+    #[must_use]
+    pub fn continued_with(&self, recording: &Recording) -> Option<Run> {
+        // The end of the safety phase depends on the decisions that are left.
+        let is_early = matches!(self.phase, Phase::Safety { until } if self.world.now() < until);
+        let mut run =
+            (is_early && self.decisions.may_continue_with(recording)).then(|| self.clone())?;
+        run.decisions.replay(recording.clone());
+        run.world.switch_chances(&recording.chances).then_some(run)
+    }
+
     /// Returns the same run for a search. Its digest is meaningless, and without conformance checks
     /// an inconsistent process may be noticed some events later.
     #[must_use]

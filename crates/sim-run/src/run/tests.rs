@@ -47,6 +47,32 @@ fn a_fork_is_independent_and_identical_to_its_original() {
 }
 
 #[test]
+fn a_replay_continues_with_fewer_decisions_as_their_own_replay_would() {
+    let (scenario, text) = scenario("[network]\nloss = \"5/1000\"");
+    let (_, whole) = record(&scenario, text, 5);
+    let replaying = |recording: &Recording| Run::replaying(recording.clone(), None).unwrap();
+    let (mut run, half) = (replaying(&whole), whole.decisions.len() / 2);
+    while run.decisions.replayed() < u64::try_from(half).unwrap() {
+        run.step();
+    }
+    let without = |range: std::ops::Range<usize>| {
+        let mut recording = whole.clone();
+        recording.decisions.drain(range);
+        recording
+    };
+    for fewer in [without(half + 5..half + 80), without(half + 5..whole.decisions.len())] {
+        let continued = crate::execute::finish(run.continued_with(&fewer).expect("it continues"));
+        assert_eq!(continued, crate::execute::finish(replaying(&fewer)));
+        assert_ne!(continued.digest, whole.digest);
+    }
+    assert!(run.continued_with(&without(half - 1..half)).is_none());
+    assert!(run.continued_with(&Recording { chances: Arc::default(), ..whole.clone() }).is_none());
+    let mut more = whole.clone();
+    more.decisions.push(whole.decisions[0].clone());
+    assert!(run.continued_with(&more).is_none());
+}
+
+#[test]
 fn a_difference_is_found_at_its_first_event() {
     let (scenario, _) = scenario("");
     let run = Run::new(&scenario, 5, true);

@@ -49,13 +49,18 @@ impl Effort {
 
     /// Continues a run while `may_yet` returns true and the budget lasts. Returns whether it has
     /// `failure`.
-    pub fn breaks(&self, run: &mut Run, failure: &Failure, may_yet: impl Fn(&Run) -> bool) -> bool {
+    pub fn breaks(
+        &self,
+        run: &mut Run,
+        failure: &Failure,
+        mut may_yet: impl FnMut(&Run) -> bool,
+    ) -> bool {
         let finding = &failure.finding;
         self.bar.inc(1);
         run.world.skip_digest();
         let report = execute::advance(run, |run| {
             let is_late = run.world.events().is_multiple_of(1_024) && self.is_spent();
-            !is_late && (finding.is_of_claims() || may_yet(run))
+            !is_late && (may_yet(run) || finding.is_of_claims())
         });
         // Claims can only be evaluated at the end of a run.
         let is_judged = run.is_over() || !finding.is_of_claims();

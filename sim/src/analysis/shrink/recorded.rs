@@ -1,6 +1,6 @@
 //! Shrinks a recorded run by removing decisions for as long as it has the same failure.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use seedlog::time::{Duration, Instant};
 
@@ -23,6 +23,8 @@ const DELAYS: (u64, u64) = (200, 1_000_000);
 const EVENTS_OF_A_PASS: u64 = 1_000_000;
 /// With at most this many message faults left, each is converted to a script action if possible.
 const FEW_MESSAGES: usize = 12;
+/// The number of forks that are kept of one run, and the fewest events between two of them.
+const FORKS: (u64, u64) = (12, 1_000);
 const NANOSECOND: Duration = Duration::from_nanos(1);
 
 /// Returns the smallest subset of a recorded run that was found to reproduce the violation.
@@ -30,8 +32,13 @@ pub fn smallest(whole: &Recording, failure: &Failure, effort: &Effort) -> Record
     let has_defect = whole.scenario().is_ok_and(|it| it.defects.iter().next().is_some());
     let is_robust = !has_defect && fails_with_other_delays(whole, failure, effort);
     let (small, cluster) = (whole.clone(), whole.cluster());
-    let mut shrinking = Shrinking { small, cluster, failure, effort, is_robust };
+    let forks = Mutex::default();
+    let mut shrinking = Shrinking { small, cluster, failure, effort, is_robust, forks };
     shrinking.fix_delays();
+    if shrinking.small.delays.is_none() {
+        // This run provides the first forks.
+        shrinking.breaks(whole.clone());
+    }
     let mut before = usize::MAX;
     // Removing operations can make faults unnecessary, and vice versa.
     while parts(&shrinking.small).len() < before - before / 10 && !effort.is_spent() {
@@ -64,6 +71,9 @@ struct Shrinking<'a> {
     /// Whether the run must keep failing with other delays. This stops the search from replacing
     /// the faults that caused the failure with a rare race.
     is_robust: bool,
+    /// Forks of the last run that had the failure, oldest first. An attempt starts from the last
+    /// fork before its first removal.
+    forks: Mutex<Vec<Run>>,
 }
 
 impl Shrinking<'_> {
@@ -172,9 +182,29 @@ impl Shrinking<'_> {
         // A violation much later than the original one would be a different failure.
         let found = Duration::from_millis(self.failure.finding.at_ms.unsigned_abs());
         let end = Instant::ZERO + found + Duration::from_secs(5);
-        let mut run = replay(recording.clone());
-        self.effort.breaks(&mut run, self.failure, |run| run.world.now() < end)
-            && (!self.is_robust || fails_with_other_delays(&recording, self.failure, self.effort))
+        let fork = self.forks().iter().rev().find_map(|fork| fork.continued_with(&recording));
+        let mut run = fork.unwrap_or_else(|| replay(recording.clone()));
+        let (first, interval) = (run.world.events(), (self.small.events / FORKS.0).max(FORKS.1));
+        let (mut forks, mut next) = (Vec::new(), first + interval);
+        let breaks = self.effort.breaks(&mut run, self.failure, |run| {
+            if run.world.events() >= next {
+                forks.push(run.clone());
+                next += interval;
+            }
+            run.world.now() < end
+        });
+        let breaks = breaks
+            && (!self.is_robust || fails_with_other_delays(&recording, self.failure, self.effort));
+        if breaks {
+            let mut kept = self.forks();
+            kept.retain(|fork| fork.world.events() <= first);
+            kept.append(&mut forks);
+        }
+        breaks
+    }
+
+    fn forks(&self) -> MutexGuard<'_, Vec<Run>> {
+        self.forks.lock().expect("the lock is not poisoned")
     }
 }
 
