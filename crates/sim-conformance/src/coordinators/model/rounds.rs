@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use bytes::Bytes;
 use seedlog::coordinator::group::view::{
-    ClassicGroup, ClassicMember, FirstRound, State, Timer, Waiting,
+    ClassicGroup, ClassicMember, FirstRound, Kind, State, Timer, Waiting,
 };
 use seedlog::error::ErrorCode;
 use seedlog::ids::Offset;
@@ -176,9 +176,8 @@ impl Model<'_> {
         if joined.is_empty() && !self.classic.members.is_empty() {
             return self.set(Timer::Join(self.name.clone()), self.rebalance_timeout());
         }
+        self.choose_leader(&joined);
         let group = &mut self.classic;
-        group.leader = group.leader.take().filter(|it| joined.contains(it));
-        group.leader = group.leader.take().or_else(|| joined.first().cloned());
         (group.first_round, group.since, group.protocol) = (None, self.now.wall, elected(group));
         group.generation += 1;
         if joined.is_empty() {
@@ -199,6 +198,17 @@ impl Model<'_> {
         }
     }
 
+    /// Keeps the leader if it is one of the `candidates`. Otherwise any of them may lead.
+    fn choose_leader(&mut self, candidates: &[Id]) {
+        let chosen = self.after.groups.get(self.name).and_then(|group| match &group.kind {
+            Kind::Classic(classic) => classic.leader.as_ref(),
+            Kind::Consumer(_) => None,
+        });
+        let mut known = self.classic.leader.iter().chain(chosen);
+        let leader = known.find(|id| candidates.contains(id)).or(candidates.first());
+        self.classic.leader = leader.cloned();
+    }
+
     /// Removes `id`. Returns whether it was a member, and not only a pending member id.
     fn evict(&mut self, id: &Id) -> bool {
         self.timers.remove(&self.session(id));
@@ -207,7 +217,7 @@ impl Model<'_> {
         let Some(member) = group.members.remove(id) else { return false };
         group.statics.retain(|_, holder| holder != id);
         if group.leader.as_ref() == Some(id) {
-            group.leader = group.members.keys().next().cloned();
+            self.choose_leader(&self.members_where(|_| true));
         }
         self.send_away(id, &member, ErrorCode::UnknownMemberId);
         true
