@@ -56,5 +56,5 @@ pub fn is_zoo(code: &str) -> bool {
 
 /// Returns whether a statement only emits an event for the checkers.
 pub fn is_note(code: &str) -> bool {
-    code.starts_with("out.note(")
+    code.trim_start_matches("step.").starts_with("out.note(")
 }
