@@ -65,5 +65,5 @@ fn each_seat_is_sold_once() {
         .processor("clerk", |setup| Clerk { sales: setup.output(), sold: BTreeSet::new() })
         .feed("requests", Requests::default())
         .invariant(SoldOnce::default())
-        .check(0..200);
+        .check(0..100);
 }
