@@ -45,9 +45,37 @@ const LOST_DISK: Cause = &[
     "topic.min.insync.replicas=1",
     r#"step=[{do="send p1 orders-0 3"},{when="acked >= 3",do="wipe leader(orders-0)"},{after="5s",do="end"}]"#,
 ];
+/// The network loses messages, producers retry early, and idempotence is off.
+const LOST_RESPONSES: Cause = &[
+    "producer.enable.idempotence=false",
+    "producer.max.in.flight.requests.per.connection=5",
+    "producer.request.timeout.ms=200",
+    "network.loss=5/100",
+];
+/// The network loses messages, and producers do not retry.
+const NO_RETRIES: Cause =
+    &["producer.enable.idempotence=false", "producer.retries=0", "network.loss=5/100"];
+/// Consumers read uncommitted records.
+const UNCOMMITTED: Cause = &["consumer.isolation.level=read_uncommitted"];
+/// Members work for longer than `max.poll.interval.ms`.
+const SLOW_MEMBERS: Cause = &["group.work=2s..3s", "consumer.max.poll.interval.ms=1000"];
+/// All members have the same `group.instance.id`.
+const SAME_INSTANCE: Cause = &[
+    "group.static=false",
+    "consumer.group.protocol=classic",
+    r#"group.protocols=["classic"]"#,
+    "workload.consumers=3",
+    "group.members=3",
+    r#"group.instances=["a","a","a"]"#,
+];
+/// The network loses messages, and sends expire early.
+const SHORT_DELIVERY: Cause =
+    &["producer.request.timeout.ms=500", "producer.delivery.timeout.ms=1000", "network.loss=5/100"];
+/// Records are deleted after a second.
+const SHORT_RETENTION: Cause = &["topic.retention.ms=1000"];
 
 /// Each scenario's claims, the settings that violate them, and a seed that shows the violation.
-const CLAIMS: [(&str, &[ClaimKind], Cause, u64); 109] = [
+const CLAIMS: [(&str, &[ClaimKind], Cause, u64); 154] = [
     ("asymmetric_partition", &[ClaimKind::Lost], ACKS_1, 2),
     ("asymmetric_partition", &[ClaimKind::Doubled], ACKS_1, 1),
     ("asymmetric_partition", &[ClaimKind::Reordered], ACKS_1, 0),
@@ -82,6 +110,7 @@ const CLAIMS: [(&str, &[ClaimKind], Cause, u64); 109] = [
     ("consumer_crash", &[ClaimKind::Skipped], COMMITS_FIRST, 1),
     ("controller_failover", &[ClaimKind::Lost], ACKS_1, 5),
     ("controller_failover", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
+    ("deletion_disabled", &[ClaimKind::Lost], LOST_DISK, 0),
     ("deletions", &[ClaimKind::Lost], ACKS_1, 2),
     ("deletions", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
     ("disk_capacity", &[ClaimKind::Blocked], &["topic.retention.bytes=-1"], 0),
@@ -91,6 +120,7 @@ const CLAIMS: [(&str, &[ClaimKind], Cause, u64); 109] = [
     ("eos_pipeline", &[ClaimKind::Skipped], APP_COMMITS_FIRST, 0),
     ("eos_pipeline", &[ClaimKind::Blocked], LATE_FENCING, 0),
     ("everything", &[ClaimKind::Repeated], APP_COMMITS_LAST, 0),
+    ("expired_send", &[ClaimKind::Aborted], UNCOMMITTED, 0),
     (
         "follower_fetching",
         &[ClaimKind::Skipped],
@@ -113,11 +143,16 @@ const CLAIMS: [(&str, &[ClaimKind], Cause, u64); 109] = [
     ("last_epoch", &[ClaimKind::Blocked], &["producer.delivery.timeout.ms=15000"], 0),
     ("last_leader", &[ClaimKind::Lost], ACKS_0, 0),
     ("late_quorum", &[ClaimKind::Reordered], ACKS_1, 15),
+    ("late_retry", &[ClaimKind::Doubled], LOST_RESPONSES, 1),
+    ("late_retry", &[ClaimKind::Failed], NO_RETRIES, 0),
     ("late_sync", &[ClaimKind::Repeated], &["group.commit=none"], 0),
     ("ledger_comes_back", &[ClaimKind::Blocked], LATE_EVICTION, 0),
     ("ledger_double_spend", &[ClaimKind::Blocked], LATE_EVICTION, 0),
     ("ledger_transfers", &[ClaimKind::Blocked], LATE_EVICTION, 0),
     ("message_chaos", &[ClaimKind::Lost], ACKS_1, 0),
+    ("minority_of_controllers", &[ClaimKind::Blocked], LOST_RESPONSES, 0),
+    ("minority_of_controllers", &[ClaimKind::Failed], NO_RETRIES, 0),
+    ("minority_of_controllers", &[ClaimKind::Lost], LOST_DISK, 0),
     ("network_partition", &[ClaimKind::Lost, ClaimKind::Reordered], ACKS_1, 0),
     ("network_partition", &[ClaimKind::Doubled], ACKS_1, 5),
     ("offset_reset", &[ClaimKind::Lost], ACKS_1, 37),
@@ -129,6 +164,7 @@ const CLAIMS: [(&str, &[ClaimKind], Cause, u64); 109] = [
     ("old_leader_group", &[ClaimKind::Lost], ACKS_0, 0),
     ("old_leader_group", &[ClaimKind::Skipped], COMMITS_FIRST, 0),
     ("old_leader_pipeline", &[ClaimKind::Skipped], APP_COMMITS_FIRST, 0),
+    ("operator_election", &[ClaimKind::Lost], ACKS_0, 0),
     ("power_loss", &[ClaimKind::Lost], ACKS_1, 7),
     ("power_loss", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
     ("producer_epochs", &[ClaimKind::Blocked], LATE_FENCING, 2),
@@ -142,6 +178,8 @@ const CLAIMS: [(&str, &[ClaimKind], Cause, u64); 109] = [
     ("reassignment", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
     ("reborn_topic", &[ClaimKind::Lost], LOST_DISK, 0),
     ("retention", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
+    ("retention_limits", &[ClaimKind::Lost], ACKS_0, 3),
+    ("retention_limits", &[ClaimKind::Skipped], NO_RETRIES, 0),
     ("retry_dead_letter", &[ClaimKind::Blocked], LATE_EVICTION, 0),
     ("rolling_restart", &[ClaimKind::Lost], ACKS_1, 5),
     ("rolling_restart", &[ClaimKind::Doubled], EARLY_RETRIES, 0),
@@ -163,6 +201,41 @@ const CLAIMS: [(&str, &[ClaimKind], Cause, u64); 109] = [
     ("static_members", &[ClaimKind::Lost], ACKS_0, 3),
     ("static_members", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 3),
     ("swarm", &[ClaimKind::Reordered], EARLY_RETRIES, 0),
+    ("swarm_clean_rebalances", &[ClaimKind::Lost], ACKS_0, 0),
+    ("swarm_clean_rebalances", &[ClaimKind::Blocked], LOST_RESPONSES, 1),
+    ("swarm_clean_rebalances", &[ClaimKind::Failed], NO_RETRIES, 0),
+    ("swarm_clean_rebalances", &[ClaimKind::Repeated], SLOW_MEMBERS, 0),
+    ("swarm_clean_rebalances", &[ClaimKind::Fenced], SAME_INSTANCE, 0),
+    ("swarm_coordinator_crash", &[ClaimKind::Lost], ACKS_0, 4),
+    ("swarm_coordinator_crash", &[ClaimKind::Blocked], LOST_RESPONSES, 0),
+    ("swarm_coordinator_crash", &[ClaimKind::Repeated], SLOW_MEMBERS, 0),
+    ("swarm_coordinator_crash", &[ClaimKind::Fenced], SAME_INSTANCE, 0),
+    ("swarm_failover", &[ClaimKind::Skipped], LATEST, 3),
+    ("swarm_failover", &[ClaimKind::Blocked], LATE_FENCING, 1),
+    ("swarm_failover", &[ClaimKind::Aborted], UNCOMMITTED, 0),
+    ("swarm_failover", &[ClaimKind::Repeated], SLOW_MEMBERS, 0),
+    ("swarm_failover", &[ClaimKind::Fenced], SAME_INSTANCE, 0),
+    ("swarm_failover", &[ClaimKind::Lost], LOST_DISK, 0),
+    ("swarm_failover", &[ClaimKind::Failed], SHORT_DELIVERY, 1),
+    ("swarm_lost_responses", &[ClaimKind::Repeated], SLOW_MEMBERS, 0),
+    ("swarm_lost_responses", &[ClaimKind::Fenced], SAME_INSTANCE, 0),
+    ("swarm_lost_responses", &[ClaimKind::Lost], LOST_DISK, 0),
+    ("swarm_lost_responses", &[ClaimKind::Failed], SHORT_DELIVERY, 0),
+    ("swarm_maintenance", &[ClaimKind::Lost], ACKS_0, 1),
+    ("swarm_maintenance", &[ClaimKind::Blocked, ClaimKind::Doubled], LOST_RESPONSES, 1),
+    ("swarm_maintenance", &[ClaimKind::Failed], NO_RETRIES, 1),
+    ("swarm_maintenance", &[ClaimKind::Repeated], SLOW_MEMBERS, 0),
+    ("swarm_maintenance", &[ClaimKind::Fenced], SAME_INSTANCE, 0),
+    ("swarm_maintenance_transactions", &[ClaimKind::Blocked], LATE_FENCING, 2),
+    ("swarm_maintenance_transactions", &[ClaimKind::Aborted], UNCOMMITTED, 0),
+    ("swarm_maintenance_transactions", &[ClaimKind::Fenced], SAME_INSTANCE, 0),
+    ("swarm_maintenance_transactions", &[ClaimKind::Lost], LOST_DISK, 0),
+    ("swarm_settings", &[ClaimKind::Doubled, ClaimKind::Reordered], LOST_RESPONSES, 0),
+    ("swarm_settings", &[ClaimKind::Misordered], LOST_RESPONSES, 1),
+    ("swarm_settings", &[ClaimKind::Lost], LOST_RESPONSES, 2),
+    ("swarm_settings", &[ClaimKind::Failed], NO_RETRIES, 1),
+    ("swarm_settings", &[ClaimKind::Repeated], SLOW_MEMBERS, 0),
+    ("swarm_settings", &[ClaimKind::Skipped], SHORT_RETENTION, 1),
     ("tickets", &[ClaimKind::Lost], ACKS_1, 11),
     ("topic_churn", &[ClaimKind::Lost], LOST_DISK, 0),
     ("topic_churn", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
@@ -181,7 +254,7 @@ const CLAIMS: [(&str, &[ClaimKind], Cause, u64); 109] = [
         &["fault.6.for=60s..90s", "producer.transaction.timeout.ms=600000"],
         0,
     ),
-    ("unclean_election", &[ClaimKind::Lost], ACKS_0, 0),
+    ("unclean_election", &[ClaimKind::Lost], &["step.2.do=send p1 orders-0 9"], 0),
     ("unordered_retries", &[ClaimKind::Lost], ACKS_0, 0),
     ("zombie_consumer", &[ClaimKind::Repeated], APP_COMMITS_LAST, 0),
     ("zombie_consumer", &[ClaimKind::Skipped], APP_COMMITS_FIRST, 0),
