@@ -11,9 +11,9 @@ pub struct Case {
     pub detail: String,
 }
 
-/// Escapes text for XML or HTML, and removes control characters.
+/// Escapes text for XML or HTML, and removes control characters and others that XML forbids.
 pub fn escape(text: &str) -> String {
-    let text: String = text.chars().filter(|c| !c.is_control()).collect();
+    let text = text.replace(|c: char| c.is_control() || matches!(c, '\u{fffe}' | '\u{ffff}'), "");
     text.replace('&', "&amp;").replace('<', "&lt;").replace("]]>", "]]&gt;").replace('"', "&quot;")
 }
 
