@@ -4,9 +4,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-/// Starts two children that write their process IDs to a file. One leaves the process group.
+/// Starts two children that write their process IDs to a file. One leaves the process group, and
+/// clears its environment.
 const FORKS: &str =
-    "for how in env setsid; do $how sh -c 'echo $$ >>pids; exec sleep 600' & done; wait";
+    "for how in env 'env -i setsid'; do $how sh -c 'echo $$ >>pids; exec sleep 600' & done; wait";
 
 /// Returns an empty directory with an empty `tmp` in it.
 fn directory(name: &str) -> PathBuf {
@@ -70,8 +71,8 @@ fn a_command_that_never_reads_a_record_gets_a_clear_message() {
 }
 
 #[test]
-fn nothing_is_left_after_ctrl_c_or_sigkill() {
-    for (signal, code) in [("-INT", Some(130)), ("-KILL", None)] {
+fn nothing_is_left_after_a_signal() {
+    for (signal, code) in [("-INT", Some(130)), ("-TERM", Some(130)), ("-KILL", None)] {
         let directory = directory(signal);
         let sim = start(&directory, &["--", FORKS]);
         assert!(becomes_true(|| pids(&directory).len() == 4) && !is_clean(&directory));
@@ -88,4 +89,14 @@ fn a_replay_file_of_format_1_is_read() {
     let (code, output) =
         finish(start(&directory("replay"), &["--replay", file, "--", "no-such-program"]));
     assert!(code == Some(2) && output.contains("cannot run"), "{output}");
+}
+
+#[test]
+fn reports_have_no_secrets_and_no_characters_that_xml_forbids() {
+    let directory = directory("reports");
+    let command = r"A_PASSWORD=made-up-1; printf '\033[31mred\357\277\277 %s\n' $A_PASSWORD; false";
+    let (code, output) = finish(start(&directory, &["--junit", "r.xml", "--", command]));
+    let xml = std::fs::read_to_string(directory.join("r.xml")).expect("the report is written");
+    assert!(code == Some(3) && !output.contains("made-up"), "{output}");
+    assert!(xml.contains("| red ***") && !xml.contains("made-up"), "{xml}");
 }

@@ -22,6 +22,7 @@ mod yaml;
 use std::collections::BTreeMap;
 
 use edit::Place;
+pub use secret::{holds_secret, is_secret_name};
 
 /// The size of the largest file that [`read`] accepts.
 pub const MAX_BYTES: usize = 16 << 20;
@@ -197,8 +198,8 @@ impl Found {
         if !secret::is_setting_name(name) {
             return self.note(place.line, "skipped: the line does not start with a setting name");
         }
-        let is_secret = secret::is_secret_name(name)
-            || matches!(&value, Value::Text(text) if secret::holds_secret(text));
+        let is_secret =
+            is_secret_name(name) || matches!(&value, Value::Text(text) if holds_secret(text));
         if place.is_folded && !is_secret && value != Value::Secret {
             let note = format!("skipped: {name} continues on the next line; check the indentation");
             return self.note(place.line, note);

@@ -17,7 +17,7 @@ use seedlog_sim_check::{Checkers, TransactionOutcome};
 use seedlog_sim_live::{Observed, Stage, Subject, for_each_record};
 use seedlog_sim_run::run::refused;
 
-use crate::inputs::tokens_of;
+use crate::inputs::Inputs;
 
 /// The name of an instance, such as `billing#2`, or of a group.
 pub type Name = Arc<str>;
@@ -81,6 +81,7 @@ pub struct Cursor {
 
 #[derive(Clone, Debug, Default)]
 pub struct History {
+    pub sequence: Option<Arc<Inputs>>,
     pub traces: Vec<Trace>,
     pub found: Found,
     pub commits: Vec<Commit>,
@@ -162,7 +163,7 @@ impl History {
         } else if let Request::Produce(produce) = &**request {
             for (index, (to, part)) in partitions.zip(&produce.partitions).enumerate() {
                 for_each_record(part.records.chunks(), |header, record| {
-                    for input in tokens_of(&record, self.traces.len()) {
+                    for input in tokens_of(self.sequence.as_deref(), &record, self.traces.len()) {
                         let sends = &mut self.traces[input].sends;
                         self.awaited.entry(*id).or_default().push((index, input, sends.len()));
                         sends.push(Send {
@@ -207,7 +208,7 @@ impl History {
         };
         for (asked, result) in request.partitions.iter().zip(&response.partitions) {
             for_each_record(result.records.chunks(), |_, record| {
-                let inputs = tokens_of(&record, self.traces.len());
+                let inputs = tokens_of(self.sequence.as_deref(), &record, self.traces.len());
                 for input in inputs.into_iter().filter(|_| record.offset >= asked.fetch_offset) {
                     self.traces[input].fetches.push((seen.at, Arc::clone(&seen.client)));
                     self.active = seen.at;
@@ -279,7 +280,8 @@ impl History {
             if is_blocked {
                 if !self.is_pending {
                     for_each_record(bytes, |_, it| {
-                        self.is_pending |= !tokens_of(&it, count).is_empty()
+                        self.is_pending |=
+                            !tokens_of(self.sequence.as_deref(), &it, count).is_empty()
                     });
                 }
                 continue;
@@ -290,7 +292,7 @@ impl History {
             }
             for_each_record(bytes, |_, record| {
                 let hash = FxBuildHasher.hash_one((record.key, record.value));
-                let inputs = tokens_of(&record, count);
+                let inputs = tokens_of(self.sequence.as_deref(), &record, count);
                 cursor.has_others |= inputs.is_empty();
                 for input in inputs {
                     self.traces[input].places.push((partition.clone(), record.offset.0));
@@ -319,4 +321,13 @@ impl History {
             self.commits.iter().find(|it| it.of == *partition && it.offset > *offset)
         })
     }
+}
+
+fn tokens_of(
+    inputs: Option<&Inputs>,
+    record: &seedlog::record::RecordView<'_>,
+    count: usize,
+) -> Vec<usize> {
+    let found = inputs.map(|inputs| inputs.tokens_of(record)).unwrap_or_default();
+    found.into_iter().filter(|number| *number < count).collect()
 }

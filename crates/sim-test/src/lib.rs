@@ -20,12 +20,14 @@ mod process;
 mod report;
 mod scheduler;
 mod search;
+mod secrets;
 mod spec;
 #[cfg(test)]
 mod tests;
 mod trial;
 
+pub use process::catch_termination;
 pub use report::Outcome;
 pub use search::{Console, search};
-pub use spec::{Spec, Test};
+pub use spec::{SearchOptions, Spec, Test};
 pub use trial::Note;

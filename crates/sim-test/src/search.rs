@@ -56,7 +56,8 @@ pub fn search(
     }
     let started = Instant::now();
     let workspace = Workspace::new(console.is_interrupted)?;
-    let inputs = crate::inputs::build(test, &workspace)?;
+    let sequence = crate::inputs::build(test, &workspace)?;
+    let inputs: Vec<_> = (0..sequence.count()).map(|number| sequence.get(number)).collect();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start the clusters: {error}"))?;
     let (handle, (_stop, stopped)) =
@@ -65,6 +66,7 @@ pub fn search(
     let context = Context {
         test,
         inputs: &inputs,
+        sequence: sequence.into(),
         workspace: &workspace,
         runtime: handle,
         records: narrates,

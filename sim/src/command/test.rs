@@ -63,7 +63,7 @@ fn save(test: &Test, outcome: &mut Outcome, scenario: &str) -> std::io::Result<(
 }
 
 fn run(test: &Test, args: &TestArgs) -> Result<Outcome, String> {
-    progress::catch_ctrl_c();
+    progress::catch_ctrl_c_and_termination();
     let (bar, next) = (progress::bar(0, "{elapsed:>4} {wide_msg}"), Cell::new(PROGRESS_INTERVAL));
     let show = |activity: &str| {
         let seconds = bar.elapsed().as_secs();

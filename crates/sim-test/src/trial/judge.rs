@@ -11,7 +11,6 @@ use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use super::{End, Note, Trial};
 use crate::baseline::{Baseline, Difference, count_with_output, longest_gap};
 use crate::history::{Name, Partition, SINK, process_of};
-use crate::inputs::tokens;
 use crate::process::{COMMAND_TIMEOUT, describe};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
@@ -127,11 +126,10 @@ impl Trial<'_> {
         let Some(command) = &test.spec.check else { return Ok(()) };
         let Some((started, group)) = &mut self.checking else {
             if self.checked.as_ref().is_none_or(|it| self.now >= it.started + CHECK_INTERVAL) {
-                let group = self.context.workspace.start(
-                    std::slice::from_ref(command),
+                let group = self.context.workspace.start_script(
+                    command,
                     test,
                     &self.parameters(&self.bootstrap),
-                    true,
                 )?;
                 self.checking = Some((self.now, group));
             }
@@ -160,8 +158,11 @@ impl Trial<'_> {
             .collect();
         let failure = (!status.success()).then(|| format!("{}{last}", describe(status)));
         let count = self.context.inputs.len();
-        let checked =
-            Checked { started: *started, tokens: tokens(&stdout, count).count(), failure };
+        let checked = Checked {
+            started: *started,
+            tokens: self.context.sequence.tokens(&stdout).filter(|it| *it < count).count(),
+            failure,
+        };
         // The text around the tokens may change with every run, as a time does.
         let result = |it: &Checked| (it.failure.is_some(), it.tokens);
         if self.checked.as_ref().is_none_or(|it| result(it) != result(&checked)) {
@@ -170,7 +171,13 @@ impl Trial<'_> {
         let sink = TopicName::from(SINK);
         self.history.found.retain(|(_, topic), _| *topic != sink);
         for line in stdout.split(|byte| *byte == b'\n') {
-            for input in tokens(line, count).collect::<BTreeSet<usize>>() {
+            for input in self
+                .context
+                .sequence
+                .tokens(line)
+                .filter(|it| *it < count)
+                .collect::<BTreeSet<usize>>()
+            {
                 self.history.found.entry((input, sink.clone())).or_default().push(0);
             }
         }

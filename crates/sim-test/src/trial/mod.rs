@@ -18,7 +18,7 @@ use seedlog_sim_live::{Output, Stage, checkers};
 use crate::baseline::{Baseline, Difference, KINDS};
 use crate::fault::{Fault, When};
 use crate::history::{History, Name};
-use crate::inputs::{Input, tokens};
+use crate::inputs::{Input, Inputs};
 use crate::process::{Group, Workspace};
 use crate::spec::Test;
 use feeder::Feeder;
@@ -33,6 +33,7 @@ const TICK: Duration = Duration::from_millis(10);
 pub struct Context<'a> {
     pub test: &'a Test,
     pub inputs: &'a [Input],
+    pub sequence: std::sync::Arc<Inputs>,
     pub workspace: &'a Workspace,
     pub runtime: tokio::runtime::Handle,
     /// Whether trials record their clusters.
@@ -176,7 +177,11 @@ pub fn run(
         driver,
         bootstrap,
         directory,
-        history: History::new(context.inputs.len()),
+        history: {
+            let mut history = History::new(context.inputs.len());
+            history.sequence = Some(context.sequence.clone());
+            history
+        },
         feeder: Feeder::default(),
         injections: faults.iter().cloned().map(Injection::new).collect(),
         notes: Vec::new(),
@@ -203,11 +208,11 @@ impl Trial<'_> {
     fn run(&mut self, is_aborted: &dyn Fn() -> bool) -> Result<End, String> {
         let Context { test, workspace, .. } = self.context;
         if let Some(reset) = &test.spec.reset {
-            workspace.run(("reset", reset), test, &self.parameters(&self.bootstrap))?;
+            workspace.run("reset", reset, test, &self.parameters(&self.bootstrap))?;
         }
         if let (Some(check), None, true) = (&test.spec.check, self.baseline, test.is_shared()) {
-            let found = workspace.run(("check", check), test, &self.parameters(""));
-            if tokens(&found.unwrap_or_default(), self.context.inputs.len()).next().is_some() {
+            let found = workspace.run("check", check, test, &self.parameters(""));
+            if self.context.sequence.tokens(&found.unwrap_or_default()).next().is_some() {
                 return Ok(End::Stalled(
                     "the sink has tokens before any input; clear it with --reset".into(),
                 ));

@@ -7,7 +7,7 @@ use seedlog::time::Instant;
 
 use super::{Note, Trial};
 use crate::history::{Name, process_of};
-use crate::process::{Group, Log, Parameter, describe};
+use crate::process::{Group, Log, Parameters, describe};
 
 /// The time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(10);
@@ -55,16 +55,14 @@ impl<'a> Trial<'a> {
     }
 
     /// Returns the parameters that all commands of the trial get.
-    pub(super) fn parameters(&self, bootstrap: &str) -> Vec<Parameter> {
-        vec![
-            (
-                "{bootstrap}",
-                &["KAFKA_BOOTSTRAP_SERVERS", "SPRING_KAFKA_BOOTSTRAP_SERVERS"],
-                bootstrap.into(),
-            ),
-            ("{dir}", &["SEEDLOG_DIR"], self.directory.display().to_string()),
-            ("{inputs}", &["SEEDLOG_INPUTS"], self.context.inputs_file().display().to_string()),
-        ]
+    pub(super) fn parameters(&self, bootstrap: &str) -> Parameters {
+        Parameters {
+            bootstrap: bootstrap.into(),
+            directory: self.directory.clone(),
+            inputs: self.context.inputs_file(),
+            temporary: self.context.workspace.directory.clone(),
+            instance: None,
+        }
     }
 
     /// Starts an instance of a process on its own ports, and returns its name.
@@ -77,9 +75,9 @@ impl<'a> Trial<'a> {
         let (listener, port) = (number * all.len() + index, test.spec.port.unwrap_or(0));
         let bootstrap = self.driver.listen(listener, Some(name.clone()), port)?;
         let mut parameters = self.parameters(&bootstrap);
-        parameters.push(("{instance}", &["SEEDLOG_INSTANCE"], number.to_string()));
+        parameters.instance = Some(number);
         let group: Group<'a> =
-            self.context.workspace.start(&all[index].command, test, &parameters, false)?;
+            self.context.workspace.start_application(&all[index].command, test, &parameters)?;
         let (log, group) = (group.log.clone(), Some(group));
         self.instances.push(Instance {
             name: name.clone(),
@@ -125,7 +123,7 @@ impl<'a> Trial<'a> {
             let Some(group) = &mut instance.group else { continue };
             // A shell exits at once on SIGTERM, while its children may still be shutting down.
             let status =
-                group.status().filter(|_| instance.deadline.is_none() || group.is_silent());
+                group.status().filter(|_| instance.deadline.is_none() || !group.has_processes());
             let is_late = instance.deadline.is_some_and(|at| at <= now);
             let late = || format!("was killed {} s after SIGTERM", GRACE.as_secs());
             // After SIGTERM, the status may be only that of the shell.

@@ -1,28 +1,59 @@
 //! The description of a test: the options of `sim test`, which are also the keys of `[test]`.
 
+mod commands;
+mod file;
+mod name;
+#[cfg(test)]
+pub(crate) mod tests;
+
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
 use seedlog::ids::TopicName;
 use seedlog_sim_cluster::scenario::claims::{Claim, ClaimKind, Scope};
+use seedlog_sim_cluster::scenario::read::Table;
 use seedlog_sim_cluster::scenario::starter::read_scenario;
+use seedlog_sim_cluster::scenario::text::Text;
 use seedlog_sim_live::Setup;
 use seedlog_sim_world::value::parse_duration;
 use serde::{Deserialize, Deserializer, Serialize};
 
+use self::name::{is_name, name_of};
 use crate::fault::Fault;
+use crate::secrets::Secrets;
 
 const DEFAULT_PARTITIONS: u32 = 2;
 const MAX_INSTANCES: u32 = 8;
-/// Settings of the cluster that make failovers quick, and that let `acks=all` survive them.
-const CLUSTER: [&str; 4] = [
-    "controller.broker.session.timeout.ms=1000",
-    "broker.broker.heartbeat.interval.ms=250",
-    "broker.group.consumer.heartbeat.interval.ms=500",
-    "broker.replica.fetch.backoff.ms=100",
+/// Settings of the cluster that make failovers quick.
+const QUICK_FAILOVER: [DefaultSetting; 4] = [
+    DefaultSetting {
+        table: "controller",
+        name: "broker.session.timeout.ms",
+        value: 1_000,
+        depends_on: Some("broker.heartbeat.interval.ms"),
+    },
+    DefaultSetting::of_broker("broker.heartbeat.interval.ms", 250),
+    DefaultSetting::of_broker("group.consumer.heartbeat.interval.ms", 500),
+    DefaultSetting::of_broker("replica.fetch.backoff.ms", 100),
 ];
-const MIN_ISR: &str = "broker.min.insync.replicas=2";
+/// Lets records written with `acks=all` survive a failover.
+const MIN_ISR: DefaultSetting = DefaultSetting::of_broker("min.insync.replicas", 2);
+
+/// A setting of the cluster that applies unless the user has set it.
+struct DefaultSetting {
+    table: &'static str,
+    name: &'static str,
+    value: u32,
+    /// Another setting. If the user has set it, this value may not suit it.
+    depends_on: Option<&'static str>,
+}
+
+impl DefaultSetting {
+    const fn of_broker(name: &'static str, value: u32) -> DefaultSetting {
+        DefaultSetting { table: "broker", name, value, depends_on: None }
+    }
+}
 
 #[derive(Args, Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
@@ -65,7 +96,7 @@ pub struct Spec {
     /// A shell command that prints one value per line.
     #[arg(long, value_name = "COMMAND", help_heading = "Inputs")]
     pub input_command: Option<String>,
-    /// The field that gets the token in a line without `{token}` [default: id].
+    /// The field that gets the token in a line without `{token}`, such as `order.id` [default: id].
     #[arg(long, value_name = "FIELD", help_heading = "Inputs")]
     pub token_field: Option<String>,
     /// A shell command that prints the tokens in a database or another sink. If it prints none,
@@ -114,9 +145,18 @@ pub struct Process {
     pub instances: Option<u32>,
 }
 
-#[derive(Deserialize, Serialize)]
-struct File {
-    test: Option<Spec>,
+/// The options that change what a search reports. They are also keys of `[test]`.
+#[derive(Args, Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, rename_all = "kebab-case", expecting = "a table")]
+#[non_exhaustive]
+pub struct SearchOptions {
+    /// Report every distinct cause instead of stopping at the first.
+    #[arg(long, help_heading = "Search")]
+    pub keep_going: bool,
+    /// Leave out a kind of fault, such as `pause`, or a known cause, such as `acks`.
+    #[arg(long, value_name = "NAME", value_delimiter = ',', help_heading = "Search")]
+    #[serde(deserialize_with = "one_or_many")]
+    pub skip: Vec<String>,
 }
 
 fn one_or_many<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
@@ -136,11 +176,16 @@ fn one_or_many<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Err
 #[derive(Clone, Debug)]
 pub struct Test {
     pub spec: Spec,
+    pub options: SearchOptions,
     /// The scenario without `[test]`, as it is written.
     scenario: String,
     pub setup: Setup,
     pub processes: Vec<Process>,
+    /// The directory of the input file, and the working directory of the scripts.
     pub directory: PathBuf,
+    /// The working directory of the application.
+    pub(crate) application_directory: PathBuf,
+    pub(crate) secrets: Secrets,
     pub input: TopicName,
     pub partitions: u32,
     pub outputs: Vec<TopicName>,
@@ -149,43 +194,6 @@ pub struct Test {
     pub idle: Duration,
     /// Whether the cluster keeps acknowledged records when a broker crashes.
     pub is_replicated: bool,
-}
-
-/// Replaces the `[test]` tables of a scenario with empty lines, which keeps the line numbers.
-fn without_test(text: &str) -> String {
-    let mut is_test = false;
-    let lines = text.lines().map(|line| {
-        let header = line.split('#').next().unwrap_or_default().trim();
-        let name = header.trim_matches(['[', ']', ' ']);
-        let is_name = name.chars().all(|it| it.is_ascii_alphanumeric() || "._-".contains(it));
-        if header.starts_with('[') && header.ends_with(']') && is_name {
-            is_test = name.split('.').next() == Some("test");
-        }
-        if is_test { "\n".to_owned() } else { format!("{line}\n") }
-    });
-    lines.collect()
-}
-
-/// Names an application after its script, class or program.
-pub(crate) fn name_of(command: &[String]) -> String {
-    const RUNNERS: &str = "sh bash env exec python node java go ruby dotnet uv poetry npm npx run";
-    const EXTENSIONS: &str = "py js mjs cjs ts jar java go rb sh dll";
-    let is_in = |list: &str, word: &str| list.split(' ').any(|it| it == word);
-    let words: Vec<&str> = command.iter().flat_map(|it| it.split_whitespace()).collect();
-    let names = words.iter().enumerate().filter_map(|(index, word)| {
-        let is_path = index > 0 && is_in("-cp -classpath --class-path", words[index - 1]);
-        let file = word.rsplit('/').next()?;
-        let is_runner =
-            is_in(RUNNERS, file.trim_end_matches(|it: char| it == '.' || it.is_ascii_digit()));
-        let name = file.rsplit('.').find(|part| !is_in(EXTENSIONS, part))?;
-        (!is_path && !is_runner && !word.contains('=') && is_name(name)).then_some(name)
-    });
-    names.into_iter().next().unwrap_or("app").to_owned()
-}
-
-fn is_name(name: &str) -> bool {
-    let is_valid = name.chars().all(|it| it.is_ascii_alphanumeric() || "-_".contains(it));
-    is_valid && name.len() <= 60 && name.starts_with(|it: char| it.is_ascii_alphabetic())
 }
 
 fn duration(key: &str, text: Option<&String>, default: u64) -> Result<Duration, String> {
@@ -197,18 +205,8 @@ fn duration(key: &str, text: Option<&String>, default: u64) -> Result<Duration, 
 }
 
 impl Spec {
-    /// Reads `[test]` from a scenario, and overrides it with these options.
-    fn over(mut self, path: &Path, text: &str) -> Result<Spec, String> {
-        let name = path.display();
-        let file: File = toml::from_str(text).map_err(|error| {
-            let before = text.get(..error.span().map_or(0, |span| span.start)).unwrap_or_default();
-            format!(
-                "{name}:{}: {}",
-                before.matches('\n').count() + 1,
-                error.message().replace('\n', "; ")
-            )
-        })?;
-        let Some(file) = file.test else { return Ok(self) };
+    /// Overrides the `[test]` table of a scenario with these options.
+    fn over(mut self, path: &Path, file: Spec) -> Result<Spec, String> {
         if self.value.is_some() || self.input_file.is_some() || self.input_command.is_some() {
             let spec = Spec { value: None, input_file: None, input_command: None, ..file };
             self.input_file = self.input_file.and_then(|it| std::path::absolute(it).ok());
@@ -264,12 +262,41 @@ fn add_topic(setup: &mut Setup, given: &str) -> Result<(TopicName, u32), String>
     let (name, count) = given.split_once(':').map_or((given, None), |(name, it)| (name, Some(it)));
     let count = count.map(str::parse).transpose();
     let count = count.map_err(|_| format!("topic {given:?}: write it like orders:6"))?;
-    let declared = setup.scenario()?.topics.into_iter().find(|topic| &*topic.name == name);
-    if let Some(topic) = declared.filter(|_| setup.text.contains("[[topics]]")) {
+    let topics = setup.scenario()?.topics;
+    // A scenario without topics has a default one, which the first added topic replaces.
+    let has_topics = parse(setup, &[])?.root.at(&["topics"]).is_some();
+    if has_topics && let Some(topic) = topics.iter().find(|topic| &*topic.name == name) {
         return Ok((name.into(), topic.partitions));
     }
     let count = count.unwrap_or(DEFAULT_PARTITIONS);
-    setup.add_topic(name, count).map(|()| (name.into(), count))
+    setup.add_topic(name, count)?;
+    if parse(setup, &[]).is_err() {
+        // TOML does not allow `[[topics]]` after `topics = [...]`.
+        return Err(format!("{}: topics: {name} is missing; add it to the list", setup.file));
+    }
+    Ok((name.into(), count))
+}
+
+fn parse(setup: &Setup, overrides: &[String]) -> Result<Text, String> {
+    Text::parse_scenario(&setup.file, &setup.text, overrides).map_err(|error| error.to_string())
+}
+
+/// Adds the default settings of a test that neither the scenario nor `--set` has.
+fn add_defaults(setup: &mut Setup, is_replicated: bool) -> Result<(), String> {
+    let text = parse(setup, &setup.overrides)?;
+    let mut given = Vec::new();
+    for table in ["broker", "controller"] {
+        if let Ok(Some(table)) = Table::root(&text).table(table) {
+            given.extend(table.settings().into_iter().map(|(_, name, _)| name));
+        }
+    }
+    let defaults = QUICK_FAILOVER.into_iter().chain(is_replicated.then_some(MIN_ISR));
+    for DefaultSetting { table, name, value, depends_on } in defaults {
+        if !given.iter().any(|it| it == name || Some(it.as_str()) == depends_on) {
+            setup.overrides.push(format!("{table}.{name}={value}"));
+        }
+    }
+    Ok(())
 }
 
 impl Test {
@@ -277,13 +304,32 @@ impl Test {
     ///
     /// # Errors
     /// Returns a one-line message that names the place and the fix.
-    pub fn new(path: Option<&Path>, mut spec: Spec) -> Result<Test, String> {
+    pub fn new(path: Option<&Path>, spec: Spec) -> Result<Test, String> {
+        Test::with_options(path, spec, SearchOptions::default())
+    }
+
+    /// Combines the options with a scenario file. The names in `skip` add to those of the file.
+    ///
+    /// # Errors
+    /// Returns a one-line message that names the place and the fix.
+    pub fn with_options(
+        path: Option<&Path>,
+        mut spec: Spec,
+        mut options: SearchOptions,
+    ) -> Result<Test, String> {
         let mut setup =
             Setup { text: "# The application keeps its claims.\n".into(), ..Setup::default() };
+        let mut runs_here = false;
         if let Some(path) = path {
             let text = read_scenario(path).map_err(|error| error.to_string())?;
-            spec = spec.over(path, &text)?;
-            (setup.file, setup.text) = (path.display().to_string(), without_test(&text));
+            let file = file::parse(path, &text)?;
+            if let Some(table) = file.spec {
+                runs_here = table.fault.is_some() && !spec.command.is_empty();
+                spec = spec.over(path, table)?;
+            }
+            options.keep_going |= file.options.keep_going;
+            options.skip.splice(..0, file.options.skip);
+            (setup.file, setup.text) = (path.display().to_string(), file.scenario);
         }
         let (processes, scenario) = (spec.processes()?, setup.text.clone());
         if let Some(claim) = spec.claim.iter().find(|claim| !claim.contains('=')) {
@@ -311,15 +357,14 @@ impl Test {
         }
         let cluster = setup.scenario()?;
         let is_replicated = cluster.cluster.brokers >= 3;
-        for setting in CLUSTER.into_iter().chain(is_replicated.then_some(MIN_ISR)) {
-            let key =
-                setting.split_once('.').and_then(|(_, it)| it.split('=').next()).unwrap_or(setting);
-            if !scenario.contains(key) && !spec.set.iter().any(|it| it.contains(key)) {
-                setup.overrides.push(setting.into());
-            }
-        }
+        add_defaults(&mut setup, is_replicated)?;
+        let directory = spec.directory.clone().unwrap_or_else(|| ".".into());
+        let application_directory = if runs_here { ".".into() } else { directory.clone() };
         Ok(Test {
-            directory: spec.directory.clone().unwrap_or_else(|| ".".into()),
+            secrets: commands::find_secrets(&spec, &application_directory)?,
+            directory,
+            application_directory,
+            options,
             claims: claims(cluster.claims)?,
             budget: duration("budget", spec.budget.as_ref(), 120)?,
             idle: duration("idle", spec.idle.as_ref(), 4)?,
@@ -354,14 +399,6 @@ impl Test {
         };
         self.spec.port.is_some()
             || !self.spec.check.iter().chain(&self.spec.reset).all(|it| is_own(&it))
-    }
-
-    /// Returns a scenario that repeats the test with these faults, for the current directory.
-    pub(crate) fn replay_file(&self, faults: &[Fault]) -> String {
-        let test = Some(Spec { fault: Some(faults.to_vec()), ..self.spec.clone() });
-        let test = toml::to_string(&File { test }).expect("a test is serializable");
-        let lines: Vec<&str> = self.scenario.lines().filter(|it| !it.trim().is_empty()).collect();
-        format!("{}\n\n{test}", lines.join("\n"))
     }
 }
 

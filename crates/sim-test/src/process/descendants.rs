@@ -1,0 +1,250 @@
+//! Finds the descendants of a command in `/proc`, and reads what they do.
+//!
+//! A process can leave its process group, lose its parent and clear its environment, but it keeps
+//! its resource limits. Each command therefore gets a unique soft `RLIMIT_LOCKS` as its mark. Linux
+//! has not enforced that limit since version 2.4.25, and shows it in `/proc/PID/limits`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, DirEntry};
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::os::unix::fs::{DirEntryExt as _, PermissionsExt as _};
+use std::path::PathBuf;
+use std::process::{Child, Command};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use nix::unistd::Pid;
+
+use super::lock;
+
+/// The number of marks of one workspace. They differ in their last seven digits.
+const MARKS: u64 = 10_000_000;
+/// The unit of the times in `/proc/PID/stat`.
+const TICK_MILLIS: u64 = 10;
+const TCP_ESTABLISHED: &str = "01";
+const TCP_SYN_SENT: &str = "02";
+
+/// Held while a process starts, because it inherits the mark from the limits of this process.
+static SPAWNING: Mutex<()> = Mutex::new(());
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Mark(u64);
+
+impl Mark {
+    fn of(process: Pid) -> Option<Mark> {
+        let limits = fs::read_to_string(format!("/proc/{process}/limits")).ok()?;
+        let values = limits.lines().find_map(|line| line.strip_prefix("Max file locks"))?;
+        values.split_whitespace().next()?.parse().ok().map(Mark)
+    }
+}
+
+pub struct Spawned {
+    pub child: Child,
+    /// `None` if the system does not support marks.
+    pub mark: Option<Mark>,
+}
+
+/// A process in `/proc`. The inode distinguishes processes that have had the same ID.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Entry {
+    id: Pid,
+    inode: u64,
+}
+
+/// Marks the commands of a workspace, and finds their processes.
+pub struct Tracker {
+    /// The digits that all marks start with.
+    prefix: u64,
+    started: AtomicU64,
+    /// The marks of all processes at the last search, so that each is read only once.
+    marks: Mutex<BTreeMap<Entry, Option<Mark>>>,
+}
+
+impl Tracker {
+    /// Creates a tracker. `salt` distinguishes it from others that have the same process ID.
+    pub fn new(salt: u32) -> Tracker {
+        static CREATED: AtomicU64 = AtomicU64::new(0);
+        let salt = (u64::from(salt) + CREATED.fetch_add(1, Ordering::Relaxed)) % 99_991;
+        let prefix = (1_000_000 + u64::from(std::process::id())) * 100_000 + salt;
+        Tracker { prefix, started: AtomicU64::new(0), marks: Mutex::default() }
+    }
+
+    /// Returns a basic regular expression that matches all marks of this tracker.
+    pub fn pattern(&self) -> String {
+        format!("{}[0-9]\\{{{}\\}} ", self.prefix, MARKS.ilog10())
+    }
+
+    /// Starts a command with a new mark.
+    pub fn spawn(&self, command: &mut Command) -> io::Result<Spawned> {
+        let number = self.started.fetch_add(1, Ordering::Relaxed) % MARKS;
+        let mark = Mark(self.prefix * MARKS + number);
+        let _spawning = lock(&SPAWNING);
+        let previous = replace_limit(mark.0);
+        let is_marked = Mark::of(Pid::this()) == Some(mark);
+        let child = command.spawn();
+        if let Some(previous) = previous {
+            replace_limit(previous);
+        }
+        Ok(Spawned { child: child?, mark: is_marked.then_some(mark) })
+    }
+
+    /// Returns the live processes that have a mark.
+    pub fn processes(&self, mark: Mark) -> Vec<Process> {
+        let mut known = lock(&self.marks);
+        let mut marks = BTreeMap::new();
+        let mut candidates = Vec::new();
+        let this = Pid::this();
+        for entry in entries("/proc") {
+            let Some(id) = number_of(&entry).map(Pid::from_raw) else { continue };
+            let entry = Entry { id, inode: entry.ino() };
+            let found = known.get(&entry).copied().unwrap_or_else(|| Mark::of(id));
+            marks.insert(entry, found);
+            if found == Some(mark) && id != this {
+                candidates.push(id);
+            }
+        }
+        *known = marks;
+        drop(known);
+        // The processes may get a signal, so the remembered mark is not enough.
+        candidates.retain(|id| Mark::of(*id) == Some(mark));
+        candidates.into_iter().filter_map(Process::read).collect()
+    }
+}
+
+/// Starts a command that belongs to no group.
+pub fn spawn_unmarked(command: &mut Command) -> io::Result<Child> {
+    let _spawning = lock(&SPAWNING);
+    command.spawn()
+}
+
+/// Sets the soft limit of file locks, and returns its previous value.
+#[cfg(all(target_os = "linux", target_pointer_width = "64"))]
+fn replace_limit(limit: u64) -> Option<u64> {
+    use nix::sys::resource::{Resource, getrlimit, setrlimit};
+    let (soft, hard) = getrlimit(Resource::RLIMIT_LOCKS).ok()?;
+    setrlimit(Resource::RLIMIT_LOCKS, limit, hard).ok()?;
+    Some(soft)
+}
+
+#[cfg(not(all(target_os = "linux", target_pointer_width = "64")))]
+fn replace_limit(_: u64) -> Option<u64> {
+    None
+}
+
+fn entries(directory: &str) -> impl Iterator<Item = DirEntry> + use<> {
+    fs::read_dir(directory).into_iter().flatten().flatten()
+}
+
+fn number_of(entry: &DirEntry) -> Option<i32> {
+    entry.file_name().to_str()?.parse().ok()
+}
+
+/// A process that has not exited.
+pub struct Process {
+    pub id: Pid,
+    pub group: Pid,
+    cpu_time: Duration,
+}
+
+impl Process {
+    /// Reads `/proc/PID/stat`. Returns `None` if the process has exited.
+    pub fn read(id: Pid) -> Option<Process> {
+        let stat = fs::read(format!("/proc/{id}/stat")).ok()?;
+        let stat = String::from_utf8_lossy(&stat);
+        let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
+        // proc(5) counts the fields from 1, and the first two end with the parenthesis.
+        let field = |number: usize| fields.get(number - 3).copied();
+        let (state, group, threads) = (field(3)?, field(5)?, field(20)?);
+        // The main thread is a zombie if it exits before the others.
+        if matches!(state, "Z" | "X") && matches!(threads, "0" | "1") {
+            return None;
+        }
+        let ticks = field(14)?.parse::<u64>().ok()? + field(15)?.parse::<u64>().ok()?;
+        let cpu_time = Duration::from_millis(ticks * TICK_MILLIS);
+        Some(Process { id, group: Pid::from_raw(group.parse().ok()?), cpu_time })
+    }
+
+    /// Adds the time that each thread has run or waited for a CPU. If the kernel does not record
+    /// that, adds the CPU time of the process.
+    pub fn add_busy_times(&self, by_thread: &mut BTreeMap<i32, Duration>) {
+        let mut has_statistics = false;
+        for thread in entries(&format!("/proc/{}/task", self.id)) {
+            let text = fs::read_to_string(thread.path().join("schedstat")).unwrap_or_default();
+            let nanos: u64 = text.split(' ').take(2).filter_map(|it| it.parse::<u64>().ok()).sum();
+            if nanos > 0
+                && let Some(id) = number_of(&thread)
+            {
+                by_thread.insert(id, Duration::from_nanos(nanos));
+                has_statistics = true;
+            }
+        }
+        if !has_statistics {
+            by_thread.insert(self.id.as_raw(), self.cpu_time);
+        }
+    }
+
+    fn descriptors(&self) -> impl Iterator<Item = DirEntry> + use<> {
+        entries(&format!("/proc/{}/fd", self.id))
+    }
+}
+
+/// Returns the distinct remote addresses of the established and connecting TCP sockets.
+pub fn peers(processes: &[Process]) -> Vec<SocketAddr> {
+    let mut inodes = BTreeSet::new();
+    for descriptor in processes.iter().flat_map(Process::descriptors) {
+        let target = fs::read_link(descriptor.path()).unwrap_or_default();
+        if let Some(inode) = target.to_string_lossy().strip_prefix("socket:[") {
+            inodes.insert(inode.trim_end_matches(']').to_owned());
+        }
+    }
+    if inodes.is_empty() {
+        return Vec::new();
+    }
+    let mut peers = BTreeSet::new();
+    for table in ["/proc/net/tcp", "/proc/net/tcp6"] {
+        for line in fs::read_to_string(table).unwrap_or_default().lines() {
+            let fields: Vec<&str> = line.split_whitespace().collect();
+            if let [_, _, remote, TCP_ESTABLISHED | TCP_SYN_SENT, _, _, _, _, _, inode, ..] =
+                fields[..]
+                && inodes.contains(inode)
+            {
+                peers.extend(parse_address(remote));
+            }
+        }
+    }
+    peers.into_iter().collect()
+}
+
+/// Parses an address such as `0100007F:2384`, whose 32-bit words are in the host's byte order.
+fn parse_address(text: &str) -> Option<SocketAddr> {
+    let (host, port) = text.split_once(':')?;
+    let mut bytes = Vec::new();
+    for start in (0..host.len()).step_by(8) {
+        bytes.extend(u32::from_str_radix(host.get(start..start + 8)?, 16).ok()?.to_ne_bytes());
+    }
+    let host = match <[u8; 4]>::try_from(&bytes[..]) {
+        Ok(bytes) => IpAddr::from(bytes),
+        Err(_) => IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?),
+    };
+    Some(SocketAddr::new(host.to_canonical(), u16::from_str_radix(port, 16).ok()?))
+}
+
+/// Returns the distinct regular files that are open for writing.
+pub fn written_files(processes: &[Process]) -> Vec<PathBuf> {
+    let mut files = BTreeSet::new();
+    for descriptor in processes.iter().flat_map(Process::descriptors) {
+        // The permissions of the link are the access mode of the descriptor.
+        let is_written = descriptor.metadata().is_ok_and(|it| it.permissions().mode() & 0o200 != 0);
+        let Ok(file) = fs::read_link(descriptor.path()) else { continue };
+        // Every JVM writes its counters to a file of its own, and ignores `java.io.tmpdir` for it.
+        let is_internal = file.starts_with("/proc")
+            || file.starts_with("/sys")
+            || file.to_string_lossy().contains("/hsperfdata_");
+        if is_written && !is_internal && file.is_absolute() && file.is_file() {
+            files.insert(file);
+        }
+    }
+    files.into_iter().collect()
+}

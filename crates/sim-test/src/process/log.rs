@@ -1,0 +1,118 @@
+//! The output of a command.
+
+use std::collections::VecDeque;
+use std::io::{BufRead as _, BufReader, Read};
+use std::sync::{Arc, Mutex};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::lock;
+use crate::secrets::Secrets;
+
+const FIRST_LINES: usize = 200;
+const LAST_LINES: usize = 2_000;
+/// The bytes of a line that are kept.
+const MAX_LINE: usize = 1_000;
+/// The bytes of a line that are read, so that a secret is hidden before the line is cut.
+const MAX_READ: u64 = 8_192;
+/// At most this many lines are read in [`BURST_TIME`], which slows down a flood.
+const BURST_LINES: u32 = 1_000;
+const BURST_TIME: Duration = Duration::from_millis(50);
+/// A JVM prints this because of the options that the trial has set.
+const JAVA_NOTICE: &str = "Picked up JAVA_TOOL_OPTIONS:";
+const ESCAPE: char = '\x1b';
+
+#[derive(Clone)]
+struct Line {
+    at: Instant,
+    text: String,
+}
+
+#[derive(Default)]
+struct Lines {
+    first: Vec<Line>,
+    omitted: u64,
+    last: VecDeque<Line>,
+}
+
+/// The first and the last lines that a command printed, with their times.
+#[derive(Clone, Default)]
+pub struct Log(Arc<Mutex<Lines>>);
+
+impl Log {
+    pub(super) fn read(&self, from: impl Read, secrets: &Secrets) {
+        let mut from = BufReader::new(from);
+        let mut bytes = Vec::new();
+        let mut is_line_start = true;
+        loop {
+            let started = Instant::now();
+            for _ in 0..BURST_LINES {
+                bytes.clear();
+                if !matches!((&mut from).take(MAX_READ).read_until(b'\n', &mut bytes), Ok(1..)) {
+                    return;
+                }
+                if is_line_start && !bytes.starts_with(JAVA_NOTICE.as_bytes()) {
+                    let mut text = secrets.redact(&plain(&String::from_utf8_lossy(&bytes)));
+                    if text.len() > MAX_LINE {
+                        text.truncate(text.floor_char_boundary(MAX_LINE));
+                        text.push_str("...");
+                    }
+                    self.push(text);
+                }
+                is_line_start = bytes.ends_with(b"\n");
+            }
+            thread::sleep(BURST_TIME.saturating_sub(started.elapsed()));
+        }
+    }
+
+    pub(super) fn push(&self, text: String) {
+        let line = Line { at: Instant::now(), text };
+        let mut lines = lock(&self.0);
+        if lines.first.len() < FIRST_LINES {
+            lines.first.push(line);
+            return;
+        }
+        lines.last.push_back(line);
+        if lines.last.len() > LAST_LINES {
+            lines.last.pop_front();
+            lines.omitted += 1;
+        }
+    }
+
+    pub fn lines(&self) -> Vec<(Instant, String)> {
+        let lines = lock(&self.0);
+        let mut all = lines.first.clone();
+        if lines.omitted > 0 {
+            let text = format!("({} lines omitted)", lines.omitted);
+            all.push(Line { at: lines.last[0].at, text });
+        }
+        all.extend(lines.last.iter().cloned());
+        all.into_iter().map(|line| (line.at, line.text)).collect()
+    }
+}
+
+/// Removes the escape sequences of ECMA-48, and all other control characters.
+fn plain(line: &str) -> String {
+    let mut text = String::with_capacity(line.len());
+    let mut chars = line.chars().peekable();
+    while let Some(next) = chars.next() {
+        if next == '\t' {
+            text.push(' ');
+        } else if !next.is_control() {
+            text.push(next);
+        } else if next != ESCAPE {
+            continue;
+        } else if chars.next_if_eq(&'[').is_some() {
+            // A control sequence, such as a color, has parameters and one final character.
+            while chars.next_if(|it| matches!(it, ' '..='?')).is_some() {}
+            chars.next_if(|it| matches!(it, '@'..='~'));
+        } else if chars.next_if(|it| matches!(it, ']' | 'P' | 'X' | '^' | '_')).is_some() {
+            // A control string, such as a link, ends with BEL or with another escape sequence.
+            while chars.next_if(|it| !matches!(*it, '\x07' | ESCAPE)).is_some() {}
+        } else {
+            while chars.next_if(|it| matches!(it, ' '..='/')).is_some() {}
+            chars.next_if(|it| matches!(it, '0'..='~'));
+        }
+    }
+    text
+}

@@ -1,0 +1,307 @@
+//! Runs commands in their own process groups, keeps their output, and leaves nothing behind.
+
+mod descendants;
+mod environment;
+mod group;
+mod log;
+pub mod shell;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::io::{self, Write as _};
+use std::os::unix::fs::DirBuilderExt as _;
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::path::{Path, PathBuf};
+use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant, SystemTime};
+
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use nix::sys::signal::Signal;
+use tokio::signal::unix::{SignalKind, signal};
+
+use self::descendants::Tracker;
+pub use self::environment::Parameters;
+pub use self::group::Group;
+pub use self::log::Log;
+use crate::spec::Test;
+
+/// Cleans up when its input ends, which also happens when this process is killed. The last line
+/// that it has read lists the process groups that have no mark. `$2` matches the marks.
+const CLEANER: &str = r#"trap '' INT TERM HUP
+while read -r line; do groups=$line; done
+for group in $groups; do kill -9 "-$group"; done
+for round in 1 2 3 4 5 6 7 8; do
+    files=$(grep -ls "^Max file locks  *$2" /proc/[0-9]*/limits)
+    [ -n "$files" ] || break
+    for file in $files; do file=${file%/limits}; kill -9 "${file#/proc/}"; done
+done
+rm -rf "$1" || { sleep 1; chmod -R u+rwx "$1"; rm -rf "$1"; }"#;
+/// The time limit of a command other than the application.
+pub const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// The most that a check or reset command may print.
+const MAX_STDOUT: usize = 64 << 20;
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The process that runs [`CLEANER`].
+struct Cleaner {
+    child: Child,
+    groups: BTreeSet<i32>,
+}
+
+/// The temporary directory and the processes of a test.
+pub struct Workspace {
+    pub directory: PathBuf,
+    cleaner: Mutex<Cleaner>,
+    tracker: Tracker,
+    pub is_interrupted: fn() -> bool,
+}
+
+/// A command that is about to start.
+struct Launch<'a> {
+    words: &'a [String],
+    /// Whether the only word is run by `sh`.
+    is_script: bool,
+    /// Whether stdout is kept apart from the log.
+    captures: bool,
+    directory: &'a Path,
+    parameters: Option<&'a Parameters>,
+}
+
+/// What a function has read from the stdout of a command.
+pub struct Reading<T> {
+    pub value: T,
+    /// Whether it read to the end. Otherwise the command is killed, and its status is ignored.
+    pub is_complete: bool,
+}
+
+impl Workspace {
+    pub fn new(is_interrupted: fn() -> bool) -> Result<Workspace, String> {
+        raise_file_limit();
+        let nanos = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
+        let directory =
+            std::env::temp_dir().join(format!("seedlog-{}-{nanos}", std::process::id()));
+        let directory = std::path::absolute(&directory).unwrap_or(directory);
+        let created = std::fs::DirBuilder::new().mode(0o700).create(&directory);
+        created.map_err(|error| {
+            format!("cannot create {}: {error}; set TMPDIR", directory.display())
+        })?;
+        let tracker = Tracker::new(nanos);
+        let mut command = Command::new("/bin/sh");
+        command.args(["-c", CLEANER, "sh"]).arg(&directory).arg(tracker.pattern()).process_group(0);
+        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        let child = descendants::spawn_unmarked(&mut command)
+            .map_err(|error| format!("cannot run /bin/sh: {error}"))?;
+        let cleaner = Mutex::new(Cleaner { child, groups: BTreeSet::new() });
+        Ok(Workspace { directory, cleaner, tracker, is_interrupted })
+    }
+
+    /// Changes the process groups that the cleaner kills.
+    fn change_groups(&self, change: impl FnOnce(&mut BTreeSet<i32>) -> bool) {
+        let Cleaner { child, groups } = &mut *lock(&self.cleaner);
+        if change(groups)
+            && let Some(stdin) = &mut child.stdin
+        {
+            let line: String = groups.iter().map(|group| format!("{group} ")).collect();
+            let _ = stdin.write_all(format!("{line}\n").as_bytes());
+        }
+    }
+
+    /// Starts an instance of the application. Its stdout and stderr go to its log.
+    pub fn start_application(
+        &self,
+        words: &[String],
+        test: &Test,
+        parameters: &Parameters,
+    ) -> Result<Group<'_>, String> {
+        let directory = &test.application_directory;
+        let is_script = shell::is_script(words, directory);
+        let parameters = Some(parameters);
+        self.start(&Launch { words, is_script, captures: false, directory, parameters }, test)
+    }
+
+    /// Starts a shell command. [`Group::output`] returns its stdout.
+    pub fn start_script(
+        &self,
+        command: &str,
+        test: &Test,
+        parameters: &Parameters,
+    ) -> Result<Group<'_>, String> {
+        let mut group = self.start_shell(command, test, Some(parameters))?;
+        group.capture(MAX_STDOUT);
+        Ok(group)
+    }
+
+    fn start_shell(
+        &self,
+        command: &str,
+        test: &Test,
+        parameters: Option<&Parameters>,
+    ) -> Result<Group<'_>, String> {
+        let (words, directory) = (&[command.to_owned()], &test.directory);
+        self.start(&Launch { words, is_script: true, captures: true, directory, parameters }, test)
+    }
+
+    fn start(&self, launch: &Launch<'_>, test: &Test) -> Result<Group<'_>, String> {
+        let value_of = |name: &str| match name.strip_prefix("env:") {
+            Some(variable) => std::env::var(variable).ok(),
+            None => launch.parameters?.value_of(name),
+        };
+        let mut words = Vec::new();
+        if launch.is_script {
+            words.extend(["/bin/sh".to_owned(), "-c".to_owned()]);
+        }
+        words.extend(launch.words.iter().map(|it| shell::fill(it, launch.is_script, &value_of)));
+        let mut command = Command::new(&words[0]);
+        command.args(&words[1..]).current_dir(launch.directory).process_group(0);
+        command.stdin(Stdio::null()).env("PYTHONUNBUFFERED", "1");
+        if let Some(parameters) = launch.parameters {
+            parameters.export(&mut command)?;
+        }
+        let spawn = move || -> io::Result<_> {
+            let (reader, writer) = io::pipe()?;
+            let stdout = if launch.captures { Stdio::piped() } else { writer.try_clone()?.into() };
+            let spawned = self.tracker.spawn(command.stdout(stdout).stderr(writer))?;
+            // This closes the writing end of the pipe in this process.
+            drop(command);
+            Ok(Group::new(self, spawned, reader, test.secrets.clone()))
+        };
+        spawn().map_err(|error| {
+            let mut place = String::new();
+            if launch.directory != Path::new(".") {
+                place = format!(" in {}", launch.directory.display());
+            }
+            let program = test.redact(&words[0]);
+            format!("cannot run {program:?}{place}: {error}; check the command")
+        })
+    }
+
+    /// Runs a shell command to its end, and returns its stdout. `name` is the option that gave it.
+    pub fn run(
+        &self,
+        name: &str,
+        command: &str,
+        test: &Test,
+        parameters: &Parameters,
+    ) -> Result<Vec<u8>, String> {
+        let mut group = self.start_script(command, test, parameters)?;
+        self.wait(name, &mut group, |group| {
+            let (status, stdout) = group.output()?;
+            Some(if status.success() { Ok(stdout) } else { Err(status) })
+        })
+    }
+
+    /// Runs a shell command outside a trial, and passes its stdout to `read` as it is printed.
+    pub fn stream<T: Send + 'static>(
+        &self,
+        name: &str,
+        command: &str,
+        test: &Test,
+        read: impl FnOnce(&mut ChildStdout) -> Reading<T> + Send + 'static,
+    ) -> Result<T, String> {
+        let mut group = self.start_shell(command, test, None)?;
+        let mut stdout = group.take_stdout();
+        let mut reader = Some(thread::spawn(move || read(&mut stdout)));
+        let mut reading = None;
+        self.wait(name, &mut group, |group| {
+            if let Some(reader) = reader.take_if(|it| it.is_finished()) {
+                reading = Some(reader.join().expect("the reader does not panic"));
+            }
+            if reading.as_ref().is_none_or(|it| it.is_complete) {
+                let status = group.finish()?;
+                if !status.success() {
+                    // A reader that has stopped early causes SIGPIPE, so its result comes first.
+                    reading.as_ref()?;
+                    return Some(Err(status));
+                }
+            }
+            Some(Ok(reading.take()?.value))
+        })
+    }
+
+    /// Polls a command until it has a result, and describes its failure.
+    fn wait<T>(
+        &self,
+        name: &str,
+        group: &mut Group<'_>,
+        mut poll: impl FnMut(&mut Group<'_>) -> Option<Result<T, ExitStatus>>,
+    ) -> Result<T, String> {
+        let deadline = Instant::now() + COMMAND_TIMEOUT;
+        let why = loop {
+            match poll(group) {
+                Some(Ok(value)) => return Ok(value),
+                Some(Err(status)) => break describe(status),
+                None if (self.is_interrupted)() => break "was interrupted".into(),
+                None if Instant::now() > deadline => {
+                    break format!("did not end within {} s", COMMAND_TIMEOUT.as_secs());
+                }
+                None => thread::sleep(POLL_INTERVAL),
+            }
+        };
+        let last = group.log.lines().pop().map(|(_, line)| format!(": {line}"));
+        Err(format!("{name}: the command {why}{}", last.unwrap_or_default()))
+    }
+}
+
+impl Drop for Workspace {
+    fn drop(&mut self) {
+        let _ = lock(&self.cleaner).child.wait();
+    }
+}
+
+/// Raises the soft limit of open files, because every trial has its own listeners and connections.
+fn raise_file_limit() {
+    let Ok((soft, hard)) = getrlimit(Resource::RLIMIT_NOFILE) else { return };
+    // Older versions of macOS reject more than 10,240, whatever the hard limit is.
+    for wanted in [hard.min(65_536), hard.min(10_240)] {
+        if wanted <= soft || setrlimit(Resource::RLIMIT_NOFILE, wanted, hard).is_ok() {
+            return;
+        }
+    }
+}
+
+/// Calls `handler` on every SIGTERM and SIGHUP. On Linux, SIGHUP stays ignored under `nohup`.
+pub fn catch_termination(handler: fn()) {
+    let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_io().build() else {
+        return;
+    };
+    let mut kinds = vec![SignalKind::terminate()];
+    if !ignores_hangup() {
+        kinds.push(SignalKind::hangup());
+    }
+    for kind in kinds {
+        let _context = runtime.enter();
+        if let Ok(mut signals) = signal(kind) {
+            runtime.spawn(async move {
+                while signals.recv().await.is_some() {
+                    handler();
+                }
+            });
+        }
+    }
+    thread::spawn(move || runtime.block_on(std::future::pending::<()>()));
+}
+
+fn ignores_hangup() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let Some(mask) = status.lines().find_map(|line| line.strip_prefix("SigIgn:")) else {
+        return false;
+    };
+    u128::from_str_radix(mask.trim(), 16).is_ok_and(|mask| mask & 1 == 1)
+}
+
+/// Says how a process ended: `exited with code 1`.
+pub fn describe(status: ExitStatus) -> String {
+    match (status.code(), status.signal().and_then(|it| Signal::try_from(it).ok())) {
+        (Some(code), _) => format!("exited with code {code}"),
+        (None, Some(Signal::SIGXFSZ)) => "wrote too much output".into(),
+        (None, Some(signal)) => format!("was ended by {signal}"),
+        (None, None) => "ended".into(),
+    }
+}

@@ -1,0 +1,153 @@
+//! Shows and saves the commands of a test without their secrets.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+use std::path::Path;
+
+use serde::Serialize;
+
+use super::{Spec, Test};
+use crate::fault::Fault;
+use crate::process::shell::{self, Quote};
+use crate::secrets::{self, HIDDEN, Replaced, Secrets};
+
+/// A command of a test.
+struct Command<'a> {
+    /// The option that gave it.
+    label: String,
+    words: &'a mut [String],
+    is_script: bool,
+}
+
+impl Command<'_> {
+    fn hidden(&self) -> Replaced {
+        secrets::replace(self.words, self.is_script, |_| HIDDEN.into())
+    }
+}
+
+/// Returns the commands of a test. `directory` is the working directory of the application.
+fn commands<'a>(spec: &'a mut Spec, directory: &Path) -> Vec<Command<'a>> {
+    let mut all = Vec::new();
+    let mut add_application = |label, words: &'a mut [String]| {
+        all.push(Command { label, is_script: shell::is_script(words, directory), words });
+    };
+    if !spec.command.is_empty() {
+        add_application("command".into(), &mut spec.command);
+    }
+    for process in &mut spec.process {
+        add_application(format!("command of {}", process.name), &mut process.command);
+    }
+    let mut add_script = |label: &str, script: &'a mut Option<String>| {
+        if script.is_some() {
+            all.push(Command {
+                label: label.into(),
+                words: script.as_mut_slice(),
+                is_script: true,
+            });
+        }
+    };
+    add_script("reset", &mut spec.reset);
+    add_script("check", &mut spec.check);
+    add_script("input-command", &mut spec.input_command);
+    all
+}
+
+/// Collects the secrets of all commands. Fails if one refers to a variable that is not set.
+pub fn find_secrets(spec: &Spec, directory: &Path) -> Result<Secrets, String> {
+    let mut values = Vec::new();
+    for command in commands(&mut spec.clone(), directory) {
+        values.extend(command.hidden().secrets.into_iter().map(|secret| secret.value));
+        for name in secrets::variables(command.words) {
+            let Ok(value) = std::env::var(name) else {
+                return Err(format!(
+                    "{}: the environment variable {name} is not set; set it to the value of \
+                     {{env:{name}}}",
+                    command.label
+                ));
+            };
+            values.push(value);
+        }
+    }
+    Ok(Secrets::new(values))
+}
+
+/// Escapes the characters that could hide a part of a line in a terminal.
+fn printable(text: &str) -> String {
+    let mut line = String::new();
+    for character in text.chars() {
+        if matches!(character, '"' | '\'' | '\\') {
+            line.push(character);
+        } else {
+            line.extend(character.escape_debug());
+        }
+    }
+    line
+}
+
+impl Test {
+    /// Hides the secrets of the commands and of the environment in some text.
+    #[must_use]
+    pub fn redact(&self, text: &str) -> String {
+        self.secrets.redact(text)
+    }
+
+    /// Returns one printable line for each command, such as `reset: rm -f shop.db`.
+    #[must_use]
+    pub fn commands(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for command in commands(&mut self.spec.clone(), &self.application_directory) {
+            let mut words = command.hidden().words;
+            if !command.is_script {
+                words = words.iter().map(|word| shell::quoted(word, Quote::None)).collect();
+            }
+            let text = printable(&self.redact(&words.join(" ")));
+            lines.push(format!("{}: {text}", command.label));
+        }
+        lines
+    }
+
+    /// Returns a scenario that repeats the test with these faults, for the current directory.
+    pub(crate) fn replay_file(&self, faults: &[Fault]) -> String {
+        #[derive(Serialize)]
+        struct Root {
+            test: Spec,
+        }
+        let mut test = Spec { fault: Some(faults.to_vec()), ..self.spec.clone() };
+        let notes = refer_to_secrets(commands(&mut test, &self.application_directory));
+        let test = toml::to_string(&Root { test }).expect("a test is serializable");
+        let lines: Vec<&str> = self.scenario.lines().filter(|it| !it.trim().is_empty()).collect();
+        format!("{}\n\n{notes}{test}", lines.join("\n"))
+    }
+}
+
+/// Replaces secrets with references to variables, and returns comments that say what to set.
+fn refer_to_secrets(commands: Vec<Command<'_>>) -> String {
+    let mut taken = BTreeSet::new();
+    for command in &commands {
+        taken.extend(secrets::variables(command.words).into_iter().map(str::to_owned));
+    }
+    let names = (1..).map(|number| format!("SEEDLOG_SECRET_{number}"));
+    let names = names.filter(|name| !taken.contains(name));
+    let mut values: Vec<String> = Vec::new();
+    let mut notes = String::new();
+    let mut noted = BTreeSet::new();
+    for command in commands {
+        let replaced = secrets::replace(command.words, command.is_script, |value| {
+            let index = values.iter().position(|it| it == value).unwrap_or(values.len());
+            if index == values.len() {
+                values.push(value.into());
+            }
+            format!("{{env:{}}}", names.clone().nth(index).unwrap_or_default())
+        });
+        command.words.clone_from_slice(&replaced.words);
+        for secret in replaced.secrets {
+            let name = secrets::variables(std::slice::from_ref(&secret.replacement)).concat();
+            if noted.insert(name.clone()) {
+                let (what, label) = (printable(&secret.label), &command.label);
+                let _ =
+                    writeln!(notes, "# Set the environment variable {name} to {what} ({label}).");
+            }
+        }
+    }
+    notes
+}

@@ -1,0 +1,96 @@
+//! Reads the `[test]` table of a scenario, and separates it from the rest.
+
+use std::ops::Range;
+use std::path::Path;
+
+use serde::Deserialize;
+use toml::Spanned;
+use toml::de::{DeTable, DeValue, Deserializer, Error};
+
+use super::{SearchOptions, Spec};
+
+/// The keys of `[test]` that belong to [`SearchOptions`].
+const OPTION_KEYS: [&str; 2] = ["keep-going", "skip"];
+
+#[derive(Deserialize)]
+struct Root<T> {
+    test: Option<T>,
+}
+
+pub struct File {
+    pub spec: Option<Spec>,
+    pub options: SearchOptions,
+    /// The text with empty lines instead of `[test]`, which keeps the line numbers.
+    pub scenario: String,
+}
+
+pub fn parse(path: &Path, text: &str) -> Result<File, String> {
+    let describe = |error: Error| {
+        let line = line_of(text, error.span().map_or(0, |span| span.start)) + 1;
+        format!("{}:{line}: {}", path.display(), error.message().replace('\n', "; "))
+    };
+    let mut root = DeTable::parse(text).map_err(describe)?;
+    let scenario = without_test(text, root.get_ref());
+    let options = Root::deserialize(Deserializer::from(root.clone())).map_err(describe)?.test;
+    if let Some(DeValue::Table(test)) = root.get_mut().get_mut("test").map(Spanned::get_mut) {
+        for key in OPTION_KEYS {
+            test.remove(key);
+        }
+    }
+    let spec = Root::deserialize(Deserializer::from(root)).map_err(describe)?.test;
+    Ok(File { spec, options: options.unwrap_or_default(), scenario })
+}
+
+/// Returns the index of the line that contains a byte.
+fn line_of(text: &str, at: usize) -> usize {
+    text.bytes().take(at).filter(|byte| *byte == b'\n').count()
+}
+
+/// Adds spans that touch all lines of a value and of its headers, and no other lines.
+fn add_spans(text: &str, value: &Spanned<DeValue<'_>>, spans: &mut Vec<Range<usize>>) {
+    let is_inline = |table: &Spanned<DeValue<'_>>| text[table.span()].starts_with('{');
+    let is_section = |it: &Spanned<DeValue<'_>>| it.get_ref().is_table() && !is_inline(it);
+    match value.get_ref() {
+        DeValue::Table(table) if is_section(value) => {
+            spans.push(value.span().start..value.span().start);
+            for value in table.values() {
+                add_spans(text, value, spans);
+            }
+        }
+        DeValue::Array(tables) if tables.iter().any(is_section) => {
+            for table in tables.iter() {
+                add_spans(text, table, spans);
+            }
+        }
+        DeValue::Table(_)
+        | DeValue::Array(_)
+        | DeValue::String(_)
+        | DeValue::Integer(_)
+        | DeValue::Float(_)
+        | DeValue::Boolean(_)
+        | DeValue::Datetime(_) => spans.push(value.span()),
+    }
+}
+
+fn without_test(text: &str, root: &DeTable<'_>) -> String {
+    let mut spans = Vec::new();
+    if let Some(test) = root.get("test") {
+        add_spans(text, test, &mut spans);
+    }
+    let mut scenario = String::new();
+    let (mut start, mut is_test) = (0, false);
+    for line in text.split_inclusive('\n') {
+        let end = start + line.len();
+        // A comment belongs to the table before it. It may be an old command with a password.
+        if !line.trim().is_empty() && !line.trim().starts_with('#') {
+            is_test =
+                spans.iter().any(|span| span.start < end && start < span.end.max(span.start + 1));
+        }
+        if !is_test {
+            scenario.push_str(line.trim_end_matches(['\r', '\n']));
+        }
+        scenario.push('\n');
+        start = end;
+    }
+    scenario
+}

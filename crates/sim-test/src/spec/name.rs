@@ -1,0 +1,65 @@
+//! Chooses the name of an application from its command.
+
+use std::path::Path;
+
+use crate::process::shell;
+use crate::secrets;
+
+/// Programs that run the application, and their subcommands.
+const RUNNERS: &str = "sh bash zsh env exec timeout nice nohup setsid stdbuf time sudo taskset \
+                       python pypy uv poetry pipenv node npm npx yarn pnpm tsx ts-node deno bun \
+                       java mvn mvnw gradle gradlew bootRun go cargo ruby bundle php dotnet run \
+                       start";
+/// Commands that come before the application in a script.
+const PREPARATIONS: &str = "cd export set source . mkdir rm echo sleep ulimit trap";
+/// Options of the runners whose value is not the application.
+const OPTIONS: &str = "-cp -classpath --class-path --module-path --add-opens --add-modules -W -X \
+                       -r --require --import --with -s --signal";
+const EXTENSIONS: &str = "py js mjs cjs ts jar war java go rb php sh dll exe";
+const MAX_LENGTH: usize = 60;
+
+fn is_in(list: &str, word: &str) -> bool {
+    list.split(' ').any(|it| it == word)
+}
+
+pub fn is_name(name: &str) -> bool {
+    let is_valid = name.chars().all(|it| it.is_ascii_alphanumeric() || "-_".contains(it));
+    is_valid && name.len() <= MAX_LENGTH && name.starts_with(|it: char| it.is_ascii_alphabetic())
+}
+
+/// Names an application after its script, class or program.
+pub fn name_of(command: &[String]) -> String {
+    let is_script = shell::is_script(command, Path::new("."));
+    let text = secrets::replace(command, is_script, |_| secrets::HIDDEN.into()).words.join(" ");
+    for statement in text.split([';', '&', '|', '\n']) {
+        let mut words = statement.split_whitespace().map(|it| it.trim_matches(['"', '\'', '(']));
+        while let Some(word) = words.next() {
+            if is_in(PREPARATIONS, word) {
+                break;
+            } else if is_in(OPTIONS, word) {
+                words.next();
+            } else if let Some(name) = name_in(word) {
+                return name.into();
+            }
+        }
+    }
+    "app".into()
+}
+
+/// Returns the name in a path or a class, without a version and an extension.
+fn name_in(word: &str) -> Option<&str> {
+    let file = word.rsplit('/').next()?;
+    let program = file.trim_end_matches(|it: char| it == '.' || it.is_ascii_digit());
+    if word.starts_with('-') || word.contains('=') || is_in(RUNNERS, program) {
+        return None;
+    }
+    let is_version = |at: &usize| {
+        let rest = file[at + 1..].trim_start_matches('v');
+        let after = rest.trim_start_matches(|it: char| it.is_ascii_digit());
+        let is_dotted = after.strip_prefix('.').is_some_and(|it| it.starts_with(char::is_numeric));
+        rest.starts_with('*') || (after.len() < rest.len() && (is_dotted || file.ends_with(".jar")))
+    };
+    let end = file.match_indices(['-', '_']).map(|(at, _)| at).find(is_version);
+    let name = file[..end.unwrap_or(file.len())].rsplit('.').find(|it| !is_in(EXTENSIONS, it))?;
+    is_name(name).then_some(name)
+}

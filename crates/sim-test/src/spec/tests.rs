@@ -1,0 +1,118 @@
+use super::name::name_of;
+use super::{SearchOptions, Spec, Test};
+use crate::process::Workspace;
+
+/// Returns the options of the smallest valid test.
+pub fn spec() -> Spec {
+    let (input, output) = (Some("orders".into()), vec!["invoices".into()]);
+    Spec { command: vec!["true".into()], input, output, ..Spec::default() }
+}
+
+fn read(text: &str, spec: Spec) -> Result<Test, String> {
+    let workspace = Workspace::new(|| false)?;
+    let path = workspace.directory.join("a.toml");
+    std::fs::write(&path, text).unwrap();
+    Test::new(Some(&path), spec)
+}
+
+#[test]
+fn mistakes_name_the_option_and_the_fix() {
+    for (spec, expected) in [
+        (Spec { command: Vec::new(), ..spec() }, "after `--`"),
+        (Spec { output: Vec::new(), ..spec() }, "--output, or pass --check"),
+        (Spec { input: Some("orders:x".into()), ..spec() }, "like orders:6"),
+        (Spec { claim: vec!["fenced=0".into()], ..spec() }, "use lost, duplicated or reordered"),
+        (Spec { budget: Some("soon".into()), ..spec() }, "budget: expected a duration"),
+        (Spec { port: Some(9092), instances: Some(2), ..spec() }, "only one process"),
+        (
+            Spec { reset: Some("a {env:SEEDLOG_UNSET}".into()), ..spec() },
+            "SEEDLOG_UNSET is not set",
+        ),
+    ] {
+        let error = Test::new(None, spec).expect_err(expected);
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn an_application_is_named_after_its_code() {
+    for (command, name) in [
+        ("python3.12 -u src/billing.py", "billing"),
+        ("java -Xmx1g -cp libs com.shop.Billing", "Billing"),
+        ("A=1 ./target/billing {dir}", "billing"),
+        ("java -jar target/billing-0.0.1-SNAPSHOT.jar", "billing"),
+        ("timeout 100 python trap.py; echo done", "trap"),
+        ("cd service && DB_PASSWORD='a b' python step-2.py", "step-2"),
+        ("go run .", "app"),
+    ] {
+        assert_eq!(name_of(&[command.into()]), name);
+    }
+}
+
+#[test]
+fn only_settings_replace_the_defaults_of_the_cluster() {
+    let has_default = |text: &str, set: &[&str]| {
+        let set = set.iter().map(|it| it.to_string()).collect();
+        let test = read(text, Spec { set, ..spec() }).unwrap();
+        test.setup.overrides.iter().any(|it| it == "broker.min.insync.replicas=2")
+    };
+    assert!(has_default("# With min.insync.replicas=2 and [[topics]].\n", &[]));
+    assert!(!has_default("# A.\n[broker]\n\"min.insync.replicas\" = 1\n", &[]));
+    assert!(!has_default("# A.\n[broker.min]\ninsync.replicas = 1\n", &[]));
+    assert!(!has_default("# A.\n", &["broker.min.insync.replicas=1"]));
+    let declared = read("# A.\n[[ topics ]]\nname = 'orders'\npartitions = 5\n", spec());
+    assert_eq!(declared.unwrap().partitions, 5);
+}
+
+#[test]
+fn the_test_table_is_split_off_in_any_syntax() {
+    for test in [
+        "[test]\nreset = '''\n[cluster]\n# x\n'''\n# old\nset = [\n]\n[[test.process]]\n\
+         name = 'a'\ncommand = 'a'\n",
+        "[ \"test\" ]\nprocess = [\n{ name = 'a', command = 'a' },\n]\n",
+        "test = { reset = 'a', process = [{ name = 'a', command = 'a' }] }\n",
+        "test.reset = 'a'\n[[test.process]]\nname = 'a'\ncommand = [\n'a']\n",
+    ] {
+        let text = format!("# A.\n{test}[cluster]\nbrokers = 4\n");
+        let found = read(&text, Spec { command: Vec::new(), ..spec() }).unwrap().scenario;
+        let blank = "\n".repeat(test.lines().count());
+        assert_eq!(found, format!("# A.\n{blank}[cluster]\nbrokers = 4\n"));
+    }
+}
+
+#[test]
+fn search_options_are_read_but_not_replayed() {
+    let test = read("# A.\n[test]\nkeep-going = true\nskip = 'pause'\n", spec()).unwrap();
+    assert_eq!(test.options, SearchOptions { keep_going: true, skip: vec!["pause".into()] });
+    assert!(!test.replay_file(&[]).contains("pause"));
+    for line in ["keep-going = 1", "keep-gong = true", "count = 'a'"] {
+        let error = read(&format!("# A.\n[test]\n{line}\n"), spec()).unwrap_err();
+        assert!(error.contains("a.toml:3: "), "{error}");
+    }
+}
+
+#[test]
+fn a_command_that_replaces_that_of_a_replay_file_runs_in_the_current_directory() {
+    let text = "# A.\n[test]\ncommand = 'a {env:SEEDLOG_UNSET}'\n";
+    let scenario = read(text, spec()).unwrap();
+    assert_eq!(scenario.application_directory, scenario.directory);
+    let replay = read(&format!("{text}fault = []\n"), spec()).unwrap();
+    assert!(replay.application_directory.as_os_str() == "." && replay.directory.is_absolute());
+}
+
+#[test]
+fn secrets_stay_out_of_the_replay_file_and_the_printed_commands() {
+    let command = vec!["app".into(), "--db=postgres://app:made-up-1@db".into()];
+    let reset = Some("PGPASSWORD='made-up-1' psql \r --token made-up-2".into());
+    let test = Test::new(None, Spec { command, reset, ..spec() }).unwrap();
+    let expected = [
+        "command: app '--db=postgres://app:***@db'",
+        r"reset: PGPASSWORD='***' psql \r --token ***",
+    ];
+    assert_eq!(test.commands(), expected);
+    assert_eq!(test.redact("made-up-1, made-up-2"), "***, ***");
+    let file = test.replay_file(&[]);
+    assert!(!file.contains("made-up") && file.matches("{env:SEEDLOG_SECRET_1}").count() == 2);
+    assert!(file.contains("# Set the environment variable SEEDLOG_SECRET_2 to --token (reset)."));
+    assert!(read(&file, Spec::default()).unwrap_err().contains("SEEDLOG_SECRET_1 is not set"));
+}
