@@ -4,7 +4,7 @@ import java.time.Duration;
 import java.util.Map;
 
 /**
- * The cluster of one test. It is safe for concurrent use, and its methods throw {@link
+ * The cluster of one test or class. It is safe for concurrent use, and its methods throw {@link
  * SeedlogException}. {@code sim do --list} describes the commands and conditions.
  */
 public final class Cluster {

@@ -14,10 +14,15 @@ import org.junit.jupiter.api.extension.ExtendWith;
  * annotation on the test describes it, or else the one on the class. A parameter with its own
  * annotation gets a separate cluster.
  *
+ * <p>The tests of a class, including nested ones, share one cluster if a {@code BeforeAll} method
+ * or the constructor has the parameter, or if the annotation is on a static field of type {@link
+ * Cluster}. Its verdict is checked after the {@code AfterAll} methods and after the class's Spring
+ * context is closed. A test or a nested class with its own annotation does not share it.
+ *
  * <p>The extension runs the binary that {@code SEEDLOG_SIM} names, or else {@code sim} from the
  * PATH.
  */
-@Target({ElementType.TYPE, ElementType.METHOD, ElementType.PARAMETER})
+@Target({ElementType.TYPE, ElementType.FIELD, ElementType.METHOD, ElementType.PARAMETER})
 @Retention(RetentionPolicy.RUNTIME)
 @Inherited
 @ExtendWith(SeedlogExtension.class)
@@ -37,6 +42,6 @@ public @interface Seedlog {
     /** Commands to run before the first client connects. */
     String[] inject() default {};
 
-    /** Whether the test fails if the final verdict is not "held". */
+    /** Whether the test or class fails if the final verdict is not "held". */
     boolean check() default true;
 }
