@@ -1,24 +1,45 @@
-"""A pytest plugin that gives each test its own simulated Kafka cluster."""
+"""A pytest plugin that gives each test its own simulated Kafka cluster.
 
-from __future__ import annotations
+pytest imports this module in every run of an environment that has the wheel. It must therefore
+load with Python 3.6 and pytest 5, and must not affect tests that do not use its fixtures.
+"""
 
-import http.client
+import contextlib
 import json
 import os
+import selectors
 import shutil
 import subprocess
 import sysconfig
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+import time
+from typing import IO, Any, Dict, Iterator, Mapping, Optional, Sequence, Union
 
 import pytest
 
 # A command takes effect within 20 seconds.
 _RESPONSE_TIMEOUT = 30.0
+_START_TIMEOUT = 30.0
 
 
 class SeedlogError(Exception):
-    """The server could not start, or it rejected a command."""
+    """The server did not start or respond, or it rejected a command."""
+
+
+def _read_line(stream: IO[bytes], timeout: float) -> Optional[str]:
+    """Return the first line of a pipe, or `None` if the timeout expires first."""
+    deadline = time.monotonic() + timeout
+    data = b""
+    with selectors.DefaultSelector() as selector:
+        selector.register(stream, selectors.EVENT_READ)
+        while b"\n" not in data:
+            remaining = deadline - time.monotonic()
+            if remaining <= 0 or not selector.select(remaining):
+                return None
+            chunk = os.read(stream.fileno(), 4096)
+            if not chunk:
+                break
+            data += chunk
+    return data.partition(b"\n")[0].decode(errors="replace")
 
 
 class Server:
@@ -31,31 +52,34 @@ class Server:
         hint = "put seedlog's `sim` on the PATH, or set SEEDLOG_SIM to its location"
         command = [program, "serve", "--no-cluster", "--stop-on-eof"]
         try:
-            self._process = subprocess.Popen(
-                command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
-            )
+            self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         except OSError as error:
             raise SeedlogError(f"cannot run {program}: {error.strerror}; {hint}") from None
-        line = self._process.stdout.readline() if self._process.stdout else ""
-        _, found, self._address = line.strip().partition("control: http://")
+        line = _read_line(self._process.stdout, _START_TIMEOUT) if self._process.stdout else ""
+        _, found, self._address = (line or "").strip().partition("control: http://")
         if not found:
             self.close()
-            raise SeedlogError(f"`{program} serve` did not start; {hint}")
+            within = f" within {_START_TIMEOUT:g} seconds" if line is None else ""
+            raise SeedlogError(f"`{program} serve` did not start{within}; {hint}")
 
     def close(self) -> None:
         """Stop the server and all of its clusters."""
         self._process.kill()
-        self._process.communicate()
+        # Do not read to the end: a child of a wrapper script could keep the pipe open.
+        for pipe in (self._process.stdin, self._process.stdout):
+            if pipe:
+                pipe.close()
+        self._process.wait()
 
     def cluster(
         self,
         *,
-        topics: Mapping[str, int] | None = None,
-        set: Mapping[str, str | int | bool] | None = None,
-        scenario: str | None = None,
-        seed: int | None = None,
+        topics: Optional[Mapping[str, int]] = None,
+        set: Optional[Mapping[str, Union[str, int, bool]]] = None,
+        scenario: Optional[str] = None,
+        seed: Optional[int] = None,
         inject: Sequence[str] = (),
-    ) -> Cluster:
+    ) -> "Cluster":
         """Create a cluster. `scenario` is the text of a scenario file, and `set` overrides it."""
         body = {
             "topics": dict(topics or {}),
@@ -69,14 +93,21 @@ class Server:
 
     def request(
         self, method: str, path: str, body: object = None, timeout: float = 0
-    ) -> dict[str, Any]:
+    ) -> Dict[str, Any]:
         """Call the control API, and return the response."""
+        # An import at the top would conflict with a module named `http` in an unrelated project.
+        import http.client
+
         __tracebackhide__ = True
         connection = http.client.HTTPConnection(self._address, timeout=timeout + _RESPONSE_TIMEOUT)
         try:
             connection.request(method, path, None if body is None else json.dumps(body))
             response = connection.getresponse()
-            result: dict[str, Any] = json.load(response)
+            result: Dict[str, Any] = json.load(response)
+        except (OSError, http.client.HTTPException) as error:
+            raise SeedlogError(
+                f"`sim serve` did not respond ({error}); check its standard error"
+            ) from None
         finally:
             connection.close()
         if response.status == http.client.REQUEST_TIMEOUT:
@@ -106,11 +137,11 @@ class Cluster:
         body = {"condition": condition, "timeout": f"{round(timeout * 1000)}ms"}
         self._server.request("POST", f"{self._path}/wait", body, timeout)
 
-    def state(self) -> dict[str, Any]:
+    def state(self) -> Dict[str, Any]:
         """Return the brokers, topics, groups, transactions, clients and rules."""
         return self._server.request("GET", self._path)
 
-    def report(self) -> dict[str, Any]:
+    def report(self) -> Dict[str, Any]:
         """Return the report so far, with the keys `verdict`, `totals`, `rules` and `text`."""
         return self._server.request("GET", f"{self._path}/report")
 
@@ -119,8 +150,9 @@ class Cluster:
         self._server.request("DELETE", self._path)
 
 
-# The cluster of a test, and whether its verdict must be "held".
-_CLUSTER = pytest.StashKey[tuple[Cluster, bool]]()
+# The attribute of a test item that holds its cluster, and whether the verdict must be "held".
+# `Item.stash` needs pytest 7.
+_CLUSTER = "_seedlog_cluster"
 
 
 @pytest.fixture(scope="session")
@@ -132,19 +164,20 @@ def seedlog_server() -> Iterator[Server]:
 
 
 @pytest.fixture
-def kafka_cluster(seedlog_server: Server, request: pytest.FixtureRequest) -> Iterator[Cluster]:
+def kafka_cluster(seedlog_server: Server, request: "pytest.FixtureRequest") -> Iterator[Cluster]:
     """A simulated Kafka cluster for this test, configured by the `kafka_cluster` marker."""
-    options: dict[str, Any] = {}
+    options: Dict[str, Any] = {}
     for marker in reversed(list(request.node.iter_markers("kafka_cluster"))):
         options.update(marker.kwargs)
     check = options.pop("check", True)
     cluster = seedlog_server.cluster(**options)
-    request.node.stash[_CLUSTER] = (cluster, check)
+    setattr(request.node, _CLUSTER, (cluster, check))
     yield cluster
+    setattr(request.node, _CLUSTER, (None, False))
     cluster.close()
 
 
-def pytest_configure(config: pytest.Config) -> None:
+def pytest_configure(config: "pytest.Config") -> None:
     config.addinivalue_line(
         "markers",
         "kafka_cluster(topics, set, scenario, seed, inject, check): configure the test's cluster",
@@ -152,16 +185,44 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 @pytest.hookimpl(trylast=True)
+def pytest_sessionstart(session: pytest.Session) -> None:
+    """Give precedence to another plugin's fixture that is also named `kafka_cluster`."""
+    # Plugins load in no fixed order, and the last one wins. pytest has no public API for the
+    # order of definitions, so do nothing if its internals differ.
+    manager: Any = getattr(session, "_fixturemanager", None)
+    with contextlib.suppress(AttributeError, LookupError, TypeError):
+        # pytest 9.2 keeps a list for each node, and uses its first entry instead of its last.
+        by_node = hasattr(manager, "_arg2node2fixturedefs")
+        if by_node:
+            definitions = manager._arg2node2fixturedefs["kafka_cluster"][session]
+        else:
+            definitions = manager._arg2fixturedefs["kafka_cluster"]
+        own = [at for at, it in enumerate(definitions) if it.func.__module__ == __name__]
+        if by_node:
+            definitions.append(definitions.pop(own[-1]))
+        else:
+            definitions.insert(0, definitions.pop(own[0]))
+
+
+@pytest.hookimpl(trylast=True)
 def pytest_runtest_call(item: pytest.Item) -> None:
     """Fail a test that has passed so far unless its cluster's verdict is "held"."""
-    cluster, check = item.stash.get(_CLUSTER, (None, False))
-    if cluster and check and (report := cluster.report())["verdict"] != "held":
-        del item.stash[_CLUSTER]
-        pytest.fail(report["text"], pytrace=False)
+    cluster, check = getattr(item, _CLUSTER, (None, False))
+    if cluster and check:
+        report = cluster.report()
+        if report["verdict"] != "held":
+            setattr(item, _CLUSTER, (None, False))
+            pytest.fail(report["text"], pytrace=False)
 
 
 @pytest.hookimpl(tryfirst=True)
-def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> None:
+def pytest_runtest_makereport(item: pytest.Item, call: "pytest.CallInfo[None]") -> None:
     """Add the cluster's report to the output of a failed test."""
-    if call.when == "call" and call.excinfo and _CLUSTER in item.stash:
-        item.add_report_section("call", "seedlog", item.stash[_CLUSTER][0].report()["text"])
+    cluster, _ = getattr(item, _CLUSTER, (None, False))
+    if cluster and call.when == "call" and call.excinfo:
+        # An exception in this hook would end the whole run.
+        try:
+            text = cluster.report()["text"]
+        except (SeedlogError, TimeoutError, ValueError) as error:
+            text = f"no report: {error}"
+        item.add_report_section("call", "seedlog", text)

@@ -1,6 +1,12 @@
 """The fixtures and the marker."""
 
+import ast
+import subprocess
+import sys
+from pathlib import Path
+
 import pytest
+import seedlog_pytest
 from clients import producer, read_all, send
 from seedlog_pytest import Cluster, SeedlogError, Server
 
@@ -51,3 +57,75 @@ def test_the_verdict_decides_a_test(pytester: pytest.Pytester) -> None:
     result = pytester.runpytest("-p", "seedlog_pytest")
     result.assert_outcomes(passed=1, failed=2)
     result.stdout.fnmatch_lines(["*lost-end-txn*never fired*", "*Captured seedlog*", "held *"])
+
+
+@pytest.mark.parametrize("script", ["cat >/dev/null", "printf control; cat >/dev/null"])
+def test_a_silent_program_times_out(
+    script: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    program = tmp_path / "sim"
+    program.write_text(f"#!/bin/sh\n{script}\n")
+    program.chmod(0o755)
+    monkeypatch.setenv("SEEDLOG_SIM", str(program))
+    monkeypatch.setattr(seedlog_pytest, "_START_TIMEOUT", 0.2)
+    with pytest.raises(SeedlogError, match="did not start within 0.2 seconds"):
+        Server()
+
+
+def test_the_plugin_loads_with_old_versions(tmp_path: Path) -> None:
+    source = Path(seedlog_pytest.__file__).read_text()
+    ast.parse(source, feature_version=(3, 6))
+    assert "__future__" not in source
+    (tmp_path / "http.py").write_text("raise ImportError")
+    only_pytest_5 = """if True:
+        import pytest, sys, types
+        old = sys.modules["pytest"] = types.ModuleType("pytest")
+        for name in ["fail", "fixture", "hookimpl", "Item", "Session"]:
+            setattr(old, name, getattr(pytest, name))
+        exec(sys.stdin.read())
+    """
+    command = [sys.executable, "-c", only_pytest_5]
+    subprocess.run(command, input=source, text=True, cwd=tmp_path, check=True)
+
+
+@pytest.mark.parametrize("plugins", [("other", "seedlog_pytest"), ("seedlog_pytest", "other")])
+def test_an_unrelated_run_is_not_affected(
+    plugins: tuple[str, str], pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("SEEDLOG_SIM", "/no/such/sim")
+    pytester.syspathinsert()
+    pytester.makepyfile(
+        other="""
+            import pytest
+
+            @pytest.fixture(scope="session")
+            def kafka_cluster():
+                return "theirs"
+        """,
+        test_unrelated="""
+            import pytest
+
+            @pytest.mark.kafka_cluster("theirs", size=3)
+            def test_other_fixture(kafka_cluster):
+                assert kafka_cluster == "theirs"
+
+            def test_fails():
+                assert False
+        """,
+    )
+    result = pytester.runpytest("-p", plugins[0], "-p", plugins[1])
+    result.assert_outcomes(passed=1, failed=1)
+
+
+def test_a_dead_server_does_not_end_the_run(pytester: pytest.Pytester) -> None:
+    pytester.makepyfile("""
+        def test_loses_the_server(kafka_cluster, seedlog_server):
+            seedlog_server.close()
+            assert False
+
+        def test_unrelated():
+            pass
+    """)
+    result = pytester.runpytest("-p", "seedlog_pytest")
+    result.assert_outcomes(passed=1, failed=1, errors=1)
+    result.stdout.fnmatch_lines(["no report: `sim serve` did not respond*"])
