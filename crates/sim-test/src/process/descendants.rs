@@ -34,7 +34,10 @@ pub struct Mark(u64);
 
 impl Mark {
     fn of(process: Pid) -> Option<Mark> {
-        let limits = fs::read_to_string(format!("/proc/{process}/limits")).ok()?;
+        Mark::parse(&limits(process).ok()?)
+    }
+
+    fn parse(limits: &str) -> Option<Mark> {
         let values = limits.lines().find_map(|line| line.strip_prefix("Max file locks"))?;
         values.split_whitespace().next()?.parse().ok().map(Mark)
     }
@@ -99,7 +102,14 @@ impl Tracker {
         for entry in entries("/proc") {
             let Some(id) = number_of(&entry).map(Pid::from_raw) else { continue };
             let entry = Entry { id, inode: entry.ino() };
-            let found = known.get(&entry).copied().unwrap_or_else(|| Mark::of(id));
+            let found = if let Some(found) = known.get(&entry) {
+                *found
+            } else if let Ok(limits) = limits(id) {
+                Mark::parse(&limits)
+            } else {
+                // The error may be temporary, as when there are too many open files.
+                continue;
+            };
             marks.insert(entry, found);
             if found == Some(mark) && id != this {
                 candidates.push(id);
@@ -131,6 +141,10 @@ fn replace_limit(limit: u64) -> Option<u64> {
 #[cfg(not(all(target_os = "linux", target_pointer_width = "64")))]
 fn replace_limit(_: u64) -> Option<u64> {
     None
+}
+
+fn limits(process: Pid) -> io::Result<String> {
+    fs::read_to_string(format!("/proc/{process}/limits"))
 }
 
 fn entries(directory: &str) -> impl Iterator<Item = DirEntry> + use<> {
