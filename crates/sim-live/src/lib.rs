@@ -16,8 +16,8 @@ mod session;
 mod setup;
 mod traffic;
 
-pub use rule::{Subject, for_each_record};
-pub use session::{Input, Observed, Output, Session, SessionReport, Stage};
+pub use rule::{ClientEffect, ClientRule, Control, Subject, for_each_record};
+pub use session::{ClientSoftware, Input, Observed, Output, Session, SessionReport, Stage};
 pub use setup::Setup;
 pub use traffic::checkers;
 

@@ -205,6 +205,19 @@ pub fn named(word: &str) -> Result<Api, String> {
     })
 }
 
+/// Returns an error with which Kafka rejects some request, by its name or number.
+pub fn error_named(word: &str) -> Result<ErrorCode, String> {
+    let found = ROWS.iter().find_map(|row| row.error(word, false).ok());
+    let unknown = || format!("{word:?} is not an error code such as NOT_ENOUGH_REPLICAS");
+    found.map(|(error, _)| error).ok_or_else(unknown)
+}
+
+/// Returns whether Kafka gives an error for a request that had no effect.
+pub fn can_reject(api: Api, error: ErrorCode) -> bool {
+    let mut rows = ROWS.iter().filter(|row| row.api == api);
+    rows.any(|row| row.error(error.name(), false) == Ok((error, false)))
+}
+
 impl ApiRow {
     /// Returns an error by its name or number, and whether it replaces the response to a request
     /// that took effect. `is_response` is whether the rule asks for that.

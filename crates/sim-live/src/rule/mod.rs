@@ -2,6 +2,7 @@
 //! describes the language.
 
 mod apis;
+mod control;
 mod filter;
 mod named;
 mod parse;
@@ -11,6 +12,8 @@ mod tests;
 use seedlog::error::ErrorCode;
 use seedlog::time::{Duration, Instant};
 
+pub use apis::can_reject;
+pub use control::{ClientEffect, ClientRule, Control};
 pub use filter::{Filter, Subject, for_each_record};
 pub use named::{FaultKind, NamedFault};
 pub use parse::{Command, parse};
@@ -62,6 +65,24 @@ pub struct Rule {
 }
 
 impl Rule {
+    /// Returns a rule that fires once, at the first matching message.
+    pub fn new(name: String, filter: Option<Filter>, effect: RuleEffect) -> Rule {
+        Rule {
+            name,
+            text: String::new(),
+            filter,
+            nth: 1,
+            times: Some(1),
+            effect,
+            seen: 0,
+            begun: 0,
+            fired: 0,
+            first: None,
+            failure: None,
+            is_removed: false,
+        }
+    }
+
     /// Returns whether the rule can still fire.
     pub fn is_armed(&self) -> bool {
         !self.is_removed && self.filter.is_some() && self.times.is_none_or(|most| self.begun < most)

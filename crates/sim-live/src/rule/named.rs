@@ -90,3 +90,20 @@ pub struct NamedFault {
     /// The latency of a slow broker.
     pub by: Duration,
 }
+
+impl NamedFault {
+    /// Returns a fault without a target, and with the default times.
+    pub const fn new(kind: FaultKind) -> NamedFault {
+        NamedFault {
+            kind,
+            topic: None,
+            partition: None,
+            group: None,
+            transactional_id: None,
+            client: None,
+            broker: None,
+            lasts: Duration::from_secs(10),
+            by: Duration::from_secs(1),
+        }
+    }
+}

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use seedlog::config::suggestion;
+use seedlog::error::ErrorCode;
 use seedlog::message::Api;
 use seedlog::time::Duration;
 use seedlog_sim_world::value::parse_duration;
@@ -23,6 +24,8 @@ pub enum Command {
     /// A rule or a named fault. Its name is empty if it needs a generated one.
     Rule(Box<Rule>),
     Remove(String),
+    /// Ends a rule, and responds to the requests that it holds with an error.
+    Reject(String, ErrorCode),
     /// An action of the scenario language, which is parsed against the cluster.
     Action(String),
 }
@@ -43,6 +46,11 @@ pub fn parse(text: &str) -> Result<Command, String> {
         "remove" => {
             let name = words.expect("the name of a rule")?;
             return words.end().map(|()| Command::Remove(name));
+        }
+        "reject" => {
+            let name = words.expect("the name of a rule")?;
+            let error = apis::error_named(&words.expect("an error code")?)?;
+            return words.end().map(|()| Command::Reject(name, error));
         }
         _ => match fault_row(&verb)? {
             Some(row) => fault_rule(row, &mut words)?,
@@ -179,20 +187,8 @@ impl Pairs {
                 Some(self.number("times", 1).map_err(|it| it + ", or all")?.unwrap_or(1).into())
             }
         };
-        Ok(Rule {
-            name,
-            text: String::new(),
-            filter,
-            nth: self.number("nth", 1)?.unwrap_or(1).into(),
-            times,
-            effect,
-            seen: 0,
-            begun: 0,
-            fired: 0,
-            first: None,
-            failure: None,
-            is_removed: false,
-        })
+        let nth = self.number("nth", 1)?.unwrap_or(1).into();
+        Ok(Rule { nth, times, ..Rule::new(name, filter, effect) })
     }
 }
 
@@ -252,6 +248,7 @@ fn job(words: &mut Words<'_>) -> Result<Job, String> {
 
 fn fault(row: &FaultRow, pairs: &Pairs) -> Result<NamedFault, String> {
     let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+    let default = NamedFault::new(row.kind);
     Ok(NamedFault {
         kind: row.kind,
         topic: pairs.text("topic"),
@@ -260,8 +257,8 @@ fn fault(row: &FaultRow, pairs: &Pairs) -> Result<NamedFault, String> {
         transactional_id: pairs.text("transactional-id"),
         client: pairs.text("client"),
         broker: pairs.text("broker").map(|it| if is_number(&it) { format!("b{it}") } else { it }),
-        lasts: pairs.duration("for", Duration::from_secs(10))?,
-        by: pairs.duration("by", Duration::from_secs(1))?,
+        lasts: pairs.duration("for", default.lasts)?,
+        by: pairs.duration("by", default.by)?,
     })
 }
 

@@ -19,6 +19,7 @@ use tokio::task::JoinHandle;
 
 use super::socket::{self, Port, PortId, SocketEvent};
 use crate::recording::Recorder;
+use crate::rule::Control;
 use crate::session::{Input, Output, Session, SessionReport};
 use crate::setup::Setup;
 
@@ -320,7 +321,10 @@ impl Driver {
                 self.input(Input::Frame { conn, frame })
             }
             Message::Socket(SocketEvent::Close { conn, why }) => {
-                why.into_iter().for_each(|why| self.notice(why));
+                if let Some(why) = why {
+                    self.session.protocol_error.get_or_insert_with(|| why.clone());
+                    self.notice(why);
+                }
                 if self.sockets.remove(&conn).is_some() {
                     self.input(Input::Close { conn });
                 }
@@ -352,6 +356,17 @@ impl Driver {
         self.next_command = self.next_command.wrapping_add(1);
         self.input(Input::Command { id: self.next_command, text });
         self.next_command
+    }
+
+    /// Starts a typed command, and returns the ID of its result.
+    pub fn control(&mut self, control: &Control) -> u32 {
+        self.next_command = self.next_command.wrapping_add(1);
+        let id = self.next_command;
+        self.record(|recorder, driver| {
+            recorder.input(driver.now, &Input::Command { id, text: control.to_string() })
+        });
+        self.session.control(self.now, id, control);
+        id
     }
 
     /// Opens a connection without a socket, and returns its number.

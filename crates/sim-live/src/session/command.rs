@@ -1,6 +1,8 @@
 //! Executes commands, and evaluates conditions.
 
 use seedlog::config::suggestion;
+use seedlog::error::ErrorCode;
+use seedlog::message::Api;
 use seedlog_sim_cluster::cluster::as_configured;
 use seedlog_sim_cluster::scenario::script::action::action;
 use seedlog_sim_cluster::scenario::script::condition::condition;
@@ -10,6 +12,7 @@ use seedlog_sim_run::delivery::counted;
 use super::connection::Gate;
 use super::{Output, Session};
 use crate::rule::{self, Command, Job, Rule, RuleEffect};
+use crate::traffic::checkers;
 
 /// The maximum number of rules in the life of a cluster.
 const MAX_RULES: usize = 10_000;
@@ -31,8 +34,9 @@ fn replace_clients(
 }
 
 impl Session {
-    pub(super) fn command(&mut self, id: u32, text: &str) {
-        let result = rule::parse(text).and_then(|command| match command {
+    pub(super) fn command(&mut self, id: u32, command: Result<Command, String>) {
+        let result = command.and_then(|command| match command {
+            Command::Reject(name, error) => self.reject_held(&name, error).map(Some),
             Command::Rule(rule) => self.add_rule(id, *rule),
             Command::Remove(name) => self.remove(&name, Gate::Open).map(Some),
             Command::Action(line) => {
@@ -95,6 +99,42 @@ impl Session {
             0 => format!("{name} has ended"),
             count => format!("{name} has ended; {verb} {}", counted(count, "message")),
         })
+    }
+
+    /// Ends the rules with this name, and responds to the requests that they hold with an error.
+    fn reject_held(&mut self, name: &str, error: ErrorCode) -> Result<String, String> {
+        let mut filters =
+            self.rules.iter().filter(|it| it.name == name).filter_map(|it| it.filter.as_ref());
+        if filters.any(|filter| {
+            let fits = |api: &Api| rule::can_reject(*api, error);
+            filter.is_response || filter.apis.is_empty() || !filter.apis.iter().all(fits)
+        }) {
+            return Err(format!("{name} does not hold requests that Kafka rejects with {error}"));
+        }
+        let mut connections = std::mem::take(&mut self.connections);
+        for (conn, connection) in &mut connections {
+            let Some((client, _)) = &connection.client else { continue };
+            for exchange in &mut connection.exchanges {
+                if let (Gate::Held(rule), Some(request)) = (exchange.gate, &exchange.request)
+                    && self.rules[rule].name == name
+                    && let Some(filter) = &self.rules[rule].filter
+                    && let Some(subject) =
+                        filter.select(client, (request, None), checkers(&self.run).image())
+                    && self.reject(exchange, &subject, error) == Gate::Closing
+                {
+                    exchange.gate = Gate::Closing;
+                    self.due.insert((self.run.world.now(), *conn));
+                }
+            }
+        }
+        self.connections = connections;
+        self.remove(name, Gate::Open)
+    }
+
+    /// Returns how often the rules with this name have taken effect.
+    #[must_use]
+    pub fn times_fired(&self, name: &str) -> u64 {
+        self.rules.iter().filter(|rule| rule.name == name).map(|rule| rule.fired).sum()
     }
 
     /// Parses an action of the scenario language, in which `client(ID)` is a process.
@@ -199,9 +239,7 @@ impl Session {
         for_each_held(&mut condition, &mut |number| {
             let Number::Held(name) = number else { return };
             let count = match name.strip_prefix(FIRED) {
-                Some(name) => {
-                    self.rules.iter().filter(|it| it.name == name).map(|it| it.fired).sum()
-                }
+                Some(name) => self.times_fired(name),
                 None if self.has_rule(name) => u64::try_from(self.held(name)).unwrap_or(0),
                 None => return,
             };

@@ -14,6 +14,7 @@ use seedlog::time::Instant;
 use seedlog_sim_world::ProcessId;
 use seedlog_wire::{self as wire, Body, Head, Role, ServerContext};
 
+use super::clients::client_id;
 use super::{Observed, Output, Session, Stage};
 use crate::traffic::Floors;
 
@@ -110,15 +111,6 @@ impl Connection {
     }
 }
 
-/// Reads the client ID from the header of a request.
-fn client_id(frame: &[u8]) -> String {
-    let id = frame
-        .get(8..)
-        .and_then(<[u8]>::split_first_chunk)
-        .and_then(|(length, rest)| rest.get(..usize::try_from(i16::from_be_bytes(*length)).ok()?));
-    String::from_utf8_lossy(id.unwrap_or_default()).into_owned()
-}
-
 impl Session {
     pub(super) fn open(&mut self, conn: u32, broker: u32, client: Option<Arc<str>>) {
         if !self.listening().any(|listening| listening == (broker, true)) {
@@ -153,6 +145,11 @@ impl Session {
         let correlation = CorrelationId(connection.next);
         connection.next = connection.next.wrapping_add(1);
         let id = connection.client.is_none().then(|| client_id(&frame));
+        if self.is_observed
+            && let Some((client, _)) = &connection.client
+        {
+            self.clients.named(client).software.observe(&frame);
+        }
         let member_id =
             || ((u128::from(conn) << 64) | u128::from(correlation.0) | 1 << 127).to_be_bytes();
         let server = ServerContext::new(Role::Broker);
@@ -162,6 +159,7 @@ impl Session {
                 let broker = self.run.world.name(connection.broker);
                 let notice =
                     format!("{broker} closed a connection after an invalid request: {error}");
+                self.protocol_error.get_or_insert_with(|| notice.clone());
                 self.outputs.push(Output::Notice(notice));
                 return self.close(conn, connection);
             }

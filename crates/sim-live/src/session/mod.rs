@@ -30,9 +30,10 @@ use seedlog_sim_run::execute::{caught, panicked};
 use seedlog_sim_run::run::{Arrival, Diagram, Report, Run};
 use seedlog_sim_world::{Lifecycle, ProcessId};
 
-use crate::rule::Rule;
+use crate::rule::{self, Control, Rule};
 use crate::setup::Setup;
 use crate::traffic::{Floors, Traffic, checkers};
+pub use clients::ClientSoftware;
 use clients::Clients;
 use connection::Connection;
 use procedure::Procedure;
@@ -119,6 +120,8 @@ pub struct Session {
     pub own_addresses: BTreeMap<Arc<str>, BTreeMap<NodeId, Endpoint>>,
     /// Whether the outputs include [`Output::Observed`].
     pub is_observed: bool,
+    /// Why a broker first closed a connection that did not speak its protocol.
+    pub protocol_error: Option<String>,
     clients: Clients,
     connections: BTreeMap<u32, Connection>,
     /// The connections that may be able to pass on a message, and when.
@@ -165,6 +168,7 @@ impl Session {
             addresses: BTreeMap::new(),
             own_addresses: BTreeMap::new(),
             is_observed: false,
+            protocol_error: None,
             connections: BTreeMap::new(),
             due: BTreeSet::new(),
             rules: Vec::new(),
@@ -205,10 +209,25 @@ impl Session {
                 Input::Open { conn, broker, client } => session.open(conn, broker, client),
                 Input::Frame { conn, frame } => session.receive(conn, frame),
                 Input::Close { conn } => session.client_closed(conn),
-                Input::Command { id, text } => session.command(id, &text),
+                Input::Command { id, text } => session.command(id, rule::parse(&text)),
             }
             session.settle();
         });
+    }
+
+    /// Does what [`Self::input`] does with the text of a control.
+    pub(crate) fn control(&mut self, at: Instant, id: u32, control: &Control) {
+        self.advance(at, &mut |_| {});
+        self.guarded(|session| {
+            session.run.skip_to(at);
+            session.command(id, Ok(control.to_command()));
+            session.settle();
+        });
+    }
+
+    /// Returns what each client has said about itself, if the session is observed.
+    pub fn software(&self) -> impl Iterator<Item = (&Arc<str>, &ClientSoftware)> {
+        self.clients.known.iter().map(|(id, client)| (id, &client.software))
     }
 
     /// Removes and returns the outputs so far.

@@ -19,7 +19,7 @@ use seedlog_sim_world::value::print_duration;
 
 use super::Session;
 use super::procedure::{Call, Plan, Step, Trigger};
-use crate::rule::{FaultKind, NamedFault};
+use crate::rule::{Control, FaultKind, NamedFault};
 
 /// The member that joins and leaves a group to start a rebalance.
 const VISITOR: &str = "sim-rebalance";
@@ -330,20 +330,32 @@ impl Session {
         members.iter().map(|member| leave(group, member, None)).collect::<Vec<Step>>().into_iter()
     }
 
-    /// Returns the commands that end the group memberships and the open transactions of a client
-    /// at once, as their timeouts would.
+    /// Returns the controls that end the group memberships of a client at once, as their session
+    /// timeouts would.
     #[must_use]
-    pub fn expiry_commands(&self, client: &str) -> Vec<String> {
-        let quoted =
-            |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
+    pub fn member_expiries(&self, client: &str) -> Vec<Control> {
         let groups = self.traffic.groups.keys();
         let groups = groups.filter(|group| self.leave_calls(group, Some(client)).next().is_some());
-        let groups = groups
-            .map(|it| format!("member-expired group={} client={}", quoted(it), quoted(client)));
-        // A transaction may still be opened by a request that is on its way.
-        let ids = self.traffic.transactions.iter().filter(|(_, user)| ***user == *client);
-        let ids = ids.map(|(id, _)| format!("producer-fenced transactional-id={}", quoted(id)));
-        ids.chain(groups).collect()
+        let expire = |group: &Arc<str>| Control::ExpireMember {
+            group: group.to_string(),
+            client: client.into(),
+        };
+        groups.map(expire).collect()
+    }
+
+    /// Returns the transactional IDs that a client was the last to use.
+    pub fn transactional_ids(&self, client: &str) -> impl Iterator<Item = &Arc<str>> {
+        let ids = self.traffic.transactions.iter().filter(move |(_, user)| ***user == *client);
+        ids.map(|(id, _)| id)
+    }
+
+    /// Returns the commands that end the group memberships and the transactions of a client.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn expiry_commands(&self, client: &str) -> Vec<String> {
+        let fences =
+            self.transactional_ids(client).map(|id| Control::FenceProducer(id.to_string()));
+        fences.chain(self.member_expiries(client)).map(|it| it.to_string()).collect()
     }
 
     /// Initializes a transactional ID, as a second instance of its producer would.
