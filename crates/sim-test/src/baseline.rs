@@ -1,196 +1,225 @@
-//! What the application does without faults, and how another trial differs from that.
+//! What the application does without faults.
+//!
+//! A run without faults writes the user's inputs, and then some of them again with new tokens. The
+//! second pass shows whether the first left outputs in a buffer, and whether inputs can be repeated.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use seedlog::ids::TopicName;
 use seedlog::time::Instant;
-use seedlog_sim_cluster::scenario::claims::ClaimKind;
 
-use crate::history::{Found, History, SINK};
-use crate::inputs::Input;
-use crate::spec::Test;
+use crate::history::{Destination, History, Trace};
 
-/// The time above which the outputs of one fetch count as produced one by one.
-const SPREAD: Duration = Duration::from_millis(25);
+/// A commit that comes later than this after its fetch may come from a timer.
+const TIMER_DELAY: Duration = Duration::from_millis(500);
 
-/// A trial without faults.
-#[derive(Clone, Debug)]
-pub struct Baseline {
-    pub history: History,
-    /// When half of the inputs had been written.
-    pub halfway: Instant,
-    /// The time until the application was ready, and the duration of the trial.
+/// The outputs of one input in one destination.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Outputs {
+    pub count: usize,
+    /// How many of them have different content.
+    pub distinct: usize,
+}
+
+/// Returns the outputs of an input in each destination that has any.
+pub fn outputs_of(trace: &Trace) -> BTreeMap<Destination, Outputs> {
+    let mut contents: BTreeMap<Destination, Vec<u64>> = BTreeMap::new();
+    for record in trace.outputs() {
+        let topic = Destination::Topic(record.partition.topic.clone());
+        contents.entry(topic).or_default().push(record.content);
+    }
+    let mut outputs = BTreeMap::new();
+    for (topic, all) in contents {
+        let distinct = all.iter().collect::<BTreeSet<_>>().len();
+        outputs.insert(topic, Outputs { count: all.len(), distinct });
+    }
+    if let count @ 1.. = trace.rows.len() {
+        outputs.insert(Destination::Sink, Outputs { count, distinct: count });
+    }
+    outputs
+}
+
+/// The observed speed of the application, from which all waits are derived.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Timing {
+    /// The time until it fetched.
     pub startup: Duration,
-    pub duration: Duration,
-    /// Whether two trials gave outputs with the same content.
-    pub is_exact: bool,
-    /// Whether the application works next to another copy of itself.
-    pub can_coexist: bool,
-    /// The longest silence while outputs were due.
+    /// The longest silence before an output.
     pub gap: Duration,
     /// The longest time from the fetch of an input to its commit.
     pub commit_delay: Duration,
+    /// The time that it needed for each input.
+    pub per_input: Duration,
 }
 
-/// The outputs of a trial that differ from the baseline's, by input and topic.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Difference {
-    pub lost: Vec<(usize, TopicName)>,
-    pub duplicated: Vec<(usize, TopicName)>,
-    pub reordered: Vec<(usize, TopicName)>,
-    /// The number of inputs whose output is missing, but which are in a topic where the baseline
-    /// did not put them, such as a dead-letter topic.
-    pub diverted: usize,
-}
-
-pub const KINDS: [ClaimKind; 3] = [ClaimKind::Lost, ClaimKind::Doubled, ClaimKind::Reordered];
-
-impl Difference {
-    pub fn of(&self, kind: ClaimKind) -> &[(usize, TopicName)] {
-        let all = [&self.lost, &self.duplicated, &self.reordered];
-        KINDS.iter().position(|it| *it == kind).map_or(&[], |index| all[index])
-    }
-
-    /// Returns the number of inputs that have a kind of problem.
-    pub fn count(&self, kind: ClaimKind) -> u64 {
-        let inputs: BTreeSet<usize> = self.of(kind).iter().map(|(input, _)| *input).collect();
-        inputs.len().try_into().unwrap_or(u64::MAX)
-    }
-
-    pub fn exceeds(&self, test: &Test, kind: ClaimKind) -> bool {
-        test.bound(kind).is_some_and(|most| self.count(kind) > most)
-    }
-}
-
-/// Returns the entries for the topics and the sink that a test judges.
-pub fn outputs<'a>(
-    test: &'a Test,
-    found: &'a Found,
-) -> impl Iterator<Item = (&'a (usize, TopicName), &'a Vec<u64>)> {
-    found.iter().filter(|((_, topic), _)| &**topic == SINK || test.outputs.contains(topic))
-}
-
-/// Returns the number of inputs that have an output.
-pub fn count_with_output(test: &Test, found: &Found) -> usize {
-    outputs(test, found).map(|((input, _), _)| input).collect::<BTreeSet<_>>().len()
-}
-
-/// Returns the inputs after the last one with an output in their partition. An application that
-/// writes in blocks keeps them in its buffer until more arrive.
-pub fn tail(test: &Test, inputs: &[Input], found: &Found) -> BTreeSet<usize> {
-    let last: BTreeMap<i32, usize> =
-        outputs(test, found).map(|((input, _), _)| (inputs[*input].partition, *input)).collect();
-    (0..inputs.len())
-        .filter(|it| last.get(&inputs[*it].partition).is_some_and(|last| it > last))
-        .collect()
-}
-
-/// Returns the longest time for which the application was silent before it sent an output.
-pub fn longest_gap(history: &History) -> Duration {
-    let mut sends: Vec<(Instant, Instant)> = Vec::new();
-    for trace in &history.traces {
-        for send in &trace.sends {
-            let fetched = trace.fetches.iter().rfind(|(at, by)| *by == send.by && *at <= send.at);
-            sends.push((send.at, fetched.map_or(send.at, |(at, _)| *at)));
+impl Timing {
+    /// Measures a run without faults, whose first pass has `count` inputs.
+    pub fn of(history: &History, count: usize) -> Timing {
+        let first_pass = &history.inputs[..count.min(history.inputs.len())];
+        let Some(first) = first_pass.first() else { return Timing::default() };
+        let started = history.events.first().map_or(first.written, |event| event.at);
+        let mut commit_delay = Duration::ZERO;
+        for trace in &history.inputs {
+            for record in &trace.records {
+                let fetch = trace.fetches.iter().find(|it| it.topic == record.partition.topic);
+                if let (Some(fetch), Some(commit)) = (fetch, history.commit_past(record)) {
+                    commit_delay = commit_delay.max(commit.at.since(fetch.at));
+                }
+            }
+        }
+        // If commits come from a timer, the inputs have seen only a part of its interval.
+        if let Some(commit) = history.commits.first().filter(|_| commit_delay > TIMER_DELAY)
+            && let Some(client) = history.clients.get(&commit.by)
+        {
+            commit_delay = commit_delay.max(commit.at.since(client.connected));
+        }
+        // Later outputs were buffered, so they say nothing about the speed.
+        let second_pass = history.inputs.get(count).map_or(Instant::FAR, |trace| trace.written);
+        let outputs = first_pass.iter().flat_map(output_times).filter(|at| *at <= second_pass);
+        let passed = history.checks.iter().find(|it| it.failure.is_none() && it.inputs >= count);
+        let finished = outputs.max().or(passed.map(|check| check.started)).unwrap_or(first.written);
+        Timing {
+            startup: first.written.since(started),
+            gap: longest_gap(history),
+            commit_delay,
+            per_input: finished.since(first.written) / u32::try_from(count).unwrap_or(u32::MAX),
         }
     }
-    sends.sort_unstable();
-    let before = [Instant::ZERO].into_iter().chain(sends.iter().map(|(at, _)| *at));
-    sends
-        .iter()
-        .zip(before)
-        .map(|((at, fetched), before)| at.since(before.max(*fetched)))
-        .max()
-        .unwrap_or_default()
+
+    fn max(self, other: Timing) -> Timing {
+        Timing {
+            startup: self.startup.max(other.startup),
+            gap: self.gap.max(other.gap),
+            commit_delay: self.commit_delay.max(other.commit_delay),
+            per_input: self.per_input.max(other.per_input),
+        }
+    }
+}
+
+fn output_times(trace: &Trace) -> impl Iterator<Item = Instant> {
+    trace.outputs().map(|record| record.at).chain(trace.rows.iter().copied())
+}
+
+/// Returns the longest time between an output and the input or output before it.
+pub fn longest_gap(history: &History) -> Duration {
+    let outputs: BTreeSet<Instant> = history.inputs.iter().flat_map(output_times).collect();
+    let mut all: BTreeSet<Instant> = history.inputs.iter().map(|trace| trace.written).collect();
+    all.extend(&outputs);
+    let gaps = outputs.iter().filter_map(|at| Some(at.since(*all.range(..at).next_back()?)));
+    gaps.max().unwrap_or_default()
+}
+
+#[derive(Clone, Debug)]
+pub struct Baseline {
+    /// One of the runs.
+    pub history: History,
+    /// The destinations that the claims are about.
+    pub judged: BTreeSet<Destination>,
+    /// The outputs of each of the user's inputs, in all destinations.
+    expected: Vec<BTreeMap<Destination, Outputs>>,
+    /// Whether an input gives the same outputs when it is repeated with a new token.
+    pub can_repeat: bool,
+    /// Whether the application keeps the last outputs until more inputs arrive.
+    pub buffers: bool,
+    /// Whether it works next to another copy of itself.
+    pub can_coexist: bool,
+    pub timing: Timing,
+}
+
+/// Why two runs without faults do not show what is normal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unrepeatable {
+    /// This many inputs had different numbers of outputs.
+    Differs(usize),
+    /// Outputs are buffered, and no repeated input can flush them.
+    CannotFlush,
 }
 
 impl Baseline {
+    /// Compares two runs without faults, whose first pass has `count` inputs.
     pub fn new(
-        history: History,
-        halfway: Instant,
-        startup: Duration,
-        duration: Duration,
-    ) -> Baseline {
-        let delays = history.traces.iter().enumerate().filter_map(|(input, trace)| {
-            Some(history.commit_past(input)?.at.since(trace.fetches.first()?.0))
-        });
-        let (gap, commit_delay) = (longest_gap(&history), delays.max().unwrap_or_default());
-        Baseline {
-            history,
-            halfway,
-            startup,
-            duration,
-            is_exact: false,
-            can_coexist: true,
-            gap,
-            commit_delay,
+        runs: [&History; 2],
+        count: usize,
+        judged: BTreeSet<Destination>,
+    ) -> Result<Baseline, Unrepeatable> {
+        let counts = |trace: &Trace| -> Vec<usize> {
+            judged.iter().map(|it| trace.arrivals(it).len()).collect()
+        };
+        let [one, other] = runs.map(|run| &run.inputs[..count]);
+        let differing = one.iter().zip(other).filter(|(a, b)| counts(a) != counts(b)).count();
+        if differing > 0 {
+            return Err(Unrepeatable::Differs(differing));
         }
-    }
-
-    /// Returns whether the outputs for one fetch are spread over time, as slow processing does.
-    pub fn processes_slowly(&self) -> bool {
-        let mut spans: BTreeMap<Instant, (Instant, Instant)> = BTreeMap::new();
-        for trace in &self.history.traces {
-            if let (Some((fetched, _)), Some(send)) = (trace.fetches.first(), trace.sends.first()) {
-                let span = spans.entry(*fetched).or_insert((send.at, send.at));
-                *span = (span.0.min(send.at), span.1.max(send.at));
+        let buffers = runs.iter().any(|run| was_flushed(run, count, &judged));
+        let can_repeat = runs.iter().all(|run| {
+            let (first, second) = run.inputs.split_at(count);
+            let is_buffered = |trace: &Trace| buffers && counts(trace).iter().all(|it| *it == 0);
+            let mut pairs = first.iter().zip(second);
+            !second.is_empty()
+                && run.check_failure().is_none()
+                && pairs.all(|(old, new)| counts(old) == counts(new) || is_buffered(new))
+        });
+        if buffers && !can_repeat {
+            return Err(Unrepeatable::CannotFlush);
+        }
+        let mut expected: Vec<_> = other.iter().map(outputs_of).collect();
+        // Outputs that differ only in a timestamp may be equal in one run and not in another.
+        for (number, trace) in runs.iter().flat_map(|run| run.inputs.iter().enumerate()) {
+            for (destination, found) in outputs_of(trace) {
+                if let Some(outputs) = expected[number % count].get_mut(&destination)
+                    && outputs.count == found.count
+                {
+                    outputs.distinct = outputs.distinct.min(found.distinct);
+                }
             }
         }
-        2 * spans.values().filter(|(first, last)| last.since(*first) > SPREAD).count() > spans.len()
+        Ok(Baseline {
+            history: runs[1].clone(),
+            judged,
+            expected,
+            can_repeat,
+            buffers,
+            can_coexist: true,
+            timing: Timing::of(runs[0], count).max(Timing::of(runs[1], count)),
+        })
     }
 
-    /// Returns whether a trial has fewer records for an input in a topic than the baseline, and
-    /// whether it has more.
-    pub fn compare_one(&self, found: &Found, key: &(usize, TopicName)) -> (bool, bool) {
-        let Some(expected) = self.history.found.get(key) else { return (false, false) };
-        let actual = found.get(key).map_or(&[][..], Vec::as_slice);
-        // A duplicate of one output must not hide the loss of another output of the same input.
-        if self.is_exact && expected.len() > 1 && actual.iter().all(|it| expected.contains(it)) {
-            let count = |all: &[u64], hash: &u64| all.iter().filter(|it| *it == hash).count();
-            let orders: Vec<_> =
-                expected.iter().map(|it| count(actual, it).cmp(&count(expected, it))).collect();
-            return (orders.iter().any(|it| it.is_lt()), orders.iter().any(|it| it.is_gt()));
-        }
-        (actual.len() < expected.len(), actual.len() > expected.len())
+    /// Returns the number of the user's inputs.
+    pub fn count(&self) -> usize {
+        self.expected.len()
     }
 
-    pub fn compare(&self, test: &Test, inputs: &[Input], history: &History) -> Difference {
-        let mut difference =
-            Difference { reordered: reordered(test, inputs, history), ..Difference::default() };
-        let buffers = !tail(test, inputs, &self.history.found).is_empty();
-        let buffered = if buffers { tail(test, inputs, &history.found) } else { BTreeSet::new() };
-        for (key, _) in
-            outputs(test, &self.history.found).filter(|(key, _)| !buffered.contains(&key.0))
-        {
-            let (is_lost, is_duplicated) = self.compare_one(&history.found, key);
-            let places = &history.traces[key.0].places;
-            let is_diverted = is_lost
-                && places.iter().any(|((topic, _), _)| {
-                    !self.history.found.contains_key(&(key.0, topic.clone()))
-                });
-            difference.diverted += usize::from(is_diverted);
-            difference.lost.extend((is_lost && !is_diverted).then(|| key.clone()));
-            difference.duplicated.extend(is_duplicated.then(|| key.clone()));
-        }
-        difference
+    /// Returns the outputs that an input has without faults, in all destinations.
+    pub fn expected(&self, input: usize) -> &BTreeMap<Destination, Outputs> {
+        &self.expected[input % self.count()]
+    }
+
+    /// Returns the number of outputs of one pass in a destination.
+    pub fn total(&self, destination: &Destination) -> usize {
+        self.expected.iter().filter_map(|it| it.get(destination)).map(|it| it.count).sum()
+    }
+
+    /// Returns whether an input has an output that the claims are about.
+    pub fn has_output(&self, input: usize) -> bool {
+        self.expected(input).keys().any(|it| self.judged.contains(it))
+    }
+
+    /// Returns whether no output has a token, so that only the exit code of the check is judged.
+    pub fn is_check_only(&self) -> bool {
+        !(0..self.count()).any(|input| self.has_output(input))
+    }
+
+    /// Returns whether a process commits offsets.
+    pub fn commits(&self, process: &str) -> bool {
+        self.history.has_committed(process, 0..self.history.inputs.len())
     }
 }
 
-/// Finds the inputs whose first record in a partition follows that of a later input with the same
-/// key.
-fn reordered(test: &Test, inputs: &[Input], history: &History) -> Vec<(usize, TopicName)> {
-    let (mut latest, mut found) = (BTreeMap::new(), Vec::new());
-    for (input, trace) in history.traces.iter().enumerate().rev() {
-        let (Some(key), mut seen) = (&inputs[input].key, BTreeSet::new()) else { continue };
-        for (partition, offset) in &trace.places {
-            if test.outputs.contains(&partition.0) && seen.insert(partition) {
-                let lowest = latest.entry((key, partition)).or_insert(*offset);
-                found.extend((*offset > *lowest).then(|| (input, partition.0.clone())));
-                *lowest = (*offset).min(*lowest);
-            }
-        }
-    }
-    found.reverse();
-    found
+/// Returns whether the second pass began although an input had no output, and it then got one.
+fn was_flushed(run: &History, count: usize, judged: &BTreeSet<Destination>) -> bool {
+    let Some(second_pass) = run.inputs.get(count) else { return false };
+    run.inputs[..count].iter().any(|trace| {
+        let first = judged.iter().flat_map(|it| trace.arrivals(it)).min();
+        first.is_some_and(|at| at > second_pass.written)
+    })
 }

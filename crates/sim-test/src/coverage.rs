@@ -1,273 +1,325 @@
-//! Counts the trials of a search, and says what they have covered.
+//! Hands out the cases of a search, and keeps the result of each.
 
-use std::collections::BTreeMap;
-use std::fmt::Write as _;
+use std::collections::{BTreeMap, BTreeSet};
 
-use seedlog_sim_run::delivery::counted;
-use seedlog_sim_run::print::seconds;
+use seedlog::message::Api;
+use seedlog::time::Instant;
+use seedlog_sim_cluster::scenario::claims::Claim;
 
-use crate::baseline::{Baseline, KINDS, count_with_output, outputs};
-use crate::fault::{Fault, When};
-use crate::history::SINK;
-use crate::plan::Plan;
-use crate::spec::Test;
-use crate::trial::{End, Finished};
+use crate::baseline::Baseline;
+use crate::diagnosis::Cause;
+use crate::fault::{Action, Fault};
+use crate::history::{RequestKind, process_of};
+use crate::plan::{Case, Plan};
+use crate::trial::{End, Finished, Job, Miss, Round, State};
+use crate::verdict::{Fate, Judgment, Kind, Problem, Reason, Violation};
 
-/// What the trials have covered.
+/// How often a case is tried until it has its effect.
+const ESSENTIAL_ATTEMPTS: u32 = 3;
+const OTHER_ATTEMPTS: u32 = 2;
+/// The most rounds in one trial, which keeps its history and its log short.
+const MAX_ROUNDS: usize = 30;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Status {
+    Waiting,
+    Running,
+    Passed,
+    /// It had these problems, which no claim forbids.
+    Allowed(String),
+    Violated,
+    /// It violated a claim for a cause that `--skip` names.
+    Skipped(Cause),
+    Missed(Miss),
+    /// The application did not finish, for this reason.
+    Stalled(String),
+}
+
+impl Status {
+    /// Returns whether the fault had its effect, and its inputs were judged.
+    pub const fn is_covered(&self) -> bool {
+        matches!(self, Status::Passed | Status::Allowed(_) | Status::Violated | Status::Skipped(_))
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct Entry {
+    pub case: Case,
+    /// Whether it is a random pair, which is not part of the plan.
+    pub is_random: bool,
+    pub status: Status,
+    attempts: u32,
+}
+
+impl Entry {
+    fn new(case: Case, is_random: bool) -> Entry {
+        Entry { case, is_random, status: Status::Waiting, attempts: 0 }
+    }
+
+    fn is_due(&self) -> bool {
+        let most = match (self.is_random, self.case.is_essential) {
+            (true, _) => 1,
+            (false, true) => ESSENTIAL_ATTEMPTS,
+            (false, false) => OTHER_ATTEMPTS,
+        };
+        match self.status {
+            Status::Waiting => !self.is_random,
+            Status::Missed(_) => self.attempts < most,
+            // A stall costs much time.
+            Status::Stalled(_) => self.attempts < most - 1,
+            Status::Running
+            | Status::Passed
+            | Status::Allowed(_)
+            | Status::Violated
+            | Status::Skipped(_) => false,
+        }
+    }
+
+    /// Returns whether it can follow other rounds in a trial. An essential one is retried alone.
+    fn fits(&self, state: State) -> bool {
+        let needs_leaders = self.case.faults.iter().any(|it| it.action == Action::SlowBroker);
+        let is_alone = self.case.needs_new_trial() || (self.case.is_essential && self.attempts > 0);
+        !is_alone && (!needs_leaders || !state.have_leaders_moved)
+    }
+}
+
+/// How often a kind of problem occurred.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Occurrences {
+    pub trials: u64,
+    pub faults: u64,
+    /// The most inputs that had it after one fault.
+    pub most: usize,
+}
+
+/// A round of a finished trial that the user may want to debug.
+#[derive(Clone, Debug)]
+pub struct Example {
+    pub trial: Finished,
+    pub round: usize,
+}
+
+impl Example {
+    pub fn faults(&self) -> &[Fault] {
+        let Some(round) = self.trial.rounds.get(self.round) else { return &[] };
+        if round.miss.is_some() { &round.job.case.faults } else { &round.fired }
+    }
+
+    pub fn began(&self) -> Instant {
+        self.trial.rounds.get(self.round).map_or(Instant::ZERO, |round| round.began)
+    }
+}
+
 #[derive(Default)]
 pub struct Coverage {
-    /// What the application does without faults.
-    pub baseline: String,
-    /// Whether only the exit code of the check command is judged.
-    pub is_check_only: bool,
-    /// The planned trials, and whether each has run.
-    planned: BTreeMap<Vec<Fault>, bool>,
-    /// The essential trials without a result, and how often each has stalled.
-    essential: BTreeMap<Vec<Fault>, u32>,
-    omitted: Vec<String>,
+    plan: Option<Plan>,
+    pub entries: Vec<Entry>,
+    /// What the search leaves out, and why.
+    pub omitted: Vec<String>,
+    /// Whether only the essential cases are handed out.
+    pub is_overtime: bool,
     pub trials: u64,
-    pairs: u64,
-    /// The number of trials in which a fault fired and the application finished.
-    judged: u64,
-    unfired: u64,
-    pub stalled: (u64, Option<Finished>),
-    /// The number of trials in which the application needed a restart, and the first one's faults.
-    restarted: (u64, String),
-    /// For each kind of problem, the number of trials that had it and the highest count.
-    pub seen: [(u64, u64); 3],
-    diverted: u64,
+    pub stalled_trials: u64,
+    pub stalled: Option<Example>,
+    /// The latest round in which an essential fault had no effect.
+    pub missed: Option<Example>,
+    /// The number of rounds in which the application needed a restart, and the first.
+    pub restarts: u64,
+    pub restarted: Option<Example>,
+    pub occurrences: BTreeMap<Kind, Occurrences>,
+    pub diverted: u64,
+    pub inputs: u64,
+    pub not_judged: BTreeMap<Reason, u64>,
+    /// The kinds of request that any trial has sent.
+    requests: BTreeSet<RequestKind>,
 }
 
-/// Describes a trial in one line.
-pub fn summarize(trial: &Finished) -> String {
-    let result = match &trial.end {
-        End::Judged(difference) => {
-            let counts = KINDS.map(|kind| format!("{} {}", difference.count(kind), kind.key()));
-            counts
-                .into_iter()
-                .chain(trial.check_failure.iter().map(|it| format!("the check {it}")))
-                .collect::<Vec<_>>()
-                .join(", ")
-        }
-        End::Stalled(why) => format!("stalled: {why}"),
-        End::Aborted(_) => "stopped".into(),
+/// Returns the index of the round in which something happened.
+pub fn round_at(rounds: &[Round], at: Instant) -> usize {
+    rounds.iter().rposition(|round| round.began <= at).unwrap_or(0)
+}
+
+/// Returns the round whose faults most likely caused a violation.
+pub fn round_of(trial: &Finished, judgment: &Judgment, violation: Violation) -> usize {
+    let at = match violation {
+        Violation::Claim(kind) => judgment.of(kind).map(|problem| problem.at).min(),
+        Violation::Check => None,
     };
-    let unfired =
-        trial.planned[trial.fired.len()..].iter().map(|it| format!(" (did not occur: {it})"));
-    let result = trial.notice.iter().fold(result, |result, it| format!("{result} ({it})"));
-    let time = seconds(seedlog::time::millis(trial.observed.duration));
-    format!("{time:>8} {}{}: {result}", describe(&trial.faults()), unfired.collect::<String>())
-}
-
-fn describe(faults: &[Fault]) -> String {
-    let all: Vec<String> = faults.iter().map(ToString::to_string).collect();
-    if all.is_empty() { "no fault fired".into() } else { all.join(", and ") }
-}
-
-fn number(count: usize) -> u64 {
-    count.try_into().unwrap_or(u64::MAX)
+    round_at(&trial.rounds, at.unwrap_or(Instant::FAR))
 }
 
 impl Coverage {
-    pub fn describe_baseline(&mut self, test: &Test, baseline: &Baseline) {
-        let mut totals: BTreeMap<&str, usize> = test.outputs.iter().map(|it| (&**it, 0)).collect();
-        for ((_, topic), all) in outputs(test, &baseline.history.found) {
-            *totals.entry(topic).or_default() += all.len();
-        }
-        let mut parts: Vec<String> = totals
-            .iter()
-            .map(|(topic, it)| format!("{} in {topic}", counted(number(*it), "record")))
-            .collect();
-        parts.extend(
-            (test.spec.check.is_some() && !totals.contains_key(SINK))
-                .then(|| "a check that passes".into()),
-        );
-        self.is_check_only = totals.is_empty();
-        let count = baseline.history.traces.len();
-        self.baseline = format!("{} give {}", counted(number(count), "input"), parts.join(" and "));
-        let done = count_with_output(test, &baseline.history.found);
-        if (1..count).contains(&done) {
-            let _ = write!(self.baseline, "; {} have no output", count - done);
+    pub fn new(mut plan: Plan) -> Coverage {
+        Coverage {
+            entries: plan.cases.drain(..).map(|case| Entry::new(case, false)).collect(),
+            omitted: std::mem::take(&mut plan.omitted),
+            plan: Some(plan),
+            ..Coverage::default()
         }
     }
 
-    pub fn plan(&mut self, plan: &Plan) {
-        self.planned = plan.planned.iter().map(|faults| (faults.clone(), false)).collect();
-        self.essential =
-            plan.planned[..plan.essential].iter().map(|faults| (faults.clone(), 0)).collect();
-        self.omitted.clone_from(&plan.omitted);
+    pub fn planned(&self) -> impl Iterator<Item = &Entry> + Clone {
+        self.entries.iter().filter(|entry| !entry.is_random)
     }
 
-    pub fn has_run(&self, faults: &[Fault]) -> bool {
-        self.planned.get(faults) == Some(&true)
+    pub fn has_passed(&self, faults: &[Fault]) -> bool {
+        let mut entries = self.entries.iter().filter(|entry| entry.case.faults == faults);
+        entries.any(|entry| matches!(entry.status, Status::Passed | Status::Allowed(_)))
     }
 
-    /// Returns the number of trials, of planned trials that have run, and of all planned trials.
-    pub fn status(&self) -> (u64, usize, usize) {
-        (self.trials, self.planned.values().filter(|it| **it).count(), self.planned.len())
-    }
-
-    /// Returns whether a trial is essential and has stalled for the first time.
-    pub fn needs_retry(&self, trial: &Finished) -> bool {
-        matches!(trial.end, End::Stalled(_)) && self.essential.get(&trial.planned) == Some(&1)
-    }
-
-    pub fn add(&mut self, trial: &Finished) {
-        match &trial.end {
-            End::Aborted(_) => return,
-            End::Stalled(_) => {
-                let essential = self.essential.get_mut(&trial.planned).map(|stalls| *stalls += 1);
-                // Show the latest essential trial, or else the first trial.
-                if essential.is_some() || self.stalled.1.is_none() {
-                    self.stalled.1 = Some(trial.clone());
-                }
-                self.stalled.0 += 1;
+    /// Returns the next case for a trial in this state, or for a new trial.
+    pub fn take(&mut self, state: Option<State>) -> Option<Job> {
+        if state.is_some_and(|state| state.rounds >= MAX_ROUNDS) {
+            return None;
+        }
+        let due = || self.entries.iter().enumerate().filter(|(_, entry)| entry.is_due());
+        let has_essential = due().any(|(_, entry)| entry.case.is_essential);
+        let candidates = due().filter(|(_, entry)| {
+            (entry.case.is_essential || !(has_essential || self.is_overtime))
+                && state.is_none_or(|state| entry.fits(state))
+        });
+        // A new trial is the only chance for the cases that need one.
+        let best = candidates.min_by_key(|(id, entry)| match entry.case.is_essential {
+            true => (0, false, *id),
+            false => (entry.attempts, !entry.case.needs_new_trial(), *id),
+        });
+        let id = match best.map(|(id, _)| id) {
+            Some(id) => id,
+            None if self.is_overtime || due().next().is_some() => return None,
+            None => {
+                let pair = self.plan.as_mut()?.pair()?;
+                self.entries.push(Entry::new(pair, true));
+                self.entries.len() - 1
             }
-            End::Judged(difference) => {
-                self.essential.remove(&trial.planned);
-                self.judged += u64::from(!trial.fired.is_empty());
-                let missed = trial.planned.get(trial.fired.len());
-                self.unfired += u64::from(missed.is_some_and(|it| it.when != When::EarlyCommit));
-                self.diverted += u64::from(difference.diverted > 0);
-                for (seen, count) in
-                    self.seen.iter_mut().zip(KINDS.map(|kind| difference.count(kind)))
-                {
-                    *seen = (seen.0 + u64::from(count > 0), seen.1.max(count));
+        };
+        self.entries[id].status = Status::Running;
+        Some(Job { id, case: self.entries[id].case.clone() })
+    }
+
+    /// Counts a finished trial. The round in which it violated a claim gets the status `Violated`.
+    pub fn add(
+        &mut self,
+        baseline: &Baseline,
+        claims: &[Claim],
+        trial: &Finished,
+        judgment: &Judgment,
+    ) {
+        self.count(trial, judgment);
+        let violations = judgment.violations(claims).into_iter();
+        let culprit = violations.map(|it| round_of(trial, judgment, it)).min();
+        for (index, round) in trial.rounds.iter().enumerate() {
+            let status = match culprit {
+                Some(culprit) if index == culprit => Status::Violated,
+                Some(culprit) if index > culprit => Status::Waiting,
+                Some(_) | None => self.status_of(trial, judgment, index),
+            };
+            let example = || Example { trial: trial.clone(), round: index };
+            if let Status::Stalled(_) = status {
+                self.stalled_trials += 1;
+                // Show an essential case if one has stalled, or else the first.
+                if round.job.case.is_essential || self.stalled.is_none() {
+                    self.stalled = Some(example());
                 }
-                if trial.was_restarted && self.restarted.0 == 0 {
-                    self.restarted.1 = describe(&trial.faults());
-                }
-                self.restarted.0 += u64::from(trial.was_restarted);
+            } else if matches!(status, Status::Missed(_)) && round.job.case.is_essential {
+                self.missed = Some(example());
+            } else if round.was_restarted && status.is_covered() {
+                self.restarts += 1;
+                self.restarted.get_or_insert_with(example);
+            }
+            if let Some(entry) = self.entries.get_mut(round.job.id) {
+                entry.attempts += u32::from(status != Status::Waiting);
+                entry.status = status;
             }
         }
-        self.trials += 1;
-        match self.planned.get_mut(&trial.planned) {
-            Some(has_run) => *has_run = true,
-            None => self.pairs += 1,
+        self.adapt_plan(baseline, trial);
+    }
+
+    fn count(&mut self, trial: &Finished, judgment: &Judgment) {
+        let has_result = trial.rounds.iter().any(|round| round.is_complete);
+        self.trials += u64::from(has_result || !matches!(trial.end, End::Aborted(_)));
+        for fate in &judgment.fates {
+            self.inputs += 1;
+            if let Fate::NotJudged(reason) = fate {
+                *self.not_judged.entry(*reason).or_default() += 1;
+            }
+        }
+        for kind in Kind::ALL.into_iter().filter(|kind| judgment.count(*kind) > 0) {
+            self.occurrences.entry(kind).or_default().trials += 1;
         }
     }
 
-    /// Returns why a search without a failure shows too little, if it does, and a trial for that.
-    pub fn why_undecided(&self) -> Option<(String, Option<Finished>)> {
-        match &self.stalled {
-            (count, Some(trial @ Finished { end: End::Stalled(why), .. }))
-                if count * 4 > self.trials || self.essential.values().any(|it| *it > 0) =>
+    /// Returns the result of a round that violated no claim.
+    fn status_of(&mut self, trial: &Finished, judgment: &Judgment, index: usize) -> Status {
+        let round = &trial.rounds[index];
+        let is_undecided = |fate: &Fate| matches!(fate, Fate::NotJudged(it) if it.is_open() || *it == Reason::Buffered);
+        if !round.is_complete || judgment.fates[round.inputs.clone()].iter().any(is_undecided) {
+            return match &trial.end {
+                End::Aborted(_) => Status::Waiting,
+                End::Stalled(why) => Status::Stalled(why.clone()),
+                End::Settled => Status::Stalled("some of its inputs could not be judged".into()),
+            };
+        }
+        let mut allowed = Vec::new();
+        for kind in Kind::ALL {
+            let is_its = |problem: &&Problem| round_at(&trial.rounds, problem.at) == index;
+            let inputs: BTreeSet<usize> =
+                judgment.of(kind).filter(is_its).map(|it| it.input).collect();
+            if !inputs.is_empty() {
+                let seen = self.occurrences.entry(kind).or_default();
+                (seen.faults, seen.most) = (seen.faults + 1, seen.most.max(inputs.len()));
+                allowed.push(format!("{} {}", inputs.len(), kind.key()));
+            }
+        }
+        let end = trial.rounds.get(index + 1).map_or(judgment.fates.len(), |it| it.inputs.start);
+        let fates = judgment.fates[round.inputs.start..end].iter();
+        if let diverted @ 1.. = fates.filter(|fate| **fate == Fate::Diverted).count() {
+            self.diverted += 1;
+            allowed.push(format!("{diverted} diverted"));
+        }
+        match round.miss {
+            Some(miss) => Status::Missed(miss),
+            None if allowed.is_empty() => Status::Passed,
+            None => Status::Allowed(allowed.join(", ")),
+        }
+    }
+
+    /// Adds cases for the topics that only faults make the application write, and gives up those
+    /// for requests that no trial sends.
+    fn adapt_plan(&mut self, baseline: &Baseline, trial: &Finished) {
+        let history = &trial.history;
+        for kind in history.requests.keys() {
+            let is_new =
+                self.requests.insert(kind.clone()) && !baseline.history.requests.contains_key(kind);
+            let first = history.batches.iter().find(|batch| {
+                batch.has_tokens
+                    && process_of(&batch.by) == kind.process
+                    && Some(&batch.to.topic) == kind.topic.as_ref()
+            });
+            if let (true, Api::Produce, Some(batch), Some(plan)) =
+                (is_new, kind.api, first, &self.plan)
             {
-                let why = format!(
-                    "{count} of {} stalled; after {}, {why}",
-                    counted(self.trials, "trial"),
-                    describe(&trial.faults())
-                );
-                Some((why, Some(trial.clone())))
+                let Round { job, fired, .. } = &trial.rounds[round_at(&trial.rounds, batch.at)];
+                for case in plan.follow_ups(fired, kind) {
+                    let Case { position, is_essential, .. } = job.case;
+                    self.entries.push(Entry::new(Case { position, is_essential, ..case }, false));
+                }
             }
-            _ if self.judged == 0 => {
-                Some(("no trial with a fault finished in time; raise --budget".into(), None))
+        }
+        for round in &trial.rounds {
+            let Some(Miss::NoRequest(api)) = round.miss else { continue };
+            let Some(fault) = round.job.case.faults.iter().find(|it| it.request == api) else {
+                continue;
+            };
+            if self.requests.iter().any(|kind| kind.api == api && kind.process == fault.process) {
+                continue;
             }
-            _ if !self.essential.is_empty() => {
-                let (found, missing) = (counted(self.trials, "trial"), self.essential.len());
-                let why = format!(
-                    "{found} found nothing, but {missing} of the most important did not finish in \
-                     time; raise --budget or lower --count"
-                );
-                Some((why, None))
+            for entry in self.entries.iter_mut().filter(|it| it.is_due() && !it.case.is_essential) {
+                let first = &entry.case.faults[0];
+                if (first.request, &first.process) == (api, &fault.process) {
+                    (entry.status, entry.attempts) =
+                        (Status::Missed(Miss::NoRequest(api)), u32::MAX);
+                }
             }
-            _ => None,
         }
-    }
-
-    /// Returns for each process and request how many of its planned trials have run, and of how
-    /// many.
-    pub fn by_request(&self) -> BTreeMap<(&str, &str), (u64, u64)> {
-        let mut all: BTreeMap<_, (u64, u64)> = BTreeMap::new();
-        for (faults, has_run) in &self.planned {
-            let counts = all.entry((&*faults[0].process, &*faults[0].request)).or_default();
-            *counts = (counts.0 + u64::from(*has_run), counts.1 + 1);
-        }
-        all
-    }
-
-    /// Returns the labeled rows that say what was covered and what was not.
-    pub fn rows(&self, test: &Test, is_found: bool) -> Vec<(&'static str, String)> {
-        let ((trials, run, planned), mut rows) = (self.status(), Vec::new());
-        rows.extend((!self.baseline.is_empty()).then(|| ("normal", self.baseline.clone())));
-        if planned > 0 {
-            let pairs = counted(self.pairs, "random pair");
-            rows.push((
-                "tested",
-                format!(
-                    "{}: {run} of {planned} planned faults, and {pairs}",
-                    counted(trials, "trial")
-                ),
-            ));
-        }
-        if is_found {
-            return rows;
-        }
-        let counts = self.by_request();
-        for name in test.processes.iter().map(|it| &*it.name) {
-            let own = counts.iter().filter(|((process, _), _)| *process == name);
-            let own: Vec<String> =
-                own.map(|((_, request), (run, all))| format!("{request} {run}/{all}")).collect();
-            rows.extend(
-                (!own.is_empty()).then(|| ("covered", format!("{name}: {}", own.join(", ")))),
-            );
-        }
-        rows.extend(self.caveats());
-        rows
-    }
-
-    /// Returns the rows that limit a verdict of "held".
-    fn caveats(&self) -> Vec<(&'static str, String)> {
-        let ((_, run, planned), mut rows) = (self.status(), Vec::new());
-        let mut missed = self.omitted.clone();
-        missed.extend((run < planned).then(|| {
-            format!(
-                "{} for which there was no time",
-                counted(number(planned - run), "planned fault")
-            )
-        }));
-        missed.extend((self.unfired > 0).then(|| {
-            format!("{} in which a fault met no matching request", counted(self.unfired, "trial"))
-        }));
-        rows.extend(missed.into_iter().map(|it| ("missed", it)));
-        if let (count, Some(trial @ Finished { end: End::Stalled(why), .. })) = &self.stalled {
-            rows.push((
-                "stalled",
-                format!(
-                    "{} without a result; after {}, {why}",
-                    counted(*count, "trial"),
-                    describe(&trial.faults())
-                ),
-            ));
-        }
-        if let (count @ 1.., faults) = &self.restarted {
-            rows.push((
-                "hung",
-                format!(
-                    "the application needed a restart in {}, first after {faults}",
-                    counted(*count, "trial")
-                ),
-            ));
-        }
-        for (kind, (count, most)) in KINDS.iter().zip(self.seen).filter(|(_, seen)| seen.0 > 0) {
-            let (kind, most) = (kind.key(), counted(most, "input"));
-            rows.push((
-                "allowed",
-                format!(
-                    "up to {most} {kind}, in {}; --claim {kind}=0 explains it",
-                    counted(count, "trial")
-                ),
-            ));
-        }
-        if self.diverted > 0 {
-            rows.push((
-                "allowed",
-                format!(
-                    "inputs went to another topic instead of the output in {}",
-                    counted(self.diverted, "trial")
-                ),
-            ));
-        }
-        rows
     }
 }

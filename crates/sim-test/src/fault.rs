@@ -4,8 +4,32 @@ use std::fmt::{self, Display, Formatter};
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use serde::{Deserialize, Serialize};
-use strum::VariantArray;
+use seedlog::error::ErrorCode;
+use seedlog::message::Api;
+use seedlog_sim_live::{ClientEffect, ClientRule, Control};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use strum::{IntoStaticStr, VariantArray};
+
+/// The requests that move records or offsets, the most promising first.
+pub const DATA_APIS: [Api; 5] =
+    [Api::OffsetCommit, Api::EndTxn, Api::Produce, Api::Fetch, Api::TxnOffsetCommit];
+pub const OTHER_APIS: [Api; 11] = [
+    Api::AddOffsetsToTxn,
+    Api::AddPartitionsToTxn,
+    Api::SyncGroup,
+    Api::JoinGroup,
+    Api::ConsumerGroupHeartbeat,
+    Api::OffsetFetch,
+    Api::InitProducerId,
+    Api::Heartbeat,
+    Api::ListOffsets,
+    Api::FindCoordinator,
+    Api::Metadata,
+];
+/// Spring's error handlers make ten attempts, and begin again when the type of the error changes.
+const ATTEMPTS: u64 = 30;
+/// Longer than the retries of the clients that limit them by default, such as KafkaJS and Sarama.
+const OUTAGE_SECONDS: u64 = 15;
 
 /// Replay files store this, so fields and variants can only be added.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
@@ -15,10 +39,35 @@ pub struct Fault {
     pub process: String,
     pub when: When,
     /// The API of the request at which it fires.
-    pub request: String,
+    #[serde(serialize_with = "write_api", deserialize_with = "read_api")]
+    pub request: Api,
     pub topic: Option<String>,
-    /// It waits until this many inputs are written, and until the fault before it has fired.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub partition: Option<i32>,
+    /// It waits until its round has this many inputs, and until the fault before it has fired.
     pub after_inputs: usize,
+    /// Whether no further input arrives until the application has recovered.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub last: bool,
+    /// The number of requests that a repeated error hits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub attempts: Option<u64>,
+    /// How long an outage lasts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seconds: Option<u64>,
+    /// Whether it waits until the application has recovered from the faults before it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub new_round: bool,
+}
+
+fn write_api<S: Serializer>(api: &Api, to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_str(api.name())
+}
+
+fn read_api<'de, D: Deserializer<'de>>(from: D) -> Result<Api, D::Error> {
+    let name = String::deserialize(from)?;
+    let found = DATA_APIS.into_iter().chain(OTHER_APIS).find(|api| api.name() == name);
+    found.ok_or_else(|| serde::de::Error::custom(format!("no fault can fire at {name:?} requests")))
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
@@ -34,15 +83,27 @@ pub enum When {
 
 /// The order is that of the search.
 #[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, VariantArray,
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Deserialize,
+    Serialize,
+    IntoStaticStr,
+    VariantArray,
 )]
 #[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
 pub enum Action {
     Kill,
     FatalError,
     /// An error that clients do not retry, and after which they keep working.
     ServerError,
     LoseResponse,
+    /// A pause that outlasts the session, and the transaction only if its timeout is shorter.
     Pause,
     BrokerCrash,
     Terminate,
@@ -54,23 +115,67 @@ pub enum Action {
     Failover,
     Hold,
     HoldAll,
+    /// The Produce requests for the leader of one partition are delayed.
+    SlowBroker,
+    /// A server error for many requests in a row.
+    RepeatedError,
+    /// A retriable error for every request during some seconds.
+    Outage,
+    /// A pause that outlasts the session and the transaction.
+    LongPause,
+    /// The open transaction is aborted while the instance keeps its partitions.
+    TransactionTimeout,
 }
 
+impl Action {
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+
+    pub const fn is_pause(self) -> bool {
+        matches!(self, Action::Pause | Action::LongPause)
+    }
+
+    /// Returns whether the application runs with one more instance afterward.
+    pub const fn adds_instance(self) -> bool {
+        self.is_pause() || matches!(self, Action::Join)
+    }
+
+    /// Returns whether an instance has to start.
+    pub const fn starts_instance(self) -> bool {
+        self.adds_instance() || matches!(self, Action::Kill | Action::Terminate)
+    }
+
+    pub const fn moves_leaders(self) -> bool {
+        matches!(self, Action::BrokerCrash | Action::Failover)
+    }
+
+    /// Returns whether it keeps outputs from being written for some time.
+    pub const fn delays_output(self) -> bool {
+        matches!(self, Action::Hold | Action::HoldAll | Action::SlowBroker | Action::Outage)
+    }
+}
+
+/// What follows once the rule of a fault has fired.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Runs a command of the served cluster.
-    Run(String),
+    Apply(Control),
     Signal(Signal),
     Sleep(Duration),
-    Note(String),
     /// Waits until the instance has exited.
     Exit,
     /// Waits until the other instances have caught up.
     Takeover,
+    /// Waits until the instance has noticed that it was removed from its group.
+    Rejoin,
     /// Starts another instance, and waits until it fetches.
     Join,
     /// Waits for some time, and delivers the held requests. Drops them if their instance dies.
     Hold,
+    /// Waits until the instance has sent a later request for the same partition.
+    Pipeline,
+    /// Waits until the rule is used up, or the instance has stopped trying.
+    Attempts(u64),
 }
 
 const fn sleep(millis: u64) -> Step {
@@ -78,146 +183,182 @@ const fn sleep(millis: u64) -> Step {
 }
 
 impl Fault {
+    pub fn new(action: Action, process: &str, when: When, request: Api) -> Fault {
+        Fault {
+            action,
+            process: process.into(),
+            when,
+            request,
+            topic: None,
+            partition: None,
+            after_inputs: 0,
+            last: false,
+            attempts: (action == Action::RepeatedError).then_some(ATTEMPTS),
+            seconds: (action == Action::Outage).then_some(OUTAGE_SECONDS),
+            new_round: false,
+        }
+    }
+
+    /// Returns whether a correct application never meets it.
+    pub fn is_optional(&self) -> bool {
+        self.when == When::EarlyCommit
+    }
+
     /// Returns the effect of the rule that starts the fault, or `None` if the fault does not apply
     /// to its request.
-    pub fn effect(&self) -> Option<&'static str> {
-        let (api, is_before) = (self.request.as_str(), self.when == When::Before);
-        let is_data = matches!(api, "Produce" | "Fetch" | "ListOffsets");
-        let is_lookup = matches!(api, "Metadata" | "FindCoordinator");
-        let is_commit = matches!(api, "OffsetCommit" | "TxnOffsetCommit");
+    pub fn effect(&self) -> Option<ClientEffect> {
+        use Action::*;
+        use ClientEffect::Error;
+        let (api, is_before) = (self.request, self.when == When::Before);
+        let is_for_leader = matches!(api, Api::Produce | Api::Fetch | Api::ListOffsets);
+        let is_lookup = matches!(api, Api::Metadata | Api::FindCoordinator);
+        let is_commit = matches!(api, Api::OffsetCommit | Api::TxnOffsetCommit);
+        let is_read = is_lookup || matches!(api, Api::Fetch | Api::ListOffsets | Api::OffsetFetch);
         Some(match (self.action, api) {
             // A request that only reads has no effect to come before or after.
-            (Action::Kill | Action::Terminate | Action::Pause | Action::BrokerCrash, _)
-                if is_before
-                    && (is_lookup || matches!(api, "Fetch" | "ListOffsets" | "OffsetFetch")) =>
-            {
+            (Kill | Terminate | Pause | LongPause | BrokerCrash, _) if is_before && is_read => {
                 return None;
             }
-            (Action::Kill | Action::Terminate | Action::Pause | Action::BrokerCrash, _) => "hold",
-            (Action::Join, "Fetch") if !is_before => "hold",
-            (Action::LoseResponse, _) if !is_before => "close",
-            (Action::RetriableError, "Produce") if !is_before => "error REQUEST_TIMED_OUT",
-            (Action::RetriableError, "OffsetCommit" | "TxnOffsetCommit" | "EndTxn")
-                if !is_before =>
-            {
-                "error NOT_COORDINATOR"
+            (Kill | Terminate | Pause | LongPause | BrokerCrash, _) => ClientEffect::Hold,
+            (Join, Api::Fetch) if !is_before => ClientEffect::Hold,
+            (LoseResponse, _) if !is_before => ClientEffect::Close,
+            (RetriableError, Api::Produce) if !is_before => Error(ErrorCode::RequestTimedOut),
+            (RetriableError, _) if !is_before && (is_commit || api == Api::EndTxn) => {
+                Error(ErrorCode::NotCoordinator)
             }
             _ if !is_before => return None,
-            (Action::Hold, _) | (Action::Overtake, "Produce") => "hold",
-            (Action::HoldAll, "Produce") => "times=all hold",
-            (Action::RetriableError, "Produce") => "error NOT_ENOUGH_REPLICAS",
-            (Action::RetriableError, "Metadata") => "error LEADER_NOT_AVAILABLE",
-            (Action::RetriableError, _) if is_data => "error NOT_LEADER_OR_FOLLOWER",
-            (Action::RetriableError, _) => "error COORDINATOR_NOT_AVAILABLE",
-            (Action::ServerError, "Produce") => "error UNKNOWN_SERVER_ERROR",
-            (Action::FatalError, "Produce" | "Fetch") => "error TOPIC_AUTHORIZATION_FAILED",
-            (Action::FatalError, "EndTxn" | "AddOffsetsToTxn") => "do producer-fenced",
-            (Action::FatalError, _) if is_commit || api.ends_with("Heartbeat") => {
-                "do member-expired"
+            (Hold, _) | (Overtake | HoldAll | SlowBroker, Api::Produce) => ClientEffect::Hold,
+            (RetriableError | Outage, Api::Produce) => Error(ErrorCode::NotEnoughReplicas),
+            (RetriableError, Api::Metadata) => Error(ErrorCode::LeaderNotAvailable),
+            (RetriableError, _) if is_for_leader => Error(ErrorCode::NotLeaderOrFollower),
+            (RetriableError, _) | (Outage, Api::OffsetCommit | Api::EndTxn) => {
+                Error(ErrorCode::CoordinatorNotAvailable)
             }
-            (Action::Rebalance, _) if is_commit => "",
-            (Action::Failover, _) if is_data => "do leader-election",
-            (Action::Failover, _) if !is_lookup && api != "InitProducerId" => "do coordinator-move",
+            (ServerError | RepeatedError, Api::Produce) => Error(ErrorCode::UnknownServerError),
+            (FatalError, Api::Produce | Api::Fetch) => Error(ErrorCode::TopicAuthorizationFailed),
+            (FatalError, Api::EndTxn | Api::AddOffsetsToTxn) => ClientEffect::FenceProducer,
+            (FatalError, Api::Heartbeat | Api::ConsumerGroupHeartbeat) => {
+                ClientEffect::ExpireMember
+            }
+            (TransactionTimeout, Api::TxnOffsetCommit) => ClientEffect::FenceProducer,
+            (FatalError, _) if is_commit => ClientEffect::ExpireMember,
+            (Rebalance, _) if is_commit => ClientEffect::Rebalance,
+            (Failover, _) if is_for_leader => ClientEffect::MoveLeader,
+            (Failover, _) if !is_lookup && api != Api::InitProducerId => {
+                ClientEffect::MoveCoordinator
+            }
             _ => return None,
         })
     }
 
+    /// Returns the error that the application must receive for the fault to have its effect.
+    pub fn error(&self) -> Option<ErrorCode> {
+        if let Some(ClientEffect::Error(error)) = self.effect() {
+            return Some(error);
+        }
+        (self.action == Action::Overtake).then_some(ErrorCode::NotEnoughReplicas)
+    }
+
     /// Returns the rule with this name that starts the fault, unless the trial itself does.
-    pub fn rule(&self, name: &str) -> Option<String> {
-        let Fault { process, request, .. } = self;
-        let topic = self.topic.as_ref().map(|topic| format!(" topic={topic}")).unwrap_or_default();
-        let filter = format!("client={process}#*{topic} name={name}");
-        let side = match self.when {
-            When::Before if self.action == Action::Rebalance => {
-                return Some(format!("rebalance-during-commit {filter}"));
-            }
-            When::Before => "request",
-            When::After => "response",
-            When::EarlyCommit => return None,
-        };
-        Some(format!("on {request} {side} {filter} {}", self.effect()?))
+    pub fn rule(&self, name: &str) -> Option<ClientRule> {
+        let effect = self.effect().filter(|_| self.when != When::EarlyCommit)?;
+        let clients = format!("{}#*", self.process);
+        let mut rule = ClientRule::new(name.into(), clients, self.request, effect);
+        rule.is_response = self.when == When::After;
+        (rule.topic, rule.partition) = (self.topic.clone(), self.partition);
+        if matches!(self.action, Action::HoldAll | Action::SlowBroker | Action::Outage) {
+            rule.times = None;
+        } else if self.action == Action::RepeatedError {
+            rule.times = Some(self.attempts.unwrap_or(ATTEMPTS));
+        }
+        Some(rule)
     }
 
     /// Returns the steps that follow once the rule has fired for an instance and a broker.
-    pub fn steps(&self, rule: &str, instance: &str, broker: &str) -> Vec<Step> {
-        let run = |command: &str| {
-            Step::Run(
-                command.replace("RULE", rule).replace("BROKER", broker).replace("CLIENT", instance),
-            )
-        };
-        let (release, is_after) = (run("release RULE"), self.when == When::After);
+    pub fn steps(&self, rule: &str, instance: &str, broker: u32) -> Vec<Step> {
+        let release = Step::Apply(Control::Release(rule.into()));
+        let drop = Step::Apply(Control::Drop(rule.into()));
+        let crash = Step::Apply(Control::CrashBroker(broker));
+        let restart = Step::Apply(Control::StartBroker(broker));
         let [kill, term, stop, resume] =
             [Signal::SIGKILL, Signal::SIGTERM, Signal::SIGSTOP, Signal::SIGCONT].map(Step::Signal);
-        let restart = [sleep(1_500), run("start BROKER")];
+        let is_after = self.when == When::After;
+        // The instance runs for a moment before it learns that it has been replaced.
+        let delay = |api| {
+            let effect = ClientEffect::Delay(Duration::from_millis(300));
+            let rule = ClientRule::new(rule.into(), instance.into(), api, effect);
+            Step::Apply(Control::AddRule(rule))
+        };
         match self.action {
             Action::Kill if self.when == When::EarlyCommit => vec![kill],
             // The application begins to process the records.
-            Action::Kill if self.request == "Fetch" => vec![release, sleep(10), kill],
-            Action::Kill => vec![kill, run("drop RULE")],
+            Action::Kill if self.request == Api::Fetch => vec![release, sleep(10), kill],
+            Action::Kill => vec![kill, drop],
             Action::Terminate if is_after => vec![release, sleep(10), term, Step::Exit],
             Action::Terminate => vec![term, release, Step::Exit],
-            Action::Pause => vec![
-                stop,
-                Step::Takeover,
-                // The instance runs for a moment before it learns that it has been replaced.
-                run("on Heartbeat client=CLIENT delay 300ms"),
-                run("on ConsumerGroupHeartbeat client=CLIENT delay 300ms"),
-                release,
-                resume,
-                Step::Note(format!(
-                    "{instance} continued (SIGCONT), unaware that it had been replaced"
-                )),
-                sleep(400),
-            ],
-            Action::BrokerCrash if is_after => {
-                [&[run("crash BROKER"), run("drop RULE")], &restart[..]].concat()
+            Action::Pause | Action::LongPause => {
+                let (classic, new) = (delay(Api::Heartbeat), delay(Api::ConsumerGroupHeartbeat));
+                vec![stop, Step::Takeover, release, classic, new, resume, sleep(400), Step::Rejoin]
             }
+            Action::BrokerCrash if is_after => vec![crash, drop, sleep(1_500), restart],
             Action::BrokerCrash => {
-                let (cut, heal) = (
-                    run("cut BROKER <-> brokers except BROKER"),
-                    run("heal BROKER <-> brokers except BROKER"),
-                );
-                [&[cut, release, sleep(150), run("crash BROKER"), heal], &restart[..]].concat()
+                let cut = Step::Apply(Control::CutReplication(broker));
+                let heal = Step::Apply(Control::HealReplication(broker));
+                vec![cut, release, sleep(150), crash, heal, sleep(1_500), restart]
             }
             Action::Overtake => {
-                vec![sleep(300), run("on Produce client=CLIENT error NOT_ENOUGH_REPLICAS"), release]
+                let error = ErrorCode::NotEnoughReplicas;
+                let reject = Step::Apply(Control::Reject { rule: rule.into(), error });
+                vec![Step::Pipeline, reject, sleep(50)]
             }
             Action::Join => vec![release, Step::Join],
-            Action::Hold | Action::HoldAll => vec![Step::Hold],
+            Action::Hold | Action::HoldAll | Action::SlowBroker => vec![Step::Hold],
+            Action::RepeatedError => {
+                vec![Step::Attempts(self.attempts.unwrap_or(ATTEMPTS)), release]
+            }
+            Action::Outage => {
+                let lasts = Duration::from_secs(self.seconds.unwrap_or(OUTAGE_SECONDS));
+                vec![Step::Sleep(lasts), release]
+            }
             Action::FatalError
             | Action::ServerError
             | Action::LoseResponse
             | Action::Rebalance
             | Action::RetriableError
+            | Action::TransactionTimeout
             | Action::Failover => vec![sleep(50)],
         }
     }
 
     /// Describes the fault as something that happened to an instance or a process.
     pub fn describe(&self, who: &str) -> String {
-        let topic = self.topic.as_ref().map(|topic| format!(" for {topic}")).unwrap_or_default();
-        let request = format!("{} request{topic}", self.request);
+        let api = self.request.name();
+        let topic = self.topic.as_deref().unwrap_or_default();
+        let target = if topic.is_empty() { String::new() } else { format!(" for {topic}") };
+        let request = format!("{api} request{target}");
         let moment = match self.when {
-            When::After if self.request == "Fetch" => {
-                format!("as it received records{}", topic.replace("for ", "of "))
-            }
+            When::After if self.request == Api::Fetch => format!("as it received records{target}"),
             When::Before => format!("before its {request} took effect"),
             When::After => format!("just after its {request} took effect"),
-            When::EarlyCommit => "after it had committed past unfinished work".into(),
+            When::EarlyCommit => "just after a commit".into(),
         };
-        let effect = self.effect().unwrap_or_default();
+        let error = self.error().map_or("", ErrorCode::name);
         match self.action {
             Action::Kill => format!("{who} was killed {moment}"),
             Action::Terminate => format!("{who} got SIGTERM {moment}"),
-            Action::Pause => {
-                format!("{who} was paused (SIGSTOP) {moment}, and another instance started")
+            Action::Pause => format!("{who} was paused {moment}, until its session ended"),
+            Action::LongPause => {
+                format!("{who} was paused {moment}, until its session and transaction ended")
             }
+            Action::TransactionTimeout => format!("the transaction of {who} timed out {moment}"),
             Action::LoseResponse => format!("{who} lost its connection {moment}"),
             Action::Hold => format!("one {request} of {who} was delayed in the network"),
             Action::HoldAll => format!("every {request} of {who} was delayed in the network"),
-            Action::Overtake => format!(
-                "{who} got NOT_ENOUGH_REPLICAS for one of several Produce requests in flight"
-            ),
+            Action::SlowBroker => {
+                let index = self.partition.unwrap_or(0);
+                format!("the leader of {topic}-{index} became slow to take requests from {who}")
+            }
+            Action::Overtake => format!("{who} got {error} late for one {request}"),
             Action::Rebalance => format!("{who} got into a rebalance {moment}"),
             Action::Join => format!("another instance started next to {who}"),
             Action::Failover => format!("{who} lost its broker to an election {moment}"),
@@ -225,14 +366,22 @@ impl Fault {
                 format!("a broker crashed before it had replicated one {request} of {who}")
             }
             Action::BrokerCrash => format!("{who} lost its broker to a crash {moment}"),
+            Action::RepeatedError => {
+                let attempts = self.attempts.unwrap_or(ATTEMPTS);
+                format!("{who} got {error} for up to {attempts} {api} requests{target} in a row")
+            }
+            Action::Outage => {
+                let seconds = self.seconds.unwrap_or(OUTAGE_SECONDS);
+                format!("{who} got {error} for every {request} during {seconds} s")
+            }
             Action::FatalError | Action::ServerError | Action::RetriableError => {
-                match effect.strip_prefix("error ") {
-                    Some(error) if self.when == When::Before => {
-                        format!("{who} got {error} for one {request}")
+                match (self.effect(), self.when) {
+                    (Some(ClientEffect::FenceProducer), _) => format!("{who} was fenced {moment}"),
+                    (Some(ClientEffect::ExpireMember), _) => {
+                        format!("{who} was removed from its group {moment}")
                     }
-                    Some(error) => format!("{who} got {error} {moment}"),
-                    None if effect.ends_with("fenced") => format!("{who} was fenced {moment}"),
-                    None => format!("{who} was removed from its group {moment}"),
+                    (_, When::Before) => format!("{who} got {error} for one {request}"),
+                    (_, When::After | When::EarlyCommit) => format!("{who} got {error} {moment}"),
                 }
             }
         }
@@ -243,4 +392,11 @@ impl Display for Fault {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str(&self.describe(&self.process))
     }
+}
+
+/// Describes the faults of one round.
+pub fn describe_all(faults: &[Fault]) -> String {
+    let mut all: Vec<String> = faults.iter().map(ToString::to_string).collect();
+    all.dedup();
+    if all.is_empty() { "no fault".into() } else { all.join(", and ") }
 }

@@ -1,333 +1,385 @@
-//! What the application did in a trial, and where each token is.
+//! The record of one trial: what the application did, and where each token is.
+//!
+//! A history is plain data. The verdict and the diagnosis read nothing else of a trial.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::BuildHasher as _;
+use std::fmt::{self, Display, Formatter};
+use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
-use bytes::Bytes;
-use rustc_hash::FxBuildHasher;
 use seedlog::error::ErrorCode;
-use seedlog::ids::{CorrelationId, Offset, PartitionId, TopicName};
-use seedlog::message::commit::{CommittedPartition, Committer};
+use seedlog::ids::TopicName;
+use seedlog::message::Api;
 use seedlog::message::produce::Acks;
-use seedlog::message::{Api, Request, Response};
-use seedlog::metadata::Image;
 use seedlog::time::Instant;
-use seedlog_sim_check::{Checkers, TransactionOutcome};
-use seedlog_sim_live::{Observed, Stage, Subject, for_each_record};
-use seedlog_sim_run::run::refused;
 
-use crate::inputs::Inputs;
+use crate::fault::Fault;
 
-/// The name of an instance, such as `billing#2`, or of a group.
+/// The name of an instance, such as `billing#2`, of a group, or of a transactional ID.
 pub type Name = Arc<str>;
-pub type Partition = (TopicName, i32);
-/// For each input and topic, the hashes of the committed records that have its token.
-pub type Found = BTreeMap<(usize, TopicName), Vec<u64>>;
-/// Stands for the sink of `--check` in the place of a topic. No topic can have this name.
-pub const SINK: &str = "the sink";
 
 /// Returns the name of an instance's process.
 pub fn process_of(instance: &str) -> &str {
     instance.split('#').next().unwrap_or(instance)
 }
 
-/// The history of one input.
-#[derive(Clone, Debug, Default)]
-pub struct Trace {
-    /// The committed records that have its token, starting with the input itself.
-    pub places: Vec<(Partition, i64)>,
-    pub fetches: Vec<(Instant, Name)>,
-    pub sends: Vec<Send>,
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Partition {
+    pub topic: TopicName,
+    pub index: i32,
 }
 
-/// An attempt to write a record.
+impl Display for Partition {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.topic, self.index)
+    }
+}
+
+/// Where outputs go.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Destination {
+    Topic(TopicName),
+    /// What `--check` reads.
+    Sink,
+}
+
+impl Display for Destination {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Destination::Topic(topic) => f.write_str(topic),
+            Destination::Sink => f.write_str("the sink"),
+        }
+    }
+}
+
+/// The history of one input.
 #[derive(Clone, Debug)]
-pub struct Send {
+pub struct Trace {
+    pub written: Instant,
+    pub key: Option<Name>,
+    pub partition: Partition,
+    /// The records with its token that a `read_committed` consumer can read, in the order in which
+    /// they became readable. The first is the input itself.
+    pub records: Vec<Record>,
+    /// When each row with its token was first seen in the sink.
+    pub rows: Vec<Instant>,
+    pub fetches: Vec<Fetch>,
+    /// The indexes of the batches that had its token.
+    pub batches: Vec<usize>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Record {
+    pub at: Instant,
+    pub partition: Partition,
+    pub offset: i64,
+    /// The hash of the key and the value.
+    pub content: u64,
+    pub has_key: bool,
+}
+
+/// The delivery of a record to an instance.
+#[derive(Clone, Debug)]
+pub struct Fetch {
+    pub at: Instant,
+    pub by: Name,
+    pub topic: TopicName,
+}
+
+/// An attempt to write records to one partition.
+#[derive(Clone, Debug)]
+pub struct Batch {
     pub at: Instant,
     pub by: Name,
     pub to: Partition,
     pub acks: Acks,
-    pub is_idempotent: bool,
-    pub is_transactional: bool,
-    /// Whether a broker answered without an error.
-    pub is_written: bool,
-    /// The response that the application received.
-    pub result: Option<(Instant, ErrorCode)>,
+    /// `None` if the producer is not idempotent.
+    pub sequence: Option<Sequence>,
+    pub transactional_id: Option<Name>,
+    /// The hash of the partition, the sequence and the records. A retry has the same one.
+    pub id: u64,
+    /// The hash of the records alone.
+    pub content: u64,
+    pub has_tokens: bool,
+    /// The result at the broker, which the application may not have received.
+    pub result: Option<ErrorCode>,
+    pub response: Option<Reply>,
 }
 
-/// An offset that a coordinator accepted. `at` is when the application sent it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Sequence {
+    pub producer: i64,
+    pub epoch: i16,
+    pub first: i32,
+}
+
+/// A response that the application received.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Reply {
+    pub at: Instant,
+    pub error: ErrorCode,
+}
+
+impl Batch {
+    /// Returns the response if it was an error.
+    pub fn failure(&self) -> Option<Reply> {
+        self.response.filter(|reply| !reply.error.is_ok())
+    }
+
+    /// Returns when the application received a response without an error.
+    pub fn acknowledged(&self) -> Option<Instant> {
+        self.response.filter(|reply| reply.error.is_ok()).map(|reply| reply.at)
+    }
+}
+
+/// What a partition's log has of a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Logged {
+    Readable,
+    Aborted,
+    Absent,
+}
+
+/// An offset commit that took effect.
 #[derive(Clone, Debug)]
 pub struct Commit {
+    /// When the application sent it.
     pub at: Instant,
     pub by: Name,
     pub of: Partition,
     pub offset: i64,
-    pub is_transactional: bool,
+    pub transactional_id: Option<Name>,
+    /// Whether the coordinator could check that the instance still was a member.
+    pub has_generation: bool,
 }
 
-/// The index of a partition in its request, of an input, and of one of the input's sends.
-type Awaited = (usize, usize, usize);
+/// A request that ended a transaction.
+#[derive(Clone, Debug)]
+pub struct TransactionEnd {
+    /// When the application sent it.
+    pub at: Instant,
+    pub by: Name,
+    pub transactional_id: Name,
+    pub is_commit: bool,
+    /// Whether the application received a response without an error.
+    pub is_acknowledged: bool,
+}
 
-/// How far a partition has been read.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Cursor {
-    next: Offset,
-    /// The offset after the last committed record that has a token.
+/// Something that happened to an instance.
+#[derive(Clone, Debug)]
+pub struct Event {
+    pub at: Instant,
+    pub instance: Name,
+    pub kind: EventKind,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum EventKind {
+    Started,
+    Fault(Fault),
+    /// It continued after a pause.
+    Resumed,
+    /// It got SIGTERM after this time without progress.
+    Unresponsive(Duration),
+    /// Its processes ended, for this reason. A kill has only its fault.
+    Exited(String),
+    /// It asked to join its group.
+    Joined,
+    /// It received an error.
+    Error(Api, ErrorCode),
+}
+
+/// One run of the check command.
+#[derive(Clone, Debug)]
+pub struct Check {
+    pub started: Instant,
+    pub ended: Instant,
+    /// The number of inputs that had been written.
+    pub inputs: usize,
+    /// How it failed, with its last line.
+    pub failure: Option<String>,
+}
+
+/// A kind of request of a process. Only Produce and Fetch have a topic.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RequestKind {
+    pub process: String,
+    pub api: Api,
+    pub topic: Option<TopicName>,
+}
+
+/// A process that commits offsets of a topic, and its group.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Reader {
+    pub process: String,
+    pub topic: TopicName,
+    pub group: Name,
+}
+
+/// What an instance has sent to the cluster.
+#[derive(Clone, Debug, Default)]
+pub struct Client {
+    pub connected: Instant,
+    /// Whether it has fetched, or has got its assignment.
+    pub has_started: bool,
+    /// The offset of its latest fetch from each partition.
+    pub positions: BTreeMap<Partition, i64>,
+    pub session_timeout: Option<Duration>,
+    pub transaction_timeouts: BTreeMap<Name, Duration>,
+}
+
+/// What the traffic and the output of a process say about its software.
+#[derive(Clone, Debug, Default)]
+pub struct Signature {
+    /// The version of each library that named itself in ApiVersions.
+    pub libraries: BTreeMap<String, String>,
+    /// Its client IDs and the names of its assignors.
+    pub names: BTreeSet<String>,
+    pub logs_like_spring: bool,
+    pub logs_like_quix: bool,
+}
+
+/// The readable part of a partition.
+#[derive(Clone, Debug, Default)]
+pub struct Log {
+    /// The offset after the last readable record.
     pub end: i64,
-    /// Whether a committed record has no token.
-    pub has_others: bool,
+    pub has_tokens: bool,
+    pub leader: i32,
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    pub sequence: Option<Arc<Inputs>>,
-    pub traces: Vec<Trace>,
-    pub found: Found,
+    pub inputs: Vec<Trace>,
+    pub batches: Vec<Batch>,
+    /// The batches in the logs, by their IDs.
+    pub logged: BTreeMap<u64, Logged>,
     pub commits: Vec<Commit>,
-    /// The groups with which each process commits offsets of each topic.
-    pub groups: BTreeMap<(String, TopicName), BTreeSet<Name>>,
-    /// The first fetch of each instance from each partition, and its latest position.
-    pub fetches: BTreeMap<(Name, Partition), ((Instant, i64), i64)>,
-    /// When each process last sent each kind of request.
-    pub requests: BTreeMap<(String, Api, Option<TopicName>), Instant>,
-    /// When the first request arrived.
-    pub connected: Option<Instant>,
-    /// The instances that have fetched or have joined a group.
-    pub started: BTreeSet<Name>,
-    pub cursors: BTreeMap<Partition, Cursor>,
-    /// Whether a record with a token is not replicated yet, or is in an open transaction.
-    pub is_pending: bool,
-    /// When the application last made progress.
+    pub transaction_ends: Vec<TransactionEnd>,
+    pub events: Vec<Event>,
+    pub checks: Vec<Check>,
+    /// When each kind of request was last sent.
+    pub requests: BTreeMap<RequestKind, Instant>,
+    /// The committed offset of each reader in each partition, by the partition's index.
+    pub offsets: BTreeMap<Reader, BTreeMap<i32, i64>>,
+    pub clients: BTreeMap<Name, Client>,
+    pub signatures: BTreeMap<String, Signature>,
+    pub logs: BTreeMap<Partition, Log>,
+    /// The inputs with a record that is not replicated yet, or is in an open transaction.
+    pub unreadable: BTreeSet<usize>,
+    /// When a record or an offset last moved.
     pub active: Instant,
-    /// The offsets in the open transaction of each transactional ID.
-    staged: BTreeMap<Name, Vec<Commit>>,
-    /// The sends in each Produce request that awaits its response.
-    awaited: BTreeMap<(u32, CorrelationId), Vec<Awaited>>,
+    /// When an instance last started, or took a step to join its group.
+    pub joined: Instant,
+}
+
+impl Trace {
+    /// Returns the records with its token in a topic, without the input itself.
+    pub fn outputs_in<'a>(&'a self, topic: &'a str) -> impl Iterator<Item = &'a Record> {
+        self.outputs().filter(move |record| *record.partition.topic == *topic)
+    }
+
+    /// Returns the records with its token that the application wrote.
+    pub fn outputs(&self) -> impl Iterator<Item = &Record> {
+        self.records.iter().skip(1)
+    }
+
+    /// Returns when each of its outputs in a destination was first seen.
+    pub fn arrivals(&self, destination: &Destination) -> Vec<Instant> {
+        match destination {
+            Destination::Topic(topic) => self.outputs_in(topic).map(|it| it.at).collect(),
+            Destination::Sink => self.rows.clone(),
+        }
+    }
 }
 
 impl History {
-    pub fn new(inputs: usize) -> History {
-        History { traces: vec![Trace::default(); inputs], ..History::default() }
+    pub fn add_event(&mut self, at: Instant, instance: &Name, kind: EventKind) {
+        self.events.push(Event { at, instance: instance.clone(), kind });
     }
 
-    pub fn observe(&mut self, seen: &Observed, stage: &Stage, image: &Image) {
-        match (stage, &*seen.request) {
-            (Stage::Sent, _) => self.sent(seen, image),
-            (Stage::Answered(response), Request::OffsetCommit(it))
-                if refused(response).is_none() =>
-            {
-                self.committed(seen, (&it.committer, &it.partitions), image);
-            }
-            (Stage::Answered(response), Request::TxnOffsetCommit(it))
-                if refused(response).is_none() =>
-            {
-                self.committed(seen, (&it.committer, &it.partitions), image);
-            }
-            (Stage::Answered(response), Request::Produce(_)) => {
-                self.update_sends(seen, response, |send, error| send.is_written = error.is_ok());
-            }
-            (Stage::Answered(response), Request::EndTxn(end)) if refused(response).is_none() => {
-                let staged = self.staged.remove(&end.transactional_id).filter(|_| end.commit);
-                staged.into_iter().flatten().for_each(|commit| self.add_commit(commit, seen.at));
-            }
-            (Stage::Answered(_), Request::InitProducerId(init)) => {
-                init.transactional_id.iter().for_each(|id| drop(self.staged.remove(id)));
-            }
-            (Stage::Delivered(response), _) => self.delivered(seen, response),
-            (Stage::Answered(_) | Stage::Fired(..), _) => {}
-        }
+    /// Returns the attempts to write a record with the token of an input.
+    pub fn batches_of(&self, input: usize) -> impl DoubleEndedIterator<Item = &Batch> {
+        self.inputs[input].batches.iter().map(|index| &self.batches[*index])
     }
 
-    fn sent(&mut self, Observed { at, id, client, request, .. }: &Observed, image: &Image) {
-        let (api, subject) = (request.api(), Subject::of(request, image));
-        self.connected.get_or_insert(*at);
-        let mut topics: Vec<_> = subject.partitions.iter().map(|it| Some(it.0.clone())).collect();
-        if !matches!(api, Api::Produce | Api::Fetch) {
-            topics = vec![None];
-        }
-        self.requests
-            .extend(topics.into_iter().map(|it| ((process_of(client).into(), api, it), *at)));
-        let starts = matches!(api, Api::Fetch | Api::SyncGroup | Api::ConsumerGroupHeartbeat);
-        if (starts && self.started.insert(Arc::clone(client)))
-            || matches!(api, Api::JoinGroup | Api::SyncGroup)
-        {
-            self.active = *at;
-        }
-        let partitions = subject.partitions.into_iter().map(|(topic, it)| (topic, it.unwrap_or(0)));
-        if let Request::Fetch(fetch) = &**request {
-            for (partition, asked) in partitions.zip(&fetch.partitions) {
-                let (key, offset) = ((Arc::clone(client), partition), asked.fetch_offset.0);
-                self.fetches.entry(key).or_insert(((*at, offset), offset)).1 = offset;
-            }
-        } else if let Request::Produce(produce) = &**request {
-            for (index, (to, part)) in partitions.zip(&produce.partitions).enumerate() {
-                for_each_record(part.records.chunks(), |header, record| {
-                    for input in tokens_of(self.sequence.as_deref(), &record, self.traces.len()) {
-                        let sends = &mut self.traces[input].sends;
-                        self.awaited.entry(*id).or_default().push((index, input, sends.len()));
-                        sends.push(Send {
-                            at: *at,
-                            by: Arc::clone(client),
-                            to: to.clone(),
-                            acks: produce.acks,
-                            is_idempotent: header.has_producer(),
-                            is_transactional: header.is_transactional(),
-                            is_written: false,
-                            result: None,
-                        });
-                        self.active = *at;
-                    }
-                });
-            }
-        }
+    /// Returns what the log has of this attempt.
+    pub fn logged(&self, batch: &Batch) -> Logged {
+        // A retry has the same ID, so the log alone does not tell which attempt it has.
+        let error = batch.result.or(batch.response.map(|reply| reply.error));
+        let found = self.logged.get(&batch.id).filter(|_| error.is_none_or(ErrorCode::is_ok));
+        found.copied().unwrap_or(Logged::Absent)
     }
 
-    fn update_sends(
-        &mut self,
-        seen: &Observed,
-        response: &Response,
-        update: impl Fn(&mut Send, ErrorCode),
-    ) {
-        let Response::Produce(response) = response else { return };
-        for (index, input, send) in self.awaited.get(&seen.id).into_iter().flatten() {
-            if let Some(result) = response.partitions.get(*index) {
-                update(&mut self.traces[*input].sends[*send], result.error);
+    /// Returns the request that ended the transaction of a batch.
+    pub fn end_of(&self, batch: &Batch) -> Option<&TransactionEnd> {
+        let id = batch.transactional_id.as_ref()?;
+        let mut later = self.transaction_ends.iter().filter(|end| end.at >= batch.at);
+        later.find(|end| end.transactional_id == *id && end.by == batch.by)
+    }
+
+    /// Returns each process that commits offsets of a partition, with the highest offset of its
+    /// groups. A process may use a new group at every start.
+    pub fn committed(&self, partition: &Partition) -> BTreeMap<&str, i64> {
+        let mut committed = BTreeMap::new();
+        for (reader, offsets) in self.offsets.iter().filter(|it| it.0.topic == partition.topic) {
+            let highest = committed.entry(&*reader.process).or_insert(0);
+            *highest = offsets.get(&partition.index).copied().unwrap_or(0).max(*highest);
+        }
+        committed
+    }
+
+    /// Returns whether an input has a reader, and every reader of its token has committed past it.
+    pub fn is_passed(&self, input: usize) -> bool {
+        let mut has_reader = false;
+        for record in &self.inputs[input].records {
+            let committed = self.committed(&record.partition);
+            if committed.values().any(|offset| *offset <= record.offset) {
+                return false;
             }
+            has_reader |= !committed.is_empty();
         }
+        has_reader
     }
 
-    fn delivered(&mut self, seen: &Observed, response: &Response) {
-        self.update_sends(seen, response, |send, error| send.result = Some((seen.at, error)));
-        if self.awaited.remove(&seen.id).is_some() {
-            self.active = seen.at;
-        }
-        let (Request::Fetch(request), Response::Fetch(response)) = (&*seen.request, response)
-        else {
-            return;
-        };
-        for (asked, result) in request.partitions.iter().zip(&response.partitions) {
-            for_each_record(result.records.chunks(), |_, record| {
-                let inputs = tokens_of(self.sequence.as_deref(), &record, self.traces.len());
-                for input in inputs.into_iter().filter(|_| record.offset >= asked.fetch_offset) {
-                    self.traces[input].fetches.push((seen.at, Arc::clone(&seen.client)));
-                    self.active = seen.at;
-                }
-            });
-        }
+    /// Returns the first commit that passed a record.
+    pub fn commit_past(&self, record: &Record) -> Option<&Commit> {
+        self.commits.iter().find(|it| it.of == record.partition && it.offset > record.offset)
     }
 
-    fn committed(
-        &mut self,
-        seen: &Observed,
-        (by, all): (&Committer, &[CommittedPartition]),
-        image: &Image,
-    ) {
-        for ((topic, _), commit) in
-            Subject::of(&seen.request, image).partitions.into_iter().zip(all)
-        {
-            let groups = self.groups.entry((process_of(&seen.client).into(), topic.clone()));
-            groups.or_default().insert(Arc::clone(&by.group));
-            let (of, offset) = ((topic, commit.partition), commit.offset.0);
-            let id = Subject::transactional_ids(&seen.request).pop();
-            let (by, is_transactional) = (Arc::clone(&seen.client), id.is_some());
-            let commit = Commit { at: seen.sent, by, of, offset, is_transactional };
-            match id {
-                Some(id) => self.staged.entry(id).or_default().push(commit),
-                None => self.add_commit(commit, seen.at),
-            }
-        }
+    /// Returns whether a process has committed past one of some inputs, in any topic.
+    pub fn has_committed(&self, process: &str, inputs: Range<usize>) -> bool {
+        self.inputs[inputs].iter().flat_map(|trace| &trace.records).any(|record| {
+            self.committed(&record.partition).get(process).is_some_and(|it| *it > record.offset)
+        })
     }
 
-    /// Keeps a commit unless it repeats the last one.
-    fn add_commit(&mut self, commit: Commit, now: Instant) {
-        let last = self.commits.iter().rfind(|it| it.of == commit.of && it.by == commit.by);
-        if last.map_or(0, |it| it.offset) != commit.offset {
-            self.commits.push(commit);
-            self.active = now;
-        }
-    }
-
-    /// Reads the new records of all topics, as a `read_committed` consumer would.
-    pub fn read_logs(&mut self, checkers: &Checkers, now: Instant) {
-        self.is_pending = false;
-        let image = checkers.image();
-        for (id, _) in image.partitions() {
-            let topic = image.topics.get(&id.topic).map(|topic| &topic.name);
-            if let Some(topic) = topic.filter(|name| !name.starts_with("__")) {
-                self.read_log(checkers, (id, (topic.clone(), id.partition)), now);
-            }
-        }
-    }
-
-    fn read_log(
-        &mut self,
-        checkers: &Checkers,
-        (id, partition): (PartitionId, Partition),
-        now: Instant,
-    ) {
-        let (count, cursor) =
-            (self.traces.len(), self.cursors.entry(partition.clone()).or_default());
-        let Some((_, batches)) = checkers.leader_log(id, cursor.next) else {
-            self.is_pending = true;
-            return;
-        };
-        let mut is_blocked = false;
-        for batch in batches {
-            let bytes: &[Bytes] = std::slice::from_ref(batch.bytes);
-            is_blocked |= batch.last >= checkers.committed_end(id)
-                || batch.outcome == TransactionOutcome::Undecided;
-            if is_blocked {
-                if !self.is_pending {
-                    for_each_record(bytes, |_, it| {
-                        self.is_pending |=
-                            !tokens_of(self.sequence.as_deref(), &it, count).is_empty()
-                    });
-                }
-                continue;
-            }
-            cursor.next = batch.last.next();
-            if batch.outcome == TransactionOutcome::Aborted {
-                continue;
-            }
-            for_each_record(bytes, |_, record| {
-                let hash = FxBuildHasher.hash_one((record.key, record.value));
-                let inputs = tokens_of(self.sequence.as_deref(), &record, count);
-                cursor.has_others |= inputs.is_empty();
-                for input in inputs {
-                    self.traces[input].places.push((partition.clone(), record.offset.0));
-                    self.found.entry((input, partition.0.clone())).or_default().push(hash);
-                    (cursor.end, self.active) = (record.offset.0 + 1, now);
-                }
-            });
-        }
-    }
-
-    /// Returns whether a committed record of a topic has a token.
-    pub fn has_tokens(&self, topic: &TopicName) -> bool {
-        self.found.keys().any(|(_, it)| it == topic)
+    pub fn has_sent(&self, process: &str, api: Api) -> bool {
+        self.requests.keys().any(|kind| kind.process == process && kind.api == api)
     }
 
     /// Returns whether a process is a member of a group.
-    pub fn joins(&self, process: &str) -> bool {
-        let has = |api| self.requests.contains_key(&(process.into(), api, None));
-        has(Api::JoinGroup) || has(Api::ConsumerGroupHeartbeat)
+    pub fn is_member(&self, process: &str) -> bool {
+        self.has_sent(process, Api::JoinGroup)
+            || self.has_sent(process, Api::ConsumerGroupHeartbeat)
     }
 
-    /// Returns the first commit that passed a record with the token of an input, in the last topic
-    /// in which one did.
-    pub fn commit_past(&self, input: usize) -> Option<&Commit> {
-        self.traces[input].places.iter().rev().find_map(|(partition, offset)| {
-            self.commits.iter().find(|it| it.of == *partition && it.offset > *offset)
-        })
+    pub fn has_tokens(&self, topic: &str) -> bool {
+        self.logs.iter().any(|(partition, log)| *partition.topic == *topic && log.has_tokens)
     }
-}
 
-fn tokens_of(
-    inputs: Option<&Inputs>,
-    record: &seedlog::record::RecordView<'_>,
-    count: usize,
-) -> Vec<usize> {
-    let found = inputs.map(|inputs| inputs.tokens_of(record)).unwrap_or_default();
-    found.into_iter().filter(|number| *number < count).collect()
+    /// Returns the events of an instance from some time on.
+    pub fn events_of<'a>(
+        &'a self,
+        instance: &'a str,
+        since: Instant,
+    ) -> impl Iterator<Item = &'a Event> {
+        self.events.iter().filter(move |it| *it.instance == *instance && it.at >= since)
+    }
+
+    /// Returns how the latest check failed.
+    pub fn check_failure(&self) -> Option<&str> {
+        self.checks.last()?.failure.as_deref()
+    }
 }

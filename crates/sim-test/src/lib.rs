@@ -1,31 +1,39 @@
 //! Tests an unmodified application against served clusters: the code behind `sim test`.
 //!
-//! - `spec` reads the options and the scenario, and `inputs` builds the records.
-//! - A `trial` runs the application once, with up to two faults, and keeps its `history`.
-//! - Two trials without faults form the `baseline`, with which the others are compared.
-//! - `plan` derives each `fault` from the baseline's requests, and `search` runs the trials.
-//! - `diagnosis` explains a failed trial, and `report` formats it with the `coverage`.
+//! One half runs processes. `spec` reads the options, and `inputs` builds the records. A `trial`
+//! connects the application to a `cluster`, a `source` and a `sink`, injects each `fault`, and
+//! records a `history`. `search` runs the trials.
+//!
+//! The other half consists of pure functions of histories. Two runs without faults give the
+//! `baseline`, from which the `plan` and the `pace` follow. `verdict` decides the fate of each input,
+//! `diagnosis` explains a violation, `coverage` keeps the result of each fault, and `report` words
+//! them.
 //!
 //! This crate is internal. Use the `sim` command.
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "it runs real processes")]
 
 mod baseline;
+mod cluster;
 mod coverage;
 mod diagnosis;
 mod fault;
 mod history;
 mod inputs;
+mod pace;
 mod plan;
 mod process;
 mod report;
-mod scheduler;
 mod search;
 mod secrets;
+mod sink;
+mod source;
 mod spec;
 #[cfg(test)]
 mod tests;
 mod trial;
+mod verdict;
 
+pub use plan::Shard;
 pub use process::catch_termination;
 pub use report::Outcome;
 pub use search::{Console, search};

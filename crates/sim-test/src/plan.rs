@@ -1,195 +1,420 @@
 //! Derives the faults from the requests of the baseline, the most promising first.
 
+use std::collections::BTreeSet;
+use std::hash::BuildHasher as _;
+use std::time::Duration;
+
+use rustc_hash::FxBuildHasher;
 use seedlog::message::Api;
 use seedlog::rng::Rng;
 use strum::VariantArray as _;
 
 use crate::baseline::Baseline;
 use crate::fault::Action::{self, *};
-use crate::fault::{Fault, When};
+use crate::fault::When::{After, Before};
+use crate::fault::{DATA_APIS, Fault, OTHER_APIS, When};
+use crate::history::{History, RequestKind, process_of};
+use crate::pace::Pace;
 
-use crate::spec::Test;
-
-/// The requests that move records or offsets.
-const DATA: [Api; 5] =
-    [Api::OffsetCommit, Api::EndTxn, Api::Produce, Api::Fetch, Api::TxnOffsetCommit];
-const OTHERS: [Api; 11] = [
-    Api::AddOffsetsToTxn,
-    Api::AddPartitionsToTxn,
-    Api::SyncGroup,
-    Api::JoinGroup,
-    Api::ConsumerGroupHeartbeat,
-    Api::OffsetFetch,
-    Api::InitProducerId,
-    Api::Heartbeat,
-    Api::ListOffsets,
-    Api::FindCoordinator,
-    Api::Metadata,
-];
-/// The faults that find most bugs.
-const FIRST: [(Action, When, &str); 13] = [
-    (Kill, When::After, "OffsetCommit"),
-    (FatalError, When::Before, "Produce"),
-    (LoseResponse, When::After, "Produce"),
-    (Kill, When::Before, "OffsetCommit"),
-    (Kill, When::After, "EndTxn"),
-    (Kill, When::Before, "EndTxn"),
-    (Pause, When::After, "Fetch"),
-    (Terminate, When::After, "Fetch"),
-    (ServerError, When::Before, "Produce"),
-    (BrokerCrash, When::Before, "Produce"),
-    (Overtake, When::Before, "Produce"),
-    (FatalError, When::Before, "EndTxn"),
-    (Rebalance, When::Before, "OffsetCommit"),
+/// The faults that find most bugs. A test holds only if they have had their effect.
+const ESSENTIAL: [(Action, When, Api); 18] = [
+    (Kill, After, Api::OffsetCommit),
+    (FatalError, Before, Api::Produce),
+    (LoseResponse, After, Api::Produce),
+    (Kill, Before, Api::OffsetCommit),
+    (Kill, After, Api::EndTxn),
+    (Kill, Before, Api::EndTxn),
+    (ServerError, Before, Api::Produce),
+    (Pause, After, Api::Fetch),
+    (Terminate, After, Api::Fetch),
+    (BrokerCrash, Before, Api::Produce),
+    (Overtake, Before, Api::Produce),
+    (TransactionTimeout, Before, Api::TxnOffsetCommit),
+    (Rebalance, Before, Api::OffsetCommit),
+    (LoseResponse, After, Api::EndTxn),
+    (RepeatedError, Before, Api::Produce),
+    (Pause, Before, Api::TxnOffsetCommit),
+    (Join, After, Api::Fetch),
+    (FatalError, Before, Api::EndTxn),
 ];
 
-/// The trials of a search. After the planned ones, it draws pairs without end.
+/// Where in the inputs of its round a fault fires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Position {
+    Middle,
+    /// No input follows until the application has recovered.
+    Last,
+    /// At the first inputs of a trial.
+    First,
+    /// While the application starts.
+    Startup,
+}
+
+impl Position {
+    pub const fn text(self) -> &'static str {
+        match self {
+            Position::Middle => "while inputs arrive",
+            Position::Last => "at the last inputs",
+            Position::First => "at the first inputs",
+            Position::Startup => "during the start",
+        }
+    }
+}
+
+/// The faults of one round.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Case {
+    pub faults: Vec<Fault>,
+    pub position: Position,
+    pub is_essential: bool,
+}
+
+impl Case {
+    /// Returns whether it must be the first round of its trial.
+    pub fn needs_new_trial(&self) -> bool {
+        self.position >= Position::First
+    }
+
+    /// Returns the shard that runs it. Each shard has its own baseline, so this depends on the case
+    /// alone.
+    fn shard(&self, count: u64) -> u64 {
+        let Fault { action, process, when, request, topic, partition, .. } = &self.faults[0];
+        let text = format!("{} {process} {when:?} {}", action.name(), request.name());
+        let hash = FxBuildHasher.hash_one((text, topic, partition, self.position));
+        Rng::from_number(hash).below(count)
+    }
+
+    /// Estimates how long it takes.
+    pub fn duration(&self, baseline: &Baseline) -> Duration {
+        let timing = baseline.timing;
+        let mut duration = Duration::from_secs(2) + timing.gap;
+        if baseline.is_check_only() {
+            duration += timing.commit_delay;
+        }
+        for fault in &self.faults {
+            duration += Duration::from_secs(fault.seconds.unwrap_or(0));
+            duration += Duration::from_millis(400 * fault.attempts.unwrap_or(0));
+            if fault.action.starts_instance() && !fault.is_optional() {
+                duration += timing.startup;
+            }
+            if fault.request != Api::Produce && fault.request != Api::Fetch {
+                duration += timing.commit_delay;
+            }
+        }
+        duration
+    }
+}
+
+/// One of several parts of a plan. `index` counts from 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Shard {
+    pub index: u64,
+    pub count: u64,
+}
+
+impl Shard {
+    #[must_use]
+    pub const fn new(index: u64, count: u64) -> Shard {
+        Shard { index, count }
+    }
+}
+
+/// What limits a plan, besides the application.
+#[derive(Clone, Debug)]
+pub struct Scope {
+    /// Whether the cluster keeps acknowledged records when a broker crashes.
+    pub is_replicated: bool,
+    pub has_fixed_port: bool,
+    pub skipped: Vec<Action>,
+    pub shard: Shard,
+    pub seed: u64,
+}
+
 pub struct Plan {
-    /// The single faults, and the combinations of held output and a kill.
-    pub planned: Vec<Vec<Fault>>,
-    /// How many of them, from the front, a test must finish to hold.
-    pub essential: usize,
+    /// The essential cases come first.
+    pub cases: Vec<Case>,
     /// What the search leaves out, and why.
     pub omitted: Vec<String>,
+    actions: Vec<Action>,
+    /// The faults from which pairs are drawn.
     singles: Vec<Fault>,
     rng: Rng,
 }
 
-impl Plan {
-    pub fn new(test: &Test, baseline: &Baseline) -> Plan {
-        let (history, count) = (&baseline.history, baseline.history.traces.len());
-        let middle = (count * 2 / 5).max(1);
-        let (mut ranked, mut omitted) = (Vec::new(), Vec::new());
-        // Holding all output is tried only together with a kill.
-        let mut actions: Vec<Action> =
-            Action::VARIANTS.iter().copied().filter(|it| *it != HoldAll).collect();
-        if !baseline.can_coexist || test.spec.port.is_some() {
-            actions.retain(|action| !matches!(action, Pause | Join));
-            omitted.push("zombies and joining instances, because only one instance can run".into());
-        }
-        if !test.is_replicated {
-            actions.retain(|action| !matches!(action, BrokerCrash | Failover));
-            omitted
-                .push("broker failures, because the cluster has fewer than three brokers".into());
-        }
-        for ((process, api, topic), last) in &history.requests {
-            let Some(rank) = DATA.iter().chain(&OTHERS).position(|it| it == api) else { continue };
+/// The order of the cases: by tier, and then by the other fields.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    tier: Tier,
+    /// Whether it costs a start of a slow application.
+    is_expensive: bool,
+    position: Position,
+    order: usize,
+}
 
-            let is_steady = *last >= baseline.halfway;
-            if topic.as_ref().is_some_and(|topic| !history.has_tokens(topic))
-                || (*api == Api::Fetch && !is_steady)
-            {
-                continue;
-            }
-            // A trial starts with committed offsets, which the baseline had to look up.
-            if *api == Api::ListOffsets && !is_steady && !history.groups.is_empty() {
-                continue;
-            }
-            let is_data = rank < DATA.len();
-            let positions = if is_data {
-                vec![middle, 1, count]
-            } else {
-                vec![usize::from(is_steady) * middle]
-            };
-            for (round, after_inputs) in positions.into_iter().enumerate() {
-                for (action, when) in
-                    actions.iter().flat_map(|it| [(*it, When::Before), (*it, When::After)])
-                {
-                    // Without a group, two instances would both read everything.
-                    if action == Join && !history.joins(process) {
-                        continue;
-                    }
-                    let (process, request) = (process.clone(), api.name().to_owned());
-                    let topic = topic.as_ref().map(ToString::to_string);
-                    let fault = Fault { action, process, when, request, topic, after_inputs };
-                    let first = FIRST.iter().position(|it| *it == (action, when, api.name()));
-                    let tier = match (first, round) {
-                        (Some(index), 0) => (1, index),
-                        (None, 0) if is_data => (3, 0),
-                        (Some(index), _) => (4, index),
-                        (None, 0) => (5, 0),
-                        (None, _) => (6, round),
-                    };
-                    ranked.extend(fault.effect().map(|_| ((tier, action, rank), vec![fault])));
-                }
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Tier {
+    EarlyCommit,
+    Essential,
+    EssentialPair,
+    Data,
+    Other,
+}
+
+/// A start that takes longer than this is worth avoiding.
+pub const SLOW_START: Duration = Duration::from_secs(2);
+
+impl Plan {
+    pub fn new(baseline: &Baseline, scope: &Scope) -> Plan {
+        let (actions, omitted) = possible_actions(baseline, scope);
+        let planner = Planner { baseline, actions: &actions, pace: Pace::of(baseline) };
+        let mut ranked = Vec::new();
+        for kind in baseline.history.requests.keys() {
+            ranked.extend(planner.singles(kind));
+        }
+        let singles =
+            ranked.iter().map(|(_, case): &(Rank, Case)| case.faults[0].clone()).collect();
+        for kind in baseline.history.requests.keys().filter(|kind| kind.api == Api::Produce) {
+            ranked.extend(planner.delayed_outputs(kind));
+        }
+        ranked.sort_by_key(|(rank, _)| *rank);
+        let mut cases: Vec<Case> = Vec::new();
+        for (_, case) in ranked {
+            if case.shard(scope.shard.count) == scope.shard.index && !cases.contains(&case) {
+                cases.push(case);
             }
         }
-        let singles = ranked.iter().flat_map(|(_, faults)| faults.clone()).collect();
-        for (tier, faults) in early_commits(baseline, middle) {
-            ranked.push((((tier, faults.len()), Kill, 0), faults));
-        }
-        ranked.sort();
-        ranked.dedup_by(|one, other| one.1 == other.1);
-        let essential = ranked.iter().filter(|(((tier, _), ..), _)| *tier <= 2).count();
-        let planned = ranked.into_iter().map(|(_, faults)| faults).collect();
-        Plan {
-            planned,
-            essential,
-            omitted,
-            singles,
-            rng: Rng::from_number(test.spec.seed.unwrap_or(1).into()),
-        }
+        let rng = Rng::from_number(scope.seed ^ (scope.shard.index << 32));
+        Plan { cases, omitted, actions, singles, rng }
     }
 
     /// Draws two faults. The second fires as soon as it can after the first.
-    pub fn pair(&mut self) -> Option<Vec<Fault>> {
-        let is_data = |fault: &&Fault| DATA.iter().any(|api| api.name() == fault.request);
-        let firsts: Vec<&Fault> = self.singles.iter().filter(is_data).collect();
-        let first = (!firsts.is_empty()).then(|| self.rng.pick(&firsts).clone())?;
-        // Only a new instance repeats the requests of the start, and only later inputs give data.
-        let restarts = matches!(first.action, Kill | Terminate | Pause | Join);
-        let seconds =
-            self.singles.iter().filter(|it| is_data(it) || restarts || it.after_inputs > 0);
-        let second = self.rng.pick(&seconds.collect::<Vec<&Fault>>()).clone();
-        Some(vec![first, Fault { after_inputs: 0, ..second }])
+    pub fn pair(&mut self) -> Option<Case> {
+        // An outage would take most of the time.
+        let singles = || self.singles.iter().filter(|fault| fault.action != Outage);
+        let is_data = |fault: &Fault| DATA_APIS.contains(&fault.request);
+        let firsts: Vec<&Fault> = singles().filter(|it| is_data(it) && !it.last).collect();
+        if firsts.is_empty() {
+            return None;
+        }
+        let first = self.rng.pick(&firsts).clone();
+        // Only a new instance repeats the requests of the start.
+        let follows = |it: &&Fault| it.after_inputs > 0 || first.action.starts_instance();
+        let second = self.rng.pick(&singles().filter(follows).collect::<Vec<&Fault>>());
+        let second = Fault { after_inputs: 0, last: false, ..second.clone() };
+        Some(Case { faults: vec![first, second], position: Position::Middle, is_essential: false })
+    }
+
+    /// Returns the cases for a topic that the application wrote only after some faults, such as a
+    /// dead-letter topic.
+    pub fn follow_ups(&self, faults: &[Fault], kind: &RequestKind) -> Vec<Case> {
+        let mut cases = Vec::new();
+        for action in [ServerError, HoldAll].into_iter().filter(|it| self.actions.contains(it)) {
+            let mut faults = faults.to_vec();
+            faults.push(fault_at(kind, action, Before));
+            if action == HoldAll && self.actions.contains(&Kill) {
+                faults.push(early_kill(&kind.process));
+            }
+            cases.push(Case { faults, position: Position::Middle, is_essential: false });
+        }
+        cases
+    }
+}
+
+/// Returns the actions that a test can use, and why it leaves out the others.
+fn possible_actions(baseline: &Baseline, scope: &Scope) -> (Vec<Action>, Vec<String>) {
+    let (mut actions, mut omitted) = (Action::VARIANTS.to_vec(), Vec::new());
+    if !baseline.can_coexist || scope.has_fixed_port {
+        actions.retain(|action| !action.adds_instance());
+        omitted.push("zombies and joining instances, because only one instance can run".into());
+    }
+    if !scope.is_replicated {
+        actions.retain(|action| !action.moves_leaders());
+        omitted.push("broker failures, because the cluster has fewer than three brokers".into());
+    }
+    for action in &scope.skipped {
+        actions.retain(|it| it != action);
+        omitted.push(format!("the faults of the kind {}, because of --skip", action.name()));
+    }
+    (actions, omitted)
+}
+
+fn fault_at(kind: &RequestKind, action: Action, when: When) -> Fault {
+    let topic = kind.topic.as_ref().map(ToString::to_string);
+    Fault { topic, ..Fault::new(action, &kind.process, when, kind.api) }
+}
+
+fn early_kill(process: &str) -> Fault {
+    Fault { after_inputs: 1, ..Fault::new(Kill, process, When::EarlyCommit, Api::OffsetCommit) }
+}
+
+/// Returns whether a process sends a kind of request while it handles inputs.
+fn is_steady(history: &History, kind: &RequestKind) -> bool {
+    let is_own = |instance: &str| process_of(instance) == kind.process;
+    let first_input = history.inputs[0].written;
+    if kind.api == Api::Fetch {
+        let mut fetches = history.inputs.iter().flat_map(|trace| &trace.fetches);
+        // A repartition topic may have no tokens, but its offsets are committed.
+        let mut commits = history.commits.iter().filter(|it| it.at > first_input);
+        fetches.any(|it| is_own(&it.by) && Some(&it.topic) == kind.topic.as_ref())
+            || commits.any(|it| is_own(&it.by) && Some(&it.of.topic) == kind.topic.as_ref())
+    } else if kind.api == Api::OffsetCommit {
+        // Spring commits its position once, if the group has no offsets. A trial's group has.
+        let mut commits = history.commits.iter().filter(|it| it.transactional_id.is_none());
+        commits.any(|it| is_own(&it.by) && it.offset > 0)
+    } else if DATA_APIS.contains(&kind.api) || kind.api == Api::AddOffsetsToTxn {
+        history.requests[kind] >= first_input
+    } else {
+        // The others may come late in a start, as the first Metadata request of a producer does.
+        matches!(kind.api, Api::Heartbeat | Api::ConsumerGroupHeartbeat | Api::AddPartitionsToTxn)
+    }
+}
+
+struct Planner<'a> {
+    baseline: &'a Baseline,
+    actions: &'a [Action],
+    pace: Pace,
+}
+
+impl Planner<'_> {
+    fn positions(&self, kind: &RequestKind) -> &'static [Position] {
+        let history = &self.baseline.history;
+        match (kind.api, is_steady(history, kind)) {
+            (api, true) if DATA_APIS.contains(&api) => {
+                &[Position::Middle, Position::Last, Position::First]
+            }
+            (_, true) => &[Position::Middle],
+            (Api::Fetch | Api::OffsetCommit | Api::TxnOffsetCommit, false) => &[],
+            // A trial starts with committed offsets, which the baseline had to look up.
+            (Api::ListOffsets, false) if self.baseline.commits(&kind.process) => &[],
+            (_, false) => &[Position::Startup],
+        }
+    }
+
+    fn placed(&self, fault: Fault, position: Position) -> Fault {
+        let after_inputs = match position {
+            Position::Startup => 0,
+            Position::First => 1,
+            Position::Middle | Position::Last => self.pace.middle(),
+        };
+        Fault { after_inputs, last: position == Position::Last, ..fault }
+    }
+
+    /// Returns whether an action adds something to the others for a kind of request.
+    fn applies(&self, kind: &RequestKind, action: Action, position: Position) -> bool {
+        let history = &self.baseline.history;
+        let is_middle = position == Position::Middle;
+        match (action, kind.api) {
+            // These are tried together with a kill.
+            (HoldAll | SlowBroker, _) | (Outage, Api::Produce) => false,
+            (RepeatedError | Outage, _) => is_middle,
+            (LongPause, api) => {
+                is_middle && api != Api::Fetch && history.has_sent(&kind.process, Api::EndTxn)
+            }
+            // Without a group, two instances would both read everything.
+            (Join | Rebalance, _) | (FatalError, Api::OffsetCommit | Api::TxnOffsetCommit) => {
+                history.is_member(&kind.process)
+            }
+            _ => true,
+        }
+    }
+
+    fn singles(&self, kind: &RequestKind) -> Vec<(Rank, Case)> {
+        let Some(api_order) = DATA_APIS.iter().chain(&OTHER_APIS).position(|it| *it == kind.api)
+        else {
+            return Vec::new();
+        };
+        let mut ranked = Vec::new();
+        for &position in self.positions(kind) {
+            for (action_order, &action) in self.actions.iter().enumerate() {
+                for when in [Before, After] {
+                    let fault = self.placed(fault_at(kind, action, when), position);
+                    if fault.effect().is_none() || !self.applies(kind, action, position) {
+                        continue;
+                    }
+                    let essential = ESSENTIAL.iter().position(|it| *it == (action, when, kind.api));
+                    // A broker accepts any sequence number in the first batch of a producer.
+                    let essential = essential.filter(|_| {
+                        position == Position::Middle
+                            || (action, position) == (Overtake, Position::First)
+                    });
+                    let tier = match essential {
+                        Some(_) => Tier::Essential,
+                        None if api_order < DATA_APIS.len() => Tier::Data,
+                        None => Tier::Other,
+                    };
+                    let is_essential = essential.is_some();
+                    let case = Case { faults: vec![fault], position, is_essential };
+                    let is_expensive = !is_essential
+                        && self.baseline.timing.startup > SLOW_START
+                        && (action.starts_instance() || case.needs_new_trial());
+                    let tier = if is_expensive { Tier::Other } else { tier };
+                    let order = essential.unwrap_or(action_order * 100 + api_order);
+                    ranked.push((Rank { tier, is_expensive, position, order }, case));
+                }
+            }
+        }
+        ranked
+    }
+
+    /// Returns the cases that delay the output of a process, and kill it if it commits meanwhile.
+    fn delayed_outputs(&self, kind: &RequestKind) -> Vec<(Rank, Case)> {
+        let history = &self.baseline.history;
+        if !is_steady(history, kind) {
+            return Vec::new();
+        }
+        let mut commits = history.commits.iter().filter(|it| it.transactional_id.is_none());
+        let can_commit_early = self.actions.contains(&Kill)
+            && commits.any(|it| process_of(&it.by) == kind.process && it.offset > 0);
+        let delay = |action| self.placed(fault_at(kind, action, Before), Position::Middle);
+        let mut delays = vec![(Tier::EarlyCommit, delay(HoldAll))];
+        let mut leaders = BTreeSet::new();
+        for (partition, log) in &history.logs {
+            if Some(&partition.topic) == kind.topic.as_ref()
+                && log.end > 0
+                && leaders.insert(log.leader)
+            {
+                let fault = Fault { partition: Some(partition.index), ..delay(SlowBroker) };
+                delays.push((Tier::EssentialPair, fault));
+            }
+        }
+        delays.extend([(Tier::EssentialPair, delay(Hold)), (Tier::EssentialPair, delay(Outage))]);
+        delays.retain(|(_, fault)| self.actions.contains(&fault.action));
+        let mut all: Vec<(Tier, Vec<Fault>)> = Vec::new();
+        if can_commit_early && history.has_tokens(kind.topic.as_deref().unwrap_or_default()) {
+            all.push((Tier::EarlyCommit, vec![early_kill(&kind.process)]));
+        }
+        for (tier, fault) in delays {
+            if can_commit_early {
+                all.push((tier, vec![fault, early_kill(&kind.process)]));
+            } else if fault.action != Hold {
+                all.push((Tier::EssentialPair, vec![fault]));
+            }
+        }
+        let position = Position::Middle;
+        let ranked = all.into_iter().enumerate().map(|(order, (tier, faults))| {
+            let rank = Rank { tier, is_expensive: false, position, order };
+            (rank, Case { faults, position, is_essential: true })
+        });
+        ranked.collect()
     }
 }
 
 /// Checks a fault of a replay file.
-pub fn validate(test: &Test, fault: &Fault) -> Result<(), String> {
-    let Fault { process, request, .. } = fault;
-    if !test.processes.iter().any(|it| it.name == *process) {
+pub fn validate(processes: &[&str], fault: &Fault) -> Result<(), String> {
+    let (process, request) = (&fault.process, fault.request.name());
+    let has_topic = matches!(fault.request, Api::Produce | Api::Fetch);
+    if !processes.contains(&process.as_str()) {
         Err(format!("test.fault: there is no process {process:?}"))
-    } else if !DATA.iter().chain(&OTHERS).any(|api| api.name() == request)
-        || fault.effect().is_none()
-    {
+    } else if fault.effect().is_none() {
         Err(format!("test.fault: this action cannot fire at the request {request:?}"))
+    } else if fault.partition.is_some_and(|index| index < 0 || !has_topic) {
+        Err("test.fault: partition must be 0 or more, and applies to Produce and Fetch".into())
+    } else if fault.attempts.is_some_and(|it| !(1..=10_000).contains(&it)) {
+        Err("test.fault: attempts must be 1 to 10000".into())
+    } else if fault.seconds.is_some_and(|it| !(1..=3_600).contains(&it)) {
+        Err("test.fault: seconds must be 1 to 3600".into())
     } else {
         Ok(())
     }
-}
-
-/// Returns the trials that kill a process when it has committed too early, with their tiers.
-/// Holding its output makes that likely.
-fn early_commits(baseline: &Baseline, middle: usize) -> Vec<(usize, Vec<Fault>)> {
-    let (requests, mut trials) = (&baseline.history.requests, Vec::new());
-    for (process, api, topic) in requests.keys() {
-        if *api != Api::Produce
-            || !topic.as_ref().is_some_and(|topic| baseline.history.has_tokens(topic))
-            || !requests.contains_key(&(process.clone(), Api::OffsetCommit, None))
-        {
-            continue;
-        }
-        let (process, request) = (process.clone(), "OffsetCommit".into());
-        let kill = Fault {
-            action: Kill,
-            process,
-            when: When::EarlyCommit,
-            request,
-            topic: None,
-            after_inputs: 1,
-        };
-        let hold = |action| Fault {
-            action,
-            when: When::Before,
-            request: "Produce".into(),
-            topic: topic.as_ref().map(ToString::to_string),
-            after_inputs: middle,
-            ..kill.clone()
-        };
-        trials
-            .extend([(0, vec![hold(HoldAll), kill.clone()]), (2, vec![hold(Hold), kill.clone()])]);
-        trials.push((0, vec![kill]));
-    }
-    trials
 }

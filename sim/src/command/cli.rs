@@ -618,7 +618,7 @@ pub enum ShardChoice {
     Auto(Option<u64>),
 }
 
-fn shard(text: &str) -> Result<ShardChoice, String> {
+pub fn shard(text: &str) -> Result<ShardChoice, String> {
     let wrong = || format!("{text:?} is not a shard; write it like 1/8, auto or auto/8");
     let number = |text: &str| text.trim().parse().ok().filter(|it| *it > 0_u64).ok_or_else(wrong);
     match text.split_once('/') {

@@ -8,15 +8,13 @@ use super::progress::{INTERRUPTED, catch_ctrl_c, is_interrupted};
 use super::shrink::{self, word};
 use super::{execute, print};
 use crate::analysis::explain::{
-    LINES, Options, Row, RunData, explain, page, page_of_run, violations,
+    LINES, Options, Row, RunData, explain, page, page_of_application, page_of_run, violations,
 };
 use crate::analysis::shrink::Effort;
 use crate::run::{Report, Run, shell_word};
 
 /// The default number of seeds on which a fix is tested.
 const SEEDS: u64 = 40;
-/// The maximum number of lines of an application's output.
-const LOG_LINES: usize = 200;
 
 /// Explains why a run fails, or what happened in a run that holds.
 ///
@@ -79,30 +77,21 @@ pub fn page_of_served(run: Run, result: &SessionReport, command: &str) -> String
     page_of_run((&report.scenario, &report.claim), report.verdict, command, &summary, own)
 }
 
-/// Returns the page of the trial that the outcome of `sim test` shows, if it has one.
-pub fn page_of_test(name: &str, mut outcome: Outcome) -> Option<String> {
-    let mut session = outcome.session.take()?;
-    let report = Report {
-        verdict: outcome.verdict,
-        findings: Vec::new(),
-        account: Vec::new(),
-        ..session.report("").report
-    };
-    let clients = clients(&session.state());
-    let mut own = RunData::of_ended(session.run, &report, Some(&[]), None);
-    // Keep the lines of the application that are closest to the story.
-    let around =
-        outcome.story.first().map_or(0, |first| outcome.log.partition_point(|it| it.at < first.at));
-    let first =
-        around.saturating_sub(LOG_LINES / 2).min(outcome.log.len().saturating_sub(LOG_LINES));
-    outcome.log = outcome.log.into_iter().skip(first).take(LOG_LINES).collect();
-    own.extend_timeline(outcome.timeline().into_iter().map(|it| (it.at, &*it.who, &*it.what)));
-    let verdict = (outcome.verdict.name(), outcome.summary.clone());
-    let rerun =
-        outcome.rows.iter().find(|(label, _)| *label == "rerun").map_or("sim test", |it| &it.1);
-    let rows = [verdict].into_iter().chain(outcome.rows.iter().cloned());
-    let (summary, command) = (Vec::from_iter(rows.chain(clients)), format!("{rerun} --html FILE"));
-    Some(page_of_run((name, ""), outcome.verdict, &command, &summary, own))
+/// Returns the page of `sim test`, which includes a page with the cluster of one trial.
+pub fn page_of_test(name: &str, outcome: &mut Outcome) -> String {
+    let cluster = outcome.session.take().map(|mut session| {
+        let report = Report {
+            verdict: outcome.verdict,
+            findings: Vec::new(),
+            account: Vec::new(),
+            ..session.report("").report
+        };
+        let summary = Vec::from_iter(clients(&session.state()));
+        let mut run = RunData::of_ended(session.run, &report, Some(&[]), None);
+        run.extend_timeline(outcome.story.iter().map(|it| (it.at, &*it.who, &*it.what)));
+        page_of_run((name, ""), outcome.verdict, "sim test ... --html FILE", &summary, run)
+    });
+    page_of_application(&outcome.page_data(name, cluster.as_deref()))
 }
 
 /// Returns a row that names the process of each client in the state or the report of a session.

@@ -2,13 +2,16 @@
 
 use std::cell::Cell;
 use std::fmt::Write as _;
-use std::io::Write as _;
+use std::fs::File;
+use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use seedlog_sim_test::{Console, Outcome, Spec, Test, search};
+use seedlog_sim_test::{Console, Note, Outcome, SearchOptions, Shard, Spec, Test, search};
 
+use super::cli::{ShardChoice, shard};
 use super::junit::{self, Case};
+use super::sweep::fleet;
 use super::{execute, explain, print, progress};
 use crate::run::Verdict;
 
@@ -22,7 +25,7 @@ pub struct TestArgs {
     /// Repeat the faults of a failure that an earlier test wrote to this file.
     #[arg(long, value_name = "FILE", conflicts_with = "scenario")]
     pub replay: Option<PathBuf>,
-    /// Print the faults and the result of every trial.
+    /// Print the result of every fault.
     #[arg(long, short, help_heading = "Reports")]
     pub verbose: bool,
     /// Print the result as one JSON object.
@@ -31,35 +34,58 @@ pub struct TestArgs {
     /// Write the result as JUnit XML.
     #[arg(long, value_name = "FILE", help_heading = "Reports")]
     pub junit: Option<PathBuf>,
-    /// Write an HTML page with the cluster's events and the application's output.
+    /// Write an HTML page that follows an affected record, or shows what was tested.
     #[arg(long, value_name = "FILE", help_heading = "Reports")]
     pub html: Option<PathBuf>,
     #[command(flatten)]
     pub spec: Spec,
+    #[command(flatten)]
+    pub options: SearchOptions,
+    /// Run only part I of N of the plan, counted from 1, such as `2/8`. `auto` works as in a sweep.
+    #[arg(long, value_name = "I/N", value_parser = shard, conflicts_with = "replay")]
+    #[arg(help_heading = "Search")]
+    pub shard: Option<ShardChoice>,
 }
 
-/// Writes the replay file and the log of a failure to the current directory, under a new name.
-fn save(test: &Test, outcome: &mut Outcome, scenario: &str) -> std::io::Result<()> {
-    let is_free = |stem: &String| {
-        ["toml", "log"].iter().all(|it| !Path::new(&format!("{stem}.{it}")).exists())
+/// Writes the log of a trial to the current directory, under a new name. Writes its replay file too,
+/// unless the trial was a replay.
+fn save(test: &Test, outcome: &mut Outcome, replayed: Option<&Path>) -> std::io::Result<()> {
+    let Some(scenario) = &outcome.replay else { return Ok(()) };
+    let mut number = 1;
+    let (mut log_file, stem) = loop {
+        let stem = format!("{}-{number}", test.name());
+        number += 1;
+        if Path::new(&format!("{stem}.toml")).exists() {
+            continue;
+        }
+        match File::create_new(format!("{stem}.log")) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+            created => break (created?, stem),
+        }
     };
-    let stem =
-        (1..).map(|number| format!("{}-{number}", test.name())).find(is_free).unwrap_or_default();
-    let (replay, log) = (format!("{stem}.toml"), format!("{stem}.log"));
-    std::fs::File::create_new(&replay)?.write_all(scenario.as_bytes())?;
-    let mut text = String::new();
-    for note in outcome.timeline() {
-        let at = print::seconds(seedlog::time::millis(note.at.since(seedlog::time::Instant::ZERO)));
-        let _ = writeln!(
-            text,
-            "{at:>9} {} | {}",
-            if note.who.is_empty() { "sim" } else { &note.who },
-            note.what
-        );
+    let replay = replayed.map_or(format!("{stem}.toml"), |path| path.display().to_string());
+    if replayed.is_none() {
+        File::create_new(&replay)?.write_all(scenario.as_bytes())?;
     }
-    std::fs::write(&log, text)?;
-    outcome.set_files(&replay, Some(&log));
+    let mut text = String::new();
+    for Note { at, who, what } in outcome.timeline() {
+        let at = print::seconds(seedlog::time::millis(at.since(seedlog::time::Instant::ZERO)));
+        let _ = writeln!(text, "{at:>9} {} | {what}", if who.is_empty() { "sim" } else { who });
+    }
+    log_file.write_all(text.as_bytes())?;
+    outcome.set_files(&replay, Some(&format!("{stem}.log")));
     Ok(())
+}
+
+/// Prints a line to stderr, which is gone after SIGHUP.
+fn warn(line: &str) {
+    let _ = writeln!(std::io::stderr(), "{line}");
+}
+
+fn junit_case(name: String, outcome: &Outcome) -> Case {
+    let has_failed = outcome.verdict != Verdict::Held;
+    let failure = has_failed.then(|| (outcome.verdict.name(), outcome.summary.clone()));
+    Case { name, failure, detail: outcome.text() }
 }
 
 fn run(test: &Test, args: &TestArgs) -> Result<Outcome, String> {
@@ -71,10 +97,10 @@ fn run(test: &Test, args: &TestArgs) -> Result<Outcome, String> {
             bar.set_message(activity.to_owned());
         } else if seconds >= next.get() {
             next.set(seconds + PROGRESS_INTERVAL);
-            eprintln!("{seconds} s: {activity}");
+            warn(&format!("{seconds} s: {activity}"));
         }
     };
-    let line = |line: &str| bar.suspend(|| eprintln!("{line}"));
+    let line = |line: &str| bar.suspend(|| warn(line));
     let console = Console {
         progress: &show,
         line: &line,
@@ -92,7 +118,11 @@ fn run(test: &Test, args: &TestArgs) -> Result<Outcome, String> {
 /// Returns a one-line message for the user.
 pub fn command(args: &TestArgs) -> Result<u8, String> {
     let file = args.scenario.as_deref().or(args.replay.as_deref());
-    let test = Test::new(file, args.spec.clone())?;
+    let mut test = Test::with_options(file, args.spec.clone(), args.options.clone())?;
+    if let Some(choice) = args.shard {
+        let shard = fleet::shard(choice)?;
+        test.shard = Shard::new(shard.index, shard.count);
+    }
     for path in args.junit.iter().chain(&args.html) {
         if file.is_some_and(|file| file.canonicalize().ok() == path.canonicalize().ok()) {
             return Err(format!(
@@ -102,39 +132,39 @@ pub fn command(args: &TestArgs) -> Result<u8, String> {
         }
         execute::may_write(path)?;
     }
-    let result = run(&test, args);
-    if progress::is_interrupted() && !result.as_ref().is_ok_and(|it| it.replay.is_some()) {
-        let rows = result.iter().flat_map(|outcome| &outcome.rows);
-        rows.for_each(|(label, row)| eprintln!("{:<9}{row}", format!("{label}:")));
-        eprintln!("sim: interrupted");
-        return Ok(progress::INTERRUPTED);
+    if let Some(file) = file {
+        warn(&format!("{} runs these commands:", file.display()));
+        test.commands().iter().for_each(|command| warn(&format!("  {command}")));
     }
-    let mut outcome = result?;
-    match (outcome.replay.clone(), &args.replay) {
-        (Some(_), Some(replay)) => outcome.set_files(&replay.display().to_string(), None),
-        (Some(scenario), None) => save(&test, &mut outcome, &scenario).unwrap_or_else(|error| {
-            eprintln!("sim: cannot write the replay file to the current directory: {error}");
-        }),
-        (None, _) => {}
+    let mut outcome = match run(&test, args) {
+        Err(_) if progress::is_interrupted() => {
+            warn("sim: interrupted");
+            return Ok(progress::INTERRUPTED);
+        }
+        result => result?,
+    };
+    let replayed = args.replay.as_deref();
+    let saved = save(&test, &mut outcome, replayed).and_then(|()| {
+        outcome.further.iter_mut().try_for_each(|further| save(&test, further, replayed))
+    });
+    if let Err(error) = saved {
+        warn(&format!("sim: cannot write the replay file to the current directory: {error}"));
+    }
+    let mut written = Ok(());
+    if let Some(path) = &args.junit {
+        let mut cases = vec![junit_case(test.name().into(), &outcome)];
+        let findings = outcome.further.iter().filter(|it| it.verdict == Verdict::Violated);
+        for (number, finding) in (2..).zip(findings) {
+            cases.push(junit_case(format!("{} (finding {number})", test.name()), finding));
+        }
+        written = execute::write(path, &junit::print(&[("sim test".into(), cases)]));
+    }
+    if let Some(path) = &args.html {
+        written =
+            written.and(execute::write(path, &explain::page_of_test(test.name(), &mut outcome)));
     }
     print::out(&if args.json { format!("{}\n", outcome.json()) } else { outcome.text() });
-    if let Some(path) = &args.junit {
-        let failure = (outcome.verdict != Verdict::Held)
-            .then(|| (outcome.verdict.name(), outcome.summary.clone()));
-        let case = Case { name: test.name().into(), failure, detail: outcome.text() };
-        execute::write(path, &junit::print(&[("sim test".into(), vec![case])]))?;
-    }
-    let code = if progress::is_interrupted() {
-        progress::INTERRUPTED
-    } else {
-        outcome.verdict.exit_code()
-    };
-    if let Some(path) = &args.html {
-        match explain::page_of_test(test.name(), outcome) {
-            Some(page) => execute::write(path, &page)
-                .map(|()| eprintln!("open {} in a browser", path.display()))?,
-            None => eprintln!("sim: no trial finished, so {} was not written", path.display()),
-        }
-    }
-    Ok(code)
+    written?;
+    args.html.iter().for_each(|path| warn(&format!("open {} in a browser", path.display())));
+    Ok(if progress::is_interrupted() { progress::INTERRUPTED } else { outcome.verdict.exit_code() })
 }

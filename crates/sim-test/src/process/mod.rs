@@ -182,21 +182,6 @@ impl Workspace {
         })
     }
 
-    /// Runs a shell command to its end, and returns its stdout. `name` is the option that gave it.
-    pub fn run(
-        &self,
-        name: &str,
-        command: &str,
-        test: &Test,
-        parameters: &Parameters,
-    ) -> Result<Vec<u8>, String> {
-        let mut group = self.start_script(command, test, parameters)?;
-        self.wait(name, &mut group, |group| {
-            let (status, stdout) = group.output()?;
-            Some(if status.success() { Ok(stdout) } else { Err(status) })
-        })
-    }
-
     /// Runs a shell command outside a trial, and passes its stdout to `read` as it is printed.
     pub fn stream<T: Send + 'static>(
         &self,

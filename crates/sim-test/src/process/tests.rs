@@ -27,7 +27,11 @@ impl Fixture {
     }
 
     fn run(&self, script: &str) -> Result<String, String> {
-        let stdout = self.workspace.run("check", script, &self.test, &self.parameters)?;
+        let mut group = self.workspace.start_script(script, &self.test, &self.parameters)?;
+        let stdout = self.workspace.wait("check", &mut group, |group| {
+            let (status, stdout) = group.output()?;
+            Some(if status.success() { Ok(stdout) } else { Err(status) })
+        })?;
         Ok(String::from_utf8(stdout).unwrap())
     }
 

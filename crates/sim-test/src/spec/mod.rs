@@ -6,6 +6,7 @@ mod name;
 #[cfg(test)]
 pub(crate) mod tests;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -21,6 +22,8 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use self::name::{is_name, name_of};
 use crate::fault::Fault;
+use crate::history::Destination;
+use crate::plan::Shard;
 use crate::secrets::Secrets;
 
 const DEFAULT_PARTITIONS: u32 = 2;
@@ -77,10 +80,11 @@ pub struct Spec {
     /// The number of instances of the application [default: 1].
     #[arg(long, value_name = "N")]
     pub instances: Option<u32>,
-    /// How long to search. Confirming a failure can take longer [default: 2m].
+    /// How long to search. Confirming a failure can take longer [default: 2m, and up to 20m if the
+    /// essential faults need it].
     #[arg(long, value_name = "TIME")]
     pub budget: Option<String>,
-    /// The number of inputs [default: 200, or all lines of the file or command].
+    /// The number of different inputs. A trial repeats them with new tokens [default: 200, or all lines of the file or command].
     #[arg(long, value_name = "N", help_heading = "Inputs")]
     pub count: Option<usize>,
     /// The value of each input. `{token}` is its unique number, `{index}` counts from 1, and
@@ -177,6 +181,8 @@ fn one_or_many<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Err
 pub struct Test {
     pub spec: Spec,
     pub options: SearchOptions,
+    /// The part of the plan to run.
+    pub shard: Shard,
     /// The scenario without `[test]`, as it is written.
     scenario: String,
     pub setup: Setup,
@@ -365,6 +371,7 @@ impl Test {
             directory,
             application_directory,
             options,
+            shard: Shard::new(0, 1),
             claims: claims(cluster.claims)?,
             budget: duration("budget", spec.budget.as_ref(), 120)?,
             idle: duration("idle", spec.idle.as_ref(), 4)?,
@@ -385,9 +392,10 @@ impl Test {
         &self.processes[0].name
     }
 
-    /// Returns the bound that is claimed for a kind of problem.
-    pub(crate) fn bound(&self, kind: ClaimKind) -> Option<u64> {
-        self.claims.iter().find(|claim| claim.harm == kind).map(|claim| claim.most)
+    /// Returns the destinations that the claims are about.
+    pub(crate) fn destinations(&self) -> BTreeSet<Destination> {
+        let topics = self.outputs.iter().cloned().map(Destination::Topic);
+        topics.chain(self.spec.check.as_ref().map(|_| Destination::Sink)).collect()
     }
 
     /// Returns whether trials would disturb each other through the sink or a port.

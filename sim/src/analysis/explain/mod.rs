@@ -17,7 +17,7 @@ use seedlog::time::Duration;
 pub use self::branches::run_branches;
 use self::branches::{BRANCHES, Curve};
 use self::mitigation::Mitigation;
-pub use self::page::{page, page_of_run};
+pub use self::page::{page, page_of_application, page_of_run};
 pub use self::run_data::RunData;
 use super::budget::Budget;
 use super::print::unwrapped_row as row;

@@ -121,6 +121,15 @@ pub fn page_of_run(
     }))
 }
 
+/// Renders the page of `sim test`.
+pub fn page_of_application(data: &impl Serialize) -> String {
+    // The data comes last, because it may contain text that looks like a placeholder.
+    include_str!("../../page/test.html")
+        .replacen("/*STYLE*/", include_str!("../../page/test.css"), 1)
+        .replacen("/*SCRIPT*/", include_str!("../../page/test.js"), 1)
+        .replacen("/*DATA*/", &json(data), 1)
+}
+
 /// Serializes data for a `<script>` element. Escapes `<`, so that no string can close the element.
 pub fn json(data: &impl Serialize) -> String {
     serde_json::to_string(data).expect("the data is serializable").replace('<', "\\u003c")

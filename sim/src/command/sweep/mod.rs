@@ -1,6 +1,6 @@
 //! `sim sweep`: runs scenarios with many seeds in parallel.
 
-mod fleet;
+pub mod fleet;
 pub mod merge;
 mod outcome;
 mod plan;

@@ -1,0 +1,80 @@
+//! The cluster that a trial runs against.
+
+mod feeder;
+mod recorder;
+mod simulated;
+
+use std::time::Duration;
+
+use seedlog::ids::TopicName;
+use seedlog::time::Instant;
+use seedlog_sim_live::Control;
+
+use crate::history::{History, Name};
+use crate::inputs::Input;
+pub use simulated::SimulatedCluster;
+
+/// A rule has fired at a message of an instance.
+pub struct Firing {
+    pub rule: String,
+    pub instance: Name,
+    pub broker: u32,
+    /// When the instance sent the request.
+    pub sent: Instant,
+    pub at: Instant,
+}
+
+/// The transactions of an instance that end together with its sessions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Expiry {
+    /// All, including one that a request on its way would open.
+    All,
+    Open,
+    /// The open ones whose timeout is not longer than the session timeout.
+    TimedOut,
+}
+
+/// What a trial needs from Kafka. All times are on the cluster's clock.
+pub trait Cluster {
+    fn now(&self) -> Instant;
+
+    /// Converts a real time.
+    fn time_of(&self, real: std::time::Instant) -> Instant;
+
+    /// Returns the bootstrap servers for commands whose requests are not recorded.
+    fn bootstrap(&self) -> String;
+
+    /// Returns the bootstrap servers for an instance. A `slot` belongs to one running instance at a
+    /// time. `port` is that of the first broker, or 0.
+    fn listen(&mut self, slot: usize, instance: &Name, port: u16) -> Result<String, String>;
+
+    /// Begins to write records, each exactly once.
+    fn write(&mut self, topic: &TopicName, records: &[Input]);
+
+    fn is_writing(&self) -> bool;
+
+    /// Waits up to `longest` for traffic, and records it.
+    fn poll(&mut self, history: &mut History, longest: Duration) -> Vec<Firing>;
+
+    /// Records the new records and the committed offsets. Fails if the cluster cannot be trusted.
+    fn read(&mut self, history: &mut History) -> Result<(), String>;
+
+    fn apply(&mut self, control: &Control);
+
+    /// Returns how often a rule has taken effect.
+    fn times_fired(&self, rule: &str) -> u64;
+
+    /// Begins to end the group memberships of an instance, as their timeouts would.
+    fn expire(&mut self, history: &History, instance: &Name, expiry: Expiry);
+
+    fn is_expiring(&self) -> bool;
+
+    /// Returns whether every replica is in sync.
+    fn is_healthy(&self) -> bool;
+
+    /// Returns why a connection that did not speak Kafka's protocol was closed.
+    fn protocol_error(&self) -> Option<&str>;
+
+    /// Completes the history.
+    fn finish(&mut self, history: &mut History);
+}

@@ -1,0 +1,323 @@
+//! Turns the requests and responses of the application into a history.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, Hash as _, Hasher as _};
+
+use bytes::Bytes;
+use rustc_hash::{FxBuildHasher, FxHasher};
+use seedlog::error::ErrorCode;
+use seedlog::ids::CorrelationId;
+use seedlog::message::commit::{CommittedPartition, Committer};
+use seedlog::message::fetch::{FetchRequest, FetchResponse};
+use seedlog::message::produce::ProduceRequest;
+use seedlog::message::{Api, Request, Response};
+use seedlog::metadata::Image;
+use seedlog::time::Instant;
+use seedlog_sim_live::{Observed, Stage, Subject, for_each_record};
+use seedlog_sim_run::run::refused;
+
+use crate::history::{
+    Batch, Client, Commit, EventKind, Fetch, History, Name, Partition, Reader, Reply, RequestKind,
+    Sequence, TransactionEnd, process_of,
+};
+use crate::inputs::Inputs;
+
+/// What identifies a batch in a request and in a log.
+pub struct Fingerprint {
+    pub sequence: Option<Sequence>,
+    pub content: u64,
+    pub id: u64,
+}
+
+impl Fingerprint {
+    pub fn of(partition: &Partition, batch: &[Bytes]) -> Fingerprint {
+        let (mut hasher, mut sequence) = (FxHasher::default(), None);
+        for_each_record(batch, |header, record| {
+            (record.key, record.value).hash(&mut hasher);
+            if header.has_producer() {
+                let (producer, epoch) = (header.producer_id.0, header.producer_epoch.0);
+                sequence = Some(Sequence { producer, epoch, first: header.base_sequence });
+            }
+        });
+        let content = hasher.finish();
+        Fingerprint {
+            sequence,
+            content,
+            id: FxBuildHasher.hash_one((partition, sequence, content)),
+        }
+    }
+}
+
+/// The connection and the correlation ID of a request.
+type RequestId = (u32, CorrelationId);
+
+pub struct Recorder<'a> {
+    inputs: &'a Inputs,
+    /// The offsets in the open transaction of each transactional ID.
+    staged: BTreeMap<Name, Vec<Commit>>,
+    /// The index of the first batch of each Produce request that awaits its response.
+    produced: BTreeMap<RequestId, usize>,
+    /// The index of each end of a transaction that awaits its response.
+    ended: BTreeMap<RequestId, usize>,
+}
+
+fn partitions_of(request: &Request, image: &Image) -> Vec<Partition> {
+    let partitions = Subject::of(request, image).partitions.into_iter();
+    partitions.map(|(topic, index)| Partition { topic, index: index.unwrap_or(0) }).collect()
+}
+
+impl<'a> Recorder<'a> {
+    pub fn new(inputs: &'a Inputs) -> Recorder<'a> {
+        let (staged, produced, ended) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        Recorder { inputs, staged, produced, ended }
+    }
+
+    /// Returns the inputs of a history whose tokens are in a record.
+    pub fn inputs_in(
+        &self,
+        history: &History,
+        record: &seedlog::record::RecordView<'_>,
+    ) -> BTreeSet<usize> {
+        let mut inputs = self.inputs.tokens_of(record);
+        inputs.retain(|input| *input < history.inputs.len());
+        inputs
+    }
+
+    pub fn observe(
+        &mut self,
+        history: &mut History,
+        seen: &Observed,
+        stage: &Stage,
+        image: &Image,
+    ) {
+        match stage {
+            Stage::Sent => self.sent(history, seen, image),
+            Stage::Answered(response) => self.handled(history, seen, response, image),
+            Stage::Delivered(response) => self.delivered(history, seen, response, image),
+            Stage::Fired(..) => {}
+        }
+    }
+
+    fn sent(&mut self, history: &mut History, seen: &Observed, image: &Image) {
+        let Observed { at, client: instance, request, .. } = seen;
+        let (api, process) = (request.api(), process_of(instance));
+        let partitions = partitions_of(request, image);
+        let mut topics = vec![None];
+        if matches!(api, Api::Produce | Api::Fetch) {
+            topics = partitions.iter().map(|it| Some(it.topic.clone())).collect();
+        }
+        for topic in topics {
+            history.requests.insert(RequestKind { process: process.into(), api, topic }, *at);
+        }
+        let client = history.clients.entry(instance.clone());
+        let client = client.or_insert_with(|| Client { connected: *at, ..Client::default() });
+        let starts = matches!(api, Api::Fetch | Api::SyncGroup | Api::ConsumerGroupHeartbeat);
+        if (starts && !client.has_started) || api == Api::SyncGroup {
+            (client.has_started, history.joined) = (true, *at);
+        }
+        if let Request::Fetch(fetch) = &**request {
+            let offsets = fetch.partitions.iter().map(|it| it.fetch_offset.0);
+            client.positions.extend(partitions.into_iter().zip(offsets));
+        } else if let Request::InitProducerId(init) = &**request
+            && let Some(id) = &init.transactional_id
+        {
+            client.transaction_timeouts.insert(id.clone(), init.transaction_timeout);
+        } else if let Request::JoinGroup(join) = &**request {
+            client.session_timeout = Some(join.session_timeout);
+            let names = &mut history.signatures.entry(process.into()).or_default().names;
+            names.extend(join.protocols.iter().map(|(name, _)| name.to_string()));
+            history.add_event(*at, instance, EventKind::Joined);
+            history.joined = *at;
+        } else if matches!(&**request, Request::ConsumerGroupHeartbeat(it) if it.member_epoch == 0)
+        {
+            history.add_event(*at, instance, EventKind::Joined);
+        } else if let Request::Produce(produce) = &**request {
+            self.produced.insert(seen.id, history.batches.len());
+            self.add_batches(history, seen, produce, partitions);
+        }
+    }
+
+    fn add_batches(
+        &self,
+        history: &mut History,
+        seen: &Observed,
+        request: &ProduceRequest,
+        partitions: Vec<Partition>,
+    ) {
+        for (to, part) in partitions.into_iter().zip(&request.partitions) {
+            let mut inputs = BTreeSet::new();
+            for_each_record(part.records.chunks(), |_, record| {
+                inputs.extend(self.inputs_in(history, &record));
+            });
+            for input in &inputs {
+                history.inputs[*input].batches.push(history.batches.len());
+                history.active = seen.at;
+            }
+            let Fingerprint { sequence, content, id } = Fingerprint::of(&to, part.records.chunks());
+            history.batches.push(Batch {
+                at: seen.at,
+                by: seen.client.clone(),
+                to,
+                acks: request.acks,
+                sequence,
+                transactional_id: request.transactional_id.clone(),
+                id,
+                content,
+                has_tokens: !inputs.is_empty(),
+                result: None,
+                response: None,
+            });
+        }
+    }
+
+    /// Returns the batches of a Produce request, each with its error in the response.
+    fn results<'h>(
+        &self,
+        history: &'h mut History,
+        seen: &Observed,
+        response: &Response,
+    ) -> Vec<(&'h mut Batch, ErrorCode)> {
+        let (Some(first), Response::Produce(response)) = (self.produced.get(&seen.id), response)
+        else {
+            return Vec::new();
+        };
+        let errors = response.partitions.iter().map(|it| it.error);
+        history.batches[*first..].iter_mut().zip(errors).collect()
+    }
+
+    /// Records what a broker did, which the application may never learn.
+    fn handled(
+        &mut self,
+        history: &mut History,
+        seen: &Observed,
+        response: &Response,
+        image: &Image,
+    ) {
+        for (batch, error) in self.results(history, seen, response) {
+            batch.result = Some(error);
+        }
+        if refused(response).is_some() {
+            return;
+        }
+        if let Request::OffsetCommit(it) = &*seen.request {
+            for commit in commits(history, seen, &it.committer, &it.partitions, image) {
+                add_commit(history, commit, seen.at);
+            }
+        } else if let Request::TxnOffsetCommit(it) = &*seen.request {
+            let commits = commits(history, seen, &it.committer, &it.partitions, image);
+            self.staged.entry(it.transactional_id.clone()).or_default().extend(commits);
+        } else if let Request::EndTxn(end) = &*seen.request {
+            let staged = self.staged.remove(&end.transactional_id).filter(|_| end.commit);
+            for commit in staged.into_iter().flatten() {
+                add_commit(history, commit, seen.at);
+            }
+            self.ended.insert(seen.id, history.transaction_ends.len());
+            add_end(history, seen, &end.transactional_id, end.commit);
+        } else if let Request::InitProducerId(init) = &*seen.request
+            && let Some(id) = &init.transactional_id
+        {
+            self.staged.remove(id);
+            add_end(history, seen, id, false);
+        }
+    }
+
+    fn delivered(
+        &mut self,
+        history: &mut History,
+        seen: &Observed,
+        response: &Response,
+        image: &Image,
+    ) {
+        let mut errors: Vec<ErrorCode> = refused(response).into_iter().collect();
+        let mut has_tokens = false;
+        for (batch, error) in self.results(history, seen, response) {
+            batch.response = Some(Reply { at: seen.at, error });
+            has_tokens |= batch.has_tokens;
+            errors.push(error);
+        }
+        self.produced.remove(&seen.id);
+        if has_tokens {
+            history.active = seen.at;
+        }
+        if let Some(index) = self.ended.remove(&seen.id) {
+            history.transaction_ends[index].is_acknowledged = errors.is_empty();
+        }
+        if let (Request::Fetch(request), Response::Fetch(response)) = (&*seen.request, response) {
+            errors.extend(response.partitions.iter().map(|it| it.error));
+            self.fetched(history, seen, request, response, image);
+        }
+        if let Response::Metadata(metadata) = response {
+            errors.extend(metadata.topics.iter().map(|topic| topic.error));
+        }
+        for error in errors.into_iter().filter(|it| !it.is_ok()).collect::<BTreeSet<_>>() {
+            history.add_event(seen.at, &seen.client, EventKind::Error(seen.request.api(), error));
+        }
+    }
+
+    fn fetched(
+        &self,
+        history: &mut History,
+        seen: &Observed,
+        request: &FetchRequest,
+        response: &FetchResponse,
+        image: &Image,
+    ) {
+        let partitions = partitions_of(&seen.request, image).into_iter().zip(&request.partitions);
+        for ((Partition { topic, .. }, requested), result) in partitions.zip(&response.partitions) {
+            for_each_record(result.records.chunks(), |_, record| {
+                if record.offset < requested.fetch_offset {
+                    return;
+                }
+                for input in self.inputs_in(history, &record) {
+                    let fetch =
+                        Fetch { at: seen.at, by: seen.client.clone(), topic: topic.clone() };
+                    history.inputs[input].fetches.push(fetch);
+                    history.active = seen.at;
+                }
+            });
+        }
+    }
+}
+
+fn add_end(history: &mut History, seen: &Observed, id: &Name, is_commit: bool) {
+    history.transaction_ends.push(TransactionEnd {
+        at: seen.sent,
+        by: seen.client.clone(),
+        transactional_id: id.clone(),
+        is_commit,
+        is_acknowledged: false,
+    });
+}
+
+/// Returns the commits in a request, and records their readers.
+fn commits(
+    history: &mut History,
+    seen: &Observed,
+    committer: &Committer,
+    offsets: &[CommittedPartition],
+    image: &Image,
+) -> Vec<Commit> {
+    let mut commits = Vec::new();
+    for (of, committed) in partitions_of(&seen.request, image).into_iter().zip(offsets) {
+        let (process, group) = (process_of(&seen.client).into(), committer.group.clone());
+        history.offsets.entry(Reader { process, topic: of.topic.clone(), group }).or_default();
+        commits.push(Commit {
+            at: seen.sent,
+            by: seen.client.clone(),
+            of,
+            offset: committed.offset.0,
+            transactional_id: Subject::transactional_ids(&seen.request).pop(),
+            has_generation: committer.generation >= 0,
+        });
+    }
+    commits
+}
+
+/// Keeps a commit unless it repeats the last one.
+fn add_commit(history: &mut History, commit: Commit, now: Instant) {
+    let last = history.commits.iter().rfind(|it| it.of == commit.of && it.by == commit.by);
+    if last.map_or(0, |it| it.offset) != commit.offset {
+        history.commits.push(commit);
+        history.active = now;
+    }
+}

@@ -1,0 +1,88 @@
+//! The conditions of the causes of a check that fails without naming an input.
+
+use seedlog::time::Instant;
+
+use super::{Cause, Evidence, Explanation};
+use crate::history::{Check, EventKind, Fetch, Logged, Name, Trace};
+
+/// Returns the first and the last delivery of an input from its topic, if there were several.
+fn redelivery(trace: &Trace) -> Option<(&Fetch, &Fetch)> {
+    let mut fetches = trace.fetches.iter().filter(|it| it.topic == trace.partition.topic);
+    fetches.next().zip(fetches.next_back())
+}
+
+impl Evidence<'_> {
+    /// Returns an input that shows what the faults did: one that was delivered again, or else the
+    /// last one that was committed before the first fault.
+    pub(super) fn input_for_check(&self) -> Option<usize> {
+        let (history, fault) = (self.history, self.faults(None).next()?.0);
+        history.inputs.iter().position(|trace| redelivery(trace).is_some()).or_else(|| {
+            history.inputs.iter().rposition(|trace| {
+                let commit = trace.records.first().and_then(|it| history.commit_past(it));
+                commit.is_some_and(|commit| commit.at <= fault)
+            })
+        })
+    }
+
+    /// Returns the checks that ran entirely between two times.
+    fn checks(&self, from: Instant, to: Instant) -> impl Iterator<Item = &Check> {
+        self.history.checks.iter().filter(move |check| check.started >= from && check.ended <= to)
+    }
+
+    pub(super) fn explain_check(&self) -> Option<Explanation> {
+        let history = self.history;
+        let Some((first, again)) = history.inputs.iter().find_map(redelivery) else {
+            return self.explain_unfinished_work();
+        };
+        // The check passed while an instance was paused, and failed once it had continued.
+        for fetch in [first, again] {
+            if let Some(resumed) = self.resumed(&fetch.by)
+                && let Some(check) = self.checks(Instant::ZERO, resumed).last()
+                && check.failure.is_none()
+                && self.faults(Some(&fetch.by)).any(|(at, _)| at <= check.started)
+            {
+                return Cause::Zombie.by(&fetch.by);
+            }
+        }
+        if self.has_written_both_times(first, again) {
+            return Cause::Reprocessing.by(&again.by);
+        }
+        // The check passed after the first instance had stopped, until its inputs were repeated.
+        let stopped = self.stopped(&first.by)?;
+        let is_intact = self.checks(stopped, again.at).any(|check| check.failure.is_none());
+        Cause::NonIdempotentWrite.by(&again.by).filter(|_| is_intact)
+    }
+
+    /// Returns whether both deliveries of an input were followed by writes outside a transaction,
+    /// the first without a commit.
+    fn has_written_both_times(&self, first: &Fetch, again: &Fetch) -> bool {
+        let has_written = |by: &Name, from: Instant, to: Instant| {
+            self.history.batches.iter().any(|batch| {
+                batch.by == *by
+                    && (from..to).contains(&batch.at)
+                    && batch.transactional_id.is_none()
+                    && self.history.logged(batch) == Logged::Readable
+            })
+        };
+        has_written(&first.by, first.at, again.at) && has_written(&again.by, again.at, Instant::FAR)
+    }
+
+    /// Explains a check that failed between a stop and the restart, although all inputs were
+    /// committed.
+    fn explain_unfinished_work(&self) -> Option<Explanation> {
+        let history = self.history;
+        let (by, stopped) =
+            history.commits.iter().find_map(|it| Some((&it.by, self.stopped(&it.by)?)))?;
+        let mut starts = history.events.iter().filter(|it| it.kind == EventKind::Started);
+        let restarted = starts.find(|event| event.at > stopped)?.at;
+        let check = self.checks(stopped, restarted).next().filter(|it| it.failure.is_some())?;
+        let is_committed = history.inputs[..check.inputs].iter().all(|trace| {
+            let commit = trace.records.first().and_then(|it| history.commit_past(it));
+            commit.is_some_and(|commit| commit.at <= stopped)
+        });
+        let writes_topics = history.batches.iter().any(|batch| batch.by == *by);
+        let cause =
+            if writes_topics { Cause::CommitBeforeAck } else { Cause::CommitBeforeProcessing };
+        cause.by(by).filter(|_| is_committed)
+    }
+}

@@ -1,0 +1,141 @@
+//! The conditions of the causes of a duplicate.
+
+use seedlog::message::Api;
+
+use super::{Cause, Evidence, Explanation};
+use crate::history::{Batch, Destination, Fetch, Logged, Trace, process_of};
+use crate::verdict::{Problem, excess};
+
+impl<'a> Evidence<'a> {
+    pub(super) fn explain_duplicate(&self, problem: &Problem) -> Option<Explanation> {
+        let (history, input) = (self.history, problem.input);
+        // In a pipeline, the first topic with too many records shows where they came from.
+        let excess = excess(self.baseline, history, input);
+        let is_excess =
+            |batch: &&Batch| excess.contains(&Destination::Topic(batch.to.topic.clone()));
+        let Some(topic) = history.batches_of(input).find(is_excess).map(|it| &it.to.topic) else {
+            return self.explain_second_row(&history.inputs[input]);
+        };
+        let mut written: Vec<&Batch> = history.batches_of(input).collect();
+        written.retain(|it| it.to.topic == *topic && history.logged(it) == Logged::Readable);
+        // The broker writes the retry of an idempotent producer only once.
+        written.dedup_by(|retry, first| first.sequence.is_some() && retry.id == first.id);
+        let [first, .., last] = written[..] else { return None };
+        let fetches: Vec<&Fetch> = history.inputs[input].fetches.iter().collect();
+        let is_own = |fetch: &&&Fetch| process_of(&fetch.by) == process_of(&first.by);
+        let usual = self.baseline.history.inputs[input % self.baseline.count()].fetches.iter();
+        let usual = usual.filter(|it| process_of(&it.by) == process_of(&first.by)).count();
+        let is_refetched =
+            fetches.iter().filter(is_own).filter(|it| it.at <= last.at).count() > usual;
+        let cause = if !is_refetched {
+            self.kind_of_resend(first, last)?
+        } else if first.transactional_id.is_some() && last.transactional_id.is_some() {
+            self.kind_of_repeated_transaction(input, first, last)?
+        } else if history.has_sent(process_of(&first.by), Api::EndTxn) {
+            Cause::OutputOutsideTransaction
+        } else if first.by != last.by && self.resumed(&last.by).is_some_and(|at| at <= last.at) {
+            Cause::Zombie
+        } else {
+            Cause::Reprocessing
+        };
+        cause.by(&last.by)
+    }
+
+    /// Explains two writes for one delivery of an input.
+    fn kind_of_resend(&self, first: &'a Batch, last: &'a Batch) -> Option<Cause> {
+        let is_unacknowledged = first.acknowledged().is_none_or(|at| at > last.at);
+        let has_failure = self.history.batches.iter().any(|it| {
+            it.by == first.by && (first.at..last.at).contains(&it.at) && it.acknowledged().is_none()
+        });
+        if first.by != last.by {
+            None
+        } else if self.same_sequence(first).next().is_some() {
+            Some(Cause::SequenceReused)
+        } else if first.sequence.is_none() && is_unacknowledged {
+            Some(Cause::RetryWithoutIdempotence)
+        } else if first.transactional_id.is_some() {
+            let end = self.history.end_of(first).filter(|end| end.at <= last.at);
+            match end {
+                Some(end) => (!end.is_acknowledged).then_some(Cause::TransactionRepeated),
+                None => has_failure.then_some(Cause::Resend),
+            }
+        } else {
+            has_failure.then_some(Cause::Resend)
+        }
+    }
+
+    /// Explains two committed transactions with the output of one input.
+    fn kind_of_repeated_transaction(
+        &self,
+        input: usize,
+        first: &Batch,
+        last: &Batch,
+    ) -> Option<Cause> {
+        let (history, trace) = (self.history, &self.history.inputs[input]);
+        let process = process_of(&first.by);
+        let commits = || history.commits.iter().filter(|it| process_of(&it.by) == process);
+        // The commit of the input in the transaction of a batch, and the end of that transaction.
+        let offsets_of = |batch: &Batch| {
+            let end = history.end_of(batch)?;
+            let commit = commits().find(|commit| {
+                commit.by == batch.by
+                    && commit.transactional_id == batch.transactional_id
+                    && commit.at <= end.at
+                    && trace
+                        .records
+                        .iter()
+                        .any(|it| it.partition == commit.of && it.offset < commit.offset)
+            });
+            Some((commit, end))
+        };
+        // An instance committed without a generation after another had received the input.
+        let is_unfenced = |batch: &Batch| {
+            let Some((Some(commit), end)) = offsets_of(batch) else { return false };
+            let mut others = trace.fetches.iter().filter(|it| it.by != batch.by);
+            !commit.has_generation
+                && (others.any(|it| process_of(&it.by) == process && it.at <= end.at)
+                    || self.has_other_owner(batch, end.at))
+        };
+        let has_sent =
+            |api| history.has_sent(process, api) || self.baseline.history.has_sent(process, api);
+        if has_sent(Api::OffsetCommit) && !has_sent(Api::TxnOffsetCommit) {
+            return Some(Cause::CommitOutsideTransaction);
+        } else if first.by != last.by && (is_unfenced(first) || is_unfenced(last)) {
+            return Some(Cause::UnfencedCommit);
+        }
+        let (commit, end) = offsets_of(first)?;
+        let is_misread = first.by == last.by && !end.is_acknowledged;
+        (commit.is_none() || is_misread).then_some(Cause::TransactionRepeated)
+    }
+
+    /// Returns whether another instance had joined the group while that of a batch still ran.
+    fn has_other_owner(&self, batch: &Batch, until: seedlog::time::Instant) -> bool {
+        self.history.events.iter().any(|event| {
+            event.kind == crate::history::EventKind::Joined
+                && event.instance != batch.by
+                && process_of(&event.instance) == process_of(&batch.by)
+                && event.at <= until
+                && self.stopped(&event.instance).is_none()
+        })
+    }
+
+    /// Explains too many rows in a sink, whose writes are not visible.
+    fn explain_second_row(&self, trace: &Trace) -> Option<Explanation> {
+        let last = trace.fetches.last()?;
+        let same: Vec<&Fetch> = trace.fetches.iter().filter(|it| it.topic == last.topic).collect();
+        if same.len() < 2 {
+            return None;
+        }
+        // It received the input only when it was already paused, so it wrote the row afterward.
+        let zombie = same.iter().find(|fetch| {
+            let mut faults = self.faults(Some(&fetch.by));
+            faults.any(|(at, fault)| fault.action.is_pause() && at <= fetch.at)
+        });
+        let is_opaque = self.history.batches.iter().any(|it| it.by == last.by && !it.has_tokens);
+        match zombie {
+            Some(fetch) => Cause::Zombie.by(&fetch.by),
+            None if is_opaque => Cause::Reprocessing.by(&last.by),
+            None => Cause::NonIdempotentWrite.by(&last.by),
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! Explains a violation from the history alone.
+//!
+//! `loss`, `duplicate` and `order` have the conditions of each `cause` for one input, and `check`
+//! has those for a check without tokens. If none is met, the cause is unknown. `timeline` lists the
+//! facts about one affected input.
+
+mod cause;
+mod check;
+mod duplicate;
+mod loss;
+mod order;
+mod software;
+mod timeline;
+
+use std::collections::BTreeSet;
+
+use seedlog::time::Instant;
+use seedlog_sim_run::delivery::counted;
+
+use crate::baseline::Baseline;
+use crate::fault::{Action, Fault};
+use crate::history::{Batch, EventKind, History, Name, process_of};
+use crate::verdict::{Judgment, Kind, Problem, Violation};
+pub use cause::{Cause, Culprit};
+pub use software::Software;
+pub use timeline::{Fact, FactKind};
+
+/// The number of affected inputs that are examined.
+const MAX_EXAMINED: usize = 300;
+
+#[derive(Clone, Debug)]
+pub struct Diagnosis {
+    pub violation: Violation,
+    pub summary: String,
+    /// The number of affected inputs, or 0 for a check.
+    pub count: u64,
+    /// The input that the timeline follows.
+    pub input: Option<usize>,
+    pub timeline: Vec<Fact>,
+    pub cause: Cause,
+    pub software: Software,
+    pub library: Option<String>,
+}
+
+/// A cause with the instance that shows it.
+struct Explanation {
+    cause: Cause,
+    instance: Name,
+}
+
+impl Cause {
+    fn by(self, instance: &Name) -> Option<Explanation> {
+        Some(Explanation { cause: self, instance: instance.clone() })
+    }
+}
+
+/// Everything that a cause can rest on.
+#[derive(Clone, Copy)]
+struct Evidence<'a> {
+    baseline: &'a Baseline,
+    history: &'a History,
+    judgment: &'a Judgment,
+}
+
+/// Explains a violation in a judgment of all inputs.
+pub fn diagnose(
+    baseline: &Baseline,
+    history: &History,
+    judgment: &Judgment,
+    violation: Violation,
+) -> Diagnosis {
+    let evidence = Evidence { baseline, history, judgment };
+    let (summary, count, problem, explanation);
+    match violation {
+        Violation::Check => {
+            summary = format!("the check command {}", history.check_failure().unwrap_or("failed"));
+            (count, problem, explanation) = (0, None, evidence.explain_check());
+        }
+        Violation::Claim(kind) => {
+            (summary, count) = (summarize(history, judgment, kind), judgment.count(kind));
+            let (found, why) = evidence.explain(kind);
+            (problem, explanation) = (found, why);
+        }
+    }
+    let process = explanation.as_ref().map(|it| process_of(&it.instance));
+    let signature = process.and_then(|it| history.signatures.get(it)).cloned().unwrap_or_default();
+    let software = Software::of(&signature);
+    let input = problem.map(|it| it.input).or_else(|| evidence.input_for_check());
+    Diagnosis {
+        violation,
+        summary,
+        count,
+        input,
+        timeline: timeline::of(history, Instant::ZERO, input, problem),
+        cause: explanation.map_or(Cause::Unknown, |it| it.cause),
+        software,
+        library: software.library(&signature),
+    }
+}
+
+/// Returns the faults and the exits of a history from some time on.
+pub fn outline(history: &History, from: Instant) -> Vec<Fact> {
+    timeline::of(history, from, None, None)
+}
+
+fn summarize(history: &History, judgment: &Judgment, kind: Kind) -> String {
+    let destinations: BTreeSet<String> =
+        judgment.of(kind).map(|problem| problem.destination.to_string()).collect();
+    let destinations = Vec::from_iter(destinations).join(", ");
+    let what = match kind {
+        Kind::Lost => format!("never reached {destinations}"),
+        Kind::Duplicated => format!("reached {destinations} too often"),
+        Kind::Reordered => format!("reached {destinations} after a later record with the same key"),
+    };
+    let all = counted(history.inputs.len().try_into().unwrap_or(u64::MAX), "record");
+    format!("{} of {all} of {} {what}", judgment.count(kind), history.inputs[0].partition.topic)
+}
+
+impl<'a> Evidence<'a> {
+    /// Returns the first affected input whose cause is known, or else the first. Later inputs often
+    /// suffer from what happened to an earlier one.
+    fn explain(&self, kind: Kind) -> (Option<&'a Problem>, Option<Explanation>) {
+        for problem in self.judgment.of(kind).take(MAX_EXAMINED) {
+            let explanation = match kind {
+                Kind::Lost => self.explain_loss(problem),
+                Kind::Duplicated => self.explain_duplicate(problem),
+                Kind::Reordered => self.explain_order(problem),
+            };
+            if explanation.is_some() {
+                return (Some(problem), explanation);
+            }
+        }
+        (self.judgment.of(kind).next(), None)
+    }
+
+    /// Returns the faults of an instance, or of all, with their times.
+    fn faults(&self, instance: Option<&'a str>) -> impl Iterator<Item = (Instant, &'a Fault)> {
+        self.history.events.iter().filter_map(move |event| {
+            let EventKind::Fault(fault) = &event.kind else { return None };
+            instance.is_none_or(|it| *event.instance == *it).then_some((event.at, fault))
+        })
+    }
+
+    /// Returns when an instance was killed or exited.
+    fn stopped(&self, instance: &str) -> Option<Instant> {
+        let mut events = self.history.events_of(instance, Instant::ZERO);
+        let stop = events.find(|event| {
+            matches!(&event.kind, EventKind::Fault(fault) if fault.action == Action::Kill)
+                || matches!(event.kind, EventKind::Exited(_))
+        });
+        stop.map(|event| event.at)
+    }
+
+    /// Returns when an instance continued after a pause.
+    fn resumed(&self, instance: &str) -> Option<Instant> {
+        let mut events = self.history.events_of(instance, Instant::ZERO);
+        events.find(|event| event.kind == EventKind::Resumed).map(|event| event.at)
+    }
+
+    /// Returns the batches with the partition and the sequence number of a batch, and other records.
+    fn same_sequence(&self, batch: &'a Batch) -> impl Iterator<Item = &'a Batch> {
+        self.history.batches.iter().filter(|other| {
+            batch.sequence.is_some()
+                && (other.sequence, &other.to) == (batch.sequence, &batch.to)
+                && other.content != batch.content
+        })
+    }
+}

@@ -1,0 +1,71 @@
+//! Recognizes the framework or the client of a process. This shapes the wording, never the verdict.
+
+use crate::history::Signature;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Software {
+    Streams,
+    Connect,
+    Spring,
+    Faust,
+    Quix,
+    KafkaGo,
+    Sarama,
+    FranzGo,
+    KafkaJs,
+    Aiokafka,
+    Other,
+}
+
+impl Software {
+    /// Returns the framework of a process, or else its client.
+    pub fn of(signature: &Signature) -> Software {
+        let is = |name: &str| signature.names.contains(name);
+        let has = |part: &str| signature.names.iter().any(|name| name.contains(part));
+        let uses = |library: &str| signature.libraries.contains_key(library);
+        let is_java = uses("apache-kafka-java");
+        if is_java && (is("stream") || has("-StreamThread-")) {
+            Software::Streams
+        } else if is_java && has("connector-consumer-") {
+            Software::Connect
+        } else if is_java && signature.logs_like_spring {
+            Software::Spring
+        } else if is("faust") || has("faust-") {
+            Software::Faust
+        } else if signature.logs_like_quix {
+            Software::Quix
+        } else if has("github.com/segmentio/kafka-go") {
+            Software::KafkaGo
+        } else if uses("sarama") || is("sarama") {
+            Software::Sarama
+        } else if uses("kgo") {
+            Software::FranzGo
+        } else if is("kafkajs") || is("RoundRobinAssigner") {
+            Software::KafkaJs
+        } else if uses("aiokafka") || has("aiokafka-") {
+            Software::Aiokafka
+        } else {
+            Software::Other
+        }
+    }
+
+    /// Returns the name of the client library, with its version if the client has sent it.
+    pub fn library(self, signature: &Signature) -> Option<String> {
+        if let [(name, version)] = signature.libraries.iter().collect::<Vec<_>>()[..] {
+            return Some(format!("{name} {version}"));
+        }
+        let name = match self {
+            Software::KafkaGo => "kafka-go",
+            Software::Sarama => "Sarama",
+            Software::KafkaJs => "KafkaJS",
+            Software::Aiokafka | Software::Faust => "aiokafka",
+            Software::Streams
+            | Software::Connect
+            | Software::Spring
+            | Software::Quix
+            | Software::FranzGo
+            | Software::Other => return None,
+        };
+        Some(name.into())
+    }
+}

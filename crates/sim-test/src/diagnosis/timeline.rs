@@ -1,0 +1,241 @@
+//! Lists what happened to one input, together with the faults.
+
+use seedlog::message::produce::Acks;
+use seedlog::time::Instant;
+
+use crate::history::{Batch, Destination, EventKind, History, Logged, Name, Record, Trace};
+use crate::inputs::token;
+use crate::verdict::{Kind, Problem};
+
+/// The most lines that a timeline has. The middle of a longer one is left out.
+const MAX_FACTS: usize = 24;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
+pub enum FactKind {
+    Fetch,
+    Send,
+    Commit,
+    Write,
+    Fault,
+    Lifecycle,
+}
+
+/// A line of a timeline.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fact {
+    pub at: Instant,
+    pub kind: FactKind,
+    /// The instance, unless the fact is about a destination alone.
+    pub instance: Option<Name>,
+    pub destination: Option<Destination>,
+    pub text: String,
+    pub is_problem: bool,
+    /// How often it happened.
+    pub times: usize,
+}
+
+impl Fact {
+    fn new(at: Instant, kind: FactKind, instance: &Name, text: String) -> Fact {
+        let instance = Some(instance.clone());
+        Fact { at, kind, instance, destination: None, text, is_problem: false, times: 1 }
+    }
+
+    pub fn line(&self) -> String {
+        match self.times {
+            1 => self.text.clone(),
+            times => format!("{} ({times} times)", self.text),
+        }
+    }
+}
+
+/// Returns the timeline of an input, or only the faults and exits.
+pub fn of(
+    history: &History,
+    from: Instant,
+    input: Option<usize>,
+    problem: Option<&Problem>,
+) -> Vec<Fact> {
+    let mut facts = events(history);
+    if let Some(input) = input {
+        let trace = &history.inputs[input];
+        facts.extend(fetches(trace, input));
+        facts.extend(history.batches_of(input).map(|batch| send(history, batch)));
+        facts.extend(trace.records.iter().flat_map(|record| commits(history, trace, record)));
+    }
+    if problem.is_none() {
+        facts.extend(checks(history));
+    }
+    facts.retain(|fact| fact.at >= from);
+    facts.sort_by_key(|fact| fact.at);
+    let mut counted: Vec<Fact> = Vec::new();
+    for fact in facts {
+        match counted.iter_mut().find(|earlier| earlier.text == fact.text) {
+            Some(earlier) => earlier.times += 1,
+            None => counted.push(fact),
+        }
+    }
+    if counted.len() > MAX_FACTS {
+        let omitted =
+            counted.drain(MAX_FACTS / 2..=counted.len() - MAX_FACTS / 2).collect::<Vec<_>>();
+        let text = format!("({} steps omitted)", omitted.len());
+        let gap = Fact {
+            kind: FactKind::Lifecycle,
+            destination: None,
+            text,
+            times: 1,
+            ..omitted[0].clone()
+        };
+        counted.insert(MAX_FACTS / 2, gap);
+    }
+    let end = counted.last().map_or(Instant::ZERO, |last| last.at);
+    counted.extend(problem.map(|problem| result(history, problem, end)));
+    counted
+}
+
+fn events(history: &History) -> Vec<Fact> {
+    let mut facts = Vec::new();
+    for event in &history.events {
+        let who = &event.instance;
+        let (kind, text) = match &event.kind {
+            EventKind::Fault(fault) => (FactKind::Fault, fault.describe(who)),
+            EventKind::Resumed => (FactKind::Lifecycle, format!("{who} continued")),
+            EventKind::Unresponsive(time) => {
+                let text =
+                    format!("{who} made no progress for {} s, and got SIGTERM", time.as_secs());
+                (FactKind::Lifecycle, text)
+            }
+            EventKind::Exited(how) => (FactKind::Lifecycle, format!("{who} {how}")),
+            EventKind::Started | EventKind::Joined | EventKind::Error(..) => continue,
+        };
+        facts.push(Fact::new(event.at, kind, who, text));
+    }
+    facts
+}
+
+fn fetches(trace: &Trace, input: usize) -> Vec<Fact> {
+    let mut facts = Vec::new();
+    for (index, fetch) in trace.fetches.iter().enumerate() {
+        let by = &fetch.by;
+        let record = trace.records.iter().find(|it| it.partition.topic == fetch.topic);
+        let place = record.map_or(fetch.topic.to_string(), |it| {
+            format!("{} at offset {}", it.partition, it.offset)
+        });
+        let text = match index {
+            0 => format!("{by} fetched input {} from {place}", token(input)),
+            _ if trace.fetches[..index].iter().any(|it| it.topic == fetch.topic) => {
+                format!("{by} fetched it again from {}", fetch.topic)
+            }
+            _ => format!("{by} fetched it from {place}"),
+        };
+        let destination = Some(Destination::Topic(fetch.topic.clone()));
+        facts.push(Fact { destination, ..Fact::new(fetch.at, FactKind::Fetch, by, text) });
+    }
+    facts
+}
+
+fn send(history: &History, batch: &Batch) -> Fact {
+    let Batch { by, to, .. } = batch;
+    let how = match (batch.acks, &batch.transactional_id) {
+        (_, Some(_)) => " in a transaction",
+        (Acks::None, None) => " with acks=0",
+        (Acks::Leader, None) => " with acks=1",
+        (Acks::All | Acks::Invalid, None) => "",
+    };
+    let response = match batch.response {
+        Some(reply) if reply.error.is_ok() => "got an acknowledgment".to_owned(),
+        Some(reply) => format!("got {}", reply.error.name()),
+        None => "got no response".to_owned(),
+    };
+    let logged = history.logged(batch);
+    let is_committed = history.end_of(batch).is_some_and(|end| end.is_commit);
+    let state = match logged {
+        Logged::Readable if batch.transactional_id.is_some() => "the transaction committed",
+        Logged::Readable => "it is in the log",
+        Logged::Aborted => "the transaction was aborted",
+        Logged::Absent if is_committed => "the transaction committed without it",
+        Logged::Absent => "it is not in the log",
+    };
+    let text = format!("{by} sent its output to {to}{how}, and {response}; {state}");
+    Fact {
+        destination: Some(Destination::Topic(to.topic.clone())),
+        is_problem: logged != Logged::Readable,
+        ..Fact::new(batch.at, FactKind::Send, by, text)
+    }
+}
+
+/// Returns the first commit of each instance that fetched a record and then passed it, or else the
+/// first commit that passed it.
+fn commits(history: &History, trace: &Trace, record: &Record) -> Vec<Fact> {
+    let mut facts: Vec<Fact> = Vec::new();
+    let passing =
+        history.commits.iter().filter(|it| it.of == record.partition && it.offset > record.offset);
+    for commit in passing {
+        let (by, offset, of) = (&commit.by, commit.offset, &commit.of);
+        let has_fetched = trace.fetches.iter().any(|it| it.by == *by && it.topic == of.topic);
+        let is_new = facts.iter().all(|fact| fact.instance.as_ref() != Some(by));
+        if facts.is_empty() || (is_new && has_fetched) {
+            let how = match (&commit.transactional_id, commit.has_generation) {
+                (None, _) => "",
+                (Some(_), true) => " in a transaction",
+                (Some(_), false) => " in a transaction, without a generation",
+            };
+            let what = if has_fetched { "" } else { ", which it had not fetched" };
+            let text =
+                format!("{by} committed offset {offset} of {of}{how}, past that input{what}");
+            let destination = Some(Destination::Topic(of.topic.clone()));
+            facts.push(Fact { destination, ..Fact::new(commit.at, FactKind::Commit, by, text) });
+        }
+    }
+    facts
+}
+
+/// Returns the last check that passed after a fault, and the failure at the end.
+fn checks(history: &History) -> Vec<Fact> {
+    let Some(last) = history.checks.last().filter(|check| check.failure.is_some()) else {
+        return Vec::new();
+    };
+    let fault = history.events.iter().find(|event| matches!(event.kind, EventKind::Fault(_)));
+    let passed = history.checks.iter().rfind(|check| check.failure.is_none());
+    let passed = passed.filter(|check| fault.is_some_and(|fault| fault.at <= check.started));
+    let fact = |at, text: &str, is_problem| Fact {
+        at,
+        kind: FactKind::Write,
+        instance: None,
+        destination: Some(Destination::Sink),
+        text: text.into(),
+        is_problem,
+        times: 1,
+    };
+    let mut facts =
+        Vec::from_iter(passed.map(|it| fact(it.ended, "the check still passed", false)));
+    facts.push(fact(last.ended, "the check failed", true));
+    facts
+}
+
+/// Says what the destination has of the input in the end.
+fn result(history: &History, problem: &Problem, at: Instant) -> Fact {
+    let Problem { input, destination, .. } = problem;
+    let (trace, token) = (&history.inputs[*input], token(*input));
+    let text = match (problem.kind, trace.arrivals(destination).len()) {
+        (Kind::Lost, 0) if trace.batches.is_empty() && *destination != Destination::Sink => {
+            format!("{destination} has no output for input {token}, and none was ever sent")
+        }
+        (Kind::Lost, 0) => format!("{destination} has no output for input {token}"),
+        (Kind::Lost, _) => format!("{destination} lacks one of the outputs for input {token}"),
+        (Kind::Duplicated, count) => format!("{destination} has {count} outputs for input {token}"),
+        (Kind::Reordered, _) => {
+            format!("{destination} has the output for input {token} after that of a later input")
+        }
+    };
+    let destination = Some(destination.clone());
+    Fact {
+        at,
+        kind: FactKind::Write,
+        instance: None,
+        destination,
+        text,
+        is_problem: true,
+        times: 1,
+    }
+}

@@ -1,0 +1,81 @@
+//! How fast a trial writes inputs, and how long it waits. Both follow from the baseline.
+
+use std::time::Duration;
+
+use crate::baseline::{Baseline, Timing};
+
+const MAX_BURST: usize = 15;
+const MIN_INTERVAL: Duration = Duration::from_millis(60);
+/// The work in one burst, for an application that cannot keep up with the highest rate.
+const BURST_WORK: Duration = Duration::from_millis(500);
+
+/// Inputs arrive in bursts, a little faster than the application handled them without faults, so
+/// that it has work in progress when a fault fires.
+#[derive(Clone, Copy, Debug)]
+pub struct Pace {
+    pub burst: usize,
+    pub interval: Duration,
+}
+
+impl Pace {
+    /// Returns the pace for an application whose speed is unknown.
+    pub fn initial(count: usize) -> Pace {
+        Pace { burst: (count * 3).div_ceil(40), interval: MIN_INTERVAL }
+    }
+
+    pub fn of(baseline: &Baseline) -> Pace {
+        let Timing { per_input, commit_delay, .. } = baseline.timing;
+        let fitting = BURST_WORK.as_micros() / per_input.as_micros().max(1);
+        let fitting = usize::try_from(fitting).unwrap_or(MAX_BURST).clamp(4, MAX_BURST);
+        if !baseline.can_repeat {
+            // Three quarters of the inputs must last until a commit that comes from a timer.
+            let burst = Pace::initial(baseline.count()).burst;
+            return Pace { burst, interval: MIN_INTERVAL.max(commit_delay / 7) };
+        }
+        let work = per_input * u32::try_from(fitting).unwrap_or(1);
+        Pace { burst: fitting, interval: MIN_INTERVAL.max(work * 4 / 5).max(commit_delay / 100) }
+    }
+
+    /// Returns the number of inputs after which a fault in the middle of a round is due.
+    pub const fn middle(self) -> usize {
+        2 * self.burst + 1
+    }
+}
+
+/// The times that a trial waits. All but `hold` are idle times.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// Until no further output is expected.
+    pub quiet: Duration,
+    /// Until an input counts as lost if no running instance has fetched it.
+    pub short: Duration,
+    /// The same if a running instance has, and may still be working on it.
+    pub long: Duration,
+    /// The time in which a commit is due.
+    pub hold: Duration,
+    /// Until the application counts as stalled.
+    pub stall: Duration,
+    /// The same while an instance starts.
+    pub start: Duration,
+}
+
+/// What the user has said about waiting.
+#[derive(Clone, Copy, Debug)]
+pub struct IdleOption {
+    pub time: Duration,
+    pub is_given: bool,
+}
+
+impl Limits {
+    /// A rerun confirms a failure, and therefore waits longer for late output.
+    pub fn new(timing: Timing, idle: IdleOption, is_rerun: bool) -> Limits {
+        let secs = Duration::from_secs;
+        let quiet = Duration::from_millis(400).max(timing.gap * 3 / 2);
+        let long = idle.time.max(quiet * 2) * if is_rerun { 2 } else { 1 };
+        let hold = secs(2).max(timing.commit_delay * 5 / 4 + secs(1)).max(quiet);
+        let short =
+            if idle.is_given { long } else { quiet.max(secs(if is_rerun { 3 } else { 1 })) };
+        let stall = secs(10).max(long + hold);
+        Limits { quiet, short, long, hold, stall, start: stall + timing.startup * 3 }
+    }
+}

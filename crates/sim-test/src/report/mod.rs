@@ -1,0 +1,363 @@
+//! The result of a test, as text and as JSON. `rows` words the coverage, and `page` has the data of
+//! the HTML page.
+
+mod page;
+mod rows;
+
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use seedlog_sim_live::{Session, recording};
+use seedlog_sim_run::delivery::counted;
+use seedlog_sim_run::run::{Verdict, shell_word};
+use serde_json::{Map, Value, json};
+
+use crate::coverage::{Coverage, Example};
+use crate::diagnosis::{Cause, Culprit, Diagnosis, Fact, outline};
+use crate::fault::{Fault, describe_all};
+use crate::search::{Finding, Reruns, Results};
+use crate::spec::Test;
+use crate::trial::{End, Finished, Note};
+use crate::verdict::{Kind, Violation};
+pub use rows::{describe_baseline, describe_rounds, why_not_covered};
+
+/// The number of log lines in the text of an undecided test.
+const LAST_LINES: usize = 10;
+
+/// A label and its text.
+type Row = (&'static str, String);
+
+pub fn number(count: usize) -> u64 {
+    count.try_into().unwrap_or(u64::MAX)
+}
+
+/// What the JSON and the page say about the whole search.
+#[derive(Default)]
+struct Totals {
+    json: Map<String, Value>,
+    grid: Value,
+}
+
+/// The result of a test, or one of its further results.
+pub struct Outcome {
+    pub verdict: Verdict,
+    /// What held or was violated, or why that is undecided.
+    pub summary: String,
+    pub story: Vec<Note>,
+    /// The cause, the fix and the files, followed by the coverage.
+    pub rows: Vec<(&'static str, String)>,
+    /// The output of the application in the trial that is shown.
+    pub log: Vec<Note>,
+    /// The cluster of that trial, if it was asked for.
+    pub session: Option<Session>,
+    /// The scenario that repeats that trial, if it needs debugging.
+    pub replay: Option<String>,
+    /// The other findings, and the trials that hung or stalled.
+    pub further: Vec<Outcome>,
+    /// The word before the summary.
+    label: &'static str,
+    /// The number of rows that are about the trial.
+    trial_rows: usize,
+    facts: Vec<Fact>,
+    finding: Option<Finding>,
+    input: String,
+    replay_path: Option<String>,
+    log_path: Option<String>,
+    totals: Totals,
+}
+
+impl Outcome {
+    fn plain(test: &Test, verdict: Verdict, summary: String) -> Outcome {
+        Outcome {
+            verdict,
+            summary: test.redact(&summary),
+            story: Vec::new(),
+            rows: Vec::new(),
+            log: Vec::new(),
+            session: None,
+            replay: None,
+            further: Vec::new(),
+            label: verdict.name(),
+            trial_rows: 0,
+            facts: Vec::new(),
+            finding: None,
+            input: test.input.to_string(),
+            replay_path: None,
+            log_path: None,
+            totals: Totals::default(),
+        }
+    }
+
+    /// Adds the timeline, the log and the replay file of a trial.
+    fn showing(
+        mut self,
+        test: &Test,
+        trial: &Finished,
+        faults: &[Fault],
+        facts: Vec<Fact>,
+    ) -> Outcome {
+        let note = |fact: &Fact| Note { at: fact.at, who: "".into(), what: fact.line() };
+        self.story = facts.iter().map(note).collect();
+        (self.facts, self.log) = (facts, trial.log.clone());
+        self.replay = Some(test.replay_file(faults));
+        self
+    }
+
+    fn showing_round(self, test: &Test, example: &Example) -> Outcome {
+        let mut facts = outline(&example.trial.history, example.began());
+        facts.truncate(LAST_LINES);
+        self.showing(test, &example.trial, example.faults(), facts)
+    }
+
+    fn of_finding(test: &Test, finding: &Finding) -> Outcome {
+        let Finding { diagnosis, trial, faults, reruns, .. } = finding;
+        let Diagnosis { violation, summary, cause, software, library, timeline, .. } = diagnosis;
+        let Reruns { count, reproduced, without_result } = *reruns;
+        let mut summary = format!("{summary} (reproduced {reproduced} of {count} times");
+        if without_result > 0 {
+            let _ = write!(summary, "; {without_result} stalled or missed the fault");
+        }
+        let verdict = if reproduced > 0 { Verdict::Violated } else { Verdict::Undecided };
+        let mut outcome = Outcome::plain(test, verdict, summary + ")").showing(
+            test,
+            trial,
+            faults,
+            timeline.clone(),
+        );
+        let library = library.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
+        outcome.rows.push(("cause", cause.text().into()));
+        outcome.rows.extend(cause.culprit(*software).map(|culprit| {
+            let text = match culprit {
+                Culprit::Application => "the application, or the framework that it uses".into(),
+                Culprit::Settings => "the application's settings".into(),
+                Culprit::ClientLibrary => format!("the client library{library}"),
+                Culprit::ApplicationOrClient => {
+                    format!("the application, or its client library{library}")
+                }
+            };
+            ("culprit", text)
+        }));
+        outcome.rows.push(("fix", cause.fix(*software).into()));
+        if matches!(violation, Violation::Check | Violation::Claim(Kind::Lost)) {
+            let text = format!(
+                "the application was then idle for {} s; if it can deliver later than that, raise --idle",
+                trial.idle.as_secs()
+            );
+            outcome.rows.push(("waited", text));
+        }
+        (outcome.trial_rows, outcome.finding) = (outcome.rows.len(), Some(finding.clone()));
+        outcome
+    }
+
+    fn held(test: &Test, results: &Results, is_replay: bool) -> Outcome {
+        let Results { coverage, baseline, sample, .. } = results;
+        let mut claims: Vec<String> = test.claims.iter().map(ToString::to_string).collect();
+        if baseline.as_ref().is_some_and(|it| it.is_check_only()) {
+            claims = vec!["the check passes".into()];
+        }
+        let trials =
+            counted(coverage.trials - coverage.stalled_trials.min(coverage.trials), "trial");
+        let mut summary = format!("{} in {trials}", claims.join(", "));
+        if let Some(example) = sample.as_ref().filter(|_| is_replay) {
+            return Outcome::plain(test, Verdict::Held, summary).showing_round(test, example);
+        }
+        let faults = coverage.entries.iter().filter(|it| it.status.is_covered()).count();
+        let _ = write!(summary, " with {}", counted(number(faults), "fault"));
+        if !test.options.skip.is_empty() {
+            let _ = write!(summary, ", except for {}", test.options.skip.join(" and "));
+        }
+        Outcome::plain(test, Verdict::Held, summary)
+    }
+
+    /// Returns the trials that did not decide the verdict, but need debugging.
+    fn side_notes(test: &Test, coverage: &Coverage, shows_stall: bool) -> Vec<Outcome> {
+        let note = |label, summary, example| Outcome {
+            label,
+            ..Outcome::plain(test, Verdict::Undecided, summary).showing_round(test, example)
+        };
+        let mut notes = Vec::new();
+        if let Some(example) = coverage.stalled.as_ref().filter(|_| shows_stall)
+            && let End::Stalled(why) = &example.trial.end
+        {
+            let (trials, faults) =
+                (counted(coverage.stalled_trials, "trial"), describe_all(example.faults()));
+            notes.push(note(
+                "stalled",
+                format!("{trials} without a result; after {faults}, {why}"),
+                example,
+            ));
+        }
+        if let Some(example) = &coverage.restarted {
+            let (times, faults) =
+                (counted(coverage.restarts, "fault"), describe_all(example.faults()));
+            let summary =
+                format!("the application needed a restart after {times}, first after {faults}");
+            notes.push(note("hung", summary, example));
+        }
+        notes
+    }
+
+    pub(crate) fn new(
+        test: &Test,
+        results: Results,
+        is_replay: bool,
+        time: Duration,
+    ) -> Result<Outcome, String> {
+        let Results { coverage, findings, doubts, sample, .. } = &results;
+        let (mut outcome, trial) = match (findings.first(), doubts.first()) {
+            (Some(finding), _) => (Outcome::of_finding(test, finding), Some(&finding.trial)),
+            (None, Some(doubt)) => {
+                let outcome = Outcome::plain(test, Verdict::Undecided, doubt.why.clone());
+                match &doubt.example {
+                    Some(example) => (outcome.showing_round(test, example), Some(&example.trial)),
+                    None => (outcome, sample.as_ref().map(|it| &it.trial)),
+                }
+            }
+            (None, None) => {
+                (Outcome::held(test, &results, is_replay), sample.as_ref().map(|it| &it.trial))
+            }
+        };
+        outcome.rows.extend(rows::overview(test, &results));
+        if findings.is_empty() || test.options.keep_going {
+            let others = doubts.iter().skip(usize::from(findings.is_empty()));
+            outcome.rows.extend(others.map(|doubt| ("missed", doubt.why.clone())));
+            outcome.rows.extend(rows::caveats(test, coverage));
+            outcome.further.extend(findings.iter().skip(1).map(|it| Outcome::of_finding(test, it)));
+            let is_shown =
+                findings.is_empty() && doubts.first().is_some_and(|it| it.example.is_some());
+            if !is_replay || !is_shown {
+                outcome.further.extend(Outcome::side_notes(test, coverage, !is_shown));
+            }
+        }
+        if let Some(path) = trial.and_then(|trial| trial.recording.as_ref()) {
+            outcome.session = Some(recording::replay(path, true)?.session);
+        }
+        outcome.totals = Totals { json: totals(coverage, time), grid: page::grid(coverage) };
+        Ok(outcome)
+    }
+
+    fn is_held_replay(&self) -> bool {
+        self.verdict == Verdict::Held && self.replay.is_some()
+    }
+
+    /// Adds the files that were written for its trial.
+    pub fn set_files(&mut self, replay: &str, log: Option<&str>) {
+        let mut rows = vec![("rerun", format!("sim test --replay {}", shell_word(replay)))];
+        rows.extend(log.map(|path| ("log", path.into())));
+        let at = self.rows[..self.trial_rows].iter().position(|(label, _)| *label == "fix");
+        let at = at.map_or(0, |fix| fix + 1);
+        self.trial_rows += rows.len();
+        self.rows.splice(at..at, rows);
+        (self.replay_path, self.log_path) = (Some(replay.into()), log.map(Into::into));
+    }
+
+    /// Returns the timeline and the application's output, in the order of their times.
+    #[must_use]
+    pub fn timeline(&self) -> Vec<&Note> {
+        let mut all: Vec<&Note> = self.story.iter().chain(&self.log).collect();
+        all.sort_by_key(|note| note.at);
+        all
+    }
+
+    /// Returns the verdict, the timeline and the rows of its trial.
+    fn trial_text(&self) -> String {
+        let mut text = format!("{}: {}\n", self.label, self.summary);
+        for (number, note) in (1..).zip(&self.story).filter(|_| self.verdict != Verdict::Held) {
+            let _ = writeln!(text, "  {number}. {}", note.what);
+        }
+        text + &rows_text(&self.rows[..self.trial_rows])
+    }
+
+    #[must_use]
+    pub fn text(&self) -> String {
+        let (findings, notes): (Vec<&Outcome>, Vec<&Outcome>) =
+            self.further.iter().partition(|it| it.finding.is_some());
+        let mut text = self.trial_text();
+        for finding in &findings {
+            let _ = write!(text, "\n{}", finding.trial_text());
+        }
+        text += if findings.is_empty() { "" } else { "\n" };
+        text += &rows_text(&self.rows[self.trial_rows..]);
+        for note in notes {
+            text += &rows_text(&[(note.label, note.summary.clone())]);
+            text += &rows_text(&note.rows);
+        }
+        if self.verdict == Verdict::Undecided && self.finding.is_none() && !self.log.is_empty() {
+            text += "the application's last output:\n";
+            for Note { who, what, .. } in &self.log[self.log.len().saturating_sub(LAST_LINES)..] {
+                let _ = writeln!(text, "  {who} | {what}");
+            }
+        }
+        text
+    }
+
+    /// Returns the keys about its trial.
+    fn trial_json(&self) -> Map<String, Value> {
+        let story: Vec<&str> = self.story.iter().map(|note| &*note.what).collect();
+        let mut json = object(json!({
+            "verdict": self.label, "summary": self.summary, "story": story, "cause": null,
+        }));
+        if self.replay_path.is_some() {
+            json.extend(object(json!({ "replay": self.replay_path, "log": self.log_path })));
+        }
+        if let Some(Finding { diagnosis, faults, reruns, found_after, .. }) = &self.finding {
+            let Diagnosis { violation, count, cause, software, library, .. } = diagnosis;
+            let kind = match violation {
+                Violation::Check => "check",
+                Violation::Claim(kind) => kind.key(),
+            };
+            json.extend(object(json!({
+                "kind": kind, "count": count, "cause": Cause::id(*cause), "explanation": cause.text(),
+                "fix": cause.fix(*software), "culprit": cause.culprit(*software).map(Culprit::key),
+                "client": library, "faults": faults, "reproduced": reruns.reproduced,
+                "reruns": reruns.count, "reruns_without_result": reruns.without_result,
+                "found_after_ms": seedlog::time::millis(*found_after),
+            })));
+        }
+        json
+    }
+
+    #[must_use]
+    pub fn json(&self) -> Value {
+        let mut json = self.totals.json.clone();
+        json.extend(self.trial_json());
+        json.insert(
+            "further".into(),
+            self.further.iter().map(|it| Value::from(it.trial_json())).collect(),
+        );
+        json.insert("text".into(), self.text().into());
+        json.into()
+    }
+}
+
+fn rows_text(rows: &[Row]) -> String {
+    rows.iter().map(|(label, text)| format!("{:<8} {text}\n", format!("{label}:"))).collect()
+}
+
+fn object(value: Value) -> Map<String, Value> {
+    if let Value::Object(object) = value { object } else { Map::new() }
+}
+
+fn totals(coverage: &Coverage, time: Duration) -> Map<String, Value> {
+    let shares = rows::by_request(coverage).into_iter().map(|((process, request), share)| {
+        json!({ "process": process, "request": request, "run": share.covered, "planned": share.planned })
+    });
+    let trials_with = Kind::ALL.map(|kind| {
+        let trials = coverage.occurrences.get(&kind).map_or(0, |seen| seen.trials);
+        (kind.key().to_owned(), trials.into())
+    });
+    let not_judged = coverage
+        .not_judged
+        .iter()
+        .map(|(reason, count)| (reason.key().to_owned(), (*count).into()));
+    let missed = coverage.planned().filter(|entry| !entry.status.is_covered()).map(|entry| {
+        json!({ "faults": entry.case.faults, "essential": entry.case.is_essential, "why": entry.status.detail() })
+    });
+    object(json!({
+        "trials": coverage.trials, "stalled": coverage.stalled_trials, "seconds": time.as_secs(),
+        "covered": coverage.entries.iter().filter(|it| it.status.is_covered()).count(),
+        "coverage": shares.collect::<Value>(), "missed": missed.collect::<Value>(),
+        "trials_with": Map::from_iter(trials_with), "inputs": coverage.inputs,
+        "not_judged": Map::from_iter(not_judged),
+    }))
+}

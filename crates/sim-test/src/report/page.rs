@@ -1,0 +1,102 @@
+//! The data of the HTML page. `sim/src/page/test.js` draws it.
+
+use seedlog::time::{Instant, millis};
+use serde_json::{Value, json};
+
+use super::{Outcome, Row};
+use crate::coverage::{Coverage, Entry};
+use crate::diagnosis::{Fact, FactKind};
+use crate::fault::describe_all;
+use crate::history::Destination;
+use crate::inputs::token;
+
+/// The most log lines of one trial.
+const LOG_LINES: usize = 2_000;
+
+fn rows(rows: &[Row]) -> Value {
+    rows.iter().map(|(label, text)| json!({ "label": label, "text": text })).collect()
+}
+
+fn time(at: Instant) -> i64 {
+    millis(at.since(Instant::ZERO))
+}
+
+/// Returns one entry for each planned case.
+pub fn grid(coverage: &Coverage) -> Value {
+    let cell = |Entry { case, status, .. }: &Entry| {
+        // The fault that a case is about comes last, except for a kill after an early commit.
+        let fault = case.faults.iter().rfind(|it| !it.is_optional()).unwrap_or(&case.faults[0]);
+        json!({
+            "process": fault.process, "request": fault.request.name(), "topic": fault.topic,
+            "action": fault.action.name(), "result": status.key(), "detail": status.detail(),
+            "description": format!("{} ({})", describe_all(&case.faults), case.position.text()),
+        })
+    };
+    coverage.planned().map(cell).collect()
+}
+
+fn event(fact: &Fact) -> Value {
+    let instance = fact.instance.as_deref().map(String::from);
+    let destination = fact.destination.as_ref().map(Destination::to_string);
+    let (lane, to) = match fact.kind {
+        FactKind::Fetch => (destination, instance),
+        FactKind::Send | FactKind::Commit => (instance, destination),
+        FactKind::Write | FactKind::Fault | FactKind::Lifecycle => (instance.or(destination), None),
+    };
+    json!({
+        "at_ms": time(fact.at), "lane": lane, "to": to, "kind": <&str>::from(fact.kind),
+        "is_problem": fact.is_problem, "text": fact.line(),
+    })
+}
+
+impl Outcome {
+    fn lanes(&self) -> Vec<Value> {
+        let mut lanes = vec![json!({ "name": self.input, "kind": "input" })];
+        let mut instances: Vec<_> =
+            self.facts.iter().filter_map(|it| it.instance.as_ref()).collect();
+        instances.extend(self.log.first().map(|line| &line.who).filter(|_| self.facts.is_empty()));
+        instances.sort_by_key(|name| (name.len(), *name));
+        let instances =
+            instances.iter().map(|name| json!({ "name": name.to_string(), "kind": "instance" }));
+        let outputs =
+            self.facts.iter().filter_map(|fact| fact.destination.as_ref().map(ToString::to_string));
+        let outputs = outputs
+            .filter(|name| *name != self.input)
+            .map(|name| json!({ "name": name, "kind": "output" }));
+        for lane in instances.chain(outputs) {
+            if !lanes.contains(&lane) {
+                lanes.push(lane);
+            }
+        }
+        lanes
+    }
+
+    fn trial_data(&self) -> Value {
+        // Keep the lines of the application that are closest to the timeline.
+        let around =
+            self.facts.first().map_or(0, |it| self.log.partition_point(|line| line.at < it.at));
+        let first =
+            around.saturating_sub(LOG_LINES / 2).min(self.log.len().saturating_sub(LOG_LINES));
+        let log = self.log.iter().skip(first).take(LOG_LINES);
+        let log =
+            log.map(|it| json!({ "at_ms": time(it.at), "instance": &*it.who, "text": it.what }));
+        let input = self.finding.as_ref().and_then(|finding| finding.diagnosis.input);
+        json!({
+            "title": self.summary, "rows": rows(&self.rows[..self.trial_rows]),
+            "record": input.map(|input| format!("input {}", token(input))), "lanes": self.lanes(),
+            "events": self.facts.iter().map(event).collect::<Value>(), "log": log.collect::<Value>(),
+        })
+    }
+
+    /// Returns the data of the page. `cluster` is a page with the events of the cluster.
+    #[must_use]
+    pub fn page_data(&self, name: &str, cluster: Option<&str>) -> Value {
+        let all = [self].into_iter().chain(&self.further);
+        let shown = all.filter(|it| it.replay.is_some() && !it.is_held_replay());
+        json!({
+            "name": name, "verdict": self.verdict.name(), "summary": self.summary,
+            "rows": rows(&self.rows[self.trial_rows..]), "grid": self.totals.grid, "cluster": cluster,
+            "trials": shown.map(Outcome::trial_data).collect::<Value>(),
+        })
+    }
+}

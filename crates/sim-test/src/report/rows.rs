@@ -1,0 +1,227 @@
+//! Says in words what a search has covered, and what it has not.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use seedlog_sim_run::delivery::counted;
+use seedlog_sim_run::print::seconds;
+
+use super::{Row, number};
+use crate::baseline::Baseline;
+use crate::coverage::{Coverage, Entry, Status};
+use crate::fault::describe_all;
+use crate::history::Destination;
+use crate::search::{Doubt, Results};
+use crate::spec::Test;
+use crate::trial::{End, Finished};
+
+/// Describes what the application does without faults.
+pub fn describe_baseline(baseline: &Baseline) -> String {
+    let mut parts = Vec::new();
+    for destination in &baseline.judged {
+        parts.push(match (baseline.total(destination), destination) {
+            (0, Destination::Sink) => "a check that passes".into(),
+            (0, Destination::Topic(topic))
+                if baseline
+                    .history
+                    .logs
+                    .iter()
+                    .any(|(it, log)| it.topic == *topic && log.end > 0) =>
+            {
+                format!("records without tokens in {topic}")
+            }
+            (total, _) => format!("{} in {destination}", counted(number(total), "record")),
+        });
+    }
+    let count = baseline.count();
+    let mut text = format!("{} give {}", counted(number(count), "input"), parts.join(" and "));
+    let without = (0..count).filter(|input| !baseline.has_output(*input)).count();
+    if (1..count).contains(&without) {
+        let _ = write!(text, "; {without} have no output");
+    }
+    text
+}
+
+impl Status {
+    /// Returns the result for the grid of the page.
+    pub(super) const fn key(&self) -> &'static str {
+        match self {
+            Status::Passed => "passed",
+            Status::Allowed(_) => "allowed",
+            Status::Violated => "violated",
+            Status::Skipped(_) => "skipped",
+            Status::Waiting | Status::Running | Status::Missed(_) | Status::Stalled(_) => "missed",
+        }
+    }
+
+    pub(super) fn detail(&self) -> String {
+        match self {
+            Status::Passed | Status::Violated => String::new(),
+            Status::Allowed(problems) => problems.clone(),
+            Status::Skipped(cause) => format!("it violated a claim, with the cause {}", cause.id()),
+            Status::Waiting | Status::Running => "the time ran out".into(),
+            Status::Missed(miss) => miss.text(),
+            Status::Stalled(why) => format!("it stalled: {why}"),
+        }
+    }
+}
+
+/// Describes each round of a trial in one line.
+pub fn describe_rounds(trial: &Finished, coverage: &Coverage) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (index, round) in trial.rounds.iter().enumerate() {
+        let result = match (coverage.entries.get(round.job.id), &trial.end) {
+            (Some(Entry { status: Status::Waiting, .. }), _) => "stopped".to_owned(),
+            (Some(Entry { status, .. }), _) => format!("{} {}", status.key(), status.detail()),
+            (None, End::Stalled(why)) if !round.is_complete => format!("rerun stalled: {why}"),
+            (None, _) => format!("rerun {}", round.miss.map(|it| it.text()).unwrap_or_default()),
+        };
+        let end = trial.rounds.get(index + 1).map_or(trial.ended, |next| next.began);
+        let time = seconds(seedlog::time::millis(end.since(round.began)));
+        let faults = describe_all(&round.job.case.faults);
+        lines.push(format!("{time:>8} round {}: {faults}: {}", index + 1, result.trim_end()));
+    }
+    lines
+}
+
+/// Returns why a search without a failure shows too little, if it does.
+pub fn why_not_covered(coverage: &Coverage) -> Option<Doubt> {
+    let covered = number(coverage.entries.iter().filter(|it| it.status.is_covered()).count());
+    let essential = coverage.entries.iter().filter(|it| it.case.is_essential);
+    let missing: Vec<&Entry> = essential.filter(|it| !it.status.is_covered()).collect();
+    let is_stalled = |entry: &&Entry| matches!(entry.status, Status::Stalled(_));
+    if let Some(example) = &coverage.stalled
+        && (coverage.stalled_trials * 3 > covered || missing.iter().any(is_stalled))
+    {
+        let why = match &example.trial.end {
+            End::Stalled(why) | End::Aborted(why) => why,
+            End::Settled => "some inputs could not be judged",
+        };
+        let stalled = counted(coverage.stalled_trials, "trial");
+        let why = format!("{stalled} stalled; after {}, {why}", describe_all(example.faults()));
+        return Some(Doubt { why, example: Some(example.clone()) });
+    }
+    let why = match missing
+        .iter()
+        .find(|it| matches!(it.status, Status::Missed(_)))
+        .or(missing.first())
+    {
+        Some(Entry { case, status, .. }) => {
+            let advice = if *status == Status::Waiting {
+                "raise --budget, or split the test with --shard".into()
+            } else {
+                format!("to accept that, pass --skip {}", case.faults[0].action.name())
+            };
+            format!(
+                "nothing was found, but {} could not be tested, such as \"{}\": {}; {advice}",
+                counted(number(missing.len()), "essential fault"),
+                describe_all(&case.faults[..1]),
+                status.detail()
+            )
+        }
+        None if covered == 0 => "no fault was tested in time; raise --budget".into(),
+        None => return None,
+    };
+    let example =
+        coverage.missed.clone().filter(|_| missing.iter().any(|it| it.status != Status::Waiting));
+    Some(Doubt { why, example })
+}
+
+/// The number of planned faults for one kind of request, and of those that are covered.
+#[derive(Clone, Copy, Default)]
+pub struct Share {
+    pub covered: u64,
+    pub planned: u64,
+}
+
+/// Returns the share for each process and request.
+pub fn by_request(coverage: &Coverage) -> BTreeMap<(&str, &'static str), Share> {
+    let mut all: BTreeMap<_, Share> = BTreeMap::new();
+    for Entry { case, status, .. } in coverage.planned() {
+        let share =
+            all.entry((&*case.faults[0].process, case.faults[0].request.name())).or_default();
+        share.covered += u64::from(status.is_covered());
+        share.planned += 1;
+    }
+    all
+}
+
+/// Returns the rows that say what is normal and how much was tested.
+pub fn overview(test: &Test, results: &Results) -> Vec<Row> {
+    let (coverage, mut rows) = (&results.coverage, Vec::new());
+    rows.extend(results.baseline.as_ref().map(|it| ("normal", describe_baseline(it))));
+    if let Some(path) = &results.shared_files {
+        let text = format!("all trials write to {path}; if that is state, put it in {{dir}}");
+        rows.push(("shared", text));
+    }
+    if !coverage.entries.is_empty() {
+        let covered = coverage.entries.iter().filter(|it| it.status.is_covered());
+        let pairs = covered.clone().filter(|it| it.is_random).count();
+        let mut text = format!(
+            "{} of {} planned faults, and {}, in {}",
+            covered.count() - pairs,
+            coverage.planned().count(),
+            counted(number(pairs), "random pair"),
+            counted(coverage.trials, "trial")
+        );
+        if test.shard.count > 1 {
+            let _ =
+                write!(text, "; this is shard {} of {}", test.shard.index + 1, test.shard.count);
+        }
+        rows.push(("tested", text));
+    }
+    rows
+}
+
+/// Returns the rows that limit a verdict.
+pub fn caveats(test: &Test, coverage: &Coverage) -> Vec<Row> {
+    let (shares, mut rows) = (by_request(coverage), Vec::new());
+    for name in test.processes.iter().map(|it| &*it.name) {
+        let shares = shares.iter().filter(|((process, _), _)| *process == name);
+        let shares: Vec<String> = shares
+            .map(|((_, request), it)| format!("{request} {}/{}", it.covered, it.planned))
+            .collect();
+        if !shares.is_empty() {
+            rows.push(("covered", format!("{name}: {}", shares.join(", "))));
+        }
+    }
+    rows.extend(coverage.omitted.iter().map(|text| ("missed", text.clone())));
+    let mut reasons: BTreeMap<(&'static str, String), u64> = BTreeMap::new();
+    for Entry { status, is_random, .. } in &coverage.entries {
+        let why = match status {
+            Status::Skipped(_) => status.detail(),
+            _ if *is_random || status.is_covered() => continue,
+            Status::Stalled(_) => "the application stalled".into(),
+            Status::Waiting
+            | Status::Running
+            | Status::Passed
+            | Status::Allowed(_)
+            | Status::Violated
+            | Status::Missed(_) => status.detail(),
+        };
+        *reasons.entry((status.key(), why)).or_default() += 1;
+    }
+    for ((label, why), count) in reasons {
+        rows.push((label, format!("{}: {why}", counted(count, "fault"))));
+    }
+    for (reason, count) in &coverage.not_judged {
+        let all = counted(coverage.inputs, "input");
+        rows.push(("unjudged", format!("{count} of {all} {}", reason.text())));
+    }
+    for (kind, seen) in coverage.occurrences.iter().filter(|(_, seen)| seen.faults > 0) {
+        let (kind, most) = (kind.key(), counted(number(seen.most), "input"));
+        let faults = counted(seen.faults, "fault");
+        rows.push((
+            "allowed",
+            format!("up to {most} {kind}, after {faults}; --claim {kind}=0 explains it"),
+        ));
+    }
+    if coverage.diverted > 0 {
+        let faults = counted(coverage.diverted, "fault");
+        rows.push((
+            "allowed",
+            format!("inputs went to another topic instead of the output, after {faults}"),
+        ));
+    }
+    rows
+}

@@ -1,0 +1,316 @@
+//! Repeats the faults of a failure in fresh trials, and reduces them.
+
+use std::collections::VecDeque;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use super::scheduler::{self, Jobs, Work};
+use super::{Doubt, Finding, Reruns, Results, Search, lock};
+use crate::baseline::Baseline;
+use crate::coverage::{Coverage, Example};
+use crate::diagnosis::{Cause, Diagnosis};
+use crate::fault::{Action, Fault};
+use crate::plan::{Case, Position};
+use crate::report::describe_rounds;
+use crate::trial::{Context, End, Finished, Job, Schedule, State, run_with_faults};
+use crate::verdict::{Violation, judge, unjudged_claim};
+
+const RERUNS: usize = 3;
+
+/// A violation that has not been confirmed.
+pub struct Suspect {
+    pub diagnosis: Diagnosis,
+    pub example: Example,
+    pub found_after: Duration,
+}
+
+impl Suspect {
+    /// Returns the number of its case.
+    pub fn id(&self) -> usize {
+        self.example.trial.rounds.get(self.example.round).map_or(0, |round| round.job.id)
+    }
+}
+
+/// Splits the faults of a replay file into its rounds. There is at least one.
+fn rounds_of(faults: &[Fault]) -> VecDeque<Job> {
+    let mut rounds: Vec<&[Fault]> = faults.chunk_by(|_, next| !next.new_round).collect();
+    if rounds.is_empty() {
+        rounds.push(&[]);
+    }
+    let case = |faults: &[Fault]| Case {
+        faults: faults.to_vec(),
+        position: Position::Middle,
+        is_essential: true,
+    };
+    rounds.into_iter().map(|faults| Job { id: usize::MAX, case: case(faults) }).collect()
+}
+
+/// Returns the faults that fired in some rounds of a trial, as a replay file has them.
+fn faults_of(trial: &Finished, rounds: std::ops::RangeInclusive<usize>) -> Vec<Fault> {
+    let mut faults = Vec::new();
+    for round in trial.rounds.get(rounds).unwrap_or_default() {
+        for (index, fault) in round.fired.iter().enumerate() {
+            faults.push(Fault { new_round: index == 0 && !faults.is_empty(), ..fault.clone() });
+        }
+    }
+    faults
+}
+
+/// Returns whether all faults of a trial had their effect, and all its inputs were decided.
+fn has_result(trial: &Finished, rounds: usize) -> bool {
+    trial.rounds.len() == rounds
+        && trial.rounds.iter().all(|it| it.is_complete && it.miss.is_none())
+}
+
+/// Trials with the same faults.
+struct Repetition<'a> {
+    context: &'a Context<'a>,
+    baseline: &'a Baseline,
+    faults: &'a [Fault],
+    left: AtomicUsize,
+    is_cancelled: AtomicBool,
+}
+
+struct Script<'a> {
+    repetition: &'a Repetition<'a>,
+    rounds: Mutex<VecDeque<Job>>,
+}
+
+impl Repetition<'_> {
+    fn is_over(&self) -> bool {
+        self.is_cancelled.load(Ordering::Relaxed) || (self.context.workspace.is_interrupted)()
+    }
+}
+
+impl Schedule for Script<'_> {
+    fn next(&self, _: State) -> Option<Job> {
+        lock(&self.rounds).pop_front()
+    }
+
+    fn is_aborted(&self, _: &Job) -> bool {
+        self.repetition.is_over()
+    }
+
+    fn is_rerun(&self) -> bool {
+        true
+    }
+}
+
+impl Work for Repetition<'_> {
+    type Task = ();
+
+    fn next(&self) -> Option<()> {
+        let left =
+            self.left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |it| it.checked_sub(1));
+        (left.is_ok() && !self.is_over()).then_some(())
+    }
+
+    fn run(&self, (): ()) -> Result<Finished, String> {
+        let mut rounds = rounds_of(self.faults);
+        let first = rounds.pop_front().expect("there is a round");
+        let script = Script { repetition: self, rounds: Mutex::new(rounds) };
+        run_with_faults(self.context, self.baseline, first, &script)
+    }
+
+    fn cancel(&self) {
+        self.is_cancelled.store(true, Ordering::Relaxed);
+    }
+}
+
+/// The reruns of some faults.
+struct Attempt {
+    faults: Vec<Fault>,
+    reruns: Reruns,
+    /// Those that had the violation.
+    failures: Vec<Suspect>,
+}
+
+impl Search<'_> {
+    fn repeat(
+        &self,
+        baseline: &Baseline,
+        faults: &[Fault],
+        times: usize,
+        activity: &str,
+    ) -> Result<Vec<Finished>, String> {
+        let (left, is_cancelled) = (AtomicUsize::new(times), AtomicBool::new(false));
+        let work = Repetition { context: self.context, baseline, faults, left, is_cancelled };
+        // All reruns start at once unless the user has limited the trials.
+        let jobs = Jobs { least: self.jobs.most.min(times), ..self.jobs };
+        let mut trials = Vec::new();
+        let mut keep = |trial: Finished| {
+            describe_rounds(&trial, &Coverage::default())
+                .iter()
+                .for_each(|it| (self.console.detail)(it));
+            trials.push(trial);
+        };
+        scheduler::run(&work, jobs, &mut keep, &|| (self.console.progress)(activity))?;
+        trials.retain(|trial| !matches!(trial.end, End::Aborted(_)));
+        Ok(trials)
+    }
+
+    fn evaluate(
+        &self,
+        baseline: &Baseline,
+        faults: &[Fault],
+        trials: &[Finished],
+        violation: Violation,
+    ) -> Attempt {
+        let (mut reruns, mut failures) =
+            (Reruns { count: trials.len(), ..Reruns::default() }, Vec::new());
+        for trial in trials {
+            let mut suspects = self.suspects_in(baseline, trial).into_iter();
+            let failure = suspects.find(|it| {
+                it.diagnosis.violation == violation
+                    && !self.skipped.causes.contains(&it.diagnosis.cause)
+            });
+            match failure {
+                Some(failure) => failures.push(failure),
+                None => {
+                    reruns.without_result +=
+                        usize::from(!has_result(trial, rounds_of(faults).len()))
+                }
+            }
+        }
+        reruns.reproduced = failures.len();
+        Attempt { faults: faults.to_vec(), reruns, failures }
+    }
+
+    fn attempt(
+        &self,
+        baseline: &Baseline,
+        faults: &[Fault],
+        violation: Violation,
+        activity: &str,
+    ) -> Result<Attempt, String> {
+        let trials = self.repeat(baseline, faults, RERUNS, activity)?;
+        Ok(self.evaluate(baseline, faults, &trials, violation))
+    }
+
+    /// Reruns the round of a failure alone, and then with the rounds before it. `has_passed` tells
+    /// whether the search has already tried some faults.
+    pub(super) fn confirm(
+        &self,
+        baseline: &Baseline,
+        suspect: Suspect,
+        has_passed: &dyn Fn(&[Fault]) -> bool,
+    ) -> Result<Finding, String> {
+        let (Example { trial, round }, violation) = (&suspect.example, suspect.diagnosis.violation);
+        let last = trial.rounds.len().saturating_sub(1);
+        let mut candidates = vec![*round..=*round, round.saturating_sub(1)..=last, 0..=last];
+        candidates.dedup();
+        let mut best: Option<Attempt> = None;
+        for rounds in candidates {
+            if best.as_ref().is_none_or(|it| it.failures.is_empty()) {
+                let faults = faults_of(trial, rounds);
+                best =
+                    Some(self.attempt(baseline, &faults, violation, "confirming the failure")?);
+            }
+        }
+        let mut best = best.expect("there is a candidate");
+        for simpler in simplifications(baseline, &best).into_iter().filter(|it| !has_passed(it)) {
+            let once = self.repeat(baseline, &simpler, 1, "reducing the failure")?;
+            let is_better = |attempt: &Attempt| {
+                attempt.failures.iter().any(|it| {
+                    it.diagnosis.cause != Cause::Unknown || simpler.len() < best.faults.len()
+                })
+            };
+            if is_better(&self.evaluate(baseline, &simpler, &once, violation)) {
+                let again = self.attempt(baseline, &simpler, violation, "reducing the failure")?;
+                if is_better(&again) {
+                    best = again;
+                    break;
+                }
+            }
+        }
+        let found_after = suspect.found_after;
+        if best.failures.is_empty() {
+            best.failures.push(suspect);
+        }
+        Ok(finding(best, found_after))
+    }
+
+    /// Runs the faults of a replay file.
+    pub(super) fn replay(
+        &self,
+        baseline: &Baseline,
+        faults: &[Fault],
+        results: &mut Results,
+    ) -> Result<(), String> {
+        let claims = &self.context.test.claims;
+        let trials = self.repeat(baseline, faults, RERUNS, "replaying the faults")?;
+        for trial in &trials {
+            results.coverage.add(
+                baseline,
+                claims,
+                trial,
+                &judge(baseline, &trial.history, 0, trial.settled),
+            );
+        }
+        let suspects = trials.iter().flat_map(|trial| self.suspects_in(baseline, trial));
+        let (skipped, found): (Vec<Suspect>, Vec<Suspect>) =
+            suspects.partition(|it| self.skipped.causes.contains(&it.diagnosis.cause));
+        if let Some(suspect) = skipped.first() {
+            let cause = suspect.diagnosis.cause.id();
+            results
+                .coverage
+                .omitted
+                .push(format!("a violation with the cause {cause}, because of --skip"));
+        }
+        if let Some(violation) = found.iter().map(|it| it.diagnosis.violation).min() {
+            let attempt = self.evaluate(baseline, faults, &trials, violation);
+            results.findings.push(finding(attempt, self.started.elapsed()));
+            return Ok(());
+        }
+        let example =
+            |trial: &Finished| Example { trial: trial.clone(), round: trial.rounds.len() - 1 };
+        if let Some(trial) = trials.iter().find(|it| has_result(it, rounds_of(faults).len())) {
+            results.sample = Some(example(trial));
+        } else if let Some(trial) = trials.first() {
+            let why = match (&trial.end, trial.rounds.iter().find_map(|round| round.miss)) {
+                (End::Stalled(why) | End::Aborted(why), _) => why.clone(),
+                (End::Settled, Some(miss)) => {
+                    format!("a fault had no effect: {}; search again without --replay", miss.text())
+                }
+                (End::Settled, None) => "one trial could not run all rounds of the file".into(),
+            };
+            results.doubts.push(Doubt { why, example: Some(example(trial)) });
+        }
+        results
+            .doubts
+            .extend(unjudged_claim(baseline, claims).map(|why| Doubt { why, example: None }));
+        Ok(())
+    }
+}
+
+/// Returns other faults that may show a failure more plainly.
+fn simplifications(baseline: &Baseline, attempt: &Attempt) -> Vec<Vec<Fault>> {
+    let is_unknown = attempt.failures.iter().all(|it| it.diagnosis.cause == Cause::Unknown);
+    match &attempt.faults[..] {
+        _ if attempt.failures.is_empty() => Vec::new(),
+        [first, second] => {
+            let after_inputs = if second.is_optional() { 1 } else { first.after_inputs };
+            let second = Fault { after_inputs, new_round: false, ..second.clone() };
+            let mut singles = vec![vec![second], vec![first.clone()]];
+            // A delay alone loses nothing.
+            singles.truncate(if singles[0][0].is_optional() { 1 } else { 2 });
+            singles
+        }
+        // With no input in progress, a check between the kill and the restart shows the cause.
+        [kill] if kill.action == Action::Kill && baseline.is_check_only() && is_unknown => {
+            vec![vec![Fault { after_inputs: baseline.count(), last: true, ..kill.clone() }]]
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Explains the failed trial whose cause is the most frequent known one.
+fn finding(Attempt { faults, reruns, mut failures }: Attempt, found_after: Duration) -> Finding {
+    let causes: Vec<Cause> = failures.iter().map(|it| it.diagnosis.cause).collect();
+    let rank =
+        |cause: Cause| (cause != Cause::Unknown, causes.iter().filter(|it| **it == cause).count());
+    let best = (0..causes.len()).rev().max_by_key(|index| rank(causes[*index])).unwrap_or(0);
+    let Suspect { diagnosis, example, .. } = failures.swap_remove(best);
+    Finding { diagnosis, trial: example.trial, faults, reruns, found_after }
+}

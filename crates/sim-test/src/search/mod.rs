@@ -1,0 +1,178 @@
+//! The phases of a test: the runs without faults (`normal`), the search (`explore`), and the
+//! confirmation of a failure (`confirm`).
+
+mod confirm;
+mod explore;
+mod normal;
+mod scheduler;
+
+use std::sync::atomic::AtomicUsize;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use seedlog::config::suggestion;
+use strum::VariantArray as _;
+
+use crate::baseline::Baseline;
+use crate::coverage::{Coverage, Example};
+use crate::diagnosis::{Cause, Diagnosis};
+use crate::fault::{Action, Fault};
+use crate::plan::validate;
+use crate::process::Workspace;
+use crate::report::Outcome;
+use crate::spec::Test;
+use crate::trial::{Context, Finished};
+use scheduler::Jobs;
+
+/// Without `--budget`, how long a test may take for its essential faults.
+const MAX_OVERTIME: Duration = Duration::from_secs(20 * 60);
+
+/// The connection of a test to its user.
+pub struct Console<'a> {
+    /// Shows the current activity. It is called several times a second.
+    pub progress: &'a dyn Fn(&str),
+    /// Prints a line that stays.
+    pub line: &'a dyn Fn(&str),
+    /// Prints the result of a trial, if the user wants to see each.
+    pub detail: &'a dyn Fn(&str),
+    pub is_interrupted: fn() -> bool,
+}
+
+/// A failure with its reruns.
+#[derive(Clone, Debug)]
+pub struct Finding {
+    pub diagnosis: Diagnosis,
+    pub trial: Finished,
+    pub faults: Vec<Fault>,
+    pub reruns: Reruns,
+    pub found_after: Duration,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Reruns {
+    pub count: usize,
+    pub reproduced: usize,
+    /// Those that stalled, or in which a fault had no effect.
+    pub without_result: usize,
+}
+
+/// Why a test can neither hold nor fail, with the trial that shows it.
+pub struct Doubt {
+    pub why: String,
+    pub example: Option<Example>,
+}
+
+/// Everything that a test has found out.
+#[derive(Default)]
+pub struct Results {
+    pub baseline: Option<Baseline>,
+    /// The files that all trials share, if there are any.
+    pub shared_files: Option<String>,
+    pub coverage: Coverage,
+    /// The confirmed ones come first.
+    pub findings: Vec<Finding>,
+    pub doubts: Vec<Doubt>,
+    /// A trial to show if the test holds.
+    pub sample: Option<Example>,
+}
+
+/// What `--skip` names.
+#[derive(Default)]
+struct Skipped {
+    actions: Vec<Action>,
+    causes: Vec<Cause>,
+}
+
+impl Skipped {
+    fn parse(names: &[String]) -> Result<Skipped, String> {
+        let causes = || Cause::VARIANTS.iter().copied().filter(|it| *it != Cause::Unknown);
+        let mut skipped = Skipped::default();
+        for name in names {
+            if let Some(action) = Action::VARIANTS.iter().find(|it| it.name() == name) {
+                skipped.actions.push(*action);
+            } else if let Some(cause) = causes().find(|it| it.id() == name) {
+                skipped.causes.push(cause);
+            } else {
+                let actions = Action::VARIANTS.iter().map(|it| it.name());
+                let known: Vec<&str> = actions.chain(causes().map(Cause::id)).collect();
+                let hint = suggestion(name, &known);
+                return Err(format!("skip: {name:?} is neither a fault nor a known cause; {hint}"));
+            }
+        }
+        Ok(skipped)
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+struct Search<'a> {
+    context: &'a Context<'a>,
+    console: &'a Console<'a>,
+    skipped: Skipped,
+    started: Instant,
+    /// When the time for the essential faults is up.
+    deadline: Instant,
+    jobs: Jobs,
+}
+
+/// Tests an application. With `replays`, it runs only the faults of its scenario. With `narrates`,
+/// the outcome has the cluster of one trial.
+///
+/// # Errors
+/// Returns a one-line message if a command or an input is invalid.
+pub fn search(
+    test: &Test,
+    (replays, narrates): (bool, bool),
+    console: &Console<'_>,
+) -> Result<Outcome, String> {
+    let skipped = Skipped::parse(&test.options.skip)?;
+    let mut replayed = None;
+    if replays {
+        let missing =
+            "--replay: the file has no [[test.fault]]; pass it without --replay to search";
+        let faults = test.spec.fault.as_ref().ok_or(missing)?;
+        let processes: Vec<&str> = test.processes.iter().map(|it| &*it.name).collect();
+        faults.iter().try_for_each(|fault| validate(&processes, fault))?;
+        replayed = Some(faults);
+    }
+    if test.spec.port.is_none() && test.spec.reset.is_none() && test.is_shared() {
+        (console.line)(
+            "warning: --check does not use {dir} and there is no --reset, so trials share their \
+             sink",
+        );
+    }
+    let started = Instant::now();
+    let workspace = Workspace::new(console.is_interrupted)?;
+    let inputs = crate::inputs::build(test, &workspace)?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| format!("cannot start the clusters: {error}"))?;
+    let (_stop, stopped) = tokio::sync::oneshot::channel::<()>();
+    let context = Context {
+        test,
+        inputs: &inputs,
+        workspace: &workspace,
+        runtime: runtime.handle().clone(),
+        records: narrates,
+        trials: AtomicUsize::new(0),
+        starting: AtomicUsize::new(0),
+    };
+    std::thread::spawn(move || runtime.block_on(stopped));
+    let limit = if test.spec.budget.is_some() { test.budget } else { MAX_OVERTIME };
+    let jobs = if test.is_shared() { Jobs::ONE } else { Jobs::new(test.spec.jobs) };
+    let mut search =
+        Search { context: &context, console, skipped, started, deadline: started + limit, jobs };
+    let mut results = Results::default();
+    if let Some(baseline) = search.find_baseline(&mut results)? {
+        match replayed {
+            Some(faults) => search.replay(&baseline, faults, &mut results)?,
+            None => search.explore(&baseline, &mut results)?,
+        }
+        results.baseline = Some(baseline);
+    }
+    if (console.is_interrupted)() {
+        results.doubts = vec![Doubt { why: "the test was interrupted".into(), example: None }];
+    }
+    Outcome::new(test, results, replays, started.elapsed())
+}

@@ -1,0 +1,207 @@
+//! Runs the application twice without faults, and derives the baseline.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use super::scheduler::{self, Jobs, Work};
+use super::{Doubt, Results, Search, lock};
+use crate::baseline::{Baseline, Unrepeatable};
+use crate::coverage::Example;
+use crate::report::describe_baseline;
+use crate::trial::{Context, End, Finished, Hint, run_without_faults};
+
+/// The least time by which one of two simultaneous runs may end after the other.
+const MAX_LAG: Duration = Duration::from_secs(20);
+
+struct NormalRuns<'a> {
+    context: &'a Context<'a>,
+    deadline: Instant,
+    started: AtomicUsize,
+    is_cancelled: AtomicBool,
+    hint: Mutex<Option<Hint>>,
+    /// When a run is so far behind the other that they must disturb each other.
+    too_late: Mutex<Option<Instant>>,
+}
+
+impl NormalRuns<'_> {
+    fn is_over(&self) -> bool {
+        self.is_cancelled.load(Ordering::Relaxed)
+            || (self.context.workspace.is_interrupted)()
+            || Instant::now() >= self.deadline
+            || lock(&self.too_late).is_some_and(|at| Instant::now() >= at)
+    }
+}
+
+impl Work for NormalRuns<'_> {
+    type Task = ();
+
+    fn next(&self) -> Option<()> {
+        (!self.is_over() && self.started.fetch_add(1, Ordering::Relaxed) < 2).then_some(())
+    }
+
+    fn run(&self, (): ()) -> Result<Finished, String> {
+        let hint = |hint| *lock(&self.hint) = Some(hint);
+        run_without_faults(self.context, &|| self.is_over(), &hint)
+    }
+
+    fn cancel(&self) {
+        self.is_cancelled.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Names the files that the application wrote outside its trial, or the directory that has them.
+fn shared_files(runs: &[Finished]) -> Option<String> {
+    let files: BTreeSet<&PathBuf> = runs.iter().flat_map(|run| &run.observations.files).collect();
+    let first = files.first()?;
+    let common = first.ancestors().find(|it| files.iter().all(|file| file.starts_with(it)));
+    let common = common.filter(|it| it.components().count() > 2).unwrap_or(first);
+    Some(common.display().to_string())
+}
+
+impl Search<'_> {
+    /// Runs the application twice. One at a time, it stops after a failure.
+    fn run_twice(&self) -> Result<Vec<Finished>, String> {
+        let work = NormalRuns {
+            context: self.context,
+            deadline: self.deadline,
+            started: AtomicUsize::new(0),
+            is_cancelled: AtomicBool::new(false),
+            hint: Mutex::new(None),
+            too_late: Mutex::new(None),
+        };
+        let (mut runs, printed, began) = (Vec::new(), Mutex::new(Vec::new()), Instant::now());
+        let mut keep = |run: Finished| {
+            if self.jobs.least == 1 && run.end != End::Settled {
+                work.cancel();
+            } else if self.jobs.least > 1 && run.end == End::Settled {
+                *lock(&work.too_late) = Some(Instant::now() + began.elapsed().max(MAX_LAG));
+            }
+            runs.push(run);
+        };
+        let tick = || {
+            (self.console.progress)("running the application without faults");
+            let Some(hint) = lock(&work.hint).take() else { return };
+            let mut printed = lock(&printed);
+            if !printed.contains(&std::mem::discriminant(&hint)) {
+                printed.push(std::mem::discriminant(&hint));
+                (self.console.line)(&self.hint_text(&hint));
+            }
+        };
+        scheduler::run(&work, self.jobs, &mut keep, &tick)?;
+        Ok(runs)
+    }
+
+    fn hint_text(&self, hint: &Hint) -> String {
+        match hint {
+            Hint::Slow(rate) => {
+                let count = u128::try_from(self.context.inputs.count()).unwrap_or(0);
+                format!(
+                    "the application handles about {rate} inputs per minute, so its {count} inputs \
+                     take {} s; a lower --count makes the test quicker",
+                    count * 60 / rate.max(&1)
+                )
+            }
+            Hint::AwaitsCommit(process) => format!(
+                "waiting for the first commit of {process}; a shorter commit interval makes the \
+                 test quicker"
+            ),
+        }
+    }
+
+    fn compare(&self, runs: &[Finished]) -> Result<Baseline, Box<Doubt>> {
+        let (test, count) = (self.context.test, self.context.inputs.count());
+        let shared = shared_files(runs).filter(|_| test.spec.reset.is_none()).map(|path| {
+            format!("it writes to {path}, which all trials share; put its state in {{dir}}")
+        });
+        let doubt = |why: String, run: Option<&Finished>| {
+            let example = run.map(|run| Example { trial: run.clone(), round: 0 });
+            Err(Box::new(Doubt { why, example }))
+        };
+        let advice = |usual: &str| shared.clone().unwrap_or(usual.into());
+        for run in runs {
+            let why = match (&run.end, &shared) {
+                (End::Settled, _) => continue,
+                (End::Stalled(why), Some(shared)) => format!("{why}; {shared}"),
+                (End::Stalled(why), None) => why.clone(),
+                (End::Aborted(why), _) => {
+                    format!(
+                        "the time ran out: {why}; {}",
+                        advice("raise --budget or lower --count")
+                    )
+                }
+            };
+            return doubt(format!("without faults, {why}"), Some(run));
+        }
+        let [one, other] = runs else {
+            return doubt("the time ran out before the first fault; raise --budget".into(), None);
+        };
+        let why = match Baseline::new([&one.history, &other.history], count, test.destinations()) {
+            Ok(baseline) => return Ok(baseline),
+            Err(Unrepeatable::Differs(differing)) => format!(
+                "the application is not repeatable: in two runs without faults, {differing} of \
+                 {count} inputs had a different number of outputs; {}",
+                advice("if it keeps state, clear that with --reset or put it in {dir}")
+            ),
+            Err(Unrepeatable::CannotFlush) => {
+                "the application keeps its last outputs in a buffer, and treats an input differently \
+                 when it is repeated with a new token, so those outputs cannot be judged"
+                    .into()
+            }
+        };
+        doubt(why, Some(other))
+    }
+
+    /// Returns what the application does without faults, or records why that is unclear.
+    pub(super) fn find_baseline(
+        &mut self,
+        results: &mut Results,
+    ) -> Result<Option<Baseline>, String> {
+        let (mut runs, mut can_coexist) = (self.run_twice()?, true);
+        let files: Vec<PathBuf> =
+            runs.iter().flat_map(|it| it.observations.files.clone()).collect();
+        if let ([one, other], 2..) = (&runs[..], self.jobs.least) {
+            let is_settled = |run: &Finished| run.end == End::Settled;
+            can_coexist = one.observations.exits == other.observations.exits
+                && is_settled(one) == is_settled(other);
+            let has_time = Instant::now() < self.deadline && !(self.console.is_interrupted)();
+            if runs.iter().any(is_settled)
+                && has_time
+                && !(can_coexist && self.compare(&runs).is_ok())
+            {
+                let shared = shared_files(&runs).map(|path| format!(", and both write to {path}"));
+                (self.console.line)(&format!(
+                    "two runs at the same time differed{}; running one at a time",
+                    shared.unwrap_or_default()
+                ));
+                self.jobs = Jobs::ONE;
+                runs = self.run_twice()?;
+            }
+        }
+        if runs.iter().any(|run| run.observations.is_detached) {
+            (self.console.line)(
+                "the command exits and leaves the application in the background; its exit codes \
+                 are unknown, so run it in the foreground if you can",
+            );
+        }
+        // A run that fails because of old state may not get as far as writing it.
+        runs.iter_mut().for_each(|run| run.observations.files.extend(files.iter().cloned()));
+        match self.compare(&runs) {
+            Ok(mut baseline) => {
+                baseline.can_coexist = can_coexist;
+                (self.console.line)(&format!("without faults: {}", describe_baseline(&baseline)));
+                if self.context.test.spec.reset.is_none() {
+                    results.shared_files = shared_files(&runs);
+                }
+                results.sample = runs.pop().map(|trial| Example { trial, round: 0 });
+                Ok(Some(baseline))
+            }
+            Err(doubt) => {
+                results.doubts.push(*doubt);
+                Ok(None)
+            }
+        }
+    }
+}

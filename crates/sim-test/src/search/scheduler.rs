@@ -1,0 +1,109 @@
+//! Runs trials in parallel, as far as the CPU allows.
+
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
+
+use crate::trial::Finished;
+
+/// The time between two starts of trials above the minimum.
+const PACE: Duration = Duration::from_millis(100);
+const MAX_PER_CORE: usize = 8;
+const MAX_JOBS: usize = 32;
+
+/// Returns the idle time and the total time of the CPUs, on Linux.
+fn cpu_times() -> Option<(u64, u64)> {
+    let text = std::fs::read_to_string("/proc/stat").ok()?;
+    let times: Vec<u64> =
+        text.lines().next()?.split_whitespace().filter_map(|it| it.parse().ok()).take(8).collect();
+    Some((*times.get(3)?, times.iter().sum()))
+}
+
+/// The number of trials at a time. There are more than `least` only while the CPU has idle time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Jobs {
+    pub least: usize,
+    pub most: usize,
+}
+
+impl Jobs {
+    pub const ONE: Jobs = Jobs { least: 1, most: 1 };
+
+    /// `given` is the option `jobs`.
+    pub fn new(given: Option<usize>) -> Jobs {
+        let cores = std::thread::available_parallelism().map_or(2, usize::from).clamp(2, MAX_JOBS);
+        let most = (cores * MAX_PER_CORE).min(MAX_JOBS);
+        Jobs { least: given.unwrap_or(cores), most: given.unwrap_or(most) }
+    }
+}
+
+/// Some trials. Each runs on its own thread, and the other methods on the caller's.
+pub trait Work: Sync {
+    type Task: Send;
+
+    /// Returns a trial that can start now.
+    fn next(&self) -> Option<Self::Task>;
+
+    fn run(&self, task: Self::Task) -> Result<Finished, String>;
+
+    /// Returns whether the running trials are about to need more CPU time than they use now.
+    fn is_ramping_up(&self) -> bool {
+        false
+    }
+
+    /// Aborts the running trials, and starts no more.
+    fn cancel(&self);
+}
+
+/// Runs trials until none is running and none can start. Passes each to `done`, and calls `tick`
+/// several times a second.
+pub fn run<W: Work>(
+    work: &W,
+    jobs: Jobs,
+    done: &mut dyn FnMut(Finished),
+    tick: &dyn Fn(),
+) -> Result<(), String> {
+    let (sender, finished) = mpsc::channel();
+    let (mut running, mut result) = (0, Ok(()));
+    let (mut sampled, mut sample) = (Instant::now(), cpu_times());
+    std::thread::scope(|scope| {
+        loop {
+            let mut wanted = jobs.least;
+            if sampled.elapsed() >= PACE {
+                let before = std::mem::replace(&mut sample, cpu_times());
+                sampled = Instant::now();
+                if let (Some((idle, total)), Some((idle_now, total_now))) = (before, sample)
+                    && 4 * idle_now.saturating_sub(idle) > total_now.saturating_sub(total)
+                    && !work.is_ramping_up()
+                {
+                    wanted = (running + 1).clamp(jobs.least, jobs.most);
+                }
+            }
+            while running < wanted
+                && let Some(task) = work.next()
+            {
+                let sender = sender.clone();
+                scope.spawn(move || {
+                    let run = std::panic::AssertUnwindSafe(|| work.run(task));
+                    let panicked = |_| Err("a trial panicked, which is a bug in seedlog".into());
+                    sender.send(std::panic::catch_unwind(run).unwrap_or_else(panicked)).is_ok()
+                });
+                running += 1;
+            }
+            if running == 0 {
+                break;
+            }
+            if let Ok(trial) = finished.recv_timeout(PACE / 2) {
+                running -= 1;
+                match trial {
+                    Ok(trial) => done(trial),
+                    Err(why) => {
+                        work.cancel();
+                        result = result.clone().and(Err(why));
+                    }
+                }
+            }
+            tick();
+        }
+    });
+    result
+}

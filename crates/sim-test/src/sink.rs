@@ -1,0 +1,79 @@
+//! Where outputs go, if not to a topic.
+
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+use crate::inputs::Inputs;
+use crate::process::{COMMAND_TIMEOUT, Group, Parameters, Workspace, describe};
+use crate::spec::Test;
+
+/// The content of a sink at one moment.
+pub struct Snapshot {
+    /// The input of each row that has a token.
+    pub rows: Vec<usize>,
+    /// Why the content is wrong, if the sink can tell.
+    pub failure: Option<String>,
+}
+
+/// Reading takes time, during which the trial goes on.
+pub trait Sink {
+    /// Begins to read. `written` is the number of inputs so far.
+    fn begin_read(&mut self, written: usize) -> Result<(), String>;
+
+    /// Returns the content once the read has ended.
+    fn poll(&mut self) -> Result<Option<Snapshot>, String>;
+}
+
+/// Reads a sink with the command of `--check`.
+pub struct CommandSink<'a> {
+    pub test: &'a Test,
+    pub workspace: &'a Workspace,
+    pub inputs: &'a Inputs,
+    pub command: &'a str,
+    pub parameters: Parameters,
+    pub running: Option<(Instant, Group<'a>)>,
+}
+
+/// Writes the values of the first inputs to the file that `{inputs}` names.
+pub fn write_inputs(inputs: &Inputs, count: usize, parameters: &Parameters) -> Result<(), String> {
+    let values: String = (0..count).map(|number| inputs.get(number).value + "\n").collect();
+    let draft = parameters.inputs.with_extension("new");
+    let written = std::fs::write(&draft, values);
+    written
+        .and_then(|()| std::fs::rename(&draft, &parameters.inputs))
+        .map_err(|error| format!("cannot write {}: {error}", parameters.inputs.display()))
+}
+
+impl Sink for CommandSink<'_> {
+    fn begin_read(&mut self, written: usize) -> Result<(), String> {
+        write_inputs(self.inputs, written.max(1), &self.parameters)?;
+        let group = self.workspace.start_script(self.command, self.test, &self.parameters)?;
+        self.running = Some((Instant::now(), group));
+        Ok(())
+    }
+
+    fn poll(&mut self) -> Result<Option<Snapshot>, String> {
+        let Some((started, group)) = &mut self.running else { return Ok(None) };
+        let Some((status, stdout)) = group.output() else {
+            if started.elapsed() > COMMAND_TIMEOUT {
+                return Err("check: the command did not end within 30 s".into());
+            }
+            return Ok(None);
+        };
+        let mut failure = None;
+        if !status.success() {
+            let printed = String::from_utf8_lossy(&stdout);
+            let logged = group.log.lines().pop().map(|(_, line)| line);
+            let last = logged.or(printed.lines().last().map(|line| self.test.redact(line)));
+            let last = last.iter().flat_map(|line| ": ".chars().chain(line.chars()));
+            let last: String = last.filter(|it| !it.is_control()).take(200).collect();
+            failure = Some(format!("{}{last}", describe(status)));
+        }
+        let mut rows = Vec::new();
+        for line in stdout.split(|byte| *byte == b'\n') {
+            rows.extend(self.inputs.tokens(line).collect::<BTreeSet<usize>>());
+        }
+        self.running = None;
+        Ok(Some(Snapshot { rows, failure }))
+    }
+}

@@ -1,0 +1,101 @@
+//! What counts as covered, and what is tried again.
+
+use std::time::Duration;
+
+use seedlog::message::Api;
+use seedlog::time::Instant;
+
+use super::builder::Sent::Written;
+use super::builder::*;
+use super::plan::scope;
+use crate::coverage::{Coverage, Status};
+use crate::plan::Plan;
+use crate::report::why_not_covered;
+use crate::trial::{End, Finished, Job, Miss, Observations, Round, State};
+
+/// Counts a trial with one round.
+fn add(coverage: &mut Coverage, job: Job, miss: Option<Miss>, builder: &Builder) {
+    let (history, fired) = (builder.history.clone(), job.case.faults.clone());
+    let (began, settled) = (Instant::ZERO, history.inputs.len());
+    let round = Round {
+        job,
+        began,
+        inputs: 0..settled,
+        fired,
+        miss,
+        is_complete: true,
+        was_restarted: false,
+    };
+    let trial = Finished {
+        ended: history.active,
+        history,
+        rounds: vec![round],
+        settled,
+        end: End::Settled,
+        log: Vec::new(),
+        observations: Observations::default(),
+        idle: Duration::ZERO,
+        recording: None,
+    };
+    coverage.add(&copier(), &[], &trial, &builder.judge(&copier()));
+}
+
+fn correct() -> Builder {
+    let mut builder = Builder::new();
+    builder.inputs(4).handle(0..4);
+    builder
+}
+
+/// Runs the essential cases. The first has no effect for some attempts. Returns its attempts.
+fn run_essential(coverage: &mut Coverage, misses: u32) -> u32 {
+    coverage.is_overtime = true;
+    let mut attempts = 0;
+    while let Some(job) = coverage.take(None) {
+        attempts += u32::from(job.id == 0);
+        let miss = (job.id == 0 && attempts <= misses).then_some(Miss::SignalNotReceived);
+        add(coverage, job, miss, &correct());
+    }
+    attempts
+}
+
+#[test]
+fn an_essential_fault_without_an_effect_is_tried_again_and_then_named() {
+    let mut coverage = Coverage::new(Plan::new(&copier(), &scope()));
+    assert!(why_not_covered(&coverage).is_some());
+    assert_eq!(run_essential(&mut coverage, 2), 3);
+    assert!(why_not_covered(&coverage).is_none());
+
+    let mut coverage = Coverage::new(Plan::new(&copier(), &scope()));
+    assert_eq!(run_essential(&mut coverage, 3), 3);
+    let why = why_not_covered(&coverage).unwrap().why;
+    assert!(why.contains("1 essential fault") && why.contains("reached no process"), "{why}");
+}
+
+#[test]
+fn a_fault_whose_inputs_are_not_judged_is_not_covered() {
+    let mut coverage = Coverage::new(Plan::new(&copier(), &scope()));
+    let (job, mut builder) = (coverage.take(None).unwrap(), Builder::new());
+    add(&mut coverage, job, None, builder.inputs(4).handle(0..2));
+    assert!(matches!(coverage.entries[0].status, Status::Stalled(_)));
+    assert_eq!(coverage.not_judged.values().sum::<u64>(), 2);
+}
+
+#[test]
+fn a_running_trial_gets_no_case_that_needs_a_new_one() {
+    let mut coverage = Coverage::new(Plan::new(&copier(), &scope()));
+    let state = Some(State { rounds: 1, have_leaders_moved: false });
+    let chained: Vec<Job> = std::iter::from_fn(|| coverage.take(state)).collect();
+    assert!(chained.len() > 10 && chained.iter().all(|job| !job.case.needs_new_trial()));
+    assert!(coverage.take(None).unwrap().case.needs_new_trial());
+}
+
+#[test]
+fn a_dead_letter_topic_gets_faults_once_it_is_written() {
+    let mut coverage = Coverage::new(Plan::new(&copier(), &scope()));
+    let (job, planned) = (coverage.take(None).unwrap(), coverage.entries.len());
+    add(&mut coverage, job, None, correct().send_to("dead", 0..1, Written));
+    let added = &coverage.entries[planned].case;
+    let fault = added.faults.last().unwrap();
+    assert_eq!((fault.request, fault.topic.as_deref()), (Api::Produce, Some("dead")));
+    assert!(added.is_essential);
+}

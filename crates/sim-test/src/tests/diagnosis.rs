@@ -1,0 +1,226 @@
+//! Each cause with a history that shows it, and similar histories that do not.
+
+use seedlog::error::ErrorCode::{NotEnoughReplicas, UnknownServerError};
+use seedlog::message::produce;
+use strum::VariantArray as _;
+
+use super::builder::Sent::*;
+use super::builder::*;
+use crate::baseline::Baseline;
+use crate::diagnosis::Cause::{self, *};
+use crate::diagnosis::{Culprit, Diagnosis, Software, diagnose};
+use crate::fault::Action::{Hold, Kill, Pause};
+use crate::history::{EventKind, Signature};
+use crate::verdict::{Kind, Violation};
+
+const FAILED: Sent = Rejected(UnknownServerError);
+
+/// A history with four inputs, and the cause that it must get.
+struct Row {
+    cause: Cause,
+    baseline: fn() -> Baseline,
+    act: fn(&mut Builder) -> &mut Builder,
+}
+
+const fn row(
+    cause: Cause,
+    baseline: fn() -> Baseline,
+    act: fn(&mut Builder) -> &mut Builder,
+) -> Row {
+    Row { cause, baseline, act }
+}
+
+fn early_committer() -> Baseline {
+    baseline_of(|it, inputs| _ = it.fetch(inputs.clone()).commit(inputs.end).send(inputs, Written))
+}
+
+fn transactional(builder: &mut Builder) -> &mut Builder {
+    builder.is_transactional = true;
+    builder
+}
+
+fn from_sequence(builder: &mut Builder, first: i32) -> &mut Builder {
+    builder.sequence = Some(first);
+    builder
+}
+
+#[rustfmt::skip]
+const LOSSES: &[Row] = &[
+    row(CommitBeforeAck, early_committer, |it| {
+        it.fetch(0..4).fault(Hold).commit(4).send(0..4, Dropped).fault(Kill)
+    }),
+    row(CommitBeforeProcessing, early_committer, |it| it.fetch(0..4).commit(4).wait(99).fault(Kill)),
+    row(CommitBeforeProcessing, inserter, |it| it.fetch(0..4).commit(4).fault(Kill)),
+    row(HighestOffset, copier, |it| {
+        it.fetch(0..4).send(0..1, Dropped).send(1..4, Written).commit(4).fault(Kill)
+    }),
+    row(IgnoredSendError, copier, |it| it.fetch(0..4).send(0..4, FAILED).commit(4)),
+    row(RetriesExhausted, copier, |it| it.fetch(0..4).send(0..4, FAILED).send(0..4, FAILED).commit(4)),
+    row(IgnoredRedelivery, copier, |it| {
+        it.fetch(0..2).send(0..2, Dropped).fault(Kill).start("app#2").fetch(0..2).handle(2..4)
+    }),
+    // The new instance also drops new inputs, as one does that has lost its table.
+    row(Unknown, copier, |it| it.fetch(0..2).fault(Kill).start("app#2").fetch(0..4).commit(4)),
+    row(Unknown, copier, |it| it.fetch(0..4).commit(4)),
+    row(Skipped, copier, |it| it.handle(2..4)),
+    row(Acks, copier, |it| {
+        it.acks = produce::Acks::Leader;
+        it.fetch(0..4).send(0..4, Discarded).commit(4)
+    }),
+    // With acks=all, nothing explains a missing record.
+    row(Unknown, copier, |it| it.fetch(0..4).send(0..4, Discarded).commit(4)),
+    row(SequenceReused, copier, |it| {
+        from_sequence(it, 0).fetch(0..4).send(0..2, Unacknowledged);
+        from_sequence(it, 0).send(2..4, Discarded).commit(4)
+    }),
+    row(BatchNotRetried, copier, |it| {
+        from_sequence(it, 0).fetch(0..4).send(0..2, Rejected(NotEnoughReplicas)).send(2..4, Written);
+        it.history.batches[1].at = it.history.batches[0].at;
+        it.commit(4)
+    }),
+    // The later batch came only after the error, so the application may have known it.
+    row(IgnoredSendError, copier, |it| {
+        from_sequence(it, 0).fetch(0..4).send(0..2, Rejected(NotEnoughReplicas));
+        it.send(2..4, Written).commit(4)
+    }),
+    row(CommitAfterFailedSend, transactional_copier, |it| {
+        transactional(it).fetch(0..4).send(0..4, FAILED).send_offset(4).end(true)
+    }),
+    row(AbortWithoutRewind, transactional_copier, |it| {
+        transactional(it).fetch(0..2).send(0..2, Written).end(false).handle(2..4)
+    }),
+    row(CommitOutsideTransaction, transactional_copier, |it| {
+        transactional(it).fetch(0..4).send(0..4, Written).commit(4).end(false)
+    }),
+];
+
+#[rustfmt::skip]
+const DUPLICATES: &[Row] = &[
+    row(Reprocessing, copier, |it| it.fetch(0..4).send(0..4, Written).fault(Kill).start("app#2").handle(0..4)),
+    row(RetryWithoutIdempotence, copier, |it| it.fetch(0..4).send(0..4, Unacknowledged).send(0..4, Written)),
+    row(Resend, copier, |it| from_sequence(it, 0).fetch(0..4).send(0..4, Unacknowledged).send(0..4, Written)),
+    row(Unknown, copier, |it| it.fetch(0..4).send(0..4, Written).send(0..4, Written)),
+    row(Zombie, copier, |it| {
+        it.fetch(0..4).fault(Pause).start("app#2").handle(0..4);
+        it.by("app#1").event(EventKind::Resumed).send(0..4, Written)
+    }),
+    // The paused instance wrote before its pause.
+    row(Reprocessing, copier, |it| {
+        it.fetch(0..4).send(0..4, Written).fault(Pause).start("app#2").handle(0..4);
+        it.by("app#1").event(EventKind::Resumed)
+    }),
+    row(NonIdempotentWrite, inserter, |it| {
+        it.fetch(0..4).insert(0..4).fault(Kill).start("app#2").fetch(0..4).insert(0..4)
+    }),
+    row(OutputOutsideTransaction, transactional_copier, |it| {
+        it.fetch(0..4).send(0..4, Written).fault(Kill).start("app#2");
+        it.fetch(0..4).send(0..4, Written).send_offset(4).end(true)
+    }),
+    row(CommitOutsideTransaction, transactional_copier, |it| {
+        transactional(it).fetch(0..4).send(0..4, Written).end(true).fault(Kill).start("app#2");
+        it.fetch(0..4).send(0..4, Written).end(true).commit(4)
+    }),
+    row(TransactionRepeated, transactional_copier, |it| {
+        transactional(it).fetch(0..4).send(0..4, Written).send_offset(2).end(true).fault(Kill);
+        it.start("app#2").handle(2..4)
+    }),
+    row(UnfencedCommit, transactional_copier, |it| {
+        it.has_generation = false;
+        transactional(it).fetch(0..4).fault(Pause).start("app#2").handle(0..4);
+        it.by("app#1").event(EventKind::Resumed).send(0..4, Written).send_offset(4).end(true)
+    }),
+];
+
+#[rustfmt::skip]
+const REORDERINGS: &[Row] = &[
+    row(OutOfOrderProcessing, copier, |it| it.fetch(0..4).send(2..4, Written).send(0..2, Written)),
+    row(RetryWithoutIdempotence, copier, |it| {
+        it.fetch(0..4).send(0..2, Dropped).send(2..4, Written).send(0..2, Written)
+    }),
+];
+
+#[rustfmt::skip]
+const CHECKS: &[Row] = &[
+    row(NonIdempotentWrite, adder, |it| it.fetch(0..4).fault(Kill).check(true).start("app#2").fetch(0..4)),
+    // The check does not say whether too much or too little was added.
+    row(Unknown, adder, |it| it.fetch(0..4).fault(Kill).start("app#2").fetch(0..4)),
+    row(CommitBeforeProcessing, adder, |it| it.fetch(0..4).commit(4).fault(Kill).check(false).start("app#2")),
+    row(Unknown, adder, |it| it.fetch(0..4).commit(4).fault(Kill).check(true).start("app#2")),
+    row(Zombie, adder, |it| {
+        it.fetch(0..4).fault(Pause).start("app#2").fetch(0..4).check(true);
+        it.by("app#1").event(EventKind::Resumed)
+    }),
+];
+
+fn diagnosis(row: &Row, violation: Violation) -> Diagnosis {
+    let (baseline, mut builder) = ((row.baseline)(), Builder::new());
+    (row.act)(builder.inputs(4));
+    if violation == Violation::Check {
+        builder.commit(4).check(false);
+    }
+    let judgment = builder.judge(&baseline);
+    let has_occurred = match violation {
+        Violation::Check => judgment.has_check_failed,
+        Violation::Claim(kind) => judgment.count(kind) > 0,
+    };
+    assert!(has_occurred, "{:?}: {judgment:?}", row.cause);
+    diagnose(&baseline, &builder.history, &judgment, violation)
+}
+
+#[test]
+fn each_cause_needs_its_evidence() {
+    let tables = [
+        (Violation::Claim(Kind::Lost), LOSSES),
+        (Violation::Claim(Kind::Duplicated), DUPLICATES),
+        (Violation::Claim(Kind::Reordered), REORDERINGS),
+        (Violation::Check, CHECKS),
+    ];
+    for (violation, rows) in tables {
+        for (number, row) in rows.iter().enumerate() {
+            assert_eq!(diagnosis(row, violation).cause, row.cause, "{violation:?}, row {number}");
+        }
+    }
+    for cause in Cause::VARIANTS {
+        assert!(
+            tables.iter().any(|(_, rows)| rows.iter().any(|it| it.cause == *cause)),
+            "{cause:?}"
+        );
+    }
+}
+
+#[test]
+fn a_timeline_follows_one_record_and_counts_repeats() {
+    let row = row(RetriesExhausted, copier, |it| {
+        it.acks = produce::Acks::Leader;
+        it.handle(0..1).fetch(1..4);
+        (0..10).for_each(|_| _ = it.send(1..2, FAILED));
+        it.send(2..4, Written).commit(4)
+    });
+    let timeline = diagnosis(&row, Violation::Claim(Kind::Lost)).timeline;
+    let expected = [
+        "app#1 fetched input 731900002 from orders-0 at offset 1",
+        "app#1 sent its output to invoices-0 with acks=1, and got UNKNOWN_SERVER_ERROR; it is not \
+         in the log (10 times)",
+        "app#1 committed offset 4 of orders-0, past that input",
+        "invoices has no output for input 731900002",
+    ];
+    assert_eq!(timeline.iter().map(|fact| fact.line()).collect::<Vec<String>>(), expected);
+}
+
+#[test]
+fn a_fix_uses_the_terms_of_the_software() {
+    const JAVA: &str = "apache-kafka-java";
+    for (library, name, cause, expected) in [
+        (JAVA, "stream", Reprocessing, "processing.guarantee=exactly_once_v2"),
+        (JAVA, "connector-consumer-sink-0", CommitBeforeProcessing, "implement flush()"),
+        ("", "shop@host (github.com/segmentio/kafka-go)", Acks, "RequiredAcks"),
+        ("librdkafka", "stream", Reprocessing, "one transaction"),
+    ] {
+        let libraries = [(library.to_owned(), "1".to_owned())].into();
+        let signature =
+            Signature { libraries, names: [name.into()].into(), ..Signature::default() };
+        assert!(cause.fix(Software::of(&signature)).contains(expected), "{name}");
+    }
+    assert_eq!(SequenceReused.culprit(Software::Other), Some(Culprit::ClientLibrary));
+    assert_eq!(Unknown.culprit(Software::Streams), None);
+}

@@ -1,0 +1,362 @@
+//! Runs the application against a fresh cluster, and records its history.
+//!
+//! - `supervisor` keeps the instances running, and `clock` measures how long they have been idle.
+//! - `normal` is a run without faults. `rounds` injects one case after another, with `injection`.
+//! - `stall` says why a trial could not finish.
+
+mod clock;
+mod injection;
+mod normal;
+mod rounds;
+mod stall;
+mod supervisor;
+
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use seedlog::time::Instant;
+
+use crate::baseline::Baseline;
+use crate::cluster::{Cluster, Firing, SimulatedCluster};
+use crate::history::{Check, History, Name, Partition, process_of};
+use crate::inputs::Inputs;
+use crate::pace::IdleOption;
+use crate::process::{COMMAND_TIMEOUT, Parameters, Workspace, describe};
+use crate::sink::{CommandSink, Sink, write_inputs};
+use crate::source::{Source, TopicSource};
+use crate::spec::Test;
+use clock::Clock;
+pub use injection::Miss;
+pub use normal::{Hint, run_without_faults, silent_member};
+pub use rounds::{Job, Round, Schedule, State, run_with_faults};
+pub use supervisor::Observations;
+use supervisor::Supervisor;
+
+/// The time between two looks at the processes and the logs.
+const TICK: Duration = Duration::from_millis(10);
+const CHECK_INTERVAL: Duration = Duration::from_millis(150);
+
+/// What all trials of a test share.
+pub struct Context<'a> {
+    pub test: &'a Test,
+    pub inputs: &'a Inputs,
+    pub workspace: &'a Workspace,
+    pub runtime: tokio::runtime::Handle,
+    /// Whether trials record their clusters.
+    pub records: bool,
+    pub trials: AtomicUsize,
+    /// The number of trials whose application has not fetched yet.
+    pub starting: AtomicUsize,
+}
+
+/// Counts a trial as starting until it is dropped.
+struct Starting<'a>(&'a AtomicUsize);
+
+impl Drop for Starting<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl Context<'_> {
+    pub const fn idle(&self) -> IdleOption {
+        IdleOption { time: self.test.idle, is_given: self.test.spec.idle.is_some() }
+    }
+}
+
+/// A line of a timeline.
+#[derive(Clone, Debug)]
+pub struct Note {
+    pub at: Instant,
+    /// The instance that printed the line, or nothing for a line of the timeline itself.
+    pub who: Name,
+    pub what: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum End {
+    /// The application had caught up, and was idle.
+    Settled,
+    /// It made no progress, for this reason.
+    Stalled(String),
+    /// The search stopped the trial. The text says how far it had come.
+    Aborted(String),
+}
+
+/// A finished trial.
+#[derive(Clone, Debug)]
+pub struct Finished {
+    pub history: History,
+    pub rounds: Vec<Round>,
+    /// The number of inputs after which the application was idle for long enough.
+    pub settled: usize,
+    pub end: End,
+    pub log: Vec<Note>,
+    pub observations: Observations,
+    /// How long the application was idle at the end.
+    pub idle: Duration,
+    pub ended: Instant,
+    pub recording: Option<PathBuf>,
+}
+
+/// Why a trial ends early.
+enum Stop {
+    Stalled(String),
+    Aborted,
+    /// The test cannot go on.
+    Error(String),
+}
+
+impl From<String> for Stop {
+    fn from(message: String) -> Stop {
+        Stop::Error(message)
+    }
+}
+
+struct Trial<'a> {
+    context: &'a Context<'a>,
+    starting: Option<Starting<'a>>,
+    cluster: Box<dyn Cluster + 'a>,
+    source: Box<dyn Source + 'a>,
+    sink: Option<Box<dyn Sink + 'a>>,
+    /// The read of the sink that is in progress.
+    check: Option<Check>,
+    supervisor: Supervisor<'a>,
+    history: History,
+    clock: Clock,
+    /// The directory with everything that belongs to the trial.
+    root: PathBuf,
+    parameters: Parameters,
+    recording: Option<PathBuf>,
+}
+
+fn create_directory(path: &Path) -> Result<(), String> {
+    std::fs::create_dir_all(path).map_err(|it| format!("cannot create {}: {it}", path.display()))
+}
+
+impl<'a> Trial<'a> {
+    /// Boots the cluster. With a baseline, the application resumes as one that has run before.
+    fn new(context: &'a Context<'a>, baseline: Option<&Baseline>) -> Result<Trial<'a>, String> {
+        let Context { test, inputs, workspace, .. } = *context;
+        let number = context.trials.fetch_add(1, Ordering::Relaxed);
+        context.starting.fetch_add(1, Ordering::Relaxed);
+        let starting = Some(Starting(&context.starting));
+        let root = workspace.directory.join(format!("trial-{number}"));
+        let recording = context.records.then(|| root.with_extension("rec"));
+        let mut history = History::default();
+        for reader in baseline.iter().flat_map(|it| it.history.offsets.keys()) {
+            history.offsets.entry(reader.clone()).or_default();
+        }
+        let cluster = SimulatedCluster::start(&test.setup, recording.clone(), inputs, &history)?;
+        let parameters = Parameters {
+            bootstrap: cluster.bootstrap(),
+            directory: root.join("dir"),
+            inputs: root.join("inputs"),
+            temporary: root.join("tmp"),
+            instance: None,
+        };
+        create_directory(&parameters.directory)?;
+        create_directory(&parameters.temporary)?;
+        write_inputs(inputs, inputs.count(), &parameters)?;
+        let sink = test.spec.check.as_deref().map(|command| -> Box<dyn Sink> {
+            let parameters = parameters.clone();
+            Box::new(CommandSink { test, workspace, inputs, command, parameters, running: None })
+        });
+        Ok(Trial {
+            context,
+            starting,
+            clock: Clock::new(cluster.now()),
+            cluster: Box::new(cluster),
+            source: Box::new(TopicSource::new(inputs, test.input.clone())),
+            sink,
+            check: None,
+            supervisor: Supervisor::new(context, parameters.clone(), baseline.is_none()),
+            history,
+            root,
+            parameters,
+            recording,
+        })
+    }
+
+    fn now(&self) -> Instant {
+        self.cluster.now()
+    }
+
+    /// Waits until the cluster is ready, and runs the reset command.
+    fn prepare(&mut self, is_aborted: &dyn Fn() -> bool) -> Result<(), Stop> {
+        let Context { test, workspace, .. } = self.context;
+        let began = self.now();
+        while self.cluster.is_writing() || self.cluster.is_expiring() {
+            if is_aborted() {
+                return Err(Stop::Aborted);
+            } else if self.now().since(began) > COMMAND_TIMEOUT {
+                return Err(Stop::Stalled("the cluster did not get its coordinators".into()));
+            }
+            self.cluster.poll(&mut self.history, TICK);
+        }
+        let Some(reset) = &test.spec.reset else { return Ok(()) };
+        let (mut group, began) =
+            (workspace.start_script(reset, test, &self.parameters)?, self.now());
+        let why = loop {
+            match group.output() {
+                Some((status, _)) if status.success() => return Ok(()),
+                Some((status, _)) => break describe(status),
+                None if is_aborted() => return Err(Stop::Aborted),
+                None if self.now().since(began) > COMMAND_TIMEOUT => {
+                    break "did not end within 30 s".into();
+                }
+                None => drop(self.cluster.poll(&mut self.history, TICK)),
+            }
+        };
+        let last = group.log.lines().pop().map(|(_, line)| format!(": {line}"));
+        Err(Stop::Error(format!("reset: the command {why}{}", last.unwrap_or_default())))
+    }
+
+    /// Lets the application run for a moment, or until a rule fires.
+    fn tick(&mut self) -> Result<Vec<Firing>, Stop> {
+        let (until, mut firings) = (self.now() + TICK, Vec::new());
+        while firings.is_empty() && self.now() < until {
+            firings = self.cluster.poll(&mut self.history, TICK);
+        }
+        self.cluster.read(&mut self.history).map_err(Stop::Stalled)?;
+        let has_work = self.unread(true).is_some();
+        self.supervisor.tick(&mut *self.cluster, &mut self.history, has_work)?;
+        self.poll_sink()?;
+        let (is_busy, has_started) = (self.supervisor.is_busy(), self.have_all_started());
+        // An application that keeps exiting without work makes no progress by starting again.
+        let History { active, joined, .. } = self.history;
+        let active = if self.supervisor.failed_starts > 0 { active } else { active.max(joined) };
+        self.clock.advance(self.now(), active, is_busy, has_started);
+        Ok(firings)
+    }
+
+    fn write(&mut self, count: usize) {
+        self.starting = None;
+        let first = self.history.inputs.len();
+        let numbers = first..(first + count).min(self.context.inputs.capacity());
+        if !numbers.is_empty() {
+            self.source.send(&mut *self.cluster, &mut self.history, numbers);
+            self.history.active = self.now();
+        }
+    }
+
+    /// Begins to read the sink, unless that was done a moment ago.
+    fn read_sink(&mut self) -> Result<(), String> {
+        let (now, inputs) = (self.now(), self.history.inputs.len());
+        let pause = CHECK_INTERVAL.max(self.clock.idle() / 8);
+        if let (Some(sink), None) = (&mut self.sink, &self.check)
+            && self.history.checks.last().is_none_or(|last| now >= last.ended + pause)
+        {
+            sink.begin_read(inputs)?;
+            self.check = Some(Check { started: now, ended: now, inputs, failure: None });
+        }
+        Ok(())
+    }
+
+    /// Records a finished read of the sink. A change of its content is progress.
+    fn poll_sink(&mut self) -> Result<(), String> {
+        let Some(snapshot) = self.sink.as_mut().map(|it| it.poll()).transpose()?.flatten() else {
+            return Ok(());
+        };
+        let (now, history) = (self.cluster.now(), &mut self.history);
+        let Some(check) = self.check.take() else { return Ok(()) };
+        let mut counts = vec![0; history.inputs.len()];
+        for input in snapshot.rows.into_iter().filter(|input| *input < history.inputs.len()) {
+            counts[input] += 1;
+        }
+        let mut has_changed = history.check_failure().is_some() != snapshot.failure.is_some();
+        for (trace, count) in history.inputs.iter_mut().zip(counts) {
+            has_changed |= trace.rows.len() != count;
+            trace.rows.resize(count, now);
+        }
+        if has_changed {
+            // This check has already seen the change.
+            history.active = history.active.max(check.started);
+        }
+        history.checks.push(Check { ended: now, failure: snapshot.failure, ..check });
+        Ok(())
+    }
+
+    /// Returns for how long nothing is known to have changed. Returns `None` if the sink has not
+    /// been read since the last change.
+    fn known_idle(&self) -> Option<Duration> {
+        if self.sink.is_none() {
+            return Some(self.clock.idle());
+        }
+        let check = self.history.checks.last().filter(|it| it.started >= self.history.active)?;
+        Some(self.clock.idle().saturating_sub(self.now().since(check.started)))
+    }
+
+    fn is_ready(&mut self) -> bool {
+        let running: Vec<&Name> = self.supervisor.running().collect();
+        self.source.is_ready(&self.history, &running, self.cluster.now())
+            || self.supervisor.has_finished_job()
+    }
+
+    fn have_all_started(&self) -> bool {
+        let has_started =
+            |name: &Name| self.history.clients.get(name).is_some_and(|it| it.has_started);
+        self.supervisor.is_complete() && self.supervisor.running().all(has_started)
+    }
+
+    /// Returns a partition with records that a process has neither committed nor, unless
+    /// `needs_commit`, fetched with a running instance.
+    fn unread(&self, needs_commit: bool) -> Option<&Partition> {
+        let history = &self.history;
+        let is_fetched = |process: Option<&str>, partition: &Partition, end: i64| {
+            let mut running = self.supervisor.running();
+            running.any(|name| {
+                let position = history.clients.get(name).and_then(|it| it.positions.get(partition));
+                process.is_none_or(|it| it == process_of(name)) && position >= Some(&end)
+            })
+        };
+        for (partition, log) in history.logs.iter().filter(|(_, log)| log.end > 0) {
+            let committed = history.committed(partition);
+            let mut behind: Vec<Option<&str>> = Vec::new();
+            if committed.is_empty() && partition.topic == self.context.test.input {
+                behind.push(None);
+            }
+            behind.extend(committed.into_iter().filter(|it| it.1 < log.end).map(|it| Some(it.0)));
+            if behind.iter().any(|it| needs_commit || !is_fetched(*it, partition, log.end)) {
+                return Some(partition);
+            }
+        }
+        None
+    }
+
+    /// Returns whether the application has all records so far, and its writes are decided.
+    fn is_caught_up(&self, needs_commit: bool) -> bool {
+        self.source.is_done(&*self.cluster, &self.history)
+            && self.history.unreadable.is_empty()
+            && self.have_all_started()
+            && self.unread(needs_commit).is_none()
+    }
+
+    /// Ends the processes, and returns what was recorded.
+    fn finish(
+        mut self,
+        result: Result<(), Stop>,
+        rounds: Vec<Round>,
+        settled: usize,
+    ) -> Result<Finished, String> {
+        let end = match result {
+            Ok(()) => End::Settled,
+            Err(Stop::Stalled(why)) => End::Stalled(why),
+            Err(Stop::Aborted) => End::Aborted(self.why_unfinished()),
+            Err(Stop::Error(message)) => return Err(message),
+        };
+        let ended = self.now();
+        self.cluster.finish(&mut self.history);
+        let Trial { context, cluster, supervisor, sink, mut history, clock, root, .. } = self;
+        let (log, observations) = supervisor.finish(&*cluster, &mut history);
+        drop((sink, cluster));
+        let _ = std::fs::remove_dir_all(root);
+        // The next trial needs the same ports.
+        if context.test.spec.port.is_some() {
+            std::thread::sleep(TICK * 5);
+        }
+        let (idle, recording) = (clock.idle(), self.recording);
+        Ok(Finished { history, rounds, settled, end, log, observations, idle, ended, recording })
+    }
+}

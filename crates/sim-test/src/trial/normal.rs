@@ -1,0 +1,220 @@
+//! A run without faults, which has nothing to be compared with.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::{Context, Finished, Stop, Trial};
+use crate::baseline::{Timing, longest_gap};
+use crate::history::{EventKind, History, Name, Trace, process_of};
+use crate::pace::{Limits, Pace};
+use crate::spec::Test;
+
+/// How long an idle application may take to connect and to fetch.
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long it may take for its first commit. Clients commit every 5 s by default, Kafka Streams
+/// every 30 s, and Kafka Connect every 60 s.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(6);
+const MEMBER_COMMIT_TIMEOUT: Duration = Duration::from_secs(70);
+const MAX_FAILED_STARTS: u32 = 3;
+/// The size of the second pass, unless it has to flush the first.
+const SAMPLE: usize = 40;
+/// The time after which a run says that the application is slow.
+const SLOW_AFTER: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    First,
+    Second,
+}
+
+struct Run<'a, 'b> {
+    trial: &'b mut Trial<'a>,
+    is_aborted: &'b dyn Fn() -> bool,
+    /// Prints a line for the user, unless it was printed before.
+    hint: &'b dyn Fn(Hint),
+}
+
+/// Something that the user should know before a run ends.
+#[derive(Clone, Debug)]
+pub enum Hint {
+    /// The application handles so many inputs per minute.
+    Slow(u128),
+    /// This process has not committed yet.
+    AwaitsCommit(String),
+}
+
+/// Runs the application without faults.
+///
+/// # Errors
+/// Returns a one-line message if the test cannot go on.
+pub fn run_without_faults(
+    context: &Context<'_>,
+    is_aborted: &dyn Fn() -> bool,
+    hint: &dyn Fn(Hint),
+) -> Result<Finished, String> {
+    let _runtime = context.runtime.enter();
+    let mut trial = Trial::new(context, None)?;
+    let result = Run { trial: &mut trial, is_aborted, hint }.run();
+    trial.finish(result, Vec::new(), 0)
+}
+
+pub fn has_output(test: &Test, trace: &Trace) -> bool {
+    !trace.rows.is_empty() || trace.outputs().any(|it| test.outputs.contains(&it.partition.topic))
+}
+
+/// Returns a process that is a member of a group, and has not committed past an input.
+pub fn silent_member<'t>(test: &'t Test, history: &History) -> Option<&'t str> {
+    let mut names = test.processes.iter().map(|process| &*process.name);
+    names.find(|name| {
+        let mut commits = history.commits.iter();
+        history.is_member(name) && !commits.any(|it| process_of(&it.by) == *name)
+    })
+}
+
+/// Returns how often an instance that had fetched has exited since the last output or commit.
+fn exits_without_progress(history: &History) -> u32 {
+    let outputs = history.inputs.iter().flat_map(|trace| trace.outputs().map(|it| it.at));
+    let progress = outputs.chain(history.commits.last().map(|commit| commit.at)).max();
+    let has_fetched =
+        |name: &Name| history.inputs.iter().flat_map(|it| &it.fetches).any(|it| it.by == *name);
+    let exits = history.events.iter().filter(|event| {
+        matches!(event.kind, EventKind::Exited(_))
+            && Some(event.at) > progress
+            && has_fetched(&event.instance)
+    });
+    exits.count().try_into().unwrap_or(u32::MAX)
+}
+
+impl Run<'_, '_> {
+    fn run(&mut self) -> Result<(), Stop> {
+        let (test, count) = (self.trial.context.test, self.trial.context.inputs.count());
+        self.trial.prepare(self.is_aborted)?;
+        if test.is_shared() {
+            self.expect_empty_sink()?;
+        }
+        while !self.trial.is_ready() {
+            self.tick()?;
+            if self.trial.clock.idle() >= START_TIMEOUT.max(test.idle * 3) {
+                return Err(Stop::Stalled(self.trial.why_unfinished()));
+            }
+        }
+        self.write(count)?;
+        self.finish_pass(Pass::First)?;
+        // The last input of each partition.
+        let inputs = self.trial.history.inputs.iter();
+        let last: BTreeMap<i32, &Trace> = inputs.map(|it| (it.partition.index, it)).collect();
+        let has_tokens = self.trial.history.inputs.iter().any(|it| has_output(test, it));
+        let may_buffer = has_tokens && !last.values().all(|it| has_output(test, it));
+        self.write(if may_buffer { count } else { count.min(SAMPLE) })?;
+        self.finish_pass(Pass::Second)
+    }
+
+    fn expect_empty_sink(&mut self) -> Result<(), Stop> {
+        let trial = &mut *self.trial;
+        let Some(sink) = &mut trial.sink else { return Ok(()) };
+        sink.begin_read(trial.context.inputs.count())?;
+        loop {
+            match sink.poll()? {
+                Some(snapshot) if snapshot.rows.is_empty() => return Ok(()),
+                Some(_) => {
+                    let why = "the sink has tokens before any input; clear it with --reset";
+                    return Err(Stop::Stalled(why.into()));
+                }
+                None if (self.is_aborted)() => return Err(Stop::Aborted),
+                None => drop(trial.cluster.poll(&mut trial.history, super::TICK)),
+            }
+        }
+    }
+
+    fn tick(&mut self) -> Result<(), Stop> {
+        self.trial.tick()?;
+        if self.trial.supervisor.failed_starts >= MAX_FAILED_STARTS {
+            Err(Stop::Stalled(self.trial.why_exiting()))
+        } else if (self.is_aborted)() {
+            Err(Stop::Aborted)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn write(&mut self, count: usize) -> Result<(), Stop> {
+        let pace = Pace::initial(self.trial.context.inputs.count());
+        for first in (0..count).step_by(pace.burst) {
+            self.trial.write(pace.burst.min(count - first));
+            let next = self.trial.now() + pace.interval;
+            while self.trial.now() < next {
+                self.tick()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until the application has done all that it does for the inputs so far.
+    fn finish_pass(&mut self, pass: Pass) -> Result<(), Stop> {
+        loop {
+            for _ in 0..5 {
+                self.tick()?;
+            }
+            if self.trial.is_caught_up(false) {
+                self.trial.read_sink()?;
+            }
+            if self.is_finished(pass)? {
+                return Ok(());
+            }
+        }
+    }
+
+    fn is_finished(&self, pass: Pass) -> Result<bool, Stop> {
+        let Trial { context, history, clock, .. } = &*self.trial;
+        let test = context.test;
+        let done = history.inputs.iter().filter(|it| has_output(test, it)).count();
+        self.hint_if_slow(done);
+        if exits_without_progress(history) > MAX_FAILED_STARTS {
+            return Err(Stop::Stalled(self.trial.why_exiting()));
+        }
+        let timing = Timing { gap: longest_gap(history), ..Timing::default() };
+        let limits = Limits::new(timing, context.idle(), false);
+        let commit_timeout = match silent_member(test, history) {
+            Some(process) => {
+                if clock.idle() > COMMIT_TIMEOUT {
+                    (self.hint)(Hint::AwaitsCommit(process.into()));
+                }
+                MEMBER_COMMIT_TIMEOUT
+            }
+            None if clock.idle() < COMMIT_TIMEOUT => COMMIT_TIMEOUT,
+            None => Timing::of(history, context.inputs.count()).commit_delay * 2 + COMMIT_TIMEOUT,
+        };
+        let is_committed = self.trial.is_caught_up(true) || clock.idle() >= commit_timeout;
+        let check_passes = !history.checks.is_empty() && history.check_failure().is_none();
+        let is_working = check_passes || (history.checks.is_empty() && done > 0);
+        let is_whole =
+            is_working && (done == history.inputs.len() || (done, pass) == (0, Pass::Second));
+        if let Some(idle) = self.trial.known_idle().filter(|_| self.trial.is_caught_up(false)) {
+            let is_finished = match (is_whole, pass) {
+                (true, Pass::First) => true,
+                (true, Pass::Second) => is_committed && idle >= limits.quiet,
+                // Inputs without an output are filtered, unless the application is slow.
+                (false, _) => {
+                    is_committed && idle >= limits.long && (is_working || pass == Pass::Second)
+                }
+            };
+            if is_finished {
+                return Ok(true);
+            }
+        }
+        if is_committed && clock.idle() >= limits.long * 4 {
+            return Err(Stop::Stalled(self.trial.why_unfinished()));
+        }
+        Ok(false)
+    }
+
+    fn hint_if_slow(&self, done: usize) {
+        let history = &self.trial.history;
+        let elapsed = self.trial.now().since(history.inputs[0].written);
+        let is_working = self.trial.clock.idle() < elapsed / 2;
+        if elapsed > SLOW_AFTER && is_working && (2..history.inputs.len() / 2).contains(&done) {
+            let done = u128::try_from(done).unwrap_or(0);
+            (self.hint)(Hint::Slow(done * 60_000 / elapsed.as_millis()));
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Says how far an application has come that did not finish.
+
+use std::collections::BTreeSet;
+
+use super::Trial;
+use super::normal::{has_output, silent_member};
+use crate::history::EventKind;
+
+/// What Kafka's clients print if the brokers lack a protocol, and what the user can do.
+const UNSUPPORTED: [(&[&str], &str); 2] = [
+    (
+        &["SHARE_GROUP_HEARTBEAT", "share group protocol"],
+        "it uses a share group (KIP-932), which seedlog does not support",
+    ),
+    (
+        &["STREAMS_GROUP_HEARTBEAT", "STREAMS group protocol"],
+        "it uses group.protocol=streams (KIP-1071), which seedlog does not support; set \
+         group.protocol=classic",
+    ),
+];
+
+fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+    let all: BTreeSet<String> = items.into_iter().map(|it| it.to_string()).collect();
+    all.into_iter().take(8).collect::<Vec<String>>().join(", ")
+}
+
+impl Trial<'_> {
+    fn unsupported_protocol(&self) -> Option<&'static str> {
+        self.supervisor.printed().find_map(|line| {
+            let is_about = |marks: &[&str]| marks.iter().any(|mark| line.contains(mark));
+            let found = UNSUPPORTED.iter().find(|(marks, _)| is_about(marks));
+            found.filter(|_| line.contains("support")).map(|(_, text)| *text)
+        })
+    }
+
+    pub(super) fn why_exiting(&self) -> String {
+        let last = self.history.events.iter().rev().find_map(|event| {
+            let EventKind::Exited(how) = &event.kind else { return None };
+            Some(format!("{} {how}", event.instance))
+        });
+        let why = self.unsupported_protocol().map(Into::into).or(last).unwrap_or_default();
+        let has_read = self.history.inputs.iter().any(|trace| !trace.fetches.is_empty());
+        let when = if has_read { "finishes" } else { "reads" };
+        format!("the application keeps exiting before it {when} a record: {why}")
+    }
+
+    pub(super) fn why_unfinished(&self) -> String {
+        let (test, history) = (self.context.test, &self.history);
+        let done = history.inputs.iter().filter(|it| has_output(test, it)).count();
+        if history.clients.is_empty() {
+            self.why_not_connected()
+        } else if history.inputs.is_empty() {
+            let others = list(history.requests.keys().filter_map(|kind| {
+                kind.topic.as_ref().filter(|_| kind.api == seedlog::message::Api::Fetch)
+            }));
+            let why = match self.unsupported_protocol() {
+                Some(why) => format!(": {why}"),
+                None if others.is_empty() => String::new(),
+                None => format!("; it fetched from {others}"),
+            };
+            format!("the application never fetched from {}{why}", test.input)
+        } else if !self.have_all_started() {
+            "an instance did not start".into()
+        } else if let Some(partition) = self.unread(false) {
+            format!("the application did not read {partition} to its end")
+        } else if !history.unreadable.is_empty() {
+            "the application left a transaction open".into()
+        } else if let Some(failure) = history.check_failure() {
+            format!("the check command {failure}")
+        } else if let Some(process) = silent_member(test, history).filter(|_| done > 0) {
+            format!("{process} is a member of a group, and has not committed an offset")
+        } else if done == 0 && !test.outputs.is_empty() && history.checks.is_empty() {
+            self.why_no_output()
+        } else if done == history.inputs.len() || (done == 0 && !history.checks.is_empty()) {
+            "the application had not committed all inputs".into()
+        } else if history.offsets.is_empty() {
+            format!(
+                "{done} of {} inputs have an output; the application commits no offsets, so a \
+                 loss cannot be proven",
+                history.inputs.len()
+            )
+        } else {
+            let all = history.inputs.len();
+            format!("{done} of {all} inputs have an output, and no commit has passed the others")
+        }
+    }
+
+    /// Returns a clause with the addresses that the application uses besides the cluster's.
+    fn other_peers(&self) -> String {
+        let peers = &self.supervisor.observations.peers;
+        if peers.is_empty() { String::new() } else { format!("; it connected to {}", list(peers)) }
+    }
+
+    fn why_not_connected(&self) -> String {
+        const HINT: &str =
+            "it must use the address in KAFKA_BOOTSTRAP_SERVERS or {bootstrap}, or pass --port";
+        let peers = self.other_peers();
+        match self.cluster.protocol_error() {
+            Some(error) => format!("the application never connected; {error}"),
+            None if self.supervisor.is_busy() && peers.is_empty() => {
+                "the application was still using the CPU, and had not connected yet".into()
+            }
+            None => format!("the application never connected; {HINT}{peers}"),
+        }
+    }
+
+    fn why_no_output(&self) -> String {
+        let (test, history) = (self.context.test, &self.history);
+        let written = history.logs.iter().filter(|(_, log)| log.end > 0).map(|(it, _)| &it.topic);
+        let (outputs, others): (Vec<_>, Vec<_>) =
+            written.filter(|it| **it != test.input).partition(|it| test.outputs.contains(it));
+        let named = list(&test.outputs);
+        if !outputs.is_empty() {
+            format!(
+                "no record in {named} contains the token of an input as text; decode them with \
+                 --check"
+            )
+        } else if others.is_empty() {
+            format!("the application produced nothing in {named}{}", self.other_peers())
+        } else {
+            format!("the application produced nothing in {named}; it wrote to {}", list(others))
+        }
+    }
+}

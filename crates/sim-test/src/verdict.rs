@@ -1,0 +1,351 @@
+//! Decides what happened to each input of a history. Everything here is a pure function.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedlog::ids::TopicName;
+use seedlog::time::Instant;
+use seedlog_sim_cluster::scenario::claims::{Claim, ClaimKind};
+
+use crate::baseline::{Baseline, outputs_of};
+use crate::history::{Destination, History};
+
+/// What can go wrong with an input. A claim limits each kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    Lost,
+    Duplicated,
+    Reordered,
+}
+
+impl Kind {
+    pub const ALL: [Kind; 3] = [Kind::Lost, Kind::Duplicated, Kind::Reordered];
+
+    const fn claim(self) -> ClaimKind {
+        match self {
+            Kind::Lost => ClaimKind::Lost,
+            Kind::Duplicated => ClaimKind::Doubled,
+            Kind::Reordered => ClaimKind::Reordered,
+        }
+    }
+
+    pub fn key(self) -> &'static str {
+        self.claim().key()
+    }
+
+    /// Returns the most inputs of this kind that the claims allow, if they limit it.
+    pub fn bound(self, claims: &[Claim]) -> Option<u64> {
+        claims.iter().find(|claim| claim.harm == self.claim()).map(|claim| claim.most)
+    }
+}
+
+/// How an input ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fate {
+    Delivered,
+    Lost,
+    Duplicated,
+    /// An output is missing, and the input is in another topic, such as a dead-letter topic.
+    Diverted,
+    NotJudged(Reason),
+}
+
+/// Why an input is not judged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reason {
+    /// It has no output without faults either.
+    Filtered,
+    /// No output has a token.
+    NoToken,
+    /// The application buffers outputs, and too few inputs followed this one.
+    Buffered,
+    /// An output is missing, but the application may fetch the input again.
+    Uncommitted,
+    /// An output is not replicated, or is in an open transaction.
+    Unreadable,
+    /// An output is missing, but the application was not idle when the history ended.
+    StillRunning,
+}
+
+impl Reason {
+    pub const fn key(self) -> &'static str {
+        match self {
+            Reason::Filtered => "filtered",
+            Reason::NoToken => "no-token",
+            Reason::Buffered => "buffered",
+            Reason::Uncommitted => "uncommitted",
+            Reason::Unreadable => "unreadable",
+            Reason::StillRunning => "stopped",
+        }
+    }
+
+    /// Completes a sentence such as "12 inputs ...".
+    pub const fn text(self) -> &'static str {
+        match self {
+            Reason::Filtered => "with no output even without faults",
+            Reason::NoToken => "that only the exit code of --check covers",
+            Reason::Buffered => "that may be in the application's buffer at the end of a trial",
+            Reason::Uncommitted => "with neither an output nor a commit when their trial ended",
+            Reason::Unreadable => "whose output was in an open transaction or not replicated",
+            Reason::StillRunning => "whose trial was stopped before the application was idle",
+        }
+    }
+
+    /// Returns whether waiting longer could have decided the input.
+    pub const fn is_open(self) -> bool {
+        matches!(self, Reason::Uncommitted | Reason::Unreadable | Reason::StillRunning)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Problem {
+    pub kind: Kind,
+    pub input: usize,
+    pub destination: Destination,
+    /// When the input was written if it is lost, and else when the wrong output appeared.
+    pub at: Instant,
+}
+
+/// What a trial can show to be wrong.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Violation {
+    Check,
+    Claim(Kind),
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Judgment {
+    /// The fate of each input, from the first one that was judged.
+    pub fates: Vec<Fate>,
+    pub problems: Vec<Problem>,
+    pub has_check_failed: bool,
+}
+
+impl Judgment {
+    pub fn of(&self, kind: Kind) -> impl Iterator<Item = &Problem> {
+        self.problems.iter().filter(move |problem| problem.kind == kind)
+    }
+
+    /// Returns the number of inputs that have a kind of problem.
+    pub fn count(&self, kind: Kind) -> u64 {
+        let inputs: BTreeSet<usize> = self.of(kind).map(|problem| problem.input).collect();
+        inputs.len().try_into().unwrap_or(u64::MAX)
+    }
+
+    pub fn violations(&self, claims: &[Claim]) -> Vec<Violation> {
+        // A check that failed may not have printed all tokens.
+        if self.has_check_failed {
+            return vec![Violation::Check];
+        }
+        let is_violated = |kind: &Kind| kind.bound(claims).is_some_and(|it| self.count(*kind) > it);
+        Kind::ALL.into_iter().filter(is_violated).map(Violation::Claim).collect()
+    }
+
+    /// Returns whether an input may still get its output.
+    pub fn is_open(&self) -> bool {
+        self.fates.iter().any(|fate| matches!(fate, Fate::NotJudged(reason) if reason.is_open()))
+    }
+}
+
+/// Judges the inputs of a history from the one with the number `first`. The first `settled` inputs
+/// get no further output, because the application was idle for long enough after them.
+pub fn judge(baseline: &Baseline, history: &History, first: usize, settled: usize) -> Judgment {
+    let judge = Judge { baseline, history, settled, relays: relays(baseline, history, first) };
+    let mut judgment = Judgment::default();
+    for input in first..history.inputs.len() {
+        let fate = judge.fate(input, &mut judgment.problems);
+        judgment.fates.push(fate);
+    }
+    judgment.problems.extend(reordered(baseline, history, first));
+    if history.check_failure().is_some() {
+        let is_committed = (first..history.inputs.len()).all(|input| history.is_passed(input));
+        judgment.has_check_failed = settled == history.inputs.len() && is_committed;
+        if !judgment.has_check_failed {
+            let reason = if is_committed { Reason::StillRunning } else { Reason::Uncommitted };
+            let open = settled.min(last_pass(history));
+            let fates = judgment.fates.iter_mut().skip(open.saturating_sub(first));
+            fates.for_each(|fate| *fate = Fate::NotJudged(reason));
+            judgment.problems.retain(|problem| problem.input < open);
+        }
+    }
+    judgment
+}
+
+/// Returns the number of inputs that the last successful check covers, but not the last input.
+fn last_pass(history: &History) -> usize {
+    let passed = history.checks.iter().rfind(|check| check.failure.is_none());
+    passed.map_or(0, |check| check.inputs).min(history.inputs.len().saturating_sub(1))
+}
+
+/// Returns the destinations in which an input has too few outputs.
+pub fn missing(baseline: &Baseline, history: &History, input: usize) -> Vec<Destination> {
+    let found = outputs_of(&history.inputs[input]);
+    let mut missing = Vec::new();
+    for (destination, expected) in baseline.expected(input) {
+        let found = found.get(destination).copied().unwrap_or_default();
+        // A duplicate of one output must not hide the loss of another.
+        if found.count < expected.count || found.distinct < expected.distinct {
+            missing.push(destination.clone());
+        }
+    }
+    missing
+}
+
+/// Returns the destinations in which an input has too many outputs.
+pub fn excess(baseline: &Baseline, history: &History, input: usize) -> Vec<Destination> {
+    let mut excess = Vec::new();
+    for (destination, found) in outputs_of(&history.inputs[input]) {
+        if let Some(expected) = baseline.expected(input).get(&destination)
+            && (found.count > expected.count
+                || (found.count - found.distinct > expected.count - expected.distinct
+                    && found.distinct < expected.distinct))
+        {
+            excess.push(destination);
+        }
+    }
+    excess
+}
+
+struct Judge<'a> {
+    baseline: &'a Baseline,
+    history: &'a History,
+    settled: usize,
+    relays: BTreeSet<TopicName>,
+}
+
+impl Judge<'_> {
+    fn fate(&self, input: usize, problems: &mut Vec<Problem>) -> Fate {
+        let Judge { baseline, history, .. } = self;
+        let trace = &history.inputs[input];
+        if !baseline.has_output(input) {
+            let reason = if baseline.is_check_only() { Reason::NoToken } else { Reason::Filtered };
+            return Fate::NotJudged(reason);
+        }
+        let mut fate = Fate::Delivered;
+        for destination in excess(baseline, history, input) {
+            if baseline.judged.contains(&destination) {
+                let at = trace.arrivals(&destination).into_iter().max().unwrap_or(trace.written);
+                problems.push(Problem { kind: Kind::Duplicated, input, destination, at });
+                fate = Fate::Duplicated;
+            }
+        }
+        let mut missing = missing(baseline, history, input);
+        missing.retain(|destination| baseline.judged.contains(destination));
+        if missing.is_empty() {
+            return fate;
+        }
+        let fate = self.fate_without_output(input);
+        if fate == Fate::Lost {
+            let (kind, at) = (Kind::Lost, trace.written);
+            let lost = |destination| Problem { kind, input, destination, at };
+            problems.extend(missing.into_iter().map(lost));
+        }
+        fate
+    }
+
+    fn fate_without_output(&self, input: usize) -> Fate {
+        let Judge { baseline, history, .. } = self;
+        if self.is_diverted(input) {
+            Fate::Diverted
+        } else if baseline.buffers && history.inputs.len() - input <= baseline.count() {
+            Fate::NotJudged(Reason::Buffered)
+        } else if history.unreadable.contains(&input) {
+            Fate::NotJudged(Reason::Unreadable)
+        } else if !history.is_passed(input) {
+            Fate::NotJudged(Reason::Uncommitted)
+        } else if input >= self.settled {
+            Fate::NotJudged(Reason::StillRunning)
+        } else {
+            Fate::Lost
+        }
+    }
+
+    /// Returns whether an input is in a topic where it does not go without faults, and from which
+    /// the application passes nothing on.
+    fn is_diverted(&self, input: usize) -> bool {
+        self.history.inputs[input].outputs().any(|record| {
+            let topic = &record.partition.topic;
+            let mut readers = self.history.committed(&record.partition).into_values();
+            !self.baseline.expected(input).contains_key(&Destination::Topic(topic.clone()))
+                && !self.relays.contains(topic)
+                && readers.all(|offset| offset > record.offset)
+        })
+    }
+}
+
+/// Returns the topics from which the application has passed a record on, such as retry topics.
+fn relays(baseline: &Baseline, history: &History, first: usize) -> BTreeSet<TopicName> {
+    let mut relays = BTreeSet::new();
+    for trace in baseline.history.inputs.iter().chain(&history.inputs[first..]) {
+        // After another fetch of the input, a later output need not come from the other topic.
+        if trace.fetches.iter().filter(|it| it.topic == trace.partition.topic).count() > 1 {
+            continue;
+        }
+        for fetch in trace.fetches.iter().filter(|it| it.topic != trace.partition.topic) {
+            let mut others = trace.outputs().filter(|it| it.partition.topic != fetch.topic);
+            if others.any(|it| it.at > fetch.at) || trace.rows.iter().any(|at| *at > fetch.at) {
+                relays.insert(fetch.topic.clone());
+            }
+        }
+    }
+    relays
+}
+
+/// Finds the inputs whose first output follows that of a later input with the same key, in the same
+/// partition.
+fn reordered(baseline: &Baseline, history: &History, first: usize) -> Vec<Problem> {
+    let mut found = Vec::new();
+    for destination in &baseline.judged {
+        let Destination::Topic(topic) = destination else { continue };
+        if is_unordered(baseline, topic) {
+            continue;
+        }
+        let mut lowest_later = BTreeMap::new();
+        for (input, trace) in history.inputs.iter().enumerate().skip(first).rev() {
+            let (Some(key), Some(record)) = (&trace.key, trace.outputs_in(topic).next()) else {
+                continue;
+            };
+            let lowest = lowest_later.entry((key, &record.partition)).or_insert(record.offset);
+            if record.offset > *lowest {
+                let destination = destination.clone();
+                found.push(Problem { kind: Kind::Reordered, input, destination, at: record.at });
+            }
+            *lowest = record.offset.min(*lowest);
+        }
+    }
+    found.reverse();
+    found
+}
+
+/// Returns whether outputs without a key go to several partitions of a topic for one input key.
+fn is_unordered(baseline: &Baseline, topic: &str) -> bool {
+    let mut partitions = BTreeMap::new();
+    baseline.history.inputs.iter().any(|trace| {
+        trace.outputs_in(topic).filter(|record| !record.has_key).any(|record| {
+            *partitions.entry(&trace.key).or_insert(&record.partition) != &record.partition
+        })
+    })
+}
+
+/// Returns why a claim cannot be judged for this application, if one cannot.
+pub fn unjudged_claim(baseline: &Baseline, claims: &[Claim]) -> Option<String> {
+    Kind::Reordered.bound(claims)?;
+    let mut topics = Vec::new();
+    for destination in baseline.judged.iter().filter(|it| baseline.total(it) > 0) {
+        if let Destination::Topic(topic) = destination {
+            topics.push(topic);
+        }
+    }
+    let keys: BTreeSet<_> = baseline.history.inputs.iter().map(|trace| &trace.key).collect();
+    let why = if topics.is_empty() {
+        "no output topic has tokens, and the sink of --check has no order".to_owned()
+    } else if keys.iter().all(|key| key.is_none()) {
+        "the inputs have no key, so they have no order; set --key".to_owned()
+    } else {
+        let topic = topics.into_iter().find(|topic| is_unordered(baseline, topic))?;
+        format!(
+            "the records in {topic} have no key and go to several partitions, so they have no \
+             order even without faults; send each with the key of its input"
+        )
+    };
+    Some(format!("the claim reordered cannot be judged: {why}"))
+}
