@@ -11,7 +11,8 @@ import os
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer
 
 servers = os.environ["KAFKA_BOOTSTRAP_SERVERS"]
-producer = Producer({"bootstrap.servers": servers, "enable.idempotence": True})
+# With several requests in flight, librdkafka can lose the first batch for a partition.
+producer = Producer({"bootstrap.servers": servers, "enable.idempotence": True, "max.in.flight": 1})
 consumer = Consumer(
     {
         "bootstrap.servers": servers,

@@ -84,11 +84,52 @@ fn nothing_is_left_after_a_signal() {
 }
 
 #[test]
-fn a_replay_file_of_format_1_is_read() {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/billing-1.toml");
-    let (code, output) =
-        finish(start(&directory("replay"), &["--replay", file, "--", "no-such-program"]));
-    assert!(code == Some(2) && output.contains("cannot run"), "{output}");
+fn released_replay_files_are_read() {
+    for name in ["billing-1", "billing-2"] {
+        let file = format!("{}/tests/released/{name}.toml", env!("CARGO_MANIFEST_DIR"));
+        let (code, output) =
+            finish(start(&directory(name), &["--replay", &file, "--", "no-such-program"]));
+        let is_shown = output.contains("runs these commands:\n  command: no-such-program");
+        assert!(code == Some(2) && is_shown && output.contains("cannot run"), "{output}");
+    }
+}
+
+#[test]
+fn an_undecided_test_writes_a_log_a_replay_file_and_a_page() {
+    let directory = directory("undecided");
+    let args = ["--html", "page.html", "--", "echo '</script> /*DATA*/'; false"];
+    let (code, output) = finish(start(&directory, &args));
+    assert!(code == Some(3) && output.contains("sim test --replay echo-1.toml"), "{output}");
+    let read = |name: &str| std::fs::read_to_string(directory.join(name)).expect(name);
+    assert!(read("echo-1.log").contains("echo#1 | </script> /*DATA*/"));
+    assert!(read("page.html").contains(r"\u003c/script> /*DATA*/"));
+    assert_eq!(finish(start(&directory, &["--replay", "echo-1.toml"])).0, Some(3));
+    assert!(read("echo-2.log").contains("exited with code 1"));
+}
+
+#[test]
+fn the_cluster_responds_to_the_reset_command() {
+    // An ApiVersions request, and the first byte of its response.
+    let reset = r#"bash -c 'exec 3<>/dev/tcp/$(echo "${1%%,*}" | tr : /)
+        printf "\0\0\0\012\0\022\0\0\0\0\0\1\0\0" >&3; head -c 1 <&3' bash {bootstrap}"#;
+    let (code, output) = finish(start(&directory("reset"), &["--reset", reset, "--", "false"]));
+    assert!(code == Some(3) && output.contains("keeps exiting"), "{output}");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn an_application_that_connects_elsewhere_is_told_where() {
+    let elsewhere = std::net::TcpListener::bind("127.0.0.1:0").expect("a port is free");
+    let port = elsewhere.local_addr().expect("it is bound").port();
+    let command = format!("bash -c 'exec 3<>/dev/tcp/127.0.0.1/{port}; sleep 60'");
+    let (code, output) = finish(start(&directory("peers"), &["--budget", "5s", "--", &command]));
+    assert!(code == Some(3) && output.contains(&format!("to 127.0.0.1:{port}")), "{output}");
+}
+
+#[test]
+fn skip_takes_only_known_names() {
+    let (code, output) = finish(start(&directory("skip"), &["--skip", "pauze", "--", "true"]));
+    assert!(code == Some(2) && output.contains("pause"), "{output}");
 }
 
 #[test]

@@ -8,7 +8,7 @@ use seedlog_sim_cluster::scenario::claims::Claim;
 
 use crate::baseline::Baseline;
 use crate::diagnosis::Cause;
-use crate::fault::{Action, Fault};
+use crate::fault::Fault;
 use crate::history::{RequestKind, process_of};
 use crate::plan::{Case, Plan};
 use crate::trial::{End, Finished, Job, Miss, Round, State};
@@ -77,7 +77,7 @@ impl Entry {
 
     /// Returns whether it can follow other rounds in a trial. An essential one is retried alone.
     fn fits(&self, state: State) -> bool {
-        let needs_leaders = self.case.faults.iter().any(|it| it.action == Action::SlowBroker);
+        let needs_leaders = self.case.faults.iter().any(|it| it.partition.is_some());
         let is_alone = self.case.needs_new_trial() || (self.case.is_essential && self.attempts > 0);
         !is_alone && (!needs_leaders || !state.have_leaders_moved)
     }

@@ -104,6 +104,8 @@ pub struct Batch {
     pub has_tokens: bool,
     /// The result at the broker, which the application may not have received.
     pub result: Option<ErrorCode>,
+    /// The offset that the broker gave its first record.
+    pub offset: Option<i64>,
     pub response: Option<Reply>,
 }
 
@@ -253,8 +255,8 @@ pub struct Log {
 pub struct History {
     pub inputs: Vec<Trace>,
     pub batches: Vec<Batch>,
-    /// The batches in the logs, by their IDs.
-    pub logged: BTreeMap<u64, Logged>,
+    /// For each batch ID, its copies in the log by their first offsets.
+    pub logged: BTreeMap<u64, BTreeMap<i64, Logged>>,
     pub commits: Vec<Commit>,
     pub transaction_ends: Vec<TransactionEnd>,
     pub events: Vec<Event>,
@@ -306,10 +308,16 @@ impl History {
 
     /// Returns what the log has of this attempt.
     pub fn logged(&self, batch: &Batch) -> Logged {
-        // A retry has the same ID, so the log alone does not tell which attempt it has.
         let error = batch.result.or(batch.response.map(|reply| reply.error));
-        let found = self.logged.get(&batch.id).filter(|_| error.is_none_or(ErrorCode::is_ok));
-        found.copied().unwrap_or(Logged::Absent)
+        let copies = self.logged.get(&batch.id).filter(|_| error.is_none_or(ErrorCode::is_ok));
+        // A retry has the same ID. Without idempotence, a copy at its offset is not this attempt.
+        let is_its = |offset: i64| match batch.offset {
+            Some(given) => offset == given,
+            None if batch.sequence.is_some() => true,
+            None => !self.batches.iter().any(|it| (it.id, it.offset) == (batch.id, Some(offset))),
+        };
+        let found = copies.into_iter().flatten().find(|(offset, _)| is_its(**offset));
+        found.map_or(Logged::Absent, |(_, state)| *state)
     }
 
     /// Returns the request that ended the transaction of a batch.

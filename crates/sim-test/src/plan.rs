@@ -350,11 +350,35 @@ impl Planner<'_> {
                         && (action.starts_instance() || case.needs_new_trial());
                     let tier = if is_expensive { Tier::Other } else { tier };
                     let order = essential.unwrap_or(action_order * 100 + api_order);
-                    ranked.push((Rank { tier, is_expensive, position, order }, case));
+                    let rank = Rank { tier, is_expensive, position, order };
+                    // The crash of the coordinator also fails the commit, which hides a lost write.
+                    if is_essential && action == BrokerCrash {
+                        for partition in self.one_partition_per_leader(kind) {
+                            let mut case = case.clone();
+                            case.faults[0].partition = Some(partition);
+                            ranked.push((rank, case));
+                        }
+                    } else {
+                        ranked.push((rank, case));
+                    }
                 }
             }
         }
         ranked
+    }
+
+    /// Returns a partition of a request's topic for each broker that leads one with records.
+    fn one_partition_per_leader(&self, kind: &RequestKind) -> Vec<i32> {
+        let (mut leaders, mut partitions) = (BTreeSet::new(), Vec::new());
+        for (partition, log) in &self.baseline.history.logs {
+            if Some(&partition.topic) == kind.topic.as_ref()
+                && log.end > 0
+                && leaders.insert(log.leader)
+            {
+                partitions.push(partition.index);
+            }
+        }
+        partitions
     }
 
     /// Returns the cases that delay the output of a process, and kill it if it commits meanwhile.
@@ -368,15 +392,9 @@ impl Planner<'_> {
             && commits.any(|it| process_of(&it.by) == kind.process && it.offset > 0);
         let delay = |action| self.placed(fault_at(kind, action, Before), Position::Middle);
         let mut delays = vec![(Tier::EarlyCommit, delay(HoldAll))];
-        let mut leaders = BTreeSet::new();
-        for (partition, log) in &history.logs {
-            if Some(&partition.topic) == kind.topic.as_ref()
-                && log.end > 0
-                && leaders.insert(log.leader)
-            {
-                let fault = Fault { partition: Some(partition.index), ..delay(SlowBroker) };
-                delays.push((Tier::EssentialPair, fault));
-            }
+        for partition in self.one_partition_per_leader(kind) {
+            let fault = Fault { partition: Some(partition), ..delay(SlowBroker) };
+            delays.push((Tier::EssentialPair, fault));
         }
         delays.extend([(Tier::EssentialPair, delay(Hold)), (Tier::EssentialPair, delay(Outage))]);
         delays.retain(|(_, fault)| self.actions.contains(&fault.action));

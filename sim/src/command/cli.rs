@@ -61,8 +61,8 @@ pub enum Command {
     /// Find the fault after which your application loses, duplicates or reorders records.
     ///
     /// Runs the application, in any language, against many fresh clusters. Each trial writes inputs
-    /// with unique tokens, injects a fault at one of the application's own requests, and looks for
-    /// the tokens in the output. A failure is confirmed, explained, and saved as NAME-1.toml.
+    /// with unique tokens, injects faults at the application's own requests, and looks for the
+    /// tokens in the output. A failure is confirmed, explained, and saved as NAME-1.toml.
     ///
     /// The application gets its brokers in KAFKA_BOOTSTRAP_SERVERS and
     /// SPRING_KAFKA_BOOTSTRAP_SERVERS. In its command, {bootstrap} is replaced with them, {dir}

@@ -480,6 +480,10 @@ function render({ name, verdict, summary, rows, trials, grid, cluster }) {
   byId("verdict").className = verdict;
   byId("summary").textContent = summary;
   renderTrials(trials);
+  // The heading of the only trial would repeat the summary.
+  byId("summary").hidden = trials.length === 1 && trials[0].title === summary;
+  // A test that holds opens with its grid, even if it shows a trial that hung.
+  if (verdict === "held") byId("coverage").after(byId("trials"));
   if (grid.length > 0) renderGrid(grid);
   else removeSection("faults");
   if (rows.length > 0) byId("coverage").append(rowList(rows));

@@ -9,7 +9,7 @@ use seedlog::error::ErrorCode;
 use seedlog::ids::CorrelationId;
 use seedlog::message::commit::{CommittedPartition, Committer};
 use seedlog::message::fetch::{FetchRequest, FetchResponse};
-use seedlog::message::produce::ProduceRequest;
+use seedlog::message::produce::{ProduceRequest, ProducedPartition};
 use seedlog::message::{Api, Request, Response};
 use seedlog::metadata::Image;
 use seedlog::time::Instant;
@@ -165,24 +165,24 @@ impl<'a> Recorder<'a> {
                 content,
                 has_tokens: !inputs.is_empty(),
                 result: None,
+                offset: None,
                 response: None,
             });
         }
     }
 
-    /// Returns the batches of a Produce request, each with its error in the response.
+    /// Returns the batches of a Produce request, each with its part of the response.
     fn results<'h>(
         &self,
         history: &'h mut History,
         seen: &Observed,
-        response: &Response,
-    ) -> Vec<(&'h mut Batch, ErrorCode)> {
+        response: &'h Response,
+    ) -> Vec<(&'h mut Batch, &'h ProducedPartition)> {
         let (Some(first), Response::Produce(response)) = (self.produced.get(&seen.id), response)
         else {
             return Vec::new();
         };
-        let errors = response.partitions.iter().map(|it| it.error);
-        history.batches[*first..].iter_mut().zip(errors).collect()
+        history.batches[*first..].iter_mut().zip(&response.partitions).collect()
     }
 
     /// Records what a broker did, which the application may never learn.
@@ -193,8 +193,9 @@ impl<'a> Recorder<'a> {
         response: &Response,
         image: &Image,
     ) {
-        for (batch, error) in self.results(history, seen, response) {
-            batch.result = Some(error);
+        for (batch, result) in self.results(history, seen, response) {
+            batch.result = Some(result.error);
+            batch.offset = Some(result.base_offset.0).filter(|offset| *offset >= 0);
         }
         if refused(response).is_some() {
             return;
@@ -230,7 +231,7 @@ impl<'a> Recorder<'a> {
     ) {
         let mut errors: Vec<ErrorCode> = refused(response).into_iter().collect();
         let mut has_tokens = false;
-        for (batch, error) in self.results(history, seen, response) {
+        for (batch, &ProducedPartition { error, .. }) in self.results(history, seen, response) {
             batch.response = Some(Reply { at: seen.at, error });
             has_tokens |= batch.has_tokens;
             errors.push(error);

@@ -82,7 +82,8 @@ impl<'a> SimulatedCluster<'a> {
             if !is_blocked {
                 *cursor = batch.last.next();
                 let state = if is_aborted { Logged::Aborted } else { Logged::Readable };
-                history.logged.insert(Fingerprint::of(partition, bytes).id, state);
+                let copies = history.logged.entry(Fingerprint::of(partition, bytes).id);
+                copies.or_default().insert(batch.base.0, state);
             }
             if is_aborted {
                 continue;

@@ -1,10 +1,15 @@
 //! The conditions of the causes of a duplicate.
 
+use std::time::Duration;
+
 use seedlog::message::Api;
+use seedlog::time::Instant;
 
 use super::{Cause, Evidence, Explanation};
-use crate::history::{Batch, Destination, Fetch, Logged, Trace, process_of};
+use crate::history::{Batch, Destination, EventKind, Fetch, Logged, Trace, process_of};
 use crate::verdict::{Problem, excess};
+
+const SLOW_RESPONSE: Duration = Duration::from_millis(500);
 
 impl<'a> Evidence<'a> {
     pub(super) fn explain_duplicate(&self, problem: &Problem) -> Option<Explanation> {
@@ -44,8 +49,11 @@ impl<'a> Evidence<'a> {
     /// Explains two writes for one delivery of an input.
     fn kind_of_resend(&self, first: &'a Batch, last: &'a Batch) -> Option<Cause> {
         let is_unacknowledged = first.acknowledged().is_none_or(|at| at > last.at);
+        // An application repeats a send that failed, or for which it has stopped waiting.
         let has_failure = self.history.batches.iter().any(|it| {
-            it.by == first.by && (first.at..last.at).contains(&it.at) && it.acknowledged().is_none()
+            it.by == first.by
+                && (first.at..last.at).contains(&it.at)
+                && it.acknowledged().is_none_or(|at| at.since(it.at) > SLOW_RESPONSE)
         });
         if first.by != last.by {
             None
@@ -109,9 +117,9 @@ impl<'a> Evidence<'a> {
     }
 
     /// Returns whether another instance had joined the group while that of a batch still ran.
-    fn has_other_owner(&self, batch: &Batch, until: seedlog::time::Instant) -> bool {
+    fn has_other_owner(&self, batch: &Batch, until: Instant) -> bool {
         self.history.events.iter().any(|event| {
-            event.kind == crate::history::EventKind::Joined
+            event.kind == EventKind::Joined
                 && event.instance != batch.by
                 && process_of(&event.instance) == process_of(&batch.by)
                 && event.at <= until

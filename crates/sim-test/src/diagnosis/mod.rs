@@ -86,13 +86,16 @@ pub fn diagnose(
     let signature = process.and_then(|it| history.signatures.get(it)).cloned().unwrap_or_default();
     let software = Software::of(&signature);
     let input = problem.map(|it| it.input).or_else(|| evidence.input_for_check());
+    let cause = explanation.as_ref().map_or(Cause::Unknown, |it| it.cause);
+    let mut timeline = timeline::of(history, Instant::ZERO, input, problem);
+    timeline::add_client_behavior(&mut timeline, cause);
     Diagnosis {
         violation,
         summary,
         count,
         input,
-        timeline: timeline::of(history, Instant::ZERO, input, problem),
-        cause: explanation.map_or(Cause::Unknown, |it| it.cause),
+        timeline,
+        cause,
         software,
         library: software.library(&signature),
     }

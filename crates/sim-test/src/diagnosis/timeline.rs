@@ -3,6 +3,7 @@
 use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 
+use super::Cause;
 use crate::history::{Batch, Destination, EventKind, History, Logged, Name, Record, Trace};
 use crate::inputs::token;
 use crate::verdict::{Kind, Problem};
@@ -91,6 +92,21 @@ pub fn of(
     let end = counted.last().map_or(Instant::ZERO, |last| last.at);
     counted.extend(problem.map(|problem| result(history, problem, end)));
     counted
+}
+
+/// Adds what the client did with other records, if the cause rests on that.
+pub fn add_client_behavior(timeline: &mut Vec<Fact>, cause: Cause) {
+    let Some(index) = timeline.iter().rposition(|fact| fact.kind == FactKind::Send) else { return };
+    let Fact { at, instance: Some(by), .. } = &timeline[index] else { return };
+    let text = if cause == Cause::SequenceReused {
+        format!("{by} used the sequence number of that batch for other records too")
+    } else if cause == Cause::BatchNotRetried {
+        format!("{by} got an acknowledgment for a later batch, and never sent this one again")
+    } else {
+        return;
+    };
+    let fact = Fact { is_problem: true, ..Fact::new(*at, FactKind::Lifecycle, by, text) };
+    timeline.insert(index + 1, fact);
 }
 
 fn events(history: &History) -> Vec<Fact> {

@@ -59,7 +59,7 @@ impl Status {
             Status::Passed | Status::Violated => String::new(),
             Status::Allowed(problems) => problems.clone(),
             Status::Skipped(cause) => format!("it violated a claim, with the cause {}", cause.id()),
-            Status::Waiting | Status::Running => "the time ran out".into(),
+            Status::Waiting | Status::Running => "the search ended first".into(),
             Status::Missed(miss) => miss.text(),
             Status::Stalled(why) => format!("it stalled: {why}"),
         }

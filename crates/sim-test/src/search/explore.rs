@@ -10,7 +10,7 @@ use super::confirm::Suspect;
 use super::scheduler::{self, Work};
 use super::{Doubt, Finding, Results, Search, lock};
 use crate::baseline::Baseline;
-use crate::coverage::{Coverage, Status, round_of};
+use crate::coverage::{Coverage, Example, Status, round_of};
 use crate::diagnosis::{Cause, Diagnosis, diagnose};
 use crate::fault::{Action, Fault};
 use crate::plan::{Plan, SLOW_START, Scope};
@@ -226,10 +226,7 @@ impl Search<'_> {
         let violations = judgment.violations(&self.context.test.claims).into_iter();
         let suspect = |violation| Suspect {
             diagnosis: diagnose(baseline, &trial.history, &judgment, violation),
-            example: crate::coverage::Example {
-                trial: trial.clone(),
-                round: round_of(trial, &judgment, violation),
-            },
+            example: Example { trial: trial.clone(), round: round_of(trial, &judgment, violation) },
             found_after: self.started.elapsed(),
         };
         violations.map(suspect).collect()

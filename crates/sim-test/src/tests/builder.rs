@@ -170,6 +170,7 @@ impl Builder {
             content: u64::try_from(inputs.start * 1_000 + inputs.end).unwrap(),
             has_tokens: true,
             result,
+            offset: None,
             response: error.map(|error| Reply { at: self.history.active, error }),
         });
         self.sequence = self.sequence.map(|first| first + i32::try_from(inputs.len()).unwrap());
@@ -190,7 +191,7 @@ impl Builder {
     fn close_batches(&mut self, state: Logged) {
         for index in std::mem::take(&mut self.open_batches) {
             let Batch { id, to, .. } = self.history.batches[index].clone();
-            self.history.logged.insert(id, state);
+            self.history.logged.insert(id, [(0, state)].into());
             for input in 0..self.history.inputs.len() {
                 if state == Logged::Readable && self.history.inputs[input].batches.contains(&index)
                 {

@@ -34,6 +34,13 @@ fn early_committer() -> Baseline {
     baseline_of(|it, inputs| _ = it.fetch(inputs.clone()).commit(inputs.end).send(inputs, Written))
 }
 
+fn separate_committer() -> Baseline {
+    baseline_of(|it, inputs| {
+        transactional(it).fetch(inputs.clone()).send(inputs.clone(), Written);
+        it.end(true).commit(inputs.end);
+    })
+}
+
 fn transactional(builder: &mut Builder) -> &mut Builder {
     builder.is_transactional = true;
     builder
@@ -99,6 +106,11 @@ const DUPLICATES: &[Row] = &[
     row(Reprocessing, copier, |it| it.fetch(0..4).send(0..4, Written).fault(Kill).start("app#2").handle(0..4)),
     row(RetryWithoutIdempotence, copier, |it| it.fetch(0..4).send(0..4, Unacknowledged).send(0..4, Written)),
     row(Resend, copier, |it| from_sequence(it, 0).fetch(0..4).send(0..4, Unacknowledged).send(0..4, Written)),
+    row(Resend, copier, |it| {
+        let now = it.fetch(0..4).send(0..4, Written).wait(2_000).history.active;
+        it.history.batches[0].response.iter_mut().for_each(|reply| reply.at = now);
+        it.send(0..4, Written)
+    }),
     row(Unknown, copier, |it| it.fetch(0..4).send(0..4, Written).send(0..4, Written)),
     row(Zombie, copier, |it| {
         it.fetch(0..4).fault(Pause).start("app#2").handle(0..4);
@@ -116,7 +128,7 @@ const DUPLICATES: &[Row] = &[
         it.fetch(0..4).send(0..4, Written).fault(Kill).start("app#2");
         it.fetch(0..4).send(0..4, Written).send_offset(4).end(true)
     }),
-    row(CommitOutsideTransaction, transactional_copier, |it| {
+    row(CommitOutsideTransaction, separate_committer, |it| {
         transactional(it).fetch(0..4).send(0..4, Written).end(true).fault(Kill).start("app#2");
         it.fetch(0..4).send(0..4, Written).end(true).commit(4)
     }),

@@ -41,13 +41,15 @@ fn a_topic_without_tokens_gets_the_same_faults() {
 }
 
 #[test]
-fn each_leader_is_slow_once() {
+fn each_leader_is_slow_once_and_crashes_once() {
     let baseline = baseline_of(|it, inputs| {
         it.partition += 1;
         it.handle(inputs);
     });
-    let slow = essential(&baseline).into_iter().filter(|it| it.action == SlowBroker);
-    assert_eq!(slow.map(|it| it.partition).collect::<Vec<_>>(), [Some(1), Some(2)]);
+    for action in [SlowBroker, BrokerCrash] {
+        let faults = essential(&baseline).into_iter().filter(|it| it.action == action);
+        assert_eq!(faults.map(|it| it.partition).collect::<Vec<_>>(), [Some(1), Some(2)]);
+    }
 }
 
 #[test]

@@ -5,6 +5,7 @@ use seedlog_sim_cluster::scenario::claims::{Claim, ClaimKind, Scope};
 use super::builder::Sent::*;
 use super::builder::*;
 use crate::baseline::{Baseline, Unrepeatable};
+use crate::history::Logged;
 use crate::verdict::{Fate, Kind, Reason, judge, unjudged_claim};
 
 /// Writes each fate as one character.
@@ -157,4 +158,14 @@ fn runs_without_faults_must_agree() {
     // This application drops an input whose content it has seen.
     let once = baseline_of(|it, inputs| _ = it.handle(inputs.start..COUNT));
     assert!(!once.can_repeat && copier().can_repeat);
+}
+
+#[test]
+fn the_copy_of_a_retry_is_not_that_of_the_first_attempt() {
+    let mut builder = Builder::new();
+    builder.inputs(1).fetch(0..1).send(0..1, Dropped).send(0..1, Written);
+    let history = &mut builder.history;
+    (history.batches[0].id, history.batches[1].offset) = (history.batches[1].id, Some(0));
+    let states: Vec<Logged> = history.batches.iter().map(|it| history.logged(it)).collect();
+    assert_eq!(states, [Logged::Absent, Logged::Readable]);
 }

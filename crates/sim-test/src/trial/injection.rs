@@ -11,7 +11,7 @@ use seedlog_sim_live::Control;
 use super::Trial;
 use crate::cluster::Expiry;
 use crate::fault::{Action, Fault, Step, When};
-use crate::history::{EventKind, History, Name, process_of};
+use crate::history::{Batch, EventKind, History, Name, process_of};
 use crate::pace::Limits;
 
 /// The longest that a repeated error lasts, and the longest wait for its next attempt.
@@ -158,8 +158,7 @@ impl Injection {
             Step::Hold if is_alive => trial.cluster.apply(&Control::Release(self.rule.clone())),
             Step::Hold => trial.cluster.apply(&Control::Drop(self.rule.clone())),
             Step::Pipeline => {
-                let is_waiting =
-                    |it: &&crate::history::Batch| it.by == *instance && it.response.is_none();
+                let is_waiting = |it: &&Batch| it.by == *instance && it.response.is_none();
                 let recent = history.batches.iter().rev().take_while(|it| it.at >= victim.at);
                 let waiting: Vec<_> = recent.filter(is_waiting).map(|it| &it.to).collect();
                 let is_repeated = |to| waiting.iter().filter(|it| *it == to).count() > 1;

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use seedlog::message::Api;
+
 use super::Trial;
 use super::normal::{has_output, silent_member};
 use crate::history::EventKind;
@@ -50,9 +52,12 @@ impl Trial<'_> {
         if history.clients.is_empty() {
             self.why_not_connected()
         } else if history.inputs.is_empty() {
-            let others = list(history.requests.keys().filter_map(|kind| {
-                kind.topic.as_ref().filter(|_| kind.api == seedlog::message::Api::Fetch)
-            }));
+            let others = list(
+                history
+                    .requests
+                    .keys()
+                    .filter_map(|kind| kind.topic.as_ref().filter(|_| kind.api == Api::Fetch)),
+            );
             let why = match self.unsupported_protocol() {
                 Some(why) => format!(": {why}"),
                 None if others.is_empty() => String::new(),
