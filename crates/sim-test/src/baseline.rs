@@ -13,6 +13,9 @@ use crate::history::{Destination, History, Trace};
 /// A commit that comes later than this after its fetch may come from a timer.
 const TIMER_DELAY: Duration = Duration::from_millis(500);
 
+/// An output that appears this soon after a commit was part of its transaction.
+const SAME_TIME: Duration = Duration::from_millis(300);
+
 /// The outputs of one input in one destination.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Outputs {
@@ -46,7 +49,7 @@ pub struct Timing {
     pub startup: Duration,
     /// The longest silence before an output.
     pub gap: Duration,
-    /// The longest time from the fetch of an input to its commit.
+    /// The longest time from the output of an input, or else its fetch, to its commit.
     pub commit_delay: Duration,
     /// The time that it needed for each input.
     pub per_input: Duration,
@@ -63,7 +66,10 @@ impl Timing {
             for record in &trace.records {
                 let fetch = trace.fetches.iter().find(|it| it.topic == record.partition.topic);
                 if let (Some(fetch), Some(commit)) = (fetch, history.commit_past(record)) {
-                    commit_delay = commit_delay.max(commit.at.since(fetch.at));
+                    // The time until its output is spent in a queue, and not in waiting for a timer.
+                    let done = output_times(trace).filter(|at| *at <= commit.at + SAME_TIME).max();
+                    let since = done.unwrap_or(fetch.at).max(fetch.at);
+                    commit_delay = commit_delay.max(commit.at.since(since));
                 }
             }
         }

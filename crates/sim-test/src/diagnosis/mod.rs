@@ -101,7 +101,7 @@ pub fn diagnose(
     }
 }
 
-/// Returns the faults and the exits of a history from some time on.
+/// Returns the faults, errors and exits of a history from some time on.
 pub fn outline(history: &History, from: Instant) -> Vec<Fact> {
     timeline::of(history, from, None, None)
 }

@@ -1,5 +1,6 @@
 //! Lists what happened to one input, together with the faults.
 
+use seedlog::error::ErrorCode;
 use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 
@@ -50,7 +51,7 @@ impl Fact {
     }
 }
 
-/// Returns the timeline of an input, or only the faults and exits.
+/// Returns the timeline of an input, or else the faults, errors and exits.
 pub fn of(
     history: &History,
     from: Instant,
@@ -58,11 +59,19 @@ pub fn of(
     problem: Option<&Problem>,
 ) -> Vec<Fact> {
     let mut facts = events(history);
+    if input.is_none() {
+        facts.extend(errors(history));
+    }
     if let Some(input) = input {
         let trace = &history.inputs[input];
         facts.extend(fetches(trace, input));
         facts.extend(history.batches_of(input).map(|batch| send(history, batch)));
-        facts.extend(trace.records.iter().flat_map(|record| commits(history, trace, record)));
+        for fact in trace.records.iter().flat_map(|record| commits(history, trace, record)) {
+            // One commit can pass several copies.
+            if !facts.contains(&fact) {
+                facts.push(fact);
+            }
+        }
     }
     if problem.is_none() {
         facts.extend(checks(history));
@@ -127,6 +136,19 @@ fn events(history: &History) -> Vec<Fact> {
         facts.push(Fact::new(event.at, kind, who, text));
     }
     facts
+}
+
+/// Returns the errors that instances received.
+fn errors(history: &History) -> impl Iterator<Item = Fact> {
+    history.events.iter().filter_map(|event| {
+        let EventKind::Error(api, error) = event.kind else { return None };
+        // Every new member gets this one.
+        if error == ErrorCode::MemberIdRequired {
+            return None;
+        }
+        let text = format!("{} got {} for {}", event.instance, error.name(), api.name());
+        Some(Fact::new(event.at, FactKind::Lifecycle, &event.instance, text))
+    })
 }
 
 fn fetches(trace: &Trace, input: usize) -> Vec<Fact> {

@@ -14,9 +14,8 @@ use crate::fault::{Action, Fault, Step, When};
 use crate::history::{Batch, EventKind, History, Name, process_of};
 use crate::pace::Limits;
 
-/// The longest that a repeated error lasts, and the longest wait for its next attempt.
+/// The longest that a repeated error lasts.
 const MAX_REPETITION: Duration = Duration::from_secs(40);
-const MAX_BACKOFF: Duration = Duration::from_secs(6);
 
 /// Why a fault tested nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -168,7 +167,9 @@ impl Injection {
             Step::Attempts(count) => {
                 let is_used_up = trial.cluster.times_fired(&self.rule) >= count;
                 let last = errors(history, &self.fault, victim).max().unwrap_or(victim.at);
-                let has_stopped = trial.now().since(last) >= MAX_BACKOFF;
+                // With work left, the application may be waiting for its next attempt.
+                let has_stopped =
+                    trial.now().since(last) >= limits.long && trial.is_caught_up(true);
                 return Ok(is_used_up || !is_alive || has_stopped || real >= MAX_REPETITION);
             }
         }
