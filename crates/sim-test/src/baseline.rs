@@ -1,14 +1,14 @@
 //! What the application does without faults.
 //!
 //! A run without faults writes the user's inputs, and then some of them again with new tokens. The
-//! second pass shows whether the first left outputs in a buffer, and whether inputs can be repeated.
+//! later passes show whether the first left outputs in a buffer, and whether inputs can be repeated.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use seedlog::time::Instant;
 
-use crate::history::{Destination, History, Trace};
+use crate::history::{Destination, History, Name, Trace};
 
 /// A commit that comes later than this after its fetch may come from a timer.
 const TIMER_DELAY: Duration = Duration::from_millis(500);
@@ -129,6 +129,8 @@ pub struct Baseline {
     pub buffers: bool,
     /// Whether it works next to another copy of itself.
     pub can_coexist: bool,
+    /// The groups that had the same name in both runs.
+    pub stable_groups: BTreeSet<Name>,
     pub timing: Timing,
 }
 
@@ -158,12 +160,13 @@ impl Baseline {
         }
         let buffers = runs.iter().any(|run| was_flushed(run, count, &judged));
         let can_repeat = runs.iter().all(|run| {
-            let (first, second) = run.inputs.split_at(count);
-            let is_buffered = |trace: &Trace| buffers && counts(trace).iter().all(|it| *it == 0);
-            let mut pairs = first.iter().zip(second);
-            !second.is_empty()
-                && run.check_failure().is_none()
-                && pairs.all(|(old, new)| counts(old) == counts(new) || is_buffered(new))
+            let (first, later) = run.inputs.split_at(count);
+            let is_same = |number: usize| {
+                let (old, new) = (counts(&first[number % count]), counts(&later[number]));
+                let may_be_buffered = buffers && later.len() - number <= count;
+                old == new || (may_be_buffered && old.iter().zip(&new).all(|(old, new)| new <= old))
+            };
+            !later.is_empty() && run.check_failure().is_none() && (0..later.len()).all(is_same)
         });
         if buffers && !can_repeat {
             return Err(Unrepeatable::CannotFlush);
@@ -179,6 +182,8 @@ impl Baseline {
                 }
             }
         }
+        let groups: [BTreeSet<Name>; 2] =
+            runs.map(|run| run.offsets.keys().map(|it| it.group.clone()).collect());
         Ok(Baseline {
             history: runs[1].clone(),
             judged,
@@ -186,6 +191,7 @@ impl Baseline {
             can_repeat,
             buffers,
             can_coexist: true,
+            stable_groups: &groups[0] & &groups[1],
             timing: Timing::of(runs[0], count).max(Timing::of(runs[1], count)),
         })
     }
@@ -205,6 +211,13 @@ impl Baseline {
         self.expected.iter().filter_map(|it| it.get(destination)).map(|it| it.count).sum()
     }
 
+    /// Returns whether a destination gets records, and none of them has a token.
+    pub fn is_opaque(&self, destination: &Destination) -> bool {
+        let Destination::Topic(topic) = destination else { return false };
+        let mut logs = self.history.logs.iter();
+        logs.any(|(it, log)| it.topic == *topic && log.end > 0) && self.total(destination) == 0
+    }
+
     /// Returns whether an input has an output that the claims are about.
     pub fn has_output(&self, input: usize) -> bool {
         self.expected(input).keys().any(|it| self.judged.contains(it))
@@ -221,11 +234,22 @@ impl Baseline {
     }
 }
 
-/// Returns whether the second pass began although an input had no output, and it then got one.
+/// Returns the number of inputs in the second pass. It has no factor in common with that of the
+/// first, so that an application that writes in blocks cannot end both with an empty buffer.
+pub fn second_pass(count: usize) -> usize {
+    [41, 43, 47]
+        .into_iter()
+        .find(|prime| !count.is_multiple_of(*prime))
+        .unwrap_or(53)
+        .min(count + 1)
+}
+
+/// Returns whether an input got its first output in a destination only when the next pass began.
 fn was_flushed(run: &History, count: usize, judged: &BTreeSet<Destination>) -> bool {
-    let Some(second_pass) = run.inputs.get(count) else { return false };
-    run.inputs[..count].iter().any(|trace| {
-        let first = judged.iter().flat_map(|it| trace.arrivals(it)).min();
-        first.is_some_and(|at| at > second_pass.written)
+    [count, count + second_pass(count)].into_iter().any(|next| {
+        let Some(began) = run.inputs.get(next).map(|trace| trace.written) else { return false };
+        run.inputs[..next].iter().any(|trace| {
+            judged.iter().any(|it| trace.arrivals(it).first().is_some_and(|at| *at > began))
+        })
     })
 }

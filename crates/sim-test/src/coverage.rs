@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog::ids::TopicName;
 use seedlog::message::Api;
 use seedlog::time::Instant;
 use seedlog_sim_cluster::scenario::claims::Claim;
@@ -12,7 +13,7 @@ use crate::fault::Fault;
 use crate::history::{RequestKind, process_of};
 use crate::plan::{Case, Plan};
 use crate::trial::{End, Finished, Job, Miss, Round, State};
-use crate::verdict::{Fate, Judgment, Kind, Problem, Reason, Violation};
+use crate::verdict::{Fate, Judgment, Kind, Problem, Reason, Violation, detours};
 
 /// How often a case is tried until it has its effect.
 const ESSENTIAL_ATTEMPTS: u32 = 3;
@@ -110,6 +111,12 @@ impl Example {
     }
 }
 
+/// A topic that the application reads, and in which an input ended without an output.
+pub struct DeadEnd {
+    pub topic: TopicName,
+    pub example: Example,
+}
+
 #[derive(Default)]
 pub struct Coverage {
     plan: Option<Plan>,
@@ -128,6 +135,7 @@ pub struct Coverage {
     pub restarted: Option<Example>,
     pub occurrences: BTreeMap<Kind, Occurrences>,
     pub diverted: u64,
+    pub dead_end: Option<DeadEnd>,
     pub inputs: u64,
     pub not_judged: BTreeMap<Reason, u64>,
     /// The kinds of request that any trial has sent.
@@ -231,6 +239,15 @@ impl Coverage {
                 entry.status = status;
             }
         }
+        let consumed =
+            judgment.fates.iter().position(|it| *it == Fate::NotJudged(Reason::Consumed));
+        if let (Some(input), None) = (consumed, &self.dead_end)
+            && let Some(record) = detours(baseline, &trial.history, input).last()
+        {
+            let round = round_at(&trial.rounds, trial.history.inputs[input].written);
+            let example = Example { trial: trial.clone(), round };
+            self.dead_end = Some(DeadEnd { topic: record.partition.topic.clone(), example });
+        }
         self.adapt_plan(baseline, trial);
     }
 
@@ -272,6 +289,9 @@ impl Coverage {
         }
         let end = trial.rounds.get(index + 1).map_or(judgment.fates.len(), |it| it.inputs.start);
         let fates = judgment.fates[round.inputs.start..end].iter();
+        if fates.clone().any(|fate| *fate == Fate::NotJudged(Reason::Consumed)) {
+            return Status::Missed(Miss::Unjudged);
+        }
         if let diverted @ 1.. = fates.filter(|fate| **fate == Fate::Diverted).count() {
             self.diverted += 1;
             allowed.push(format!("{diverted} diverted"));

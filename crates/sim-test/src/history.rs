@@ -14,7 +14,7 @@ use seedlog::message::Api;
 use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 
-use crate::fault::Fault;
+use crate::fault::{Action, Fault};
 
 /// The name of an instance, such as `billing#2`, of a group, or of a transactional ID.
 pub type Name = Arc<str>;
@@ -64,6 +64,8 @@ pub struct Trace {
     pub records: Vec<Record>,
     /// When each row with its token was first seen in the sink.
     pub rows: Vec<Instant>,
+    /// The most such rows that the sink had at any time.
+    pub most_rows: usize,
     pub fetches: Vec<Fetch>,
     /// The indexes of the batches that had its token.
     pub batches: Vec<usize>,
@@ -149,11 +151,25 @@ pub struct Commit {
     /// When the application sent it.
     pub at: Instant,
     pub by: Name,
+    pub group: Name,
     pub of: Partition,
     pub offset: i64,
     pub transactional_id: Option<Name>,
     /// Whether the coordinator could check that the instance still was a member.
     pub has_generation: bool,
+}
+
+impl Commit {
+    pub fn passes(&self, record: &Record) -> bool {
+        self.of == record.partition && self.offset > record.offset
+    }
+}
+
+/// The committed offset of a reader.
+#[derive(Clone, Copy, Debug)]
+pub struct Committed<'a> {
+    pub process: &'a str,
+    pub offset: i64,
 }
 
 /// A request that ended a transaction.
@@ -190,6 +206,14 @@ pub enum EventKind {
     Joined,
     /// It received an error.
     Error(Api, ErrorCode),
+}
+
+impl Event {
+    /// Returns whether the instance was killed or exited.
+    pub fn is_stop(&self) -> bool {
+        matches!(&self.kind, EventKind::Fault(fault) if fault.action == Action::Kill)
+            || matches!(self.kind, EventKind::Exited(_))
+    }
 }
 
 /// One run of the check command.
@@ -265,6 +289,8 @@ pub struct History {
     pub requests: BTreeMap<RequestKind, Instant>,
     /// The committed offset of each reader in each partition, by the partition's index.
     pub offsets: BTreeMap<Reader, BTreeMap<i32, i64>>,
+    /// The groups that keep their names from one start to the next. `None` means all.
+    pub stable_groups: Option<BTreeSet<Name>>,
     pub clients: BTreeMap<Name, Client>,
     pub signatures: BTreeMap<String, Signature>,
     pub logs: BTreeMap<Partition, Log>,
@@ -327,39 +353,62 @@ impl History {
         later.find(|end| end.transactional_id == *id && end.by == batch.by)
     }
 
-    /// Returns each process that commits offsets of a partition, with the highest offset of its
-    /// groups. A process may use a new group at every start.
-    pub fn committed(&self, partition: &Partition) -> BTreeMap<&str, i64> {
-        let mut committed = BTreeMap::new();
+    /// Returns the committed offset of each reader of a partition. The groups of a process that are
+    /// not stable replace each other, so they count as one.
+    pub fn committed(&self, partition: &Partition) -> Vec<Committed<'_>> {
+        let mut highest = BTreeMap::new();
         for (reader, offsets) in self.offsets.iter().filter(|it| it.0.topic == partition.topic) {
-            let highest = committed.entry(&*reader.process).or_insert(0);
-            *highest = offsets.get(&partition.index).copied().unwrap_or(0).max(*highest);
+            let is_stable = self.stable_groups.as_ref().is_none_or(|it| it.contains(&reader.group));
+            let key = (&*reader.process, is_stable.then_some(&reader.group));
+            let offset = highest.entry(key).or_insert(0);
+            *offset = offsets.get(&partition.index).copied().unwrap_or(0).max(*offset);
         }
-        committed
+        highest.into_iter().map(|((process, _), offset)| Committed { process, offset }).collect()
+    }
+
+    /// Returns whether a record has a reader, and every reader has committed past it.
+    pub fn is_record_passed(&self, record: &Record) -> bool {
+        let lowest = self.committed(&record.partition).iter().map(|it| it.offset).min();
+        lowest.is_some_and(|offset| offset > record.offset)
     }
 
     /// Returns whether an input has a reader, and every reader of its token has committed past it.
     pub fn is_passed(&self, input: usize) -> bool {
-        let mut has_reader = false;
-        for record in &self.inputs[input].records {
-            let committed = self.committed(&record.partition);
-            if committed.values().any(|offset| *offset <= record.offset) {
-                return false;
+        let has_reader =
+            |it: &&Record| self.offsets.keys().any(|by| by.topic == it.partition.topic);
+        let mut read = self.inputs[input].records.iter().filter(has_reader).peekable();
+        read.peek().is_some() && read.all(|record| self.is_record_passed(record))
+    }
+
+    /// Returns whether any process fetches from a topic.
+    pub fn is_read(&self, topic: &TopicName) -> bool {
+        self.requests.keys().any(|it| it.api == Api::Fetch && it.topic.as_ref() == Some(topic))
+    }
+
+    /// Returns the first commit of each process and group that passed a record, in order.
+    pub fn commits_past(&self, record: &Record) -> Vec<&Commit> {
+        let mut firsts: Vec<&Commit> = Vec::new();
+        for commit in self.commits.iter().filter(|it| it.passes(record)) {
+            let is_same = |it: &&Commit| {
+                it.group == commit.group && process_of(&it.by) == process_of(&commit.by)
+            };
+            if !firsts.iter().any(is_same) {
+                firsts.push(commit);
             }
-            has_reader |= !committed.is_empty();
         }
-        has_reader
+        firsts
     }
 
     /// Returns the first commit that passed a record.
     pub fn commit_past(&self, record: &Record) -> Option<&Commit> {
-        self.commits.iter().find(|it| it.of == record.partition && it.offset > record.offset)
+        self.commits.iter().find(|it| it.passes(record))
     }
 
     /// Returns whether a process has committed past one of some inputs, in any topic.
     pub fn has_committed(&self, process: &str, inputs: Range<usize>) -> bool {
         self.inputs[inputs].iter().flat_map(|trace| &trace.records).any(|record| {
-            self.committed(&record.partition).get(process).is_some_and(|it| *it > record.offset)
+            let committed = self.committed(&record.partition);
+            committed.iter().any(|it| it.process == process && it.offset > record.offset)
         })
     }
 

@@ -297,7 +297,12 @@ impl Planner<'_> {
             Position::First => 1,
             Position::Middle | Position::Last => self.pace.middle(),
         };
-        Fault { after_inputs, last: position == Position::Last, ..fault }
+        let mut topic = fault.topic.clone();
+        if fault.request == Api::Metadata && fault.error().is_some() {
+            // Only a request that names a topic can get an error.
+            topic = Some(self.baseline.history.inputs[0].partition.topic.to_string());
+        }
+        Fault { after_inputs, topic, last: position == Position::Last, ..fault }
     }
 
     /// Returns whether an action adds something to the others for a kind of request.

@@ -64,6 +64,7 @@ impl Source for TopicSource<'_> {
                 partition: Partition { topic: self.topic.clone(), index: *partition },
                 records: Vec::new(),
                 rows: Vec::new(),
+                most_rows: 0,
                 fetches: Vec::new(),
                 batches: Vec::new(),
             });

@@ -7,7 +7,7 @@ use seedlog::time::Instant;
 use seedlog_sim_cluster::scenario::claims::{Claim, ClaimKind};
 
 use crate::baseline::{Baseline, outputs_of};
-use crate::history::{Destination, History};
+use crate::history::{Destination, History, Record};
 
 /// What can go wrong with an input. A claim limits each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,6 +38,12 @@ impl Kind {
     }
 }
 
+/// Returns the highest number of inputs that any claim allows to go wrong.
+pub fn highest_bound(claims: &[Claim]) -> usize {
+    let highest = claims.iter().map(|claim| claim.most).max().unwrap_or(0);
+    highest.try_into().unwrap_or(usize::MAX)
+}
+
 /// How an input ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
@@ -58,6 +64,8 @@ pub enum Reason {
     NoToken,
     /// The application buffers outputs, and too few inputs followed this one.
     Buffered,
+    /// It went to a topic that the application itself reads, and no output followed.
+    Consumed,
     /// An output is missing, but the application may fetch the input again.
     Uncommitted,
     /// An output is not replicated, or is in an open transaction.
@@ -72,6 +80,7 @@ impl Reason {
             Reason::Filtered => "filtered",
             Reason::NoToken => "no-token",
             Reason::Buffered => "buffered",
+            Reason::Consumed => "consumed",
             Reason::Uncommitted => "uncommitted",
             Reason::Unreadable => "unreadable",
             Reason::StillRunning => "stopped",
@@ -84,6 +93,7 @@ impl Reason {
             Reason::Filtered => "with no output even without faults",
             Reason::NoToken => "that only the exit code of --check covers",
             Reason::Buffered => "that may be in the application's buffer at the end of a trial",
+            Reason::Consumed => "that ended in another topic that the application reads",
             Reason::Uncommitted => "with neither an output nor a commit when their trial ended",
             Reason::Unreadable => "whose output was in an open transaction or not replicated",
             Reason::StillRunning => "whose trial was stopped before the application was idle",
@@ -244,32 +254,50 @@ impl Judge<'_> {
 
     fn fate_without_output(&self, input: usize) -> Fate {
         let Judge { baseline, history, .. } = self;
-        if self.is_diverted(input) {
+        let detours = || detours(baseline, history, input);
+        let is_read = |record: &Record| history.is_read(&record.partition.topic);
+        let is_final = |record: &&Record| !self.relays.contains(&record.partition.topic);
+        let is_dead_letter = |record: &Record| {
+            let topic = &record.partition.topic;
+            !is_read(record)
+                || is_dead_letter_name(topic)
+                || baseline.judged.contains(&Destination::Topic(topic.clone()))
+        };
+        if detours().filter(is_final).any(is_dead_letter) {
             Fate::Diverted
         } else if baseline.buffers && history.inputs.len() - input <= baseline.count() {
             Fate::NotJudged(Reason::Buffered)
         } else if history.unreadable.contains(&input) {
             Fate::NotJudged(Reason::Unreadable)
-        } else if !history.is_passed(input) {
+        } else if !history.is_passed(input) || detours().any(|it| !history.is_record_passed(it)) {
             Fate::NotJudged(Reason::Uncommitted)
         } else if input >= self.settled {
             Fate::NotJudged(Reason::StillRunning)
+        } else if detours().any(|record| is_final(&record)) {
+            Fate::NotJudged(Reason::Consumed)
         } else {
             Fate::Lost
         }
     }
+}
 
-    /// Returns whether an input is in a topic where it does not go without faults, and from which
-    /// the application passes nothing on.
-    fn is_diverted(&self, input: usize) -> bool {
-        self.history.inputs[input].outputs().any(|record| {
-            let topic = &record.partition.topic;
-            let mut readers = self.history.committed(&record.partition).into_values();
-            !self.baseline.expected(input).contains_key(&Destination::Topic(topic.clone()))
-                && !self.relays.contains(topic)
-                && readers.all(|offset| offset > record.offset)
-        })
-    }
+/// Returns the records of an input in the topics where it does not go without faults.
+pub fn detours<'a>(
+    baseline: &'a Baseline,
+    history: &'a History,
+    input: usize,
+) -> impl Iterator<Item = &'a Record> {
+    let expected = baseline.expected(input);
+    let is_unusual =
+        |it: &&Record| !expected.contains_key(&Destination::Topic(it.partition.topic.clone()));
+    history.inputs[input].outputs().filter(is_unusual)
+}
+
+/// Returns whether a name is one that frameworks give to a dead-letter topic. The traffic cannot
+/// tell a listener that logs dead letters from one that drops retries.
+fn is_dead_letter_name(topic: &str) -> bool {
+    let name = topic.to_ascii_lowercase();
+    name.split(['-', '_', '.']).any(|word| ["dlt", "dlq", "dead", "deadletter"].contains(&word))
 }
 
 /// Returns the topics from which the application has passed a record on, such as retry topics.
@@ -326,8 +354,26 @@ fn is_unordered(baseline: &Baseline, topic: &str) -> bool {
     })
 }
 
-/// Returns why a claim cannot be judged for this application, if one cannot.
-pub fn unjudged_claim(baseline: &Baseline, claims: &[Claim]) -> Option<String> {
+/// Returns why the claims cannot be judged in full for this application.
+pub fn blind_spots(baseline: &Baseline, claims: &[Claim]) -> Vec<String> {
+    let mut all = Vec::from_iter(unjudged_order(baseline, claims));
+    for destination in baseline.judged.iter().filter(|it| baseline.is_opaque(it)) {
+        if !baseline.judged.contains(&Destination::Sink) {
+            all.push(format!(
+                "no record in {destination} contains the token of an input as text, so that output \
+                 cannot be judged; decode it with --check, or remove it from --output"
+            ));
+        }
+    }
+    let (bound, count) = (highest_bound(claims), baseline.count());
+    if !baseline.can_repeat && bound.saturating_mul(4) >= count && bound > 0 {
+        all.push(format!("too few of the {count} inputs follow a fault to exceed a bound of {bound}; raise --count"));
+    }
+    all
+}
+
+/// Returns why the claim `reordered` cannot be judged, if it is made.
+pub fn unjudged_order(baseline: &Baseline, claims: &[Claim]) -> Option<String> {
     Kind::Reordered.bound(claims)?;
     let mut topics = Vec::new();
     for destination in baseline.judged.iter().filter(|it| baseline.total(it) > 0) {

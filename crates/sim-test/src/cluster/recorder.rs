@@ -305,6 +305,7 @@ fn commits(
         commits.push(Commit {
             at: seen.sent,
             by: seen.client.clone(),
+            group: committer.group.clone(),
             of,
             offset: committed.offset.0,
             transactional_id: Subject::transactional_ids(&seen.request).pop(),
@@ -316,7 +317,10 @@ fn commits(
 
 /// Keeps a commit unless it repeats the last one.
 fn add_commit(history: &mut History, commit: Commit, now: Instant) {
-    let last = history.commits.iter().rfind(|it| it.of == commit.of && it.by == commit.by);
+    let last = history
+        .commits
+        .iter()
+        .rfind(|it| (&it.of, &it.by, &it.group) == (&commit.of, &commit.by, &commit.group));
     if last.map_or(0, |it| it.offset) != commit.offset {
         history.commits.push(commit);
         history.active = now;

@@ -119,7 +119,7 @@ impl Cause {
             (Unknown, _) => return None,
             (SequenceReused | BatchNotRetried, _)
             | (UnfencedCommit, KafkaJs | Aiokafka | Faust) => Culprit::ClientLibrary,
-            (CommitAfterFailedSend | UnfencedCommit, _) => Culprit::ApplicationOrClient,
+            (CommitAfterFailedSend | UnfencedCommit | Skipped, _) => Culprit::ApplicationOrClient,
             (Acks | RetryWithoutIdempotence, _)
             | (Reprocessing | Zombie, Streams | Quix)
             | (RetriesExhausted, Spring) => Culprit::Settings,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use seedlog::error::ErrorCode;
+use seedlog::ids::TopicName;
 use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 
@@ -20,12 +21,14 @@ const SPREAD: Duration = Duration::from_millis(25);
 /// The step of a pipeline at which an input was lost.
 struct Loss<'a> {
     input: usize,
-    /// The first commit that passed the input at that step.
+    /// The commit that passed the input at that step.
     commit: &'a Commit,
     /// Its deliveries to the process of that commit, until then.
     fetches: Vec<&'a Fetch>,
     /// The attempts to write the missing output.
     attempts: Vec<&'a Batch>,
+    /// The topic in which that output is missing, if it has tokens.
+    topic: Option<&'a TopicName>,
     is_in_sink: bool,
 }
 
@@ -33,9 +36,18 @@ impl<'a> Evidence<'a> {
     fn loss(&self, problem: &Problem) -> Option<Loss<'a>> {
         let (history, input) = (self.history, problem.input);
         let trace = &history.inputs[input];
-        let commit = trace.records.iter().rev().find_map(|record| history.commit_past(record))?;
-        let is_own = |instance: &str| process_of(instance) == process_of(&commit.by);
         let missing = missing(self.baseline, history, input);
+        let mut usual = self.baseline.history.batches_of(input % self.baseline.count());
+        let usual = usual.find(|it| missing.contains(&Destination::Topic(it.to.topic.clone())));
+        let commit = trace.records.iter().rev().find_map(|record| {
+            let mut commits = history.commits_past(record);
+            if let Some(usual) = usual {
+                commits.retain(|it| process_of(&it.by) == process_of(&usual.by));
+            }
+            // The traffic does not show which of several groups leads to the output.
+            commits.pop()
+        })?;
+        let is_own = |instance: &str| process_of(instance) == process_of(&commit.by);
         let attempts = history.batches_of(input).filter(|batch| {
             let topic = Destination::Topic(batch.to.topic.clone());
             // The output may also have been meant for a dead-letter topic.
@@ -51,11 +63,17 @@ impl<'a> Evidence<'a> {
             commit,
             fetches: fetches.filter(|fetch| fetch.at <= commit.at).collect(),
             attempts: attempts.collect(),
+            topic: usual.map(|batch| &batch.to.topic),
             is_in_sink: problem.destination == Destination::Sink,
         })
     }
 
     pub(super) fn explain_loss(&self, problem: &Problem) -> Option<Explanation> {
+        // A row that was in the sink and vanished was not lost on its way there.
+        let trace = &self.history.inputs[problem.input];
+        if problem.destination == Destination::Sink && trace.most_rows > trace.rows.len() {
+            return None;
+        }
         let mut loss = self.loss(problem)?;
         let by = &loss.commit.by;
         let Some(fetched) = loss.fetches.iter().rfind(|fetch| fetch.by == *by).map(|it| it.at)
@@ -217,7 +235,7 @@ impl<'a> Evidence<'a> {
         let had_time = self.stopped(&commit.by).is_some_and(|at| at.since(commit.at) > LINGER);
         let is_unprocessed = loss.attempts.is_empty() && !is_delayed;
         let is_slow = processes_slowly(usual);
-        if self.commits_after_acks(self.history) && self.commits_after_acks(usual) {
+        if self.commits_after_acks(loss, self.history) && self.commits_after_acks(loss, usual) {
             Cause::HighestOffset
         } else if (is_early_without_faults && is_slow) || (is_unprocessed && (is_slow || had_time))
         {
@@ -228,14 +246,18 @@ impl<'a> Evidence<'a> {
     }
 
     /// Returns whether each commit came after the acknowledgment for the last input that it covers.
-    fn commits_after_acks(&self, history: &History) -> bool {
+    fn commits_after_acks(&self, loss: &Loss<'a>, history: &History) -> bool {
         let mut inputs = BTreeMap::new();
         for (input, trace) in history.inputs.iter().enumerate() {
             inputs.extend(trace.records.iter().map(|it| ((&it.partition, it.offset + 1), input)));
         }
-        let each = history.commits.iter().filter_map(|commit| {
+        let commits = history.commits.iter().filter(|it| it.group == loss.commit.group);
+        let each = commits.filter_map(|commit| {
             let input = *inputs.get(&(&commit.of, commit.offset))?;
-            let is_own = |batch: &&Batch| process_of(&batch.by) == process_of(&commit.by);
+            let is_own = |batch: &&Batch| {
+                process_of(&batch.by) == process_of(&commit.by)
+                    && Some(&batch.to.topic) == loss.topic
+            };
             self.baseline.history.batches_of(input % self.baseline.count()).find(is_own)?;
             let mut acks = history.batches_of(input).filter(is_own).filter_map(Batch::acknowledged);
             Some(acks.any(|at| at <= commit.at))

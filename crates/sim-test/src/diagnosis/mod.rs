@@ -18,7 +18,7 @@ use seedlog::time::Instant;
 use seedlog_sim_run::delivery::counted;
 
 use crate::baseline::Baseline;
-use crate::fault::{Action, Fault};
+use crate::fault::Fault;
 use crate::history::{Batch, EventKind, History, Name, process_of};
 use crate::verdict::{Judgment, Kind, Problem, Violation};
 pub use cause::{Cause, Culprit};
@@ -147,11 +147,7 @@ impl<'a> Evidence<'a> {
     /// Returns when an instance was killed or exited.
     fn stopped(&self, instance: &str) -> Option<Instant> {
         let mut events = self.history.events_of(instance, Instant::ZERO);
-        let stop = events.find(|event| {
-            matches!(&event.kind, EventKind::Fault(fault) if fault.action == Action::Kill)
-                || matches!(event.kind, EventKind::Exited(_))
-        });
-        stop.map(|event| event.at)
+        events.find(|event| event.is_stop()).map(|event| event.at)
     }
 
     /// Returns when an instance continued after a pause.

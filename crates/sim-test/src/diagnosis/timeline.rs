@@ -5,7 +5,9 @@ use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 
 use super::Cause;
-use crate::history::{Batch, Destination, EventKind, History, Logged, Name, Record, Trace};
+use crate::history::{
+    Batch, Commit, Destination, EventKind, History, Logged, Name, Record, Trace, process_of,
+};
 use crate::inputs::token;
 use crate::verdict::{Kind, Problem};
 
@@ -161,7 +163,10 @@ fn fetches(trace: &Trace, input: usize) -> Vec<Fact> {
         });
         let text = match index {
             0 => format!("{by} fetched input {} from {place}", token(input)),
-            _ if trace.fetches[..index].iter().any(|it| it.topic == fetch.topic) => {
+            _ if trace.fetches[..index]
+                .iter()
+                .any(|it| it.topic == fetch.topic && process_of(&it.by) == process_of(by)) =>
+            {
                 format!("{by} fetched it again from {}", fetch.topic)
             }
             _ => format!("{by} fetched it from {place}"),
@@ -202,30 +207,34 @@ fn send(history: &History, batch: &Batch) -> Fact {
     }
 }
 
-/// Returns the first commit of each instance that fetched a record and then passed it, or else the
-/// first commit that passed it.
+/// Returns the first commit of each group that passed a record, and that of each further instance
+/// that had fetched it.
 fn commits(history: &History, trace: &Trace, record: &Record) -> Vec<Fact> {
-    let mut facts: Vec<Fact> = Vec::new();
-    let passing =
-        history.commits.iter().filter(|it| it.of == record.partition && it.offset > record.offset);
-    for commit in passing {
-        let (by, offset, of) = (&commit.by, commit.offset, &commit.of);
-        let has_fetched = trace.fetches.iter().any(|it| it.by == *by && it.topic == of.topic);
-        let is_new = facts.iter().all(|fact| fact.instance.as_ref() != Some(by));
-        if facts.is_empty() || (is_new && has_fetched) {
-            let how = match (&commit.transactional_id, commit.has_generation) {
-                (None, _) => "",
-                (Some(_), true) => " in a transaction",
-                (Some(_), false) => " in a transaction, without a generation",
-            };
-            let what = if has_fetched { "" } else { ", which it had not fetched" };
-            let text =
-                format!("{by} committed offset {offset} of {of}{how}, past that input{what}");
-            let destination = Some(Destination::Topic(of.topic.clone()));
-            facts.push(Fact { destination, ..Fact::new(commit.at, FactKind::Commit, by, text) });
+    let has_fetched = |commit: &Commit| {
+        trace.fetches.iter().any(|it| it.by == commit.by && it.topic == commit.of.topic)
+    };
+    let mut shown = history.commits_past(record);
+    let has_groups = shown.iter().any(|commit| commit.group != shown[0].group);
+    for commit in history.commits.iter().filter(|it| it.passes(record) && has_fetched(it)) {
+        if shown.iter().all(|earlier| earlier.by != commit.by) {
+            shown.push(commit);
         }
     }
-    facts
+    let fact = |commit: &Commit| {
+        let Commit { by, offset, of, group, .. } = commit;
+        let how = match (&commit.transactional_id, commit.has_generation) {
+            (None, _) => "",
+            (Some(_), true) => " in a transaction",
+            (Some(_), false) => " in a transaction, without a generation",
+        };
+        let group = if has_groups { format!(" for group {group:?}") } else { String::new() };
+        let what = if has_fetched(commit) { "" } else { ", which it had not fetched" };
+        let text =
+            format!("{by} committed offset {offset} of {of}{group}{how}, past that input{what}");
+        let destination = Some(Destination::Topic(of.topic.clone()));
+        Fact { destination, ..Fact::new(commit.at, FactKind::Commit, by, text) }
+    };
+    shown.into_iter().map(fact).collect()
 }
 
 /// Returns the last check that passed after a fault, and the failure at the end.
@@ -256,6 +265,11 @@ fn result(history: &History, problem: &Problem, at: Instant) -> Fact {
     let Problem { input, destination, .. } = problem;
     let (trace, token) = (&history.inputs[*input], token(*input));
     let text = match (problem.kind, trace.arrivals(destination).len()) {
+        (Kind::Lost, _)
+            if *destination == Destination::Sink && trace.most_rows > trace.rows.len() =>
+        {
+            format!("the sink had the output for input {token}, and later no longer had it")
+        }
         (Kind::Lost, 0) if trace.batches.is_empty() && *destination != Destination::Sink => {
             format!("{destination} has no output for input {token}, and none was ever sent")
         }

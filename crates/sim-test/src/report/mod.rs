@@ -19,7 +19,7 @@ use crate::search::{Finding, Reruns, Results};
 use crate::spec::Test;
 use crate::trial::{End, Finished, Note};
 use crate::verdict::{Kind, Violation};
-pub use rows::{describe_baseline, describe_rounds, why_not_covered};
+pub use rows::{describe_baseline, describe_rounds, why_not_covered, why_not_judged};
 
 /// The number of log lines in the text of an undecided test.
 const LAST_LINES: usize = 10;
@@ -58,6 +58,8 @@ pub struct Outcome {
     label: &'static str,
     /// The number of rows that are about the trial.
     trial_rows: usize,
+    /// Whether the log and the replay file are those of a trial that shows a problem.
+    shows_trial: bool,
     facts: Vec<Fact>,
     finding: Option<Finding>,
     input: String,
@@ -79,6 +81,7 @@ impl Outcome {
             further: Vec::new(),
             label: verdict.name(),
             trial_rows: 0,
+            shows_trial: false,
             facts: Vec::new(),
             finding: None,
             input: test.input.to_string(),
@@ -99,7 +102,8 @@ impl Outcome {
         let note = |fact: &Fact| Note { at: fact.at, who: "".into(), what: fact.line() };
         self.story = facts.iter().map(note).collect();
         (self.facts, self.log) = (facts, trial.log.clone());
-        self.replay = Some(test.replay_file(faults));
+        (self.replay, self.shows_trial) =
+            (Some(test.replay_file(faults)), self.verdict != Verdict::Held);
         self
     }
 
@@ -210,7 +214,13 @@ impl Outcome {
                 let outcome = Outcome::plain(test, Verdict::Undecided, doubt.why.clone());
                 match &doubt.example {
                     Some(example) => (outcome.showing_round(test, example), Some(&example.trial)),
-                    None => (outcome, sample.as_ref().map(|it| &it.trial)),
+                    None => {
+                        let trial = sample.as_ref().map(|it| &it.trial);
+                        let mut outcome = outcome;
+                        outcome.replay = trial.map(|_| test.replay_file(&doubt.faults));
+                        outcome.log = trial.map(|it| it.log.clone()).unwrap_or_default();
+                        (outcome, trial)
+                    }
                 }
             }
             (None, None) => {
@@ -234,10 +244,6 @@ impl Outcome {
         }
         outcome.totals = Totals { json: totals(coverage, time), grid: page::grid(coverage) };
         Ok(outcome)
-    }
-
-    fn is_held_replay(&self) -> bool {
-        self.verdict == Verdict::Held && self.replay.is_some()
     }
 
     /// Adds the files that were written for its trial.
@@ -282,7 +288,7 @@ impl Outcome {
             text += &rows_text(&[(note.label, note.summary.clone())]);
             text += &rows_text(&note.rows);
         }
-        if self.verdict == Verdict::Undecided && self.finding.is_none() && !self.log.is_empty() {
+        if self.shows_trial && self.finding.is_none() && !self.log.is_empty() {
             text += "the application's last output:\n";
             for Note { who, what, .. } in &self.log[self.log.len().saturating_sub(LAST_LINES)..] {
                 let _ = writeln!(text, "  {who} | {what}");

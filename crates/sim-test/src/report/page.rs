@@ -92,7 +92,7 @@ impl Outcome {
     #[must_use]
     pub fn page_data(&self, name: &str, cluster: Option<&str>) -> Value {
         let all = [self].into_iter().chain(&self.further);
-        let shown = all.filter(|it| it.replay.is_some() && !it.is_held_replay());
+        let shown = all.filter(|it| it.shows_trial);
         json!({
             "name": name, "verdict": self.verdict.name(), "summary": self.summary,
             "rows": rows(&self.rows[self.trial_rows..]), "grid": self.totals.grid, "cluster": cluster,

@@ -8,7 +8,7 @@ use seedlog_sim_run::print::seconds;
 
 use super::{Row, number};
 use crate::baseline::Baseline;
-use crate::coverage::{Coverage, Entry, Status};
+use crate::coverage::{Coverage, DeadEnd, Entry, Status};
 use crate::fault::describe_all;
 use crate::history::Destination;
 use crate::search::{Doubt, Results};
@@ -21,14 +21,8 @@ pub fn describe_baseline(baseline: &Baseline) -> String {
     for destination in &baseline.judged {
         parts.push(match (baseline.total(destination), destination) {
             (0, Destination::Sink) => "a check that passes".into(),
-            (0, Destination::Topic(topic))
-                if baseline
-                    .history
-                    .logs
-                    .iter()
-                    .any(|(it, log)| it.topic == *topic && log.end > 0) =>
-            {
-                format!("records without tokens in {topic}")
+            _ if baseline.is_opaque(destination) => {
+                format!("records without tokens in {destination}")
             }
             (total, _) => format!("{} in {destination}", counted(number(total), "record")),
         });
@@ -99,7 +93,7 @@ pub fn why_not_covered(coverage: &Coverage) -> Option<Doubt> {
         };
         let stalled = counted(coverage.stalled_trials, "trial");
         let why = format!("{stalled} stalled; after {}, {why}", describe_all(example.faults()));
-        return Some(Doubt { why, example: Some(example.clone()) });
+        return Some(Doubt { example: Some(example.clone()), ..Doubt::new(why) });
     }
     let why = match missing
         .iter()
@@ -124,7 +118,19 @@ pub fn why_not_covered(coverage: &Coverage) -> Option<Doubt> {
     };
     let example =
         coverage.missed.clone().filter(|_| missing.iter().any(|it| it.status != Status::Waiting));
-    Some(Doubt { why, example })
+    let faults = missing.first().map(|entry| entry.case.faults.clone()).unwrap_or_default();
+    Some(Doubt { why, example, faults })
+}
+
+/// Returns a doubt if inputs ended in a topic whose purpose is unknown.
+pub fn why_not_judged(coverage: &Coverage) -> Option<Doubt> {
+    let DeadEnd { topic, example } = coverage.dead_end.as_ref()?;
+    let why = format!(
+        "after {}, inputs went to {topic}; the application read them from there, and wrote no \
+         output; they are lost unless that is a dead-letter topic, in which case add it to --output",
+        describe_all(example.faults())
+    );
+    Some(Doubt { example: Some(example.clone()), ..Doubt::new(why) })
 }
 
 /// The number of planned faults for one kind of request, and of those that are covered.

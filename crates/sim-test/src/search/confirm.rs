@@ -12,9 +12,9 @@ use crate::coverage::{Coverage, Example};
 use crate::diagnosis::{Cause, Diagnosis};
 use crate::fault::{Action, Fault};
 use crate::plan::{Case, Position};
-use crate::report::describe_rounds;
+use crate::report::{describe_rounds, why_not_judged};
 use crate::trial::{Context, End, Finished, Job, Schedule, State, run_with_faults};
-use crate::verdict::{Violation, judge, unjudged_claim};
+use crate::verdict::{Violation, blind_spots, judge};
 
 const RERUNS: usize = 3;
 
@@ -275,11 +275,10 @@ impl Search<'_> {
                 }
                 (End::Settled, None) => "one trial could not run all rounds of the file".into(),
             };
-            results.doubts.push(Doubt { why, example: Some(example(trial)) });
+            results.doubts.push(Doubt { example: Some(example(trial)), ..Doubt::new(why) });
         }
-        results
-            .doubts
-            .extend(unjudged_claim(baseline, claims).map(|why| Doubt { why, example: None }));
+        results.doubts.extend(why_not_judged(&results.coverage));
+        results.doubts.extend(blind_spots(baseline, claims).into_iter().map(Doubt::new));
         Ok(())
     }
 }

@@ -14,9 +14,9 @@ use crate::coverage::{Coverage, Example, Status, round_of};
 use crate::diagnosis::{Cause, Diagnosis, diagnose};
 use crate::fault::{Action, Fault};
 use crate::plan::{Plan, SLOW_START, Scope};
-use crate::report::{describe_rounds, number, why_not_covered};
+use crate::report::{describe_rounds, number, why_not_covered, why_not_judged};
 use crate::trial::{Context, Finished, Job, Schedule, State, run_with_faults, silent_member};
-use crate::verdict::{Violation, judge, unjudged_claim};
+use crate::verdict::{Violation, blind_spots, judge, unjudged_order};
 
 /// After a failure, how long the more promising cases before it may go on. One of them may have a
 /// simpler cause.
@@ -175,10 +175,17 @@ impl Search<'_> {
 
     pub(super) fn explore(&self, baseline: &Baseline, results: &mut Results) -> Result<(), String> {
         let test = self.context.test;
-        let mut doubts: Vec<String> = unjudged_claim(baseline, &test.claims).into_iter().collect();
-        if let (Some(why), 1) = (doubts.first(), test.claims.len()) {
-            results.doubts.push(Doubt { why: why.clone(), example: results.sample.take() });
+        if let (Some(why), 1) = (unjudged_order(baseline, &test.claims), test.claims.len()) {
+            results.doubts.push(Doubt::new(why));
             return Ok(());
+        }
+        let mut doubts = blind_spots(baseline, &test.claims);
+        if !baseline.can_coexist && !self.skipped.actions.contains(&Action::Pause) {
+            doubts.push(
+                "a paused instance could not be replaced, because two instances cannot run at once; \
+                 give each its own ports and files with {instance}, or pass --skip pause"
+                    .into(),
+            );
         }
         doubts.extend(silent_member(test, &baseline.history).map(|process| {
             format!(
@@ -215,8 +222,9 @@ impl Search<'_> {
         }
         results.findings.sort_by_key(|finding| finding.reruns.reproduced == 0);
         results.coverage = std::mem::take(&mut lock(&exploration.coverage));
+        results.doubts.extend(why_not_judged(&results.coverage));
         results.doubts.extend(why_not_covered(&results.coverage));
-        results.doubts.extend(doubts.into_iter().map(|why| Doubt { why, example: None }));
+        results.doubts.extend(doubts.into_iter().map(Doubt::new));
         Ok(())
     }
 

@@ -60,6 +60,14 @@ pub struct Reruns {
 pub struct Doubt {
     pub why: String,
     pub example: Option<Example>,
+    /// Without such a trial, the faults for the replay file.
+    pub faults: Vec<Fault>,
+}
+
+impl Doubt {
+    pub const fn new(why: String) -> Doubt {
+        Doubt { why, example: None, faults: Vec::new() }
+    }
 }
 
 /// Everything that a test has found out.
@@ -172,7 +180,8 @@ pub fn search(
         results.baseline = Some(baseline);
     }
     if (console.is_interrupted)() {
-        results.doubts = vec![Doubt { why: "the test was interrupted".into(), example: None }];
+        results.doubts = vec![Doubt::new("the test was interrupted".into())];
+        results.sample = None;
     }
     Outcome::new(test, results, replays, started.elapsed())
 }

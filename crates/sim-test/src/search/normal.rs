@@ -118,7 +118,7 @@ impl Search<'_> {
         });
         let doubt = |why: String, run: Option<&Finished>| {
             let example = run.map(|run| Example { trial: run.clone(), round: 0 });
-            Err(Box::new(Doubt { why, example }))
+            Err(Box::new(Doubt { example, ..Doubt::new(why) }))
         };
         let advice = |usual: &str| shared.clone().unwrap_or(usual.into());
         for run in runs {

@@ -35,6 +35,7 @@ pub struct Builder {
     pub history: History,
     /// The instance that acts.
     by: Name,
+    pub group: &'static str,
     pub acks: Acks,
     /// The sequence number of the next batch, if the producer is idempotent.
     pub sequence: Option<i32>,
@@ -58,6 +59,7 @@ impl Builder {
         let mut builder = Builder {
             history: History::default(),
             by: "".into(),
+            group: "billing",
             acks: Acks::All,
             sequence: None,
             is_transactional: false,
@@ -129,6 +131,7 @@ impl Builder {
                 partition: partition(ORDERS, 0),
                 records: Vec::new(),
                 rows: Vec::new(),
+                most_rows: 0,
                 fetches: Vec::new(),
                 batches: Vec::new(),
             });
@@ -218,12 +221,12 @@ impl Builder {
     fn new_commit(&self, topic: &str, offset: usize, transactional_id: Option<Name>) -> Commit {
         let (at, by, of) = (self.history.active, self.by.clone(), partition(topic, 0));
         let (offset, has_generation) = (offset.try_into().unwrap(), self.has_generation);
-        Commit { at, by, of, offset, transactional_id, has_generation }
+        Commit { at, by, group: self.group.into(), of, offset, transactional_id, has_generation }
     }
 
     fn apply(&mut self, commit: Commit) {
         let (process, topic) = (process_of(&commit.by).into(), commit.of.topic.clone());
-        let reader = Reader { process, topic, group: "group".into() };
+        let reader = Reader { process, topic, group: commit.group.clone() };
         self.history.offsets.entry(reader).or_default().insert(0, commit.offset);
         self.history.commits.push(commit);
     }

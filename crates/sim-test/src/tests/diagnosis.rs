@@ -34,6 +34,13 @@ fn early_committer() -> Baseline {
     baseline_of(|it, inputs| _ = it.fetch(inputs.clone()).commit(inputs.end).send(inputs, Written))
 }
 
+fn auditor() -> Baseline {
+    baseline_of(|it, inputs| {
+        it.fetch(inputs.clone()).send_to("audit", inputs.clone(), Written);
+        it.commit(inputs.end).send(inputs, Written);
+    })
+}
+
 fn separate_committer() -> Baseline {
     baseline_of(|it, inputs| {
         transactional(it).fetch(inputs.clone()).send(inputs.clone(), Written);
@@ -58,6 +65,21 @@ const LOSSES: &[Row] = &[
     }),
     row(CommitBeforeProcessing, early_committer, |it| it.fetch(0..4).commit(4).wait(99).fault(Kill)),
     row(CommitBeforeProcessing, inserter, |it| it.fetch(0..4).commit(4).fault(Kill)),
+    // The restart has emptied the sink.
+    row(Unknown, inserter, |it| {
+        it.history.inputs.iter_mut().for_each(|trace| trace.most_rows = 1);
+        it.fetch(0..4).commit(4).fault(Kill)
+    }),
+    // Another topic is acknowledged before the commit.
+    row(CommitBeforeAck, auditor, |it| {
+        it.fetch(0..4).send_to("audit", 0..4, Written).commit(4).send(0..4, Dropped).fault(Kill)
+    }),
+    // Another process commits first.
+    row(IgnoredSendError, copier, |it| {
+        it.start("metrics#1").group = "metrics";
+        it.fetch(0..4).commit(4).by("app#1").group = "billing";
+        it.fetch(0..4).send(0..4, FAILED).commit(4)
+    }),
     row(HighestOffset, copier, |it| {
         it.fetch(0..4).send(0..1, Dropped).send(1..4, Written).commit(4).fault(Kill)
     }),

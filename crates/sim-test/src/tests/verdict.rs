@@ -4,9 +4,9 @@ use seedlog_sim_cluster::scenario::claims::{Claim, ClaimKind, Scope};
 
 use super::builder::Sent::*;
 use super::builder::*;
-use crate::baseline::{Baseline, Unrepeatable};
-use crate::history::Logged;
-use crate::verdict::{Fate, Kind, Reason, judge, unjudged_claim};
+use crate::baseline::{Baseline, Unrepeatable, second_pass};
+use crate::history::{Destination, Log, Logged, Partition};
+use crate::verdict::{Fate, Kind, Reason, blind_spots, judge, unjudged_order};
 
 /// Writes each fate as one character.
 fn letters(fates: &[Fate]) -> String {
@@ -18,6 +18,7 @@ fn letters(fates: &[Fate]) -> String {
         Fate::NotJudged(Reason::Filtered) => 'f',
         Fate::NotJudged(Reason::NoToken) => 'n',
         Fate::NotJudged(Reason::Buffered) => 'b',
+        Fate::NotJudged(Reason::Consumed) => 'r',
         Fate::NotJudged(Reason::Uncommitted) => 'c',
         Fate::NotJudged(Reason::Unreadable) => 'u',
         Fate::NotJudged(Reason::StillRunning) => 's',
@@ -144,9 +145,9 @@ fn the_order_of_outputs_without_keys_is_not_judged() {
         (it.has_keys, it.partition) = (false, it.partition + 1);
         it.handle(inputs);
     });
-    assert!(unjudged_claim(&spread, &claims).is_some_and(|why| why.contains("have no key")));
-    assert!(unjudged_claim(&inserter(), &claims).is_some_and(|why| why.contains("has no order")));
-    assert_eq!(unjudged_claim(&copier(), &claims), None);
+    assert!(unjudged_order(&spread, &claims).is_some_and(|why| why.contains("have no key")));
+    assert!(unjudged_order(&inserter(), &claims).is_some_and(|why| why.contains("has no order")));
+    assert_eq!(unjudged_order(&copier(), &claims), None);
 }
 
 #[test]
@@ -168,4 +169,54 @@ fn the_copy_of_a_retry_is_not_that_of_the_first_attempt() {
     (history.batches[0].id, history.batches[1].offset) = (history.batches[1].id, Some(0));
     let states: Vec<Logged> = history.batches.iter().map(|it| history.logged(it)).collect();
     assert_eq!(states, [Logged::Absent, Logged::Readable]);
+}
+
+#[test]
+fn a_topic_that_the_application_reads_without_output_is_not_judged_unless_it_has_dead_letters() {
+    for (topic, commit, expected) in [("again", 1, "r"), ("again", 0, "c"), ("orders.DLT", 1, "V")]
+    {
+        let mut builder = Builder::new();
+        builder
+            .inputs(1)
+            .fetch(0..1)
+            .send_to(topic, 0..1, Written)
+            .commit(1)
+            .fetch_from(topic, 0..1);
+        if commit > 0 {
+            builder.commit_in(topic, commit);
+        }
+        assert_eq!(letters(&builder.judge(&copier()).fates), expected);
+    }
+}
+
+#[test]
+fn every_group_must_pass_an_input_unless_it_replaces_another() {
+    let mut builder = Builder::new();
+    builder.inputs(2).fetch(0..2).commit(1).group = "metrics";
+    assert_eq!(letters(&builder.commit(2).judge(&copier()).fates), "Lc");
+    builder.history.stable_groups = Some([].into());
+    assert_eq!(letters(&builder.judge(&copier()).fates), "LL");
+}
+
+#[test]
+fn an_output_without_tokens_is_named_unless_a_check_reads_it() {
+    let mut baseline =
+        baseline_of(|it, inputs| _ = it.handle(inputs).send_to("ledger", 0..0, Written));
+    let ledger = Partition { topic: "ledger".into(), index: 0 };
+    baseline.history.logs.insert(ledger, Log { end: 8, ..Log::default() });
+    baseline.judged.insert(Destination::Topic("ledger".into()));
+    assert!(blind_spots(&baseline, &[]).is_empty());
+    baseline.judged.remove(&Destination::Sink);
+    assert!(blind_spots(&baseline, &[])[0].contains("no record in ledger"));
+}
+
+#[test]
+fn no_block_size_divides_both_passes() {
+    for count in 1..=10_000_usize {
+        let second = second_pass(count);
+        assert!(
+            (2..=second).all(|block| !count.is_multiple_of(block) || !second.is_multiple_of(block)),
+            "{count}"
+        );
+    }
 }

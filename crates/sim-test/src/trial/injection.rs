@@ -28,6 +28,7 @@ pub enum Miss {
     NoChange,
     /// The transaction that got the error was aborted because of a rebalance.
     HiddenByRebalance,
+    Unjudged,
 }
 
 impl Miss {
@@ -40,6 +41,7 @@ impl Miss {
             Miss::ErrorNotReceived => "the error did not reach the application".into(),
             Miss::SignalNotReceived => "the signal reached no process".into(),
             Miss::NoTakeover => "no other instance started in time".into(),
+            Miss::Unjudged => "some of its inputs could not be judged".into(),
             Miss::NoChange => "the cluster could not carry it out".into(),
             Miss::HiddenByRebalance => "a rebalance aborted the same transaction".into(),
         }

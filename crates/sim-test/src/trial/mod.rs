@@ -144,7 +144,8 @@ impl<'a> Trial<'a> {
         let starting = Some(Starting(&context.starting));
         let root = workspace.directory.join(format!("trial-{number}"));
         let recording = context.records.then(|| root.with_extension("rec"));
-        let mut history = History::default();
+        let stable_groups = baseline.map(|it| it.stable_groups.clone());
+        let mut history = History { stable_groups, ..History::default() };
         for reader in baseline.iter().flat_map(|it| it.history.offsets.keys()) {
             history.offsets.entry(reader.clone()).or_default();
         }
@@ -269,6 +270,7 @@ impl<'a> Trial<'a> {
         for (trace, count) in history.inputs.iter_mut().zip(counts) {
             has_changed |= trace.rows.len() != count;
             trace.rows.resize(count, now);
+            trace.most_rows = trace.most_rows.max(count);
         }
         if has_changed {
             // This check has already seen the change.
@@ -317,7 +319,9 @@ impl<'a> Trial<'a> {
             if committed.is_empty() && partition.topic == self.context.test.input {
                 behind.push(None);
             }
-            behind.extend(committed.into_iter().filter(|it| it.1 < log.end).map(|it| Some(it.0)));
+            behind.extend(
+                committed.iter().filter(|it| it.offset < log.end).map(|it| Some(it.process)),
+            );
             if behind.iter().any(|it| needs_commit || !is_fetched(*it, partition, log.end)) {
                 return Some(partition);
             }

@@ -1,10 +1,9 @@
 //! A run without faults, which has nothing to be compared with.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{Context, Finished, Stop, Trial};
-use crate::baseline::{Timing, longest_gap};
+use crate::baseline::{Timing, longest_gap, second_pass};
 use crate::history::{EventKind, History, Name, Trace, process_of};
 use crate::pace::{Limits, Pace};
 use crate::spec::Test;
@@ -16,15 +15,13 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(6);
 const MEMBER_COMMIT_TIMEOUT: Duration = Duration::from_secs(70);
 const MAX_FAILED_STARTS: u32 = 3;
-/// The size of the second pass, unless it has to flush the first.
-const SAMPLE: usize = 40;
 /// The time after which a run says that the application is slow.
 const SLOW_AFTER: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Pass {
     First,
-    Second,
+    Later,
 }
 
 struct Run<'a, 'b> {
@@ -62,12 +59,30 @@ pub fn has_output(test: &Test, trace: &Trace) -> bool {
     !trace.rows.is_empty() || trace.outputs().any(|it| test.outputs.contains(&it.partition.topic))
 }
 
-/// Returns a process that is a member of a group, and has not committed past an input.
+/// Returns whether every input of the first pass has an output in every destination, or every later
+/// input has as many as in the first pass.
+fn is_whole(context: &Context<'_>, history: &History, pass: Pass) -> bool {
+    let (first, later) = history.inputs.split_at(context.inputs.count());
+    context.test.destinations().iter().all(|destination| {
+        let outputs = |trace: &Trace| trace.arrivals(destination).len();
+        match pass {
+            Pass::First => first.iter().all(|trace| outputs(trace) > 0),
+            Pass::Later => later
+                .iter()
+                .zip(first.iter().cycle())
+                .all(|(new, old)| outputs(new) >= outputs(old)),
+        }
+    })
+}
+
+/// Returns a process that is a member of a group and has read records, but has not committed.
 pub fn silent_member<'t>(test: &'t Test, history: &History) -> Option<&'t str> {
     let mut names = test.processes.iter().map(|process| &*process.name);
     names.find(|name| {
         let mut commits = history.commits.iter();
-        history.is_member(name) && !commits.any(|it| process_of(&it.by) == *name)
+        let mut clients = history.clients.iter().filter(|it| process_of(it.0) == *name);
+        let has_read = clients.any(|(_, client)| client.positions.values().any(|it| *it > 0));
+        has_read && history.is_member(name) && !commits.any(|it| process_of(&it.by) == *name)
     })
 }
 
@@ -100,13 +115,14 @@ impl Run<'_, '_> {
         }
         self.write(count)?;
         self.finish_pass(Pass::First)?;
-        // The last input of each partition.
-        let inputs = self.trial.history.inputs.iter();
-        let last: BTreeMap<i32, &Trace> = inputs.map(|it| (it.partition.index, it)).collect();
-        let has_tokens = self.trial.history.inputs.iter().any(|it| has_output(test, it));
-        let may_buffer = has_tokens && !last.values().all(|it| has_output(test, it));
-        self.write(if may_buffer { count } else { count.min(SAMPLE) })?;
-        self.finish_pass(Pass::Second)
+        self.write(second_pass(count))?;
+        self.finish_pass(Pass::Later)?;
+        // More inputs show whether the missing outputs are in a buffer.
+        if !is_whole(self.trial.context, &self.trial.history, Pass::Later) {
+            self.write(count)?;
+            self.finish_pass(Pass::Later)?;
+        }
+        Ok(())
     }
 
     fn expect_empty_sink(&mut self) -> Result<(), Stop> {
@@ -187,15 +203,15 @@ impl Run<'_, '_> {
         let is_committed = self.trial.is_caught_up(true) || clock.idle() >= commit_timeout;
         let check_passes = !history.checks.is_empty() && history.check_failure().is_none();
         let is_working = check_passes || (history.checks.is_empty() && done > 0);
-        let is_whole =
-            is_working && (done == history.inputs.len() || (done, pass) == (0, Pass::Second));
+        let is_whole = is_working && is_whole(context, history, pass);
+        let last_wait = if context.idle().is_given { limits.long } else { limits.quiet };
         if let Some(idle) = self.trial.known_idle().filter(|_| self.trial.is_caught_up(false)) {
             let is_finished = match (is_whole, pass) {
                 (true, Pass::First) => true,
-                (true, Pass::Second) => is_committed && idle >= limits.quiet,
+                (true, Pass::Later) => is_committed && idle >= last_wait,
                 // Inputs without an output are filtered, unless the application is slow.
                 (false, _) => {
-                    is_committed && idle >= limits.long && (is_working || pass == Pass::Second)
+                    is_committed && idle >= limits.long && (is_working || pass == Pass::Later)
                 }
             };
             if is_finished {

@@ -15,11 +15,11 @@ use super::injection::{Injection, Miss, Victim};
 use super::{Context, Finished, Stop, Trial};
 use crate::baseline::Baseline;
 use crate::cluster::Expiry;
-use crate::fault::{Action, Fault, When};
+use crate::fault::{Fault, When};
 use crate::history::{Destination, EventKind, Name, Trace, process_of};
 use crate::pace::{Limits, Pace};
 use crate::plan::Case;
-use crate::verdict::{Judgment, Kind, judge, missing};
+use crate::verdict::{Judgment, Kind, highest_bound, judge, missing};
 
 /// The bursts that follow a fault, so that work queues up behind it.
 const BURSTS_AFTER: usize = 2;
@@ -165,8 +165,7 @@ impl Run<'_, '_> {
     /// means in a trial of its own.
     fn can_continue(&mut self, fired: &[Fault]) -> Result<bool, Stop> {
         let Context { test, inputs, .. } = self.trial.context;
-        let has_bound =
-            Kind::ALL.iter().any(|kind| kind.bound(&test.claims).is_some_and(|it| it > 0));
+        let has_bound = highest_bound(&test.claims) > 0;
         let is_usual = !self.schedule.is_rerun();
         if !self.baseline.can_repeat
             || self.trial.history.inputs.len() * 2 > inputs.capacity()
@@ -241,8 +240,12 @@ impl Run<'_, '_> {
         let rest = inputs.count().saturating_sub(written);
         if !self.baseline.can_repeat {
             return rest;
-        } else if self.baseline.buffers {
-            return inputs.count();
+        }
+        // A bound can be exceeded only if more inputs than that follow the fault.
+        let bound = highest_bound(&self.trial.context.test.claims);
+        if bound > 0 || self.baseline.buffers {
+            let passes = 1 + usize::from(bound > 0 && self.baseline.buffers);
+            return (inputs.count() * passes + bound.min(inputs.capacity())).min(inputs.capacity());
         }
         // Each partition gets an input, if possible one with an output.
         let traces = self.baseline.history.inputs.iter().take(inputs.count());
@@ -370,19 +373,18 @@ impl Run<'_, '_> {
         self.watch_progress()
     }
 
-    /// Lets a rerun read the sink between a kill and the restart. If the check has only an exit
-    /// code, that tells whether the kill or the restart does the damage.
+    /// Reads the sink between the end of an instance and the restart. That tells which of the two
+    /// does the damage.
     fn check_before_restart(&mut self) -> Result<(), String> {
-        if !self.schedule.is_rerun() || !self.baseline.is_check_only() {
+        let Trial { history, supervisor, sink: Some(_), .. } = &mut *self.trial else {
             return Ok(());
-        }
-        let kills = self.injections.iter().filter(|it| it.fault.action == Action::Kill);
-        let killed = kills.filter_map(|it| it.victim.as_ref()).next_back();
-        let last_check = self.trial.history.checks.last().map(|check| check.started);
-        self.trial.supervisor.is_held = killed.is_some_and(|victim| {
-            last_check <= Some(victim.at) && !self.trial.supervisor.is_alive(&victim.instance)
-        });
-        if self.trial.supervisor.is_held { self.trial.read_sink() } else { Ok(()) }
+        };
+        let stopped = history.events.iter().rev().find(|event| event.is_stop());
+        let last_check = history.checks.last().map(|check| check.started);
+        supervisor.is_held = !history.inputs.is_empty()
+            && stopped
+                .is_some_and(|it| last_check <= Some(it.at) && !supervisor.is_alive(&it.instance));
+        if supervisor.is_held { self.trial.read_sink() } else { Ok(()) }
     }
 
     /// Returns an instance of a process that has committed past an input whose output is missing.
