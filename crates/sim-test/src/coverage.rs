@@ -1,6 +1,7 @@
 //! Hands out the cases of a search, and keeps the result of each.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use seedlog::ids::TopicName;
 use seedlog::message::Api;
@@ -106,8 +107,9 @@ impl Example {
         if round.miss.is_some() { &round.job.case.faults } else { &round.fired }
     }
 
-    pub fn began(&self) -> Instant {
-        self.trial.rounds.get(self.round).map_or(Instant::ZERO, |round| round.began)
+    pub fn time(&self) -> Range<Instant> {
+        let began = |index: usize| self.trial.rounds.get(index).map(|round| round.began);
+        began(self.round).unwrap_or(Instant::ZERO)..began(self.round + 1).unwrap_or(Instant::FAR)
     }
 }
 

@@ -291,6 +291,8 @@ pub struct History {
     pub offsets: BTreeMap<Reader, BTreeMap<i32, i64>>,
     /// The groups that keep their names from one start to the next. `None` means all.
     pub stable_groups: Option<BTreeSet<Name>>,
+    /// The topics that any member has subscribed to.
+    pub subscriptions: BTreeSet<TopicName>,
     pub clients: BTreeMap<Name, Client>,
     pub signatures: BTreeMap<String, Signature>,
     pub logs: BTreeMap<Partition, Log>,
@@ -380,9 +382,13 @@ impl History {
         read.peek().is_some() && read.all(|record| self.is_record_passed(record))
     }
 
-    /// Returns whether any process fetches from a topic.
+    /// Returns whether any process subscribes to a topic, or fetches from it.
     pub fn is_read(&self, topic: &TopicName) -> bool {
-        self.requests.keys().any(|it| it.api == Api::Fetch && it.topic.as_ref() == Some(topic))
+        self.subscriptions.contains(topic)
+            || self
+                .requests
+                .keys()
+                .any(|it| it.api == Api::Fetch && it.topic.as_ref() == Some(topic))
     }
 
     /// Returns the first commit of each process and group that passed a record, in order.

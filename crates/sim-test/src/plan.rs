@@ -338,10 +338,14 @@ impl Planner<'_> {
                         continue;
                     }
                     let essential = ESSENTIAL.iter().position(|it| *it == (action, when, kind.api));
-                    // A broker accepts any sequence number in the first batch of a producer.
+                    // A broker accepts any sequence number in the first batch of a producer. After
+                    // the last batch, no other can fail and thereby hide an ignored error.
                     let essential = essential.filter(|_| {
                         position == Position::Middle
-                            || (action, position) == (Overtake, Position::First)
+                            || matches!(
+                                (action, position),
+                                (Overtake, Position::First) | (ServerError, Position::Last)
+                            )
                     });
                     let tier = match essential {
                         Some(_) => Tier::Essential,

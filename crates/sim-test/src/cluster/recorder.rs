@@ -6,12 +6,13 @@ use std::hash::{BuildHasher as _, Hash as _, Hasher as _};
 use bytes::Bytes;
 use rustc_hash::{FxBuildHasher, FxHasher};
 use seedlog::error::ErrorCode;
-use seedlog::ids::CorrelationId;
+use seedlog::ids::{CorrelationId, TopicName};
 use seedlog::message::commit::{CommittedPartition, Committer};
 use seedlog::message::fetch::{FetchRequest, FetchResponse};
 use seedlog::message::produce::{ProduceRequest, ProducedPartition};
 use seedlog::message::{Api, Request, Response};
 use seedlog::metadata::Image;
+use seedlog::record::{RecordView, schema};
 use seedlog::time::Instant;
 use seedlog_sim_live::{Observed, Stage, Subject, for_each_record};
 use seedlog_sim_run::run::refused;
@@ -66,6 +67,13 @@ fn partitions_of(request: &Request, image: &Image) -> Vec<Partition> {
     partitions.map(|(topic, index)| Partition { topic, index: index.unwrap_or(0) }).collect()
 }
 
+/// Reads the topics in the subscription of a classic member. They follow its version.
+fn subscribed_topics(subscription: &[u8]) -> Result<Vec<TopicName>, schema::Corrupt> {
+    let mut reader = schema::Reader::new(subscription);
+    reader.i16()?;
+    (0..reader.length()?).map(|_| reader.string()).collect()
+}
+
 impl<'a> Recorder<'a> {
     pub fn new(inputs: &'a Inputs) -> Recorder<'a> {
         let (staged, produced, ended) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
@@ -73,11 +81,7 @@ impl<'a> Recorder<'a> {
     }
 
     /// Returns the inputs of a history whose tokens are in a record.
-    pub fn inputs_in(
-        &self,
-        history: &History,
-        record: &seedlog::record::RecordView<'_>,
-    ) -> BTreeSet<usize> {
+    pub fn inputs_in(&self, history: &History, record: &RecordView<'_>) -> BTreeSet<usize> {
         let mut inputs = self.inputs.tokens_of(record);
         inputs.retain(|input| *input < history.inputs.len());
         inputs
@@ -126,11 +130,16 @@ impl<'a> Recorder<'a> {
             client.session_timeout = Some(join.session_timeout);
             let names = &mut history.signatures.entry(process.into()).or_default().names;
             names.extend(join.protocols.iter().map(|(name, _)| name.to_string()));
+            for (_, subscription) in &join.protocols {
+                history.subscriptions.extend(subscribed_topics(subscription).unwrap_or_default());
+            }
             history.add_event(*at, instance, EventKind::Joined);
             history.joined = *at;
-        } else if matches!(&**request, Request::ConsumerGroupHeartbeat(it) if it.member_epoch == 0)
-        {
-            history.add_event(*at, instance, EventKind::Joined);
+        } else if let Request::ConsumerGroupHeartbeat(heartbeat) = &**request {
+            history.subscriptions.extend(heartbeat.subscribed_topics.iter().flatten().cloned());
+            if heartbeat.member_epoch == 0 {
+                history.add_event(*at, instance, EventKind::Joined);
+            }
         } else if let Request::Produce(produce) = &**request {
             self.produced.insert(seen.id, history.batches.len());
             self.add_batches(history, seen, produce, partitions);

@@ -13,6 +13,7 @@ mod software;
 mod timeline;
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use seedlog::time::Instant;
 use seedlog_sim_run::delivery::counted;
@@ -87,7 +88,7 @@ pub fn diagnose(
     let software = Software::of(&signature);
     let input = problem.map(|it| it.input).or_else(|| evidence.input_for_check());
     let cause = explanation.as_ref().map_or(Cause::Unknown, |it| it.cause);
-    let mut timeline = timeline::of(history, Instant::ZERO, input, problem);
+    let mut timeline = timeline::of(history, Instant::ZERO..Instant::FAR, input, problem);
     timeline::add_client_behavior(&mut timeline, cause);
     Diagnosis {
         violation,
@@ -101,9 +102,9 @@ pub fn diagnose(
     }
 }
 
-/// Returns the faults, errors and exits of a history from some time on.
-pub fn outline(history: &History, from: Instant) -> Vec<Fact> {
-    timeline::of(history, from, None, None)
+/// Returns the faults, errors and exits of a history during some time.
+pub fn outline(history: &History, time: Range<Instant>) -> Vec<Fact> {
+    timeline::of(history, time, None, None)
 }
 
 fn summarize(history: &History, judgment: &Judgment, kind: Kind) -> String {

@@ -1,5 +1,7 @@
 //! Lists what happened to one input, together with the faults.
 
+use std::ops::Range;
+
 use seedlog::error::ErrorCode;
 use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
@@ -56,7 +58,7 @@ impl Fact {
 /// Returns the timeline of an input, or else the faults, errors and exits.
 pub fn of(
     history: &History,
-    from: Instant,
+    time: Range<Instant>,
     input: Option<usize>,
     problem: Option<&Problem>,
 ) -> Vec<Fact> {
@@ -78,7 +80,7 @@ pub fn of(
     if problem.is_none() {
         facts.extend(checks(history));
     }
-    facts.retain(|fact| fact.at >= from);
+    facts.retain(|fact| time.contains(&fact.at));
     facts.sort_by_key(|fact| fact.at);
     let mut counted: Vec<Fact> = Vec::new();
     for fact in facts {

@@ -108,7 +108,7 @@ impl Outcome {
     }
 
     fn showing_round(self, test: &Test, example: &Example) -> Outcome {
-        let mut facts = outline(&example.trial.history, example.began());
+        let mut facts = outline(&example.trial.history, example.time());
         facts.truncate(LAST_LINES);
         self.showing(test, &example.trial, example.faults(), facts)
     }

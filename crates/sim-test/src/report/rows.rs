@@ -107,7 +107,7 @@ pub fn why_not_covered(coverage: &Coverage) -> Option<Doubt> {
                 format!("to accept that, pass --skip {}", case.faults[0].action.name())
             };
             format!(
-                "nothing was found, but {} could not be tested, such as \"{}\": {}; {advice}",
+                "{} could not be tested, such as \"{}\": {}; {advice}",
                 counted(number(missing.len()), "essential fault"),
                 describe_all(&case.faults[..1]),
                 status.detail()

@@ -37,11 +37,34 @@ impl Clock {
         }
     }
 
+    pub const fn restart_idle_time(&mut self) {
+        self.idle_since = self.elapsed;
+    }
+
     pub const fn elapsed(&self) -> Duration {
         self.elapsed
     }
 
     pub fn idle(&self) -> Duration {
         self.elapsed - self.idle_since
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_busy_application_is_idle_more_slowly_and_progress_ends_its_idle_time() {
+        let (mut clock, step) = (Clock::new(Instant::ZERO), Duration::from_millis(24));
+        let mut idle = Vec::new();
+        for (number, is_busy, has_started) in [(1, false, true), (2, true, true), (3, true, false)]
+        {
+            clock.advance(Instant::ZERO + step * number, Instant::ZERO, is_busy, has_started);
+            idle.push(clock.idle().as_millis());
+        }
+        assert_eq!(idle, [24, 32, 35]);
+        clock.restart_idle_time();
+        assert_eq!((clock.idle(), clock.elapsed().as_millis()), (Duration::ZERO, 35));
     }
 }

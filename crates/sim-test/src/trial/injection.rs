@@ -125,7 +125,7 @@ impl Injection {
         {
             self.steps.pop_front();
             (self.since, self.since_elapsed) = (trial.now(), trial.clock.elapsed());
-            trial.history.active = trial.now();
+            trial.restart_idle_time();
         }
         Ok(())
     }

@@ -232,13 +232,19 @@ impl<'a> Trial<'a> {
         Ok(firings)
     }
 
+    /// Gives the application time to react to something that the trial has just done.
+    fn restart_idle_time(&mut self) {
+        self.history.active = self.now();
+        self.clock.restart_idle_time();
+    }
+
     fn write(&mut self, count: usize) {
         self.starting = None;
         let first = self.history.inputs.len();
         let numbers = first..(first + count).min(self.context.inputs.capacity());
         if !numbers.is_empty() {
             self.source.send(&mut *self.cluster, &mut self.history, numbers);
-            self.history.active = self.now();
+            self.restart_idle_time();
         }
     }
 

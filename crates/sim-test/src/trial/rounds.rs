@@ -459,7 +459,7 @@ impl Run<'_, '_> {
             trial.history.add_event(now, &name, EventKind::Unresponsive(limit));
             trial.supervisor.signal(&name, Signal::SIGTERM, Expiry::All, now);
         }
-        trial.history.active = now;
+        trial.restart_idle_time();
         Ok(())
     }
 
