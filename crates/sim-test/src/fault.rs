@@ -123,8 +123,8 @@ pub enum Action {
     Outage,
     /// A pause that outlasts the session and the transaction.
     LongPause,
-    /// The open transaction is aborted while the instance keeps its partitions.
-    TransactionTimeout,
+    /// The producer is fenced while the instance keeps its partitions.
+    Fence,
 }
 
 impl Action {
@@ -240,7 +240,7 @@ impl Fault {
             (FatalError, Api::Heartbeat | Api::ConsumerGroupHeartbeat) => {
                 ClientEffect::ExpireMember
             }
-            (TransactionTimeout, Api::TxnOffsetCommit) => ClientEffect::FenceProducer,
+            (Fence, Api::TxnOffsetCommit) => ClientEffect::FenceProducer,
             (FatalError, _) if is_commit => ClientEffect::ExpireMember,
             (Rebalance, _) if is_commit => ClientEffect::Rebalance,
             (Failover, _) if is_for_leader => ClientEffect::MoveLeader,
@@ -325,7 +325,7 @@ impl Fault {
             | Action::LoseResponse
             | Action::Rebalance
             | Action::RetriableError
-            | Action::TransactionTimeout
+            | Action::Fence
             | Action::Failover => vec![sleep(50)],
         }
     }
@@ -350,7 +350,7 @@ impl Fault {
             Action::LongPause => {
                 format!("{who} was paused {moment}, until its session and transaction ended")
             }
-            Action::TransactionTimeout => format!("the transaction of {who} timed out {moment}"),
+            Action::Fence => format!("the producer of {who} was fenced {moment}"),
             Action::LoseResponse => format!("{who} lost its connection {moment}"),
             Action::Hold => format!("one {request} of {who} was delayed in the network"),
             Action::HoldAll => format!("every {request} of {who} was delayed in the network"),

@@ -29,7 +29,7 @@ const ESSENTIAL: [(Action, When, Api); 18] = [
     (Terminate, After, Api::Fetch),
     (BrokerCrash, Before, Api::Produce),
     (Overtake, Before, Api::Produce),
-    (TransactionTimeout, Before, Api::TxnOffsetCommit),
+    (Fence, Before, Api::TxnOffsetCommit),
     (Rebalance, Before, Api::OffsetCommit),
     (LoseResponse, After, Api::EndTxn),
     (RepeatedError, Before, Api::Produce),

@@ -10,7 +10,7 @@ use seedlog::time::Instant;
 
 use super::{Cause, Evidence, Explanation};
 use crate::fault::Action;
-use crate::history::{Batch, Commit, Destination, Fetch, History, Logged, process_of};
+use crate::history::{Batch, Commit, Destination, EventKind, Fetch, History, Logged, process_of};
 use crate::verdict::{Kind, Problem, missing};
 
 /// A producer sends what it has within this time, unless its requests are delayed.
@@ -176,6 +176,9 @@ impl<'a> Evidence<'a> {
     /// Explains an input whose committer never sent its output.
     fn explain_unsent(&self, loss: &Loss<'a>) -> Option<Explanation> {
         let commit = loss.commit;
+        if self.is_skipped_after_fencing(loss) {
+            return Cause::AbortWithoutRewind.by(&commit.by);
+        }
         // An instance that lives on has dropped the record for a reason that the traffic hides.
         self.stopped(&commit.by)?;
         let is_own = |batch: &&Batch| process_of(&batch.by) == process_of(&commit.by);
@@ -190,6 +193,20 @@ impl<'a> Evidence<'a> {
             Some(_) | None => Cause::CommitBeforeProcessing,
         };
         cause.by(&commit.by)
+    }
+
+    /// Returns whether the committer was fenced after its only fetch of the input, and passed the
+    /// input with its next commit.
+    fn is_skipped_after_fencing(&self, loss: &Loss<'a>) -> bool {
+        use ErrorCode::{InvalidProducerEpoch, ProducerFenced};
+        let (commit, [fetch]) = (loss.commit, &loss.fetches[..]) else { return false };
+        let mut events = self.history.events_of(&commit.by, fetch.at);
+        let is_fencing = |kind: &EventKind| {
+            matches!(kind, EventKind::Error(_, InvalidProducerEpoch | ProducerFenced))
+        };
+        let Some(fenced) = events.find(|event| is_fencing(&event.kind)) else { return false };
+        let next = self.history.commits.iter().find(|it| it.of == commit.of && it.at > fenced.at);
+        commit.transactional_id.is_some() && next.is_some_and(|it| it.at == commit.at)
     }
 
     /// Returns whether an instance that was never stopped also lost inputs without sending them.

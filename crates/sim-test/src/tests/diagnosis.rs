@@ -1,7 +1,7 @@
 //! Each cause with a history that shows it, and similar histories that do not.
 
-use seedlog::error::ErrorCode::{NotEnoughReplicas, UnknownServerError};
-use seedlog::message::produce;
+use seedlog::error::ErrorCode::{InvalidProducerEpoch, NotEnoughReplicas, UnknownServerError};
+use seedlog::message::{Api, produce};
 use strum::VariantArray as _;
 
 use super::builder::Sent::*;
@@ -118,6 +118,11 @@ const LOSSES: &[Row] = &[
     row(AbortWithoutRewind, transactional_copier, |it| {
         transactional(it).fetch(0..2).send(0..2, Written).end(false).handle(2..4)
     }),
+    row(AbortWithoutRewind, transactional_copier, |it| {
+        let fenced = EventKind::Error(Api::TxnOffsetCommit, InvalidProducerEpoch);
+        transactional(it).fetch(0..2).event(fenced).handle(2..4)
+    }),
+    row(Unknown, transactional_copier, |it| transactional(it).fetch(0..2).handle(2..4)),
     row(CommitOutsideTransaction, transactional_copier, |it| {
         transactional(it).fetch(0..4).send(0..4, Written).commit(4).end(false)
     }),
