@@ -103,9 +103,9 @@ impl Injection {
         }
     }
 
-    /// Keeps a fault that has not fired from firing later.
-    pub(super) fn disarm(&mut self, trial: &mut Trial<'_>) {
-        if std::mem::take(&mut self.is_armed) && !self.fault.is_optional() {
+    /// Removes the rule of a fault that has not fired, so that it cannot fire in a later round.
+    pub(super) fn give_up(&self, trial: &mut Trial<'_>) {
+        if self.is_armed && self.victim.is_none() && !self.fault.is_optional() {
             trial.cluster.apply(&Control::Release(self.rule.clone()));
         }
     }

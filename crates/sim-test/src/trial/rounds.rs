@@ -193,11 +193,7 @@ impl Run<'_, '_> {
             self.tick()?;
         }
         self.feed()?;
-        for injection in
-            self.injections.iter_mut().filter(|it| it.victim.is_none() && !it.fault.is_optional())
-        {
-            injection.disarm(self.trial);
-        }
+        self.injections.iter().for_each(|injection| injection.give_up(self.trial));
         while self.is_injecting() || !self.has_recovered() {
             self.tick()?;
         }
