@@ -1,7 +1,8 @@
 //! What the application does without faults.
 //!
 //! A run without faults writes the user's inputs, and then some of them again with new tokens. The
-//! later passes show whether the first left outputs in a buffer, and whether inputs can be repeated.
+//! later passes show whether the first left outputs in a buffer, and whether inputs can be
+//! repeated.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -66,7 +67,8 @@ impl Timing {
             for record in &trace.records {
                 let fetch = trace.fetches.iter().find(|it| it.topic == record.partition.topic);
                 if let (Some(fetch), Some(commit)) = (fetch, history.commit_past(record)) {
-                    // The time until its output is spent in a queue, and not in waiting for a timer.
+                    // The time until its output is spent in a queue, and not in waiting for a
+                    // timer.
                     let done = output_times(trace).filter(|at| *at <= commit.at + SAME_TIME).max();
                     let since = done.unwrap_or(fetch.at).max(fetch.at);
                     commit_delay = commit_delay.max(commit.at.since(since));

@@ -270,7 +270,10 @@ impl Coverage {
     /// Returns the result of a round that violated no claim.
     fn status_of(&mut self, trial: &Finished, judgment: &Judgment, index: usize) -> Status {
         let round = &trial.rounds[index];
-        let is_undecided = |fate: &Fate| matches!(fate, Fate::NotJudged(it) if it.is_open() || *it == Reason::Buffered);
+        let is_undecided = |fate: &Fate| {
+            let Fate::NotJudged(reason) = *fate else { return false };
+            reason.is_open() || reason == Reason::Buffered
+        };
         if !round.is_complete || judgment.fates[round.inputs.clone()].iter().any(is_undecided) {
             return match &trial.end {
                 End::Aborted(_) => Status::Waiting,

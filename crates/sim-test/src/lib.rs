@@ -5,9 +5,9 @@
 //! records a `history`. `search` runs the trials.
 //!
 //! The other half consists of pure functions of histories. Two runs without faults give the
-//! `baseline`, from which the `plan` and the `pace` follow. `verdict` decides the fate of each input,
-//! `diagnosis` explains a violation, `coverage` keeps the result of each fault, and `report` words
-//! them.
+//! `baseline`, from which the `plan` and the `pace` follow. `verdict` decides the fate of each
+//! input, `diagnosis` explains a violation, `coverage` keeps the result of each fault, and `report`
+//! words them.
 //!
 //! This crate is internal. Use the `sim` command.
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "it runs real processes")]

@@ -367,7 +367,10 @@ pub fn blind_spots(baseline: &Baseline, claims: &[Claim]) -> Vec<String> {
     }
     let (bound, count) = (highest_bound(claims), baseline.count());
     if !baseline.can_repeat && bound.saturating_mul(4) >= count && bound > 0 {
-        all.push(format!("too few of the {count} inputs follow a fault to exceed a bound of {bound}; raise --count"));
+        all.push(format!(
+            "too few of the {count} inputs follow a fault to exceed a bound of {bound}; raise \
+             --count"
+        ));
     }
     all
 }

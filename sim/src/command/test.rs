@@ -47,8 +47,8 @@ pub struct TestArgs {
     pub shard: Option<ShardChoice>,
 }
 
-/// Writes the log of a trial to the current directory, under a new name. Writes its replay file too,
-/// unless the trial was a replay.
+/// Writes the log of a trial to the current directory, under a new name. Writes its replay file
+/// too, unless the trial was a replay.
 fn save(test: &Test, outcome: &mut Outcome, replayed: Option<&Path>) -> std::io::Result<()> {
     let Some(scenario) = &outcome.replay else { return Ok(()) };
     let mut number = 1;

@@ -34,8 +34,8 @@ pub struct SimulatedCluster<'a> {
 }
 
 impl<'a> SimulatedCluster<'a> {
-    /// Boots a cluster, and begins to prepare it. The readers in `history` get offset 0. It is ready
-    /// once it is neither writing nor expiring.
+    /// Boots a cluster, and begins to prepare it. The readers in `history` get offset 0. It is
+    /// ready once it is neither writing nor expiring.
     pub fn start(
         setup: &Setup,
         recording: Option<PathBuf>,

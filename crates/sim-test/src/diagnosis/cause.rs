@@ -293,7 +293,10 @@ const SPECIFIC_FIXES: &[SpecificFix] = {
             "await each send before the next, or pass all messages to one send",
         ),
         row(Aiokafka, &[Acks], "create the producer with acks=\"all\""),
-        row(Aiokafka, &[RetryWithoutIdempotence], "create the producer with enable_idempotence=True"),
+        row(
+            Aiokafka, &[RetryWithoutIdempotence],
+            "create the producer with enable_idempotence=True",
+        ),
         row(Quix, &[Reprocessing, Zombie], "set processing_guarantee=\"exactly-once\""),
     ]
 };

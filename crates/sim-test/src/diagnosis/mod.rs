@@ -157,7 +157,8 @@ impl<'a> Evidence<'a> {
         events.find(|event| event.kind == EventKind::Resumed).map(|event| event.at)
     }
 
-    /// Returns the batches with the partition and the sequence number of a batch, and other records.
+    /// Returns the batches with the partition and the sequence number of a batch, and other
+    /// records.
     fn same_sequence(&self, batch: &'a Batch) -> impl Iterator<Item = &'a Batch> {
         self.history.batches.iter().filter(|other| {
             batch.sequence.is_some()

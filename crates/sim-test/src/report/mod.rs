@@ -13,7 +13,7 @@ use seedlog_sim_run::run::{Verdict, shell_word};
 use serde_json::{Map, Value, json};
 
 use crate::coverage::{Coverage, Example};
-use crate::diagnosis::{Cause, Culprit, Diagnosis, Fact, outline};
+use crate::diagnosis::{Culprit, Diagnosis, Fact, outline};
 use crate::fault::{Fault, describe_all};
 use crate::search::{Finding, Reruns, Results};
 use crate::spec::Test;
@@ -144,7 +144,8 @@ impl Outcome {
         outcome.rows.push(("fix", cause.fix(*software).into()));
         if matches!(violation, Violation::Check | Violation::Claim(Kind::Lost)) {
             let text = format!(
-                "the application was then idle for {} s; if it can deliver later than that, raise --idle",
+                "the application was then idle for {} s; if it can deliver later than that, \
+                 raise --idle",
                 trial.idle.as_secs()
             );
             outcome.rows.push(("waited", text));
@@ -313,7 +314,7 @@ impl Outcome {
                 Violation::Claim(kind) => kind.key(),
             };
             json.extend(object(json!({
-                "kind": kind, "count": count, "cause": Cause::id(*cause), "explanation": cause.text(),
+                "kind": kind, "count": count, "cause": cause.id(), "explanation": cause.text(),
                 "fix": cause.fix(*software), "culprit": cause.culprit(*software).map(Culprit::key),
                 "client": library, "faults": faults, "reproduced": reruns.reproduced,
                 "reruns": reruns.count, "reruns_without_result": reruns.without_result,
@@ -346,7 +347,8 @@ fn object(value: Value) -> Map<String, Value> {
 
 fn totals(coverage: &Coverage, time: Duration) -> Map<String, Value> {
     let shares = rows::by_request(coverage).into_iter().map(|((process, request), share)| {
-        json!({ "process": process, "request": request, "run": share.covered, "planned": share.planned })
+        let (run, planned) = (share.covered, share.planned);
+        json!({ "process": process, "request": request, "run": run, "planned": planned })
     });
     let trials_with = Kind::ALL.map(|kind| {
         let trials = coverage.occurrences.get(&kind).map_or(0, |seen| seen.trials);
@@ -357,7 +359,8 @@ fn totals(coverage: &Coverage, time: Duration) -> Map<String, Value> {
         .iter()
         .map(|(reason, count)| (reason.key().to_owned(), (*count).into()));
     let missed = coverage.planned().filter(|entry| !entry.status.is_covered()).map(|entry| {
-        json!({ "faults": entry.case.faults, "essential": entry.case.is_essential, "why": entry.status.detail() })
+        let (case, why) = (&entry.case, entry.status.detail());
+        json!({ "faults": case.faults, "essential": case.is_essential, "why": why })
     });
     object(json!({
         "trials": coverage.trials, "stalled": coverage.stalled_trials, "seconds": time.as_secs(),

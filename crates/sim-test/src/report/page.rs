@@ -84,7 +84,8 @@ impl Outcome {
         json!({
             "title": self.summary, "rows": rows(&self.rows[..self.trial_rows]),
             "record": input.map(|input| format!("input {}", token(input))), "lanes": self.lanes(),
-            "events": self.facts.iter().map(event).collect::<Value>(), "log": log.collect::<Value>(),
+            "events": self.facts.iter().map(event).collect::<Value>(),
+            "log": log.collect::<Value>(),
         })
     }
 
@@ -95,7 +96,8 @@ impl Outcome {
         let shown = all.filter(|it| it.shows_trial);
         json!({
             "name": name, "verdict": self.verdict.name(), "summary": self.summary,
-            "rows": rows(&self.rows[self.trial_rows..]), "grid": self.totals.grid, "cluster": cluster,
+            "rows": rows(&self.rows[self.trial_rows..]), "grid": self.totals.grid,
+            "cluster": cluster,
             "trials": shown.map(Outcome::trial_data).collect::<Value>(),
         })
     }

@@ -127,7 +127,8 @@ pub fn why_not_judged(coverage: &Coverage) -> Option<Doubt> {
     let DeadEnd { topic, example } = coverage.dead_end.as_ref()?;
     let why = format!(
         "after {}, inputs went to {topic}; the application read them from there, and wrote no \
-         output; they are lost unless that is a dead-letter topic, in which case add it to --output",
+         output; they are lost unless that is a dead-letter topic, in which case add it to \
+         --output",
         describe_all(example.faults())
     );
     Some(Doubt { example: Some(example.clone()), ..Doubt::new(why) })

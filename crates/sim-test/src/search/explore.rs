@@ -182,8 +182,8 @@ impl Search<'_> {
         let mut doubts = blind_spots(baseline, &test.claims);
         if !baseline.can_coexist && !self.skipped.actions.contains(&Action::Pause) {
             doubts.push(
-                "a paused instance could not be replaced, because two instances cannot run at once; \
-                 give each its own ports and files with {instance}, or pass --skip pause"
+                "a paused instance could not be replaced, because two instances cannot run at \
+                 once; give each its own ports and files with {instance}, or pass --skip pause"
                     .into(),
             );
         }

@@ -146,8 +146,9 @@ impl Search<'_> {
                 advice("if it keeps state, clear that with --reset or put it in {dir}")
             ),
             Err(Unrepeatable::CannotFlush) => {
-                "the application keeps its last outputs in a buffer, and treats an input differently \
-                 when it is repeated with a new token, so those outputs cannot be judged"
+                "the application keeps its last outputs in a buffer, and treats an input \
+                 differently when it is repeated with a new token, so those outputs cannot be \
+                 judged"
                     .into()
             }
         };

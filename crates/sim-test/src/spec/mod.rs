@@ -84,7 +84,8 @@ pub struct Spec {
     /// essential faults need it].
     #[arg(long, value_name = "TIME")]
     pub budget: Option<String>,
-    /// The number of different inputs. A trial repeats them with new tokens [default: 200, or all lines of the file or command].
+    /// The number of different inputs. A trial repeats them with new tokens [default: 200, or all
+    /// lines of the file or command].
     #[arg(long, value_name = "N", help_heading = "Inputs")]
     pub count: Option<usize>,
     /// The value of each input. `{token}` is its unique number, `{index}` counts from 1, and

@@ -63,7 +63,9 @@ const LOSSES: &[Row] = &[
     row(CommitBeforeAck, early_committer, |it| {
         it.fetch(0..4).fault(Hold).commit(4).send(0..4, Dropped).fault(Kill)
     }),
-    row(CommitBeforeProcessing, early_committer, |it| it.fetch(0..4).commit(4).wait(99).fault(Kill)),
+    row(CommitBeforeProcessing, early_committer, |it| {
+        it.fetch(0..4).commit(4).wait(99).fault(Kill)
+    }),
     row(CommitBeforeProcessing, inserter, |it| it.fetch(0..4).commit(4).fault(Kill)),
     // The restart has emptied the sink.
     row(Unknown, inserter, |it| {
@@ -84,7 +86,9 @@ const LOSSES: &[Row] = &[
         it.fetch(0..4).send(0..1, Dropped).send(1..4, Written).commit(4).fault(Kill)
     }),
     row(IgnoredSendError, copier, |it| it.fetch(0..4).send(0..4, FAILED).commit(4)),
-    row(RetriesExhausted, copier, |it| it.fetch(0..4).send(0..4, FAILED).send(0..4, FAILED).commit(4)),
+    row(RetriesExhausted, copier, |it| {
+        it.fetch(0..4).send(0..4, FAILED).send(0..4, FAILED).commit(4)
+    }),
     row(IgnoredRedelivery, copier, |it| {
         it.fetch(0..2).send(0..2, Dropped).fault(Kill).start("app#2").fetch(0..2).handle(2..4)
     }),
@@ -103,7 +107,8 @@ const LOSSES: &[Row] = &[
         from_sequence(it, 0).send(2..4, Discarded).commit(4)
     }),
     row(BatchNotRetried, copier, |it| {
-        from_sequence(it, 0).fetch(0..4).send(0..2, Rejected(NotEnoughReplicas)).send(2..4, Written);
+        from_sequence(it, 0).fetch(0..4).send(0..2, Rejected(NotEnoughReplicas));
+        it.send(2..4, Written);
         it.history.batches[1].at = it.history.batches[0].at;
         it.commit(4)
     }),
@@ -130,9 +135,15 @@ const LOSSES: &[Row] = &[
 
 #[rustfmt::skip]
 const DUPLICATES: &[Row] = &[
-    row(Reprocessing, copier, |it| it.fetch(0..4).send(0..4, Written).fault(Kill).start("app#2").handle(0..4)),
-    row(RetryWithoutIdempotence, copier, |it| it.fetch(0..4).send(0..4, Unacknowledged).send(0..4, Written)),
-    row(Resend, copier, |it| from_sequence(it, 0).fetch(0..4).send(0..4, Unacknowledged).send(0..4, Written)),
+    row(Reprocessing, copier, |it| {
+        it.fetch(0..4).send(0..4, Written).fault(Kill).start("app#2").handle(0..4)
+    }),
+    row(RetryWithoutIdempotence, copier, |it| {
+        it.fetch(0..4).send(0..4, Unacknowledged).send(0..4, Written)
+    }),
+    row(Resend, copier, |it| {
+        from_sequence(it, 0).fetch(0..4).send(0..4, Unacknowledged).send(0..4, Written)
+    }),
     row(Resend, copier, |it| {
         let now = it.fetch(0..4).send(0..4, Written).wait(2_000).history.active;
         it.history.batches[0].response.iter_mut().for_each(|reply| reply.at = now);
@@ -180,10 +191,14 @@ const REORDERINGS: &[Row] = &[
 
 #[rustfmt::skip]
 const CHECKS: &[Row] = &[
-    row(NonIdempotentWrite, adder, |it| it.fetch(0..4).fault(Kill).check(true).start("app#2").fetch(0..4)),
+    row(NonIdempotentWrite, adder, |it| {
+        it.fetch(0..4).fault(Kill).check(true).start("app#2").fetch(0..4)
+    }),
     // The check does not say whether too much or too little was added.
     row(Unknown, adder, |it| it.fetch(0..4).fault(Kill).start("app#2").fetch(0..4)),
-    row(CommitBeforeProcessing, adder, |it| it.fetch(0..4).commit(4).fault(Kill).check(false).start("app#2")),
+    row(CommitBeforeProcessing, adder, |it| {
+        it.fetch(0..4).commit(4).fault(Kill).check(false).start("app#2")
+    }),
     row(Unknown, adder, |it| it.fetch(0..4).commit(4).fault(Kill).check(true).start("app#2")),
     row(Zombie, adder, |it| {
         it.fetch(0..4).fault(Pause).start("app#2").fetch(0..4).check(true);

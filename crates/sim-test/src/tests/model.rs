@@ -176,7 +176,9 @@ fn trouble() -> impl Strategy<Value = Trouble> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 1_000, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: 1_000, failure_persistence: None, ..ProptestConfig::default()
+    })]
 
     #[test]
     fn the_verdict_and_the_cause_agree_with_the_model(
@@ -191,7 +193,8 @@ proptest! {
         let mut model = Model::new(design, filtered);
         polls.into_iter().for_each(|(count, trouble)| model.poll(count, trouble));
         let (history, judgment) = (&model.builder.history, model.builder.judge(&baseline));
-        let expected: Vec<Fate> = (0..history.inputs.len()).map(|it| model.expected_fate(it)).collect();
+        let expected: Vec<Fate> =
+            (0..history.inputs.len()).map(|it| model.expected_fate(it)).collect();
         prop_assert_eq!(&judgment.fates, &expected);
         prop_assert_eq!(judge(&baseline, history, 0, 0).count(Kind::Lost), 0);
         for kind in Kind::ALL.into_iter().filter(|kind| judgment.count(*kind) > 0) {

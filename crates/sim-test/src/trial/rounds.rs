@@ -1,7 +1,7 @@
 //! Lets one running application meet several cases in turn, each in a round with its own inputs.
 //!
-//! A round writes inputs until its faults have fired, waits for the recovery, and writes a few more,
-//! so that a commit passes whatever was skipped. It ends when every input is decided.
+//! A round writes inputs until its faults have fired, waits for the recovery, and writes a few
+//! more, so that a commit passes whatever was skipped. It ends when every input is decided.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
