@@ -99,12 +99,12 @@ fn an_undecided_test_writes_a_log_a_replay_file_and_a_page() {
     let directory = directory("undecided");
     let args = ["--html", "page.html", "--", "echo '</script> /*DATA*/'; false"];
     let (code, output) = finish(start(&directory, &args));
-    assert!(code == Some(3) && output.contains("sim test --replay echo-1.toml"), "{output}");
+    assert!(code == Some(3) && output.contains("sim test --replay false-1.toml"), "{output}");
     let read = |name: &str| std::fs::read_to_string(directory.join(name)).expect(name);
-    assert!(read("echo-1.log").contains("echo#1 | </script> /*DATA*/"));
+    assert!(read("false-1.log").contains("false#1 | </script> /*DATA*/"));
     assert!(read("page.html").contains(r"\u003c/script> /*DATA*/"));
-    assert_eq!(finish(start(&directory, &["--replay", "echo-1.toml"])).0, Some(3));
-    assert!(read("echo-2.log").contains("exited with code 1"));
+    assert_eq!(finish(start(&directory, &["--replay", "false-1.toml"])).0, Some(3));
+    assert!(read("false-2.log").contains("exited with code 1"));
 }
 
 #[test]
