@@ -93,7 +93,11 @@ impl ClientRule {
             ClientEffect::MoveCoordinator => named(FaultKind::CoordinatorMove),
             ClientEffect::ExpireMember => named(FaultKind::MemberExpired),
             ClientEffect::FenceProducer => named(FaultKind::ProducerFenced),
-            ClientEffect::Rebalance => named(FaultKind::RebalanceDuringCommit),
+            // In the text of this fault, the filter is also a parameter.
+            ClientEffect::Rebalance => RuleEffect::Do(Job::Fault(NamedFault {
+                client: Some(self.client.clone()),
+                ..NamedFault::new(FaultKind::RebalanceDuringCommit)
+            })),
         }
     }
 
