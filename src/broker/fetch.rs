@@ -112,7 +112,8 @@ pub(super) fn fetch(
                 }
                 Err(error) => *to = refused(replicas, ask, error),
             });
-        if !may_wait || answer.is_urgent() || answer.bytes >= request.min_bytes {
+        let has_enough = || answer.bytes >= request.min_bytes || is_full(replicas, request);
+        if !may_wait || answer.is_urgent() || has_enough() {
             return answer.send(client, out);
         }
     }
@@ -182,7 +183,10 @@ fn is_satisfied(replicas: &Replicas<'_>, id: PartitionId, request: &FetchRequest
     match answer.records.size() {
         0 => false,
         bytes if bytes >= request.min_bytes => true,
-        _ => available(replicas, request) >= u64::from(request.min_bytes),
+        _ => {
+            available(replicas, request) >= u64::from(request.min_bytes)
+                || is_full(replicas, request)
+        }
     }
 }
 
@@ -229,6 +233,20 @@ fn available(replicas: &Replicas<'_>, request: &FetchRequest) -> u64 {
         Some(u64::from(read(replicas, id, request, ask).records.size()))
     };
     request.partitions.iter().filter_map(read).sum()
+}
+
+/// Returns whether `max_bytes` are available. Waiting cannot add to the response then, even if its
+/// whole batches have fewer than `min_bytes`.
+fn is_full(replicas: &Replicas<'_>, request: &FetchRequest) -> bool {
+    let (ctx, reader) = (replicas.ctx(), Reader::of_request(request));
+    let bytes = request.partitions.iter().filter_map(|partition| {
+        let replica = replicas.named(&partition.topic, partition.partition).ok()?;
+        let unlimited = FetchPartition { max_bytes: u32::MAX, ..partition.clone() };
+        let budget = Budget { bytes: u32::MAX, at_least_one: true };
+        let size = replica.read(&ctx, &unlimited, reader, budget).records.size();
+        Some(u64::from(size.min(partition.max_bytes)))
+    });
+    request.min_bytes > 1 && bytes.sum::<u64>() >= u64::from(request.max_bytes.max(1))
 }
 
 #[cold]

@@ -92,6 +92,22 @@ fn acks_all_times_out_if_no_follower_fetches() {
 }
 
 #[test]
+fn a_fetch_completes_at_max_bytes_even_if_min_bytes_is_higher() {
+    let mut broker = broker(image_with(1, 0, BOTH));
+    let responses = |broker: &mut Broker, connection: u32, request: Request| {
+        let effects = step(broker, now(), on(ConnId(connection.into()), 1, request));
+        effects.iter().filter(|effect| matches!(effect, Effect::Respond { .. })).count()
+    };
+    // The limit ends inside the second batch.
+    let Request::Fetch(mut large) = fetch(FOLLOWER, 0, 0) else { panic!("expected a fetch") };
+    (large.min_bytes, large.max_bytes, large.partitions[0].max_bytes) = (10_000, 100, 100);
+    assert_eq!(responses(&mut broker, 1, Request::Fetch(large.clone())), 0);
+    assert_eq!(responses(&mut broker, 2, produce(Acks::All, "t")), 0);
+    assert_eq!(responses(&mut broker, 3, produce(Acks::All, "t")), 1);
+    assert_eq!(responses(&mut broker, 4, Request::Fetch(large)), 1);
+}
+
+#[test]
 fn port_opens_when_the_broker_is_first_unfenced() {
     let mut broker = broker(image());
     assert!(!broker.listens());

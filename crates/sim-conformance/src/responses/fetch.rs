@@ -45,6 +45,19 @@ pub fn has_records(replica: &Replica, fetch: &FetchRequest, ask: &FetchPartition
         && log.read(ask.fetch_offset, end, u32::MAX, true).is_some()
 }
 
+/// Returns whether the partitions without an error have `max_bytes` to return, which ends any wait.
+pub fn is_full(fetch: &FetchRequest, responses: &[FetchedPartition], broker: &Broker) -> bool {
+    let pairs = fetch.partitions.iter().zip(responses);
+    let bytes =
+        pairs.filter(|(_, response)| response.error.is_ok()).filter_map(|(partition, _)| {
+            let replica = replica(broker, &partition.topic, partition.partition)?;
+            let end = fetchable_end(replica, fetch);
+            let range = replica.log().read(partition.fetch_offset, end, u32::MAX, true)?;
+            Some(u64::from(range.bytes.min(partition.max_bytes)))
+        });
+    bytes.sum::<u64>() >= u64::from(fetch.max_bytes.max(1))
+}
+
 /// Returns the aborted transactions that a `read_committed` consumer must skip in a range.
 pub fn aborted(
     replica: &Replica,
@@ -119,7 +132,10 @@ pub fn judge(
     // Several partitions together may have enough bytes, but more than the response can hold.
     let is_sure = waited.is_none() || asked.partitions.len() == 1;
     let least = if is_sure { asked.min_bytes } else { asked.min_bytes.min(1) };
-    let is_due = has_news || bytes >= least || waited.unwrap_or_default() >= asked.max_wait;
+    let is_due = has_news
+        || bytes >= least
+        || waited.unwrap_or_default() >= asked.max_wait
+        || is_full(asked, &reply.partitions, broker);
     rule!(
         cx,
         AnsweredInTime,

@@ -12,7 +12,7 @@ use seedlog::replica::Replica;
 use seedlog::time::Duration;
 
 use super::{CheckResult, Fuzzer, REQUEST_TIMEOUT};
-use crate::responses::fetch::{aborted, fetchable_end, is_left_behind};
+use crate::responses::fetch::{aborted, fetchable_end, is_full, is_left_behind};
 use crate::responses::offsets::end_of_epoch;
 use crate::responses::{absence, fence, leader_of, replica};
 
@@ -27,6 +27,7 @@ impl Fuzzer {
         let bytes: u32 = due.iter().map(size).sum();
         fetch.min_bytes = self.rng.pick(&[0, 1, bytes, bytes + 1]);
         let waits = bytes < fetch.min_bytes
+            && !is_full(&fetch, &due, &self.broker)
             && !fetch.max_wait.is_zero()
             && due.iter().all(|it| QUIET.contains(&it.error) && it.diverging.is_none());
         let before = self.own().clone();
