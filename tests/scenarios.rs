@@ -421,3 +421,13 @@ fn regression_seeds_of_conformance_checks_hold() {
         }
     }
 }
+
+/// The leader stays paused. It accepts connections, and is the only broker that the producer uses.
+#[test]
+fn a_client_gets_metadata_elsewhere_if_its_broker_hangs() {
+    let file = crate::shrink::folder("hung").join("s.toml");
+    let text = "# Sends resume.\ntopic.min.insync.replicas = 2\n\
+                fault = [{ kind = 'pause', target = 'leader', for = '1s..5s' }]";
+    std::fs::write(&file, text).unwrap();
+    seedlog_sim::Simulation::of(file).check(23..24);
+}

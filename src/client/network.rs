@@ -70,10 +70,16 @@ struct Refresh {
     due: Instant,
     /// The broker to which a connection is being opened for a metadata request.
     dialled: Option<NodeId>,
-    /// A broker whose responses repeatedly changed nothing. It may be isolated from the cluster, so
-    /// other brokers are preferred.
+    /// A broker whose responses repeatedly changed nothing, or that does not respond. It may be
+    /// isolated from the cluster, so other brokers are preferred.
     stale: Option<NodeId>,
+    /// When the first Metadata request since the last response was sent.
+    waiting_since: Option<Instant>,
 }
+
+/// After this long without a Metadata response, a broker that times out is avoided. A hung broker
+/// still accepts connections, and could otherwise get every request.
+const UNRESPONSIVE: Duration = Duration::from_secs(50);
 
 /// The result of an input that the client must handle.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -103,6 +109,7 @@ impl<T> Network<T> {
                 due: Instant::FAR,
                 dialled: None,
                 stale: None,
+                waiting_since: None,
             },
         }
     }
@@ -160,6 +167,7 @@ impl<T> Network<T> {
         self.channels.send(&node, request, deadline, Tag::Metadata(self.wants.0), out);
         self.refresh.wanted = false;
         self.refresh.in_flight = true;
+        self.refresh.waiting_since.get_or_insert(now);
         self.refresh.dialled = None;
     }
 
@@ -321,7 +329,10 @@ impl<T> Network<T> {
     /// requests.
     fn expire(&mut self, now: Instant, rng: &mut Rng, out: &mut Effects) -> Vec<T> {
         let mut failed = Vec::new();
-        for (_, tags) in self.channels.expire(now, rng, out) {
+        for (node, tags) in self.channels.expire(now, rng, out) {
+            if self.refresh.waiting_since.is_some_and(|since| since + UNRESPONSIVE <= now) {
+                self.refresh.stale = Some(node);
+            }
             failed.extend(self.failed(now, tags, rng));
         }
         failed
@@ -367,6 +378,7 @@ impl<T> Network<T> {
             }
             Some((node, Tag::Metadata(wants))) => {
                 self.wants.1 = wants;
+                self.refresh.waiting_since = None;
                 self.refresh.in_flight = false;
                 self.refresh.due = now + self.config.metadata_max_age;
                 if let Response::Metadata(metadata) = &*response
