@@ -8,6 +8,7 @@ use seedlog::coordinator::group::view::{
 };
 use seedlog::error::ErrorCode;
 use seedlog::ids::Offset;
+use seedlog::machine::Effect;
 use seedlog::message::Response;
 use seedlog::message::group::{JoinGroupResponse, JoinedMember, SyncGroupResponse};
 use seedlog::time::Duration;
@@ -204,7 +205,12 @@ impl Model<'_> {
             Kind::Classic(classic) => classic.leader.as_ref(),
             Kind::Consumer(_) => None,
         });
-        let mut known = self.classic.leader.iter().chain(chosen);
+        // One LeaveGroup request can complete a rebalance, and then remove its leader.
+        let announced = self.turn.step.effects.iter().filter_map(|effect| {
+            let Effect::Respond { response, .. } = effect else { return None };
+            if let Response::JoinGroup(joined) = &**response { Some(&joined.leader) } else { None }
+        });
+        let mut known = self.classic.leader.iter().chain(announced).chain(chosen);
         let leader = known.find(|id| candidates.contains(id)).or(candidates.first());
         self.classic.leader = leader.cloned();
     }
