@@ -150,6 +150,16 @@ impl Section {
     /// Suggests a fix for an unknown name.
     #[must_use]
     pub fn hint(self, client: Option<Client>, name: &str) -> String {
+        let layout_key = match name {
+            "replication.factor" | "replication-factor" | "default.replication.factor" => {
+                Some("replication-factor")
+            }
+            "partitions" | "num.partitions" => Some("partitions"),
+            _ => None,
+        };
+        if let (Section::Topic, Some(key)) = (self, layout_key) {
+            return format!("this is not a topic setting; in a scenario, set {key} in [[topics]]");
+        }
         if let Some(class) = self.class(Some(Client::Librdkafka), name) {
             return match class {
                 Class::Simulated(own) => format!("this is librdkafka's name for {own:?}"),

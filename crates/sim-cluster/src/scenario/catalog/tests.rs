@@ -138,6 +138,8 @@ fn an_unknown_name_gets_a_suggestion() {
         ("producer.bootstrap.server = \"a\"", "did you mean \"bootstrap.servers\"?"),
         ("producer.message.timeout.ms = 1", "librdkafka's name for \"delivery.timeout.ms\""),
         ("producer.group.id = \"a\"", "this is a consumer setting"),
+        ("topic.replication.factor = 2", "set replication-factor in [[topics]]"),
+        ("topic.num.partitions = 2", "set partitions in [[topics]]"),
         ("topic.log.retention.ms = 1", "for a topic, use \"retention.ms\""),
         ("broker.min.insync.replica = 1", "did you mean \"min.insync.replicas\"?"),
     ] {
