@@ -64,9 +64,7 @@ fn every_scenario_replays_exactly_and_keeps_its_faults_with_another_seed() {
             assert!(other.parted.is_some(), "{name}: the replay must diverge");
             // Some messages that had faults in the recording are never sent in this run.
             let (carried_out, recorded) = (other.carried_out, recording.len());
-            // This script ends sooner with the other seed, before the last recorded sends.
-            let tenths = if file.ends_with("snapshot_catch_up.toml") { 6 } else { 8 };
-            assert!(carried_out * 10 >= recorded * tenths, "{name}: {carried_out} of {recorded}");
+            assert!(carried_out * 10 >= recorded * 8, "{name}: {carried_out} of {recorded}");
             for kind in ["fault.loss", "fault.duplicate", "fault.corrupt", "fault.power-loss"] {
                 let (then, now) = (report.count(kind), other.report.count(kind));
                 assert!(now <= then, "{name}: {kind} {now} times, recorded {then} times");
