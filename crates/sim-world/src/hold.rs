@@ -90,6 +90,8 @@ impl Hold {
 pub(super) struct ActiveHold {
     pub(super) id: HoldId,
     pub(super) hold: Hold,
+    /// Whether [`World::delay`](super::World::delay) installed it.
+    pub(super) is_delay: bool,
     /// The number of matching messages seen so far. `kept` counts those that were held.
     seen: u64,
     kept: u64,
@@ -101,7 +103,7 @@ pub(super) struct ActiveHold {
 
 impl ActiveHold {
     pub(super) fn new(id: HoldId, hold: Hold) -> Self {
-        ActiveHold { id, hold, seen: 0, kept: 0, let_go: 0, queue: Vec::new() }
+        ActiveHold { id, hold, is_delay: false, seen: 0, kept: 0, let_go: 0, queue: Vec::new() }
     }
 
     /// Returns whether to hold a message that is being sent, and counts it.
@@ -138,6 +140,13 @@ impl ActiveHold {
         };
         let end = self.queue.iter().position(stays).unwrap_or(self.queue.len());
         self.queue.drain(..end).map(|(queued, _)| queued).collect()
+    }
+
+    /// Drops the messages that `is_lost` selects.
+    pub(super) fn lose(&mut self, is_lost: impl Fn(&Queued) -> bool) {
+        for (_, is_kept) in self.queue.extract_if(.., |(queued, _)| is_lost(queued)) {
+            self.let_go += u64::from(is_kept);
+        }
     }
 
     /// Returns all remaining messages in order.

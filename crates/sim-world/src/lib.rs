@@ -157,6 +157,8 @@ pub struct World<N: Node> {
     after_start: fn(N) -> N,
     holds: Vec<ActiveHold>,
     next_hold: u32,
+    /// The number of messages that [`World::delay`] has held back.
+    delayed: u64,
     chance_log: ChanceLog,
     faults: FaultCounts,
     digest: Digest,
@@ -197,6 +199,7 @@ impl<N: Node> World<N> {
             after_start: |node| node,
             holds: Vec::new(),
             next_hold: 0,
+            delayed: 0,
             chance_log: ChanceLog::default(),
             faults: FaultCounts::default(),
             digest: Digest::default(),

@@ -159,6 +159,9 @@ impl<N: Node> World<N> {
         Arc::make_mut(&mut slot.disk).fenced.clear();
         slot.alarm = Alarm { token: slot.alarm.token.wrapping_add(1), ..Alarm::default() };
         slot.clear_outbound();
+        if how != Lifecycle::Halted {
+            self.lose_delayed(process);
+        }
         for (name, side) in self.connections.of(process) {
             // The connection may already be freed, because a process can be connected to itself.
             let Some(connection) = self.connections.get_mut(name) else { continue };

@@ -135,16 +135,21 @@ impl<N: Node> World<N> {
         let from = connection.end(sender).process;
         let to = connection.end(sender.other()).process;
         let direction = connection.direction_mut(sender);
+        // A delay never shares a connection with another hold, which could reorder its messages.
+        let current = direction.hold;
+        let is_delayed = self.holds.iter().any(|hold| hold.is_delay && Some(hold.id) == current);
         let takes = message.payload().and_then(|payload| {
-            self.holds.iter_mut().find_map(|hold| {
-                hold.takes(from, to, payload).then_some((hold.id, hold.hold.in_order))
+            self.holds.iter_mut().position(|hold| {
+                let is_second = current.is_some_and(|id| id != hold.id);
+                !(is_second && (is_delayed || hold.is_delay)) && hold.takes(from, to, payload)
             })
         });
-        let keeper = if let Some((id, in_order)) = takes {
+        let keeper = if let Some(hold) = takes.map(|index| &self.holds[index]) {
             self.faults.count(Fault::Hold);
-            direction.hold = Some(id);
-            direction.in_order = in_order;
-            Some(id)
+            self.delayed += u64::from(hold.is_delay);
+            direction.hold = Some(hold.id);
+            direction.in_order = hold.hold.in_order;
+            Some(hold.id)
         } else if direction.in_order || matches!(message, Message::Fin) {
             direction.hold
         } else {
@@ -510,6 +515,34 @@ impl<N: Node> World<N> {
         self.next_hold += 1;
         self.holds.push(ActiveHold::new(id, hold));
         id
+    }
+
+    /// Like [`World::hold`], but keeps the messages in the buffer of their sender. They stay in
+    /// order, and are lost if the sender crashes or loses power.
+    pub fn delay(&mut self, hold: Hold) -> HoldId {
+        let id = self.hold(Hold { in_order: true, ..hold });
+        self.holds.last_mut().expect("the hold was just added").is_delay = true;
+        id
+    }
+
+    /// Returns how many of the messages that count as [`Fault::Hold`] were held by a delay.
+    #[must_use]
+    pub fn delayed(&self) -> u64 {
+        self.delayed
+    }
+
+    /// Drops the delayed messages of a process that has failed, so that nothing waits behind them.
+    pub(super) fn lose_delayed(&mut self, process: ProcessId) {
+        for hold in self.holds.iter_mut().filter(|hold| hold.is_delay) {
+            let ends = self.connections.of(process);
+            hold.lose(|it| {
+                !matches!(it.message, Message::Fin) && ends.contains(&(it.connection, it.sender))
+            });
+            for (name, side) in ends {
+                let Some(connection) = self.connections.get_mut(name) else { continue };
+                connection.direction_mut(side).hold.take_if(|id| *id == hold.id);
+            }
+        }
     }
 
     /// Returns how many messages a hold currently has.

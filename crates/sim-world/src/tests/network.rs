@@ -362,3 +362,28 @@ fn a_fault_that_is_off_draws_nothing() {
     let noisy = NetworkFaults { loss: Ratio::new(1, 1_000_000), ..Default::default() };
     assert_ne!(digest(noisy), quiet);
 }
+
+#[test]
+fn a_delay_keeps_its_order_beside_another_hold() {
+    let (mut world, server, client) = pair(1);
+    let delay = world.delay(Hold::default());
+    let hold = world.hold(Hold::default());
+    send(&mut world, client, 1..=3);
+    world.run_for(millis(10), &mut ());
+    world.release(hold);
+    world.release(delay);
+    world.run_for(millis(10), &mut ());
+    assert_eq!((numbers(&world, server), world.delayed()), (vec![1, 2, 3], 1));
+}
+
+#[test]
+fn a_crash_loses_delayed_messages_and_closes_their_connection_at_once() {
+    let (mut world, server, client) = pair(1);
+    let delay = world.delay(Hold::default());
+    send(&mut world, client, 1..=3);
+    world.run_for(millis(10), &mut ());
+    world.crash(client, &mut ());
+    world.run_for(millis(10), &mut ());
+    assert_eq!((world.held(delay), count(&world, server, is_closed)), (0, 1));
+    assert!(numbers(&world, server).is_empty());
+}
