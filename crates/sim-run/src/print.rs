@@ -7,7 +7,7 @@ use seedlog_sim_check::Check;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_world::Fault;
 
-use crate::delivery::{self, Percentiles, Statement, counted, thousands};
+use crate::delivery::{self, Note, Percentiles, Statement, counted, thousands};
 pub use crate::rows::{list_row, row, unwrapped_row};
 use crate::run::{Finding, Report, Verdict, known_issues};
 
@@ -364,7 +364,10 @@ pub fn delivery_report(report: &Report) -> String {
         let others = counted(u64::try_from(others).unwrap_or(u64::MAX), "shorter wait");
         text += &row("blocked", &format!("{others} not shown; --json lists all waits"));
     }
-    text.extend(report.notes.iter().map(|note| row(note.kind, &note.text)));
+    text.extend(report.notes.iter().map(|note| match Note::OF_A_PASS.contains(&note.kind) {
+        true => unwrapped_row(note.kind, &note.text),
+        false => row(note.kind, &note.text),
+    }));
     text
 }
 

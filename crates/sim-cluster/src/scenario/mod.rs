@@ -1,5 +1,6 @@
 #![doc = include_str!("language.md")]
 
+mod aim;
 mod alias;
 mod apps;
 pub mod catalog;

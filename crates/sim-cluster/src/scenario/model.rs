@@ -33,7 +33,8 @@ pub struct Scenario {
     /// The path as the user gave it.
     pub file: Arc<str>,
     pub claim: String,
-    /// The `--set` overrides as the user gave them, for the command that reproduces a run.
+    /// The `--set` overrides as the user gave them, for the command that reproduces a run. They
+    /// also carry the `aim` key: see [`Scenario::aim`].
     pub overrides: Vec<String>,
     /// The default seed.
     pub seed: u64,

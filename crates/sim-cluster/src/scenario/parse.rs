@@ -8,6 +8,7 @@ use seedlog::defect::{Defect, Defects};
 use seedlog::ids::TopicName;
 use seedlog::time::Duration;
 
+use super::aim;
 use super::apps::{self, unwritten};
 use super::changes::{added_brokers, check_changes};
 use super::claims::claims;
@@ -110,7 +111,7 @@ impl Scenario {
             name: stem(&text.file),
             file: Arc::clone(&text.file),
             claim: text.claim.clone(),
-            overrides: overrides.to_vec(),
+            overrides: aim::overrides(&mut root, overrides)?,
             seed: root.number("seed", 0, u64::MAX)?.unwrap_or(1),
             broker,
             controller,

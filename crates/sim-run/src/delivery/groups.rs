@@ -11,6 +11,7 @@ use seedlog::time::{Duration, Instant};
 use seedlog_sim_check::{ReadableRecords, TransactionOutcome};
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_cluster::scenario::{CommitMode, CommitPosition, MemberDelivery, Topic};
+use seedlog_sim_world::value::Span;
 
 use super::absences::AbsenceCause;
 use super::changes::twice;
@@ -177,23 +178,25 @@ impl DeliveryReport {
                 .advise("check the group's lag (kafka-consumer-groups) before deleting records");
         }
         let config = end.config(&place.0);
-        let youngest = self.written.parts.get(place).and_then(|part| part.youngest_deleted);
-        let age = youngest.unwrap_or(end.now.since(Instant::ZERO));
-        let by_time = config.retention.filter(|time| *time <= age);
-        let is_it = |topic: &Topic, _: &TopicConfig| topic.name == place.0;
-        let (cause, limit, setting) = match (by_time, config.retention_bytes) {
-            (None, Some(bytes)) => (
-                "retention-bytes",
-                format!("retention.bytes={bytes}"),
-                Some(("retention.bytes", "-1")),
-            ),
-            (Some(time), _) => {
-                let limit = format!("retention.ms={}", time.as_millis());
-                ("retention-ms", limit, Some(("retention.ms", "604800000")))
+        let ages = self.written.parts.get(place).and_then(|part| part.deleted_ages);
+        let ages = ages.unwrap_or(Span::new(Duration::ZERO, end.now.since(Instant::ZERO)));
+        let skew = end.scenario.clock.skew.high();
+        let by_time = config.retention.filter(|time| *time <= ages.high() + skew);
+        let by_size = config.retention_bytes.filter(|_| by_time.is_none_or(|it| ages.low() < it));
+        let (cause, limit) = match (by_time.map(|time| time.as_millis()), by_size) {
+            (None, Some(bytes)) => ("retention-bytes", format!("retention.bytes={bytes}")),
+            (Some(ms), None) => ("retention-ms", format!("retention.ms={ms}")),
+            (Some(ms), Some(bytes)) => {
+                ("retention", format!("retention.ms={ms} or retention.bytes={bytes}"))
             }
-            (None, None) => ("retention", "a temporary retention setting".into(), None),
+            (None, None) => ("retention", "a temporary retention setting".into()),
         };
-        let longer = setting.and_then(|it| end.topic_setting(it, is_it, "uses more disk space"));
+        let is_it = |topic: &Topic, _: &TopicConfig| topic.name == place.0;
+        let raise = |setting| end.topic_setting(setting, is_it, "uses more disk space");
+        let longer = Change::all([
+            by_time.and_then(|_| raise(("retention.ms", "604800000"))),
+            by_size.and_then(|_| raise(("retention.bytes", "-1"))),
+        ]);
         Reason::new(cause, format!("{limit} deleted them before the group read them"))
             .fix(longer)
             .fix_as("run one member for each partition", end.more_members(name))

@@ -14,6 +14,7 @@ mod absences;
 mod changes;
 mod end;
 mod groups;
+mod guarantees;
 mod latency;
 mod leaders;
 mod limits;
@@ -302,8 +303,8 @@ impl DeliveryReport {
     ) {
         match outcome {
             Outcome::Sent { partition, offset, .. } => {
-                let acked = Acked { offset: *offset, tag, at: now };
-                self.written.acked(by, (topic.clone(), *partition), acked, since);
+                let acked = Acked { offset: *offset, tag, sent: since, at: now };
+                self.written.acked(by, (topic.clone(), *partition), acked);
             }
             Outcome::Failed(error) => self.written.failed(by, (*error, false), (since, now)),
             Outcome::Unknown(error) => self.written.failed(by, (*error, true), (since, now)),

@@ -12,9 +12,17 @@ use super::{DeliveryReport, EndOfRun, Statement, counted, length, ms, seconds};
 /// A line of the delivery report that no claim limits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Note {
-    /// `lag`, `min-isr`, `dead-letter` or `quota`.
+    /// `lag`, `min-isr`, `dead-letter`, `quota`, `unsafe` or `limit`.
     pub kind: &'static str,
     pub text: String,
+}
+
+impl Note {
+    /// The kind of a note on a claim that held although the settings do not guarantee it.
+    pub const UNSAFE: &'static str = "unsafe";
+    /// The kind of a note on the limit that keeps the faults from violating such a claim.
+    pub const LIMIT: &'static str = "limit";
+    pub(crate) const OF_A_PASS: [&'static str; 2] = [Note::UNSAFE, Note::LIMIT];
 }
 
 /// A group lags if a record has waited this long to be processed.
@@ -50,6 +58,7 @@ impl DeliveryReport {
         if statements.iter().all(|statement| statement.cause != "quota") {
             notes.extend(self.limits.notes(end));
         }
+        notes.extend(self.unguaranteed(end));
         notes
     }
 

@@ -28,7 +28,9 @@ impl Change {
     pub fn all(changes: impl IntoIterator<Item = Option<Change>>) -> Option<Change> {
         let fixes: Vec<Fix> = changes.into_iter().flatten().map(|change| change.fix).collect();
         let costs = fixes.iter().map(|fix| &*fix.cost).filter(|cost| !cost.is_empty());
-        let cost = costs.collect::<Vec<_>>().join("; ");
+        let mut costs: Vec<&str> = costs.collect();
+        costs.dedup();
+        let cost = costs.join("; ");
         Change::new(fixes.into_iter().flat_map(|fix| fix.set), &cost)
     }
 

@@ -18,7 +18,7 @@ use super::written::Failure;
 use super::{DeliveryReport, EndOfRun, Reason, Statement, counted, length, were};
 
 /// A `retries` value of at least this counts as unlimited.
-const SOME_RETRIES: u32 = 1_000;
+pub(super) const SOME_RETRIES: u32 = 1_000;
 
 /// How long after its timeout a send may be reported as failed.
 const LATE: Duration = Duration::from_secs(1);
@@ -250,7 +250,7 @@ pub(super) fn retried(end: &EndOfRun<'_>, harm: ClaimKind, has_lost: bool) -> Re
 }
 
 /// Returns the setting that disables idempotence.
-fn without_idempotence(producer: &ProducerConfig) -> &'static str {
+pub(super) fn without_idempotence(producer: &ProducerConfig) -> &'static str {
     match producer.acks {
         _ if !producer.enable_idempotence => "enable.idempotence=false",
         AcksSetting::None => "acks=0 (which disables idempotence)",

@@ -1,6 +1,7 @@
 //! Tests the delivery report on small runs.
 
 mod causes;
+mod guarantees;
 mod levels;
 mod verdicts;
 

@@ -4,9 +4,10 @@ use seedlog::config::AcksSetting;
 use seedlog::ids::TopicName;
 use seedlog_sim_cluster::scenario::claims::{Claim, ClaimKind, Scope};
 
+use super::absences::AbsenceCause;
 use super::end::Logs;
 use super::processing::Reader;
-use super::{DeliveryReport, EndOfRun};
+use super::{DeliveryReport, EndOfRun, TopicPartition};
 
 impl DeliveryReport {
     /// Describes the first claim that cannot be judged, and why.
@@ -73,7 +74,9 @@ impl DeliveryReport {
         let has_sent = !self.written.senders.is_empty() || !self.written.abandoned.is_empty();
         let unsent = || (!has_sent && end.waiting.is_empty()).then(|| "nothing was sent".into());
         match claim.harm {
-            ClaimKind::Lost => unwritten().or_else(|| self.uninspected(end, logs, &covers)),
+            ClaimKind::Lost => unwritten()
+                .or_else(|| self.uninspected(end, logs, &covers))
+                .or_else(|| self.untracked_output(end, &covers)),
             ClaimKind::Doubled | ClaimKind::Reordered => {
                 unwritten().or_else(|| self.suspended(end, &covers))
             }
@@ -112,6 +115,12 @@ impl DeliveryReport {
                      the run ends"
                 ));
             }
+            if self.is_only_on_damaged_disks(end, place) {
+                return Some(format!(
+                    "records of {topic}-{partition} were only on a broker that lost power and was \
+                     still down at the end; raise phases.safety, or limit the faults with `count`"
+                ));
+            }
             let is_blind =
                 end.scenario.producer.acks == AcksSetting::None && !part.blind.is_empty();
             (is_blind && !log.is_whole).then(|| {
@@ -120,6 +129,49 @@ impl DeliveryReport {
                      from those that were deleted or compacted"
                 )
             })
+        })
+    }
+
+    /// Describes an application whose output a leader change may have lost. Applications do not
+    /// report their acknowledgments, and no invariant covers their output without acks=all.
+    fn untracked_output(
+        &self,
+        end: &EndOfRun<'_>,
+        covers: &dyn Fn(&TopicName) -> bool,
+    ) -> Option<String> {
+        let has_failed_over = |topic: &TopicName| {
+            let mut partitions =
+                self.leaders.iter().filter(|(id, _)| self.topics.get(topic) == Some(&id.topic));
+            partitions.any(|(_, all)| all.iter().any(|(_, leader)| *leader != all[0].1))
+        };
+        end.scenario.apps.iter().filter(|app| app.producer.acks != AcksSetting::All).find_map(
+            |app| {
+                let topic = app.output.iter().find(|it| covers(it) && has_failed_over(it))?;
+                Some(format!(
+                    "a leader of {topic} changed, which can lose the output of application {}, and \
+                 such losses are not counted; give it acks=all",
+                    app.name
+                ))
+            },
+        )
+    }
+
+    /// Returns whether an acknowledged record is only on brokers that have not restarted since they
+    /// lost power. The checkers learn what a disk has kept only at that restart.
+    fn is_only_on_damaged_disks(&self, end: &EndOfRun<'_>, place: &TopicPartition) -> bool {
+        let Some(id) = self.id(place) else { return false };
+        let damaged = (end.replicas)(id).into_iter().filter(|who| {
+            let last = self.absences.before(end.now, *who);
+            !end.view.world.is_up(*who) && last.is_some_and(|it| it.how == AbsenceCause::PowerLost)
+        });
+        let damaged: Vec<_> = damaged.filter_map(|who| end.view.cluster.node(who)).collect();
+        if damaged.is_empty() || end.config(&place.0).flush_messages == 1 {
+            return false;
+        }
+        let Some(rest) = end.checkers.found_without(id, &damaged) else { return false };
+        self.written.parts[place].acked.iter().any(|acked| {
+            rest.fate(acked.offset, acked.tag).is_none()
+                && !end.checkers.is_compacted(id, acked.offset)
         })
     }
 

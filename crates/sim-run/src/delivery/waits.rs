@@ -342,6 +342,14 @@ impl DeliveryReport {
         );
         let session = end.scenario.controller.broker_session_timeout;
         match elected {
+            // A client can time out twice on the old leader, each time also while it connects.
+            Some(since) if is_silent && since + (timeout + CONNECT_TIMEOUT) * 2 < wait.to => {
+                let rest = "the cause of the rest of the wait is unknown";
+                Reason::new(
+                    "unknown",
+                    format!("{why}; a new leader was elected at {}; {rest}", at(since)),
+                )
+            }
             Some(since) if is_silent && since + MARGIN * 3 < wait.to => {
                 let why = format!(
                     "{why}; a new leader was elected at {}, but clients wait up to \
@@ -365,6 +373,9 @@ impl DeliveryReport {
 fn places(end: &EndOfRun<'_>) -> impl Iterator<Item = TopicPartition> {
     end.view.partitions_with_grown().into_iter().map(|part| (part.topic, part.partition))
 }
+
+/// The default of `socket.connection.setup.timeout.ms`.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 const ONE_AT_A_TIME: &str = "stop brokers one at a time, each after the previous one is in sync";
 

@@ -8,6 +8,7 @@ use seedlog::ids::{Offset, TopicName};
 use seedlog::op::ConsumedRecord;
 use seedlog::time::{Duration, Instant, millis};
 use seedlog_sim_check::{RecordId, Tag};
+use seedlog_sim_world::value::Span;
 
 use super::end::Logs;
 use super::latency::{Latency, LongestStall};
@@ -18,6 +19,8 @@ use super::{ByPartition, TopicPartition};
 pub struct Acked {
     pub offset: Offset,
     pub tag: Tag,
+    /// When the application called send, which is the timestamp of the record.
+    pub sent: Instant,
     /// When it was acknowledged.
     pub at: Instant,
 }
@@ -33,8 +36,8 @@ pub struct WrittenPartition {
     pub first: Option<Instant>,
     /// The offset below which records are deleted.
     deleted: Offset,
-    /// The lowest age at which a record was deleted.
-    pub youngest_deleted: Option<Duration>,
+    /// The ages at which the newest record of each deletion was deleted.
+    pub deleted_ages: Option<Span>,
     last: Instant,
     /// The longest interval in which sends to the partition were pending and none was acknowledged.
     pub waited: LongestStall,
@@ -101,9 +104,9 @@ impl Written {
         Instant::ZERO + Duration::from_millis(ms.into())
     }
 
-    /// Records the acknowledgment of a send that started at `since`.
-    pub fn acked(&mut self, by: &Arc<str>, place: TopicPartition, acked: Acked, since: Instant) {
-        let now = acked.at;
+    /// Records the acknowledgment of a send.
+    pub fn acked(&mut self, by: &Arc<str>, place: TopicPartition, acked: Acked) {
+        let (since, now) = (acked.sent, acked.at);
         let ms = millis(now.since(since));
         self.latency.took(u64::try_from(ms).expect("a duration is not negative"));
         let sender = self.sender(by);
@@ -211,8 +214,9 @@ impl WrittenPartition {
             return;
         }
         let last = self.acked.partition_point(|acked| acked.offset < below).checked_sub(1);
-        let age = last.map(|last| now.since(self.acked[last].at));
-        self.youngest_deleted = age.into_iter().chain(self.youngest_deleted).min();
+        let Some(age) = last.map(|last| now.since(self.acked[last].sent)) else { return };
+        let ages = self.deleted_ages.unwrap_or(Span::exactly(age));
+        self.deleted_ages = Some(Span::new(ages.low().min(age), ages.high().max(age)));
     }
 
     /// Returns when the record at this offset was acknowledged.

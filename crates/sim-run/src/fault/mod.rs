@@ -3,6 +3,7 @@
 //!
 //! A source only makes decisions. It returns script actions, which the run executes and records.
 
+pub(crate) mod aim;
 mod budget;
 mod core_set;
 mod disks;
@@ -15,6 +16,7 @@ mod topics;
 
 use seedlog::time::Duration;
 
+pub use aim::{DELAY_PREFIX, Risk};
 pub use budget::{DataLoss, atlas_on};
 pub use core_set::draw_order;
 pub use source::Source;
@@ -261,7 +263,7 @@ impl PlannedFault {
 
 impl Source {
     /// Draws the time until the next fault.
-    fn pause(&mut self) -> Duration {
+    pub(crate) fn pause(&mut self) -> Duration {
         self.settings.every.draw(&mut self.rng)
     }
 

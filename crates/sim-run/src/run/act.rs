@@ -12,7 +12,7 @@ use seedlog_sim_world::{Fault, PowerLoss, ProcessId};
 
 use super::script::StepDue;
 use super::{Run, links, processes};
-use crate::fault::{Task, done_with};
+use crate::fault::{DELAY_PREFIX, Task, done_with};
 use crate::workload::Due;
 
 /// Decisions of fault sources, of the workload and of scripts.
@@ -31,23 +31,27 @@ impl Run {
         self.refresh_metadata();
         let view = self.metadata.view(&self.scenario, &self.world, &self.watch);
         let task = self.faults.begin_next(source, view);
-        self.carry_out(task);
+        self.carry_out(task, &[]);
     }
 
     /// Ends the current fault of a source when its duration has elapsed.
     pub(super) fn end_fault(&mut self, source: usize) {
         self.refresh_metadata();
         let view = self.metadata.view(&self.scenario, &self.world, &self.watch);
+        let recovering = self.faults.sources[source].away.clone();
         if let Some(task) = self.faults.end_last(source, view) {
-            self.carry_out(task);
+            self.carry_out(task, &recovering);
         }
     }
 
-    fn carry_out(&mut self, task: Task) {
+    /// Executes the task of a source. `recovering` has the targets of the fault that it ends.
+    pub(super) fn carry_out(&mut self, task: Task, recovering: &[ProcessId]) {
         for action in &task.actions {
             self.decided(action);
         }
-        if let Some((timer, after)) = task.next {
+        if let Some((Timer::FaultBegins(source), pause)) = task.next {
+            self.schedule_fault(source, pause, recovering);
+        } else if let Some((timer, after)) = task.next {
             let at = self.world.now() + after;
             timer.set(&mut self.world, at);
         }
@@ -225,7 +229,10 @@ impl Run {
             if let Some(diagram) = &mut self.watch.diagram {
                 diagram.action(&self.world, action.doing(), &what);
             }
-            if let Some(chronicle) = &mut self.watch.chronicle {
+            // After a crash of the sender, a delay has nothing to release.
+            let is_void = matches!(action, Action::Release(name, _)
+                if name.starts_with(DELAY_PREFIX) && self.held.count(name, &self.world) == 0);
+            if let Some(chronicle) = self.watch.chronicle.as_mut().filter(|_| !is_void) {
                 chronicle.action(&self.world, action, what);
             }
         }

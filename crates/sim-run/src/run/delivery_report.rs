@@ -73,7 +73,7 @@ impl RunView<'_> {
             is_server: &|process| view.cluster.node(process).is_some(),
             waiting: waiting.collect::<BTreeMap<_, _>>(),
             fenced: self.shared_names(),
-            network: NETWORK.iter().any(|fault| view.world.delivered_faults().get(*fault) > 0),
+            network: NETWORK.iter().any(|fault| self.has_injected(*fault)),
             trimmed: view.world.delivered_faults().get(Fault::Trim) > 0,
             unclean: self
                 .watch

@@ -6,6 +6,8 @@ use seedlog_sim_cluster::cluster::Process;
 use seedlog_sim_cluster::scenario::script::MessageHold;
 use seedlog_sim_world::{self as world, HoldId, ProcessId, World};
 
+use crate::fault::DELAY_PREFIX;
+
 /// The holds of a run by name. One script hold maps to one world hold per pair of sender and
 /// receiver.
 #[derive(Clone, Debug, Default)]
@@ -20,18 +22,22 @@ impl HeldMessages {
         to: &[Option<ProcessId>],
         world: &mut World<Process>,
     ) {
+        let install = if hold.name.starts_with(DELAY_PREFIX) { World::delay } else { World::hold };
         for one in from {
             for other in to {
-                let id = world.hold(world::Hold {
-                    api: hold.api,
-                    kind: Some(hold.kind),
-                    from: *one,
-                    to: *other,
-                    content: None,
-                    skip: hold.nth - 1,
-                    limit: if hold.count == 0 { u64::MAX } else { hold.count },
-                    in_order: hold.in_order,
-                });
+                let id = install(
+                    world,
+                    world::Hold {
+                        api: hold.api,
+                        kind: Some(hold.kind),
+                        from: *one,
+                        to: *other,
+                        content: None,
+                        skip: hold.nth - 1,
+                        limit: if hold.count == 0 { u64::MAX } else { hold.count },
+                        in_order: hold.in_order,
+                    },
+                );
                 self.0.entry(hold.name.clone()).or_default().push(id);
             }
         }

@@ -1,12 +1,13 @@
 //! One run: a simulated world with its clients, faults and checkers.
 //!
-//! A run is plain data, so a clone is an independent fork. Three modules can modify all of it: this
-//! one steps through events, `phase` drives boot, faults, healing and drain, and `act` executes
-//! actions. The other modules modify only their own part, or only read ([`RunView`],
-//! [`Evaluator`]). Commands select what is observed through [`Watch`].
+//! A run is plain data, so a clone is an independent fork. Four modules can modify all of it: this
+//! one steps through events, `phase` drives boot, faults, healing and drain, `aimed` times aimed
+//! faults, and `act` executes actions. The other modules modify only their own part, or only read
+//! ([`RunView`], [`Evaluator`]). Commands select what is observed through [`Watch`].
 
 mod act;
 mod action_filter;
+mod aimed;
 mod app_timeline;
 mod boot;
 mod brokers;
@@ -54,6 +55,7 @@ use seedlog_sim_conformance::Conformance;
 use seedlog_sim_world::{Fault, Lifecycle, ProcessId, Seed, Stepped, World};
 
 use crate::delivery::DeliveryReport;
+use crate::fault::aim::RiskMonitor;
 use crate::fault::{Faults, Survivors};
 use crate::workload::Workload;
 
@@ -126,6 +128,7 @@ pub struct Run {
     pub workload: Workload,
     pub faults: Faults,
     pub decisions: Decisions,
+    aimed: Option<Box<aimed::Aimed>>,
     metadata: Metadata,
     links: LinkFaults,
     held: HeldMessages,
@@ -183,6 +186,7 @@ impl Run {
             watch,
             faults: Faults::new(&scenario, seed),
             decisions: Decisions::default(),
+            aimed: None,
             metadata: Metadata::default(),
             links: LinkFaults::new(config.network),
             held: HeldMessages::default(),
@@ -377,6 +381,9 @@ impl Run {
         if self.watch.coordinators.has_news() || !self.watch.cues.is_empty() {
             self.cue_faults();
         }
+        if self.watch.risks.as_ref().is_some_and(RiskMonitor::has_news) {
+            self.observe_risks();
+        }
         if self.watch.apps.astray.is_some() {
             self.judge_undeliverable();
         }
@@ -421,6 +428,7 @@ impl Run {
             Timer::ScriptTick => self.script.tick(&mut self.world),
             Timer::Send(producer) => self.send_due(producer),
             Timer::Feed(feed) => self.feed_due(feed),
+            Timer::FaultBegins(_) if timer == self.aim_timer() => self.wake_aim(),
             Timer::FaultBegins(source) => self.begin_fault(source),
             Timer::FaultEnds(source) => self.end_fault(source),
             Timer::DiskResumes(process) => self.world.stall_disk(process, false),

@@ -178,7 +178,7 @@ impl Run {
         self.phase = Phase::Safety { until };
         let (on, is_replay) = (self.scenario.workload.automatic, self.decisions.is_replaying());
         self.workload.set_sending(on, is_replay, &mut self.world);
-        self.faults.begin(&mut self.world);
+        self.begin_faults();
         if !self.script.is_empty() {
             self.script.begin(&mut self.world);
         }

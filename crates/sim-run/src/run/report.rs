@@ -214,6 +214,9 @@ impl RunView<'_> {
             }));
         }
         self.judge(ending, &summary, &mut report);
+        if report.verdict != Verdict::Held || self.watch.is_served() {
+            report.notes.retain(|note| !Note::OF_A_PASS.contains(&note.kind));
+        }
         report.diagnosis = self.diagnose(&summary, &report);
         let named = |text| self.watch.names.apply(self.view.name_topics(text));
         for finding in &mut report.findings {
@@ -340,12 +343,18 @@ impl RunView<'_> {
             report.why = idle;
             return;
         }
-        let idle = |fault: &Fault| self.view.world.delivered_faults().get(*fault) == 0;
+        let idle = |fault: &Fault| !self.has_injected(*fault);
         let missing = self.view.scenario.asks_for().into_iter().find(idle);
         if let Some(why) = missing.map(|it| self.not_injected(it)).or(summary.unjudged.clone()) {
             report.verdict = Verdict::Undecided;
             report.why = why;
         }
+    }
+
+    /// Returns whether a fault took effect. The delays of an aimed run do not count.
+    pub(super) fn has_injected(&self, fault: Fault) -> bool {
+        let world = self.view.world;
+        world.delivered_faults().get(fault) > if fault == Fault::Hold { world.delayed() } else { 0 }
     }
 
     /// Explains why a requested fault never took effect.

@@ -23,6 +23,7 @@ use super::served::Arrival;
 use super::timeline::Timeline;
 use super::trace::Trace;
 use crate::delivery::DeliveryReport;
+use crate::fault::aim::RiskMonitor;
 
 /// The observer of a run.
 #[derive(Clone)]
@@ -42,6 +43,8 @@ pub struct Watch {
     pub changes: Vec<(ProcessId, Lifecycle)>,
     /// The server events in the last step that can trigger faults.
     pub cues: Vec<(Trigger, ProcessId)>,
+    /// `None` unless faults are being aimed.
+    pub(super) risks: Option<RiskMonitor>,
     pub marks: Coverage,
     pub coordinators: Coordinators,
     /// The progress of applications.
@@ -82,6 +85,7 @@ impl Watch {
             returned: Vec::new(),
             changes: Vec::new(),
             cues: Vec::new(),
+            risks: None,
             marks: Coverage::default(),
             coordinators: Coordinators::default(),
             apps: Progress::default(),
@@ -175,6 +179,9 @@ impl Observer<Process> for Watch {
             cold_path();
             diagram.delivered(world, process, input);
         }
+        if let Some(risks) = &mut self.risks {
+            risks.delivered(input);
+        }
         if self.is_served() {
             self.arrived(world, process, || Arrival::Input(input.clone()));
         }
@@ -194,6 +201,9 @@ impl Observer<Process> for Watch {
     }
 
     fn effects(&mut self, world: &World<Process>, process: ProcessId, effects: &[Effect]) {
+        if let Some(risks) = &mut self.risks {
+            risks.effects(process, self.cluster.who(process).role, effects, world.now());
+        }
         for effect in effects {
             self.names.learn(world.name(process), effect);
             if let Some(cue) = Trigger::of(effect) {

@@ -83,8 +83,17 @@ fn the_manual_names_every_key_of_applications_and_feeds() {
 /// Ensures that a new table is added to `TABLES`.
 #[test]
 fn every_top_level_key_is_covered_by_these_tests() {
-    let plain =
-        ["seed", "defects", "violates", "swarm", "conformance", "require", "client", "include"];
+    let plain = [
+        "seed",
+        "defects",
+        "violates",
+        "swarm",
+        "aim",
+        "conformance",
+        "require",
+        "client",
+        "include",
+    ];
     for key in keys("", "") {
         let is_here = TABLES.iter().any(|(header, ..)| header.trim_matches(['[', ']']) == key);
         let is_other = ["app", "feed", "claims"].contains(&&*key) || SETTINGS.contains(&&*key);

@@ -180,6 +180,22 @@ claims.skipped = 0"#
 }
 
 #[test]
+fn a_late_acknowledgment_does_not_hide_retention_by_time() {
+    let lines = r#"
+broker.log.retention.check.interval.ms = 1000
+topic = { retention.ms = 4000, retention.bytes = 1000000, segment.ms = 1000 }
+workload.every = "50ms"
+group = {}
+step = [
+    { after = "5s", do = ["pause k1", "clog brokers -> p1"] },
+    { after = "3s", do = "heal everything" },
+    { after = "8s", do = "resume k1" },
+]
+claims.skipped = 0"#;
+    assert_eq!(run(lines).failure(), Some(("skipped".into(), "retention-ms")));
+}
+
+#[test]
 fn slow_processing_gets_a_sufficient_poll_interval() {
     let lines = r#"
 consumer.max.poll.interval.ms = 3000

@@ -32,6 +32,7 @@ use seedlog_sim_world::{Lifecycle, ProcessId, World};
 use super::flight::{End, Flights};
 use super::line::{Line, Moment};
 use crate::delivery::seconds;
+use crate::fault::DELAY_PREFIX;
 use crate::workload::ClientEvent;
 pub use choose::{Part, Query};
 pub(super) use clients::moved;
@@ -106,8 +107,14 @@ impl Timeline {
     }
 
     pub(super) fn healed(&mut self, world: &World<Process>) {
-        let what = "faults end: the network recovers and delivers the messages it held back";
-        let weight = if self.held.is_empty() { Weight::Minor } else { Weight::Change };
+        // The delays of an aimed run have ended by now.
+        let (weight, what) = match self.held.keys().all(|name| name.starts_with(DELAY_PREFIX)) {
+            true => (Weight::Minor, "faults end: the network recovers"),
+            false => (
+                Weight::Change,
+                "faults end: the network recovers and delivers the messages it held back",
+            ),
+        };
         let described = About::Everything.describe(weight, what.into());
         self.push(Moment::of(world), None, (!self.faults.is_empty()).then_some(described));
     }
