@@ -1,6 +1,7 @@
 //! Workspace tests, one file per property. They form one binary, so that it is linked once and its
 //! tests run in parallel on all cores.
 
+mod aim;
 mod claims;
 mod cluster_changes;
 mod counts;

@@ -88,7 +88,7 @@ struct Sweep {
     #[arg(long, default_value_t = 16)]
     each: usize,
     /// Seed for choosing the sample
-    #[arg(long, default_value_t = 9)]
+    #[arg(long, default_value_t = 10)]
     seed: u64,
     /// Budget of simulation events per mutant
     #[arg(long, default_value_t = 4_500_000)]

@@ -20,7 +20,7 @@ pub enum Checks {
     All,
 }
 
-/// A scenario and a seed.
+/// A scenario and a seed, which runs as in a sweep.
 #[derive(Clone)]
 pub struct TestCase {
     pub scenario: Arc<Scenario>,
@@ -74,7 +74,7 @@ impl TestCase {
     ) -> CaseResult {
         let (mut has_ended, began) = (true, std::time::Instant::now());
         let (report, reached) = switch::with(mutants, || {
-            let mut run = Run::new(&self.scenario, self.seed, true);
+            let mut run = Run::new(&self.scenario.in_sweep(self.seed), self.seed, true);
             run.world.set_self_checks(self.scenario.conduct.then_some(1));
             advance(&mut run, |run| {
                 switch::next_event();

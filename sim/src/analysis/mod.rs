@@ -5,6 +5,7 @@ pub mod explain;
 pub mod parallel;
 pub mod progress;
 pub mod shrink;
+pub mod sweep;
 pub mod verify;
 
 use seedlog_sim_run::execute::{self, execute};

@@ -30,7 +30,7 @@ pub struct Experiment<'a> {
     pub overrides: &'a [String],
     /// A seed that fails. Candidates run with it first, which rejects most of them quickly.
     pub seed: u64,
-    /// The seeds that a fix must pass in addition. `seed` does not count as one of them.
+    /// The seeds that a fix must pass in addition, run as in a sweep. `seed` is not one of them.
     pub fresh: Range<u64>,
     pub threads: usize,
     /// Returns whether a run has the failure.
@@ -249,9 +249,11 @@ impl<'a> Search<'a> {
             let run = |scenario: &Arc<Scenario>| {
                 let is_needed = (1..=*fewest_seeds).contains(&at) && !is_interrupted();
                 (!(experiment.is_canceled)() || is_needed).then(|| {
-                    let run = Run::new(scenario, seeds[at], true);
                     // Only the digest of the failing seed is compared.
-                    execute::finish(if at > 0 { run.quick() } else { run })
+                    execute::finish(match at {
+                        0 => Run::new(scenario, seeds[at], true),
+                        _ => Run::new(&scenario.in_sweep(seeds[at]), seeds[at], true).quick(),
+                    })
                 })
             };
             let report = run(scenario)?;

@@ -109,12 +109,12 @@ pub(super) fn difference(after: f64, before: f64) -> f64 {
 
 /// Rounds to three decimal places.
 #[expect(clippy::float_arithmetic, reason = "the value is only displayed")]
-fn rounded(value: f64) -> f64 {
+pub(super) fn rounded(value: f64) -> f64 {
     (value * 1e3).round() / 1e3
 }
 
 /// Converts a count to a float. The result is exact below 2^53.
-fn float(count: u64) -> f64 {
+pub(super) fn float(count: u64) -> f64 {
     let (high, low) = (count >> 32, count & u64::from(u32::MAX));
     let part = |part: u64| f64::from(u32::try_from(part).expect("32 bits"));
     #[expect(clippy::float_arithmetic, reason = "a conversion without `as`")]

@@ -2,6 +2,7 @@
 
 mod everything;
 mod failover;
+mod first_failure;
 mod footprint;
 mod measure;
 mod scale;
@@ -41,31 +42,34 @@ const TOYS: [Toy; 8] = [
 pub fn workloads() -> impl Iterator<Item = &'static str> {
     let real = [failover::WITH_CHECKERS, failover::WITHOUT, failover::FORK];
     let real = real.into_iter().chain(failover::LONG).chain([everything::NAME]);
-    TOYS.iter().map(|toy| toy.name).chain(real).chain(scale::NAMES)
+    TOYS.iter().map(|toy| toy.name).chain(real).chain(scale::NAMES).chain(first_failure::NAMES)
 }
 
-/// Runs the workloads whose names contain one of `filters`, or all if it is empty. Prints one line
-/// of text or JSON as each finishes.
+/// Runs the workloads whose names contain one of `filters`, or all but the slowest if it is empty.
+/// Prints one line of text or JSON as each finishes.
 ///
 /// # Errors
 /// Fails if writing to `out` fails.
 pub fn run(filters: &[String], json: bool, out: &mut impl Write) -> std::io::Result<()> {
-    let wanted =
-        |name: &str| filters.is_empty() || filters.iter().any(|filter| name.contains(&**filter));
+    let wanted = |name: &str| {
+        (filters.is_empty() && name != first_failure::BUGS)
+            || filters.iter().any(|filter| name.contains(&**filter))
+    };
+    let mut print = |measure: &Measure| match json {
+        true => writeln!(out, "{}", measure.json()),
+        false => writeln!(out, "{}", first_failure::line(measure).unwrap_or(measure.to_string())),
+    };
     for name in workloads().filter(|name| wanted(name)) {
         let measure = match TOYS.iter().find(|toy| toy.name == name) {
             Some(toy) => run_toy(toy, EVENTS),
+            None if first_failure::NAMES.contains(&name) => first_failure::run(name, &mut print)?,
             None if name == failover::FORK => failover::fork(),
             None if name == everything::NAME => Measure::median(everything::run),
             None if scale::NAMES.contains(&name) => scale::run(name),
             None if failover::LONG.contains(&name) => failover::long(name),
             None => Measure::median(|| failover::run(name == failover::WITH_CHECKERS)),
         };
-        if json {
-            writeln!(out, "{}", measure.json())?;
-        } else {
-            writeln!(out, "{measure}")?;
-        }
+        print(&measure)?;
     }
     Ok(())
 }

@@ -96,6 +96,10 @@ pub enum Command {
     ///
     /// Prints each failed run with the command that reproduces it, then a summary. The exit code is
     /// that of the worst verdict.
+    ///
+    /// Three of four seeds are aimed: each fault waits until its target has something at risk, such
+    /// as records that are not replicated yet. `--set aim=true` aims all seeds, and
+    /// `--set aim=false` none.
     #[command(after_help = "Examples:\n  sim sweep consumer-crash slow-network --seeds 0..100\n  \
         sim sweep my-scenario.toml --seeds 0..10000 --shard 2/8 --json > shard-2.jsonl")]
     Sweep(SweepArgs),
@@ -187,7 +191,10 @@ pub enum Command {
     /// heals, and the usual end-of-run checks apply. Exit codes are those of `sim run`.
     #[command(after_help = "Example:\n  sim crashes my-scenario.toml --writes 100")]
     Crashes(CrashesArgs),
-    /// Measure the simulator's speed in events per second, and the cost of a fork.
+    /// Measure the simulator's speed, and how quickly a sweep finds failures.
+    ///
+    /// `sim bench first-failure` compares the CPU time until a failure with aimed and with unaimed
+    /// faults. Its part `first-failure/bugs` takes several minutes, and runs only if it is named.
     Bench(BenchArgs),
     /// Regenerate the Markdown reports in `reports/` (for contributors).
     Report(ReportArgs),

@@ -16,6 +16,7 @@ use seedlog::client::consumer::assignor::CustomAssignor;
 use seedlog::ids::TopicName;
 use seedlog::op::{ConsumedRecord, SendRecord};
 
+use crate::analysis::sweep::{SeedResult, run_seed};
 use crate::app::{AppKind, AppTable, Feed, HostSetup, ProcessorKind, Registry};
 use crate::check::{ExpectedOutputs, Invariant};
 use crate::run::{Format, Report, Run, Trace, Verdict};
@@ -261,22 +262,28 @@ impl Simulation {
     /// # Panics
     /// Panics if the scenario cannot be read.
     pub fn trace(&self, seed: u64, write: impl FnMut(&str)) -> Report {
-        let mut run = Run::new(&self.scenario(), seed, true);
-        run.watch.trace = Some(Trace::new(0, u64::MAX, Format::Text, Vec::new()));
-        trace(run, u64::MAX, write)
+        traced(&self.scenario(), seed, write)
     }
 
-    /// Returns the report of the first seed whose run does not hold.
+    /// Returns the report of the first seed whose run does not hold. The seeds first run as in
+    /// [`Simulation::run`]. If all hold, those that a sweep aims run again with `aim = true`.
     ///
     /// # Panics
     /// Panics if the range is empty or the scenario cannot be read.
     #[must_use]
     pub fn first_failure(&self, seeds: Range<u64>) -> Option<Report> {
-        Some(self.search(seeds)).filter(|report| report.verdict != Verdict::Held)
+        let SeedResult { scenario, report, .. } = self.search(seeds.clone(), false);
+        if report.verdict != Verdict::Held {
+            return Some(report);
+        }
+        let aimed = seeds.clone().filter(|seed| is_sweep(&seeds) && scenario.sweep_aims(*seed));
+        aimed
+            .map(|seed| self.finish(Run::new(&scenario.in_sweep(seed), seed, true)))
+            .find(Report::is_red)
     }
 
     /// Returns the first run that does not hold, or the first run if all hold.
-    fn search(&self, seeds: Range<u64>) -> Report {
+    fn search(&self, seeds: Range<u64>, is_sweep: bool) -> SeedResult {
         assert!(
             !seeds.is_empty(),
             "the seed range {seeds:?} is empty and would test nothing; use a range like 0..200"
@@ -284,11 +291,20 @@ impl Simulation {
         let scenario = self.scenario();
         let mut first = None;
         for seed in seeds {
-            let report = self.finish(Run::new(&scenario, seed, true));
-            if report.verdict != Verdict::Held {
-                return report;
+            let run = |scenario: &Arc<Scenario>| self.finish(Run::new(scenario, seed, true));
+            let result = if is_sweep {
+                run_seed(&scenario, seed, |it| Some(run(it))).expect("the run is never canceled")
+            } else {
+                SeedResult {
+                    report: run(&scenario),
+                    scenario: Arc::clone(&scenario),
+                    is_fallback: false,
+                }
+            };
+            if result.report.verdict != Verdict::Held {
+                return result;
             }
-            first.get_or_insert(report);
+            first.get_or_insert(result);
         }
         first.expect("there is a seed")
     }
@@ -296,29 +312,34 @@ impl Simulation {
     /// Runs all seeds, or only the one in the environment variable `SEED`. `TRACE=1` prints every
     /// event of the first seed.
     ///
+    /// Faults are aimed as in `sim sweep`. A range with a single seed pins one run, so it runs as
+    /// in [`Simulation::run`]. `set("aim=true")` or `set("aim=false")` overrides both.
+    ///
     /// # Panics
     /// Panics if a run does not hold. The message has the timeline of the shrunk run, the paths of
     /// its HTML page and its scenario in Cargo's target directory, and the command that reproduces
     /// it. Also panics if the range is empty, the scenario cannot be read, or running a seed twice
     /// gives different results.
     pub fn check(self, seeds: Range<u64>) {
+        let is_sweep = is_sweep(&seeds);
         let seeds = match env_var("SEED").map(|seed| seed.parse::<u64>()) {
             Some(Ok(seed)) => seed..seed + 1,
             Some(Err(_)) => panic!("SEED must be a whole number"),
             None => seeds,
         };
         if env_var("TRACE").is_some_and(|trace| !trace.is_empty() && trace != "0") {
-            let _ = self.trace(seeds.start, print_out);
+            let first = self.search(seeds.start..seeds.start + 1, is_sweep);
+            let _ = traced(&first.scenario, seeds.start, print_out);
         }
-        let report = self.search(seeds);
-        if let Some(nondeterminism) = self.nondeterminism(&report) {
+        let SeedResult { scenario, report, .. } = self.search(seeds, is_sweep);
+        if let Some(nondeterminism) = self.nondeterminism(&scenario, &report) {
             panic!("{nondeterminism}");
         }
         if report.verdict == Verdict::Held {
             return;
         }
         if report.is_red() {
-            let explained = self.registry.scope(|| failure::describe(&self, &report));
+            let explained = self.registry.scope(|| failure::describe(&self, &scenario, &report));
             panic!("{}", explained.unwrap_or_else(|why| why));
         }
         let mut text = print_report(&report, &[]);
@@ -329,8 +350,8 @@ impl Simulation {
     }
 
     /// Runs a report's seed again, and returns an error message if the result differs.
-    fn nondeterminism(&self, report: &Report) -> Option<String> {
-        let other = self.run(report.seed);
+    fn nondeterminism(&self, scenario: &Arc<Scenario>, report: &Report) -> Option<String> {
+        let other = self.finish(Run::new(scenario, report.seed, true));
         let same = (&report.digest, report.events, &report.findings)
             == (&other.digest, other.events, &other.findings);
         (!same).then(|| {
@@ -354,6 +375,17 @@ impl Simulation {
             )
         })
     }
+}
+
+/// Returns whether a range has several seeds.
+fn is_sweep(seeds: &Range<u64>) -> bool {
+    seeds.end.saturating_sub(seeds.start) > 1
+}
+
+fn traced(scenario: &Arc<Scenario>, seed: u64, write: impl FnMut(&str)) -> Report {
+    let mut run = Run::new(scenario, seed, true);
+    run.watch.trace = Some(Trace::new(0, u64::MAX, Format::Text, Vec::new()));
+    trace(run, u64::MAX, write)
 }
 
 impl Added {

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 
 use seedlog::time::Duration;
 
+use crate::fault::DELAY_PREFIX;
 use crate::run::mentions;
 use crate::scenario::text::{Error, Kind, Text, Value};
 use crate::value::{parse_duration, print_duration};
@@ -231,6 +232,20 @@ pub fn unmatched_ends<'a>(acts: impl IntoIterator<Item = &'a String>) -> usize {
         ["commit", "abort"].contains(verb) && who.starts_with('p') && !open.remove(who)
     });
     unmatched.count()
+}
+
+/// Returns the delays of an aimed run that are never released. Without its release, a short delay
+/// would become an outage that the scenario does not have.
+pub fn endless_delays<'a>(acts: impl IntoIterator<Item = &'a String>) -> BTreeSet<String> {
+    let mut open = BTreeSet::new();
+    for act in acts {
+        match act.split_once(' ').map(|(first, rest)| (first, verb(rest))) {
+            Some(("hold", name)) if name.starts_with(DELAY_PREFIX) => _ = open.insert(name.into()),
+            Some(("release", name)) => _ = open.remove(name),
+            _ => {}
+        }
+    }
+    open
 }
 
 /// Returns the first word of a line.

@@ -12,7 +12,7 @@ use seedlog::rng::Rng;
 use seedlog::time::Duration;
 
 use super::changes::adds_fault;
-use super::draft::{Draft, unmatched_ends};
+use super::draft::{Draft, endless_delays, unmatched_ends};
 use super::observations::{Observations, watch};
 use super::recorded::fails_with_other_delays;
 use super::search::halves;
@@ -340,7 +340,9 @@ fn judge(
     (before, old): (&Draft, &Score),
     must_hold: bool,
 ) -> (bool, Score) {
-    if unmatched_ends(draft.acts()) > unmatched_ends(before.acts()) {
+    if unmatched_ends(draft.acts()) > unmatched_ends(before.acts())
+        || !endless_delays(draft.acts()).is_subset(&endless_delays(before.acts()))
+    {
         return (false, Score::default());
     }
     let (trials, needed, chances) = match aim {

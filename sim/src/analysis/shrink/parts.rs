@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::cluster::Cluster;
+use crate::fault::DELAY_PREFIX;
 use crate::run::Recording;
 use crate::scenario::script::{Action, ActionClass, NodeExpr, ProcessName, Role};
 use crate::world::{Chance, DecisionId, Subject};
@@ -32,8 +33,16 @@ impl Kind {
 /// Returns all parts of a recording.
 pub fn parts(recording: &Recording) -> Vec<Part> {
     let messages = recording.chances.keys().filter(|occasion| occasion.subject.is_of_messages());
-    let decisions = (0..recording.decisions.len()).map(Part::Decision);
+    let decisions = recording.decisions.iter().enumerate();
+    let decisions = decisions.filter(|(_, (_, action))| ended_delay(action).is_none());
+    let decisions = decisions.map(|(at, _)| Part::Decision(at));
     decisions.chain(messages.copied().map(Part::Message)).collect()
+}
+
+/// Returns the delay of an aimed run that an action ends. The end is removed only with its delay.
+pub fn ended_delay(action: &Action) -> Option<&String> {
+    let Action::Release(name, _) = action else { return None };
+    name.starts_with(DELAY_PREFIX).then_some(name)
 }
 
 impl Part {
@@ -64,7 +73,14 @@ impl Part {
 pub fn only(recording: &Recording, cluster: &Cluster, kept: &[Part]) -> Recording {
     let kept: BTreeSet<Part> = kept.iter().copied().collect();
     let decisions = recording.decisions.iter().enumerate();
-    let decisions = decisions.filter(|(at, _)| kept.contains(&Part::Decision(*at)));
+    let mut holds = BTreeSet::new();
+    let decisions = decisions.filter(|(at, (_, action))| {
+        let is_kept = kept.contains(&Part::Decision(*at));
+        if let (true, Action::Hold(hold)) = (is_kept, action) {
+            holds.insert(&hold.name);
+        }
+        ended_delay(action).map_or(is_kept, |name| holds.contains(name))
+    });
     let of_messages = |occasion: &DecisionId| {
         !occasion.subject.is_of_messages() || kept.contains(&Part::Message(*occasion))
     };

@@ -7,7 +7,7 @@ use seedlog::time::{Duration, Instant};
 use super::draft::unmatched_ends;
 use super::effort::Effort;
 use super::failure::Failure;
-use super::parts::{Kind, Part, only, parts};
+use super::parts::{Kind, Part, ended_delay, only, parts};
 use super::search::leave_out;
 use crate::analysis::execute;
 use crate::analysis::parallel::until;
@@ -25,6 +25,8 @@ const EVENTS_OF_A_PASS: u64 = 1_000_000;
 const FEW_MESSAGES: usize = 12;
 /// The number of forks that are kept of one run, and the fewest events between two of them.
 const FORKS: (u64, u64) = (12, 1_000);
+/// How long before the end of a delay the records that it puts at risk are sent.
+const AT_RISK: Duration = Duration::from_millis(500);
 const NANOSECOND: Duration = Duration::from_nanos(1);
 
 /// Returns the smallest subset of a recorded run that was found to reproduce the violation.
@@ -34,10 +36,11 @@ pub fn smallest(whole: &Recording, failure: &Failure, effort: &Effort) -> Record
     let (small, cluster) = (whole.clone(), whole.cluster());
     let forks = Mutex::default();
     let mut shrinking = Shrinking { small, cluster, failure, effort, is_robust, forks };
+    shrinking.keep_records_at_risk();
     shrinking.fix_delays();
     if shrinking.small.delays.is_none() {
         // This run provides the first forks.
-        shrinking.breaks(whole.clone());
+        shrinking.breaks(shrinking.small.clone());
     }
     let mut before = usize::MAX;
     // Removing operations can make faults unnecessary, and vice versa.
@@ -77,6 +80,25 @@ struct Shrinking<'a> {
 }
 
 impl Shrinking<'_> {
+    /// Tries to remove all sends that are far from the delays of an aimed run. That makes every
+    /// later attempt several times shorter.
+    fn keep_records_at_risk(&mut self) {
+        let decisions = &self.small.decisions;
+        let ends = decisions.iter().filter(|(_, action)| ended_delay(action).is_some());
+        let ends: Vec<Instant> = ends.map(|(at, _)| *at).collect();
+        let mut kept = parts(&self.small);
+        kept.retain(|part| {
+            let Part::Decision(index) = part else { return true };
+            let (at, action) = &decisions[*index];
+            !matches!(action, Action::Send(..))
+                || ends.iter().any(|end| (*at..*at + AT_RISK).contains(end))
+        });
+        let smaller = only(&self.small, &self.cluster, &kept);
+        if !ends.is_empty() && self.breaks(smaller.clone()) {
+            self.small = smaller;
+        }
+    }
+
     /// Searches for a seed of time-based delays with which the run also fails. Many failures depend
     /// on milliseconds, and with normal delays, removing one message changes all later delays.
     fn fix_delays(&mut self) {

@@ -1,11 +1,17 @@
 //! The failures that `sim check` injects. Each is a script that waits for the worst moment.
+//!
+//! The moments are the [`Risk`]s of an aimed sweep. A sweep draws one for each fault, whereas a
+//! check runs few seeds and must reach its moment in each, so a script selects it.
 
 use std::fmt::Write as _;
 
+use seedlog::message::Api;
 use seedlog::time::Duration;
 use toml::{Table, Value};
 
+use crate::fault::Risk;
 use crate::scenario::Scenario;
+use crate::scenario::script::{Action, MessageHold, NodeExpr, ProcessName, ProcessSet, Role};
 use crate::value::print_duration;
 
 /// One kind of failure.
@@ -222,11 +228,11 @@ impl Script<'_> {
         self.step("the clients work normally", "6s").bind("old = leader(PARTITION)");
     }
 
-    /// Holds back messages until the leader in the variable `leader` has written a record.
-    fn hold_during_write(&mut self, name: &str, leader: &str, messages: &str) {
+    /// Keeps the leader in the variable `leader` at a risk until it has written a record.
+    fn hold_during_write(&mut self, name: &str, leader: &str, risk: Risk) {
         let end = format!("leo(PARTITION, ${leader})");
         self.step(name, "0s").bind(&format!("{leader}_end = {end}"));
-        let hold = format!("hold late {messages}");
+        let hold = delay(risk, ProcessSet::Nodes(vec![NodeExpr::Bound(leader.into())]));
         // A transactional producer sends only within its own transactions.
         let count = if self.base.transactions.is_some() { 1 } else { 3 };
         self.act(&[&hold, "send p1 PARTITION", "flush p1"][..count]);
@@ -234,11 +240,7 @@ impl Script<'_> {
     }
 
     fn unreplicated_write(&mut self) {
-        self.hold_during_write(
-            "replication is a little late",
-            "old",
-            "Fetch response $old -> brokers",
-        );
+        self.hold_during_write("replication is a little late", "old", Risk::UnreplicatedRecords);
     }
 
     /// Runs the actions that end an outage, and waits until the replicas have caught up.
@@ -249,13 +251,23 @@ impl Script<'_> {
     }
 }
 
+/// Returns the action with which an aimed sweep extends a risk, as a hold named `late`.
+fn delay(risk: Risk, target: ProcessSet) -> String {
+    let hold = risk.delay(target).expect("the risk has a delay");
+    Action::Hold(MessageHold { name: "late".into(), ..hold }).to_string()
+}
+
 fn broker_crash(script: &mut Script<'_>) {
     script.warm_up();
     script.unreplicated_write();
     script.step("the leader crashes", "20ms").act(&["crash $old", "drop late"]);
     script.recover(&print_duration(OUTAGE), "start $old");
     script.step("another leader is about to crash", "0s").bind("next = leader(PARTITION)");
-    script.hold_during_write("a response is a little late", "next", "Produce response $next -> p1");
+    script.hold_during_write(
+        "a response is a little late",
+        "next",
+        Risk::UnsentResponse(Api::Produce),
+    );
     script.step("it crashes before it responds", "50ms").act(&["crash $next", "drop late"]);
     script.recover("12s", "start $next");
 }
@@ -356,14 +368,14 @@ fn consumer_crash(script: &mut Script<'_>) {
     }
     let members = format!("[{}]", script.members().join(", "));
     let api = match script.base.apps.iter().any(|app| app.is_exactly_once()) {
-        true => "EndTxn",
-        false => "OffsetCommit",
+        true => Api::EndTxn,
+        false => Api::OffsetCommit,
     };
     script.warm_up();
-    let after = format!("{api} response brokers -> {members}");
-    let before = format!("{api} request {members} -> brokers");
-    for messages in [after, before] {
-        script.step("a commit is due", "0s").act(&[&format!("hold late {messages}")]);
+    let producer = NodeExpr::Who(ProcessName { role: Role::Producer, number: 1 });
+    let consumers = ProcessSet::Except(Box::new(ProcessSet::Clients), vec![producer]);
+    for risk in [Risk::AwaitedResponse(api), Risk::UnsentRequest(api)] {
+        script.step("a commit is due", "0s").act(&[&delay(risk, consumers.clone())]);
         script.step("the consumers crash", "0s").when("held(late) >= 1", "70s");
         script.act(&[&format!("crash {members}"), "drop late"]);
         script.step("they restart", "2s").act(&[&format!("start {members}"), "workload off"]);

@@ -17,6 +17,7 @@ use self::totals::Totals;
 use super::cli::{Shard, SweepArgs};
 use super::progress::{INTERRUPTED, bar, catch_ctrl_c, is_interrupted};
 use super::{execute, parallel, print};
+use crate::analysis::sweep::{SeedResult, run_seed};
 use crate::delivery::counted;
 use crate::run::{Report, Run, known_issues};
 use crate::scenario::claims::ClaimKind;
@@ -66,11 +67,15 @@ fn run_all(jobs: &[Job], args: &SweepArgs) -> (Vec<Report>, Vec<Outcome>) {
     let pending = Mutex::new((0, BTreeMap::new()));
     let attempt = |index: usize| {
         let Job { scenario, seed, place } = &jobs[index];
-        let run = Run::new(scenario, *seed, true);
-        // Only the JSON output has the digest.
-        let run = if args.json { run } else { run.quick() };
-        let report = execute::finish_while(run, |_| !is_interrupted())?;
+        let SeedResult { scenario, report, is_fallback } = run_seed(scenario, *seed, |scenario| {
+            let run = Run::new(scenario, *seed, true);
+            // Only the JSON output has the digest.
+            let run = if args.json { run } else { run.quick() };
+            execute::finish_while(run, |_| !is_interrupted())
+        })?;
         let mut json = report.json();
+        json["aimed"] = (scenario.aim() == Some(true)).into();
+        json["undecided_when_aimed"] = is_fallback.into();
         json["sweep"] = serde_json::json!(place);
         let outcome = Outcome::deserialize(&json).expect("the JSON report has these keys");
         let line = if args.json {

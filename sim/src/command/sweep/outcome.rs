@@ -9,7 +9,7 @@ use super::plan::SweepPosition;
 use crate::command::cli::Tolerance;
 use crate::command::junit::{self, Case};
 use crate::command::print;
-use crate::delivery::counted;
+use crate::delivery::{Note, counted, thousands};
 use crate::run::Verdict;
 
 /// The fields of a run's JSON object that the summary needs.
@@ -23,6 +23,12 @@ pub struct Outcome {
     events: u64,
     acked: u64,
     violations: Vec<Violation>,
+    #[serde(default)]
+    notes: Vec<RunNote>,
+    #[serde(default)]
+    aimed: bool,
+    #[serde(default)]
+    undecided_when_aimed: bool,
     repro: String,
     pub sweep: SweepPosition,
     /// Whether the scenario's share of undecided runs is within `--undecided`.
@@ -35,6 +41,12 @@ struct Violation {
     code: String,
     claim: String,
     detail: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+struct RunNote {
+    kind: String,
+    text: String,
 }
 
 impl Outcome {
@@ -99,8 +111,40 @@ pub fn summary(outcomes: &[Outcome]) -> String {
             count("violated"),
             count("undecided"),
         );
+        if count("violated") == 0 && !runs[0].sweep.zoo {
+            text += &unguaranteed(runs);
+        }
     }
-    text
+    text + &aimed(outcomes)
+}
+
+/// Formats the number of aimed runs, if there were any.
+fn aimed(outcomes: &[Outcome]) -> String {
+    let count = |is: fn(&Outcome) -> bool| outcomes.iter().map(|it| u64::from(is(it))).sum::<u64>();
+    let (aimed, fallbacks) = (count(|it| it.aimed), count(|it| it.undecided_when_aimed));
+    let mut text = format!("{} of {}", thousands(aimed), counted(count(|_| true), "run"));
+    if fallbacks > 0 {
+        let _ = write!(
+            text,
+            "; {} ran again unaimed after an undecided run",
+            counted(fallbacks, "seed")
+        );
+    }
+    if aimed + fallbacks > 0 { print::unwrapped_row("aimed", &text) } else { String::new() }
+}
+
+/// Formats the claims that the settings of any run do not guarantee, and the limits that kept all
+/// runs from violating them.
+fn unguaranteed(runs: &[Outcome]) -> String {
+    let held = || runs.iter().filter(|it| it.verdict == Verdict::Held.name());
+    let mut notes: Vec<&RunNote> = Vec::new();
+    for note in held().flat_map(|it| &it.notes) {
+        if [Note::UNSAFE, Note::LIMIT].contains(&&*note.kind) && !notes.contains(&note) {
+            notes.push(note);
+        }
+    }
+    notes.retain(|note| note.kind == Note::UNSAFE || held().all(|it| it.notes.contains(note)));
+    notes.iter().map(|note| print::unwrapped_row(&note.kind, &note.text)).collect()
 }
 
 /// Formats a JUnit report with a suite per scenario and a test case per seed. `gap` is the reason
