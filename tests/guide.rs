@@ -189,8 +189,7 @@ fn commands_print_the_output_that_the_pages_show() {
     let mut broken = Vec::new();
     for page in pages() {
         for sample in samples(&page) {
-            // The first 170 seeds of `orders.toml` hold, and would take a minute.
-            let command = sample.command.replace("--seeds 0..200", "--seeds 170..200");
+            let command = sample.command.clone();
             // The time limit must not stop a search on a busy machine.
             let searches = command.starts_with("explain") || command.starts_with("shrink");
             let command = command + if searches { " --budget 1h" } else { "" };
