@@ -137,7 +137,7 @@ fn a_seed_that_is_undecided_only_when_aimed_runs_again() {
 
 #[test]
 fn a_delay_leaves_a_client_the_time_to_shut_down() {
-    let text = "# Nothing is left behind.\naim = true\nclaims.unflushed = 0\nphases.safety = '10s'\n\
+    let text = "# All is flushed.\naim = true\nclaims.unflushed = 0\nphases.safety = '10s'\n\
                 fault = [{ kind = 'shutdown', target = 'producer', every = '1s', for = '100ms' }]";
     assert_eq!(execute(&parse(text, &[]), 0).verdict, Verdict::Held);
 }

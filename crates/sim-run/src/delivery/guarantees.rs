@@ -199,8 +199,8 @@ fn too_few_sources(scenario: &Scenario, topic: &Topic) -> Option<String> {
     });
     (affected.sum::<u64>() < replicas).then(|| {
         format!(
-            "the faults must overlap on all {replicas} replicas, so use {replicas} [[fault]] tables \
-             without `count`"
+            "the faults must overlap on all {replicas} replicas, so use {replicas} [[fault]] \
+             tables without `count`"
         )
     })
 }
