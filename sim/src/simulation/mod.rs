@@ -278,8 +278,8 @@ impl Simulation {
         }
         let aimed = seeds.clone().filter(|seed| is_sweep(&seeds) && scenario.sweep_aims(*seed));
         aimed
-            .map(|seed| self.finish(Run::new(&scenario.in_sweep(seed), seed, true)))
-            .find(Report::is_red)
+            .map(|seed| self.search(seed..seed + 1, true).report)
+            .find(|report| report.verdict != Verdict::Held)
     }
 
     /// Returns the first run that does not hold, or the first run if all hold.

@@ -245,7 +245,10 @@ impl Aim {
             self.delays.end_due(cx);
         }
         if !cx.risks.expected(cx.now, Instant::FAR).contains(&exposure) {
-            // Another fault has stopped the traffic.
+            // Another fault has stopped the traffic, which may resume long before the drawn time.
+            if let Some(id) = fault.delay.take_if(|_| cx.now + self.delays.short < fault.drawn) {
+                self.delays.end_by(id, cx.now);
+            }
             (fault.state, fault.wake) = (State::Due(Some(exposure)), fault.drawn);
             return;
         }
