@@ -31,6 +31,8 @@ jobs:
         run: scripts/test-libraries --all
       - if: ${{ !cancelled() }}
         run: scripts/test-examples --lint && scripts/test-examples
+      - if: ${{ !cancelled() }}
+        run: scripts/test-examples --lint spring-avro && scripts/test-examples spring-avro
   mutation:
     runs-on: ubuntu-latest
     timeout-minutes: 60

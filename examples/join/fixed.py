@@ -1,0 +1,71 @@
+"""Adds the customer to each order, from a table in memory. Both topics are keyed by customer.
+
+Fix: every start reads the customers from the beginning, and their offsets are never committed.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+
+from confluent_kafka import (
+    OFFSET_BEGINNING,
+    Consumer,
+    KafkaError,
+    KafkaException,
+    Message,
+    Producer,
+    TopicPartition,
+)
+
+servers = os.environ["KAFKA_BOOTSTRAP_SERVERS"]
+# With several requests in flight, librdkafka can lose the first batch for a partition.
+producer = Producer({"bootstrap.servers": servers, "enable.idempotence": True, "max.in.flight": 1})
+settings = {
+    "bootstrap.servers": servers,
+    "auto.offset.reset": "earliest",
+    "enable.auto.commit": False,
+}
+
+
+def load_customers() -> dict[bytes | None, object]:
+    reader = Consumer({**settings, "group.id": "customer-table", "enable.partition.eof": True})
+    topic = reader.list_topics("customers").topics["customers"]
+    if topic.error:
+        raise KafkaException(topic.error)
+    unread = set(topic.partitions)
+    reader.assign([TopicPartition("customers", number, OFFSET_BEGINNING) for number in unread])
+    table: dict[bytes | None, object] = {}
+    while unread:
+        for message in reader.consume(100, timeout=0.1):
+            error = message.error()
+            if not error:
+                table[message.key()] = json.loads(message.value() or b"null")
+            elif error.code() == KafkaError._PARTITION_EOF:
+                unread -= {message.partition()}
+            else:
+                raise KafkaException(error)
+    reader.close()
+    return table
+
+
+def on_delivery(error: KafkaError | None, _message: Message) -> None:
+    if error:
+        raise KafkaException(error)
+
+
+customers = load_customers()
+consumer = Consumer({**settings, "group.id": "enrichment"})
+consumer.subscribe(["orders"])
+while True:
+    messages = consumer.consume(100, timeout=0.1)
+    if not messages:
+        continue
+    for message in messages:
+        if message.error():
+            raise KafkaException(message.error())
+        order = json.loads(message.value() or b"")
+        enriched = json.dumps({**order, "customer": customers.get(message.key())})
+        producer.produce("enriched-orders", enriched, message.key(), on_delivery=on_delivery)
+    producer.flush()
+    consumer.commit(asynchronous=False)
