@@ -49,8 +49,7 @@ class Task:
             total = json.dumps({"total": self.totals[key]})
             self.producer.produce("totals", total, key, self.partition)
         offsets = [TopicPartition("payments", self.partition, (self.batch[-1].offset() or 0) + 1)]
-        # Without a timeout, this call can block for a long time after the coordinator has moved.
-        self.producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata(), 5)
+        self.producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata())
         self.producer.commit_transaction()
         self.batch.clear()
 
