@@ -1,0 +1,81 @@
+//! Reads schema files.
+
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
+use serde_json::Value;
+
+use crate::limits::SCHEMA_BYTES;
+
+/// The text of a file, with LF line endings.
+pub fn read(path: &Path) -> Result<String, String> {
+    let mut bytes = Vec::new();
+    let limit = u64::try_from(SCHEMA_BYTES + 1).unwrap_or(u64::MAX);
+    std::fs::File::open(path)
+        .and_then(|file| file.take(limit).read_to_end(&mut bytes))
+        .map_err(|error| format!("cannot read the schema: {error}; check the path"))?;
+    if bytes.len() > SCHEMA_BYTES {
+        return Err("the schema is larger than 1 MiB; remove the types that are not used".into());
+    }
+    let fallback: &Encoding = match bytes[..] {
+        [0, _, ..] => UTF_16BE,
+        [_, 0, ..] => UTF_16LE,
+        _ => UTF_8,
+    };
+    let (text, _, malformed) = fallback.decode(&bytes);
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    if malformed || text.contains('\0') {
+        let line = text.lines().take_while(|line| !line.contains(['\0', '\u{fffd}'])).count() + 1;
+        return Err(format!("line {line} is not UTF-8 or UTF-16 text; save the file as UTF-8"));
+    }
+    if text.trim().is_empty() {
+        return Err("the file is empty; give an Avro, Protobuf or JSON Schema file".into());
+    }
+    Ok(text)
+}
+
+/// The absolute directory of a file.
+pub fn directory(path: &Path) -> PathBuf {
+    let parent = path.with_file_name(".");
+    parent.canonicalize().unwrap_or(parent)
+}
+
+/// Parses JSON that may have comments, which Avro's Java parser allows.
+pub fn parse_json(text: &str) -> Result<Value, String> {
+    serde_json::from_str(text)
+        .or_else(|_| serde_json::from_slice(&blank_comments(text, false)))
+        .map_err(|error| format!("invalid JSON: {error}; correct the schema there"))
+}
+
+/// Replaces C-style comments, and optionally string literals, with spaces. Positions are kept.
+pub fn blank_comments(text: &str, strings_too: bool) -> Vec<u8> {
+    let mut bytes = text.as_bytes().to_vec();
+    let mut start = 0;
+    while start < bytes.len() {
+        let (opening, closing): (usize, &[u8]) = match bytes[start..] {
+            [b'/', b'/', ..] => (2, b"\n"),
+            [b'/', b'*', ..] => (2, b"*/"),
+            [b'"', ..] => (1, b"\""),
+            [b'\'', ..] => (1, b"'"),
+            _ => {
+                start += 1;
+                continue;
+            }
+        };
+        let is_string = opening == 1;
+        let mut end = start + opening;
+        while end < bytes.len() && !bytes[end..].starts_with(closing) {
+            if is_string && bytes[end] == b'\n' {
+                break;
+            }
+            end += if is_string && bytes[end] == b'\\' { 2 } else { 1 };
+        }
+        end = bytes.len().min(end + closing.len());
+        if strings_too || !is_string {
+            bytes[start..end].iter_mut().filter(|b| **b != b'\n').for_each(|b| *b = b' ');
+        }
+        start = end;
+    }
+    bytes
+}
