@@ -210,3 +210,20 @@ fn a_recording_of_format_1_replays() {
     let (code, output) = sim(&["replay", "sim/tests/released/served-1.rec"]);
     assert!(code == 1 && output.contains("0 lost, 1 duplicated"), "{code} {output}");
 }
+
+#[test]
+fn the_registry_keeps_schemas_has_outages_and_rejects_web_pages() {
+    let mut server = Server::start(&[]);
+    let (host, control) = ("Host: localhost", server.control.clone());
+    let cluster = server.http("GET /clusters/1", host, "").1;
+    server.control = cluster["registry"].as_str().expect("a URL").replace("http://", "");
+    let registered = server.http("POST /subjects/a/versions", host, r#"{"schema":"\"long\""}"#);
+    assert_eq!(registered.1["id"], 1);
+    for headers in ["Host: shop.example", "Host: localhost\r\nOrigin: null"] {
+        assert_eq!(server.http("GET /schemas/ids/1", headers, "").0, 403);
+    }
+    for (command, status) in [("registry-outage for=1h", 503), ("registry-outage for=0s", 200)] {
+        assert_eq!(sim(&["do", "--control", &control, command]).0, 0);
+        assert_eq!(server.http("GET /schemas/ids/1", host, "").0, status);
+    }
+}

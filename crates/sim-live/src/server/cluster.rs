@@ -2,29 +2,40 @@
 
 use std::sync::mpsc;
 
+use seedlog_schemas::Registry;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use super::driver::{Driver, Message, Placement};
+use super::registry::RegistryServer;
 use crate::session::SessionReport;
 use crate::setup::Setup;
+
+/// The usual port of the schema registry is this far above the first broker's.
+const REGISTRY_OFFSET: u16 = 101;
 
 /// The handle of a running cluster.
 #[derive(Clone)]
 pub struct Cluster {
     pub bootstrap: String,
+    pub registry: RegistryServer,
     mailbox: mpsc::Sender<Message>,
 }
 
 impl Cluster {
     /// Boots a cluster on a new thread.
     pub async fn start(setup: Setup, placement: Placement) -> Result<Cluster, String> {
+        let port = placement.port.checked_add(REGISTRY_OFFSET).filter(|_| placement.port != 0);
+        let registry = RegistryServer::start(Registry::default(), port.unwrap_or(0))?;
         let (runtime, (ready, started)) = (Handle::current(), oneshot::channel());
         let spawned = std::thread::Builder::new().name("cluster".into()).spawn(move || {
             let _context = runtime.enter();
             match Driver::public(&setup, placement) {
                 Ok((driver, bootstrap)) => {
-                    if ready.send(Ok(Cluster { bootstrap, mailbox: driver.mailbox() })).is_ok() {
+                    if ready
+                        .send(Ok(Cluster { bootstrap, registry, mailbox: driver.mailbox() }))
+                        .is_ok()
+                    {
                         driver.run();
                     }
                 }

@@ -1,15 +1,13 @@
 //! The HTTP API that creates, controls and deletes clusters. `openapi.json` describes it.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use axum::Router;
-use axum::body::Body;
 use axum::extract::Request;
-use axum::http::{HeaderMap, StatusCode, header};
-use axum::response::Response;
+use axum::http::StatusCode;
 use seedlog_sim_world::value::{parse_duration, print_duration};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -17,16 +15,14 @@ use serde_json::{Value, json};
 use super::Options;
 use super::cluster::Cluster;
 use super::driver::{Message, Placement};
+use super::http::{Failure, check_sender, read_body, response};
 use crate::session::SessionReport;
 use crate::setup::Setup;
 
 const OPENAPI: &str = include_str!("openapi.json");
 const MAX_CLUSTERS: usize = 256;
-const MAX_BODY: usize = 1 << 20;
+const DEFAULT_OUTAGE: Duration = Duration::from_secs(10);
 const DEFAULT_WAIT: Duration = Duration::from_secs(30);
-
-/// The status and the message of an error response.
-pub type Failure = (StatusCode, String);
 
 fn invalid(why: impl Into<String>) -> Failure {
     (StatusCode::BAD_REQUEST, why.into())
@@ -139,48 +135,16 @@ impl Control {
                     Ok(success) => success,
                     Err((status, why)) => (status, json!({ "error": why })),
                 };
-                let mut response = Response::new(Body::from(format!("{body}\n")));
-                *response.status_mut() = status;
-                let json = header::HeaderValue::from_static("application/json");
-                response.headers_mut().insert(header::CONTENT_TYPE, json);
-                response
+                response(status, "application/json", format!("{body}\n"))
             }
         })
     }
 
-    /// Rejects what a web page can send: a request with an origin, or one for a host name that the
-    /// page's author may have pointed at this machine.
-    fn check_sender(&self, headers: &HeaderMap) -> Result<(), Failure> {
-        let forbidden = |why: &str| Err((StatusCode::FORBIDDEN, why.to_owned()));
-        let site = headers.get("sec-fetch-site");
-        if headers.contains_key(header::ORIGIN) || site.is_some_and(|site| site != "none") {
-            return forbidden("the control API does not accept requests from web pages");
-        }
-        let host =
-            headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-        let host =
-            host.rsplit_once(':').filter(|(_, port)| !port.contains(']')).map_or(host, |it| it.0);
-        let is_local = self.address.ip().is_loopback();
-        let is_own = match host.trim_matches(['[', ']']).parse::<IpAddr>() {
-            Ok(ip) => ip.is_loopback() || !is_local,
-            Err(_) => {
-                host.eq_ignore_ascii_case("localhost")
-                    || (!is_local && host == self.options.advertised)
-            }
-        };
-        if is_own {
-            Ok(())
-        } else {
-            forbidden("unexpected Host header; use the address that sim serve printed")
-        }
-    }
-
     async fn handle(&self, request: Request) -> Result<(StatusCode, Value), Failure> {
         let (head, body) = request.into_parts();
-        self.check_sender(&head.headers)?;
-        let body = axum::body::to_bytes(body, MAX_BODY).await.map_err(|_| {
-            (StatusCode::PAYLOAD_TOO_LARGE, format!("the request body exceeds {MAX_BODY} bytes"))
-        })?;
+        let is_public = !self.address.ip().is_loopback();
+        check_sender(&head.headers, is_public.then_some(&self.options.advertised))?;
+        let body = read_body(body).await?;
         let path: Vec<&str> = head.uri.path().split('/').filter(|it| !it.is_empty()).collect();
         let result = match (head.method.as_str(), &path[..]) {
             ("GET", [] | ["openapi.json"]) => serde_json::from_str(OPENAPI).unwrap_or_default(),
@@ -216,6 +180,7 @@ impl Control {
         Ok(match (method, path) {
             ("GET", []) => {
                 let mut state = cluster.ask(Message::State).await.ok_or_else(stopped)?;
+                state["registry"] = cluster.registry.url().into();
                 (state["id"], state["bootstrap"]) =
                     (id.to_string().into(), cluster.bootstrap.into());
                 state
@@ -239,7 +204,8 @@ fn no_route() -> Failure {
 }
 
 fn summary(id: u64, cluster: &Cluster) -> Value {
-    json!({ "id": id.to_string(), "bootstrap": cluster.bootstrap })
+    let registry = cluster.registry.url();
+    json!({ "id": id.to_string(), "bootstrap": cluster.bootstrap, "registry": registry })
 }
 
 impl Create {
@@ -259,7 +225,23 @@ impl Create {
     }
 }
 
+/// The registry is not simulated, so this fault is not a command of the session.
+fn registry_outage(cluster: &Cluster, arguments: &[&str]) -> Result<String, Failure> {
+    let time = match arguments {
+        [] => Some(DEFAULT_OUTAGE),
+        [time] => time.strip_prefix("for=").and_then(parse_duration),
+        _ => None,
+    };
+    let time = time.ok_or_else(|| invalid("write it like registry-outage for=10s"))?;
+    cluster.registry.fail_for(time);
+    Ok(format!("the schema registry responds with 503 for {}", print_duration(time)))
+}
+
 async fn inject(cluster: &Cluster, command: String) -> Result<String, Failure> {
+    let words: Vec<&str> = command.split_whitespace().collect();
+    if let ["registry-outage", arguments @ ..] = &words[..] {
+        return registry_outage(cluster, arguments);
+    }
     cluster
         .ask(|response| Message::Command(command, response))
         .await

@@ -1,15 +1,19 @@
 //! The server of `sim serve`: clusters on real sockets, and the API that controls them.
 //!
 //! Each cluster has a thread (`cluster`) that runs its `driver`, so that a busy one does not delay
-//! the others. One more thread runs all sockets (`socket`) and the HTTP API (`control`).
+//! the others. One more thread runs all sockets (`socket`) and the HTTP APIs (`control` and
+//! `registry`).
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "this is the driver")]
 
 mod cluster;
 mod control;
 pub mod discovery;
 mod driver;
+mod http;
+mod registry;
 mod socket;
 
+use std::io::Write as _;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -21,6 +25,7 @@ use tokio::net::TcpListener;
 use crate::setup::Setup;
 use control::Control;
 pub use driver::Driver;
+pub use registry::{RegistryServer, RegistryTraffic};
 
 /// The options of `sim serve`.
 #[derive(Clone, Debug)]
@@ -63,6 +68,8 @@ async fn run(options: Options) -> Result<u8, String> {
     if let Some((setup, port, commands)) = options.first {
         let (id, cluster) = control.create(setup, port, &commands).await.map_err(|(_, why)| why)?;
         lines = format!("bootstrap: {}\n", cluster.bootstrap);
+        // Scripts expect exactly two lines before the report on stdout.
+        let _ = writeln!(std::io::stderr(), "registry: {}", cluster.registry.url());
         first = Some(id);
     }
     let _registration = first.map(|_| discovery::Registration::new(address));
