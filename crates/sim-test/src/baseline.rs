@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use seedlog::time::Instant;
 
+use crate::content::Content;
 use crate::history::{Destination, History, Name, Trace};
 
 /// A commit that comes later than this after its fetch may come from a timer.
@@ -110,7 +111,12 @@ fn output_times(trace: &Trace) -> impl Iterator<Item = Instant> {
 
 /// Returns the longest time between an output and the input or output before it.
 pub fn longest_gap(history: &History) -> Duration {
-    let outputs: BTreeSet<Instant> = history.inputs.iter().flat_map(output_times).collect();
+    let mut outputs: BTreeSet<Instant> = history.inputs.iter().flat_map(output_times).collect();
+    if history.is_fixed {
+        // A trial waits for the commits anyway, and thereby for the totals that they flush.
+        let last = history.commits.last().map_or(Instant::ZERO, |commit| commit.at + SAME_TIME);
+        outputs.extend(history.updates.iter().map(|update| update.at).filter(|at| *at > last));
+    }
     let mut all: BTreeSet<Instant> = history.inputs.iter().map(|trace| trace.written).collect();
     all.extend(&outputs);
     let gaps = outputs.iter().filter_map(|at| Some(at.since(*all.range(..at).next_back()?)));
@@ -134,6 +140,7 @@ pub struct Baseline {
     /// The groups that had the same name in both runs.
     pub stable_groups: BTreeSet<Name>,
     pub timing: Timing,
+    pub content: Content,
 }
 
 /// Why two runs without faults do not show what is normal.
@@ -160,8 +167,8 @@ impl Baseline {
         if differing > 0 {
             return Err(Unrepeatable::Differs(differing));
         }
-        let buffers = runs.iter().any(|run| was_flushed(run, count, &judged));
-        let can_repeat = runs.iter().all(|run| {
+        let is_fixed = runs[1].is_fixed;
+        let repeats = |run: &&History, buffers: bool| {
             let (first, later) = run.inputs.split_at(count);
             let is_same = |number: usize| {
                 let (old, new) = (counts(&first[number % count]), counts(&later[number]));
@@ -169,8 +176,13 @@ impl Baseline {
                 old == new || (may_be_buffered && old.iter().zip(&new).all(|(old, new)| new <= old))
             };
             !later.is_empty() && run.check_failure().is_none() && (0..later.len()).all(is_same)
+        };
+        let buffers = runs.iter().any(|run| match is_fixed {
+            true => !repeats(run, false),
+            false => !late_inputs(run, &judged).is_empty(),
         });
-        if buffers && !can_repeat {
+        let can_repeat = !is_fixed && runs.iter().all(|run| repeats(run, buffers));
+        if buffers && !can_repeat && !is_fixed {
             return Err(Unrepeatable::CannotFlush);
         }
         let mut expected: Vec<_> = other.iter().map(outputs_of).collect();
@@ -186,8 +198,11 @@ impl Baseline {
         }
         let groups: [BTreeSet<Name>; 2] =
             runs.map(|run| run.offsets.keys().map(|it| it.group.clone()).collect());
+        let topics: Vec<_> = judged.iter().filter_map(Destination::topic).collect();
+        let registry_requests = runs[0].registry_requests.min(runs[1].registry_requests);
         Ok(Baseline {
-            history: runs[1].clone(),
+            content: Content::new(runs, count, &topics),
+            history: History { registry_requests, ..runs[1].clone() },
             judged,
             expected,
             can_repeat,
@@ -225,9 +240,14 @@ impl Baseline {
         self.expected(input).keys().any(|it| self.judged.contains(it))
     }
 
-    /// Returns whether no output has a token, so that only the exit code of the check is judged.
+    /// Returns whether no output has a token, so that only totals or a check are judged.
     pub fn is_check_only(&self) -> bool {
         !(0..self.count()).any(|input| self.has_output(input))
+    }
+
+    /// Returns whether outputs wait for later event times.
+    pub const fn has_windows(&self) -> bool {
+        self.buffers && self.history.is_fixed
     }
 
     /// Returns whether a process commits offsets.
@@ -246,12 +266,15 @@ pub fn second_pass(count: usize) -> usize {
         .min(count + 1)
 }
 
-/// Returns whether an input got its first output in a destination only when the next pass began.
-fn was_flushed(run: &History, count: usize, judged: &BTreeSet<Destination>) -> bool {
-    [count, count + second_pass(count)].into_iter().any(|next| {
-        let Some(began) = run.inputs.get(next).map(|trace| trace.written) else { return false };
-        run.inputs[..next].iter().any(|trace| {
+/// Returns the inputs that got their first output in a destination only when the next pass began.
+pub fn late_inputs(run: &History, judged: &BTreeSet<Destination>) -> BTreeSet<usize> {
+    let mut late = BTreeSet::new();
+    for &next in &run.passes {
+        let Some(began) = run.inputs.get(next).map(|trace| trace.written) else { continue };
+        late.extend((0..next).filter(|input| {
+            let trace = &run.inputs[*input];
             judged.iter().any(|it| trace.arrivals(it).first().is_some_and(|at| *at > began))
-        })
-    })
+        }));
+    }
+    late
 }

@@ -6,15 +6,15 @@ use std::ops::Range;
 use seedlog::ids::TopicName;
 use seedlog::message::Api;
 use seedlog::time::Instant;
-use seedlog_sim_cluster::scenario::claims::Claim;
 
 use crate::baseline::Baseline;
+use crate::claim::{Claim, Kind};
 use crate::diagnosis::Cause;
-use crate::fault::Fault;
+use crate::fault::{Fault, Target};
 use crate::history::{RequestKind, process_of};
 use crate::plan::{Case, Plan};
 use crate::trial::{End, Finished, Job, Miss, Round, State};
-use crate::verdict::{Fate, Judgment, Kind, Problem, Reason, Violation, detours};
+use crate::verdict::{Fate, Judgment, Problem, Reason, Violation, detours};
 
 /// How often a case is tried until it has its effect.
 const ESSENTIAL_ATTEMPTS: u32 = 3;
@@ -140,6 +140,8 @@ pub struct Coverage {
     pub dead_end: Option<DeadEnd>,
     pub inputs: u64,
     pub not_judged: BTreeMap<Reason, u64>,
+    /// The processes that have resumed at an offset that they did not look up.
+    resuming: BTreeSet<String>,
     /// The kinds of request that any trial has sent.
     requests: BTreeSet<RequestKind>,
 }
@@ -170,6 +172,13 @@ impl Coverage {
 
     pub fn planned(&self) -> impl Iterator<Item = &Entry> + Clone {
         self.entries.iter().filter(|entry| !entry.is_random)
+    }
+
+    /// Returns whether the trials have shown that a process keeps its offsets outside Kafka.
+    pub fn keeps_offsets_elsewhere(&self, process: &str) -> bool {
+        let mut requests = self.requests.iter().filter(|kind| kind.process == process);
+        self.resuming.contains(process)
+            && !requests.any(|kind| matches!(kind.api, Api::OffsetCommit | Api::TxnOffsetCommit))
     }
 
     pub fn has_passed(&self, faults: &[Fault]) -> bool {
@@ -254,6 +263,11 @@ impl Coverage {
     }
 
     fn count(&mut self, trial: &Finished, judgment: &Judgment) {
+        for (name, client) in &trial.history.clients {
+            if client.starts.values().any(|start| start.offset > 0 && !start.is_at_end) {
+                self.resuming.insert(process_of(name).into());
+            }
+        }
         let has_result = trial.rounds.iter().any(|round| round.is_complete);
         self.trials += u64::from(has_result || !matches!(trial.end, End::Aborted(_)));
         for fate in &judgment.fates {
@@ -286,10 +300,10 @@ impl Coverage {
             let is_its = |problem: &&Problem| round_at(&trial.rounds, problem.at) == index;
             let inputs: BTreeSet<usize> =
                 judgment.of(kind).filter(is_its).map(|it| it.input).collect();
-            if !inputs.is_empty() {
+            if let count @ 1.. = inputs.len() + judgment.keys(kind) {
                 let seen = self.occurrences.entry(kind).or_default();
-                (seen.faults, seen.most) = (seen.faults + 1, seen.most.max(inputs.len()));
-                allowed.push(format!("{} {}", inputs.len(), kind.key()));
+                (seen.faults, seen.most) = (seen.faults + 1, seen.most.max(count));
+                allowed.push(format!("{count} {}", kind.key()));
             }
         }
         let end = trial.rounds.get(index + 1).map_or(judgment.fates.len(), |it| it.inputs.start);
@@ -331,7 +345,7 @@ impl Coverage {
             }
         }
         for round in &trial.rounds {
-            let Some(Miss::NoRequest(api)) = round.miss else { continue };
+            let Some(Miss::NoRequest(Target::Kafka(api))) = round.miss else { continue };
             let Some(fault) = round.job.case.faults.iter().find(|it| it.request == api) else {
                 continue;
             };
@@ -340,9 +354,9 @@ impl Coverage {
             }
             for entry in self.entries.iter_mut().filter(|it| it.is_due() && !it.case.is_essential) {
                 let first = &entry.case.faults[0];
-                if (first.request, &first.process) == (api, &fault.process) {
+                if first.request == api && first.process == fault.process {
                     (entry.status, entry.attempts) =
-                        (Status::Missed(Miss::NoRequest(api)), u32::MAX);
+                        (Status::Missed(Miss::NoRequest(first.request)), u32::MAX);
                 }
             }
         }

@@ -30,6 +30,8 @@ pub const OTHER_APIS: [Api; 11] = [
 const ATTEMPTS: u64 = 30;
 /// Longer than the retries of the clients that limit them by default, such as KafkaJS and Sarama.
 const OUTAGE_SECONDS: u64 = 15;
+/// Longer than the usual time between two checkpoints.
+const HOLD_SECONDS: u64 = 6;
 
 /// Replay files store this, so fields and variants can only be added.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
@@ -38,14 +40,15 @@ pub struct Fault {
     pub action: Action,
     pub process: String,
     pub when: When,
-    /// The API of the request at which it fires.
-    #[serde(serialize_with = "write_api", deserialize_with = "read_api")]
-    pub request: Api,
+    pub request: Target,
     pub topic: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partition: Option<i32>,
     /// It waits until its round has this many inputs, and until the fault before it has fired.
     pub after_inputs: usize,
+    /// The number of requests that the registry handles before its outage.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after_requests: Option<u64>,
     /// Whether no further input arrives until the application has recovered.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub last: bool,
@@ -60,14 +63,53 @@ pub struct Fault {
     pub new_round: bool,
 }
 
-fn write_api<S: Serializer>(api: &Api, to: S) -> Result<S::Ok, S::Error> {
-    to.serialize_str(api.name())
+/// The kind of request at which a fault fires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Target {
+    Kafka(Api),
+    Registry,
 }
 
-fn read_api<'de, D: Deserializer<'de>>(from: D) -> Result<Api, D::Error> {
-    let name = String::deserialize(from)?;
-    let found = DATA_APIS.into_iter().chain(OTHER_APIS).find(|api| api.name() == name);
-    found.ok_or_else(|| serde::de::Error::custom(format!("no fault can fire at {name:?} requests")))
+impl Target {
+    pub fn name(self) -> &'static str {
+        match self {
+            Target::Kafka(api) => api.name(),
+            Target::Registry => "SchemaRegistry",
+        }
+    }
+
+    pub const fn api(self) -> Option<Api> {
+        if let Target::Kafka(api) = self { Some(api) } else { None }
+    }
+}
+
+impl From<Api> for Target {
+    fn from(api: Api) -> Target {
+        Target::Kafka(api)
+    }
+}
+
+impl PartialEq<Api> for Target {
+    fn eq(&self, api: &Api) -> bool {
+        self.api() == Some(*api)
+    }
+}
+
+impl Serialize for Target {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_str(self.name())
+    }
+}
+
+impl<'de> Deserialize<'de> for Target {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Target, D::Error> {
+        let name = String::deserialize(from)?;
+        let apis = DATA_APIS.into_iter().chain(OTHER_APIS).map(Target::Kafka);
+        let found = apis.chain([Target::Registry]).find(|target| target.name() == name);
+        found.ok_or_else(|| {
+            serde::de::Error::custom(format!("no fault can fire at {name:?} requests"))
+        })
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
@@ -125,11 +167,18 @@ pub enum Action {
     LongPause,
     /// The producer is fenced while the instance keeps its partitions.
     Fence,
+    /// All Produce requests are delayed for some seconds, and the instance is then killed.
+    HoldAndKill,
+    RegistryOutage,
 }
 
 impl Action {
     pub fn name(self) -> &'static str {
         self.into()
+    }
+
+    pub const fn kills(self) -> bool {
+        matches!(self, Action::Kill | Action::HoldAndKill)
     }
 
     pub const fn is_pause(self) -> bool {
@@ -143,7 +192,7 @@ impl Action {
 
     /// Returns whether an instance has to start.
     pub const fn starts_instance(self) -> bool {
-        self.adds_instance() || matches!(self, Action::Kill | Action::Terminate)
+        self.adds_instance() || self.kills() || matches!(self, Action::Terminate)
     }
 
     pub const fn moves_leaders(self) -> bool {
@@ -176,6 +225,7 @@ pub enum Step {
     Pipeline,
     /// Waits until the rule is used up, or the instance has stopped trying.
     Attempts(u64),
+    RecoverRegistry,
 }
 
 const fn sleep(millis: u64) -> Step {
@@ -183,20 +233,28 @@ const fn sleep(millis: u64) -> Step {
 }
 
 impl Fault {
-    pub fn new(action: Action, process: &str, when: When, request: Api) -> Fault {
+    pub fn new(action: Action, process: &str, when: When, request: impl Into<Target>) -> Fault {
         Fault {
             action,
             process: process.into(),
             when,
-            request,
+            request: request.into(),
             topic: None,
             partition: None,
             after_inputs: 0,
+            after_requests: None,
             last: false,
             attempts: (action == Action::RepeatedError).then_some(ATTEMPTS),
-            seconds: (action == Action::Outage).then_some(OUTAGE_SECONDS),
+            seconds: matches!(action, Action::Outage | Action::RegistryOutage)
+                .then_some(OUTAGE_SECONDS)
+                .or((action == Action::HoldAndKill).then_some(HOLD_SECONDS)),
             new_round: false,
         }
+    }
+
+    /// Returns how long an outage or a delay lasts.
+    pub fn duration(&self) -> Duration {
+        Duration::from_secs(self.seconds.unwrap_or(OUTAGE_SECONDS))
     }
 
     /// Returns whether a correct application never meets it.
@@ -209,7 +267,7 @@ impl Fault {
     pub fn effect(&self) -> Option<ClientEffect> {
         use Action::*;
         use ClientEffect::Error;
-        let (api, is_before) = (self.request, self.when == When::Before);
+        let (api, is_before) = (self.request.api()?, self.when == When::Before);
         let is_for_leader = matches!(api, Api::Produce | Api::Fetch | Api::ListOffsets);
         let is_lookup = matches!(api, Api::Metadata | Api::FindCoordinator);
         let is_commit = matches!(api, Api::OffsetCommit | Api::TxnOffsetCommit);
@@ -227,7 +285,9 @@ impl Fault {
                 Error(ErrorCode::NotCoordinator)
             }
             _ if !is_before => return None,
-            (Hold, _) | (Overtake | HoldAll | SlowBroker, Api::Produce) => ClientEffect::Hold,
+            (Hold, _) | (Overtake | HoldAll | HoldAndKill | SlowBroker, Api::Produce) => {
+                ClientEffect::Hold
+            }
             (RetriableError | Outage, Api::Produce) => Error(ErrorCode::NotEnoughReplicas),
             (RetriableError, Api::Metadata) => Error(ErrorCode::LeaderNotAvailable),
             (RetriableError, _) if is_for_leader => Error(ErrorCode::NotLeaderOrFollower),
@@ -263,10 +323,13 @@ impl Fault {
     pub fn rule(&self, name: &str) -> Option<ClientRule> {
         let effect = self.effect().filter(|_| self.when != When::EarlyCommit)?;
         let clients = format!("{}#*", self.process);
-        let mut rule = ClientRule::new(name.into(), clients, self.request, effect);
+        let mut rule = ClientRule::new(name.into(), clients, self.request.api()?, effect);
         rule.is_response = self.when == When::After;
         (rule.topic, rule.partition) = (self.topic.clone(), self.partition);
-        if matches!(self.action, Action::HoldAll | Action::SlowBroker | Action::Outage) {
+        if matches!(
+            self.action,
+            Action::HoldAll | Action::HoldAndKill | Action::SlowBroker | Action::Outage
+        ) {
             rule.times = None;
         } else if self.action == Action::RepeatedError {
             rule.times = Some(self.attempts.unwrap_or(ATTEMPTS));
@@ -316,10 +379,9 @@ impl Fault {
             Action::RepeatedError => {
                 vec![Step::Attempts(self.attempts.unwrap_or(ATTEMPTS)), release]
             }
-            Action::Outage => {
-                let lasts = Duration::from_secs(self.seconds.unwrap_or(OUTAGE_SECONDS));
-                vec![Step::Sleep(lasts), release]
-            }
+            Action::Outage => vec![Step::Sleep(self.duration()), release],
+            Action::HoldAndKill => vec![Step::Sleep(self.duration()), kill, drop],
+            Action::RegistryOutage => vec![Step::Sleep(self.duration()), Step::RecoverRegistry],
             Action::FatalError
             | Action::ServerError
             | Action::LoseResponse
@@ -342,6 +404,7 @@ impl Fault {
             When::After => format!("just after its {request} took effect"),
             When::EarlyCommit => "just after a commit".into(),
         };
+        let seconds = self.duration().as_secs();
         let error = self.error().map_or("", ErrorCode::name);
         match self.action {
             Action::Kill => format!("{who} was killed {moment}"),
@@ -370,8 +433,16 @@ impl Fault {
                 let attempts = self.attempts.unwrap_or(ATTEMPTS);
                 format!("{who} got {error} for up to {attempts} {api} requests{target} in a row")
             }
+            Action::HoldAndKill => {
+                format!("{who} was killed after every {request} had been delayed for {seconds} s")
+            }
+            Action::RegistryOutage => {
+                let first = self.after_requests.unwrap_or(0).saturating_add(1);
+                format!(
+                    "the schema registry was unavailable for {seconds} s from request {first} on"
+                )
+            }
             Action::Outage => {
-                let seconds = self.seconds.unwrap_or(OUTAGE_SECONDS);
                 format!("{who} got {error} for every {request} during {seconds} s")
             }
             Action::FatalError | Action::ServerError | Action::RetriableError => {

@@ -14,7 +14,7 @@ use seedlog::message::Api;
 use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 
-use crate::fault::{Action, Fault};
+use crate::fault::Fault;
 
 /// The name of an instance, such as `billing#2`, of a group, or of a transactional ID.
 pub type Name = Arc<str>;
@@ -44,6 +44,12 @@ pub enum Destination {
     Sink,
 }
 
+impl Destination {
+    pub const fn topic(&self) -> Option<&TopicName> {
+        if let Destination::Topic(topic) = self { Some(topic) } else { None }
+    }
+}
+
 impl Display for Destination {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
@@ -58,9 +64,12 @@ impl Display for Destination {
 pub struct Trace {
     pub written: Instant,
     pub key: Option<Name>,
+    /// For an input from outside Kafka, the topic is the name of the route or the option.
     pub partition: Partition,
+    /// `None` for an input in a topic.
+    pub submission: Option<Submission>,
     /// The records with its token that a `read_committed` consumer can read, in the order in which
-    /// they became readable. The first is the input itself.
+    /// they became readable. The first is the input itself, if that is in a topic.
     pub records: Vec<Record>,
     /// When each row with its token was first seen in the sink.
     pub rows: Vec<Instant>,
@@ -71,6 +80,40 @@ pub struct Trace {
     pub batches: Vec<usize>,
 }
 
+/// The result of sending an input from outside Kafka.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Submission {
+    Pending,
+    /// It must arrive. `by` is the instance that responded.
+    Accepted {
+        at: Instant,
+        by: Option<Name>,
+    },
+    /// It may arrive or not.
+    Failed(String),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Field {
+    /// The time at which its record was written.
+    Clock,
+    Value {
+        text: String,
+        is_round_time: bool,
+    },
+}
+
+/// The fields of an output by their paths, such as `key`, `value.items[0].price` or `headers.id`.
+pub type Fields = BTreeMap<String, Field>;
+
+/// A record without a token in an output topic, such as a new total for its key.
+#[derive(Clone, Debug)]
+pub struct Update {
+    pub at: Instant,
+    pub topic: TopicName,
+    pub fields: Arc<Fields>,
+}
+
 #[derive(Clone, Debug)]
 pub struct Record {
     pub at: Instant,
@@ -79,6 +122,8 @@ pub struct Record {
     /// The hash of the key and the value.
     pub content: u64,
     pub has_key: bool,
+    /// `None` unless it is in an output topic.
+    pub fields: Option<Arc<Fields>>,
 }
 
 /// The delivery of a record to an instance.
@@ -200,6 +245,8 @@ pub enum EventKind {
     Resumed,
     /// It got SIGTERM after this time without progress.
     Unresponsive(Duration),
+    /// It got SIGTERM, to show whether a restart delivers missing outputs.
+    Restarted,
     /// Its processes ended, for this reason. A kill has only its fault.
     Exited(String),
     /// It asked to join its group.
@@ -211,7 +258,7 @@ pub enum EventKind {
 impl Event {
     /// Returns whether the instance was killed or exited.
     pub fn is_stop(&self) -> bool {
-        matches!(&self.kind, EventKind::Fault(fault) if fault.action == Action::Kill)
+        matches!(&self.kind, EventKind::Fault(fault) if fault.action.kills())
             || matches!(self.kind, EventKind::Exited(_))
     }
 }
@@ -243,6 +290,15 @@ pub struct Reader {
     pub group: Name,
 }
 
+/// The first fetch of an instance from a partition.
+#[derive(Clone, Copy, Debug)]
+pub struct Start {
+    pub at: Instant,
+    pub offset: i64,
+    /// Whether the instance had looked up the end of the partition, and only that.
+    pub is_at_end: bool,
+}
+
 /// What an instance has sent to the cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Client {
@@ -251,6 +307,9 @@ pub struct Client {
     pub has_started: bool,
     /// The offset of its latest fetch from each partition.
     pub positions: BTreeMap<Partition, i64>,
+    pub starts: BTreeMap<Partition, Start>,
+    /// When it first received the first record of a partition of each preloaded topic.
+    pub loaded: BTreeMap<TopicName, Instant>,
     pub session_timeout: Option<Duration>,
     pub transaction_timeouts: BTreeMap<Name, Duration>,
 }
@@ -275,9 +334,29 @@ pub struct Log {
     pub leader: i32,
 }
 
+/// The process that takes inputs on a port.
+#[derive(Clone, Debug)]
+pub struct ServerRole {
+    pub process: String,
+    /// Whether it ignores `{http-port}`.
+    pub chooses_port: bool,
+}
+
 #[derive(Clone, Debug, Default)]
 pub struct History {
     pub inputs: Vec<Trace>,
+    /// The first input of each later pass, in a run without faults.
+    pub passes: Vec<usize>,
+    /// Whether the inputs are a fixed sequence of two passes.
+    pub is_fixed: bool,
+    /// The number of inputs that the application had when it was last restarted without a fault.
+    pub restarted_after: usize,
+    pub updates: Vec<Update>,
+    /// Whether any record is not replicated yet, or is in an open transaction.
+    pub has_unreadable_records: bool,
+    pub preloaded: BTreeSet<TopicName>,
+    pub server: Option<ServerRole>,
+    pub registry_requests: u64,
     pub batches: Vec<Batch>,
     /// For each batch ID, its copies in the log by their first offsets.
     pub logged: BTreeMap<u64, BTreeMap<i64, Logged>>,
@@ -305,6 +384,29 @@ pub struct History {
 }
 
 impl Trace {
+    pub const fn new(written: Instant, key: Option<Name>, partition: Partition) -> Trace {
+        Trace {
+            written,
+            key,
+            partition,
+            submission: None,
+            records: Vec::new(),
+            rows: Vec::new(),
+            most_rows: 0,
+            fetches: Vec::new(),
+            batches: Vec::new(),
+        }
+    }
+
+    pub const fn is_accepted(&self) -> bool {
+        matches!(self.submission, Some(Submission::Accepted { .. }))
+    }
+
+    /// Returns why it was not accepted from outside Kafka.
+    pub fn failure(&self) -> Option<&str> {
+        if let Some(Submission::Failed(why)) = &self.submission { Some(why) } else { None }
+    }
+
     /// Returns the records with its token in a topic, without the input itself.
     pub fn outputs_in<'a>(&'a self, topic: &'a str) -> impl Iterator<Item = &'a Record> {
         self.outputs().filter(move |record| *record.partition.topic == *topic)
@@ -312,7 +414,7 @@ impl Trace {
 
     /// Returns the records with its token that the application wrote.
     pub fn outputs(&self) -> impl Iterator<Item = &Record> {
-        self.records.iter().skip(1)
+        self.records.iter().skip(usize::from(self.submission.is_none()))
     }
 
     /// Returns when each of its outputs in a destination was first seen.
@@ -374,12 +476,21 @@ impl History {
         lowest.is_some_and(|offset| offset > record.offset)
     }
 
-    /// Returns whether an input has a reader, and every reader of its token has committed past it.
+    /// Returns the records of an input in the topics whose offsets the application commits.
+    fn records_with_readers(&self, input: usize) -> impl Iterator<Item = &Record> {
+        let records = self.inputs[input].records.iter();
+        records.filter(|record| self.offsets.keys().any(|by| by.topic == record.partition.topic))
+    }
+
+    pub fn has_reader(&self, input: usize) -> bool {
+        self.records_with_readers(input).next().is_some()
+    }
+
+    /// Returns whether every reader of an input's token has committed past it. Without a reader,
+    /// a restart must have given the application the chance to go back to it.
     pub fn is_passed(&self, input: usize) -> bool {
-        let has_reader =
-            |it: &&Record| self.offsets.keys().any(|by| by.topic == it.partition.topic);
-        let mut read = self.inputs[input].records.iter().filter(has_reader).peekable();
-        read.peek().is_some() && read.all(|record| self.is_record_passed(record))
+        (input < self.restarted_after || self.has_reader(input))
+            && self.records_with_readers(input).all(|record| self.is_record_passed(record))
     }
 
     /// Returns whether any process subscribes to a topic, or fetches from it.
@@ -426,6 +537,16 @@ impl History {
     pub fn is_member(&self, process: &str) -> bool {
         self.has_sent(process, Api::JoinGroup)
             || self.has_sent(process, Api::ConsumerGroupHeartbeat)
+    }
+
+    /// Returns whether a process reads records, or is about to.
+    pub fn is_consumer(&self, process: &str) -> bool {
+        let apis = [Api::Fetch, Api::OffsetFetch, Api::ListOffsets];
+        self.is_member(process) || apis.into_iter().any(|api| self.has_sent(process, api))
+    }
+
+    pub fn updates_in<'a>(&'a self, topic: &'a str) -> impl Iterator<Item = &'a Update> {
+        self.updates.iter().filter(move |update| *update.topic == *topic)
     }
 
     pub fn has_tokens(&self, topic: &str) -> bool {

@@ -6,14 +6,16 @@
 //!
 //! The other half consists of pure functions of histories. Two runs without faults give the
 //! `baseline`, from which the `plan` and the `pace` follow. `verdict` decides the fate of each
-//! input, `diagnosis` explains a violation, `coverage` keeps the result of each fault, and `report`
-//! words them.
+//! input, `content` compares the fields of outputs, `diagnosis` explains the violation of a
+//! `claim`, `coverage` keeps the result of each fault, and `report` words them.
 //!
 //! This crate is internal. Use the `sim` command.
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "it runs real processes")]
 
 mod baseline;
+mod claim;
 mod cluster;
+mod content;
 mod coverage;
 mod diagnosis;
 mod fault;

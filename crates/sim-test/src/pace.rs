@@ -67,6 +67,9 @@ pub struct IdleOption {
 }
 
 impl Limits {
+    /// The idle time before the event time jumps, after which an earlier input would be late.
+    pub const BEFORE_JUMP: Duration = Duration::from_millis(700);
+
     /// A rerun confirms a failure, and therefore waits longer for late output.
     pub fn new(timing: Timing, idle: IdleOption, is_rerun: bool) -> Limits {
         let secs = Duration::from_secs;

@@ -12,7 +12,7 @@ use strum::VariantArray as _;
 use crate::baseline::Baseline;
 use crate::fault::Action::{self, *};
 use crate::fault::When::{After, Before};
-use crate::fault::{DATA_APIS, Fault, OTHER_APIS, When};
+use crate::fault::{DATA_APIS, Fault, OTHER_APIS, Target, When};
 use crate::history::{History, RequestKind, process_of};
 use crate::pace::Pace;
 
@@ -37,6 +37,17 @@ const ESSENTIAL: [(Action, When, Api); 18] = [
     (Join, After, Api::Fetch),
     (FatalError, Before, Api::EndTxn),
 ];
+
+/// The further essential faults of a process that commits no offsets, or takes inputs on a port.
+const ESSENTIAL_WITHOUT_COMMITS: [(Action, When, Api); 5] = [
+    (Kill, Before, Api::Produce),
+    (Kill, After, Api::Fetch),
+    (Kill, After, Api::Produce),
+    (HoldAndKill, Before, Api::Produce),
+    (Terminate, Before, Api::Produce),
+];
+/// The most requests to the schema registry at which an outage begins.
+const REGISTRY_OUTAGES: u64 = 6;
 
 /// Where in the inputs of its round a fault fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -177,6 +188,7 @@ impl Plan {
         for kind in baseline.history.requests.keys().filter(|kind| kind.api == Api::Produce) {
             ranked.extend(planner.delayed_outputs(kind));
         }
+        ranked.extend(planner.registry_outages());
         ranked.sort_by_key(|(rank, _)| *rank);
         let mut cases: Vec<Case> = Vec::new();
         for (_, case) in ranked {
@@ -191,8 +203,8 @@ impl Plan {
     /// Draws two faults. The second fires as soon as it can after the first.
     pub fn pair(&mut self) -> Option<Case> {
         // An outage would take most of the time.
-        let singles = || self.singles.iter().filter(|fault| fault.action != Outage);
-        let is_data = |fault: &Fault| DATA_APIS.contains(&fault.request);
+        let singles = || self.singles.iter().filter(|fault| fault.seconds.is_none());
+        let is_data = |fault: &Fault| DATA_APIS.iter().any(|api| fault.request == *api);
         let firsts: Vec<&Fault> = singles().filter(|it| is_data(it) && !it.last).collect();
         if firsts.is_empty() {
             return None;
@@ -233,7 +245,7 @@ fn possible_actions(baseline: &Baseline, scope: &Scope) -> (Vec<Action>, Vec<Str
         omitted.push("broker failures, because the cluster has fewer than three brokers".into());
     }
     for action in &scope.skipped {
-        actions.retain(|it| it != action);
+        actions.retain(|it| it != action && !(*action == Kill && it.kills()));
         omitted.push(format!("the faults of the kind {}, because of --skip", action.name()));
     }
     (actions, omitted)
@@ -256,8 +268,10 @@ fn is_steady(history: &History, kind: &RequestKind) -> bool {
         let mut fetches = history.inputs.iter().flat_map(|trace| &trace.fetches);
         // A repartition topic may have no tokens, but its offsets are committed.
         let mut commits = history.commits.iter().filter(|it| it.at > first_input);
+        let is_table = kind.topic.as_ref().is_some_and(|it| history.preloaded.contains(it));
         fetches.any(|it| is_own(&it.by) && Some(&it.topic) == kind.topic.as_ref())
-            || commits.any(|it| is_own(&it.by) && Some(&it.of.topic) == kind.topic.as_ref())
+            || (!is_table
+                && commits.any(|it| is_own(&it.by) && Some(&it.of.topic) == kind.topic.as_ref()))
     } else if kind.api == Api::OffsetCommit {
         // Spring commits its position once, if the group has no offsets. A trial's group has.
         let mut commits = history.commits.iter().filter(|it| it.transactional_id.is_none());
@@ -300,7 +314,10 @@ impl Planner<'_> {
         let mut topic = fault.topic.clone();
         if fault.request == Api::Metadata && fault.error().is_some() {
             // Only a request that names a topic can get an error.
-            topic = Some(self.baseline.history.inputs[0].partition.topic.to_string());
+            let requests = self.baseline.history.requests.keys();
+            let named = requests.filter(|it| it.process == fault.process && it.topic.is_some());
+            let first = named.min_by_key(|kind| kind.api != Api::Fetch);
+            topic = first.and_then(|kind| kind.topic.as_deref()).map(str::to_owned);
         }
         Fault { after_inputs, topic, last: position == Position::Last, ..fault }
     }
@@ -313,6 +330,7 @@ impl Planner<'_> {
             // These are tried together with a kill.
             (HoldAll | SlowBroker, _) | (Outage, Api::Produce) => false,
             (RepeatedError | Outage, _) => is_middle,
+            (HoldAndKill, _) => is_middle && self.works_without_commits(&kind.process),
             (LongPause, api) => {
                 is_middle && api != Api::Fetch && history.has_sent(&kind.process, Api::EndTxn)
             }
@@ -324,12 +342,42 @@ impl Planner<'_> {
         }
     }
 
+    fn works_without_commits(&self, process: &str) -> bool {
+        !self.baseline.commits(process) || self.baseline.history.inputs[0].submission.is_some()
+    }
+
+    /// Clients cache schemas, so each outage begins at one of the first requests of a trial.
+    fn registry_outages(&self) -> Vec<(Rank, Case)> {
+        let history = &self.baseline.history;
+        let Some(first) = history.events.first().filter(|_| self.actions.contains(&RegistryOutage))
+        else {
+            return Vec::new();
+        };
+        let fault =
+            Fault::new(RegistryOutage, process_of(&first.instance), Before, Target::Registry);
+        let position = Position::Startup;
+        let case = |requests| {
+            let faults = vec![Fault { after_requests: Some(requests), ..fault.clone() }];
+            // Threads may race for a schema, so the later requests need not come in every trial.
+            let is_essential = requests < 3;
+            let tier = if is_essential { Tier::Essential } else { Tier::Data };
+            (
+                Rank { tier, is_expensive: false, position, order: 0 },
+                Case { faults, position, is_essential },
+            )
+        };
+        (0..history.registry_requests.min(REGISTRY_OUTAGES)).map(case).collect()
+    }
+
     fn singles(&self, kind: &RequestKind) -> Vec<(Rank, Case)> {
         let Some(api_order) = DATA_APIS.iter().chain(&OTHER_APIS).position(|it| *it == kind.api)
         else {
             return Vec::new();
         };
-        let mut ranked = Vec::new();
+        let (mut ranked, mut essentials) = (Vec::new(), ESSENTIAL.to_vec());
+        if self.works_without_commits(&kind.process) {
+            essentials.splice(..0, ESSENTIAL_WITHOUT_COMMITS);
+        }
         for &position in self.positions(kind) {
             for (action_order, &action) in self.actions.iter().enumerate() {
                 for when in [Before, After] {
@@ -337,7 +385,8 @@ impl Planner<'_> {
                     if fault.effect().is_none() || !self.applies(kind, action, position) {
                         continue;
                     }
-                    let essential = ESSENTIAL.iter().position(|it| *it == (action, when, kind.api));
+                    let essential =
+                        essentials.iter().position(|it| *it == (action, when, kind.api));
                     // A broker accepts any sequence number in the first batch of a producer. After
                     // the last batch, no other can fail and thereby hide an ignored error.
                     let essential = essential.filter(|_| {
@@ -430,10 +479,11 @@ impl Planner<'_> {
 /// Checks a fault of a replay file.
 pub fn validate(processes: &[&str], fault: &Fault) -> Result<(), String> {
     let (process, request) = (&fault.process, fault.request.name());
-    let has_topic = matches!(fault.request, Api::Produce | Api::Fetch);
+    let has_topic = matches!(fault.request.api(), Some(Api::Produce | Api::Fetch));
+    let is_for_registry = fault.action == RegistryOutage && fault.request == Target::Registry;
     if !processes.contains(&process.as_str()) {
         Err(format!("test.fault: there is no process {process:?}"))
-    } else if fault.effect().is_none() {
+    } else if fault.effect().is_none() && !is_for_registry {
         Err(format!("test.fault: this action cannot fire at the request {request:?}"))
     } else if fault.partition.is_some_and(|index| index < 0 || !has_topic) {
         Err("test.fault: partition must be 0 or more, and applies to Produce and Fetch".into())

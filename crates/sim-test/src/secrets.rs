@@ -19,7 +19,6 @@ const MIN_LENGTH: usize = 4;
 const MIN_LENGTH_IN_WORD: usize = 8;
 /// A user name of this length in a URL without a password is an access token.
 const MIN_ACCESS_TOKEN: usize = 20;
-const PLACEHOLDERS: [&str; 4] = ["bootstrap", "dir", "inputs", "instance"];
 /// Names with these endings say where a secret is, or only resemble the name of one.
 const PUBLIC_ENDINGS: [&str; 9] =
     ["file", "path", "dir", "field", "stdin", "endpoint", "location", "oldpwd", "toolchain"];
@@ -55,6 +54,11 @@ struct Argument {
     sources: Vec<Range<usize>>,
 }
 
+fn is_known_placeholder(name: &str) -> bool {
+    let name = name.split(':').next().unwrap_or(name);
+    shell::PLACEHOLDERS.contains(&name) || ["env", "token", "uuid", "index", "key"].contains(&name)
+}
+
 fn arguments(words: &[String], is_script: bool) -> Vec<Argument> {
     let mut all = Vec::new();
     for (word, text) in words.iter().enumerate() {
@@ -62,8 +66,8 @@ fn arguments(words: &[String], is_script: bool) -> Vec<Argument> {
         {
             let mut argument = Argument { word, ..Argument::default() };
             for Character { value, source, role, .. } in characters {
-                let is_placeholder = shell::placeholder(text, source.start)
-                    .is_some_and(|name| PLACEHOLDERS.contains(&name) || name.starts_with("env:"));
+                let is_placeholder =
+                    shell::placeholder(text, source.start).is_some_and(is_known_placeholder);
                 let is_literal = *role == Role::Literal && !is_placeholder;
                 argument.text.push(if is_literal { *value } else { '\0' });
                 argument.sources.resize(argument.text.len(), source.clone());

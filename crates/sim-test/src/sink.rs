@@ -36,7 +36,8 @@ pub struct CommandSink<'a> {
 
 /// Writes the values of the first inputs to the file that `{inputs}` names.
 pub fn write_inputs(inputs: &Inputs, count: usize, parameters: &Parameters) -> Result<(), String> {
-    let values: String = (0..count).map(|number| inputs.get(number).value + "\n").collect();
+    let values: Vec<u8> =
+        (0..count).flat_map(|number| inputs.text(number).into_iter().chain(*b"\n")).collect();
     let draft = parameters.inputs.with_extension("new");
     let written = std::fs::write(&draft, values);
     written
@@ -71,7 +72,7 @@ impl Sink for CommandSink<'_> {
         }
         let mut rows = Vec::new();
         for line in stdout.split(|byte| *byte == b'\n') {
-            rows.extend(self.inputs.tokens(line).collect::<BTreeSet<usize>>());
+            rows.extend(self.inputs.finder.in_line(line).collect::<BTreeSet<usize>>());
         }
         self.running = None;
         Ok(Some(Snapshot { rows, failure }))

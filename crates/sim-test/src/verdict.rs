@@ -4,45 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog::ids::TopicName;
 use seedlog::time::Instant;
-use seedlog_sim_cluster::scenario::claims::{Claim, ClaimKind};
 
 use crate::baseline::{Baseline, outputs_of};
-use crate::history::{Destination, History, Record};
-
-/// What can go wrong with an input. A claim limits each kind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
-    Lost,
-    Duplicated,
-    Reordered,
-}
-
-impl Kind {
-    pub const ALL: [Kind; 3] = [Kind::Lost, Kind::Duplicated, Kind::Reordered];
-
-    const fn claim(self) -> ClaimKind {
-        match self {
-            Kind::Lost => ClaimKind::Lost,
-            Kind::Duplicated => ClaimKind::Doubled,
-            Kind::Reordered => ClaimKind::Reordered,
-        }
-    }
-
-    pub fn key(self) -> &'static str {
-        self.claim().key()
-    }
-
-    /// Returns the most inputs of this kind that the claims allow, if they limit it.
-    pub fn bound(self, claims: &[Claim]) -> Option<u64> {
-        claims.iter().find(|claim| claim.harm == self.claim()).map(|claim| claim.most)
-    }
-}
-
-/// Returns the highest number of inputs that any claim allows to go wrong.
-pub fn highest_bound(claims: &[Claim]) -> usize {
-    let highest = claims.iter().map(|claim| claim.most).max().unwrap_or(0);
-    highest.try_into().unwrap_or(usize::MAX)
-}
+use crate::claim::{Claim, Kind, highest_bound};
+use crate::content::{Change, Stability};
+use crate::history::{Destination, History, Record, Trace};
 
 /// How an input ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,6 +30,10 @@ pub enum Reason {
     NoToken,
     /// The application buffers outputs, and too few inputs followed this one.
     Buffered,
+    /// It only closes the windows of the inputs before it.
+    OpenWindow,
+    /// Its request or its command failed, so it may arrive or not.
+    NotAccepted,
     /// It went to a topic that the application itself reads, and no output followed.
     Consumed,
     /// An output is missing, but the application may fetch the input again.
@@ -80,6 +50,8 @@ impl Reason {
             Reason::Filtered => "filtered",
             Reason::NoToken => "no-token",
             Reason::Buffered => "buffered",
+            Reason::OpenWindow => "open-window",
+            Reason::NotAccepted => "not-accepted",
             Reason::Consumed => "consumed",
             Reason::Uncommitted => "uncommitted",
             Reason::Unreadable => "unreadable",
@@ -91,8 +63,12 @@ impl Reason {
     pub const fn text(self) -> &'static str {
         match self {
             Reason::Filtered => "with no output even without faults",
-            Reason::NoToken => "that only the exit code of --check covers",
+            Reason::NoToken => {
+                "that only the last values of keys or the exit code of --check cover"
+            }
             Reason::Buffered => "that may be in the application's buffer at the end of a trial",
+            Reason::OpenWindow => "that were sent to close windows, and whose window may be open",
+            Reason::NotAccepted => "that were not accepted, and have no output",
             Reason::Consumed => "that ended in another topic that the application reads",
             Reason::Uncommitted => "with neither an output nor a commit when their trial ended",
             Reason::Unreadable => "whose output was in an open transaction or not replicated",
@@ -127,7 +103,13 @@ pub struct Judgment {
     /// The fate of each input, from the first one that was judged.
     pub fates: Vec<Fate>,
     pub problems: Vec<Problem>,
+    /// The changed outputs. Those of an input are also among the problems.
+    pub changes: Vec<Change>,
     pub has_check_failed: bool,
+    /// Whether the check failed, or totals were not compared, after an input that may have arrived
+    /// or not.
+    pub is_check_unknown: bool,
+    pub is_state_unknown: bool,
 }
 
 impl Judgment {
@@ -135,10 +117,20 @@ impl Judgment {
         self.problems.iter().filter(move |problem| problem.kind == kind)
     }
 
-    /// Returns the number of inputs that have a kind of problem.
+    /// Returns the number of inputs and keys that have a kind of problem.
     pub fn count(&self, kind: Kind) -> u64 {
         let inputs: BTreeSet<usize> = self.of(kind).map(|problem| problem.input).collect();
-        inputs.len().try_into().unwrap_or(u64::MAX)
+        (inputs.len() + self.keys(kind)).try_into().unwrap_or(u64::MAX)
+    }
+
+    /// Returns the number of keys without tokens that have a kind of problem.
+    pub fn keys(&self, kind: Kind) -> usize {
+        self.changes.iter().filter(|it| kind == Kind::Changed && it.input.is_none()).count()
+    }
+
+    /// Returns whether a claim or the check depends on an input that may have arrived or not.
+    pub fn is_unknown(&self, claims: &[Claim]) -> bool {
+        self.is_check_unknown || (self.is_state_unknown && Kind::Changed.bound(claims).is_some())
     }
 
     pub fn violations(&self, claims: &[Claim]) -> Vec<Violation> {
@@ -166,6 +158,7 @@ pub fn judge(baseline: &Baseline, history: &History, first: usize, settled: usiz
         judgment.fates.push(fate);
     }
     judgment.problems.extend(reordered(baseline, history, first));
+    judge.compare_content(first, &mut judgment);
     if history.check_failure().is_some() {
         let is_committed = (first..history.inputs.len()).all(|input| history.is_passed(input));
         judgment.has_check_failed = settled == history.inputs.len() && is_committed;
@@ -175,6 +168,9 @@ pub fn judge(baseline: &Baseline, history: &History, first: usize, settled: usiz
             let fates = judgment.fates.iter_mut().skip(open.saturating_sub(first));
             fates.for_each(|fate| *fate = Fate::NotJudged(reason));
             judgment.problems.retain(|problem| problem.input < open);
+        } else if history.inputs.iter().any(|trace| trace.failure().is_some()) {
+            (judgment.has_check_failed, judgment.is_check_unknown) = (false, true);
+            judgment.problems.retain(|problem| problem.destination != Destination::Sink);
         }
     }
     judgment
@@ -223,12 +219,69 @@ struct Judge<'a> {
 }
 
 impl Judge<'_> {
+    fn compare_content(&self, first: usize, judgment: &mut Judgment) {
+        let Judge { baseline, history, .. } = self;
+        let (content, normal) = (&baseline.content, &baseline.history.inputs);
+        // The state is known only if the application has got the same inputs as without faults.
+        let mut pairs = history.inputs.iter().zip(normal);
+        let has_same_inputs =
+            pairs.all(|(one, other)| one.failure().is_some() == other.failure().is_some());
+        judgment.is_state_unknown = !has_same_inputs && content.is_stateful();
+        for (input, trace) in history.inputs.iter().enumerate().skip(first) {
+            let (usual, most) = match input < normal.len() && has_same_inputs {
+                true => (input, Stability::Stateful),
+                false => (input % baseline.count(), Stability::Constant),
+            };
+            if let Some(change) = content.of_input((usual, &normal[usual]), (input, trace), most) {
+                let destination = Destination::Topic(change.topic.clone());
+                judgment.problems.push(Problem {
+                    kind: Kind::Changed,
+                    input,
+                    destination,
+                    at: change.at,
+                });
+                judgment.changes.push(change);
+            }
+        }
+        let changes = content.of_aggregates(&baseline.history, history);
+        if changes.is_empty() || !has_same_inputs {
+            return;
+        }
+        let reason = if history.has_unreadable_records {
+            Reason::Unreadable
+        } else if !(0..history.inputs.len()).all(|input| history.is_passed(input)) {
+            Reason::Uncommitted
+        } else if self.settled < normal.len() {
+            Reason::StillRunning
+        } else {
+            return judgment.changes.extend(changes);
+        };
+        judgment.fates.last_mut().into_iter().for_each(|fate| *fate = Fate::NotJudged(reason));
+    }
+
+    /// Returns whether the application has left an input behind. Without commits, it must have
+    /// delivered a later input of the same partition.
+    fn is_passed(&self, input: usize) -> bool {
+        let Judge { baseline, history, .. } = self;
+        let trace = &history.inputs[input];
+        let is_delivered = |later: &Trace| {
+            later.partition == trace.partition
+                && baseline.judged.iter().any(|it| !later.arrivals(it).is_empty())
+        };
+        history.is_passed(input)
+            && (trace.is_accepted()
+                || history.has_reader(input)
+                || history.inputs[input + 1..].iter().any(is_delivered))
+    }
+
     fn fate(&self, input: usize, problems: &mut Vec<Problem>) -> Fate {
         let Judge { baseline, history, .. } = self;
         let trace = &history.inputs[input];
         if !baseline.has_output(input) {
             let reason = if baseline.is_check_only() { Reason::NoToken } else { Reason::Filtered };
             return Fate::NotJudged(reason);
+        } else if baseline.has_windows() && input >= baseline.count() {
+            return Fate::NotJudged(Reason::OpenWindow);
         }
         let mut fate = Fate::Delivered;
         for destination in excess(baseline, history, input) {
@@ -265,11 +318,15 @@ impl Judge<'_> {
         };
         if detours().filter(is_final).any(is_dead_letter) {
             Fate::Diverted
+        } else if history.inputs[input].failure().is_some() {
+            Fate::NotJudged(Reason::NotAccepted)
+        } else if baseline.has_windows() && self.settled < 2 * baseline.count() {
+            Fate::NotJudged(Reason::StillRunning)
         } else if baseline.buffers && history.inputs.len() - input <= baseline.count() {
             Fate::NotJudged(Reason::Buffered)
         } else if history.unreadable.contains(&input) {
             Fate::NotJudged(Reason::Unreadable)
-        } else if !history.is_passed(input) || detours().any(|it| !history.is_record_passed(it)) {
+        } else if !self.is_passed(input) || detours().any(|it| !history.is_record_passed(it)) {
             Fate::NotJudged(Reason::Uncommitted)
         } else if input >= self.settled {
             Fate::NotJudged(Reason::StillRunning)
@@ -290,7 +347,10 @@ pub fn detours<'a>(
     let expected = baseline.expected(input);
     let is_unusual =
         |it: &&Record| !expected.contains_key(&Destination::Topic(it.partition.topic.clone()));
-    history.inputs[input].outputs().filter(is_unusual)
+    // Whether the changelog of a window has a token depends on when it was flushed.
+    let is_changelog =
+        |it: &Record| baseline.has_windows() && it.partition.topic.contains("changelog");
+    history.inputs[input].outputs().filter(is_unusual).filter(move |it| !is_changelog(it))
 }
 
 /// Returns whether a name is one that frameworks give to a dead-letter topic. The traffic cannot
@@ -332,7 +392,13 @@ fn reordered(baseline: &Baseline, history: &History, first: usize) -> Vec<Proble
             let (Some(key), Some(record)) = (&trace.key, trace.outputs_in(topic).next()) else {
                 continue;
             };
-            let lowest = lowest_later.entry((key, &record.partition)).or_insert(record.offset);
+            // A request that timed out may take effect at any time.
+            if trace.failure().is_some() {
+                continue;
+            }
+            let lowest = lowest_later
+                .entry((&trace.partition, key, &record.partition))
+                .or_insert(record.offset);
             if record.offset > *lowest {
                 let destination = destination.clone();
                 found.push(Problem { kind: Kind::Reordered, input, destination, at: record.at });
@@ -357,11 +423,15 @@ fn is_unordered(baseline: &Baseline, topic: &str) -> bool {
 /// Returns why the claims cannot be judged in full for this application.
 pub fn blind_spots(baseline: &Baseline, claims: &[Claim]) -> Vec<String> {
     let mut all = Vec::from_iter(unjudged_order(baseline, claims));
-    for destination in baseline.judged.iter().filter(|it| baseline.is_opaque(it)) {
-        if !baseline.judged.contains(&Destination::Sink) {
+    if Kind::Changed.bound(claims).is_some() {
+        let reasons = baseline.content.blind_spots().into_iter();
+        all.extend(reasons.map(|why| format!("the claim changed cannot be judged: {why}")));
+    } else if !baseline.judged.contains(&Destination::Sink) {
+        for destination in baseline.judged.iter().filter(|it| baseline.is_opaque(it)) {
             all.push(format!(
-                "no record in {destination} contains the token of an input as text, so that output \
-                 cannot be judged; decode it with --check, or remove it from --output"
+                "no record in {destination} contains the token of an input, so that output cannot \
+                 be judged; for counts and totals, pass --claim changed=0; otherwise decode it \
+                 with --schema {destination}=FILE or --check"
             ));
         }
     }

@@ -10,8 +10,8 @@ use seedlog::message::coordinator::{CoordinatorKind, FindCoordinatorRequest};
 use seedlog::message::produce::{Acks, ProducePartition, ProduceRequest};
 use seedlog::message::transaction::TransactionVersion;
 use seedlog::message::{Records, Request};
-use seedlog::record::Builder;
-use seedlog::time::Instant;
+use seedlog::record::{BatchHeader, Builder, RecordView};
+use seedlog::time::{Instant, Timestamp};
 use seedlog_sim_cluster::scenario::script::Part;
 use seedlog_sim_live::Input as Command;
 use seedlog_sim_live::server::Driver;
@@ -53,7 +53,8 @@ struct Call {
 pub struct Feeder {
     /// The unfinished calls. Those with the same target are made in order.
     calls: Vec<Call>,
-    sequences: BTreeMap<Partition, i32>,
+    /// The number of each input, by its sequence number.
+    written: BTreeMap<Partition, Vec<Option<usize>>>,
 }
 
 impl Feeder {
@@ -94,20 +95,38 @@ impl Feeder {
         self.calls.is_empty()
     }
 
-    pub fn write(&mut self, driver: &Driver, topic: &TopicName, inputs: &[Input]) {
-        let mut batches: BTreeMap<i32, Vec<Builder>> = BTreeMap::new();
-        for Input { key, value, partition } in inputs {
-            let all = batches.entry(*partition).or_default();
-            let partition = Partition { topic: topic.clone(), index: *partition };
-            let sequence = self.sequences.entry(partition).or_default();
+    /// Returns the input that a record is, or nothing for a preloaded one. Returns `None` if
+    /// another producer wrote it.
+    pub fn inputs_in(
+        &self,
+        partition: &Partition,
+        header: &BatchHeader,
+        record: &RecordView<'_>,
+    ) -> Option<BTreeSet<usize>> {
+        let written = self.written.get(partition).filter(|_| header.producer_id == PRODUCER)?;
+        let sequence = i64::from(header.base_sequence) + record.offset.0 - header.base_offset.0;
+        Some(written.get(usize::try_from(sequence).ok()?)?.iter().copied().collect())
+    }
+
+    pub fn write(&mut self, driver: &Driver, inputs: &[Input]) {
+        let mut batches: BTreeMap<&Partition, Vec<Builder>> = BTreeMap::new();
+        for Input { number, partition, key, value, headers, timestamp } in inputs {
+            let all = batches.entry(partition).or_default();
+            let written = self.written.entry(partition.clone()).or_default();
             if all.last().is_none_or(|batch| batch.size() > MAX_BATCH) {
-                all.push(Builder::new().producer(PRODUCER, ProducerEpoch(0), *sequence));
+                let sequence = written.len().try_into().expect("the inputs are limited");
+                all.push(Builder::new().producer(PRODUCER, ProducerEpoch(0), sequence));
             }
-            let (key, value) = (key.as_ref().map(String::as_bytes), Some(value.as_bytes()));
-            all.last_mut().expect("there is a batch").append(driver.now().1, key, value);
-            *sequence += 1;
+            let headers: Vec<_> =
+                headers.iter().map(|it| (&it.name, it.value.clone().map(Bytes::from))).collect();
+            let (batch, time) = (
+                all.last_mut().expect("there is a batch"),
+                timestamp.map_or(driver.now().1, Timestamp),
+            );
+            batch.append_with_headers(time, key.as_deref(), value.as_deref(), &headers);
+            written.push(*number);
         }
-        for (partition, batch) in
+        for (&Partition { ref topic, index: partition }, batch) in
             batches.into_iter().flat_map(|(at, all)| all.into_iter().map(move |it| (at, it)))
         {
             let (name, records) =

@@ -6,7 +6,6 @@ mod simulated;
 
 use std::time::Duration;
 
-use seedlog::ids::TopicName;
 use seedlog::time::Instant;
 use seedlog_sim_live::Control;
 
@@ -49,7 +48,7 @@ pub trait Cluster {
     fn listen(&mut self, slot: usize, instance: &Name, port: u16) -> Result<String, String>;
 
     /// Begins to write records, each exactly once.
-    fn write(&mut self, topic: &TopicName, records: &[Input]);
+    fn write(&mut self, records: &[Input]);
 
     fn is_writing(&self) -> bool;
 

@@ -9,19 +9,22 @@ use seedlog::error::ErrorCode;
 use seedlog::ids::{CorrelationId, TopicName};
 use seedlog::message::commit::{CommittedPartition, Committer};
 use seedlog::message::fetch::{FetchRequest, FetchResponse};
+use seedlog::message::offsets::OffsetSpec;
 use seedlog::message::produce::{ProduceRequest, ProducedPartition};
 use seedlog::message::{Api, Request, Response};
 use seedlog::metadata::Image;
-use seedlog::record::{RecordView, schema};
-use seedlog::time::Instant;
+use seedlog::record::{BatchHeader, RecordView, schema};
+use seedlog::time::{Instant, Timestamp};
+use seedlog_sim_live::server::RegistryServer;
 use seedlog_sim_live::{Observed, Stage, Subject, for_each_record};
 use seedlog_sim_run::run::refused;
 
+use super::feeder::Feeder;
 use crate::history::{
-    Batch, Client, Commit, EventKind, Fetch, History, Name, Partition, Reader, Reply, RequestKind,
-    Sequence, TransactionEnd, process_of,
+    Batch, Client, Commit, EventKind, Fetch, Fields, History, Name, Partition, Reader, Reply,
+    RequestKind, Sequence, Start, TransactionEnd, process_of,
 };
-use crate::inputs::Inputs;
+use crate::inputs::{Decoder, Inputs};
 
 /// What identifies a batch in a request and in a log.
 pub struct Fingerprint {
@@ -54,6 +57,11 @@ type RequestId = (u32, CorrelationId);
 
 pub struct Recorder<'a> {
     inputs: &'a Inputs,
+    registry: RegistryServer,
+    /// It knows which records are inputs.
+    pub feeder: Feeder,
+    /// Whether all ListOffsets requests of an instance for a partition were for its end.
+    lookups: BTreeMap<(Name, Partition), bool>,
     /// The offsets in the open transaction of each transactional ID.
     staged: BTreeMap<Name, Vec<Commit>>,
     /// The index of the first batch of each Produce request that awaits its response.
@@ -75,16 +83,29 @@ fn subscribed_topics(subscription: &[u8]) -> Result<Vec<TopicName>, schema::Corr
 }
 
 impl<'a> Recorder<'a> {
-    pub fn new(inputs: &'a Inputs) -> Recorder<'a> {
+    pub fn new(inputs: &'a Inputs, registry: RegistryServer, feeder: Feeder) -> Recorder<'a> {
         let (staged, produced, ended) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        Recorder { inputs, staged, produced, ended }
+        Recorder { inputs, registry, feeder, staged, produced, ended, lookups: BTreeMap::new() }
     }
 
     /// Returns the inputs of a history whose tokens are in a record.
-    pub fn inputs_in(&self, history: &History, record: &RecordView<'_>) -> BTreeSet<usize> {
-        let mut inputs = self.inputs.tokens_of(record);
+    pub fn inputs_in(
+        &self,
+        history: &History,
+        partition: &Partition,
+        header: &BatchHeader,
+        record: &RecordView<'_>,
+    ) -> BTreeSet<usize> {
+        let decoder = Decoder { inputs: self.inputs, registry: &|it| self.registry.decode(it) };
+        let written = self.feeder.inputs_in(partition, header, record);
+        let mut inputs = written.unwrap_or_else(|| decoder.tokens(&partition.topic, record));
         inputs.retain(|input| *input < history.inputs.len());
         inputs
+    }
+
+    pub fn fields(&self, topic: &str, record: &RecordView<'_>, now: Timestamp) -> Fields {
+        let decoder = Decoder { inputs: self.inputs, registry: &|it| self.registry.decode(it) };
+        decoder.fields(topic, record, now)
     }
 
     pub fn observe(
@@ -121,7 +142,21 @@ impl<'a> Recorder<'a> {
         }
         if let Request::Fetch(fetch) = &**request {
             let offsets = fetch.partitions.iter().map(|it| it.fetch_offset.0);
-            client.positions.extend(partitions.into_iter().zip(offsets));
+            for (partition, offset) in partitions.into_iter().zip(offsets) {
+                let is_at_end =
+                    self.lookups.remove(&(instance.clone(), partition.clone())) == Some(true);
+                client.starts.entry(partition.clone()).or_insert(Start {
+                    at: *at,
+                    offset,
+                    is_at_end,
+                });
+                client.positions.insert(partition, offset);
+            }
+        } else if let Request::ListOffsets(list) = &**request {
+            for (partition, wanted) in partitions.into_iter().zip(&list.partitions) {
+                *self.lookups.entry((instance.clone(), partition)).or_insert(true) &=
+                    wanted.spec == OffsetSpec::Latest;
+            }
         } else if let Request::InitProducerId(init) = &**request
             && let Some(id) = &init.transactional_id
         {
@@ -155,8 +190,8 @@ impl<'a> Recorder<'a> {
     ) {
         for (to, part) in partitions.into_iter().zip(&request.partitions) {
             let mut inputs = BTreeSet::new();
-            for_each_record(part.records.chunks(), |_, record| {
-                inputs.extend(self.inputs_in(history, &record));
+            for_each_record(part.records.chunks(), |header, record| {
+                inputs.extend(self.inputs_in(history, &to, header, &record));
             });
             for input in &inputs {
                 history.inputs[*input].batches.push(history.batches.len());
@@ -273,12 +308,19 @@ impl<'a> Recorder<'a> {
         image: &Image,
     ) {
         let partitions = partitions_of(&seen.request, image).into_iter().zip(&request.partitions);
-        for ((Partition { topic, .. }, requested), result) in partitions.zip(&response.partitions) {
-            for_each_record(result.records.chunks(), |_, record| {
+        for ((partition, requested), result) in partitions.zip(&response.partitions) {
+            let topic = &partition.topic;
+            for_each_record(result.records.chunks(), |header, record| {
                 if record.offset < requested.fetch_offset {
                     return;
                 }
-                for input in self.inputs_in(history, &record) {
+                if record.offset.0 == 0
+                    && history.preloaded.contains(topic)
+                    && let Some(client) = history.clients.get_mut(&seen.client)
+                {
+                    client.loaded.entry(topic.clone()).or_insert(seen.at);
+                }
+                for input in self.inputs_in(history, &partition, header, &record) {
                     let fetch =
                         Fetch { at: seen.at, by: seen.client.clone(), topic: topic.clone() };
                     history.inputs[input].fetches.push(fetch);

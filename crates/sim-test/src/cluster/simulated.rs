@@ -3,29 +3,32 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher as _;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use rustc_hash::FxBuildHasher;
 use seedlog::event::TransactionState;
-use seedlog::ids::{Offset, PartitionId, TopicName};
+use seedlog::ids::{Offset, PartitionId};
 use seedlog::time::Instant;
 use seedlog_sim_check::TransactionOutcome;
-use seedlog_sim_live::server::Driver;
-use seedlog_sim_live::{Control, Output, Setup, Stage, checkers, for_each_record};
+use seedlog_sim_live::server::{Driver, RegistryServer};
+use seedlog_sim_live::{Control, Output, Stage, checkers, for_each_record};
 
 use super::feeder::{self, Feeder};
 use super::recorder::{Fingerprint, Recorder};
 use super::{Cluster, Expiry, Firing};
-use crate::history::{History, Logged, Name, Partition, Record, process_of};
+use crate::history::{History, Logged, Name, Partition, Record, Update, process_of};
 use crate::inputs::{Input, Inputs};
+use crate::spec::Test;
 
 /// The session timeout of a member of a KIP-848 group, which the broker sets.
 const CONSUMER_SESSION_TIMEOUT: Duration = Duration::from_secs(45);
+const RECENT_UPDATES: usize = 500;
 
 pub struct SimulatedCluster<'a> {
     driver: Driver,
     bootstrap: String,
-    feeder: Feeder,
+    test: &'a Test,
     recorder: Recorder<'a>,
     /// The next offset to read in each partition.
     cursors: BTreeMap<Partition, Offset>,
@@ -37,12 +40,13 @@ impl<'a> SimulatedCluster<'a> {
     /// Boots a cluster, and begins to prepare it. The readers in `history` get offset 0. It is
     /// ready once it is neither writing nor expiring.
     pub fn start(
-        setup: &Setup,
+        test: &'a Test,
+        registry: RegistryServer,
         recording: Option<PathBuf>,
         inputs: &'a Inputs,
         history: &History,
     ) -> Result<SimulatedCluster<'a>, String> {
-        let mut driver = Driver::observed(setup, recording)?;
+        let mut driver = Driver::observed(&test.setup, recording)?;
         let bootstrap = driver.listen(0, Some(feeder::CLIENT.into()), 0)?;
         // The first broker to register leads all partitions of the scenario's topics.
         let image = checkers(&driver.session.run).image();
@@ -56,8 +60,9 @@ impl<'a> SimulatedCluster<'a> {
         let awaited = elections.iter().map(|election| driver.control(election)).collect();
         let mut feeder = Feeder::default();
         feeder.prepare(&driver, history.offsets.keys());
-        let (recorder, cursors) = (Recorder::new(inputs), BTreeMap::new());
-        Ok(SimulatedCluster { driver, bootstrap, feeder, recorder, cursors, awaited })
+        feeder.write(&driver, &inputs.preloaded()?);
+        let (recorder, cursors) = (Recorder::new(inputs, registry, feeder), BTreeMap::new());
+        Ok(SimulatedCluster { driver, bootstrap, test, recorder, cursors, awaited })
     }
 
     /// Reads the new records of a partition, as a `read_committed` consumer would.
@@ -68,6 +73,7 @@ impl<'a> SimulatedCluster<'a> {
         log.leader = checkers.image().partition(id).map_or(log.leader, |state| state.leader.0);
         let batches = checkers.leader_log(id, *cursor).map(|(_, batches)| batches);
         if batches.is_none() {
+            history.has_unreadable_records = true;
             // Without a leader, anything that was sent to the partition may be in its log.
             let is_sent = |input: &usize| history.batches_of(*input).any(|it| it.to == *partition);
             let sent: Vec<usize> = (0..history.inputs.len()).filter(is_sent).collect();
@@ -88,12 +94,25 @@ impl<'a> SimulatedCluster<'a> {
             if is_aborted {
                 continue;
             }
-            for_each_record(bytes, |_, record| {
-                let inputs = self.recorder.inputs_in(history, &record);
+            for_each_record(bytes, |header, record| {
+                let inputs = self.recorder.inputs_in(history, partition, header, &record);
                 if is_blocked {
+                    history.has_unreadable_records = true;
                     return history.unreadable.extend(inputs);
                 }
                 log.end = record.offset.0 + 1;
+                let (topic, time) = (&partition.topic, self.driver.now().1);
+                let is_output = self.test.outputs.contains(topic);
+                let fields =
+                    is_output.then(|| Arc::new(self.recorder.fields(topic, &record, time)));
+                if let Some(fields) = fields.clone().filter(|_| inputs.is_empty()) {
+                    // An application may repeat its totals forever.
+                    let mut recent = history.updates.iter().rev().take(RECENT_UPDATES);
+                    if history.is_fixed && !recent.any(|update| update.fields == fields) {
+                        history.active = now;
+                    }
+                    history.updates.push(Update { at: now, topic: topic.clone(), fields });
+                }
                 for input in inputs {
                     history.inputs[input].records.push(Record {
                         at: now,
@@ -101,6 +120,7 @@ impl<'a> SimulatedCluster<'a> {
                         offset: record.offset.0,
                         content: FxBuildHasher.hash_one((record.key, record.value)),
                         has_key: record.key.is_some_and(|key| !key.is_empty()),
+                        fields: fields.clone(),
                     });
                     (log.has_tokens, history.active) = (true, now);
                 }
@@ -127,24 +147,24 @@ impl Cluster for SimulatedCluster<'_> {
         self.driver.listen(slot + 1, Some(instance.clone()), port)
     }
 
-    fn write(&mut self, topic: &TopicName, records: &[Input]) {
-        self.feeder.write(&self.driver, topic, records);
+    fn write(&mut self, records: &[Input]) {
+        self.recorder.feeder.write(&self.driver, records);
     }
 
     fn is_writing(&self) -> bool {
-        !self.feeder.is_done()
+        !self.recorder.feeder.is_done()
     }
 
     fn poll(&mut self, history: &mut History, longest: Duration) -> Vec<Firing> {
-        self.feeder.poll(&mut self.driver);
+        self.recorder.feeder.poll(&mut self.driver);
         self.driver.turn(longest);
         let mut firings = Vec::new();
         for output in std::mem::take(&mut self.driver.unclaimed) {
             match output {
                 Output::Reply { conn, bytes } => {
-                    self.feeder.finish(&mut self.driver, conn, Some(bytes));
+                    self.recorder.feeder.finish(&mut self.driver, conn, Some(bytes));
                 }
-                Output::Close { conn } => self.feeder.finish(&mut self.driver, conn, None),
+                Output::Close { conn } => self.recorder.feeder.finish(&mut self.driver, conn, None),
                 Output::Done { id, .. } => drop(self.awaited.remove(&id)),
                 Output::Observed(seen, Stage::Fired(rule, broker)) => {
                     let (instance, broker) = (seen.client, broker.0 + 1);
@@ -176,8 +196,8 @@ impl Cluster for SimulatedCluster<'_> {
             }
         }
         // An input must be read before its outputs, which may become readable at the same time.
-        let input = history.inputs.first().map(|trace| trace.partition.topic.clone());
-        partitions.sort_by_key(|(_, partition)| Some(&partition.topic) != input.as_ref());
+        partitions.sort_by_key(|(_, partition)| !self.test.is_input(&partition.topic));
+        history.has_unreadable_records = false;
         history.unreadable.clear();
         for (id, partition) in &partitions {
             self.read_log(history, *id, partition);

@@ -30,6 +30,16 @@ pub enum Cause {
     NonIdempotentWrite,
     Zombie,
     OutOfOrderProcessing,
+    ResponseBeforeAck,
+    DoneBeforeAck,
+    PositionBeforeAck,
+    StartAtEnd,
+    FailedSendDropped,
+    ResendAfterRestart,
+    RegistryErrorSkipped,
+    TableNotLoaded,
+    StateLost,
+    StateUpdatedTwice,
     Unknown,
 }
 
@@ -60,6 +70,7 @@ impl Cause {
         self.into()
     }
 
+    #[expect(clippy::too_many_lines, reason = "it is a table")]
     pub const fn text(self) -> &'static str {
         use Cause::*;
         match self {
@@ -109,6 +120,39 @@ impl Cause {
             }
             Zombie => "an instance keeps writing after it has lost its partitions",
             OutOfOrderProcessing => "records with the same key are sent out of order",
+            ResponseBeforeAck => {
+                "a request gets a success response before its record is acknowledged"
+            }
+            DoneBeforeAck => {
+                "the producer treats a record as done before it is acknowledged, and never sends \
+                 it again"
+            }
+            PositionBeforeAck => {
+                "the position that the application stores moves past a record before its output \
+                 is written"
+            }
+            StartAtEnd => {
+                "the consumer has no committed offsets, and a new instance starts at the end of \
+                 the topic"
+            }
+            FailedSendDropped => {
+                "a send failed, and its record was treated as done and never sent again"
+            }
+            ResendAfterRestart => {
+                "a new instance sends a record again, because the old one had not marked it as \
+                 sent"
+            }
+            RegistryErrorSkipped => "records are skipped when the schema registry is unavailable",
+            TableNotLoaded => {
+                "an instance processes inputs before it has read a table from its beginning"
+            }
+            StateLost => {
+                "the state with which an instance takes over lacks inputs that were already \
+                 committed"
+            }
+            StateUpdatedTwice => {
+                "records are processed again after a failure, and the state counts them twice"
+            }
             Unknown => "unknown; the traffic matches no known pattern",
         }
     }
@@ -121,7 +165,7 @@ impl Cause {
             | (UnfencedCommit, KafkaJs | Aiokafka | Faust) => Culprit::ClientLibrary,
             (CommitAfterFailedSend | UnfencedCommit | Skipped, _) => Culprit::ApplicationOrClient,
             (Acks | RetryWithoutIdempotence, _)
-            | (Reprocessing | Zombie, Streams | Quix)
+            | (Reprocessing | Zombie | StateUpdatedTwice, Streams | Quix)
             | (RetriesExhausted, Spring) => Culprit::Settings,
             _ => Culprit::Application,
         })
@@ -208,6 +252,40 @@ impl Cause {
             OutOfOrderProcessing => {
                 "process the records of one key one after another, also when a send is repeated"
             }
+            ResponseBeforeAck => {
+                "respond only after Kafka has acknowledged the record; with an outbox, keep the \
+                 row until then"
+            }
+            DoneBeforeAck => {
+                "flush the producer and check its results before you delete the outbox row or \
+                 confirm the request"
+            }
+            PositionBeforeAck => {
+                "store the position only after flushing the output and checking the results, or \
+                 together with the output"
+            }
+            StartAtEnd => "set a group.id, and commit each offset after its output is acknowledged",
+            FailedSendDropped => {
+                "wait for the result of every send; after a failure, retry or report the error, \
+                 and keep the record"
+            }
+            ResendAfterRestart => "give each record an ID, and let the readers deduplicate",
+            RegistryErrorSkipped => {
+                "tell an unavailable registry from an invalid record; for the first, retry or \
+                 stop without committing"
+            }
+            TableNotLoaded => {
+                "after every start and assignment, read that topic from its beginning to its end \
+                 before any input, and do not resume it at committed offsets"
+            }
+            StateLost => {
+                "keep the state in a changelog topic or a shared store, write it before or with \
+                 the offsets, and restore it on assignment"
+            }
+            StateUpdatedTwice => {
+                "write the state and the offsets in one transaction, or store the last offset \
+                 with the state and skip the records up to it"
+            }
             Unknown => "compare the steps above with the application's log",
         }
     }
@@ -228,7 +306,10 @@ const SPECIFIC_FIXES: &[SpecificFix] = {
     use Cause::*;
     const EARLY: &[Cause] = &[CommitBeforeProcessing, CommitBeforeAck, HighestOffset];
     &[
-        row(Streams, &[Reprocessing, Zombie, Resend], "set processing.guarantee=exactly_once_v2"),
+        row(
+            Streams, &[Reprocessing, Zombie, Resend, StateUpdatedTwice],
+            "set processing.guarantee=exactly_once_v2",
+        ),
         row(Streams, &[IgnoredSendError], "let the production exception handler return FAIL"),
         row(Streams, &[Acks], "set producer.acks=all"),
         row(Streams, EARLY, "finish the work for a record before process() returns"),
@@ -297,6 +378,9 @@ const SPECIFIC_FIXES: &[SpecificFix] = {
             Aiokafka, &[RetryWithoutIdempotence],
             "create the producer with enable_idempotence=True",
         ),
-        row(Quix, &[Reprocessing, Zombie], "set processing_guarantee=\"exactly-once\""),
+        row(
+            Quix, &[Reprocessing, Zombie, StateUpdatedTwice],
+            "set processing_guarantee=\"exactly-once\"",
+        ),
     ]
 };

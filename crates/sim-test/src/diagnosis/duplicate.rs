@@ -56,7 +56,8 @@ impl<'a> Evidence<'a> {
                 && it.acknowledged().is_none_or(|at| at.since(it.at) > SLOW_RESPONSE)
         });
         if first.by != last.by {
-            None
+            let is_relay = !self.history.is_consumer(process_of(&first.by));
+            (is_relay && self.stopped(&first.by).is_some()).then_some(Cause::ResendAfterRestart)
         } else if self.same_sequence(first).next().is_some() {
             Some(Cause::SequenceReused)
         } else if first.sequence.is_none() && is_unacknowledged {

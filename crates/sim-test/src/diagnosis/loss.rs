@@ -9,9 +9,10 @@ use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 
 use super::{Cause, Evidence, Explanation};
+use crate::claim::Kind;
 use crate::fault::Action;
 use crate::history::{Batch, Commit, Destination, EventKind, Fetch, History, Logged, process_of};
-use crate::verdict::{Kind, Problem, missing};
+use crate::verdict::{Problem, missing};
 
 /// A producer sends what it has within this time, unless its requests are delayed.
 const LINGER: Duration = Duration::from_millis(50);
@@ -33,12 +34,29 @@ struct Loss<'a> {
 }
 
 impl<'a> Evidence<'a> {
+    /// Returns the first batch that has a missing output of an input without faults.
+    fn usual_batch(&self, input: usize) -> Option<&'a Batch> {
+        let missing = missing(self.baseline, self.history, input);
+        let mut usual = self.baseline.history.batches_of(input % self.baseline.count());
+        usual.find(|it| missing.contains(&Destination::Topic(it.to.topic.clone())))
+    }
+
+    /// Returns whether the application had an input during an outage of the schema registry.
+    pub(super) fn met_registry_outage(&self, input: usize) -> bool {
+        let trace = &self.history.inputs[input];
+        let received = trace.fetches.last().map_or(trace.written, |fetch| fetch.at);
+        let mut faults = self.faults(None).peekable();
+        faults.peek().is_some()
+            && faults.all(|(at, fault)| {
+                fault.action == Action::RegistryOutage && received <= at + fault.duration()
+            })
+    }
+
     fn loss(&self, problem: &Problem) -> Option<Loss<'a>> {
         let (history, input) = (self.history, problem.input);
         let trace = &history.inputs[input];
         let missing = missing(self.baseline, history, input);
-        let mut usual = self.baseline.history.batches_of(input % self.baseline.count());
-        let usual = usual.find(|it| missing.contains(&Destination::Topic(it.to.topic.clone())));
+        let usual = self.usual_batch(input);
         let commit = trace.records.iter().rev().find_map(|record| {
             let mut commits = history.commits_past(record);
             if let Some(usual) = usual {
@@ -74,7 +92,14 @@ impl<'a> Evidence<'a> {
         if problem.destination == Destination::Sink && trace.most_rows > trace.rows.len() {
             return None;
         }
-        let mut loss = self.loss(problem)?;
+        let Some(mut loss) = self.loss(problem) else {
+            let usual = self.usual_batch(problem.input);
+            let commits = usual.is_some_and(|it| self.baseline.commits(process_of(&it.by)));
+            let is_first_step = trace.submission.is_some() && trace.records.is_empty();
+            return self
+                .explain_loss_without_commit(problem.input, usual)
+                .filter(|_| !commits || is_first_step);
+        };
         let by = &loss.commit.by;
         let Some(fetched) = loss.fetches.iter().rfind(|fetch| fetch.by == *by).map(|it| it.at)
         else {
@@ -86,6 +111,11 @@ impl<'a> Evidence<'a> {
         if is_opaque && let Some(batch) = self.opaque_failure(&loss, fetched) {
             loss.attempts.push(batch);
         }
+        if loss.attempts.is_empty()
+            && let Some(cause) = self.missing_dependency(&loss)
+        {
+            return cause.by(by);
+        }
         let was_tried_since = loss.attempts.last().is_some_and(|last| last.at >= fetched);
         if !was_tried_since && loss.fetches.len() > 1 && self.ignores_redeliveries(&loss, fetched) {
             return Cause::IgnoredRedelivery.by(by);
@@ -93,6 +123,21 @@ impl<'a> Evidence<'a> {
         match loss.attempts.last() {
             Some(last) if last.by == *by => self.explain_failed_write(&loss, last),
             Some(_) | None => self.explain_unsent(&loss),
+        }
+    }
+
+    /// Explains an output that was never sent by a missing schema, table or window.
+    fn missing_dependency(&self, loss: &Loss<'a>) -> Option<Cause> {
+        let by = &loss.commit.by;
+        let is_alive = self.stopped(by).is_none();
+        if is_alive && self.met_registry_outage(loss.input) {
+            Some(Cause::RegistryErrorSkipped)
+        } else if is_alive && self.unread_table(loss.fetches.last()?).is_some() {
+            Some(Cause::TableNotLoaded)
+        } else if self.baseline.has_windows() {
+            self.successor(loss.input, Some(by)).map(|_| Cause::StateLost)
+        } else {
+            None
         }
     }
 
@@ -152,7 +197,7 @@ impl<'a> Evidence<'a> {
 
     /// Returns whether an idempotent producer dropped a batch after an error that it must retry,
     /// while a later batch that was already on its way was accepted.
-    fn is_overtaken(&self, batch: &Batch) -> bool {
+    pub(super) fn is_overtaken(&self, batch: &Batch) -> bool {
         let (Some(sequence), Some(failure)) = (batch.sequence, batch.failure()) else {
             return false;
         };

@@ -1,15 +1,17 @@
 //! Explains a violation from the history alone.
 //!
-//! `loss`, `duplicate` and `order` have the conditions of each `cause` for one input, and `check`
-//! has those for a check without tokens. If none is met, the cause is unknown. `timeline` lists the
-//! facts about one affected input.
+//! `loss`, `producer`, `duplicate`, `order` and `state` have the conditions of each `cause`, and
+//! `check` has those for a check without tokens. If none is met, the cause is unknown. `timeline`
+//! lists the facts about one affected input.
 
 mod cause;
 mod check;
 mod duplicate;
 mod loss;
 mod order;
+mod producer;
 mod software;
+mod state;
 mod timeline;
 
 use std::collections::BTreeSet;
@@ -19,9 +21,10 @@ use seedlog::time::Instant;
 use seedlog_sim_run::delivery::counted;
 
 use crate::baseline::Baseline;
+use crate::claim::Kind;
 use crate::fault::Fault;
 use crate::history::{Batch, EventKind, History, Name, process_of};
-use crate::verdict::{Judgment, Kind, Problem, Violation};
+use crate::verdict::{Judgment, Problem, Violation};
 pub use cause::{Cause, Culprit};
 pub use software::Software;
 pub use timeline::{Fact, FactKind};
@@ -72,7 +75,16 @@ pub fn diagnose(
 ) -> Diagnosis {
     let evidence = Evidence { baseline, history, judgment };
     let (summary, count, problem, explanation);
+    let mut change = None;
     match violation {
+        Violation::Claim(kind @ Kind::Changed) => {
+            (summary, count) = (summarize(history, judgment, kind), judgment.count(kind));
+            let mut changes = judgment.changes.iter().take(MAX_EXAMINED);
+            change = changes
+                .find(|it| evidence.explain_change(it).is_some())
+                .or(judgment.changes.first());
+            (problem, explanation) = (None, change.and_then(|it| evidence.explain_change(it)));
+        }
         Violation::Check => {
             summary = format!("the check command {}", history.check_failure().unwrap_or("failed"));
             (count, problem, explanation) = (0, None, evidence.explain_check());
@@ -86,10 +98,20 @@ pub fn diagnose(
     let process = explanation.as_ref().map(|it| process_of(&it.instance));
     let signature = process.and_then(|it| history.signatures.get(it)).cloned().unwrap_or_default();
     let software = Software::of(&signature);
-    let input = problem.map(|it| it.input).or_else(|| evidence.input_for_check());
+    let input = problem
+        .map(|it| it.input)
+        .or(change.and_then(|it| it.input))
+        .or_else(|| evidence.input_for_check());
     let cause = explanation.as_ref().map_or(Cause::Unknown, |it| it.cause);
     let mut timeline = timeline::of(history, Instant::ZERO..Instant::FAR, input, problem);
     timeline::add_client_behavior(&mut timeline, cause);
+    let fetch = input.and_then(|input| history.inputs[input].fetches.last());
+    if let Some(fetch) = fetch.filter(|_| cause == Cause::TableNotLoaded)
+        && let Some(table) = evidence.unread_table(fetch)
+    {
+        timeline::add_unread_table(&mut timeline, fetch, table);
+    }
+    timeline.extend(change.map(|change| timeline::change(change, &timeline)));
     Diagnosis {
         violation,
         summary,
@@ -108,16 +130,24 @@ pub fn outline(history: &History, time: Range<Instant>) -> Vec<Fact> {
 }
 
 fn summarize(history: &History, judgment: &Judgment, kind: Kind) -> String {
+    if let keys @ 1.. = judgment.keys(kind) {
+        let topics: BTreeSet<&str> = judgment.changes.iter().map(|it| &*it.topic).collect();
+        let (keys, topics) =
+            (counted(keys.try_into().unwrap_or(0), "key"), Vec::from_iter(topics).join(", "));
+        return format!("the last value of {keys} in {topics} differs from the run without faults");
+    }
     let destinations: BTreeSet<String> =
         judgment.of(kind).map(|problem| problem.destination.to_string()).collect();
     let destinations = Vec::from_iter(destinations).join(", ");
     let what = match kind {
         Kind::Lost => format!("never reached {destinations}"),
         Kind::Duplicated => format!("reached {destinations} too often"),
+        Kind::Changed => format!("reached {destinations} with different content"),
         Kind::Reordered => format!("reached {destinations} after a later record with the same key"),
     };
     let all = counted(history.inputs.len().try_into().unwrap_or(u64::MAX), "record");
-    format!("{} of {all} of {} {what}", judgment.count(kind), history.inputs[0].partition.topic)
+    let origins: BTreeSet<&str> = history.inputs.iter().map(|it| &*it.partition.topic).collect();
+    format!("{} of {all} of {} {what}", judgment.count(kind), Vec::from_iter(origins).join(", "))
 }
 
 impl<'a> Evidence<'a> {
@@ -129,6 +159,7 @@ impl<'a> Evidence<'a> {
                 Kind::Lost => self.explain_loss(problem),
                 Kind::Duplicated => self.explain_duplicate(problem),
                 Kind::Reordered => self.explain_order(problem),
+                Kind::Changed => None,
             };
             if explanation.is_some() {
                 return (Some(problem), explanation);
@@ -149,6 +180,12 @@ impl<'a> Evidence<'a> {
     fn stopped(&self, instance: &str) -> Option<Instant> {
         let mut events = self.history.events_of(instance, Instant::ZERO);
         events.find(|event| event.is_stop()).map(|event| event.at)
+    }
+
+    /// Returns whether an instance stopped while it still had work.
+    fn was_interrupted(&self, instance: &str) -> bool {
+        let mut events = self.history.events_of(instance, Instant::ZERO);
+        self.stopped(instance).is_some() && !events.any(|event| event.kind == EventKind::Restarted)
     }
 
     /// Returns when an instance continued after a pause.

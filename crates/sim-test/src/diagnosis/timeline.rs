@@ -7,11 +7,14 @@ use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 
 use super::Cause;
+use crate::claim::Kind;
+use crate::content::{Change, field_name};
 use crate::history::{
-    Batch, Commit, Destination, EventKind, History, Logged, Name, Record, Trace, process_of,
+    Batch, Commit, Destination, EventKind, Fetch, History, Logged, Name, Record, Submission, Trace,
+    process_of,
 };
 use crate::inputs::token;
-use crate::verdict::{Kind, Problem};
+use crate::verdict::Problem;
 
 /// The most lines that a timeline has. The middle of a longer one is left out.
 const MAX_FACTS: usize = 24;
@@ -47,6 +50,12 @@ impl Fact {
         Fact { at, kind, instance, destination: None, text, is_problem: false, times: 1 }
     }
 
+    /// Returns a fact about a topic or the sink alone.
+    fn about(at: Instant, destination: Destination, text: String, is_problem: bool) -> Fact {
+        let (kind, destination) = (FactKind::Write, Some(destination));
+        Fact { at, kind, instance: None, destination, text, is_problem, times: 1 }
+    }
+
     pub fn line(&self) -> String {
         match self.times {
             1 => self.text.clone(),
@@ -68,7 +77,9 @@ pub fn of(
     }
     if let Some(input) = input {
         let trace = &history.inputs[input];
+        facts.extend(submission(trace, input));
         facts.extend(fetches(trace, input));
+        facts.extend(starts_past(history, input));
         facts.extend(history.batches_of(input).map(|batch| send(history, batch)));
         for fact in trace.records.iter().flat_map(|record| commits(history, trace, record)) {
             // One commit can pass several copies.
@@ -122,6 +133,56 @@ pub fn add_client_behavior(timeline: &mut Vec<Fact>, cause: Cause) {
     timeline.insert(index + 1, fact);
 }
 
+pub fn add_unread_table(timeline: &mut Vec<Fact>, fetch: &Fetch, table: &str) {
+    let text = format!("{} had not read {table} from its beginning", fetch.by);
+    let fact =
+        Fact { is_problem: true, ..Fact::new(fetch.at, FactKind::Lifecycle, &fetch.by, text) };
+    timeline.insert(timeline.partition_point(|it| it.at <= fetch.at).min(timeline.len() - 1), fact);
+}
+
+/// Returns the last line of the timeline of a changed output.
+pub fn change(change: &Change, timeline: &[Fact]) -> Fact {
+    let Change { topic, input, key, path, expected, found, .. } = change;
+    let output = match input {
+        Some(input) => format!("the output for input {}", token(*input)),
+        None => format!("the last output for {key}"),
+    };
+    let [found, expected] = [found, expected].map(|it| it.as_deref().unwrap_or("missing"));
+    let name = field_name(path);
+    let text =
+        format!("in {output} in {topic}, {name} is {found}; without faults, it is {expected}");
+    let at = timeline.last().map_or(change.at, |last| last.at);
+    Fact::about(at, Destination::Topic(topic.clone()), text, true)
+}
+
+fn submission(trace: &Trace, input: usize) -> Option<Fact> {
+    let Some(Submission::Accepted { at, by }) = &trace.submission else { return None };
+    let (origin, token) = (&trace.partition.topic, token(input));
+    let (kind, text) = match by {
+        Some(by) => {
+            (FactKind::Commit, format!("{by} responded with success to {origin} for input {token}"))
+        }
+        None => (FactKind::Write, format!("{origin} exited with code 0 for input {token}")),
+    };
+    let fact = Fact::about(*at, Destination::Topic(origin.clone()), text, false);
+    Some(Fact { kind, instance: by.clone(), ..fact })
+}
+
+/// Returns where the instances began to read that passed an input without a commit.
+fn starts_past(history: &History, input: usize) -> impl Iterator<Item = Fact> {
+    let record = history.inputs[input].records.first().filter(|_| !history.has_reader(input));
+    history.clients.iter().filter_map(move |(by, client)| {
+        let Record { partition, offset, .. } = record?;
+        let start = client.starts.get(partition).filter(|start| start.offset > *offset)?;
+        let text = format!(
+            "{by} began to read {partition} at offset {}, past input {}",
+            start.offset,
+            token(input)
+        );
+        Some(Fact::new(start.at, FactKind::Lifecycle, by, text))
+    })
+}
+
 fn events(history: &History) -> Vec<Fact> {
     let mut facts = Vec::new();
     for event in &history.events {
@@ -134,6 +195,10 @@ fn events(history: &History) -> Vec<Fact> {
                     format!("{who} made no progress for {} s, and got SIGTERM", time.as_secs());
                 (FactKind::Lifecycle, text)
             }
+            EventKind::Restarted => (
+                FactKind::Lifecycle,
+                format!("{who} got SIGTERM, to see whether a restart delivers the missing output"),
+            ),
             EventKind::Exited(how) => (FactKind::Lifecycle, format!("{who} {how}")),
             EventKind::Started | EventKind::Joined | EventKind::Error(..) => continue,
         };
@@ -247,15 +312,8 @@ fn checks(history: &History) -> Vec<Fact> {
     let fault = history.events.iter().find(|event| matches!(event.kind, EventKind::Fault(_)));
     let passed = history.checks.iter().rfind(|check| check.failure.is_none());
     let passed = passed.filter(|check| fault.is_some_and(|fault| fault.at <= check.started));
-    let fact = |at, text: &str, is_problem| Fact {
-        at,
-        kind: FactKind::Write,
-        instance: None,
-        destination: Some(Destination::Sink),
-        text: text.into(),
-        is_problem,
-        times: 1,
-    };
+    let fact =
+        |at, text: &str, is_problem| Fact::about(at, Destination::Sink, text.into(), is_problem);
     let mut facts =
         Vec::from_iter(passed.map(|it| fact(it.ended, "the check still passed", false)));
     facts.push(fact(last.ended, "the check failed", true));
@@ -278,18 +336,10 @@ fn result(history: &History, problem: &Problem, at: Instant) -> Fact {
         (Kind::Lost, 0) => format!("{destination} has no output for input {token}"),
         (Kind::Lost, _) => format!("{destination} lacks one of the outputs for input {token}"),
         (Kind::Duplicated, count) => format!("{destination} has {count} outputs for input {token}"),
+        (Kind::Changed, _) => format!("{destination} has a different output for input {token}"),
         (Kind::Reordered, _) => {
             format!("{destination} has the output for input {token} after that of a later input")
         }
     };
-    let destination = Some(destination.clone());
-    Fact {
-        at,
-        kind: FactKind::Write,
-        instance: None,
-        destination,
-        text,
-        is_problem: true,
-        times: 1,
-    }
+    Fact::about(at, destination.clone(), text, true)
 }

@@ -5,9 +5,16 @@ use std::ops::Range;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Deserializer, Value};
 
-use super::Parts;
-
 const WHITESPACE: [char; 4] = [' ', '\t', '\r', '\n'];
+
+/// Where a token goes, and the text around it.
+#[derive(Debug)]
+pub struct Place {
+    /// The old value, or nothing if the field is added.
+    pub replaced: Range<usize>,
+    pub before: String,
+    pub after: String,
+}
 
 struct Member {
     name: String,
@@ -45,9 +52,18 @@ impl Cursor<'_> {
     }
 }
 
-/// Splits an object at the value of a field, which is added if it is missing. A number stays a
+/// Returns the member `id` of an object, or else the first with a name such as `orderId`.
+pub fn id_field(text: &str) -> Option<String> {
+    let mut cursor = Cursor { text, at: text.find('{')? + 1 };
+    let names = std::iter::from_fn(|| cursor.member()).map(|member| member.name);
+    let is_id =
+        |name: &String| name == "id" || ["Id", "_id", "ID"].iter().any(|it| name.ends_with(it));
+    names.filter(is_id).min_by_key(|name| name != "id")
+}
+
+/// Finds the value of a field, which is added if it is missing. A number stays a
 /// number. A dotted field is a path, unless the object has a member with that very name.
-pub fn split_at_field(text: &str, field: &str) -> Result<Parts, String> {
+pub fn place_of(text: &str, field: &str) -> Result<Place, String> {
     let mut object = text.len() - text.trim_start_matches(WHITESPACE).len();
     if !text[object..].starts_with('{') || serde_json::from_str::<IgnoredAny>(text).is_err() {
         return Err("expected a JSON object, or a value that contains {token}".into());
@@ -62,14 +78,17 @@ pub fn split_at_field(text: &str, field: &str) -> Result<Parts, String> {
             let is_number =
                 text[value.start..].starts_with(|it: char| matches!(it, '-' | '0'..='9'));
             let quote = if is_number { "" } else { "\"" };
-            let (before, after) = (&text[..value.start], &text[value.end..]);
-            return Ok(Parts(vec![format!("{before}{quote}"), format!("{quote}{after}")]));
+            return Ok(Place {
+                replaced: value.clone(),
+                before: quote.into(),
+                after: quote.into(),
+            });
         }
         let Some((first, rest)) = path.split_once('.') else {
-            return Ok(add_field(text, object, &members, path));
+            return Ok(add_field(object, &members, path));
         };
         let Some(Member { value, .. }) = find(first) else {
-            return Ok(add_field(text, object, &members, path));
+            return Ok(add_field(object, &members, path));
         };
         if !text[value.start..].starts_with('{') {
             return Err(format!("{first:?} is not an object; change --token-field {field}"));
@@ -79,11 +98,11 @@ pub fn split_at_field(text: &str, field: &str) -> Result<Parts, String> {
 }
 
 /// Adds a dotted field after the members of the object that starts at a byte.
-fn add_field(text: &str, object: usize, members: &[Member], path: &str) -> Parts {
+fn add_field(object: usize, members: &[Member], path: &str) -> Place {
     let at = members.last().map_or(object + 1, |last| last.value.end);
     let comma = if members.is_empty() { "" } else { "," };
     let names: Vec<String> = path.split('.').map(|name| Value::from(name).to_string()).collect();
-    let before = format!("{}{comma}{}:\"", &text[..at], names.join(":{"));
-    let after = format!("\"{}{}", "}".repeat(names.len() - 1), &text[at..]);
-    Parts(vec![before, after])
+    let before = format!("{comma}{}:\"", names.join(":{"));
+    let after = format!("\"{}", "}".repeat(names.len() - 1));
+    Place { replaced: at..at, before, after }
 }

@@ -1,283 +1,245 @@
-//! The input records, and the tokens that identify them in any output.
+//! The input records, and the `tokens` that identify them in any output.
+//!
+//! `source` reads lines, which may each be a `sample`. `pattern` makes a `template` for each part
+//! of a record, and a `codec` encodes it. `build` checks all that before the first trial. `decode`
+//! reads outputs.
 
+mod build;
+mod codec;
+mod decode;
 mod json;
+mod pattern;
+mod sample;
 mod source;
+mod template;
 #[cfg(test)]
 mod tests;
+mod tokens;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::SystemTime;
 
-use seedlog::record::{RecordView, varint};
+use seedlog::client::producer::partitioner::partition_of_key;
+use seedlog::ids::TopicName;
+use seedlog::time::millis;
+use seedlog_schemas::{Format, Registry};
 
-use self::source::Line;
-use crate::process::Workspace;
-use crate::spec::Test;
+pub use self::build::build;
+use self::codec::{Codec, Codecs};
+pub use self::decode::Decoder;
+use self::pattern::Pattern;
+pub use self::sample::Header;
+use self::template::{Template, Values};
+use self::tokens::Finder;
+pub use self::tokens::token;
+use crate::history::Partition;
+use crate::spec::{Framing, Topic};
 
-/// A token is this prefix and five digits. As a number, it fits in 32 bits.
-const PREFIX: &str = "7319";
-const TOKEN_LENGTH: usize = PREFIX.len() + 5;
-const MAX_TOKENS: usize = 99_999;
 const MAX_COUNT: usize = 10_000;
-const DEFAULT_COUNT: usize = 200;
-/// The limit of the key and the value of one input together.
+/// The limit of the key, the value and the headers of one input together.
 const MAX_SIZE: usize = 100_000;
-/// The bytes that one trial may write, unless two cycles through the inputs need more.
-const TRIAL_SIZE: usize = 64_000_000;
-const KEYS: usize = 8;
-const DEFAULT_KEY: &str = "key-{key}";
-const DEFAULT_VALUE: &str = r#"{"id":"{token}","amount":{index}}"#;
-const PLACEHOLDER: &str = "{token}";
+const DAY: i64 = 86_400_000;
+/// The event time between the passes of a fixed sequence. It closes the window of a day.
+const JUMP: i64 = 2 * DAY;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Input {
-    pub key: Option<String>,
-    pub value: String,
-    pub partition: i32,
+    /// `None` for a preloaded record.
+    pub number: Option<usize>,
+    pub partition: Partition,
+    pub key: Option<Vec<u8>>,
+    pub value: Option<Vec<u8>>,
+    pub headers: Vec<Header<Vec<u8>>>,
+    /// `None` means the time at which it is written.
+    pub timestamp: Option<i64>,
 }
 
-/// A key or a value, split at the places of its token.
+/// The records of one topic.
 #[derive(Debug)]
-struct Parts(Vec<String>);
-
-impl Parts {
-    fn of_template(template: &str, index: usize) -> Parts {
-        let text = template.replace("{index}", &(index + 1).to_string());
-        let text = text.replace("{key}", &(index % KEYS).to_string());
-        Parts(text.split(PLACEHOLDER).map(str::to_owned).collect())
-    }
-
-    fn fill(&self, number: usize) -> String {
-        self.0.join(&token(number))
-    }
-
-    fn size(&self) -> usize {
-        self.0.iter().map(String::len).sum::<usize>() + (self.0.len() - 1) * TOKEN_LENGTH
-    }
-
-    fn has_digit_next_to_token(&self) -> bool {
-        let is_digit = |it: char| it.is_ascii_digit();
-        self.0.windows(2).any(|pair| pair[0].ends_with(is_digit) || pair[1].starts_with(is_digit))
-    }
+struct Stream {
+    topic: Topic,
+    patterns: Vec<Pattern>,
+    /// The partition for each index. Without it, the hash of the key decides, as in a Java client.
+    partitions: Vec<i32>,
+    /// The time between the first and the last sample.
+    span: i64,
 }
 
-/// An input without its token.
-#[derive(Debug)]
-struct Template {
-    key: Option<Parts>,
-    value: Parts,
-    partition: i32,
-}
-
-impl Template {
-    fn fields(&self) -> impl Iterator<Item = &Parts> {
-        self.key.iter().chain([&self.value])
-    }
-
-    fn size(&self) -> usize {
-        self.fields().map(Parts::size).sum()
-    }
-}
-
-/// The digits around a token that is only a part of a longer number in the user's data.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Lookalike {
-    before: Vec<u8>,
-    after: Vec<u8>,
-}
-
-impl Lookalike {
-    /// The most digits that are compared on each side.
-    const MAX_DIGITS: usize = 20;
-
-    fn around(bytes: &[u8], at: usize) -> Lookalike {
-        let is_digit = |byte: &&u8| byte.is_ascii_digit();
-        let before = bytes[..at].iter().rev().take(Self::MAX_DIGITS).take_while(is_digit).count();
-        let after = bytes[at + TOKEN_LENGTH..].iter().take(Self::MAX_DIGITS).take_while(is_digit);
-        Lookalike { before: bytes[at - before..at].to_vec(), after: after.copied().collect() }
-    }
-
-    fn is_empty(&self) -> bool {
-        self.before.is_empty() && self.after.is_empty()
-    }
-}
-
-/// An endless sequence that cycles through the user's inputs, each time with new tokens.
-#[derive(Debug)]
+/// An endless sequence that cycles through the user's inputs, each time with new tokens. The topics
+/// take turns.
+#[derive(Clone, Debug)]
 pub struct Inputs {
-    templates: Vec<Template>,
+    streams: Arc<[Stream]>,
+    preloads: Arc<[Stream]>,
+    /// The path of `--input-http`.
+    path: Template,
+    codecs: BTreeMap<TopicName, Codecs>,
+    /// The registry with which each trial starts.
+    pub registry: Registry,
+    pub finder: Finder,
+    count: usize,
     capacity: usize,
-    /// Whether a template puts a digit next to its token, as `{token}{index}` does.
-    has_joined_tokens: bool,
-    lookalikes: BTreeMap<usize, BTreeSet<Lookalike>>,
+    /// The event time of the first input, and the time from one to the next.
+    first_time: i64,
+    time_step: i64,
+    /// Whether a template or a sample has times, which are then the same in every trial.
+    pub has_times: bool,
+    /// Whether every trial gets the same two passes, with the same event times. The second closes
+    /// the windows of the first.
+    pub is_fixed: bool,
+    pub warnings: Vec<String>,
 }
 
-/// Returns the token of the input with this number.
-pub fn token(number: usize) -> String {
-    format!("{PREFIX}{:05}", number + 1)
+fn now() -> i64 {
+    millis(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default())
 }
 
-/// Nine digits that have the form of a token.
-struct Match {
-    at: usize,
-    number: usize,
-}
-
-fn find_matches(bytes: &[u8], limit: usize) -> impl Iterator<Item = Match> {
-    bytes.windows(TOKEN_LENGTH).enumerate().filter_map(move |(at, window)| {
-        let digits = window.strip_prefix(PREFIX.as_bytes())?;
-        let digits = str::from_utf8(digits).ok().filter(|it| !it.starts_with('+'))?;
-        let number = digits.parse::<usize>().ok()?.checked_sub(1)?;
-        (number < limit).then_some(Match { at, number })
-    })
-}
-
-/// Returns whether bytes are UTF-8 without control characters other than the allowed ones.
-fn is_text(bytes: &[u8], allowed: &[u8]) -> bool {
-    bytes.iter().all(|byte| !byte.is_ascii_control() || allowed.contains(byte))
-        && str::from_utf8(bytes).is_ok()
-}
-
-/// Returns the keys and the values of encoded headers, without their lengths.
-fn header_fields(headers: &[u8]) -> Vec<&[u8]> {
-    let (mut fields, mut at) = (Vec::new(), 0);
-    let _count = varint::read(headers, &mut at);
-    while let Some(length) = varint::read(headers, &mut at) {
-        // The length of null is -1.
-        let end = at.saturating_add(usize::try_from(length).unwrap_or(0));
-        let Some(field) = headers.get(at..end) else { break };
-        fields.push(field);
-        at = end;
-    }
-    fields
-}
-
-impl Inputs {
-    /// Returns the number of inputs in one cycle.
-    pub fn count(&self) -> usize {
-        self.templates.len()
-    }
-
-    /// Returns the most inputs that one trial may write.
-    pub fn capacity(&self) -> usize {
-        self.capacity
-    }
-
-    /// Returns input `number % count` with the token of `number`, which must be below the capacity.
-    pub fn get(&self, number: usize) -> Input {
-        let Template { key, value, partition } = &self.templates[number % self.count()];
-        let key = key.as_ref().map(|key| key.fill(number));
-        Input { key, value: value.fill(number), partition: *partition }
-    }
-
-    /// Returns the number of each token in the output of a command, once for each occurrence.
-    pub fn tokens(&self, bytes: &[u8]) -> impl Iterator<Item = usize> {
-        self.find(bytes, is_text(bytes, b"\t\r\n"))
-    }
-
-    /// Returns the inputs whose tokens are in the key, the value or the headers of a record.
-    pub fn tokens_of(&self, record: &RecordView<'_>) -> BTreeSet<usize> {
-        let mut found = BTreeSet::new();
-        let fields = record.key.into_iter().chain(record.value);
-        for field in fields.chain(header_fields(record.headers)) {
-            // In Protobuf, a line feed is the tag of field 1, and a tab is the length of a token.
-            let is_document = matches!(field.first(), Some(b'{' | b'[' | b'<'));
-            let allowed: &[u8] = if is_document { b"\t\r\n" } else { b"" };
-            found.extend(self.find(field, is_text(field.trim_ascii_end(), allowed)));
-        }
-        found
-    }
-
-    /// Finds tokens. In text, a token is a whole number. In binary data, a tag or a length next to
-    /// it can be a digit, so only the longer numbers of the user's own data are ignored.
-    fn find(&self, bytes: &[u8], is_text: bool) -> impl Iterator<Item = usize> {
-        find_matches(bytes, self.capacity).filter_map(move |Match { at, number }| {
-            let found = Lookalike::around(bytes, at);
-            if is_text && !self.has_joined_tokens {
-                return found.is_empty().then_some(number);
-            }
-            let mut known = self.lookalikes.get(&number).into_iter().flatten();
-            let is_known = known
-                .any(|it| found.before.ends_with(&it.before) && found.after.starts_with(&it.after));
-            (!is_known).then_some(number)
-        })
-    }
-
-    /// Records the numbers in the user's data that contain a token.
-    fn find_lookalikes(&mut self, place: impl Fn(usize) -> String) -> Result<(), String> {
-        for (index, template) in self.templates.iter().enumerate() {
-            for part in template.fields().flat_map(|field| &field.0) {
-                for Match { at, number } in find_matches(part.as_bytes(), self.capacity) {
-                    let lookalike = Lookalike::around(part.as_bytes(), at);
-                    if lookalike.is_empty() {
-                        return Err(format!(
-                            "{}: the number {} is also the token of an input; change it, or \
-                             replace it with {PLACEHOLDER}",
-                            place(index),
-                            token(number)
-                        ));
-                    }
-                    self.lookalikes.entry(number).or_default().insert(lookalike);
-                }
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Builds the inputs of a test. Inputs with the same key share a partition.
-pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, String> {
-    let spec = &test.spec;
-    if let Some(count) = spec.count.filter(|count| !(1..=MAX_COUNT).contains(count)) {
-        return Err(format!("expected 1 to {MAX_COUNT} inputs, found {count}; set --count"));
-    }
-    let source = source::read(test, workspace)?;
-    let value = spec.value.as_deref().unwrap_or(DEFAULT_VALUE);
-    let value = [Line { number: 0, text: value.into() }];
-    let lines = source.as_ref().map_or(&value[..], |source| &source.lines);
-    let count = spec.count.unwrap_or(if source.is_some() { lines.len() } else { DEFAULT_COUNT });
-    let place = |index: usize| match &source {
-        Some(source) => format!("{}:{}", source.name, lines[index % lines.len()].number),
-        None => "value".to_owned(),
-    };
-    let key = spec.key.as_deref().unwrap_or(DEFAULT_KEY);
-    let field = spec.token_field.as_deref().unwrap_or("id");
-    let mut partitions = BTreeMap::new();
-    let mut templates = Vec::new();
-    for index in 0..count {
-        let line = &lines[index % lines.len()].text;
-        let mut value = Parts(vec![line.clone()]);
-        if source.is_none() || line.contains(PLACEHOLDER) {
-            value = Parts::of_template(line, index);
-        }
-        if !line.contains(PLACEHOLDER) && !key.contains(PLACEHOLDER) {
-            value = json::split_at_field(&value.0[0], field)
-                .map_err(|why| format!("{}: {why}", place(index)))?;
-        }
-        let key = (!key.is_empty()).then(|| Parts::of_template(key, index));
-        let turn = if key.is_some() { partitions.len() } else { index };
-        let mut partition = (u32::try_from(turn).unwrap_or(0) % test.partitions).cast_signed();
-        if let Some(key) = &key {
-            partition = *partitions.entry(key.fill(index)).or_insert(partition);
-        }
-        let template = Template { key, value, partition };
-        if template.size() > MAX_SIZE {
-            return Err(format!("{}: {}", place(index), too_large()));
-        }
-        templates.push(template);
-    }
-    let average = templates.iter().map(Template::size).sum::<usize>().div_ceil(count);
-    let has_joined_tokens =
-        templates.iter().flat_map(Template::fields).any(Parts::has_digit_next_to_token);
-    let mut inputs = Inputs {
-        capacity: (TRIAL_SIZE / average).clamp(2 * count, MAX_TOKENS),
-        has_joined_tokens,
-        templates,
-        lookalikes: BTreeMap::new(),
-    };
-    inputs.find_lookalikes(place)?;
-    Ok(inputs)
+fn signed(number: usize) -> i64 {
+    number.try_into().unwrap_or(i64::MAX)
 }
 
 fn too_large() -> String {
     format!("the record has more than {MAX_SIZE} bytes; shorten it")
+}
+
+impl Stream {
+    fn pattern(&self, values: &Values) -> &Pattern {
+        &self.patterns[values.index % self.patterns.len()]
+    }
+}
+
+impl Inputs {
+    /// Returns the number of inputs in one pass.
+    pub const fn count(&self) -> usize {
+        self.count
+    }
+
+    /// Returns the number of input topics.
+    pub fn topics(&self) -> usize {
+        self.streams.len()
+    }
+
+    /// Returns the most inputs that one trial may write.
+    pub const fn capacity(&self) -> usize {
+        if self.is_fixed { 2 * self.count } else { self.capacity }
+    }
+
+    fn codecs(&self, topic: &str) -> &Codecs {
+        self.codecs.get(topic).unwrap_or(&Codecs { key: None, value: None })
+    }
+
+    fn stream(&self, number: usize) -> &Stream {
+        &self.streams[number % self.topics()]
+    }
+
+    fn values(&self, number: usize) -> Values {
+        let jump = if self.is_fixed && number >= self.count { JUMP } else { 0 };
+        Values {
+            number,
+            first_number: number - number % self.topics(),
+            index: number % self.count / self.topics(),
+            time: self.first_time + signed(number / self.topics()) * self.time_step + jump,
+            now: now(),
+        }
+    }
+
+    fn render(&self, stream: &Stream, values: &Values) -> Result<Input, String> {
+        let (pattern, codecs) = (stream.pattern(values), self.codecs(&stream.topic.name));
+        let encode = |template: &Option<Template>, codec: &Option<Codec>| match (
+            template.as_ref().map(|it| it.render(values)),
+            codec,
+        ) {
+            (Some(json), Some(codec)) => codec.encode(&json).map(Some),
+            (bytes, _) => Ok(bytes),
+        };
+        let place = &pattern.place;
+        let key = encode(&pattern.key, &codecs.key).map_err(|why| format!("{place}: key {why}"))?;
+        let value =
+            encode(&pattern.value, &codecs.value).map_err(|why| format!("{place}: {why}"))?;
+        let partitions = stream.topic.partitions.cast_signed();
+        let index = match (stream.partitions.get(values.index), &key) {
+            (Some(index), _) => *index,
+            (None, Some(key)) => partition_of_key(key, partitions),
+            (None, None) => i32::try_from(values.index).unwrap_or(0) % partitions,
+        };
+        let header = |Header { name, value }: &Header<Template>| Header {
+            name: name.clone(),
+            value: value.as_ref().map(|it| it.render(values)),
+        };
+        Ok(Input {
+            number: None,
+            partition: Partition { topic: stream.topic.name.clone(), index },
+            key,
+            value,
+            headers: pattern.headers.iter().map(header).collect(),
+            timestamp: None,
+        })
+    }
+
+    /// Returns input `number % count` with the token of `number`, which must be below the capacity.
+    pub fn get(&self, number: usize) -> Result<Input, String> {
+        let (stream, values) = (self.stream(number), self.values(number));
+        let pattern = stream.pattern(&values);
+        let timestamp = if self.is_fixed || pattern.templates().any(Template::has_event_time) {
+            Some(values.time)
+        } else {
+            // Each repetition of the samples follows the one before it.
+            let repetitions = signed(number / self.topics() / stream.patterns.len());
+            let later = stream.span.saturating_mul(repetitions);
+            pattern.timestamp.map(|time| time.saturating_add(later).min(values.now))
+        };
+        Ok(Input { number: Some(number), timestamp, ..self.render(stream, &values)? })
+    }
+
+    /// Returns the value of an input before a schema encodes it.
+    pub fn text(&self, number: usize) -> Vec<u8> {
+        let values = self.values(number);
+        let value = self.stream(number).pattern(&values).value.as_ref();
+        value.map(|template| template.render(&values)).unwrap_or_default()
+    }
+
+    /// Returns the path of the HTTP request for an input.
+    pub fn path(&self, number: usize) -> Vec<u8> {
+        self.path.render(&self.values(number))
+    }
+
+    pub fn value_format(&self) -> Option<Format> {
+        Some(self.codecs(&self.streams[0].topic.name).value.as_ref()?.schema.format())
+    }
+
+    /// Returns the records of `--preload`. They are older than all inputs.
+    pub fn preloaded(&self) -> Result<Vec<Input>, String> {
+        let samples = self.streams.iter().flat_map(|it| &it.patterns).filter_map(|it| it.timestamp);
+        let timestamp = Some((samples.fold(self.first_time, i64::min) - 1).max(0));
+        let mut records = Vec::new();
+        for stream in self.preloads.iter() {
+            for index in 0..stream.patterns.len() {
+                let values = Values { index, ..Values::default() };
+                records.push(Input { timestamp, ..self.render(stream, &values)? });
+            }
+        }
+        Ok(records)
+    }
+
+    /// Returns the framing of the first written topic for which the user has not chosen it.
+    pub fn guessed_framing(&self) -> Option<Framing> {
+        let written = self.streams.iter().chain(self.preloads.iter());
+        let codecs = written.map(|stream| self.codecs(&stream.topic.name));
+        let mut codecs = codecs.flat_map(|it| it.value.iter().chain(&it.key));
+        codecs.find(|codec| codec.is_guessed).map(|codec| codec.framing)
+    }
+
+    /// Returns these inputs with a framing, except where the user has chosen one.
+    pub fn with_framing(&self, framing: Framing) -> Inputs {
+        let mut inputs = self.clone();
+        let codecs =
+            inputs.codecs.values_mut().flat_map(|it| it.value.iter_mut().chain(&mut it.key));
+        codecs.filter(|codec| codec.is_guessed).for_each(|codec| codec.framing = framing);
+        inputs
+    }
+
+    pub fn fixed(&self) -> Inputs {
+        Inputs { is_fixed: true, ..self.clone() }
+    }
 }

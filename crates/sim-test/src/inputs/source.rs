@@ -1,4 +1,4 @@
-//! Reads the lines of `--input-file` and `--input-command`, and stops at the first exceeded limit.
+//! Reads the lines of a file or of `--input-command`, and stops at the first exceeded limit.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read as _};
@@ -8,11 +8,12 @@ use seedlog_sim_cluster::scenario::text::decoded;
 
 use super::{MAX_COUNT, MAX_SIZE, too_large};
 use crate::process::{Reading, Workspace};
-use crate::spec::Test;
+use crate::spec::{Format, Test};
 
 const COMMAND: &str = "input-command";
-/// A line is cut here, which leaves room for a byte order mark and the line ending.
-const MAX_LINE: usize = MAX_SIZE + 8;
+/// A line is cut here, which leaves room for the escapes of a binary sample.
+const MAX_LINE: usize = 7 * MAX_SIZE;
+const MAX_PRELOAD: usize = 16 << 20;
 /// The most bytes of empty lines, so that a source without values ends.
 const MAX_BLANK: usize = 1 << 20;
 /// A UTF-16 file is decoded as a whole.
@@ -20,7 +21,7 @@ const MAX_UTF_16: usize = 64 << 20;
 
 pub struct Line {
     pub number: usize,
-    pub text: String,
+    pub bytes: Vec<u8>,
 }
 
 /// The lines of a file or a command that are not empty. There is at least one.
@@ -29,29 +30,46 @@ pub struct Source {
     pub lines: Vec<Line>,
 }
 
-/// Reads the file or the command of a test, if it has one.
-pub fn read(test: &Test, workspace: &Workspace) -> Result<Option<Source>, String> {
-    let count = test.spec.count;
-    let source = match (&test.spec.value, &test.spec.input_file, &test.spec.input_command) {
-        (_, None, None) => return Ok(None),
-        (None, Some(file), None) => {
-            let name = file.display().to_string();
-            Source { lines: read_file(&test.directory.join(file), &name, count)?, name }
+impl Source {
+    fn new(name: String, lines: Vec<Line>) -> Result<Source, String> {
+        if lines.is_empty() {
+            return Err(format!("{name}: there are no values; write one per line"));
         }
-        (None, None, Some(command)) => {
-            let lines = workspace.stream(COMMAND, command, test, move |stdout| {
-                let value = read_lines(BufReader::new(stdout), COMMAND, count);
-                let is_complete = value.as_ref().is_ok_and(|lines| Some(lines.len()) != count);
-                Reading { value, is_complete }
-            })??;
-            Source { name: COMMAND.into(), lines }
-        }
-        _ => return Err("give only one of value, input-file and input-command".into()),
-    };
-    if source.lines.is_empty() {
-        return Err(format!("{}: there are no values; write one per line", source.name));
+        Ok(Source { name, lines })
     }
-    Ok(Some(source))
+}
+
+/// Reads the file or the command of a topic, if it has one.
+pub fn read(test: &Test, format: &Format, workspace: &Workspace) -> Result<Option<Source>, String> {
+    let count = test.spec.count;
+    if format.value_options() > 1 {
+        Err("give only one of value, input-file, input-records and input-command".into())
+    } else if let Some(file) = format.input_file.as_ref().or(format.input_records.as_ref()) {
+        let name = file.display().to_string();
+        let lines = read_file(&test.directory.join(file), &name, count)?;
+        Source::new(name, lines).map(Some)
+    } else if let Some(command) = &format.input_command {
+        let lines = workspace.stream(COMMAND, command, test, move |stdout| {
+            let value = read_lines(BufReader::new(stdout), COMMAND, count);
+            let is_complete = value.as_ref().is_ok_and(|lines| Some(lines.len()) != count);
+            Reading { value, is_complete }
+        })??;
+        Source::new(COMMAND.into(), lines).map(Some)
+    } else {
+        Ok(None)
+    }
+}
+
+pub fn read_preload(test: &Test, file: &Path) -> Result<Source, String> {
+    let name = file.display().to_string();
+    let lines = read_file(&test.directory.join(file), &name, Some(MAX_COUNT + 1))?;
+    if lines.len() > MAX_COUNT || lines.iter().map(|it| it.bytes.len()).sum::<usize>() > MAX_PRELOAD
+    {
+        return Err(format!(
+            "{name}: at most {MAX_COUNT} records and 16 MiB can be preloaded; shorten it"
+        ));
+    }
+    Source::new(name, lines)
 }
 
 fn read_file(path: &Path, name: &str, count: Option<usize>) -> Result<Vec<Line>, String> {
@@ -89,25 +107,24 @@ fn read_lines(
             Ok(_) => {}
             Err(error) => return Err(format!("{name}: cannot be read: {error}")),
         }
-        let Ok(mut text) = str::from_utf8(&bytes) else {
-            return Err(format!("{name}:{number}: is not valid UTF-8; write it as UTF-8"));
-        };
+        let mut text = bytes.strip_suffix(b"\n").unwrap_or(&bytes);
+        text = text.strip_suffix(b"\r").unwrap_or(text);
         if number == 1 {
-            text = text.strip_prefix('\u{feff}').unwrap_or(text);
+            text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
         }
-        if text.trim().is_empty() {
+        if str::from_utf8(text).is_ok_and(|text| text.trim().is_empty()) {
             blank += bytes.len();
             if blank > MAX_BLANK {
                 return Err(format!(
                     "{name}:{number}: there are too many empty lines; remove them"
                 ));
             }
-        } else if lines.len() == MAX_COUNT {
+        } else if lines.len() == MAX_COUNT && count.is_none() {
             return Err(format!(
                 "{name}: expected 1 to {MAX_COUNT} inputs, found more; set --count"
             ));
         } else {
-            lines.push(Line { number, text: text.lines().next().unwrap_or_default().into() });
+            lines.push(Line { number, bytes: text.into() });
         }
     }
     Ok(lines)

@@ -3,10 +3,10 @@ use seedlog::ids::Offset;
 use seedlog::record::{RecordView, varint};
 use seedlog::time::Timestamp;
 
-use super::{Input, Inputs, json, token};
+use super::{Decoder, Inputs, json, sample, token};
 use crate::process::Workspace;
 use crate::spec::tests::spec;
-use crate::spec::{Spec, Test};
+use crate::spec::{Framing, Spec, Test};
 
 fn build(spec: Spec) -> Result<Inputs, String> {
     super::build(&Test::new(None, spec)?, &Workspace::new(|| false)?)
@@ -19,7 +19,20 @@ fn command(text: &str) -> Spec {
 fn found(inputs: &Inputs, value: &[u8], headers: &[u8]) -> Vec<usize> {
     let (offset, timestamp) = (Offset(0), Timestamp(0));
     let record = RecordView { offset, timestamp, key: None, value: Some(value), headers };
-    inputs.tokens_of(&record).into_iter().collect()
+    let decoder = Decoder { inputs, registry: &|bytes| inputs.registry.decode(bytes) };
+    decoder.tokens("invoices", &record).into_iter().collect()
+}
+
+fn text(inputs: &Inputs, number: usize) -> String {
+    String::from_utf8(inputs.text(number)).unwrap()
+}
+
+fn with_files(files: &[(&str, &[u8])], spec: Spec) -> Result<Inputs, String> {
+    let workspace = Workspace::new(|| false)?;
+    for (name, bytes) in files {
+        std::fs::write(workspace.directory.join(name), bytes).unwrap();
+    }
+    build(Spec { directory: Some(workspace.directory.clone()), ..spec })
 }
 
 #[test]
@@ -27,14 +40,16 @@ fn the_inputs_repeat_with_new_tokens() {
     let inputs = build(Spec { count: Some(3), ..spec() }).unwrap();
     assert_eq!((inputs.count(), inputs.capacity()), (3, 99_999));
     let value = r#"{"id":"731900005","amount":2}"#.into();
-    assert_eq!(inputs.get(4), Input { key: Some("key-1".into()), value, partition: 1 });
+    let input = inputs.get(4).unwrap();
+    assert_eq!((input.key, input.value), (Some("key-1".into()), Some(value)));
+    assert_eq!((input.partition.index, input.timestamp), (1, None));
 }
 
 #[test]
 fn only_lines_with_a_token_are_templates() {
     let lines = r#"printf '\357\273\277{"id":7}\r\n\n{"id":"a","b":"{key}"}\n{token},{index}\n'"#;
     let inputs = build(command(lines)).unwrap();
-    let values: Vec<String> = (0..inputs.count()).map(|it| inputs.get(it).value).collect();
+    let values: Vec<String> = (0..inputs.count()).map(|it| text(&inputs, it)).collect();
     assert_eq!(values, [r#"{"id":731900001}"#, r#"{"id":"731900002","b":"{key}"}"#, "731900003,3"]);
 }
 
@@ -47,9 +62,12 @@ fn a_line_changes_only_in_its_token() {
         (r#"{"order.id":null}"#, "order.id", r#"{"order.id":"T"}"#),
         (r#"{"a":{ }}"#, "a.b.c", r#"{"a":{"b":{"c":"T"} }}"#),
     ] {
-        assert_eq!(json::split_at_field(line, field).unwrap().0.join("T"), expected);
+        let json::Place { replaced, before, after } = json::place_of(line, field).unwrap();
+        let mut line = line.to_owned();
+        line.replace_range(replaced, &format!("{before}T{after}"));
+        assert_eq!(line, expected);
     }
-    assert!(json::split_at_field(r#"{"a":1}"#, "a.b").unwrap_err().contains("not an object"));
+    assert!(json::place_of(r#"{"a":1}"#, "a.b").unwrap_err().contains("not an object"));
 }
 
 #[test]
@@ -69,6 +87,9 @@ fn mistakes_name_the_place_and_the_fix() {
         (command("echo '{}'; echo text"), "input-command:2: expected a JSON object"),
         (command("echo {token} 731900002"), "731900002 is also the token"),
         (command("echo broken >&2; exit 4"), "exited with code 4: broken"),
+        (Spec { value: Some("{token:iso}".into()), ..spec() }, "value: {token:iso}: the formats"),
+        (Spec { header: vec!["type".into()], ..spec() }, "header: write it like"),
+        (Spec { schema: vec!["order=a.avsc".into()], ..spec() }, "did you mean \"orders\""),
         (command("true"), "there are no values"),
     ] {
         let error = build(spec).expect_err(expected);
@@ -96,7 +117,7 @@ fn a_longer_number_is_not_a_token_but_binary_framing_does_not_hide_one() {
 #[test]
 fn a_template_may_put_digits_next_to_its_token() {
     let inputs = build(Spec { value: Some("{token}{index}".into()), ..spec() }).unwrap();
-    assert_eq!(found(&inputs, inputs.get(7).value.as_bytes(), &[0]), [7]);
+    assert_eq!(found(&inputs, &inputs.text(7), &[0]), [7]);
 }
 
 #[test]
@@ -104,6 +125,61 @@ fn a_token_is_found_in_any_text() {
     let inputs = build(spec()).unwrap();
     proptest!(|(number in 0..99_999_usize, before in "[^0-9]{0,9}", after in "[^0-9]{0,9}")| {
         let text = format!("{before}{}{after}", token(number));
-        prop_assert_eq!(inputs.tokens(text.as_bytes()).collect::<Vec<_>>(), [number]);
+        prop_assert_eq!(inputs.finder.in_line(text.as_bytes()).collect::<Vec<_>>(), [number]);
+    });
+}
+
+#[test]
+fn a_token_is_found_in_each_binary_form() {
+    for template in ["{token:int32}", "{hex:01}{token:int64}", "{uuid:bytes}", "{uuid}"] {
+        let inputs = build(Spec { value: Some(template.into()), ..spec() }).unwrap();
+        for number in [0, 1_234, 99_998] {
+            assert_eq!(found(&inputs, &inputs.text(number), &[0]), [number], "{template}");
+        }
+    }
+}
+
+#[test]
+fn a_binary_sample_gets_a_token_through_its_schema() {
+    let schema = br#"{"type":"record","name":"Order","fields":[
+        {"name":"amount","type":"long"},{"name":"orderId","type":"long"}]}"#;
+    let line = b"{\"ts\":5,\"key\":\"100\",\"headers\":[\"a\",\"\xff\"],\
+        \"payload\":\"\\u0000\\u0000\\u0000\\u0000*\\u0006\xc8\\u0001\"}\r\n";
+    let files: [(&str, &[u8]); 2] = [("a.avsc", schema), ("a.jsonl", line)];
+    let spec = Spec { input_records: Some("a.jsonl".into()), ..spec() };
+    assert!(with_files(&files, spec.clone()).unwrap_err().contains("with --schema"));
+    let inputs = with_files(&files, Spec { schema: vec!["a.avsc".into()], ..spec }).unwrap();
+    let input = inputs.get(1).unwrap();
+    assert_eq!((input.key, input.timestamp), (Some("731900002".into()), Some(6)));
+    assert_eq!(input.headers[0].value, Some(vec![0xff]));
+    let value = input.value.unwrap();
+    let decoded = inputs.registry.decode(&value).unwrap();
+    assert_eq!(decoded, serde_json::json!({ "amount": 3, "orderId": 731_900_002 }));
+    let plain = inputs.with_framing(Framing::Plain).get(1).unwrap().value.unwrap();
+    assert_eq!(plain, value[5..]);
+    assert_eq!([found(&inputs, &value, &[0]), found(&inputs, &plain, &[0])], [[1], [1]]);
+}
+
+#[test]
+fn the_topics_of_a_join_have_each_key_in_the_same_partition() {
+    let spec = Spec {
+        input: vec!["orders:5".into(), "payments:5".into()],
+        preload: vec!["customers:5=a.jsonl".into()],
+        value: Some("{orders.token} {token}".into()),
+        ..spec()
+    };
+    let inputs = with_files(&[("a.jsonl", br#"{"key":"key-1","payload":{}}"#)], spec).unwrap();
+    let [order, payment] = [2, 3].map(|number| inputs.get(number).unwrap().partition);
+    assert_eq!((&*payment.topic, text(&inputs, 3)), ("payments", "731900003 731900004".into()));
+    assert_eq!([order.index, payment.index], [inputs.preloaded().unwrap()[0].partition.index; 2]);
+}
+
+#[test]
+fn no_template_or_sample_causes_a_panic() {
+    let part = r#"(\{|\}|\[|\]|:|,|"|\.|é|0|hex|token|time|iso|"payload"|"headers"){0,16}"#;
+    proptest!(|(text in part)| {
+        let topics = ["a".into()];
+        prop_assert_eq!(super::template::masked(&text, &topics).len(), text.len());
+        prop_assert!(sample::parse(text.as_bytes()).is_err() || text.contains("payload"));
     });
 }

@@ -25,6 +25,7 @@ const MARKS: u64 = 10_000_000;
 const TICK_MILLIS: u64 = 10;
 const TCP_ESTABLISHED: &str = "01";
 const TCP_SYN_SENT: &str = "02";
+const TCP_LISTEN: &str = "0A";
 
 /// Held while a process starts, because it inherits the mark from the limits of this process.
 static SPAWNING: Mutex<()> = Mutex::new(());
@@ -204,8 +205,25 @@ impl Process {
     }
 }
 
-/// Returns the distinct remote addresses of the established and connecting TCP sockets.
+/// Returns the distinct remote addresses of the outgoing TCP connections.
 pub fn peers(processes: &[Process]) -> Vec<SocketAddr> {
+    let sockets = sockets(processes, &[TCP_ESTABLISHED, TCP_SYN_SENT]);
+    let listening = listening_ports(processes);
+    let outgoing = sockets.iter().filter(|it| !listening.contains(&it.local.port()));
+    outgoing.map(|it| it.remote).collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+pub fn listening_ports(processes: &[Process]) -> BTreeSet<u16> {
+    sockets(processes, &[TCP_LISTEN]).iter().map(|socket| socket.local.port()).collect()
+}
+
+struct Socket {
+    local: SocketAddr,
+    remote: SocketAddr,
+}
+
+/// Returns the TCP sockets that are in some states.
+fn sockets(processes: &[Process], states: &[&str]) -> Vec<Socket> {
     let mut inodes = BTreeSet::new();
     for descriptor in processes.iter().flat_map(Process::descriptors) {
         let target = fs::read_link(descriptor.path()).unwrap_or_default();
@@ -216,19 +234,20 @@ pub fn peers(processes: &[Process]) -> Vec<SocketAddr> {
     if inodes.is_empty() {
         return Vec::new();
     }
-    let mut peers = BTreeSet::new();
+    let mut sockets = Vec::new();
     for table in ["/proc/net/tcp", "/proc/net/tcp6"] {
         for line in fs::read_to_string(table).unwrap_or_default().lines() {
             let fields: Vec<&str> = line.split_whitespace().collect();
-            if let [_, _, remote, TCP_ESTABLISHED | TCP_SYN_SENT, _, _, _, _, _, inode, ..] =
-                fields[..]
+            if let [_, local, remote, state, _, _, _, _, _, inode, ..] = fields[..]
                 && inodes.contains(inode)
+                && states.contains(&state)
+                && let (Some(local), Some(remote)) = (parse_address(local), parse_address(remote))
             {
-                peers.extend(parse_address(remote));
+                sockets.push(Socket { local, remote });
             }
         }
     }
-    peers.into_iter().collect()
+    sockets
 }
 
 /// Parses an address such as `0100007F:2384`, whose 32-bit words are in the host's byte order.

@@ -4,11 +4,15 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::Command;
 
+use super::shell;
+use crate::spec::{Test, Transport};
+
 /// The variables that get the address of the cluster. A more specific Spring property overrides a
 /// general one, so all are set. The binders' `configuration` is missing because Spring Cloud Stream
 /// refuses to start if it has `bootstrap.servers`.
-const BOOTSTRAP_VARIABLES: [&str; 17] = [
+const BOOTSTRAP_VARIABLES: &[&str] = &[
     "KAFKA_BOOTSTRAP_SERVERS",
+    "QUARKUS_KAFKA_STREAMS_BOOTSTRAP_SERVERS",
     "SPRING_KAFKA_BOOTSTRAP_SERVERS",
     "SPRING_KAFKA_PRODUCER_BOOTSTRAP_SERVERS",
     "SPRING_KAFKA_CONSUMER_BOOTSTRAP_SERVERS",
@@ -27,11 +31,49 @@ const BOOTSTRAP_VARIABLES: [&str; 17] = [
     "SPRING_CLOUD_STREAM_KAFKA_STREAMS_BINDER_CONSUMERPROPERTIES_BOOTSTRAP_SERVERS",
 ];
 
+/// Names that services often choose. They get one broker, because not all services split a list.
+const BROKER_VARIABLES: &[&str] = &[
+    "BOOTSTRAP_SERVERS",
+    "KAFKA_ADDR",
+    "KAFKA_BOOTSTRAP_SERVER",
+    "KAFKA_BROKER",
+    "KAFKA_BROKERS",
+    "KAFKA_BROKER_LIST",
+    "KAFKA_BROKER_URL",
+    "KAFKA_HOSTS",
+    "KAFKA_SERVER",
+    "KAFKA_SERVERS",
+    "Kafka__BootstrapServers",
+];
+const REGISTRY_VARIABLES: &[&str] = &[
+    "SCHEMA_REGISTRY_URL",
+    "KAFKA_SCHEMA_REGISTRY_URL",
+    "MP_MESSAGING_CONNECTOR_SMALLRYE_KAFKA_SCHEMA_REGISTRY_URL",
+    "QUARKUS_KAFKA_STREAMS_SCHEMA_REGISTRY_URL",
+    "SPRING_KAFKA_PROPERTIES_SCHEMA_REGISTRY_URL",
+    "SPRING_KAFKA_PRODUCER_PROPERTIES_SCHEMA_REGISTRY_URL",
+    "SPRING_KAFKA_CONSUMER_PROPERTIES_SCHEMA_REGISTRY_URL",
+    "SPRING_KAFKA_STREAMS_PROPERTIES_SCHEMA_REGISTRY_URL",
+    "SPRING_CLOUD_STREAM_KAFKA_BINDER_CONFIGURATION_SCHEMA_REGISTRY_URL",
+    "SPRING_CLOUD_STREAM_KAFKA_BINDER_PRODUCERPROPERTIES_SCHEMA_REGISTRY_URL",
+    "SPRING_CLOUD_STREAM_KAFKA_BINDER_CONSUMERPROPERTIES_SCHEMA_REGISTRY_URL",
+    "SPRING_CLOUD_STREAM_KAFKA_STREAMS_BINDER_CONFIGURATION_SCHEMA_REGISTRY_URL",
+];
+const PORT_VARIABLES: &[&str] = &["PORT", "SERVER_PORT", "QUARKUS_HTTP_PORT"];
+
 /// What a command learns about its trial.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Parameters {
     /// `{bootstrap}`.
     pub bootstrap: String,
+    /// `{registry}`.
+    pub registry: String,
+    /// `{http-port}`, which the application and `--send-command` have.
+    pub http_port: Option<u16>,
+    /// The assignments of `--env`, with their placeholders.
+    pub variables: Vec<String>,
+    /// The file that it reads as its standard input.
+    pub stdin: Option<PathBuf>,
     /// `{dir}`.
     pub directory: PathBuf,
     /// `{inputs}`.
@@ -43,32 +85,75 @@ pub struct Parameters {
 }
 
 impl Parameters {
+    fn broker(&self) -> &str {
+        self.bootstrap.split(',').next().unwrap_or_default()
+    }
+
+    fn fill(&self, text: &str) -> String {
+        shell::fill(text, false, &|name| self.value_of(name))
+    }
+
+    /// Writes the files of `--template` to `{dir}`.
+    pub fn render_templates(&self, test: &Test) -> Result<(), String> {
+        for template in &test.templates {
+            let (draft, path) = (self.temporary.join("draft"), self.directory.join(&template.name));
+            std::fs::write(&draft, self.fill(&template.text))
+                .and_then(|()| std::fs::rename(&draft, &path))
+                .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+        }
+        Ok(())
+    }
+
     /// Returns the value of the placeholder with this name.
     pub(super) fn value_of(&self, name: &str) -> Option<String> {
         match name {
             "bootstrap" => Some(self.bootstrap.clone()),
+            "broker" => Some(self.broker().into()),
+            "broker-host" => Some(self.broker().rsplit_once(':')?.0.into()),
+            "broker-port" => Some(self.broker().rsplit_once(':')?.1.into()),
+            "registry" => Some(self.registry.clone()),
+            "http-port" => self.http_port.map(|port| port.to_string()),
             "dir" => Some(self.directory.display().to_string()),
             "inputs" => Some(self.inputs.display().to_string()),
             "instance" => self.instance.map(|number| number.to_string()),
-            _ => None,
+            _ => variable(name),
         }
     }
 
     /// Sets the environment of a command.
-    pub(super) fn export(&self, command: &mut Command) -> Result<(), String> {
+    pub(super) fn export(&self, command: &mut Command, test: &Test) -> Result<(), String> {
         for (name, _) in std::env::vars_os() {
             if is_spring_alias(&name.to_string_lossy()) {
                 command.env(name, &self.bootstrap);
             }
         }
-        for name in BOOTSTRAP_VARIABLES {
-            command.env(name, &self.bootstrap);
+        let mut set = |names: &[&str], value: &str| {
+            command.envs(names.iter().map(|name| (name, value)));
+        };
+        set(BOOTSTRAP_VARIABLES, &self.bootstrap);
+        set(BROKER_VARIABLES, self.broker());
+        // Without a schema for the built-in registry, one that the user has named stays in use.
+        if test.spec.has_schema()
+            || REGISTRY_VARIABLES.iter().all(|it| std::env::var_os(it).is_none())
+        {
+            set(REGISTRY_VARIABLES, &self.registry);
+        }
+        if let Some(port) = self.http_port.filter(|_| test.transport != Transport::Kafka) {
+            set(PORT_VARIABLES, &port.to_string());
         }
         command.env("SEEDLOG_DIR", &self.directory).env("SEEDLOG_INPUTS", &self.inputs);
         if let Some(number) = self.instance {
             command.env("SEEDLOG_INSTANCE", number.to_string());
         }
         command.env("TMPDIR", &self.temporary).env("JAVA_TOOL_OPTIONS", self.java_options()?);
+        for (name, value) in self.variables.iter().filter_map(|it| it.split_once('=')) {
+            let mut text = OsString::new();
+            if name == "JAVA_TOOL_OPTIONS" {
+                text.extend([self.java_options()?, " ".into()]);
+            }
+            text.push(self.fill(value));
+            command.env(name, text);
+        }
         Ok(())
     }
 
@@ -94,6 +179,11 @@ impl Parameters {
         }
         Ok(options)
     }
+}
+
+/// Returns the value of a placeholder of the form `env:NAME`.
+pub(super) fn variable(name: &str) -> Option<String> {
+    std::env::var(name.strip_prefix("env:")?).ok()
 }
 
 /// Returns whether Spring binds a variable to the same property as one of [`BOOTSTRAP_VARIABLES`],

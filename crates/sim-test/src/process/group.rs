@@ -158,6 +158,11 @@ impl<'a> Group<'a> {
         descendants::peers(&self.processes())
     }
 
+    /// Returns the TCP ports on which it listens.
+    pub fn listening_ports(&self) -> BTreeSet<u16> {
+        descendants::listening_ports(&self.processes())
+    }
+
     /// Returns the regular files outside the workspace that are open for writing.
     pub fn written_files(&self) -> Vec<PathBuf> {
         let directory = &self.workspace.directory;

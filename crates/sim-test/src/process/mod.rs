@@ -4,6 +4,7 @@ mod descendants;
 mod environment;
 mod group;
 mod log;
+pub mod port;
 pub mod shell;
 #[cfg(test)]
 mod tests;
@@ -149,9 +150,9 @@ impl Workspace {
     }
 
     fn start(&self, launch: &Launch<'_>, test: &Test) -> Result<Group<'_>, String> {
-        let value_of = |name: &str| match name.strip_prefix("env:") {
-            Some(variable) => std::env::var(variable).ok(),
-            None => launch.parameters?.value_of(name),
+        let value_of = |name: &str| match launch.parameters {
+            Some(parameters) => parameters.value_of(name),
+            None => environment::variable(name),
         };
         let mut words = Vec::new();
         if launch.is_script {
@@ -162,9 +163,12 @@ impl Workspace {
         command.args(&words[1..]).current_dir(launch.directory).process_group(0);
         command.stdin(Stdio::null()).env("PYTHONUNBUFFERED", "1");
         if let Some(parameters) = launch.parameters {
-            parameters.export(&mut command)?;
+            parameters.export(&mut command, test)?;
         }
         let spawn = move || -> io::Result<_> {
+            if let Some(path) = launch.parameters.and_then(|it| it.stdin.as_ref()) {
+                command.stdin(std::fs::File::open(path)?);
+            }
             let (reader, writer) = io::pipe()?;
             let stdout = if launch.captures { Stdio::piped() } else { writer.try_clone()?.into() };
             let spawned = self.tracker.spawn(command.stdout(stdout).stderr(writer))?;

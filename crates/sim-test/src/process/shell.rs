@@ -3,6 +3,19 @@
 use std::ops::Range;
 use std::path::Path;
 
+/// The placeholders of commands, variables and configuration files, besides `{env:NAME}`.
+pub const PLACEHOLDERS: [&str; 9] = [
+    "bootstrap",
+    "broker",
+    "broker-host",
+    "broker-port",
+    "registry",
+    "http-port",
+    "dir",
+    "inputs",
+    "instance",
+];
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Quote {
     None,
@@ -96,7 +109,7 @@ pub fn characters(text: &str, is_script: bool) -> Vec<Character> {
 /// Returns the name of the placeholder that starts at a byte. `${name}` is not a placeholder.
 pub fn placeholder(text: &str, at: usize) -> Option<&str> {
     let rest = text[at..].strip_prefix('{')?;
-    let length = rest.find(|it: char| !it.is_ascii_alphanumeric() && it != '_' && it != ':')?;
+    let length = rest.find(|it: char| !it.is_ascii_alphanumeric() && !"_:-".contains(it))?;
     (rest[length..].starts_with('}') && !text[..at].ends_with('$')).then_some(&rest[..length])
 }
 

@@ -22,6 +22,7 @@ impl Fixture {
             inputs: "inputs".into(),
             temporary: workspace.directory.join("a b"),
             instance: Some(2),
+            ..Parameters::default()
         };
         Fixture { workspace, test: Test::new(None, spec()).unwrap(), parameters }
     }

@@ -12,13 +12,14 @@ use seedlog_sim_run::delivery::counted;
 use seedlog_sim_run::run::{Verdict, shell_word};
 use serde_json::{Map, Value, json};
 
+use crate::claim::Kind;
 use crate::coverage::{Coverage, Example};
 use crate::diagnosis::{Culprit, Diagnosis, Fact, outline};
 use crate::fault::{Fault, describe_all};
 use crate::search::{Finding, Reruns, Results};
 use crate::spec::Test;
 use crate::trial::{End, Finished, Note};
-use crate::verdict::{Kind, Violation};
+use crate::verdict::Violation;
 pub use rows::{describe_baseline, describe_rounds, why_not_covered, why_not_judged};
 
 /// The number of log lines in the text of an undecided test.
@@ -62,7 +63,7 @@ pub struct Outcome {
     shows_trial: bool,
     facts: Vec<Fact>,
     finding: Option<Finding>,
-    input: String,
+    inputs: Vec<String>,
     replay_path: Option<String>,
     log_path: Option<String>,
     totals: Totals,
@@ -84,7 +85,7 @@ impl Outcome {
             shows_trial: false,
             facts: Vec::new(),
             finding: None,
-            input: test.input.to_string(),
+            inputs: test.origins().iter().map(ToString::to_string).collect(),
             replay_path: None,
             log_path: None,
             totals: Totals::default(),
@@ -99,7 +100,8 @@ impl Outcome {
         faults: &[Fault],
         facts: Vec<Fact>,
     ) -> Outcome {
-        let note = |fact: &Fact| Note { at: fact.at, who: "".into(), what: fact.line() };
+        let note =
+            |fact: &Fact| Note { at: fact.at, who: "".into(), what: test.redact(&fact.line()) };
         self.story = facts.iter().map(note).collect();
         (self.facts, self.log) = (facts, trial.log.clone());
         (self.replay, self.shows_trial) =
@@ -158,7 +160,10 @@ impl Outcome {
         let Results { coverage, baseline, sample, .. } = results;
         let mut claims: Vec<String> = test.claims.iter().map(ToString::to_string).collect();
         if baseline.as_ref().is_some_and(|it| it.is_check_only()) {
-            claims = vec!["the check passes".into()];
+            // The other claims need tokens.
+            let changed = test.claims.iter().filter(|claim| claim.kind == Kind::Changed);
+            claims = changed.map(ToString::to_string).collect();
+            claims.extend(test.spec.check.as_ref().map(|_| "the check passes".into()));
         }
         let trials =
             counted(coverage.trials - coverage.stalled_trials.min(coverage.trials), "trial");
@@ -212,12 +217,13 @@ impl Outcome {
         let (mut outcome, trial) = match (findings.first(), doubts.first()) {
             (Some(finding), _) => (Outcome::of_finding(test, finding), Some(&finding.trial)),
             (None, Some(doubt)) => {
-                let outcome = Outcome::plain(test, Verdict::Undecided, doubt.why.clone());
+                let mut outcome = Outcome::plain(test, Verdict::Undecided, doubt.why.clone());
+                outcome.rows.extend(doubt.hints.iter().map(|hint| ("hint", test.redact(hint))));
+                outcome.trial_rows = outcome.rows.len();
                 match &doubt.example {
                     Some(example) => (outcome.showing_round(test, example), Some(&example.trial)),
                     None => {
                         let trial = sample.as_ref().map(|it| &it.trial);
-                        let mut outcome = outcome;
                         outcome.replay = trial.map(|_| test.replay_file(&doubt.faults));
                         outcome.log = trial.map(|it| it.log.clone()).unwrap_or_default();
                         (outcome, trial)
@@ -251,7 +257,9 @@ impl Outcome {
     pub fn set_files(&mut self, replay: &str, log: Option<&str>) {
         let mut rows = vec![("rerun", format!("sim test --replay {}", shell_word(replay)))];
         rows.extend(log.map(|path| ("log", path.into())));
-        let at = self.rows[..self.trial_rows].iter().position(|(label, _)| *label == "fix");
+        let at = self.rows[..self.trial_rows]
+            .iter()
+            .rposition(|(label, _)| ["fix", "hint"].contains(label));
         let at = at.map_or(0, |fix| fix + 1);
         self.trial_rows += rows.len();
         self.rows.splice(at..at, rows);

@@ -51,7 +51,8 @@ fn event(fact: &Fact) -> Value {
 
 impl Outcome {
     fn lanes(&self) -> Vec<Value> {
-        let mut lanes = vec![json!({ "name": self.input, "kind": "input" })];
+        let mut lanes: Vec<Value> =
+            self.inputs.iter().map(|name| json!({ "name": name, "kind": "input" })).collect();
         let mut instances: Vec<_> =
             self.facts.iter().filter_map(|it| it.instance.as_ref()).collect();
         instances.extend(self.log.first().map(|line| &line.who).filter(|_| self.facts.is_empty()));
@@ -61,7 +62,7 @@ impl Outcome {
         let outputs =
             self.facts.iter().filter_map(|fact| fact.destination.as_ref().map(ToString::to_string));
         let outputs = outputs
-            .filter(|name| *name != self.input)
+            .filter(|name| !self.inputs.contains(name))
             .map(|name| json!({ "name": name, "kind": "output" }));
         for lane in instances.chain(outputs) {
             if !lanes.contains(&lane) {

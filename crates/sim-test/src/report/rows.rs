@@ -8,12 +8,16 @@ use seedlog_sim_run::print::seconds;
 
 use super::{Row, number};
 use crate::baseline::Baseline;
+use crate::claim::Kind;
 use crate::coverage::{Coverage, DeadEnd, Entry, Status};
 use crate::fault::describe_all;
 use crate::history::Destination;
 use crate::search::{Doubt, Results};
 use crate::spec::Test;
 use crate::trial::{End, Finished};
+
+/// The most fields that a row lists.
+const MAX_FIELDS: usize = 12;
 
 /// Describes what the application does without faults.
 pub fn describe_baseline(baseline: &Baseline) -> String {
@@ -22,7 +26,10 @@ pub fn describe_baseline(baseline: &Baseline) -> String {
         parts.push(match (baseline.total(destination), destination) {
             (0, Destination::Sink) => "a check that passes".into(),
             _ if baseline.is_opaque(destination) => {
-                format!("records without tokens in {destination}")
+                let totals = baseline
+                    .content
+                    .describe_aggregates(&baseline.history, &destination.to_string());
+                format!("{} in {destination}", totals.unwrap_or("records without tokens".into()))
             }
             (total, _) => format!("{} in {destination}", counted(number(total), "record")),
         });
@@ -119,7 +126,7 @@ pub fn why_not_covered(coverage: &Coverage) -> Option<Doubt> {
     let example =
         coverage.missed.clone().filter(|_| missing.iter().any(|it| it.status != Status::Waiting));
     let faults = missing.first().map(|entry| entry.case.faults.clone()).unwrap_or_default();
-    Some(Doubt { why, example, faults })
+    Some(Doubt { example, faults, ..Doubt::new(why) })
 }
 
 /// Returns a doubt if inputs ended in a topic whose purpose is unknown.
@@ -157,6 +164,17 @@ pub fn by_request(coverage: &Coverage) -> BTreeMap<(&str, &'static str), Share> 
 pub fn overview(test: &Test, results: &Results) -> Vec<Row> {
     let (coverage, mut rows) = (&results.coverage, Vec::new());
     rows.extend(results.baseline.as_ref().map(|it| ("normal", describe_baseline(it))));
+    if let Some(baseline) = results.baseline.as_ref().filter(|_| test.compares_content()) {
+        let mut fields = Vec::from_iter(baseline.content.uncompared());
+        if fields.len() > MAX_FIELDS {
+            let more = fields.split_off(MAX_FIELDS).len();
+            fields.push(format!("and {more} more"));
+        }
+        if !fields.is_empty() {
+            let text = "fields that vary without faults, or that --ignore-field names";
+            rows.push(("unjudged", format!("{text}: {}", fields.join(", "))));
+        }
+    }
     if let Some(path) = &results.shared_files {
         let text = format!("all trials write to {path}; if that is state, put it in {{dir}}");
         rows.push(("shared", text));
@@ -216,7 +234,8 @@ pub fn caveats(test: &Test, coverage: &Coverage) -> Vec<Row> {
         rows.push(("unjudged", format!("{count} of {all} {}", reason.text())));
     }
     for (kind, seen) in coverage.occurrences.iter().filter(|(_, seen)| seen.faults > 0) {
-        let (kind, most) = (kind.key(), counted(number(seen.most), "input"));
+        let unit = if *kind == Kind::Changed { "output" } else { "input" };
+        let (kind, most) = (kind.key(), counted(number(seen.most), unit));
         let faults = counted(seen.faults, "fault");
         rows.push((
             "allowed",

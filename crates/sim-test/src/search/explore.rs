@@ -180,19 +180,15 @@ impl Search<'_> {
             return Ok(());
         }
         let mut doubts = blind_spots(baseline, &test.claims);
-        if !baseline.can_coexist && !self.skipped.actions.contains(&Action::Pause) {
+        let has_consumer = test.processes.iter().any(|it| baseline.history.is_consumer(&it.name));
+        if !baseline.can_coexist && has_consumer && !self.skipped.actions.contains(&Action::Pause) {
             doubts.push(
                 "a paused instance could not be replaced, because two instances cannot run at \
                  once; give each its own ports and files with {instance}, or pass --skip pause"
                     .into(),
             );
         }
-        doubts.extend(silent_member(test, &baseline.history).map(|process| {
-            format!(
-                "{process} is a member of a group but did not commit, so no fault could be placed \
-                 at a commit; shorten its commit interval"
-            )
-        }));
+        doubts.iter().for_each(|why| (self.console.line)(&format!("warning: {why}")));
         let exploration = Exploration {
             context: self.context,
             baseline,
@@ -222,6 +218,14 @@ impl Search<'_> {
         }
         results.findings.sort_by_key(|finding| finding.reruns.reproduced == 0);
         results.coverage = std::mem::take(&mut lock(&exploration.coverage));
+        let silent = silent_member(test, &baseline.history);
+        let silent = silent.filter(|process| !results.coverage.keeps_offsets_elsewhere(process));
+        doubts.extend(silent.map(|process| {
+            format!(
+                "{process} is a member of a group but did not commit, so no fault could be placed \
+                 at a commit; shorten its commit interval"
+            )
+        }));
         results.doubts.extend(why_not_judged(&results.coverage));
         results.doubts.extend(why_not_covered(&results.coverage));
         results.doubts.extend(doubts.into_iter().map(Doubt::new));

@@ -1,6 +1,8 @@
-//! The phases of a test: the runs without faults (`normal`), the search (`explore`), and the
-//! confirmation of a failure (`confirm`).
+//! The phases of a test: the runs without faults (`normal`, with `adapt` and `advice`), the search
+//! (`explore`), and the confirmation of a failure (`confirm`).
 
+mod adapt;
+mod advice;
 mod confirm;
 mod explore;
 mod normal;
@@ -19,7 +21,7 @@ use crate::diagnosis::{Cause, Diagnosis};
 use crate::fault::{Action, Fault};
 use crate::plan::validate;
 use crate::process::Workspace;
-use crate::report::Outcome;
+use crate::report::{Outcome, describe_baseline};
 use crate::spec::Test;
 use crate::trial::{Context, Finished};
 use scheduler::Jobs;
@@ -62,11 +64,13 @@ pub struct Doubt {
     pub example: Option<Example>,
     /// Without such a trial, the faults for the replay file.
     pub faults: Vec<Fault>,
+    /// What was seen, each with an option that may help.
+    pub hints: Vec<String>,
 }
 
 impl Doubt {
     pub const fn new(why: String) -> Doubt {
-        Doubt { why, example: None, faults: Vec::new() }
+        Doubt { why, example: None, faults: Vec::new(), hints: Vec::new() }
     }
 }
 
@@ -118,7 +122,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 struct Search<'a> {
     context: &'a Context<'a>,
     console: &'a Console<'a>,
-    skipped: Skipped,
+    skipped: &'a Skipped,
     started: Instant,
     /// When the time for the essential faults is up.
     deadline: Instant,
@@ -135,7 +139,7 @@ pub fn search(
     (replays, narrates): (bool, bool),
     console: &Console<'_>,
 ) -> Result<Outcome, String> {
-    let skipped = Skipped::parse(&test.options.skip)?;
+    let skipped = &Skipped::parse(&test.options.skip)?;
     let mut replayed = None;
     if replays {
         let missing =
@@ -147,13 +151,14 @@ pub fn search(
     }
     if test.spec.port.is_none() && test.spec.reset.is_none() && test.is_shared() {
         (console.line)(
-            "warning: --check does not use {dir} and there is no --reset, so trials share their \
-             sink",
+            "warning: --check or --send-command does not use {dir} and there is no --reset, so \
+             trials share their data",
         );
     }
     let started = Instant::now();
     let workspace = Workspace::new(console.is_interrupted)?;
     let inputs = crate::inputs::build(test, &workspace)?;
+    inputs.warnings.iter().for_each(|text| (console.line)(&format!("warning: {text}")));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start the clusters: {error}"))?;
     let (_stop, stopped) = tokio::sync::oneshot::channel::<()>();
@@ -161,18 +166,21 @@ pub fn search(
         test,
         inputs: &inputs,
         workspace: &workspace,
-        runtime: runtime.handle().clone(),
+        runtime: &runtime.handle().clone(),
         records: narrates,
-        trials: AtomicUsize::new(0),
-        starting: AtomicUsize::new(0),
+        trials: &AtomicUsize::new(0),
+        starting: &AtomicUsize::new(0),
+        first_write: &Mutex::new(None),
     };
     std::thread::spawn(move || runtime.block_on(stopped));
     let limit = if test.spec.budget.is_some() { test.budget } else { MAX_OVERTIME };
     let jobs = if test.is_shared() { Jobs::ONE } else { Jobs::new(test.spec.jobs) };
-    let mut search =
+    let search =
         Search { context: &context, console, skipped, started, deadline: started + limit, jobs };
-    let mut results = Results::default();
-    if let Some(baseline) = search.find_baseline(&mut results)? {
+    let adapt::Attempt { inputs, baseline, mut results, jobs } = search.adapt_inputs()?;
+    if let Some(baseline) = baseline {
+        (console.line)(&format!("without faults: {}", describe_baseline(&baseline)));
+        let search = Search { context: &Context { inputs: &inputs, ..context }, jobs, ..search };
         match replayed {
             Some(faults) => search.replay(&baseline, faults, &mut results)?,
             None => search.explore(&baseline, &mut results)?,
@@ -183,5 +191,13 @@ pub fn search(
         results.doubts = vec![Doubt::new("the test was interrupted".into())];
         results.sample = None;
     }
-    Outcome::new(test, results, replays, started.elapsed())
+    // A replay need not find the form of the inputs again.
+    let mut test = test.clone();
+    if results.baseline.is_some() && inputs.guessed_framing() != context.inputs.guessed_framing() {
+        test.spec.framing = inputs.guessed_framing();
+    }
+    if inputs.is_fixed && !context.inputs.is_fixed {
+        test.spec.time_step = Some("100ms".into());
+    }
+    Outcome::new(&test, results, replays, started.elapsed())
 }

@@ -6,11 +6,12 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use super::adapt::shows_state;
+use super::advice::{self, rejections};
 use super::scheduler::{self, Jobs, Work};
 use super::{Doubt, Results, Search, lock};
 use crate::baseline::{Baseline, Unrepeatable};
 use crate::coverage::Example;
-use crate::report::describe_baseline;
 use crate::trial::{Context, End, Finished, Hint, run_without_faults};
 
 /// The least time by which one of two simultaneous runs may end after the other.
@@ -94,6 +95,10 @@ impl Search<'_> {
         Ok(runs)
     }
 
+    pub(super) fn has_time(&self) -> bool {
+        Instant::now() < self.deadline && !(self.console.is_interrupted)()
+    }
+
     fn hint_text(&self, hint: &Hint) -> String {
         match hint {
             Hint::Slow(rate) => {
@@ -118,7 +123,8 @@ impl Search<'_> {
         });
         let doubt = |why: String, run: Option<&Finished>| {
             let example = run.map(|run| Example { trial: run.clone(), round: 0 });
-            Err(Box::new(Doubt { example, ..Doubt::new(why) }))
+            let hints = run.map(|run| advice::advice(test, run)).unwrap_or_default();
+            Err(Box::new(Doubt { example, hints, ..Doubt::new(why) }))
         };
         let advice = |usual: &str| shared.clone().unwrap_or(usual.into());
         for run in runs {
@@ -139,6 +145,9 @@ impl Search<'_> {
             return doubt("the time ran out before the first fault; raise --budget".into(), None);
         };
         let why = match Baseline::new([&one.history, &other.history], count, test.destinations()) {
+            Ok(baseline) if baseline.is_check_only() && rejections(other) >= count.min(100) => {
+                "without faults, no output has a token, and the application seems to reject its inputs".into()
+            }
             Ok(baseline) => return Ok(baseline),
             Err(Unrepeatable::Differs(differing)) => format!(
                 "the application is not repeatable: in two runs without faults, {differing} of \
@@ -167,9 +176,12 @@ impl Search<'_> {
             let is_settled = |run: &Finished| run.end == End::Settled;
             can_coexist = one.observations.exits == other.observations.exits
                 && is_settled(one) == is_settled(other);
-            let has_time = Instant::now() < self.deadline && !(self.console.is_interrupted)();
+            // Windows differ until the event times are fixed.
+            let has_windows = !self.context.inputs.is_fixed
+                && runs.iter().any(|run| shows_state(self.context.test, run));
             if runs.iter().any(is_settled)
-                && has_time
+                && self.has_time()
+                && !(has_windows && one.observations.exits == other.observations.exits)
                 && !(can_coexist && self.compare(&runs).is_ok())
             {
                 let shared = shared_files(&runs).map(|path| format!(", and both write to {path}"));
@@ -192,7 +204,7 @@ impl Search<'_> {
         match self.compare(&runs) {
             Ok(mut baseline) => {
                 baseline.can_coexist = can_coexist;
-                (self.console.line)(&format!("without faults: {}", describe_baseline(&baseline)));
+                baseline.content.ignored.clone_from(&self.context.test.spec.ignore_field);
                 if self.context.test.spec.reset.is_none() {
                     results.shared_files = shared_files(&runs);
                 }

@@ -6,12 +6,12 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use super::{Spec, Test};
+use super::{Process, Spec, Test};
 use crate::fault::Fault;
 use crate::process::shell::{self, Quote};
 use crate::secrets::{self, HIDDEN, Replaced, Secrets};
 
-/// A command of a test.
+/// A command of a test, or another option that may contain a secret.
 struct Command<'a> {
     /// The option that gave it.
     label: String,
@@ -28,27 +28,27 @@ impl Command<'_> {
 /// Returns the commands of a test. `directory` is the working directory of the application.
 fn commands<'a>(spec: &'a mut Spec, directory: &Path) -> Vec<Command<'a>> {
     let mut all = Vec::new();
-    let mut add_application = |label, words: &'a mut [String]| {
-        all.push(Command { label, is_script: shell::is_script(words, directory), words });
-    };
-    if !spec.command.is_empty() {
-        add_application("command".into(), &mut spec.command);
-    }
-    for process in &mut spec.process {
-        add_application(format!("command of {}", process.name), &mut process.command);
-    }
-    let mut add_script = |label: &str, script: &'a mut Option<String>| {
-        if script.is_some() {
-            all.push(Command {
-                label: label.into(),
-                words: script.as_mut_slice(),
-                is_script: true,
-            });
+    let mut add = |label: &str, is_script, words: &'a mut [String]| {
+        if !words.is_empty() {
+            all.push(Command { label: label.into(), words, is_script });
         }
     };
-    add_script("reset", &mut spec.reset);
-    add_script("check", &mut spec.check);
-    add_script("input-command", &mut spec.input_command);
+    add("command", shell::is_script(&spec.command, directory), &mut spec.command);
+    for Process { name, command, env, .. } in &mut spec.process {
+        add(&format!("command of {name}"), shell::is_script(command, directory), command);
+        add(&format!("env of {name}"), false, env);
+    }
+    add("env", false, &mut spec.env);
+    add("reset", true, spec.reset.as_mut_slice());
+    add("check", true, spec.check.as_mut_slice());
+    add("input-command", true, spec.input_command.as_mut_slice());
+    add("send-command", true, spec.send_command.as_mut_slice());
+    add("input-http", false, spec.input_http.as_mut_slice());
+    add("header", false, &mut spec.header);
+    for (topic, format) in &mut spec.topic {
+        add(&format!("input-command of {topic}"), true, format.input_command.as_mut_slice());
+        add(&format!("header of {topic}"), false, &mut format.header);
+    }
     all
 }
 

@@ -22,6 +22,9 @@ pub struct File {
     pub options: SearchOptions,
     /// The text with empty lines instead of `[test]`, which keeps the line numbers.
     pub scenario: String,
+    /// The same without the claim `changed`, which a cluster does not have.
+    pub cluster: String,
+    pub changed: Option<u64>,
 }
 
 pub fn parse(path: &Path, text: &str) -> Result<File, String> {
@@ -31,6 +34,20 @@ pub fn parse(path: &Path, text: &str) -> Result<File, String> {
     };
     let mut root = DeTable::parse(text).map_err(describe)?;
     let scenario = without_test(text, root.get_ref());
+    let (mut cluster, mut changed) = (scenario.clone(), None);
+    let rest = DeTable::parse(&scenario).map_err(describe)?;
+    let claims = rest.get_ref().get("claims").and_then(|it| it.get_ref().as_table());
+    if let Some((key, value)) = claims.and_then(|it| it.get_key_value("changed")) {
+        let (start, end) = (key.span().start, value.span().end);
+        changed = Some(scenario[value.span()].parse().map_err(|_| {
+            let line = line_of(&scenario, start) + 1;
+            format!("{}:{line}: claims.changed: expected a number such as 0", path.display())
+        })?);
+        // The key may be dotted, or in an inline table.
+        let start = scenario[..start].rfind(['\n', '{', ',']).map_or(0, |at| at + 1);
+        let after = scenario[end..].trim_start_matches(' ');
+        cluster = format!("{}{}", &scenario[..start], after.strip_prefix(',').unwrap_or(after));
+    }
     let options = Root::deserialize(Deserializer::from(root.clone())).map_err(describe)?.test;
     if let Some(DeValue::Table(test)) = root.get_mut().get_mut("test").map(Spanned::get_mut) {
         for key in OPTION_KEYS {
@@ -38,7 +55,7 @@ pub fn parse(path: &Path, text: &str) -> Result<File, String> {
         }
     }
     let spec = Root::deserialize(Deserializer::from(root)).map_err(describe)?.test;
-    Ok(File { spec, options: options.unwrap_or_default(), scenario })
+    Ok(File { spec, options: options.unwrap_or_default(), scenario, cluster, changed })
 }
 
 /// Returns the index of the line that contains a byte.

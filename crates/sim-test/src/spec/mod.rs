@@ -1,8 +1,12 @@
-//! The description of a test: the options of `sim test`, which are also the keys of `[test]`.
+//! Combines the `options` with a scenario `file` into a validated test.
 
+mod claims;
 mod commands;
+mod environment;
 mod file;
+mod format;
 mod name;
+mod options;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -10,18 +14,21 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::Args;
+use seedlog::config::suggestion;
 use seedlog::ids::TopicName;
-use seedlog_sim_cluster::scenario::claims::{Claim, ClaimKind, Scope};
 use seedlog_sim_cluster::scenario::read::Table;
 use seedlog_sim_cluster::scenario::starter::read_scenario;
 use seedlog_sim_cluster::scenario::text::Text;
 use seedlog_sim_live::Setup;
 use seedlog_sim_world::value::parse_duration;
-use serde::{Deserialize, Deserializer, Serialize};
 
+use self::environment::ConfigTemplate;
+use self::format::TopicFile;
+pub use self::format::{Format, Framing, Transport};
 use self::name::{is_name, name_of};
-use crate::fault::Fault;
+use self::options::one_or_many;
+pub use self::options::{Process, SearchOptions, Spec};
+use crate::claim::{Claim, Kind};
 use crate::history::Destination;
 use crate::plan::Shard;
 use crate::secrets::Secrets;
@@ -40,6 +47,9 @@ const QUICK_FAILOVER: [DefaultSetting; 4] = [
     DefaultSetting::of_broker("group.consumer.heartbeat.interval.ms", 500),
     DefaultSetting::of_broker("replica.fetch.backoff.ms", 100),
 ];
+/// Keeps inputs whose timestamps are in the past.
+const NO_RETENTION: DefaultSetting =
+    DefaultSetting::of_broker("log.retention.check.interval.ms", 86_400_000);
 /// Lets records written with `acks=all` survive a failover.
 const MIN_ISR: DefaultSetting = DefaultSetting::of_broker("min.insync.replicas", 2);
 
@@ -58,123 +68,17 @@ impl DefaultSetting {
     }
 }
 
-#[derive(Args, Clone, Debug, Default, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Spec {
-    /// The command that starts the application. A single argument with spaces is run by `sh`.
-    #[arg(last = true)]
-    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
-    pub command: Vec<String>,
-    /// The topic that the application reads, such as `orders`, or `orders:6` for six partitions
-    /// instead of two.
-    #[arg(long, value_name = "TOPIC")]
-    pub input: Option<String>,
-    /// A topic that the application writes. Can be repeated.
-    #[arg(long, value_name = "TOPIC", value_delimiter = ',')]
-    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
-    pub output: Vec<String>,
-    /// What must hold: `lost=0`, `duplicated=0` or `reordered=0` [default: lost=0].
-    #[arg(long, value_name = "CLAIM=BOUND", value_delimiter = ',')]
-    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
-    pub claim: Vec<String>,
-    /// The number of instances of the application [default: 1].
-    #[arg(long, value_name = "N")]
-    pub instances: Option<u32>,
-    /// How long to search. Confirming a failure can take longer [default: 2m, and up to 20m if the
-    /// essential faults need it].
-    #[arg(long, value_name = "TIME")]
-    pub budget: Option<String>,
-    /// The number of different inputs. A trial repeats them with new tokens [default: 200, or all
-    /// lines of the file or command].
-    #[arg(long, value_name = "N", help_heading = "Inputs")]
-    pub count: Option<usize>,
-    /// The value of each input. `{token}` is its unique number, `{index}` counts from 1, and
-    /// `{key}` cycles from 0 to 7 [default: {"id":"{token}","amount":{index}}].
-    #[arg(long, value_name = "TEMPLATE", help_heading = "Inputs")]
-    pub value: Option<String>,
-    /// The key of each input, or "" for none [default: key-{key}].
-    #[arg(long, value_name = "TEMPLATE", help_heading = "Inputs")]
-    pub key: Option<String>,
-    /// A JSON Lines file with one value per line.
-    #[arg(long, value_name = "FILE", help_heading = "Inputs")]
-    pub input_file: Option<PathBuf>,
-    /// A shell command that prints one value per line.
-    #[arg(long, value_name = "COMMAND", help_heading = "Inputs")]
-    pub input_command: Option<String>,
-    /// The field that gets the token in a line without `{token}`, such as `order.id` [default: id].
-    #[arg(long, value_name = "FIELD", help_heading = "Inputs")]
-    pub token_field: Option<String>,
-    /// A shell command that prints the tokens in a database or another sink. If it prints none,
-    /// its exit code decides.
-    #[arg(long, value_name = "COMMAND", help_heading = "Other sinks")]
-    pub check: Option<String>,
-    /// A shell command that clears the sink before each trial.
-    #[arg(long, value_name = "COMMAND", help_heading = "Other sinks")]
-    pub reset: Option<String>,
-    /// How long an idle application may still deliver a committed input [default: 4s; less if only
-    /// a dead instance had it, and more for a slow application].
-    #[arg(long, value_name = "TIME", help_heading = "Search")]
-    pub idle: Option<String>,
-    /// The number of trials at a time [default: as many as the CPU allows].
-    #[arg(long, value_name = "N", help_heading = "Search")]
-    pub jobs: Option<usize>,
-    /// A fixed port for the first broker, if the application has its address built in. Trials then
-    /// run one at a time, with one instance.
-    #[arg(long, help_heading = "Search")]
-    pub port: Option<u16>,
-    /// The seed that chooses the pairs of faults [default: 1].
-    #[arg(long, help_heading = "Search")]
-    pub seed: Option<u32>,
-    /// Override a key of the cluster's scenario, such as `cluster.brokers=5`.
-    #[arg(long, value_name = "KEY=VALUE", help_heading = "Search")]
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub set: Vec<String>,
-    /// The working directory of all commands, relative to the file.
-    #[arg(skip)]
-    pub directory: Option<PathBuf>,
-    /// The processes of a pipeline.
-    #[arg(skip)]
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub process: Vec<Process>,
-    /// The faults that `--replay` injects.
-    #[arg(skip)]
-    pub fault: Option<Vec<Fault>>,
+#[derive(Clone, Debug)]
+pub struct Topic {
+    pub name: TopicName,
+    pub partitions: u32,
 }
 
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct Process {
-    pub name: String,
-    #[serde(deserialize_with = "one_or_many")]
-    pub command: Vec<String>,
-    pub instances: Option<u32>,
-}
-
-/// The options that change what a search reports. They are also keys of `[test]`.
-#[derive(Args, Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default, rename_all = "kebab-case", expecting = "a table")]
-#[non_exhaustive]
-pub struct SearchOptions {
-    /// Report every distinct cause instead of stopping at the first.
-    #[arg(long, help_heading = "Search")]
-    pub keep_going: bool,
-    /// Leave out a kind of fault, such as `pause`, or a known cause, such as `acks`.
-    #[arg(long, value_name = "NAME", value_delimiter = ',', help_heading = "Search")]
-    #[serde(deserialize_with = "one_or_many")]
-    pub skip: Vec<String>,
-}
-
-fn one_or_many<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
-    #[derive(Deserialize)]
-    #[serde(untagged, expecting = "expected a string or a list of strings")]
-    enum Either {
-        One(String),
-        Many(Vec<String>),
-    }
-    Ok(match Either::deserialize(from)? {
-        Either::One(one) => vec![one],
-        Either::Many(many) => many,
-    })
+/// A topic that has the records of a file when the application starts.
+#[derive(Clone, Debug)]
+pub struct Preload {
+    pub topic: Topic,
+    pub file: PathBuf,
 }
 
 /// A validated test.
@@ -193,10 +97,12 @@ pub struct Test {
     /// The working directory of the application.
     pub(crate) application_directory: PathBuf,
     pub(crate) secrets: Secrets,
-    pub input: TopicName,
-    pub partitions: u32,
+    pub(crate) templates: Vec<ConfigTemplate>,
+    pub(crate) transport: Transport,
+    pub(crate) inputs: Vec<Topic>,
+    pub(crate) preloads: Vec<Preload>,
     pub outputs: Vec<TopicName>,
-    pub claims: Vec<Claim>,
+    pub(crate) claims: Vec<Claim>,
     pub budget: Duration,
     pub idle: Duration,
     /// Whether the cluster keeps acknowledged records when a broker crashes.
@@ -213,19 +119,16 @@ fn duration(key: &str, text: Option<&String>, default: u64) -> Result<Duration, 
 
 impl Spec {
     /// Overrides the `[test]` table of a scenario with these options.
-    fn over(mut self, path: &Path, file: Spec) -> Result<Spec, String> {
-        if self.value.is_some() || self.input_file.is_some() || self.input_command.is_some() {
-            let spec = Spec { value: None, input_file: None, input_command: None, ..file };
-            self.input_file = self.input_file.and_then(|it| std::path::absolute(it).ok());
-            return self.merge(path, spec);
+    fn over(mut self, path: &Path, mut file: Spec) -> Result<Spec, String> {
+        self.make_paths_absolute();
+        if self.common_format().value_options() > 0 {
+            (file.value, file.input_command) = (None, None);
+            (file.input_file, file.input_records) = (None, None);
         }
-        self.merge(path, file)
-    }
-
-    fn merge(mut self, path: &Path, file: Spec) -> Result<Spec, String> {
         let directory = path.with_file_name(file.directory.clone().unwrap_or_default());
         self.directory = Some(directory).filter(|it| !it.as_os_str().is_empty());
         self.set.splice(..0, file.set.clone());
+        self.env.splice(..0, file.env.clone());
         let table = |spec| toml::Table::try_from(spec).map_err(|error| error.to_string());
         let mut merged = table(file)?;
         merged.extend(table(self)?);
@@ -242,7 +145,9 @@ impl Spec {
             (false, false) => {
                 return Err("give either a command or [[test.process]] tables, not both".into());
             }
-            (false, true) => all.push(Process { name: name_of(&command), command, instances }),
+            (false, true) => {
+                all.push(Process { name: name_of(&command), command, instances, env: Vec::new() })
+            }
             (true, false) => {}
         }
         for process in &mut all {
@@ -264,8 +169,8 @@ impl Spec {
     }
 }
 
-/// Adds a topic such as `orders:6` to a cluster that lacks it. Returns its name and partitions.
-fn add_topic(setup: &mut Setup, given: &str) -> Result<(TopicName, u32), String> {
+/// Adds a topic such as `orders:6` to a cluster that lacks it.
+fn add_topic(setup: &mut Setup, given: &str) -> Result<Topic, String> {
     let (name, count) = given.split_once(':').map_or((given, None), |(name, it)| (name, Some(it)));
     let count = count.map(str::parse).transpose();
     let count = count.map_err(|_| format!("topic {given:?}: write it like orders:6"))?;
@@ -273,7 +178,7 @@ fn add_topic(setup: &mut Setup, given: &str) -> Result<(TopicName, u32), String>
     // A scenario without topics has a default one, which the first added topic replaces.
     let has_topics = parse(setup, &[])?.root.at(&["topics"]).is_some();
     if has_topics && let Some(topic) = topics.iter().find(|topic| &*topic.name == name) {
-        return Ok((name.into(), topic.partitions));
+        return Ok(Topic { name: name.into(), partitions: topic.partitions });
     }
     let count = count.unwrap_or(DEFAULT_PARTITIONS);
     setup.add_topic(name, count)?;
@@ -281,7 +186,52 @@ fn add_topic(setup: &mut Setup, given: &str) -> Result<(TopicName, u32), String>
         // TOML does not allow `[[topics]]` after `topics = [...]`.
         return Err(format!("{}: topics: {name} is missing; add it to the list", setup.file));
     }
-    Ok((name.into(), count))
+    Ok(Topic { name: name.into(), partitions: count })
+}
+
+/// The topics that the options name.
+#[derive(Default)]
+struct Topics {
+    inputs: Vec<Topic>,
+    outputs: Vec<TopicName>,
+    preloads: Vec<Preload>,
+}
+
+fn add_topics(setup: &mut Setup, spec: &Spec) -> Result<Topics, String> {
+    let mut topics = Topics::default();
+    for given in &spec.input {
+        let topic = add_topic(setup, given)?;
+        if topics.inputs.iter().any(|it| it.name == topic.name) {
+            return Err(format!("input: {} is named twice; remove one", topic.name));
+        }
+        topics.inputs.push(topic);
+    }
+    for given in &spec.output {
+        let name = add_topic(setup, given)?.name;
+        if topics.inputs.iter().any(|it| it.name == name) {
+            return Err(format!("{name} cannot be both the input and an output"));
+        }
+        topics.outputs.push(name);
+    }
+    for given in &spec.preload {
+        let TopicFile { topic: Some(topic), file } = TopicFile::parse(given) else {
+            return Err(format!("preload {given:?}: write it like customers=customers.jsonl"));
+        };
+        topics.preloads.push(Preload { topic: add_topic(setup, topic)?, file: file.into() });
+    }
+    let declared = setup.scenario()?.topics;
+    let known: Vec<&str> = declared.iter().map(|topic| &*topic.name).collect();
+    if let Some(name) = spec.formatted_topics().find(|name| !known.contains(name)) {
+        let hint = suggestion(name, &known);
+        return Err(format!("{name:?} has a schema or a format, but is not a topic; {hint}"));
+    } else if spec.schema.iter().filter(|it| TopicFile::parse(it).topic.is_none()).count() > 1 {
+        return Err("schema: name the topic of each, as in orders=order.avsc".into());
+    } else if topics.outputs.is_empty() && spec.check.is_none() {
+        return Err(
+            "name the topic that the application writes with --output, or pass --check".into()
+        );
+    }
+    Ok(topics)
 }
 
 fn parse(setup: &Setup, overrides: &[String]) -> Result<Text, String> {
@@ -297,7 +247,8 @@ fn add_defaults(setup: &mut Setup, is_replicated: bool) -> Result<(), String> {
             given.extend(table.settings().into_iter().map(|(_, name, _)| name));
         }
     }
-    let defaults = QUICK_FAILOVER.into_iter().chain(is_replicated.then_some(MIN_ISR));
+    let defaults =
+        QUICK_FAILOVER.into_iter().chain([NO_RETENTION]).chain(is_replicated.then_some(MIN_ISR));
     for DefaultSetting { table, name, value, depends_on } in defaults {
         if !given.iter().any(|it| it == name || Some(it.as_str()) == depends_on) {
             setup.overrides.push(format!("{table}.{name}={value}"));
@@ -326,7 +277,7 @@ impl Test {
     ) -> Result<Test, String> {
         let mut setup =
             Setup { text: "# The application keeps its claims.\n".into(), ..Setup::default() };
-        let mut runs_here = false;
+        let (mut runs_here, mut changed, mut scenario) = (false, None, setup.text.clone());
         if let Some(path) = path {
             let text = read_scenario(path).map_err(|error| error.to_string())?;
             let file = file::parse(path, &text)?;
@@ -336,30 +287,19 @@ impl Test {
             }
             options.keep_going |= file.options.keep_going;
             options.skip.splice(..0, file.options.skip);
-            (setup.file, setup.text) = (path.display().to_string(), file.scenario);
+            (setup.file, setup.text) = (path.display().to_string(), file.cluster);
+            (changed, scenario) = (file.changed, file.scenario);
         }
-        let (processes, scenario) = (spec.processes()?, setup.text.clone());
-        if let Some(claim) = spec.claim.iter().find(|claim| !claim.contains('=')) {
-            return Err(format!("claim {claim:?}: write it like lost=0"));
-        }
+        let (processes, claimed) = (spec.processes()?, claims::options(&spec)?);
+        environment::check_variables(&spec)?;
         // The faults of a replay file also apply to another command.
         if let [only] = &processes[..] {
             spec.fault.iter_mut().flatten().for_each(|fault| fault.process.clone_from(&only.name));
         }
-        setup.overrides = spec.claim.iter().map(|claim| format!("claims.{claim}")).collect();
-        setup.overrides.extend(spec.set.iter().cloned());
-        let input =
-            spec.input.as_ref().ok_or("name the topic that the application reads with --input")?;
-        let (input, partitions) = add_topic(&mut setup, input)?;
-        let outputs = spec.output.iter().map(|it| add_topic(&mut setup, it).map(|(name, _)| name));
-        let outputs = outputs.collect::<Result<Vec<TopicName>, String>>()?;
-        if outputs.is_empty() && spec.check.is_none() {
-            return Err(
-                "name the topic that the application writes with --output, or pass --check".into(),
-            );
-        } else if outputs.contains(&input) {
-            return Err(format!("{input} cannot be both the input and an output"));
-        } else if spec.jobs.is_some_and(|jobs| !(1..=64).contains(&jobs)) {
+        setup.overrides = [claimed.overrides, spec.set.clone()].concat();
+        let transport = Transport::of(&spec)?;
+        let Topics { inputs, outputs, preloads } = add_topics(&mut setup, &spec)?;
+        if spec.jobs.is_some_and(|jobs| !(1..=64).contains(&jobs)) {
             return Err("jobs: expected 1 to 64".into());
         }
         let cluster = setup.scenario()?;
@@ -369,19 +309,21 @@ impl Test {
         let application_directory = if runs_here { ".".into() } else { directory.clone() };
         Ok(Test {
             secrets: commands::find_secrets(&spec, &application_directory)?,
+            templates: environment::read_templates(&spec, &directory)?,
             directory,
             application_directory,
             options,
             shard: Shard::new(0, 1),
-            claims: claims(cluster.claims)?,
+            claims: claims::combine(&cluster.claims, claimed.changed.or(changed))?,
             budget: duration("budget", spec.budget.as_ref(), 120)?,
             idle: duration("idle", spec.idle.as_ref(), 4)?,
             spec,
             scenario,
             setup,
             processes,
-            input,
-            partitions,
+            transport,
+            inputs,
+            preloads,
             outputs,
             is_replicated,
         })
@@ -393,6 +335,25 @@ impl Test {
         &self.processes[0].name
     }
 
+    pub(crate) fn is_input(&self, topic: &str) -> bool {
+        self.inputs.iter().any(|input| *input.name == *topic)
+    }
+
+    /// Returns where the inputs come from, such as `orders` or `POST /orders`.
+    pub(crate) fn origins(&self) -> Vec<TopicName> {
+        match &self.transport {
+            Transport::Kafka => self.inputs.iter().map(|topic| topic.name.clone()).collect(),
+            Transport::Http { method, path } => {
+                vec![format!("{method} {}", path.split('?').next().unwrap_or(path)).into()]
+            }
+            Transport::Command(_) => vec!["--send-command".into()],
+        }
+    }
+
+    pub(crate) fn compares_content(&self) -> bool {
+        Kind::Changed.bound(&self.claims).is_some()
+    }
+
     /// Returns the destinations that the claims are about.
     pub(crate) fn destinations(&self) -> BTreeSet<Destination> {
         let topics = self.outputs.iter().cloned().map(Destination::Topic);
@@ -402,27 +363,17 @@ impl Test {
     /// Returns whether trials would disturb each other through the sink or a port.
     pub(crate) fn is_shared(&self) -> bool {
         let is_own = |command: &&String| {
-            ["{dir}", "SEEDLOG_DIR", "{bootstrap}", "KAFKA_BOOTSTRAP_SERVERS"]
+            ["{dir}", "SEEDLOG_DIR", "{bootstrap}", "KAFKA_BOOTSTRAP_SERVERS", "{http-port}"]
                 .iter()
                 .any(|it| command.contains(it))
         };
         self.spec.port.is_some()
-            || !self.spec.check.iter().chain(&self.spec.reset).all(|it| is_own(&it))
+            || !self
+                .spec
+                .check
+                .iter()
+                .chain(&self.spec.reset)
+                .chain(&self.spec.send_command)
+                .all(|it| is_own(&it))
     }
-}
-
-fn claims(mut claims: Vec<Claim>) -> Result<Vec<Claim>, String> {
-    for claim in &mut claims {
-        if claim.harm == ClaimKind::Misordered {
-            claim.harm = ClaimKind::Reordered;
-        }
-        let kinds = [ClaimKind::Lost, ClaimKind::Doubled, ClaimKind::Reordered];
-        if !kinds.contains(&claim.harm) || claim.whose != Scope::Everybodys {
-            return Err(format!(
-                "sim test cannot judge the claim {claim}; use lost, duplicated or reordered"
-            ));
-        }
-    }
-    let lost = Claim { harm: ClaimKind::Lost, whose: Scope::Everybodys, most: 0 };
-    Ok(if claims.is_empty() { vec![lost] } else { claims })
 }

@@ -4,7 +4,7 @@ use crate::process::Workspace;
 
 /// Returns the options of the smallest valid test.
 pub fn spec() -> Spec {
-    let (input, output) = (Some("orders".into()), vec!["invoices".into()]);
+    let (input, output) = (vec!["orders".into()], vec!["invoices".into()]);
     Spec { command: vec!["true".into()], input, output, ..Spec::default() }
 }
 
@@ -20,8 +20,8 @@ fn mistakes_name_the_option_and_the_fix() {
     for (spec, expected) in [
         (Spec { command: Vec::new(), ..spec() }, "after `--`"),
         (Spec { output: Vec::new(), ..spec() }, "--output, or pass --check"),
-        (Spec { input: Some("orders:x".into()), ..spec() }, "like orders:6"),
-        (Spec { claim: vec!["fenced=0".into()], ..spec() }, "use lost, duplicated or reordered"),
+        (Spec { input: vec!["orders:x".into()], ..spec() }, "like orders:6"),
+        (Spec { claim: vec!["fenced=0".into()], ..spec() }, "use lost, duplicated, reordered"),
         (Spec { budget: Some("soon".into()), ..spec() }, "budget: expected a duration"),
         (Spec { port: Some(9092), instances: Some(2), ..spec() }, "only one process"),
         (
@@ -61,7 +61,7 @@ fn only_settings_replace_the_defaults_of_the_cluster() {
     assert!(!has_default("# A.\n[broker.min]\ninsync.replicas = 1\n", &[]));
     assert!(!has_default("# A.\n", &["broker.min.insync.replicas=1"]));
     let declared = read("# A.\n[[ topics ]]\nname = 'orders'\npartitions = 5\n", spec());
-    assert_eq!(declared.unwrap().partitions, 5);
+    assert_eq!(declared.unwrap().inputs[0].partitions, 5);
 }
 
 #[test]
@@ -115,4 +115,27 @@ fn secrets_stay_out_of_the_replay_file_and_the_printed_commands() {
     assert!(!file.contains("made-up") && file.matches("{env:SEEDLOG_SECRET_1}").count() == 2);
     assert!(file.contains("# Set the environment variable SEEDLOG_SECRET_2 to --token (reset)."));
     assert!(read(&file, Spec::default()).unwrap_err().contains("SEEDLOG_SECRET_1 is not set"));
+}
+
+#[test]
+fn the_claim_changed_is_read_in_any_syntax_and_replayed() {
+    for claims in [
+        "[claims]\nchanged = 2 # b\nlost = 0",
+        "claims.changed = 2\nclaims.lost = 0",
+        "claims = { changed = 2, lost = 0 }",
+        "claims = { lost = 0, changed = 2 }",
+    ] {
+        let test = read(&format!("# A.\n{claims}\n"), spec()).unwrap();
+        let replayed = read(&test.replay_file(&[]), Spec::default()).unwrap();
+        let found: Vec<String> = replayed.claims.iter().map(ToString::to_string).collect();
+        assert_eq!(found, ["lost = 0", "changed = 2"]);
+    }
+}
+
+#[test]
+fn secrets_in_variables_and_headers_stay_out_of_the_replay_file() {
+    let header = vec!["Authorization=Bearer made-up-1".into(), "token={token}".into()];
+    let spec = Spec { header, env: vec!["DB_PASSWORD=made-up-2".into()], ..spec() };
+    let file = Test::new(None, spec).unwrap().replay_file(&[]);
+    assert!(!file.contains("made-up") && file.contains("token={token}"), "{file}");
 }

@@ -119,22 +119,18 @@ impl Builder {
             offset,
             content,
             has_key,
+            fields: None,
         });
     }
 
     pub fn inputs(&mut self, count: usize) -> &mut Builder {
         self.wait(1);
         for _ in 0..count {
-            self.history.inputs.push(Trace {
-                written: self.history.active,
-                key: Some("key".into()),
-                partition: partition(ORDERS, 0),
-                records: Vec::new(),
-                rows: Vec::new(),
-                most_rows: 0,
-                fetches: Vec::new(),
-                batches: Vec::new(),
-            });
+            self.history.inputs.push(Trace::new(
+                self.history.active,
+                Some("key".into()),
+                partition(ORDERS, 0),
+            ));
             self.append(self.history.inputs.len() - 1, partition(ORDERS, 0), 0);
         }
         self
@@ -259,6 +255,34 @@ impl Builder {
         self
     }
 
+    /// Turns the inputs into accepted ones from outside Kafka, before any of them has an output.
+    pub fn accept(&mut self, by: Option<&str>) -> &mut Builder {
+        let accepted = Submission::Accepted { at: self.history.active, by: by.map(Into::into) };
+        for trace in &mut self.history.inputs {
+            (trace.submission, trace.records) = (Some(accepted.clone()), Vec::new());
+        }
+        self.history.requests.retain(|kind, _| kind.api == Api::Produce);
+        self
+    }
+
+    pub fn restart(&mut self) -> &mut Builder {
+        self.history.restarted_after = self.history.inputs.len();
+        self
+    }
+
+    pub fn client(&mut self) -> &mut Client {
+        self.history.clients.entry(self.by.clone()).or_default()
+    }
+
+    /// Gives the latest outputs of some inputs a count, from `first` on.
+    pub fn count(&mut self, inputs: Range<usize>, first: usize) -> &mut Builder {
+        for (count, trace) in (first..).zip(&mut self.history.inputs[inputs]) {
+            trace.records.last_mut().unwrap().fields =
+                Some(super::content::fields(&format!("value={count}")));
+        }
+        self
+    }
+
     /// Handles some inputs correctly.
     pub fn handle(&mut self, inputs: Range<usize>) -> &mut Builder {
         self.fetch(inputs.clone()).send(inputs.clone(), Sent::Written);
@@ -281,7 +305,7 @@ pub fn normal_run(pass: impl Fn(&mut Builder, Range<usize>)) -> History {
     for first in [0, COUNT] {
         pass(builder.inputs(COUNT), first..first + COUNT);
     }
-    builder.history
+    History { passes: vec![COUNT], ..builder.history }
 }
 
 pub fn destinations() -> BTreeSet<Destination> {
@@ -291,6 +315,10 @@ pub fn destinations() -> BTreeSet<Destination> {
 pub fn baseline_of(pass: impl Fn(&mut Builder, Range<usize>)) -> Baseline {
     let run = normal_run(pass);
     Baseline::new([&run, &run], COUNT, destinations()).expect("the runs are equal")
+}
+
+pub fn producer() -> Baseline {
+    baseline_of(|it, inputs| _ = it.send(inputs, Written))
 }
 
 pub fn copier() -> Baseline {

@@ -96,6 +96,6 @@ fn a_dead_letter_topic_gets_faults_once_it_is_written() {
     add(&mut coverage, job, None, correct().send_to("dead", 0..1, Written));
     let added = &coverage.entries[planned].case;
     let fault = added.faults.last().unwrap();
-    assert_eq!((fault.request, fault.topic.as_deref()), (Api::Produce, Some("dead")));
+    assert_eq!((fault.request, fault.topic.as_deref()), (Api::Produce.into(), Some("dead")));
     assert!(added.is_essential);
 }

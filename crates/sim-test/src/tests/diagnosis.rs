@@ -7,11 +7,12 @@ use strum::VariantArray as _;
 use super::builder::Sent::*;
 use super::builder::*;
 use crate::baseline::Baseline;
+use crate::claim::Kind;
 use crate::diagnosis::Cause::{self, *};
 use crate::diagnosis::{Culprit, Diagnosis, Software, diagnose};
-use crate::fault::Action::{Hold, Kill, Pause};
-use crate::history::{EventKind, Signature};
-use crate::verdict::{Kind, Violation};
+use crate::fault::Action::{Hold, Kill, Pause, RegistryOutage};
+use crate::history::{EventKind, Signature, Start};
+use crate::verdict::Violation;
 
 const FAILED: Sent = Rejected(UnknownServerError);
 
@@ -135,6 +136,9 @@ const LOSSES: &[Row] = &[
 
 #[rustfmt::skip]
 const DUPLICATES: &[Row] = &[
+    row(ResendAfterRestart, producer, |it| {
+        it.accept(None).send(0..4, Written).fault(Kill).by("app#2").send(0..4, Written)
+    }),
     row(Reprocessing, copier, |it| {
         it.fetch(0..4).send(0..4, Written).fault(Kill).start("app#2").handle(0..4)
     }),
@@ -206,6 +210,49 @@ const CHECKS: &[Row] = &[
     }),
 ];
 
+fn joiner() -> Baseline {
+    baseline_of(|it, inputs| _ = load_table(it).handle(inputs))
+}
+
+fn load_table(builder: &mut Builder) -> &mut Builder {
+    builder.client().loaded.entry("customers".into()).or_default();
+    builder
+}
+
+fn counter() -> Baseline {
+    baseline_of(|it, inputs| _ = it.handle(inputs.clone()).count(inputs.clone(), inputs.start))
+}
+
+/// Losses without commits, and for lack of a schema or a table.
+const OTHER_LOSSES: &[Row] = &[
+    row(ResponseBeforeAck, producer, |it| it.accept(Some("app#1")).send(0..4, FAILED).restart()),
+    row(FailedSendDropped, producer, |it| it.send(0..4, FAILED).accept(Some("app#1")).restart()),
+    row(Unknown, producer, |it| it.accept(Some("app#1")).restart()),
+    row(DoneBeforeAck, producer, |it| it.accept(None).send(0..4, Dropped).fault(Kill).restart()),
+    row(PositionBeforeAck, producer, |it| {
+        it.fetch(0..2).fault(Kill).start("app#2").fetch(2..4).send(2..4, Written).restart()
+    }),
+    row(StartAtEnd, producer, |it| {
+        let (partition, at) = (it.history.inputs[0].partition.clone(), it.history.active);
+        it.client().starts.insert(partition, Start { at, offset: 2, is_at_end: true });
+        it.fetch(2..4).send(2..4, Written).restart()
+    }),
+    row(RegistryErrorSkipped, copier, |it| it.fetch(0..4).fault(RegistryOutage).commit(4)),
+    row(Unknown, copier, |it| it.fault(RegistryOutage).wait(20_000).fetch(0..4).commit(4)),
+    row(TableNotLoaded, joiner, |it| {
+        it.client();
+        it.fetch(0..4).commit(4)
+    }),
+    row(Unknown, joiner, |it| load_table(it).fetch(0..4).commit(4)),
+];
+
+const CHANGES: &[Row] = &[
+    row(StateLost, counter, |it| it.handle(0..2).start("app#2").handle(2..4).count(2..4, 0)),
+    row(StateUpdatedTwice, counter, |it| it.fetch(0..2).handle(0..4).count(0..4, 2)),
+    row(Unknown, counter, |it| it.handle(0..4).count(0..4, 2)),
+    row(Unknown, counter, |it| it.handle(0..4).count(2..4, 0)),
+];
+
 fn diagnosis(row: &Row, violation: Violation) -> Diagnosis {
     let (baseline, mut builder) = ((row.baseline)(), Builder::new());
     (row.act)(builder.inputs(4));
@@ -227,6 +274,8 @@ fn each_cause_needs_its_evidence() {
         (Violation::Claim(Kind::Lost), LOSSES),
         (Violation::Claim(Kind::Duplicated), DUPLICATES),
         (Violation::Claim(Kind::Reordered), REORDERINGS),
+        (Violation::Claim(Kind::Lost), OTHER_LOSSES),
+        (Violation::Claim(Kind::Changed), CHANGES),
         (Violation::Check, CHECKS),
     ];
     for (violation, rows) in tables {

@@ -2,8 +2,10 @@
 //! applications.
 
 mod builder;
+mod content;
 mod coverage;
 mod diagnosis;
 mod model;
+mod no_commits;
 mod plan;
 mod verdict;

@@ -7,9 +7,10 @@ use proptest::prelude::*;
 use seedlog::error::ErrorCode;
 
 use super::builder::*;
+use crate::claim::Kind;
 use crate::diagnosis::{Cause, diagnose};
 use crate::fault::Action;
-use crate::verdict::{Fate, Kind, Reason, Violation, judge};
+use crate::verdict::{Fate, Reason, Violation, judge};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Design {
@@ -158,7 +159,7 @@ fn causes(design: Design, kind: Kind) -> &'static [Cause] {
         (Design::IgnoresErrors, Kind::Lost) => &[Cause::IgnoredSendError],
         (Design::SkipsAfterRetries, Kind::Lost) => &[Cause::RetriesExhausted],
         (Design::CommitsOutsideTransaction, Kind::Duplicated) => &[Cause::CommitOutsideTransaction],
-        (Design::Transactional | Design::CommitsFirst, _) | (_, Kind::Lost) => &[],
+        (Design::Transactional | Design::CommitsFirst, _) | (_, Kind::Lost | Kind::Changed) => &[],
         (_, Kind::Duplicated) => &[Cause::Reprocessing],
         // A skipped record gets its output when it is delivered again.
         (Design::AtLeastOnce | Design::CommitsOutsideTransaction, Kind::Reordered) => &[],

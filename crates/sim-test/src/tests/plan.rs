@@ -64,8 +64,12 @@ fn requests_that_trials_never_send_get_no_faults() {
     });
     let faults: Vec<Fault> =
         Plan::new(&baseline, &scope()).cases.into_iter().flat_map(|it| it.faults).collect();
-    assert!(faults.iter().all(|it| !matches!(it.request, Api::OffsetCommit | Api::ListOffsets)));
-    assert!(faults.iter().any(|it| (it.action, it.request) == (LongPause, Api::EndTxn)));
+    assert!(
+        faults
+            .iter()
+            .all(|it| !matches!(it.request.api(), Some(Api::OffsetCommit | Api::ListOffsets)))
+    );
+    assert!(faults.iter().any(|it| (it.action, it.request) == (LongPause, Api::EndTxn.into())));
     assert!(faults.iter().all(|it| validate(&["app"], it).is_ok()));
 }
 

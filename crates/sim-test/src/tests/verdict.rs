@@ -1,15 +1,14 @@
 //! The fate of each input, for tables of histories.
 
-use seedlog_sim_cluster::scenario::claims::{Claim, ClaimKind, Scope};
-
 use super::builder::Sent::*;
 use super::builder::*;
 use crate::baseline::{Baseline, Unrepeatable, second_pass};
+use crate::claim::{Claim, Kind};
 use crate::history::{Destination, Log, Logged, Partition};
-use crate::verdict::{Fate, Kind, Reason, blind_spots, judge, unjudged_order};
+use crate::verdict::{Fate, Reason, blind_spots, judge, unjudged_order};
 
 /// Writes each fate as one character.
-fn letters(fates: &[Fate]) -> String {
+pub fn letters(fates: &[Fate]) -> String {
     let letter = |fate: &Fate| match fate {
         Fate::Delivered => '.',
         Fate::Lost => 'L',
@@ -18,6 +17,8 @@ fn letters(fates: &[Fate]) -> String {
         Fate::NotJudged(Reason::Filtered) => 'f',
         Fate::NotJudged(Reason::NoToken) => 'n',
         Fate::NotJudged(Reason::Buffered) => 'b',
+        Fate::NotJudged(Reason::OpenWindow) => 'w',
+        Fate::NotJudged(Reason::NotAccepted) => 'a',
         Fate::NotJudged(Reason::Consumed) => 'r',
         Fate::NotJudged(Reason::Uncommitted) => 'c',
         Fate::NotJudged(Reason::Unreadable) => 'u',
@@ -140,7 +141,7 @@ fn only_the_first_copy_of_an_output_has_an_order() {
 
 #[test]
 fn the_order_of_outputs_without_keys_is_not_judged() {
-    let claims = [Claim { harm: ClaimKind::Reordered, whose: Scope::Everybodys, most: 0 }];
+    let claims = [Claim { kind: Kind::Reordered, most: 0 }];
     let spread = baseline_of(|it, inputs| {
         (it.has_keys, it.partition) = (false, it.partition + 1);
         it.handle(inputs);

@@ -10,7 +10,7 @@ use seedlog_sim_live::Control;
 
 use super::Trial;
 use crate::cluster::Expiry;
-use crate::fault::{Action, Fault, Step, When};
+use crate::fault::{Action, Fault, Step, Target, When};
 use crate::history::{Batch, EventKind, History, Name, process_of};
 use crate::pace::Limits;
 
@@ -20,7 +20,7 @@ const MAX_REPETITION: Duration = Duration::from_secs(40);
 /// Why a fault tested nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Miss {
-    NoRequest(Api),
+    NoRequest(Target),
     NoCommit,
     ErrorNotReceived,
     SignalNotReceived,
@@ -29,6 +29,7 @@ pub enum Miss {
     /// The transaction that got the error was aborted because of a rebalance.
     HiddenByRebalance,
     Unjudged,
+    UnknownInputs,
 }
 
 impl Miss {
@@ -42,6 +43,10 @@ impl Miss {
             Miss::SignalNotReceived => "the signal reached no process".into(),
             Miss::NoTakeover => "no other instance started in time".into(),
             Miss::Unjudged => "some of its inputs could not be judged".into(),
+            Miss::UnknownInputs => {
+                "an input that was not accepted may have arrived, so the right totals are unknown"
+                    .into()
+            }
             Miss::NoChange => "the cluster could not carry it out".into(),
             Miss::HiddenByRebalance => "a rebalance aborted the same transaction".into(),
         }
@@ -69,6 +74,8 @@ pub struct Injection {
     /// The instance that it has started.
     joiner: Option<Name>,
     miss: Option<Miss>,
+    /// The failed requests to the registry before it was armed.
+    pub registry_failures: u64,
 }
 
 impl Injection {
@@ -84,6 +91,7 @@ impl Injection {
             since_elapsed: Duration::ZERO,
             joiner: None,
             miss: None,
+            registry_failures: 0,
         }
     }
 
@@ -100,6 +108,9 @@ impl Injection {
         self.is_armed = true;
         if let Some(rule) = self.fault.rule(&self.rule) {
             trial.cluster.apply(&Control::AddRule(rule));
+        } else if self.fault.request == Target::Registry {
+            self.registry_failures = trial.registry.traffic().failed;
+            trial.registry.fail_after(self.fault.after_requests.unwrap_or(0));
         }
     }
 
@@ -107,6 +118,9 @@ impl Injection {
     pub(super) fn give_up(&self, trial: &mut Trial<'_>) {
         if self.is_armed && self.victim.is_none() && !self.fault.is_optional() {
             trial.cluster.apply(&Control::Release(self.rule.clone()));
+            if self.fault.request == Target::Registry {
+                trial.registry.recover();
+            }
         }
     }
 
@@ -145,6 +159,7 @@ impl Injection {
         match step {
             Step::Apply(control) => trial.cluster.apply(&control),
             Step::Signal(signal) => self.signal(trial, instance, signal),
+            Step::RecoverRegistry => trial.registry.recover(),
             Step::Sleep(time) => return Ok(real >= time),
             Step::Exit => return Ok(!is_alive),
             Step::Takeover => return self.has_taken_over(trial, limits, waited),
@@ -170,8 +185,8 @@ impl Injection {
                 let is_used_up = trial.cluster.times_fired(&self.rule) >= count;
                 let last = errors(history, &self.fault, victim).max().unwrap_or(victim.at);
                 // With work left, the application may be waiting for its next attempt.
-                let has_stopped =
-                    trial.now().since(last) >= limits.long && trial.is_caught_up(true);
+                let has_stopped = trial.now().since(last) >= limits.long
+                    && trial.is_caught_up(!history.offsets.is_empty());
                 return Ok(is_used_up || !is_alive || has_stopped || real >= MAX_REPETITION);
             }
         }
@@ -185,9 +200,11 @@ impl Injection {
             _ => Expiry::All,
         };
         let now = trial.now();
+        let is_delayed = self.fault.action == Action::HoldAndKill;
         if !trial.supervisor.signal(instance, signal, expiry, now) {
-            self.miss = Some(Miss::SignalNotReceived);
-        } else if signal != Signal::SIGCONT && self.fault.when != When::Before {
+            // An instance that has exited during the delay has lost its requests too.
+            self.miss = (!is_delayed).then_some(Miss::SignalNotReceived);
+        } else if signal != Signal::SIGCONT && (self.fault.when != When::Before || is_delayed) {
             // The instance has run on since the rule fired.
             trial.history.events[self.event].at = now;
         } else if signal == Signal::SIGCONT {
@@ -243,7 +260,7 @@ impl Injection {
         let Some(victim) = &self.victim else {
             return (!self.fault.is_optional()).then_some(Miss::NoRequest(self.fault.request));
         };
-        if self.fault.is_optional() {
+        if self.fault.is_optional() || self.fault.request == Target::Registry {
             return None;
         } else if self.fault.error().is_some() {
             let Some(first) = errors(&trial.history, &self.fault, victim).min() else {
@@ -261,7 +278,8 @@ fn errors<'a>(
     fault: &Fault,
     victim: &'a Victim,
 ) -> impl Iterator<Item = Instant> {
-    let expected = fault.error().map(|error| EventKind::Error(fault.request, error));
+    let expected =
+        fault.request.api().zip(fault.error()).map(|(api, error)| EventKind::Error(api, error));
     let events = history.events_of(&victim.instance, victim.at);
     events.filter(move |event| Some(&event.kind) == expected.as_ref()).map(|event| event.at)
 }

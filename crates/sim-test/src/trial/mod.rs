@@ -12,20 +12,22 @@ mod stall;
 mod supervisor;
 
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use seedlog::time::Instant;
+use seedlog_sim_live::server::RegistryServer;
 
 use crate::baseline::Baseline;
 use crate::cluster::{Cluster, Firing, SimulatedCluster};
-use crate::history::{Check, History, Name, Partition, process_of};
+use crate::history::{Check, History, Name, Partition, Submission, Trace, process_of};
 use crate::inputs::Inputs;
 use crate::pace::IdleOption;
 use crate::process::{COMMAND_TIMEOUT, Parameters, Workspace, describe};
 use crate::sink::{CommandSink, Sink, write_inputs};
-use crate::source::{Source, TopicSource};
-use crate::spec::Test;
+use crate::source::{CommandSource, HttpSource, Source, TopicSource};
+use crate::spec::{Test, Transport};
 use clock::Clock;
 pub use injection::Miss;
 pub use normal::{Hint, run_without_faults, silent_member};
@@ -36,18 +38,22 @@ use supervisor::Supervisor;
 /// The time between two looks at the processes and the logs.
 const TICK: Duration = Duration::from_millis(10);
 const CHECK_INTERVAL: Duration = Duration::from_millis(150);
+/// How long the inputs wait for instances that get no partition.
+const READY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What all trials of a test share.
 pub struct Context<'a> {
     pub test: &'a Test,
     pub inputs: &'a Inputs,
     pub workspace: &'a Workspace,
-    pub runtime: tokio::runtime::Handle,
+    pub runtime: &'a tokio::runtime::Handle,
     /// Whether trials record their clusters.
     pub records: bool,
-    pub trials: AtomicUsize,
+    pub trials: &'a AtomicUsize,
     /// The number of trials whose application has not fetched yet.
-    pub starting: AtomicUsize,
+    pub starting: &'a AtomicUsize,
+    /// When a run without faults last wrote its first input.
+    pub first_write: &'a Mutex<Option<std::time::Instant>>,
 }
 
 /// Counts a trial as starting until it is dropped.
@@ -118,7 +124,10 @@ struct Trial<'a> {
     context: &'a Context<'a>,
     starting: Option<Starting<'a>>,
     cluster: Box<dyn Cluster + 'a>,
+    registry: RegistryServer,
     source: Box<dyn Source + 'a>,
+    /// When the application could first have received an input.
+    first_ready: Option<Instant>,
     sink: Option<Box<dyn Sink + 'a>>,
     /// The read of the sink that is in progress.
     check: Option<Check>,
@@ -137,29 +146,47 @@ fn create_directory(path: &Path) -> Result<(), String> {
 
 impl<'a> Trial<'a> {
     /// Boots the cluster. With a baseline, the application resumes as one that has run before.
-    fn new(context: &'a Context<'a>, baseline: Option<&Baseline>) -> Result<Trial<'a>, String> {
+    fn new(context: &'a Context<'a>, baseline: Option<&'a Baseline>) -> Result<Trial<'a>, String> {
         let Context { test, inputs, workspace, .. } = *context;
         let number = context.trials.fetch_add(1, Ordering::Relaxed);
         context.starting.fetch_add(1, Ordering::Relaxed);
-        let starting = Some(Starting(&context.starting));
+        let starting = Some(Starting(context.starting));
         let root = workspace.directory.join(format!("trial-{number}"));
         let recording = context.records.then(|| root.with_extension("rec"));
         let stable_groups = baseline.map(|it| it.stable_groups.clone());
-        let mut history = History { stable_groups, ..History::default() };
+        let mut history = History {
+            stable_groups,
+            is_fixed: inputs.is_fixed,
+            preloaded: test.preloads.iter().map(|it| it.topic.name.clone()).collect(),
+            server: baseline.and_then(|it| it.history.server.clone()),
+            ..History::default()
+        };
         for reader in baseline.iter().flat_map(|it| it.history.offsets.keys()) {
             history.offsets.entry(reader.clone()).or_default();
         }
-        let cluster = SimulatedCluster::start(&test.setup, recording.clone(), inputs, &history)?;
+        let registry = RegistryServer::start(inputs.registry.clone(), 0)?;
+        let cluster =
+            SimulatedCluster::start(test, registry.clone(), recording.clone(), inputs, &history)?;
         let parameters = Parameters {
             bootstrap: cluster.bootstrap(),
             directory: root.join("dir"),
             inputs: root.join("inputs"),
             temporary: root.join("tmp"),
-            instance: None,
+            registry: registry.url(),
+            variables: test.spec.env.clone(),
+            ..Parameters::default()
         };
         create_directory(&parameters.directory)?;
         create_directory(&parameters.temporary)?;
         write_inputs(inputs, inputs.count(), &parameters)?;
+        parameters.render_templates(test)?;
+        let source: Box<dyn Source> = match &test.transport {
+            Transport::Kafka => Box::new(TopicSource),
+            Transport::Http { method, .. } => Box::new(HttpSource::new(inputs, method)),
+            Transport::Command(command) => {
+                Box::new(CommandSource::new(test, workspace, command, parameters.clone()))
+            }
+        };
         let sink = test.spec.check.as_deref().map(|command| -> Box<dyn Sink> {
             let parameters = parameters.clone();
             Box::new(CommandSink { test, workspace, inputs, command, parameters, running: None })
@@ -169,10 +196,16 @@ impl<'a> Trial<'a> {
             starting,
             clock: Clock::new(cluster.now()),
             cluster: Box::new(cluster),
-            source: Box::new(TopicSource::new(inputs, test.input.clone())),
+            registry,
+            source,
+            first_ready: None,
             sink,
             check: None,
-            supervisor: Supervisor::new(context, parameters.clone(), baseline.is_none()),
+            supervisor: Supervisor::new(
+                context,
+                parameters.clone(),
+                baseline.map(|it| &it.history),
+            ),
             history,
             root,
             parameters,
@@ -221,8 +254,14 @@ impl<'a> Trial<'a> {
             firings = self.cluster.poll(&mut self.history, TICK);
         }
         self.cluster.read(&mut self.history).map_err(Stop::Stalled)?;
-        let has_work = self.unread(true).is_some();
+        let has_work =
+            self.unread(true).is_some()
+                || self.history.inputs.last().is_some_and(|it| {
+                    it.is_accepted() && !normal::has_output(self.context.test, it)
+                });
         self.supervisor.tick(&mut *self.cluster, &mut self.history, has_work)?;
+        let servers = self.supervisor.servers(&self.history);
+        self.source.poll(&*self.cluster, &mut self.history, &servers)?;
         self.poll_sink()?;
         let (is_busy, has_started) = (self.supervisor.is_busy(), self.have_all_started());
         // An application that keeps exiting without work makes no progress by starting again.
@@ -238,14 +277,30 @@ impl<'a> Trial<'a> {
         self.clock.restart_idle_time();
     }
 
-    fn write(&mut self, count: usize) {
+    /// Writes at least this many inputs, so that each topic gets the same number.
+    fn write(&mut self, count: usize) -> Result<(), String> {
         self.starting = None;
+        let Context { test, inputs, .. } = self.context;
         let first = self.history.inputs.len();
-        let numbers = first..(first + count).min(self.context.inputs.capacity());
-        if !numbers.is_empty() {
-            self.source.send(&mut *self.cluster, &mut self.history, numbers);
+        let end = (first + count).next_multiple_of(inputs.topics()).min(inputs.capacity());
+        let records =
+            (first..end).map(|number| inputs.get(number)).collect::<Result<Vec<_>, _>>()?;
+        for record in &records {
+            let key = record.key.as_ref().map(|key| key.escape_ascii().to_string().into());
+            let submission = (test.transport != Transport::Kafka).then_some(Submission::Pending);
+            let trace = Trace::new(self.now(), key, record.partition.clone());
+            self.history.inputs.push(Trace { submission, ..trace });
+        }
+        if !records.is_empty() {
+            self.source.send(&mut *self.cluster, records);
             self.restart_idle_time();
         }
+        Ok(())
+    }
+
+    /// Returns how many inputs can still be written until there are `end`.
+    fn left_until(&self, end: usize) -> usize {
+        end.min(self.context.inputs.capacity()).saturating_sub(self.history.inputs.len())
     }
 
     /// Begins to read the sink, unless that was done a moment ago.
@@ -296,16 +351,37 @@ impl<'a> Trial<'a> {
         Some(self.clock.idle().saturating_sub(self.now().since(check.started)))
     }
 
+    /// Returns whether the first input can be sent. Every partition must be read by then, so that
+    /// a consumer that starts at the latest offset misses nothing, and every table must be loaded.
     fn is_ready(&mut self) -> bool {
-        let running: Vec<&Name> = self.supervisor.running().collect();
-        self.source.is_ready(&self.history, &running, self.cluster.now())
-            || self.supervisor.has_finished_job()
+        let (test, history, now) = (self.context.test, &self.history, self.now());
+        let position = |partition: &Partition| {
+            history.clients.values().filter_map(|client| client.positions.get(partition)).max()
+        };
+        let inputs = || history.logs.keys().filter(|partition| test.is_input(&partition.topic));
+        let can_receive = match test.transport {
+            Transport::Kafka => inputs().any(|partition| position(partition).is_some()),
+            Transport::Http { .. } | Transport::Command(_) => {
+                self.have_all_started()
+                    && (history.server.is_some() || !test.transport.needs_server())
+            }
+        };
+        let is_waiting = |name: &Name| match history.clients.get(name) {
+            Some(client) if history.is_consumer(process_of(name)) => !client.positions.is_empty(),
+            Some(_) | None => self.supervisor.has_started(name, history),
+        };
+        let mut tables = history.logs.iter().filter(|it| history.preloaded.contains(&it.0.topic));
+        let is_complete = inputs().all(|partition| position(partition).is_some())
+            && tables.all(|(partition, log)| log.end == 0 || position(partition) >= Some(&log.end))
+            && self.supervisor.is_complete()
+            && self.supervisor.running().all(is_waiting);
+        self.supervisor.has_finished_job()
+            || (can_receive
+                && (is_complete || now >= *self.first_ready.get_or_insert(now) + READY_TIMEOUT))
     }
 
     fn have_all_started(&self) -> bool {
-        let has_started =
-            |name: &Name| self.history.clients.get(name).is_some_and(|it| it.has_started);
-        self.supervisor.is_complete() && self.supervisor.running().all(has_started)
+        self.supervisor.is_complete() && self.supervisor.have_running_started(&self.history)
     }
 
     /// Returns a partition with records that a process has neither committed nor, unless
@@ -322,7 +398,7 @@ impl<'a> Trial<'a> {
         for (partition, log) in history.logs.iter().filter(|(_, log)| log.end > 0) {
             let committed = history.committed(partition);
             let mut behind: Vec<Option<&str>> = Vec::new();
-            if committed.is_empty() && partition.topic == self.context.test.input {
+            if committed.is_empty() && self.context.test.is_input(&partition.topic) {
                 behind.push(None);
             }
             behind.extend(
@@ -359,8 +435,12 @@ impl<'a> Trial<'a> {
         let ended = self.now();
         self.cluster.finish(&mut self.history);
         let Trial { context, cluster, supervisor, sink, mut history, clock, root, .. } = self;
-        let (log, observations) = supervisor.finish(&*cluster, &mut history);
-        drop((sink, cluster));
+        let (log, mut observations) = supervisor.finish(&*cluster, &mut history);
+        let traffic = self.registry.traffic();
+        (history.registry_requests, observations.missing_schema) =
+            (traffic.requests, traffic.not_found);
+        observations.peers.remove(&self.registry.address());
+        drop((self.source, sink, cluster));
         let _ = std::fs::remove_dir_all(root);
         // The next trial needs the same ports.
         if context.test.spec.port.is_some() {

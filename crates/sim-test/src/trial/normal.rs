@@ -1,6 +1,9 @@
 //! A run without faults, which has nothing to be compared with.
 
-use std::time::Duration;
+use std::sync::PoisonError;
+use std::time::{Duration, Instant};
+
+use seedlog::message::Api;
 
 use super::{Context, Finished, Stop, Trial};
 use crate::baseline::{Timing, longest_gap, second_pass};
@@ -15,6 +18,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(6);
 const MEMBER_COMMIT_TIMEOUT: Duration = Duration::from_secs(70);
 const MAX_FAILED_STARTS: u32 = 3;
+/// The least time between two runs, so that a field with whole seconds differs between them.
+const STAGGER: Duration = Duration::from_millis(1_200);
 /// The time after which a run says that the application is slow.
 const SLOW_AFTER: Duration = Duration::from_secs(10);
 
@@ -66,6 +71,7 @@ fn is_whole(context: &Context<'_>, history: &History, pass: Pass) -> bool {
     context.test.destinations().iter().all(|destination| {
         let outputs = |trace: &Trace| trace.arrivals(destination).len();
         match pass {
+            _ if history.is_fixed => history.inputs.iter().all(|trace| outputs(trace) > 0),
             Pass::First => first.iter().all(|trace| outputs(trace) > 0),
             Pass::Later => later
                 .iter()
@@ -82,7 +88,11 @@ pub fn silent_member<'t>(test: &'t Test, history: &History) -> Option<&'t str> {
         let mut commits = history.commits.iter();
         let mut clients = history.clients.iter().filter(|it| process_of(it.0) == *name);
         let has_read = clients.any(|(_, client)| client.positions.values().any(|it| *it > 0));
-        has_read && history.is_member(name) && !commits.any(|it| process_of(&it.by) == *name)
+        // A member that never reads its committed offsets keeps them elsewhere.
+        has_read
+            && history.is_member(name)
+            && history.has_sent(name, Api::OffsetFetch)
+            && !commits.any(|it| process_of(&it.by) == *name)
     })
 }
 
@@ -113,8 +123,16 @@ impl Run<'_, '_> {
                 return Err(Stop::Stalled(self.trial.why_unfinished()));
             }
         }
+        let is_fixed = self.trial.history.is_fixed;
+        while is_fixed && !self.may_write_first() {
+            self.tick()?;
+        }
         self.write(count)?;
         self.finish_pass(Pass::First)?;
+        if is_fixed {
+            self.write(count)?;
+            return self.finish_pass(Pass::Later);
+        }
         self.write(second_pass(count))?;
         self.finish_pass(Pass::Later)?;
         // More inputs show whether the missing outputs are in a buffer.
@@ -123,6 +141,16 @@ impl Run<'_, '_> {
             self.finish_pass(Pass::Later)?;
         }
         Ok(())
+    }
+
+    fn may_write_first(&self) -> bool {
+        let mut last =
+            self.trial.context.first_write.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_due = last.is_none_or(|at| at.elapsed() >= STAGGER);
+        if is_due {
+            *last = Some(Instant::now());
+        }
+        is_due
     }
 
     fn expect_empty_sink(&mut self) -> Result<(), Stop> {
@@ -155,8 +183,10 @@ impl Run<'_, '_> {
 
     fn write(&mut self, count: usize) -> Result<(), Stop> {
         let pace = Pace::initial(self.trial.context.inputs.count());
-        for first in (0..count).step_by(pace.burst) {
-            self.trial.write(pace.burst.min(count - first));
+        let first = self.trial.history.inputs.len();
+        self.trial.history.passes.extend((first > 0).then_some(first));
+        while let left @ 1.. = self.trial.left_until(first + count) {
+            self.trial.write(pace.burst.min(left))?;
             let next = self.trial.now() + pace.interval;
             while self.trial.now() < next {
                 self.tick()?;
@@ -188,6 +218,9 @@ impl Run<'_, '_> {
         if exits_without_progress(history) > MAX_FAILED_STARTS {
             return Err(Stop::Stalled(self.trial.why_exiting()));
         }
+        if history.inputs.iter().all(|trace| trace.failure().is_some()) {
+            return Err(Stop::Stalled(self.trial.why_unfinished()));
+        }
         let timing = Timing { gap: longest_gap(history), ..Timing::default() };
         let limits = Limits::new(timing, context.idle(), false);
         let commit_timeout = match silent_member(test, history) {
@@ -202,23 +235,29 @@ impl Run<'_, '_> {
         };
         let is_committed = self.trial.is_caught_up(true) || clock.idle() >= commit_timeout;
         let check_passes = !history.checks.is_empty() && history.check_failure().is_none();
-        let is_working = check_passes || (history.checks.is_empty() && done > 0);
+        let has_totals = history.is_fixed && !history.updates.is_empty();
+        let is_working = check_passes || (history.checks.is_empty() && (done > 0 || has_totals));
         let is_whole = is_working && is_whole(context, history, pass);
         let last_wait = if context.idle().is_given { limits.long } else { limits.quiet };
         if let Some(idle) = self.trial.known_idle().filter(|_| self.trial.is_caught_up(false)) {
             let is_finished = match (is_whole, pass) {
                 (true, Pass::First) => true,
+                (false, Pass::First) if history.is_fixed => idle >= Limits::BEFORE_JUMP,
                 (true, Pass::Later) => is_committed && idle >= last_wait,
                 // Inputs without an output are filtered, unless the application is slow.
                 (false, _) => {
-                    is_committed && idle >= limits.long && (is_working || pass == Pass::Later)
+                    is_committed
+                        && idle >= limits.long
+                        && (is_working || (pass == Pass::Later && !history.is_fixed))
                 }
             };
             if is_finished {
                 return Ok(true);
             }
         }
-        if is_committed && clock.idle() >= limits.long * 4 {
+        // Outputs without tokens will not get any by waiting.
+        let is_opaque = !(is_working || history.updates.is_empty() || self.trial.sink.is_some());
+        if is_committed && clock.idle() >= limits.long * if is_opaque { 1 } else { 4 } {
             return Err(Stop::Stalled(self.trial.why_unfinished()));
         }
         Ok(false)

@@ -14,12 +14,13 @@ use seedlog::time::Instant;
 use super::injection::{Injection, Miss, Victim};
 use super::{Context, Finished, Stop, Trial};
 use crate::baseline::Baseline;
+use crate::claim::{Kind, highest_bound};
 use crate::cluster::Expiry;
-use crate::fault::{Fault, When};
+use crate::fault::{Fault, Target, When};
 use crate::history::{Destination, EventKind, Name, Trace, process_of};
 use crate::pace::{Limits, Pace};
 use crate::plan::Case;
-use crate::verdict::{Judgment, Kind, highest_bound, judge, missing};
+use crate::verdict::{Fate, Judgment, judge, missing};
 
 /// The bursts that follow a fault, so that work queues up behind it.
 const BURSTS_AFTER: usize = 2;
@@ -141,7 +142,10 @@ impl Run<'_, '_> {
             state.rounds += 1;
             state.have_leaders_moved |= fired.iter().any(|it| it.action.moves_leaders());
             let mut next = None;
-            if judgment.violations(claims).is_empty() && self.can_continue(&fired)? {
+            if judgment.violations(claims).is_empty()
+                && !judgment.is_unknown(claims)
+                && self.can_continue(&fired)?
+            {
                 next = self.schedule.next(state);
             }
             if next.is_none() {
@@ -150,6 +154,8 @@ impl Run<'_, '_> {
             self.round.is_complete = !judgment.is_open();
             self.round.miss =
                 self.round.miss.or(self.injections.iter().find_map(|it| it.miss(self.trial)));
+            self.round.miss =
+                self.round.miss.or(judgment.is_unknown(claims).then_some(Miss::UnknownInputs));
             self.round.fired = self.fired();
             let Some(job) = next else { return Ok(()) };
             self.finished.push(std::mem::replace(&mut self.round, new_round(job, self.trial)));
@@ -167,7 +173,11 @@ impl Run<'_, '_> {
         let Context { test, inputs, .. } = self.trial.context;
         let has_bound = highest_bound(&test.claims) > 0;
         let is_usual = !self.schedule.is_rerun();
+        let last = self.trial.history.inputs.len().saturating_sub(1);
+        let is_rejecting =
+            self.baseline.has_output(last) && self.trial.history.inputs[last].failure().is_some();
         if !self.baseline.can_repeat
+            || is_rejecting
             || self.trial.history.inputs.len() * 2 > inputs.capacity()
             || (is_usual && (has_bound || fired.iter().any(|it| it.action.adds_instance())))
         {
@@ -193,17 +203,40 @@ impl Run<'_, '_> {
             self.tick()?;
         }
         self.feed()?;
-        self.injections.iter().for_each(|injection| injection.give_up(self.trial));
-        while self.is_injecting() || !self.has_recovered() {
+        // The first output of a window or a cache may need the second pass.
+        if !self.baseline.has_windows() && !self.baseline.content.has_aggregates() {
+            self.injections.iter().for_each(|injection| injection.give_up(self.trial));
+        }
+        self.await_recovery(Duration::ZERO)?;
+        self.round.inputs.end = self.trial.history.inputs.len();
+        self.write(self.tail(), Duration::ZERO)?;
+        if self.trial.history.is_fixed {
+            self.await_recovery(Limits::BEFORE_JUMP)?;
+            let is_pending = self.pending().is_some_and(|it| !it.fault.is_optional());
+            self.write(
+                self.baseline.count(),
+                if is_pending { self.pace.interval } else { Duration::ZERO },
+            )?;
+        }
+        Ok(())
+    }
+
+    fn await_recovery(&mut self, idle: Duration) -> Result<(), Stop> {
+        while self.is_injecting() || !self.has_recovered() || self.trial.clock.idle() < idle {
             self.tick()?;
         }
-        self.round.inputs.end = self.trial.history.inputs.len();
-        let mut left = self.tail();
-        while left > 0 {
-            let burst = left.min(self.pace.burst.max(self.baseline.count() / 8));
-            self.trial.write(burst);
-            left -= burst;
-            self.tick()?;
+        Ok(())
+    }
+
+    /// Writes inputs in large bursts. They wait for a fault that fires meanwhile.
+    fn write(&mut self, count: usize, interval: Duration) -> Result<(), Stop> {
+        let end = self.trial.history.inputs.len() + count;
+        while let left @ 1.. = self.trial.left_until(end) {
+            self.trial.write(left.min(self.pace.burst.max(self.baseline.count() / 8)))?;
+            let next = self.trial.now() + interval;
+            while self.trial.now() <= next || self.is_injecting() {
+                self.tick()?;
+            }
         }
         Ok(())
     }
@@ -211,7 +244,10 @@ impl Run<'_, '_> {
     /// Returns whether the application has fetched everything. A transaction that is left open must
     /// not keep the last inputs back, because they may be what ends it.
     fn has_recovered(&self) -> bool {
-        self.trial.have_all_started() && self.trial.unread(false).is_none()
+        let Trial { source, cluster, history, .. } = &*self.trial;
+        source.is_done(&**cluster, history)
+            && self.trial.have_all_started()
+            && self.trial.unread(false).is_none()
     }
 
     fn is_injecting(&self) -> bool {
@@ -244,12 +280,11 @@ impl Run<'_, '_> {
             return (inputs.count() * passes + bound.min(inputs.capacity())).min(inputs.capacity());
         }
         // Each partition gets an input, if possible one with an output.
-        let traces = self.baseline.history.inputs.iter().take(inputs.count());
-        let partitions: Vec<i32> = traces.map(|trace| trace.partition.index).collect();
         let (mut seen, mut tail) = (BTreeSet::new(), MIN_TAIL);
         for (length, input) in (1..).zip(written..written + inputs.count()) {
-            let key = (partitions[input % inputs.count()], self.baseline.has_output(input));
-            if !seen.contains(&(key.0, true)) && seen.insert(key) {
+            let Ok(record) = inputs.get(input) else { break };
+            let key = (record.partition, self.baseline.has_output(input));
+            if !seen.contains(&(key.0.clone(), true)) && seen.insert(key) {
                 tail = tail.max(length);
             }
         }
@@ -301,7 +336,7 @@ impl Run<'_, '_> {
                 let burst = if is_starting { self.pace.burst.div_ceil(5) } else { self.pace.burst };
                 let burst = burst.min(self.allowance() - written);
                 self.arm(written + burst);
-                self.trial.write(burst);
+                self.trial.write(burst)?;
                 next_burst = self.trial.now() + self.pace.interval;
                 bursts_after = if is_awaited { 0 } else { bursts_after + 1 };
             }
@@ -351,9 +386,7 @@ impl Run<'_, '_> {
                 injection.fire(self.trial, Victim { instance: firing.instance, at }, firing.broker);
             }
         }
-        if let Some(Injection { fault, is_armed: true, .. }) = self.pending()
-            && fault.is_optional()
-            && let Some(instance) = self.early_committer(&fault.process)
+        if let Some(instance) = self.pending().and_then(|it| self.victim_without_rule(it))
             && let Some(injection) = self.injections.iter_mut().find(|it| it.victim.is_none())
         {
             injection.fire(self.trial, Victim { instance, at: self.trial.now() }, 0);
@@ -367,6 +400,17 @@ impl Run<'_, '_> {
             return Err(Stop::Aborted);
         }
         self.watch_progress()
+    }
+
+    /// Returns the instance at which a fault fires now, if the cluster has no rule for it.
+    fn victim_without_rule(&self, injection: &Injection) -> Option<Name> {
+        let Injection { fault, is_armed: true, .. } = injection else { return None };
+        if fault.is_optional() {
+            return self.early_committer(&fault.process);
+        }
+        let has_failed = fault.request == Target::Registry
+            && self.trial.registry.traffic().failed > injection.registry_failures;
+        self.trial.history.events.last().filter(|_| has_failed).map(|it| it.instance.clone())
     }
 
     /// Reads the sink between the end of an instance and the restart. That tells which of the two
@@ -441,8 +485,7 @@ impl Run<'_, '_> {
         } else if trial.clock.idle() < limit || self.injections.iter().any(Injection::is_active) {
             return Ok(());
         }
-        // Without commits, a restart could neither repair nor prove a loss.
-        let is_hopeless = trial.history.offsets.is_empty() && trial.is_caught_up(false);
+        let is_hopeless = trial.history.restarted_after == trial.history.inputs.len().max(1);
         if std::mem::replace(&mut self.round.was_restarted, true) || is_hopeless {
             if trial.known_idle().is_some() {
                 self.settled = trial.history.inputs.len();
@@ -450,12 +493,34 @@ impl Run<'_, '_> {
             return Err(Stop::Stalled(trial.why_unfinished()));
         }
         // A health check would do the same. It also makes a client commit without its timer.
-        let now = trial.now();
-        for name in trial.supervisor.running().cloned().collect::<Vec<Name>>() {
-            trial.history.add_event(now, &name, EventKind::Unresponsive(limit));
-            trial.supervisor.signal(&name, Signal::SIGTERM, Expiry::All, now);
+        self.terminate_all(&EventKind::Unresponsive(limit));
+        Ok(())
+    }
+
+    /// Sends SIGTERM to the running instances, and returns their names.
+    fn terminate_all(&mut self, why: &EventKind) -> Vec<Name> {
+        let (now, trial) = (self.trial.now(), &mut *self.trial);
+        let names: Vec<Name> = trial.supervisor.running().cloned().collect();
+        for name in &names {
+            trial.history.add_event(now, name, why.clone());
+            trial.supervisor.signal(name, Signal::SIGTERM, Expiry::All, now);
         }
         trial.restart_idle_time();
+        names
+    }
+
+    /// Gives an application without commits the chance to go back to the inputs that are missing.
+    fn restart(&mut self) -> Result<(), Stop> {
+        let names = self.terminate_all(&EventKind::Restarted);
+        while names.iter().any(|name| self.trial.supervisor.is_alive(name)) {
+            self.trial.restart_idle_time();
+            self.tick()?;
+        }
+        while !self.has_recovered() {
+            self.tick()?;
+        }
+        self.trial.history.restarted_after = self.trial.history.inputs.len();
+        self.trial.restart_idle_time();
         Ok(())
     }
 
@@ -463,14 +528,13 @@ impl Run<'_, '_> {
     fn drain(&mut self, least: Duration) -> Result<Judgment, Stop> {
         // A fault can duplicate the inputs of the round before it.
         let first = self.finished.last().map_or(0, |round| round.inputs.start);
-        let is_check_only = self.baseline.is_check_only();
         loop {
             let next = self.trial.now() + JUDGE_INTERVAL;
             while self.trial.now() < next {
                 self.tick()?;
             }
             // Only a commit shows that an application without tokens has finished an input.
-            let needs_commit = is_check_only && !self.trial.history.offsets.is_empty();
+            let needs_commit = self.judges_totals() && !self.trial.history.offsets.is_empty();
             if self.is_injecting() || !self.trial.is_caught_up(needs_commit) {
                 continue;
             }
@@ -484,24 +548,45 @@ impl Run<'_, '_> {
                 self.settled = written;
                 return Ok(judgment);
             }
+            let history = &self.trial.history;
+            let needs_restart = (first..).zip(&judgment.fates).any(|(input, fate)| {
+                matches!(fate, Fate::NotJudged(reason) if reason.is_open())
+                    && input >= history.restarted_after
+                    && !history.has_reader(input)
+            });
+            if needs_restart && idle >= self.limits.short {
+                self.restart()?;
+            }
         }
+    }
+
+    /// Returns whether a result does not show which inputs it has.
+    fn judges_totals(&self) -> bool {
+        self.baseline.is_check_only() || self.baseline.content.has_aggregates()
     }
 
     /// Returns the idle time after which a judgment is final.
     fn required_idle_time(&self, judgment: &Judgment) -> Duration {
         let Trial { context, history, supervisor, parameters, .. } = &*self.trial;
         let mut lost = judgment.of(Kind::Lost).filter(|it| it.input >= self.settled).peekable();
-        if judgment.has_check_failed {
+        if judgment.has_check_failed
+            || judgment.is_check_unknown
+            || judgment.keys(Kind::Changed) > 0
+        {
             return self.limits.long;
         } else if lost.peek().is_none() {
-            return if self.baseline.is_check_only() { self.limits.quiet } else { Duration::ZERO };
+            return if self.judges_totals() { self.limits.quiet } else { Duration::ZERO };
         } else if Kind::Lost.bound(&context.test.claims).is_none() {
             return self.limits.short;
         }
         let mut fetches = lost.flat_map(|problem| &history.inputs[problem.input].fetches);
         // A file may hold the work of a dead instance, as an outbox does.
         let has_files = parameters.directory.read_dir().is_ok_and(|mut all| all.next().is_some());
-        let may_deliver = has_files || fetches.any(|fetch| supervisor.is_alive(&fetch.by));
+        // So may the database of a process without commits.
+        let has_store = history.restarted_after > 0
+            || context.test.processes.iter().any(|it| !self.baseline.history.is_consumer(&it.name));
+        let may_deliver =
+            has_files || has_store || fetches.any(|fetch| supervisor.is_alive(&fetch.by));
         if may_deliver { self.limits.long } else { self.limits.short }
     }
 }

@@ -6,7 +6,7 @@ use seedlog::message::Api;
 
 use super::Trial;
 use super::normal::{has_output, silent_member};
-use crate::history::EventKind;
+use crate::history::{EventKind, Trace};
 
 /// What Kafka's clients print if the brokers lack a protocol, and what the user can do.
 const UNSUPPORTED: [(&[&str], &str); 2] = [
@@ -49,9 +49,21 @@ impl Trial<'_> {
     pub(super) fn why_unfinished(&self) -> String {
         let (test, history) = (self.context.test, &self.history);
         let done = history.inputs.iter().filter(|it| has_output(test, it)).count();
-        if history.clients.is_empty() {
+        let rejected = history.inputs.iter().filter_map(|trace| trace.failure());
+        if test.transport.needs_server() && history.server.is_none() {
+            let ports = list(&self.supervisor.observations.ports);
+            let others = if ports.is_empty() { ports } else { format!("; it listens on {ports}") };
+            format!(
+                "the application did not listen on the port in PORT, SERVER_PORT and {{http-port}}{others}"
+            )
+        } else if let Some(why) =
+            rejected.min().filter(|_| !history.inputs.iter().any(Trace::is_accepted))
+        {
+            let origin = list(test.origins());
+            format!("no input was accepted: {origin} {why}; check it, and the --value and --header")
+        } else if history.clients.is_empty() {
             self.why_not_connected()
-        } else if history.inputs.is_empty() {
+        } else if history.inputs.is_empty() && !test.inputs.is_empty() {
             let others = list(
                 history
                     .requests
@@ -63,7 +75,10 @@ impl Trial<'_> {
                 None if others.is_empty() => String::new(),
                 None => format!("; it fetched from {others}"),
             };
-            format!("the application never fetched from {}{why}", test.input)
+            format!(
+                "the application never fetched from {}{why}",
+                list(test.inputs.iter().map(|it| &it.name))
+            )
         } else if !self.have_all_started() {
             "an instance did not start".into()
         } else if let Some(partition) = self.unread(false) {
@@ -80,8 +95,8 @@ impl Trial<'_> {
             "the application had not committed all inputs".into()
         } else if history.offsets.is_empty() {
             format!(
-                "{done} of {} inputs have an output; the application commits no offsets, so a \
-                 loss cannot be proven",
+                "{done} of {} inputs have an output; the application commits no offsets and \
+                 delivered no later input, so a loss cannot be proven",
                 history.inputs.len()
             )
         } else {
@@ -92,13 +107,15 @@ impl Trial<'_> {
 
     /// Returns a clause with the addresses that the application uses besides the cluster's.
     fn other_peers(&self) -> String {
-        let peers = &self.supervisor.observations.peers;
+        let mut peers = self.supervisor.observations.peers.clone();
+        peers.remove(&self.registry.address());
         if peers.is_empty() { String::new() } else { format!("; it connected to {}", list(peers)) }
     }
 
     fn why_not_connected(&self) -> String {
-        const HINT: &str =
-            "it must use the address in KAFKA_BOOTSTRAP_SERVERS or {bootstrap}, or pass --port";
+        const HINT: &str = "it must use the address in KAFKA_BOOTSTRAP_SERVERS or {bootstrap}; set \
+                            another variable with --env NAME={bootstrap}, a file with --template, \
+                            or a built-in port with --port";
         let peers = self.other_peers();
         match self.cluster.protocol_error() {
             Some(error) => format!("the application never connected; {error}"),
@@ -112,13 +129,14 @@ impl Trial<'_> {
     fn why_no_output(&self) -> String {
         let (test, history) = (self.context.test, &self.history);
         let written = history.logs.iter().filter(|(_, log)| log.end > 0).map(|(it, _)| &it.topic);
-        let (outputs, others): (Vec<_>, Vec<_>) =
-            written.filter(|it| **it != test.input).partition(|it| test.outputs.contains(it));
+        let (outputs, others): (Vec<_>, Vec<_>) = written
+            .filter(|it| !test.is_input(it) && !history.preloaded.contains(*it))
+            .partition(|it| test.outputs.contains(it));
         let named = list(&test.outputs);
         if !outputs.is_empty() {
             format!(
-                "no record in {named} contains the token of an input as text; decode them with \
-                 --check"
+                "no record in {named} contains the token of an input; decode them with \
+                 --schema TOPIC=FILE or --check"
             )
         } else if others.is_empty() {
             format!("the application produced nothing in {named}{}", self.other_peers())

@@ -6,12 +6,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use seedlog::message::Api;
 use seedlog::time::Instant;
 
 use super::{Context, Note};
 use crate::cluster::{Cluster, Expiry};
-use crate::history::{EventKind, History, Name, process_of};
-use crate::process::{Group, Log, Parameters, describe};
+use crate::history::{EventKind, History, Name, ServerRole, process_of};
+use crate::process::{Group, Log, Parameters, describe, port};
+use crate::source::Server;
+use crate::spec::Transport;
 
 /// The time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(10);
@@ -20,6 +23,9 @@ const BACKOFF: Duration = Duration::from_millis(200);
 /// The time in which the requests that an instance has already sent arrive.
 const IN_FLIGHT: Duration = Duration::from_millis(30);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(400);
+const PROBE_INTERVAL: Duration = Duration::from_millis(50);
+/// A process that does not fetch has started when it has been idle for this long.
+const IDLE_START: Duration = Duration::from_secs(2);
 /// What Spring for Apache Kafka prints by default.
 const SPRING_MARKS: [&str; 3] = [":: Spring Boot ::", "o.s.k.l.", "org.springframework.kafka"];
 
@@ -34,6 +40,10 @@ pub struct Observations {
     pub is_detached: bool,
     /// The number of instances that exited by themselves with an error.
     pub exits: u32,
+    /// The ports on which it listens.
+    pub ports: BTreeSet<u16>,
+    /// The path of a request for something that the schema registry did not have.
+    pub missing_schema: Option<String>,
 }
 
 struct Instance<'a> {
@@ -49,6 +59,12 @@ struct Instance<'a> {
     /// Whether it runs on although its command has exited.
     is_detached: bool,
     busy_time: Duration,
+    /// When it last needed the CPU, and whether it has ever been idle for `IDLE_START`.
+    busy_at: Instant,
+    has_idled: bool,
+    http_port: u16,
+    /// Where it accepts connections, if inputs are sent to a port.
+    address: Option<SocketAddr>,
 }
 
 struct Expiring {
@@ -72,14 +88,20 @@ pub struct Supervisor<'a> {
     exited: Instant,
     sampled: Instant,
     is_busy: bool,
-    observes: bool,
+    probed: Instant,
+    /// The run without faults, unless this is one.
+    normal: Option<&'a History>,
     /// The addresses of the cluster.
     brokers: BTreeSet<SocketAddr>,
     pub observations: Observations,
 }
 
 impl<'a> Supervisor<'a> {
-    pub fn new(context: &'a Context<'a>, parameters: Parameters, observes: bool) -> Supervisor<'a> {
+    pub fn new(
+        context: &'a Context<'a>,
+        parameters: Parameters,
+        normal: Option<&'a History>,
+    ) -> Supervisor<'a> {
         Supervisor {
             context,
             parameters,
@@ -92,7 +114,8 @@ impl<'a> Supervisor<'a> {
             exited: Instant::ZERO,
             sampled: Instant::ZERO,
             is_busy: false,
-            observes,
+            probed: Instant::ZERO,
+            normal,
             brokers: BTreeSet::new(),
             observations: Observations::default(),
         }
@@ -100,6 +123,72 @@ impl<'a> Supervisor<'a> {
 
     pub fn running(&self) -> impl Iterator<Item = &Name> {
         self.instances.iter().filter(|it| it.group.is_some() && !it.is_paused).map(|it| &it.name)
+    }
+
+    /// Returns whether an instance is ready for work. A process that only produces may not even
+    /// connect before its first record.
+    pub fn has_started(&self, name: &Name, history: &History) -> bool {
+        let Some(instance) = self.instances.iter().find(|it| it.name == *name) else {
+            return false;
+        };
+        let (test, process, client) =
+            (self.context.test, process_of(name), history.clients.get(name));
+        let must_fetch = self.normal.unwrap_or(history).is_consumer(process)
+            || (test.transport == Transport::Kafka && test.processes.len() == 1);
+        if instance.address.is_none()
+            && history.server.as_ref().is_some_and(|it| it.process == process)
+        {
+            false
+        } else if must_fetch {
+            client.is_some_and(|client| client.has_started)
+        } else {
+            let is_producer = self.normal.is_some() || history.has_sent(process, Api::Produce);
+            instance.address.is_some() || instance.has_idled || (is_producer && client.is_some())
+        }
+    }
+
+    pub fn have_running_started(&self, history: &History) -> bool {
+        self.running().all(|name| self.has_started(name, history))
+    }
+
+    /// Returns the instances that a load balancer would use.
+    pub fn servers(&self, history: &History) -> Vec<Server> {
+        let Some(role) = &history.server else { return Vec::new() };
+        let serving = self.instances.iter().filter(|it| {
+            it.group.is_some()
+                && !it.is_paused
+                && it.deadline.is_none()
+                && process_of(&it.name) == role.process
+        });
+        serving
+            .filter_map(|it| Some(Server { instance: it.name.clone(), address: it.address? }))
+            .collect()
+    }
+
+    /// Finds the ports of new instances. The first process that listens gets the inputs.
+    fn probe(&mut self, history: &mut History) {
+        for instance in self.instances.iter_mut().filter(|it| it.address.is_none()) {
+            let Some(group) = &instance.group else { continue };
+            instance.address = port::open_address(instance.http_port);
+            // A command may use UDP, which does not show when the port is open.
+            if instance.has_idled && matches!(self.context.test.transport, Transport::Command(_)) {
+                instance.address.get_or_insert(([127, 0, 0, 1], instance.http_port).into());
+            }
+            // A port for metrics may open first, so another port counts only after the start.
+            if instance.address.is_none()
+                && history.server.as_ref().map_or(instance.has_idled, |role| role.chooses_port)
+                && let [only] = Vec::from_iter(group.listening_ports())[..]
+            {
+                instance.address = port::open_address(only);
+            }
+        }
+        if history.server.is_none() && self.is_complete() && self.have_running_started(history) {
+            let roles = self.instances.iter().filter(|it| it.group.is_some()).filter_map(|it| {
+                let chooses_port = it.address?.port() != it.http_port;
+                Some(ServerRole { process: process_of(&it.name).into(), chooses_port })
+            });
+            history.server = roles.min_by_key(|role| role.chooses_port);
+        }
     }
 
     pub fn is_alive(&self, name: &str) -> bool {
@@ -151,8 +240,15 @@ impl<'a> Supervisor<'a> {
         let slot = (number - 1) * test.processes.len() + index;
         let bootstrap = cluster.listen(slot, &name, test.spec.port.unwrap_or(0))?;
         self.brokers.extend(bootstrap.split(',').filter_map(|it| it.parse::<SocketAddr>().ok()));
-        let parameters =
-            Parameters { bootstrap, instance: Some(number), ..self.parameters.clone() };
+        let http_port = port::free()?;
+        let mut parameters = Parameters {
+            bootstrap,
+            instance: Some(number),
+            http_port: Some(http_port),
+            ..self.parameters.clone()
+        };
+        parameters.variables.extend(test.processes[index].env.iter().cloned());
+        parameters.render_templates(test)?;
         let group =
             workspace.start_application(&test.processes[index].command, test, &parameters)?;
         self.instances.push(Instance {
@@ -164,6 +260,10 @@ impl<'a> Supervisor<'a> {
             deadline: None,
             is_detached: false,
             busy_time: Duration::ZERO,
+            busy_at: cluster.now(),
+            has_idled: false,
+            http_port,
+            address: None,
         });
         history.add_event(cluster.now(), &name, EventKind::Started);
         history.joined = cluster.now();
@@ -224,7 +324,15 @@ impl<'a> Supervisor<'a> {
         while let Some(process) =
             self.missing_process().filter(|_| is_clear && now >= self.restart_at)
         {
+            // Each instance must read its addresses from the files before they are written again.
+            if !self.context.test.templates.is_empty() && !self.have_running_started(history) {
+                break;
+            }
             self.start(process, cluster, history)?;
+        }
+        if self.context.test.transport.needs_server() && now >= self.probed + PROBE_INTERVAL {
+            self.probed = now;
+            self.probe(history);
         }
         if now >= self.sampled + SAMPLE_INTERVAL {
             self.sample(now);
@@ -281,8 +389,14 @@ impl<'a> Supervisor<'a> {
         for instance in &mut self.instances {
             let Some(group) = &instance.group else { continue };
             let total = group.busy_time().unwrap_or_default();
-            busy += total.saturating_sub(std::mem::replace(&mut instance.busy_time, total));
-            if self.observes {
+            let used = total.saturating_sub(std::mem::replace(&mut instance.busy_time, total));
+            busy += used;
+            if used * 2 > now.since(self.sampled) {
+                instance.busy_at = now;
+            }
+            instance.has_idled |= now >= instance.busy_at + IDLE_START;
+            if self.normal.is_none() {
+                self.observations.ports.extend(group.listening_ports());
                 let peers = group.peers().into_iter();
                 let peers = peers.map(|it| SocketAddr::new(it.ip().to_canonical(), it.port()));
                 self.observations.peers.extend(peers.filter(|it| !self.brokers.contains(it)));

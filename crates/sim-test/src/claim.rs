@@ -1,0 +1,44 @@
+//! What a test claims about the application.
+
+use std::fmt::{self, Display, Formatter};
+
+/// What can go wrong with an input. A claim limits each kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
+pub enum Kind {
+    Lost,
+    Duplicated,
+    Reordered,
+    Changed,
+}
+
+impl Kind {
+    pub const ALL: [Kind; 4] = [Kind::Lost, Kind::Duplicated, Kind::Reordered, Kind::Changed];
+
+    pub fn key(self) -> &'static str {
+        self.into()
+    }
+
+    /// Returns the most inputs of this kind that the claims allow, if they limit it.
+    pub fn bound(self, claims: &[Claim]) -> Option<u64> {
+        claims.iter().find(|claim| claim.kind == self).map(|claim| claim.most)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Claim {
+    pub kind: Kind,
+    pub most: u64,
+}
+
+impl Display for Claim {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        write!(f, "{} = {}", self.kind.key(), self.most)
+    }
+}
+
+/// Returns the highest number of inputs that any claim allows to go wrong.
+pub fn highest_bound(claims: &[Claim]) -> usize {
+    let highest = claims.iter().map(|claim| claim.most).max().unwrap_or(0);
+    highest.try_into().unwrap_or(usize::MAX)
+}

@@ -1,0 +1,378 @@
+//! Compares the fields of outputs with those of the runs without faults. All of it is pure.
+//!
+//! An output with a token is compared with the outputs of the same input. Of the outputs without
+//! one, the last for each key and window is compared.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedlog::ids::TopicName;
+use seedlog::time::Instant;
+
+use crate::history::{Field, Fields, History, Trace, Update};
+use crate::inputs::token;
+
+/// The words that name a field as the bound of a window.
+const WINDOW_WORDS: [&str; 8] =
+    ["window", "start", "end", "bucket", "period", "minute", "hour", "day"];
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Stability {
+    /// It is the same whenever an input is repeated, except for the token.
+    #[default]
+    Constant,
+    /// It is the same in both runs, but may depend on earlier inputs, as a count does.
+    Stateful,
+    Unstable,
+}
+
+/// A field that differs from the run without faults.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Change {
+    pub topic: TopicName,
+    /// `None` for an output without a token.
+    pub input: Option<usize>,
+    /// The key of the output, and its window.
+    pub key: String,
+    pub path: String,
+    pub expected: Option<String>,
+    pub found: Option<String>,
+    pub stability: Stability,
+    pub at: Instant,
+}
+
+/// What is normal for the outputs of one topic that have a token, or for those that have none.
+#[derive(Clone, Debug, Default)]
+struct Shape {
+    /// By path, without array indexes.
+    fields: BTreeMap<String, Stability>,
+    /// The stability of the set of paths.
+    paths: Stability,
+    /// The paths that tell the windows of one key apart.
+    window: Vec<String>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Content {
+    with_tokens: BTreeMap<TopicName, Shape>,
+    without_tokens: BTreeMap<TopicName, Shape>,
+    /// Why the outputs without tokens in a topic cannot be compared.
+    incomparable: BTreeMap<TopicName, &'static str>,
+    /// The values of `--ignore-field`.
+    pub ignored: Vec<String>,
+}
+
+fn without_indexes(path: &str) -> String {
+    let rest = |part| str::trim_start_matches(part, |it: char| it.is_ascii_digit());
+    path.split('[').map(rest).collect::<Vec<&str>>().join("[")
+}
+
+/// Returns a path as the user writes it.
+pub fn field_name(path: &str) -> &str {
+    path.strip_prefix("value.").unwrap_or(path)
+}
+
+/// Returns the text of a field, with the token of the input `usual` instead of that of `input`.
+fn text_as(field: &Field, input: usize, usual: usize) -> String {
+    match field {
+        Field::Clock => "the current time".into(),
+        Field::Value { text, .. } if input == usual => text.clone(),
+        Field::Value { text, .. } => text.replace(&token(input), &token(usual)),
+    }
+}
+
+fn text(field: &Field) -> String {
+    text_as(field, 0, 0)
+}
+
+/// Returns the sorted values that some outputs have for each path.
+fn values<'a>(
+    outputs: &[&'a Fields],
+    input: usize,
+    usual: usize,
+) -> BTreeMap<&'a str, Vec<String>> {
+    let mut all: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for (path, field) in outputs.iter().copied().flatten() {
+        all.entry(path).or_default().push(text_as(field, input, usual));
+    }
+    all.values_mut().for_each(|values| values.sort());
+    all
+}
+
+fn outputs<'a>(trace: &'a Trace, topic: &'a str) -> Vec<&'a Fields> {
+    trace.outputs_in(topic).filter_map(|record| record.fields.as_deref()).collect()
+}
+
+fn names_window(path: &str) -> bool {
+    let mut spaced = String::new();
+    for (before, letter) in " ".chars().chain(path.chars()).zip(path.chars()) {
+        spaced.extend((letter.is_uppercase() && before.is_lowercase()).then_some(' '));
+        spaced.push(letter.to_ascii_lowercase());
+    }
+    spaced.split([' ', '.', '_', '-']).any(|word| WINDOW_WORDS.contains(&word))
+}
+
+/// Returns the paths whose values are the bounds of windows.
+fn window_paths(updates: &[&Update]) -> Vec<String> {
+    let is_bound = |path: &&String| {
+        let mut fields = updates.iter().filter_map(|update| update.fields.get(*path));
+        // A name such as `window_total` is not enough: a count has few digits.
+        let is_named = names_window(path);
+        fields.all(|field| match field {
+            Field::Clock => is_named,
+            Field::Value { text, is_round_time } => *is_round_time || (is_named && text.len() > 4),
+        })
+    };
+    let paths = updates.first().into_iter().flat_map(|update| update.fields.keys());
+    paths.filter(|path| path.starts_with("value")).filter(is_bound).cloned().collect()
+}
+
+impl Shape {
+    /// Gives the fields that differ between two sets of outputs at least some stability.
+    fn learn(&mut self, usual: (usize, &[&Fields]), other: (usize, &[&Fields]), then: Stability) {
+        let (expected, found) = (values(usual.1, 0, 0), values(other.1, other.0, usual.0));
+        for (path, field) in usual.1.iter().chain(other.1).copied().flatten() {
+            let stability = self.fields.entry(without_indexes(path)).or_default();
+            if *field == Field::Clock {
+                *stability = Stability::Unstable;
+            } else if expected.get(&**path) != found.get(&**path) {
+                *stability = then.max(*stability);
+            }
+        }
+        if !expected.keys().eq(found.keys()) {
+            self.paths = self.paths.max(then);
+        }
+    }
+
+    fn stability(&self, path: &str) -> Stability {
+        // Frameworks add headers when they retry.
+        let unknown = if path.starts_with("headers") { Stability::Unstable } else { self.paths };
+        self.fields.get(&without_indexes(path)).copied().unwrap_or(unknown)
+    }
+
+    fn key_of(&self, fields: &Fields) -> String {
+        let parts =
+            fields.iter().filter(|it| it.0.starts_with("key") || self.window.contains(it.0));
+        let parts = parts.map(|(path, field)| format!("{} {}", field_name(path), text(field)));
+        parts.collect::<Vec<String>>().join(", ")
+    }
+
+    fn last_values<'a>(
+        &self,
+        history: &'a History,
+        topic: &'a str,
+    ) -> BTreeMap<String, &'a Update> {
+        history.updates_in(topic).map(|update| (self.key_of(&update.fields), update)).collect()
+    }
+
+    fn of_updates(runs: [&History; 2], topic: &str) -> Result<Shape, &'static str> {
+        let updates: Vec<&Update> = runs.iter().flat_map(|run| run.updates_in(topic)).collect();
+        let mut shape = Shape { window: window_paths(&updates), ..Shape::default() };
+        let fields = || updates.iter().flat_map(|update| update.fields.iter());
+        let is_key = |path: &String| path.starts_with("key") || shape.window.contains(path);
+        let [one, other] = runs.map(|run| shape.last_values(run, topic));
+        if fields().any(|(path, field)| path == "key" && text(field) == "null") {
+            return Err("they have no key");
+        } else if fields().any(|(path, field)| *field == Field::Clock && is_key(path)) {
+            return Err("their windows follow the clock, and not the event time");
+        } else if !one.keys().eq(other.keys()) {
+            return Err("their keys differ between two runs without faults");
+        }
+        for (one, other) in one.values().zip(other.values()) {
+            shape.learn((0, &[&one.fields]), (0, &[&other.fields]), Stability::Unstable);
+        }
+        shape.fields.values_mut().for_each(|it| *it = Stability::Stateful.max(*it));
+        Ok(shape)
+    }
+}
+
+impl Content {
+    /// Learns from two runs without faults, whose first pass has `count` inputs.
+    pub fn new(runs: [&History; 2], count: usize, topics: &[&TopicName]) -> Content {
+        let mut content = Content::default();
+        for &topic in topics {
+            for (input, (one, other)) in runs[0].inputs.iter().zip(&runs[1].inputs).enumerate() {
+                let (one, other) = (outputs(one, topic), outputs(other, topic));
+                if one.is_empty() || one.len() != other.len() {
+                    continue;
+                }
+                let shape = content.with_tokens.entry(topic.clone()).or_default();
+                shape.learn((input, &one), (input, &other), Stability::Unstable);
+                let first = outputs(&runs[1].inputs[input % count], topic);
+                shape.learn((input % count, &first), (input, &other), Stability::Stateful);
+            }
+            if runs[1].is_fixed && runs[1].updates_in(topic).next().is_some() {
+                match Shape::of_updates(runs, topic) {
+                    Ok(shape) => drop(content.without_tokens.insert(topic.clone(), shape)),
+                    Err(why) => drop(content.incomparable.insert(topic.clone(), why)),
+                }
+            }
+        }
+        content
+    }
+
+    /// Returns whether the last values of keys are compared.
+    pub fn has_aggregates(&self) -> bool {
+        !self.without_tokens.is_empty()
+    }
+
+    /// Returns whether outputs depend on earlier inputs.
+    pub fn is_stateful(&self) -> bool {
+        let mut fields = self.with_tokens.values().flat_map(|shape| &shape.fields);
+        self.has_aggregates()
+            || fields.any(|(path, it)| *it == Stability::Stateful && !self.is_ignored(path))
+    }
+
+    fn is_ignored(&self, path: &str) -> bool {
+        let path = without_indexes(path);
+        self.ignored.iter().any(|name| {
+            let rest = field_name(&path).strip_prefix(field_name(name));
+            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
+        })
+    }
+
+    fn shapes(&self) -> impl Iterator<Item = (&TopicName, &Shape)> {
+        self.with_tokens.iter().chain(&self.without_tokens)
+    }
+
+    /// Returns the fields that are not compared, such as `sent_at in invoices`.
+    pub fn uncompared(&self) -> BTreeSet<String> {
+        let mut all = BTreeSet::new();
+        for (topic, shape) in self.shapes() {
+            for (path, stability) in &shape.fields {
+                if *stability == Stability::Unstable || self.is_ignored(path) {
+                    all.insert(format!("{} in {topic}", field_name(path)));
+                }
+            }
+        }
+        all
+    }
+
+    /// Describes what is compared in a topic without tokens.
+    pub fn describe_aggregates(&self, usual: &History, topic: &str) -> Option<String> {
+        let shape = self.without_tokens.get(topic)?;
+        let what = if shape.window.is_empty() { "keys" } else { "windows" };
+        Some(format!("the last values of {} {what}", shape.last_values(usual, topic).len()))
+    }
+
+    /// Returns why the claim `changed` cannot be judged in full.
+    pub fn blind_spots(&self) -> Vec<String> {
+        let mut all = Vec::new();
+        for (topic, why) in &self.incomparable {
+            all.push(format!("records in {topic} have no token, and {why}; use --check"));
+        }
+        for (topic, shape) in self.shapes() {
+            let mut fields = shape.fields.iter().filter(|(path, _)| path.starts_with("value"));
+            if fields.all(|(path, stability)| {
+                *stability == Stability::Unstable
+                    || self.is_ignored(path)
+                    || shape.window.contains(path)
+            }) {
+                all.push(format!(
+                    "no field of the values in {topic} is the same in two runs without faults; \
+                     if they are binary, pass --schema {topic}=FILE"
+                ));
+            }
+        }
+        if all.is_empty() && self.shapes().next().is_none() {
+            all.push("it compares topics, and no --output has records".into());
+        }
+        all
+    }
+
+    /// Returns the paths at which two outputs differ, up to some stability. `as_usual` converts
+    /// the fields of `found`.
+    fn differences<'a>(
+        &self,
+        shape: &Shape,
+        [expected, found]: [&'a Fields; 2],
+        most: Stability,
+        as_usual: impl Fn(&Field) -> String,
+    ) -> Vec<&'a String> {
+        let added = found.keys().filter(|path| !expected.contains_key(*path));
+        let mut paths: Vec<&String> = expected.keys().chain(added).collect();
+        paths.retain(|path| {
+            expected.get(*path).map(text) != found.get(*path).map(&as_usual)
+                && shape.stability(path) <= most
+                && !self.is_ignored(path)
+        });
+        // The value says more than the key or a header.
+        paths.sort_by_key(|path| !path.starts_with("value"));
+        paths
+    }
+
+    /// Compares the outputs of an input with those of the input `usual` in a run without faults.
+    pub fn of_input(
+        &self,
+        (usual, normal): (usize, &Trace),
+        (input, trace): (usize, &Trace),
+        most: Stability,
+    ) -> Option<Change> {
+        trace.outputs().find_map(|record| {
+            let (topic, found) = (&record.partition.topic, record.fields.as_deref()?);
+            let shape = self.with_tokens.get(topic)?;
+            let compared = outputs(normal, topic).into_iter().map(|expected| {
+                let as_usual = |field: &Field| text_as(field, input, usual);
+                (expected, self.differences(shape, [expected, found], most, as_usual))
+            });
+            let (expected, paths) = compared.min_by_key(|(_, paths)| paths.len())?;
+            let path = *paths.first()?;
+            Some(Change {
+                topic: topic.clone(),
+                input: Some(input),
+                key: shape.key_of(found),
+                path: path.clone(),
+                expected: expected.get(path).map(|field| text_as(field, usual, input)),
+                found: found.get(path).map(text),
+                stability: shape.stability(path),
+                at: record.at,
+            })
+        })
+    }
+
+    /// Compares the last value of each key, after the same inputs.
+    pub fn of_aggregates(&self, usual: &History, history: &History) -> Vec<Change> {
+        let (mut changes, none) = (Vec::new(), Fields::new());
+        for (topic, shape) in &self.without_tokens {
+            let both = [usual, history].map(|it| shape.last_values(it, topic));
+            for key in both.iter().flat_map(BTreeMap::keys).collect::<BTreeSet<&String>>() {
+                let fields =
+                    both.each_ref().map(|all| all.get(key).map_or(&none, |it| &*it.fields));
+                let mut paths = self.differences(shape, fields, Stability::Stateful, text);
+                paths.retain(|path| !shape.window.contains(path));
+                changes.extend(paths.first().map(|path| Change {
+                    topic: topic.clone(),
+                    input: None,
+                    key: key.clone(),
+                    path: (*path).clone(),
+                    expected: fields[0].get(*path).map(text),
+                    found: fields[1].get(*path).map(text),
+                    stability: Stability::Stateful,
+                    at: both[1].get(key).map_or(history.active, |update| update.at),
+                }));
+            }
+        }
+        changes
+    }
+
+    /// Returns the numbers that a changed field has had for its key in a history, in order.
+    pub fn series(&self, history: &History, change: &Change) -> Vec<f64> {
+        let topic = &change.topic;
+        let (shape, all): (_, Vec<&Fields>) = match change.input {
+            Some(_) => (
+                &self.with_tokens[topic],
+                history.inputs.iter().flat_map(|it| outputs(it, topic)).collect(),
+            ),
+            None => (
+                &self.without_tokens[topic],
+                history.updates_in(topic).map(|it| &*it.fields).collect(),
+            ),
+        };
+        let same_key = all.into_iter().filter(|fields| shape.key_of(fields) == change.key);
+        same_key.filter_map(|fields| number(&text(fields.get(&change.path)?))).collect()
+    }
+}
+
+/// Reads the text of a field as a number.
+pub fn number(text: &str) -> Option<f64> {
+    text.trim_matches('"').parse().ok()
+}

@@ -1,0 +1,78 @@
+//! The conditions of the causes of a loss in a process that commits no offsets: an HTTP service, a
+//! relay, or a consumer that keeps its position elsewhere.
+
+use seedlog::message::produce::Acks;
+
+use super::{Cause, Evidence, Explanation};
+use crate::history::{Batch, Logged, Submission, process_of};
+
+impl Evidence<'_> {
+    /// `usual` is the batch that has the missing output without faults.
+    pub(super) fn explain_loss_without_commit(
+        &self,
+        input: usize,
+        usual: Option<&Batch>,
+    ) -> Option<Explanation> {
+        let (history, trace) = (self.history, &self.history.inputs[input]);
+        let is_writer = |name: &str| usual.is_none_or(|it| process_of(&it.by) == process_of(name));
+        let fetch = trace.fetches.iter().rfind(|fetch| is_writer(&fetch.by));
+        let responder = match &trace.submission {
+            Some(Submission::Accepted { at, by: Some(by) }) if is_writer(by) => Some((*at, by)),
+            Some(_) | None => None,
+        };
+        let too_early = match (fetch, responder) {
+            (Some(_), _) => Cause::PositionBeforeAck,
+            (None, Some(_)) => Cause::ResponseBeforeAck,
+            (None, None) => Cause::DoneBeforeAck,
+        };
+        let mut attempts = history.batches_of(input);
+        let attempt = attempts.rfind(|it| usual.is_some_and(|usual| usual.to.topic == it.to.topic));
+        let by = attempt.map(|it| &it.by).or(fetch.map(|it| &it.by)).or(responder.map(|it| it.1));
+        let is_interrupted = by.is_none_or(|by| self.was_interrupted(by));
+        let has_failed = attempt.is_some_and(|it| it.failure().is_some());
+        if is_interrupted
+            && !has_failed
+            && let Some(explanation) = self.explain_start_at_end(input)
+        {
+            return Some(explanation);
+        }
+        let by = by?;
+        let Some(attempt) = attempt else {
+            if self.met_registry_outage(input) {
+                return Cause::RegistryErrorSkipped.by(by);
+            }
+            // The process may also have lost it on its way to a database.
+            let is_direct = usual.is_some() || fetch.is_some();
+            return too_early.by(by).filter(|_| is_interrupted && is_direct);
+        };
+        let is_discarded =
+            attempt.acknowledged().is_some() && history.logged(attempt) == Logged::Absent;
+        let cause = if attempt.acks == Acks::None || (attempt.acks == Acks::Leader && is_discarded)
+        {
+            Cause::Acks
+        } else if attempt.acknowledged().is_some() {
+            self.same_sequence(attempt).next().map(|_| Cause::SequenceReused)?
+        } else if self.is_overtaken(attempt) {
+            Cause::BatchNotRetried
+        } else if responder.is_some_and(|(at, _)| attempt.response.is_none_or(|it| at < it.at)) {
+            Cause::ResponseBeforeAck
+        } else if has_failed {
+            Cause::FailedSendDropped
+        } else {
+            is_interrupted.then_some(too_early)?
+        };
+        cause.by(by)
+    }
+
+    /// Explains an input that a new instance passed by looking up the end of its partition.
+    fn explain_start_at_end(&self, input: usize) -> Option<Explanation> {
+        let trace = &self.history.inputs[input];
+        let record = trace.records.first().filter(|_| trace.submission.is_none())?;
+        let later = self.history.clients.iter().filter_map(|(name, client)| {
+            let start = client.starts.get(&record.partition)?;
+            (start.offset > record.offset).then_some((name, start))
+        });
+        let (name, start) = later.min_by_key(|(_, start)| start.at)?;
+        Cause::StartAtEnd.by(name).filter(|_| start.is_at_end)
+    }
+}

@@ -1,0 +1,78 @@
+//! The conditions of the causes that lie in the state of an application: tables, windows, totals.
+
+use super::{Cause, Evidence, Explanation};
+use crate::content::{Change, Stability, number};
+use crate::history::{Fetch, Logged, Name, Partition, Trace, process_of};
+
+/// Returns the deliveries of an input from its topic.
+fn deliveries(trace: &Trace) -> impl DoubleEndedIterator<Item = &Fetch> {
+    trace.fetches.iter().filter(|fetch| fetch.topic == trace.partition.topic)
+}
+
+impl<'a> Evidence<'a> {
+    pub(super) fn explain_change(&self, change: &Change) -> Option<Explanation> {
+        if let (Some(input), Stability::Constant) = (change.input, change.stability) {
+            let mut fetches = deliveries(&self.history.inputs[input]);
+            let fetch = fetches.rfind(|fetch| fetch.at <= change.at)?;
+            return self.unread_table(fetch).and(Cause::TableNotLoaded.by(&fetch.by));
+        }
+        // Only a number that moves in one direction shows whether it has too many inputs or too few.
+        let series = self.baseline.content.series(&self.baseline.history, change);
+        let (expected, found) =
+            (number(change.expected.as_ref()?)?, number(change.found.as_ref()?)?);
+        let is_ahead = match (series.is_sorted(), series.iter().rev().is_sorted()) {
+            (true, false) => found > expected,
+            (false, true) => found < expected,
+            // A single value may be an average.
+            (true, true) if expected.fract() == 0.0 && found.fract() == 0.0 && expected > 0.0 => {
+                found > expected
+            }
+            _ => return None,
+        };
+        if is_ahead {
+            let again = self.history.inputs.iter().find_map(|trace| deliveries(trace).nth(1))?;
+            return Cause::StateUpdatedTwice.by(&again.by).filter(|_| again.at <= change.at);
+        }
+        let successor = self.successor(0, None).filter(|it| it.at <= change.at)?;
+        // A final result that was never written says nothing about the state.
+        let has_written = self.history.batches.iter().any(|batch| {
+            batch.by == successor.by
+                && batch.to.topic == change.topic
+                && self.history.logged(batch) == Logged::Readable
+        });
+        let is_explained = has_written && self.unread_table(successor).is_none();
+        Cause::StateLost.by(&successor.by).filter(|_| is_explained)
+    }
+
+    /// Returns the first delivery, from some input on, to another instance of the process that had
+    /// its partition before.
+    pub(super) fn successor(&self, first: usize, of: Option<&Name>) -> Option<&'a Fetch> {
+        let mut earlier: Vec<(&Partition, &Name)> = Vec::new();
+        for trace in &self.history.inputs[first..] {
+            for fetch in deliveries(trace) {
+                let is_replaced = |(partition, by): &(&Partition, &Name)| {
+                    **partition == trace.partition
+                        && **by != fetch.by
+                        && process_of(by) == process_of(&fetch.by)
+                        && of.is_none_or(|it| it == *by)
+                };
+                if earlier.iter().any(is_replaced) {
+                    return Some(fetch);
+                } else if !earlier.contains(&(&trace.partition, &fetch.by)) {
+                    earlier.push((&trace.partition, &fetch.by));
+                }
+            }
+        }
+        None
+    }
+
+    /// Returns a preloaded topic whose start an instance had not received when it got an input,
+    /// although its process reads that topic.
+    pub(super) fn unread_table(&self, fetch: &Fetch) -> Option<&'a str> {
+        let loaded = &self.history.clients.get(&fetch.by)?.loaded;
+        let usual = self.baseline.history.clients.iter();
+        let usual = usual.filter(|(name, _)| process_of(name) == process_of(&fetch.by));
+        let mut tables = usual.flat_map(|(_, client)| client.loaded.keys());
+        tables.find(|topic| loaded.get(*topic).is_none_or(|at| *at > fetch.at)).map(|it| &**it)
+    }
+}

@@ -1,0 +1,197 @@
+//! Builds the inputs of a test, and finds their mistakes before the first trial.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use seedlog::ids::TopicName;
+use seedlog::time::millis;
+use seedlog_schemas::Registry;
+use seedlog_sim_world::value::parse_duration;
+
+use super::codec::Codecs;
+use super::pattern::{Builder, Pattern};
+use super::template::{Template, Values, unknown_placeholder};
+use super::tokens::{Finder, MAX_TOKENS};
+use super::{
+    DAY, Input, Inputs, JUMP, MAX_COUNT, MAX_SIZE, Stream, now, signed, source, too_large,
+};
+use crate::process::Workspace;
+use crate::spec::{Preload, Test, Topic, Transport};
+
+const DEFAULT_COUNT: usize = 200;
+/// The bytes that one trial may write, unless two passes need more.
+const TRIAL_SIZE: usize = 64_000_000;
+const DEFAULT_TIME_STEP: i64 = 100;
+/// Event times are this far from round ones, which tells them from the bounds of windows.
+const TIME_OFFSET: i64 = 7;
+/// The number of HTTP requests at a time. Each has a partition of the keys.
+const CONNECTIONS: u32 = 4;
+
+fn time_step(test: &Test) -> Result<i64, String> {
+    let Some(text) = &test.spec.time_step else { return Ok(DEFAULT_TIME_STEP) };
+    let allowed = Duration::from_millis(1)..=Duration::from_secs(3_600);
+    let step = parse_duration(text).filter(|step| allowed.contains(step)).map(millis);
+    step.ok_or_else(|| format!("time-step: expected a duration from 1ms to 1h, found {text:?}"))
+}
+
+/// Loads all schemas. Those of the inputs get the first IDs.
+fn codecs(test: &Test, registry: &mut Registry) -> Result<BTreeMap<TopicName, Codecs>, String> {
+    let mut all = BTreeMap::new();
+    for topic in test.origins() {
+        let subject = if test.transport == Transport::Kafka { &topic } else { "input" };
+        let codecs = Codecs::load(test, subject, &test.spec.format_of_input(&topic), registry)?;
+        all.insert(topic, codecs);
+    }
+    for topic in test.spec.formatted_topics() {
+        if !all.contains_key(topic) {
+            let codecs = Codecs::load(test, topic, &test.spec.format_of(topic), registry)?;
+            all.insert(topic.into(), codecs);
+        }
+    }
+    Ok(all)
+}
+
+fn preload(test: &Test, preload: &Preload, codecs: &Codecs) -> Result<Stream, String> {
+    let source = source::read_preload(test, &preload.file)?;
+    let mut patterns = Vec::new();
+    for line in &source.lines {
+        let place = format!("{}:{}", source.name, line.number);
+        let pattern = Pattern::of_sample(&line.bytes, codecs);
+        let pattern = pattern.map_err(|why| format!("{place}: {why}"))?;
+        patterns.push(Pattern { place, ..pattern });
+    }
+    Ok(Stream { topic: preload.topic.clone(), patterns, partitions: Vec::new(), span: 0 })
+}
+
+/// Gives the keys of a topic their partitions in turn, so that few keys fill them all.
+fn spread(stream: &Stream, count: usize) -> Vec<i32> {
+    let mut of_key = BTreeMap::new();
+    let partition = |index| {
+        let values = Values { number: index, index, ..Values::default() };
+        let next = of_key.len();
+        let turn = match &stream.pattern(&values).key {
+            Some(key) => *of_key.entry(key.render(&values)).or_insert(next),
+            None => index,
+        };
+        (u32::try_from(turn).unwrap_or(0) % stream.topic.partitions).cast_signed()
+    };
+    (0..count).map(partition).collect()
+}
+
+/// Builds the inputs of a test. Inputs with the same key share a partition.
+pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, String> {
+    let (spec, topics, mut registry) = (&test.spec, test.origins(), Registry::default());
+    let most = MAX_COUNT / topics.len();
+    let check_count = |count: usize| match (1..=most).contains(&count) {
+        true => Ok(count),
+        false => Err(format!("expected 1 to {most} inputs, found {count}; set --count")),
+    };
+    spec.count.map(check_count).transpose()?;
+    let codecs = codecs(test, &mut registry)?;
+    let mut path = Template::default();
+    if let Transport::Http { path: text, .. } = &test.transport {
+        path = Template::parse(text, &topics).map_err(|why| format!("input-http: {why}"))?;
+    }
+    let (mut streams, mut warnings, mut count) = (Vec::new(), Vec::new(), 0);
+    for name in &topics {
+        let format = &spec.format_of_input(name);
+        let source = source::read(test, format, workspace)?;
+        let (codecs, has_token_in_path) = (&codecs[name], path.has_token());
+        let builder = Builder { format, codecs, topics: &topics, has_token_in_path };
+        let in_topic = |why| if topics.len() > 1 { format!("topic {name}: {why}") } else { why };
+        let patterns = builder.build(source.as_ref()).map_err(in_topic)?;
+        let texts = format.value.iter().chain(&format.key).chain(&format.header);
+        warnings
+            .extend(texts.chain(&spec.input_http).find_map(|it| unknown_placeholder(it, &topics)));
+        count = count.max(match source.is_some() && format.input_records.is_none() {
+            true => patterns.len(),
+            false => DEFAULT_COUNT.next_multiple_of(patterns.len()),
+        });
+        let times = || patterns.iter().filter_map(|pattern| pattern.timestamp);
+        let span = (times().max().unwrap_or(0) - times().min().unwrap_or(0)).saturating_add(1);
+        let topic = test.inputs.iter().find(|topic| topic.name == *name).cloned();
+        let topic = topic.unwrap_or(Topic { name: name.clone(), partitions: CONNECTIONS });
+        streams.push(Stream { topic, patterns, partitions: Vec::new(), span });
+    }
+    let count = check_count(spec.count.unwrap_or(count))?;
+    // The topics of a join need the partitioner that the application expects.
+    if let ([only], []) = (&mut streams[..], &test.preloads[..]) {
+        only.partitions = spread(only, count);
+    }
+    let none = Codecs::default();
+    let preloads = test.preloads.iter();
+    let preloads =
+        preloads.map(|it| preload(test, it, codecs.get(&it.topic.name).unwrap_or(&none)));
+    let time_step = time_step(test)?;
+    // Brokers reject timestamps in the future, and outputs must show which times are from a clock.
+    let first_day = (now() - signed(MAX_TOKENS) * time_step - JUMP - DAY) / DAY;
+    let mut patterns = streams.iter().flat_map(|stream| &stream.patterns);
+    let mut inputs = Inputs {
+        has_times: patterns
+            .any(|it| it.timestamp.is_some() || it.templates().any(Template::has_event_time)),
+        preloads: preloads.collect::<Result<_, String>>()?,
+        streams: streams.into(),
+        path,
+        codecs,
+        registry,
+        finder: Finder::default(),
+        count: count * topics.len(),
+        capacity: 0,
+        first_time: first_day * DAY + TIME_OFFSET,
+        time_step,
+        is_fixed: spec.time_step.is_some() || test.compares_content(),
+        warnings,
+    };
+    inputs.check(&test.transport)?;
+    Ok(inputs)
+}
+
+/// Returns the size of a record, or why it cannot be sent.
+fn check_record(input: &Input, transport: &Transport) -> Result<usize, String> {
+    let values = input.headers.iter().flat_map(|header| &header.value);
+    let size = input.key.iter().chain(&input.value).chain(values).map(Vec::len).sum::<usize>()
+        + input.headers.iter().map(|header| header.name.len()).sum::<usize>();
+    let unprintable = input.headers.iter().find(|header| {
+        header.value.iter().flatten().any(u8::is_ascii_control)
+            || header.name.contains(|it: char| !it.is_ascii_graphic() || it == ':')
+    });
+    match (transport, unprintable) {
+        _ if size > MAX_SIZE => Err(too_large()),
+        (Transport::Http { .. }, Some(header)) => Err(format!(
+            "the header {:?} has a character that HTTP does not allow; remove it",
+            header.name
+        )),
+        _ => Ok(size),
+    }
+}
+
+impl Inputs {
+    /// Encodes each of the user's records once, and sets the capacity and the finder.
+    fn check(&mut self, transport: &Transport) -> Result<(), String> {
+        let mut size = 1;
+        for number in 0..self.count {
+            let place = &self.stream(number).pattern(&self.values(number)).place;
+            size += check_record(&self.get(number)?, transport)
+                .map_err(|why| format!("{place}: {why}"))?;
+        }
+        let capacity = (TRIAL_SIZE / size.div_ceil(self.count)).clamp(2 * self.count, MAX_TOKENS);
+        self.capacity = capacity - capacity % self.topics();
+        let mut finder = Finder::new(self.capacity);
+        let mut learn = |pattern: &Pattern, values: &Values| {
+            let mut templates = pattern.templates().chain([&self.path]);
+            let learned = templates.try_for_each(|it| finder.learn(&it.around_tokens(values)));
+            learned.map_err(|why| format!("{}: {why}", pattern.place))
+        };
+        for values in (0..self.count).map(|number| self.values(number)) {
+            learn(self.stream(values.number).pattern(&values), &values)?;
+        }
+        let patterns = self.preloads.iter().flat_map(|stream| &stream.patterns);
+        for (pattern, record) in patterns.zip(self.preloaded()?) {
+            check_record(&record, &Transport::Kafka)
+                .map_err(|why| format!("{}: {why}", pattern.place))?;
+            learn(pattern, &Values::default())?;
+        }
+        self.finder = finder;
+        Ok(())
+    }
+}

@@ -1,0 +1,200 @@
+//! Turns the options and the lines of one topic into records with a place for their token.
+
+use seedlog::ids::TopicName;
+
+use super::codec::{Codec, Codecs};
+use super::json;
+use super::sample::{self, Header, Sample};
+use super::source::Source;
+use super::template::{Template, masked};
+use crate::spec::Format;
+
+const DEFAULT_KEY: &str = "key-{key}";
+const DEFAULT_VALUE: &str = r#"{"id":"{token}","amount":{index}}"#;
+
+/// An input without its token.
+#[derive(Clone, Debug, Default)]
+pub struct Pattern {
+    pub key: Option<Template>,
+    pub value: Option<Template>,
+    pub headers: Vec<Header<Template>>,
+    pub timestamp: Option<i64>,
+    /// The option or the line that it comes from.
+    pub place: String,
+}
+
+impl Pattern {
+    /// Returns a sample as it is, but with JSON instead of what a schema has encoded.
+    pub fn of_sample(line: &[u8], codecs: &Codecs) -> Result<Pattern, String> {
+        Ok(Pattern::literal(decoded_sample(line, codecs)?))
+    }
+
+    fn literal(Sample { key, value, headers, timestamp }: Sample) -> Pattern {
+        let literal = |bytes: Option<Vec<u8>>| bytes.map(Template::literal);
+        let headers =
+            headers.into_iter().map(|it| Header { name: it.name, value: literal(it.value) });
+        let (key, value, headers) = (literal(key), literal(value), headers.collect());
+        Pattern { key, value, headers, timestamp, place: String::new() }
+    }
+
+    pub fn templates(&self) -> impl Iterator<Item = &Template> {
+        self.key.iter().chain(&self.value).chain(self.headers.iter().flat_map(|it| &it.value))
+    }
+
+    fn key_and_headers(&mut self) -> impl Iterator<Item = &mut Template> {
+        self.key.iter_mut().chain(self.headers.iter_mut().flat_map(|it| &mut it.value))
+    }
+}
+
+fn decoded_sample(line: &[u8], codecs: &Codecs) -> Result<Sample, String> {
+    let sample = sample::parse(line)?;
+    let decode = |codec: &Option<Codec>, bytes| match (codec, bytes) {
+        (Some(codec), Some(bytes)) => codec.to_json(bytes).map(Some),
+        (_, bytes) => Ok(bytes),
+    };
+    let (key, value) = (decode(&codecs.key, sample.key)?, decode(&codecs.value, sample.value)?);
+    Ok(Sample { key, value, ..sample })
+}
+
+/// Returns whether a line of a file is a template.
+fn is_template(text: &str) -> bool {
+    ["{token}", "{token:", "{uuid}", "{uuid:", ".token}", ".uuid}"]
+        .iter()
+        .any(|it| text.contains(it))
+}
+
+fn is_uuid(text: &str) -> bool {
+    text.split('-').map(str::len).eq([8, 4, 4, 4, 12])
+        && text.chars().all(|it| it.is_ascii_hexdigit() || it == '-')
+}
+
+pub struct Builder<'a> {
+    pub format: &'a Format,
+    pub codecs: &'a Codecs,
+    /// All input topics.
+    pub topics: &'a [TopicName],
+    /// Whether the path of an HTTP request has the token.
+    pub has_token_in_path: bool,
+}
+
+impl Builder<'_> {
+    /// Returns one pattern for each line, or the only one.
+    pub fn build(&self, source: Option<&Source>) -> Result<Vec<Pattern>, String> {
+        let options = self.key_and_headers()?;
+        let Some(source) = source else {
+            let (text, place) = match (&self.format.value, &self.codecs.value) {
+                (Some(text), _) => (text.clone(), "value"),
+                (None, None) => (DEFAULT_VALUE.into(), "value"),
+                (None, Some(codec)) => (
+                    codec.schema.template(self.format.token_field.as_deref())?,
+                    "the generated value, which --value would replace",
+                ),
+            };
+            let pattern = self.with_value(Pattern { place: place.into(), ..options }, &text, true);
+            return Ok(vec![pattern.map_err(|why| format!("{place}: {why}"))?]);
+        };
+        let mut patterns = Vec::new();
+        for line in &source.lines {
+            let place = format!("{}:{}", source.name, line.number);
+            let pattern = match str::from_utf8(&line.bytes) {
+                _ if self.format.input_records.is_some() => self.of_sample(&line.bytes, &options),
+                Ok(text) => self.with_value(options.clone(), text, is_template(text)),
+                Err(_) => Err("is not valid UTF-8; write it as UTF-8, or for binary values, use \
+                               --schema or --input-records"
+                    .into()),
+            };
+            let pattern = pattern.map_err(|why| format!("{place}: {why}"))?;
+            patterns.push(Pattern { place, ..pattern });
+        }
+        Ok(patterns)
+    }
+
+    fn key_and_headers(&self) -> Result<Pattern, String> {
+        let key = match (&self.format.key, &self.codecs.key) {
+            (Some(key), _) => key.clone(),
+            (None, Some(codec)) => codec.schema.template(None)?.replace("{token}", "{key}"),
+            (None, None) => DEFAULT_KEY.into(),
+        };
+        let template = Template::parse(&key, self.topics).map_err(|why| format!("key: {why}"))?;
+        let mut pattern =
+            Pattern { key: (!key.is_empty()).then_some(template), ..Pattern::default() };
+        for header in &self.format.header {
+            let Some((name, value)) = header.split_once('=').filter(|it| !it.0.is_empty()) else {
+                return Err("header: write it like type=OrderCreated or id={uuid}".into());
+            };
+            let value = Template::parse(value, self.topics);
+            let value = Some(value.map_err(|why| format!("header {name:?}: {why}"))?);
+            pattern.headers.retain(|earlier| earlier.name != name);
+            pattern.headers.push(Header { name: name.into(), value });
+        }
+        Ok(pattern)
+    }
+
+    fn of_sample(&self, line: &[u8], options: &Pattern) -> Result<Pattern, String> {
+        let sample = decoded_sample(line, self.codecs)?;
+        let mut pattern = Pattern::literal(sample.clone());
+        let parts = sample.key.iter().chain(sample.headers.iter().flat_map(|it| &it.value));
+        for (template, bytes) in pattern.key_and_headers().zip(parts) {
+            if let Some(text) = str::from_utf8(bytes).ok().filter(|text| is_template(text)) {
+                *template = Template::parse(text, self.topics)?;
+            }
+        }
+        if self.format.key.is_some() {
+            pattern.key.clone_from(&options.key);
+        }
+        pattern.headers.retain(|header| options.headers.iter().all(|it| it.name != header.name));
+        pattern.headers.extend(options.headers.iter().cloned());
+        let Some(value) = &sample.value else { return Ok(pattern) };
+        match str::from_utf8(value) {
+            Ok(text) if is_template(text) || text.trim_start().starts_with('{') => {
+                self.with_value(pattern, text, is_template(text))
+            }
+            _ if pattern.templates().any(Template::has_token) => Ok(pattern),
+            _ => Err("the value is not a JSON object, so it has no place for a token; name its \
+                      schema with --schema, or put {token} in the value, --key or a --header"
+                .into()),
+        }
+    }
+
+    /// Adds the value to a pattern. If needed, the token replaces its ID field.
+    fn with_value(
+        &self,
+        mut pattern: Pattern,
+        text: &str,
+        is_template: bool,
+    ) -> Result<Pattern, String> {
+        let parse = |text: &str| match is_template {
+            true => Template::parse(text, self.topics),
+            false => Ok(Template::literal(text)),
+        };
+        pattern.value = Some(parse(text)?);
+        if pattern.key.iter().chain(&pattern.value).any(Template::has_token) {
+            return Ok(pattern);
+        }
+        let json = if is_template { masked(text, self.topics) } else { text.into() };
+        let schema = self.codecs.value.as_ref().map(|codec| &codec.schema);
+        let field = self.format.token_field.clone().or_else(|| match schema {
+            Some(schema) => schema.id_field(),
+            None => json::id_field(&json).filter(|_| self.format.input_records.is_some()),
+        });
+        let place = json::place_of(&json, field.as_deref().unwrap_or("id"));
+        let has_token = self.has_token_in_path || pattern.templates().any(Template::has_token);
+        if has_token && !place.as_ref().is_ok_and(|place| !place.replaced.is_empty()) {
+            return Ok(pattern);
+        }
+        let json::Place { replaced, before, after } = place?;
+        let old = text[replaced.clone()].trim_matches('"');
+        let generated = schema.filter(|_| old.is_empty()).map(|it| it.template(field.as_deref()));
+        let needs_uuid = generated.is_some_and(|it| it.is_ok_and(|text| text.contains("{uuid}")));
+        let token = Template::token(is_uuid(old) || needs_uuid);
+        // A sample may repeat its ID in the key or in a header. A short one may do so by chance.
+        if self.format.input_records.is_some() && old.len() > 2 {
+            let copies = pattern.key_and_headers().filter(|it| **it == Template::literal(old));
+            copies.for_each(|copy| *copy = token.clone());
+        }
+        let (start, end) = (parse(&text[..replaced.start])?, parse(&text[replaced.end..])?);
+        let parts = [start, Template::literal(before), token, Template::literal(after), end];
+        pattern.value = Some(Template::concat(parts));
+        Ok(pattern)
+    }
+}

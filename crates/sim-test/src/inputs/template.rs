@@ -1,0 +1,228 @@
+//! The templates of keys, values, headers and paths.
+
+use std::ops::Range;
+use std::time::{Duration, SystemTime};
+
+use seedlog::config::suggestion;
+use seedlog::ids::TopicName;
+use strum::{EnumString, VariantNames};
+
+use super::tokens::{token_number, uuid};
+
+/// `{key}` has this many values.
+const KEYS: usize = 8;
+const MAX_PLACEHOLDER: usize = 1_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString, VariantNames)]
+#[strum(serialize_all = "lowercase")]
+enum Variable {
+    Token,
+    Uuid,
+    Index,
+    Key,
+    Time,
+    Now,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString)]
+#[strum(serialize_all = "lowercase")]
+enum Notation {
+    #[strum(serialize = "ms")]
+    Text,
+    Int32,
+    Int64,
+    Bytes,
+    #[strum(serialize = "s")]
+    Seconds,
+    #[strum(serialize = "us")]
+    Micros,
+    Iso,
+}
+
+impl Variable {
+    const fn notations(self) -> &'static [&'static str] {
+        match self {
+            Variable::Token | Variable::Index | Variable::Key => &["int32", "int64"],
+            Variable::Uuid => &["bytes"],
+            Variable::Time | Variable::Now => &["iso", "s", "ms", "us", "int64"],
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Part {
+    Literal(Vec<u8>),
+    /// `topic` is the index of another input topic, whose token it takes.
+    Variable {
+        variable: Variable,
+        notation: Notation,
+        topic: Option<usize>,
+    },
+}
+
+/// What the placeholders stand for in one input.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Values {
+    pub number: usize,
+    /// The number of the first topic's input with the same index.
+    pub first_number: usize,
+    /// The position among the user's inputs of its topic, from 0.
+    pub index: usize,
+    /// The event time and the real time, in milliseconds.
+    pub time: i64,
+    pub now: i64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Template(Vec<Part>);
+
+fn unhex(text: &str) -> Option<Vec<u8>> {
+    let byte = |at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
+    (0..text.len()).step_by(2).map(byte).collect()
+}
+
+/// Parses the text between two braces. Returns `None` if it is not a placeholder.
+fn parse_part(text: &str, topics: &[TopicName]) -> Result<Option<Part>, String> {
+    let (name, argument) = text.split_once(':').map_or((text, None), |(name, it)| (name, Some(it)));
+    let literal = match (name, argument) {
+        ("hex", Some(digits)) => Some(unhex(digits).ok_or("write it like {hex:00ff}")?),
+        ("env", Some(name)) => Some(std::env::var(name).map_err(|_| "set that variable")?.into()),
+        _ => None,
+    };
+    let (topic, name) = name.rsplit_once('.').map_or((None, name), |(it, name)| (Some(it), name));
+    let Ok(variable) = name.parse::<Variable>() else { return Ok(literal.map(Part::Literal)) };
+    let index = topics.iter().position(|it| Some(&**it) == topic);
+    if let (Some(topic), None) = (topic, index) {
+        if topics.len() == 1 {
+            return Ok(None);
+        }
+        let known: Vec<&str> = topics.iter().map(|it| &**it).collect();
+        return Err(format!("{topic} is not an input; {}", suggestion(topic, &known)));
+    }
+    let notation = match argument {
+        None => Notation::Text,
+        Some(given) => {
+            let known = variable.notations();
+            let notation = given.parse().ok().filter(|_| known.contains(&given));
+            notation.ok_or_else(|| format!("the formats of {name} are {}", known.join(", ")))?
+        }
+    };
+    Ok(Some(Part::Variable { variable, notation, topic: index }))
+}
+
+/// Returns the places of the words in braces, with the braces.
+fn braced(text: &str) -> impl Iterator<Item = Range<usize>> {
+    text.match_indices('{').filter_map(|(at, _)| {
+        let mut rest = text[at + 1..].bytes().take(MAX_PLACEHOLDER);
+        let length = rest.position(|it| !it.is_ascii_alphanumeric() && !b"_.:-".contains(&it))?;
+        (length > 0 && text[at + 1 + length..].starts_with('}')).then_some(at..at + length + 2)
+    })
+}
+
+/// Replaces each placeholder with as many digits, which turns a template of JSON into JSON.
+pub fn masked(text: &str, topics: &[TopicName]) -> String {
+    let mut masked = text.to_owned();
+    for place in braced(text) {
+        if let Ok(Some(_)) = parse_part(&text[place.start + 1..place.end - 1], topics) {
+            masked.replace_range(place.clone(), &"1".repeat(place.len()));
+        }
+    }
+    masked
+}
+
+/// Describes the first word in braces that is not a placeholder.
+pub fn unknown_placeholder(text: &str, topics: &[TopicName]) -> Option<String> {
+    let mut words = braced(text).map(|place| &text[place.start + 1..place.end - 1]);
+    let word = words.find(|word| parse_part(word, topics) == Ok(None))?;
+    let hint = suggestion(&word.to_lowercase(), Variable::VARIANTS);
+    Some(format!("{{{word}}} is not a placeholder, and stays as it is; {hint}"))
+}
+
+impl Template {
+    pub fn literal(bytes: impl Into<Vec<u8>>) -> Template {
+        Template(vec![Part::Literal(bytes.into())])
+    }
+
+    /// Returns `{uuid}` or `{token}`.
+    pub fn token(is_uuid: bool) -> Template {
+        let variable = if is_uuid { Variable::Uuid } else { Variable::Token };
+        Template(vec![Part::Variable { variable, notation: Notation::Text, topic: None }])
+    }
+
+    /// Parses a template. `topics` are the input topics.
+    pub fn parse(text: &str, topics: &[TopicName]) -> Result<Template, String> {
+        let (mut parts, mut copied) = (Vec::new(), 0);
+        for place in braced(text) {
+            let part = parse_part(&text[place.start + 1..place.end - 1], topics);
+            if let Some(part) = part.map_err(|why| format!("{}: {why}", &text[place.clone()]))? {
+                parts.extend([Part::Literal(text[copied..place.start].into()), part]);
+                copied = place.end;
+            }
+        }
+        parts.push(Part::Literal(text[copied..].into()));
+        Ok(Template(parts))
+    }
+
+    pub fn concat(templates: impl IntoIterator<Item = Template>) -> Template {
+        Template(templates.into_iter().flat_map(|template| template.0).collect())
+    }
+
+    /// Returns whether it has the token of its input, or of one in another topic.
+    pub fn has_token(&self) -> bool {
+        self.has(Variable::Token) || self.has(Variable::Uuid)
+    }
+
+    pub fn has_event_time(&self) -> bool {
+        self.has(Variable::Time)
+    }
+
+    fn has(&self, wanted: Variable) -> bool {
+        self.0.iter().any(|it| matches!(it, Part::Variable { variable, .. } if *variable == wanted))
+    }
+
+    pub fn render(&self, values: &Values) -> Vec<u8> {
+        self.0.iter().flat_map(|part| part.render(values)).collect()
+    }
+
+    /// Returns the bytes before, between and after its tokens.
+    pub fn around_tokens(&self, values: &Values) -> Vec<Vec<u8>> {
+        let is_token = |part: &Part| {
+            matches!(part, Part::Variable { variable: Variable::Token | Variable::Uuid, .. })
+        };
+        let render = |parts: &[Part]| parts.iter().flat_map(|part| part.render(values)).collect();
+        self.0.split(is_token).map(render).collect()
+    }
+}
+
+impl Part {
+    fn render(&self, values: &Values) -> Vec<u8> {
+        let (variable, notation, topic) = match self {
+            Part::Literal(bytes) => return bytes.clone(),
+            Part::Variable { variable, notation, topic } => (*variable, *notation, *topic),
+        };
+        let input = topic.map_or(values.number, |topic| values.first_number + topic);
+        let signed = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
+        let number = match variable {
+            Variable::Uuid if notation == Notation::Bytes => {
+                return unhex(&uuid(input).replace('-', "")).unwrap_or_default();
+            }
+            Variable::Uuid => return uuid(input).into(),
+            Variable::Token => signed(token_number(input)),
+            Variable::Index => signed(values.index + 1),
+            Variable::Key => signed(values.index % KEYS),
+            Variable::Time => values.time,
+            Variable::Now => values.now,
+        };
+        match notation {
+            Notation::Text | Notation::Bytes => number.to_string().into(),
+            Notation::Int32 => number.to_be_bytes()[4..].into(),
+            Notation::Int64 => number.to_be_bytes().into(),
+            Notation::Seconds => (number / 1_000).to_string().into(),
+            Notation::Micros => (number * 1_000).to_string().into(),
+            Notation::Iso => {
+                let time = SystemTime::UNIX_EPOCH + Duration::from_millis(number.unsigned_abs());
+                humantime::format_rfc3339_millis(time).to_string().into()
+            }
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! Finds the form of the inputs that the application needs: their framing, and their event times.
+
+use super::advice::rejections;
+use super::{Doubt, Results, Search};
+use crate::baseline::{Baseline, late_inputs};
+use crate::history::Destination;
+use crate::inputs::Inputs;
+use crate::spec::{Framing, Test};
+use crate::trial::{Context, Finished};
+
+/// The runs without faults for one form of the inputs.
+pub struct Attempt {
+    pub inputs: Inputs,
+    pub baseline: Option<Baseline>,
+    pub results: Results,
+    pub jobs: super::Jobs,
+}
+
+impl Attempt {
+    fn run(&self) -> Option<&Finished> {
+        let failed = self.results.doubts.first().and_then(|doubt| doubt.example.as_ref());
+        failed.or(self.results.sample.as_ref()).map(|example| &example.trial)
+    }
+
+    /// Returns whether the first output has records. A later one may be a dead-letter topic.
+    fn has_output(&self, test: &Test) -> bool {
+        self.run().is_some_and(|Finished { history, .. }| {
+            history.inputs.iter().any(|trace| !trace.rows.is_empty())
+                || history
+                    .logs
+                    .iter()
+                    .any(|(it, log)| log.end > 0 && Some(&it.topic) == test.outputs.first())
+        })
+    }
+
+    /// Orders attempts by how well the application has accepted the inputs.
+    fn score(&self, test: &Test) -> impl Ord + use<> {
+        let is_accepted =
+            self.run().is_some_and(|it| rejections(it) == 0 && it.observations.exits == 0);
+        (self.has_output(test), self.baseline.is_some(), is_accepted)
+    }
+}
+
+/// Returns whether a run shows windows or totals, which only a fixed sequence of inputs can judge.
+pub fn shows_state(test: &Test, run: &Finished) -> bool {
+    let history = &run.history;
+    let is_opaque =
+        |topic: &str| history.updates_in(topic).next().is_some() && !history.has_tokens(topic);
+    !late_inputs(history, &test.destinations()).is_empty()
+        || (test.spec.check.is_none() && test.outputs.iter().any(|topic| is_opaque(topic)))
+}
+
+/// Returns whether the application took all inputs without a complaint, and wrote no output.
+fn is_silent(test: &Test, run: &Finished) -> bool {
+    let destinations: Vec<Destination> = test.destinations().into_iter().collect();
+    let mut inputs = run.history.inputs.iter();
+    !run.history.inputs.is_empty()
+        && inputs.all(|trace| {
+            (!trace.fetches.is_empty() || trace.is_accepted())
+                && destinations.iter().all(|it| trace.arrivals(it).is_empty())
+        })
+        && run.observations.exits == 0
+        && rejections(run) == 0
+}
+
+impl Search<'_> {
+    fn try_inputs(&self, inputs: Inputs) -> Result<Attempt, String> {
+        let context = Context { inputs: &inputs, ..*self.context };
+        let (mut search, mut results) = (Search { context: &context, ..*self }, Results::default());
+        let baseline = search.find_baseline(&mut results)?;
+        Ok(Attempt { jobs: search.jobs, inputs, baseline, results })
+    }
+
+    /// Tries the other framing if the application has written nothing.
+    fn choose_framing(&self, first: Attempt) -> Result<Vec<Attempt>, String> {
+        let test = self.context.test;
+        let has_inputs = first
+            .run()
+            .is_some_and(|it| !it.history.inputs.is_empty() || !test.preloads.is_empty());
+        let (framing, text) = match first.inputs.guessed_framing() {
+            _ if first.has_output(test) || !has_inputs || !self.has_time() => {
+                return Ok(vec![first]);
+            }
+            None => return Ok(vec![first]),
+            Some(Framing::Plain) => (Framing::Registry, "with a schema ID, as --framing registry"),
+            Some(Framing::Registry) => (Framing::Plain, "without a schema ID, as --framing plain"),
+        };
+        (self.console.line)(&format!("no output; trying inputs {text} does"));
+        let second = self.try_inputs(first.inputs.with_framing(framing))?;
+        Ok(match second.score(test).cmp(&first.score(test)) {
+            std::cmp::Ordering::Greater => vec![second],
+            std::cmp::Ordering::Less => vec![first],
+            std::cmp::Ordering::Equal => vec![first, second],
+        })
+    }
+
+    /// Tries a fixed sequence if the application seems to need one.
+    fn choose_times(&self, first: Attempt) -> Result<Attempt, String> {
+        let test = self.context.test;
+        let Some(run) = first.run().filter(|_| !first.inputs.is_fixed && self.has_time()) else {
+            return Ok(first);
+        };
+        let seen = match shows_state(test, run) {
+            true => "the outputs may be windows or totals",
+            false if first.baseline.is_none() && is_silent(test, run) => "no output",
+            false => return Ok(first),
+        };
+        (self.console.line)(&format!(
+            "{seen}; trying fixed event times, as --time-step 100ms does"
+        ));
+        let second = self.try_inputs(first.inputs.fixed())?;
+        let late = |baseline: &Baseline| {
+            let mut late = late_inputs(&baseline.history, &baseline.judged);
+            late.retain(|input| *input < baseline.count());
+            late
+        };
+        let is_better = match (&first.baseline, &second.baseline) {
+            // A buffer that ignores the time allows many faults in one trial.
+            (Some(old), Some(new)) => {
+                first.inputs.has_times || new.content.has_aggregates() || late(old) != late(new)
+            }
+            (None, _) => second.baseline.is_some() || second.has_output(test),
+            (Some(_), None) => false,
+        };
+        Ok(if is_better { second } else { first })
+    }
+
+    pub(super) fn adapt_inputs(&self) -> Result<Attempt, String> {
+        let mut candidates = self.choose_framing(self.try_inputs(self.context.inputs.clone())?)?;
+        let mut best = self.choose_times(candidates.remove(0))?;
+        let Some(other) = candidates.pop().filter(|_| !best.has_output(self.context.test)) else {
+            return Ok(best);
+        };
+        if best.baseline.take().is_some() {
+            let why = "the outputs do not show whether the application expects a schema ID in its \
+                       inputs; pass --framing registry or --framing plain";
+            best.results.doubts.push(Doubt::new(why.into()));
+            return Ok(best);
+        }
+        let other = self.choose_times(other)?;
+        Ok(if other.baseline.is_some() { other } else { best })
+    }
+}

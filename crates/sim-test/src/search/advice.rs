@@ -1,0 +1,130 @@
+//! Suggests the option that is likely to help when a run without faults fails. It quotes what it
+//! has seen, and never affects a verdict that holds or is violated.
+
+use seedlog::message::Api;
+
+use crate::spec::{Test, Transport};
+use crate::trial::Finished;
+
+const ERROR_WORDS: [&str; 12] = [
+    "error",
+    "exception",
+    "fail",
+    "invalid",
+    "missing",
+    "cannot",
+    "can't",
+    "unable",
+    "panic",
+    "warn",
+    "without",
+    " no ",
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Symptom {
+    Header,
+    Binary,
+    Uuid,
+    Undecodable,
+    Field,
+}
+
+/// The parts of error messages that show each symptom, the most specific first.
+const SYMPTOMS: [(Symptom, &[&str]); 5] = [
+    (Symptom::Header, &["header"]),
+    (
+        Symptom::Binary,
+        &["magic byte", "avro", "protobuf", "proto:", "wire-format", "parsing message"],
+    ),
+    (Symptom::Uuid, &["uuid"]),
+    (Symptom::Undecodable, &["deserializ", "serializationexception", "unmarshal", "decod", "pars"]),
+    (Symptom::Field, &["keyerror", "validation", "required", "nullpointer", "of undefined"]),
+];
+
+/// Returns the lines that look like errors, and that followed the first input.
+fn complaints(run: &Finished) -> Vec<(Symptom, &str)> {
+    let Some(first) = run.history.inputs.first() else { return Vec::new() };
+    let lines: Vec<&str> =
+        run.log.iter().filter(|it| it.at >= first.written).map(|it| &*it.what).collect();
+    let mut found = Vec::new();
+    for (index, line) in lines.iter().enumerate() {
+        let lower = format!(" {}", line.to_lowercase());
+        // The frames of a stack trace, and the settings that Java clients print, are indented.
+        if line.starts_with(' ') || !ERROR_WORDS.iter().any(|word| lower.contains(word)) {
+            continue;
+        }
+        // Python prints the failed statement just before the error.
+        let mut code =
+            lines[index.saturating_sub(2)..index].iter().filter(|it| it.starts_with(' '));
+        let symptom = SYMPTOMS.iter().find(|(_, parts)| parts.iter().any(|it| lower.contains(it)));
+        match symptom {
+            _ if code.any(|it| it.contains("headers")) => found.push((Symptom::Header, *line)),
+            Some((symptom, _)) => found.push((*symptom, *line)),
+            None => {}
+        }
+    }
+    found
+}
+
+/// Returns the number of lines in which the application rejects an input.
+pub fn rejections(run: &Finished) -> usize {
+    complaints(run).len()
+}
+
+fn about_log(test: &Test, run: &Finished) -> Option<String> {
+    let (symptom, line) = complaints(run).into_iter().min_by_key(|(symptom, _)| *symptom)?;
+    let option = match symptom {
+        Symptom::Header => "if the inputs lack a header, add it with --header NAME=VALUE",
+        Symptom::Binary | Symptom::Undecodable if test.spec.has_schema() => {
+            "check --schema and --key-schema; FILE#NAME chooses a message"
+        }
+        Symptom::Binary => "if it expects Avro or Protobuf, pass --schema FILE",
+        Symptom::Uuid => "if an ID must be a UUID, write {uuid} in --value or --key",
+        Symptom::Undecodable => {
+            "give the inputs its format with --schema, --value or --input-records"
+        }
+        Symptom::Field => {
+            "if the inputs lack a field, describe them with --value or --input-records"
+        }
+    };
+    Some(format!("it printed `{}`; {option}", &line[..line.floor_char_boundary(240)]))
+}
+
+fn about_topics(test: &Test, run: &Finished) -> Option<String> {
+    let history = &run.history;
+    let fetched =
+        history.requests.keys().filter(|it| it.api == Api::Fetch).flat_map(|it| &it.topic);
+    let mut read = history.subscriptions.iter().chain(fetched);
+    let topic = read.find(|topic| {
+        let has_records = history.logs.iter().any(|(it, log)| it.topic == **topic && log.end > 0);
+        let is_internal = topic.contains("changelog") || topic.contains("repartition");
+        !(has_records || is_internal || test.is_input(topic) || test.outputs.contains(topic))
+    });
+    let topic = topic?.escape_debug();
+    Some(format!(
+        "it subscribed to {topic}, which has no records; pass --input {topic}, or for a table, \
+         --preload {topic}=FILE"
+    ))
+}
+
+/// Returns what was seen, each with an option.
+pub fn advice(test: &Test, run: &Finished) -> Vec<String> {
+    let mut all: Vec<String> =
+        about_log(test, run).into_iter().chain(about_topics(test, run)).collect();
+    if let Some(path) = &run.observations.missing_schema {
+        all.push(format!(
+            "the schema registry did not have {path}; register a schema with --schema TOPIC=FILE"
+        ));
+    }
+    let is_consumer = test.processes.iter().any(|it| run.history.is_consumer(&it.name));
+    if let (Some(port), false) = (run.observations.ports.first(), is_consumer)
+        && test.transport == Transport::Kafka
+    {
+        all.push(format!(
+            "it listens on port {port}; if it takes its inputs over HTTP, replace --input with \
+             --input-http 'POST /PATH'"
+        ));
+    }
+    all
+}

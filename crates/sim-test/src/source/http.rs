@@ -1,0 +1,196 @@
+//! Sends each input as one HTTP request. A request that may have arrived is never repeated.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io::{ErrorKind, Read, Write as _};
+use std::net::{SocketAddr, TcpStream};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use seedlog_schemas::Format;
+
+use super::{Server, Source};
+use crate::cluster::Cluster;
+use crate::history::{History, Name, Submission};
+use crate::inputs::{Header, Input, Inputs};
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the body of a response may take, which only error messages need.
+const BODY_TIMEOUT: Duration = Duration::from_millis(200);
+const MAX_RESPONSE: usize = 64 << 10;
+
+#[derive(Debug, PartialEq, Eq)]
+enum Outcome {
+    NotConnected,
+    Accepted(Instant),
+    Failed(String),
+}
+
+struct Request {
+    to: Name,
+    thread: JoinHandle<Outcome>,
+}
+
+/// The inputs of one partition, which are sent one after another.
+#[derive(Default)]
+struct Queue {
+    inputs: VecDeque<Input>,
+    /// The request for the first.
+    request: Option<Request>,
+}
+
+pub struct HttpSource<'a> {
+    inputs: &'a Inputs,
+    method: &'a str,
+    queues: BTreeMap<i32, Queue>,
+}
+
+impl<'a> HttpSource<'a> {
+    pub const fn new(inputs: &'a Inputs, method: &'a str) -> HttpSource<'a> {
+        HttpSource { inputs, method, queues: BTreeMap::new() }
+    }
+}
+
+fn encode(inputs: &Inputs, method: &str, input: &Input, to: SocketAddr) -> Vec<u8> {
+    let escape = |byte: u8| match byte.is_ascii_graphic() {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    let path: String = inputs.path(input.number.unwrap_or(0)).into_iter().map(escape).collect();
+    let body = input.value.as_deref().filter(|_| method != "GET").unwrap_or_default();
+    let content_type = match (inputs.value_format(), body.trim_ascii_start()) {
+        (Some(Format::Protobuf), _) => "application/x-protobuf",
+        (Some(Format::Avro), _) => "application/octet-stream",
+        (_, [b'{' | b'[', ..]) => "application/json",
+        _ => "text/plain",
+    };
+    let mut request = format!("{method} {path} HTTP/1.1\r\n").into_bytes();
+    for (name, value) in [
+        ("Host", to.to_string()),
+        ("Connection", "close".into()),
+        ("Content-Type", content_type.into()),
+        ("Content-Length", body.len().to_string()),
+    ] {
+        if !input.headers.iter().any(|header| header.name.eq_ignore_ascii_case(name)) {
+            request.extend(format!("{name}: {value}\r\n").bytes());
+        }
+    }
+    for Header { name, value } in &input.headers {
+        let value = value.as_deref().unwrap_or_default();
+        request.extend([name.as_bytes(), b": ", value, b"\r\n"].concat());
+    }
+    [&request[..], b"\r\n", body].concat()
+}
+
+/// The final status of a response, and the part of its body that has arrived.
+struct Response {
+    status: u16,
+    body: Vec<u8>,
+}
+
+fn read_head(from: &mut impl Read) -> Result<Response, &'static str> {
+    let (mut bytes, mut chunk) = (Vec::new(), [0; 4_096]);
+    loop {
+        let mut headers = [httparse::EMPTY_HEADER; 200];
+        let mut head = httparse::Response::new(&mut headers);
+        match (head.parse(&bytes), head.code) {
+            (Ok(httparse::Status::Complete(length)), Some(status @ 200..)) => {
+                return Ok(Response { status, body: bytes.split_off(length) });
+            }
+            (Ok(httparse::Status::Complete(length)), _) => drop(bytes.drain(..length)),
+            (Ok(httparse::Status::Partial), _) if bytes.len() < MAX_RESPONSE => {
+                match from.read(&mut chunk).map_err(|error| error.kind()) {
+                    Ok(length @ 1..) => bytes.extend(&chunk[..length]),
+                    Err(ErrorKind::Interrupted) => {}
+                    Err(ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
+                        return Err("got no response within 10 s");
+                    }
+                    Ok(_) | Err(_) => return Err("lost its connection before a response"),
+                }
+            }
+            _ => return Err("got a response that is not plain HTTP/1.1"),
+        }
+    }
+}
+
+fn call(address: SocketAddr, request: &[u8]) -> Outcome {
+    let Ok(mut stream) = TcpStream::connect_timeout(&address, TIMEOUT) else {
+        return Outcome::NotConnected;
+    };
+    let _ = stream.set_read_timeout(Some(TIMEOUT)).and(stream.set_write_timeout(Some(TIMEOUT)));
+    // A server may respond and close before it has read the whole request.
+    let _ = stream.write_all(request);
+    let Response { status, mut body } = match read_head(&mut stream) {
+        Ok(response) => response,
+        Err(why) => return Outcome::Failed(why.into()),
+    };
+    let received = Instant::now();
+    let _ = stream.set_read_timeout(Some(BODY_TIMEOUT));
+    let _ = stream.take(MAX_RESPONSE.try_into().unwrap_or(0)).read_to_end(&mut body);
+    if status < 300 {
+        return Outcome::Accepted(received);
+    }
+    let body = String::from_utf8_lossy(&body).replace(char::is_control, " ");
+    let body = body.split_whitespace().collect::<Vec<&str>>().join(" ");
+    let body = &body[..body.floor_char_boundary(300)];
+    Outcome::Failed(format!("got status {status} {body}").trim_end().into())
+}
+
+impl Source for HttpSource<'_> {
+    fn send(&mut self, _: &mut dyn Cluster, inputs: Vec<Input>) {
+        for input in inputs {
+            self.queues.entry(input.partition.index).or_default().inputs.push_back(input);
+        }
+    }
+
+    fn poll(
+        &mut self,
+        cluster: &dyn Cluster,
+        history: &mut History,
+        servers: &[Server],
+    ) -> Result<(), String> {
+        for (index, queue) in self.queues.values_mut().enumerate() {
+            if let Some(Request { to, thread }) =
+                queue.request.take_if(|it| it.thread.is_finished())
+            {
+                let submission = match thread.join().expect("a request does not panic") {
+                    Outcome::NotConnected => continue,
+                    Outcome::Accepted(at) => {
+                        history.active = cluster.now();
+                        Submission::Accepted { at: cluster.time_of(at), by: Some(to) }
+                    }
+                    Outcome::Failed(why) => Submission::Failed(why),
+                };
+                if let Some(number) = queue.inputs.pop_front().and_then(|input| input.number) {
+                    history.inputs[number].submission = Some(submission);
+                }
+            }
+            if let (None, Some(input), 1..) = (&queue.request, queue.inputs.front(), servers.len())
+            {
+                let Server { instance, address } = servers[index % servers.len()].clone();
+                let request = encode(self.inputs, self.method, input, address);
+                let thread = thread::spawn(move || call(address, &request));
+                queue.request = Some(Request { to: instance, thread });
+            }
+        }
+        Ok(())
+    }
+
+    fn is_done(&self, _: &dyn Cluster, _: &History) -> bool {
+        self.queues.values().all(|queue| queue.inputs.is_empty())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::read_head;
+
+    #[test]
+    fn only_a_whole_final_head_is_a_response() {
+        let status = |text: &str| read_head(&mut text.as_bytes()).map(|it| it.status).ok();
+        assert_eq!(status("HTTP/1.0 202 Accepted\r\nA: b\r\n\r\n{}"), Some(202));
+        assert_eq!(status("HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 503 \r\n\r\n"), Some(503));
+        for text in ["", "HTTP/1.1 200 OK\r\nA:", "\0\0\u{6}\u{4}"] {
+            assert_eq!(status(text), None, "{text:?}");
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! How inputs reach the application: through topics, over `http`, or with a `command`.
+
+mod command;
+mod http;
+
+use std::net::SocketAddr;
+
+pub use self::command::CommandSource;
+pub use self::http::HttpSource;
+use crate::cluster::Cluster;
+use crate::history::{History, Name};
+use crate::inputs::Input;
+
+/// A running instance that accepts connections.
+#[derive(Clone, Debug)]
+pub struct Server {
+    pub instance: Name,
+    pub address: SocketAddr,
+}
+
+pub trait Source {
+    /// Begins to send some inputs.
+    fn send(&mut self, cluster: &mut dyn Cluster, inputs: Vec<Input>);
+
+    /// Continues to send, and records the results.
+    fn poll(&mut self, _: &dyn Cluster, _: &mut History, _: &[Server]) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Returns whether all inputs so far have arrived or failed.
+    fn is_done(&self, cluster: &dyn Cluster, history: &History) -> bool;
+}
+
+/// Writes the inputs to their topics.
+pub struct TopicSource;
+
+impl Source for TopicSource {
+    fn send(&mut self, cluster: &mut dyn Cluster, inputs: Vec<Input>) {
+        cluster.write(&inputs);
+    }
+
+    fn is_done(&self, cluster: &dyn Cluster, history: &History) -> bool {
+        !cluster.is_writing() && history.inputs.last().is_none_or(|it| !it.records.is_empty())
+    }
+}

@@ -1,0 +1,50 @@
+//! Combines the claims of the scenario with `changed`, which only `sim test` has.
+
+use seedlog_sim_cluster::scenario::claims::{self, ClaimKind, Scope};
+
+use super::Spec;
+use crate::claim::{Claim, Kind};
+
+/// The values of `--claim`.
+#[derive(Default)]
+pub struct Options {
+    /// The bound of `changed`.
+    pub changed: Option<u64>,
+    /// The others, as overrides of the scenario.
+    pub overrides: Vec<String>,
+}
+
+pub fn options(spec: &Spec) -> Result<Options, String> {
+    let mut options = Options::default();
+    for claim in &spec.claim {
+        let invalid = || format!("claim {claim:?}: write it like lost=0");
+        let (name, bound) = claim.split_once('=').ok_or_else(invalid)?;
+        if name.trim() == Kind::Changed.key() {
+            options.changed = Some(bound.trim().parse().map_err(|_| invalid())?);
+        } else {
+            options.overrides.push(format!("claims.{claim}"));
+        }
+    }
+    Ok(options)
+}
+
+pub fn combine(scenario: &[claims::Claim], changed: Option<u64>) -> Result<Vec<Claim>, String> {
+    const KINDS: [(ClaimKind, Kind); 4] = [
+        (ClaimKind::Lost, Kind::Lost),
+        (ClaimKind::Doubled, Kind::Duplicated),
+        (ClaimKind::Reordered, Kind::Reordered),
+        (ClaimKind::Misordered, Kind::Reordered),
+    ];
+    let mut all = Vec::new();
+    for claim in scenario {
+        let found = KINDS.into_iter().find(|(kind, _)| *kind == claim.harm);
+        let Some((_, kind)) = found.filter(|_| claim.whose == Scope::Everybodys) else {
+            return Err(format!(
+                "sim test cannot judge the claim {claim}; use lost, duplicated, reordered or changed"
+            ));
+        };
+        all.push(Claim { kind, most: claim.most });
+    }
+    all.extend(changed.map(|most| Claim { kind: Kind::Changed, most }));
+    Ok(if all.is_empty() { vec![Claim { kind: Kind::Lost, most: 0 }] } else { all })
+}

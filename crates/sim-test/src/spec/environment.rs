@@ -1,0 +1,79 @@
+//! Checks `--env`, and reads the files of `--template`.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::Read as _;
+use std::path::Path;
+
+use seedlog::config::{is_misspelled, suggestion};
+use seedlog_sim_cluster::scenario::text::decoded;
+
+use super::Spec;
+use crate::process::shell::{PLACEHOLDERS, placeholder};
+
+const MAX_TEMPLATE: u64 = 1 << 20;
+/// A rendered file is also written without such an extension.
+const EXTENSIONS: [&str; 4] = ["template", "tmpl", "tpl", "in"];
+
+/// A configuration file with placeholders.
+#[derive(Clone, Debug)]
+pub struct ConfigTemplate {
+    /// Its name in `{dir}`.
+    pub name: OsString,
+    pub text: String,
+}
+
+/// Fails if a line has a misspelled placeholder, or refers to a variable that is not set.
+fn check_placeholders(line: &str) -> Result<(), String> {
+    // Short names are too close to the words that a file may use for other purposes.
+    let long = ["bootstrap", "registry", "http-port", "broker-host", "broker-port"];
+    for name in line.match_indices('{').filter_map(|(at, _)| placeholder(line, at)) {
+        if let Some(variable) = name.strip_prefix("env:") {
+            std::env::var(variable)
+                .map_err(|_| format!("the environment variable {variable} is not set; set it"))?;
+        } else if !PLACEHOLDERS.contains(&name) && is_misspelled(&name.to_lowercase(), &long) {
+            let hint = suggestion(&name.to_lowercase(), &PLACEHOLDERS);
+            return Err(format!("{{{name}}} is not a placeholder; {hint}"));
+        }
+    }
+    Ok(())
+}
+
+pub fn check_variables(spec: &Spec) -> Result<(), String> {
+    for assignment in spec.env.iter().chain(spec.process.iter().flat_map(|it| &it.env)) {
+        match assignment.split_once('=') {
+            Some((name, value)) if !name.is_empty() && !assignment.contains('\0') => {
+                check_placeholders(value).map_err(|why| format!("env {name:?}: {why}"))?;
+            }
+            Some(_) | None => return Err("env: write it like KAFKA_HOSTS={bootstrap}".into()),
+        }
+    }
+    Ok(())
+}
+
+pub fn read_templates(spec: &Spec, directory: &Path) -> Result<Vec<ConfigTemplate>, String> {
+    let mut all: Vec<ConfigTemplate> = Vec::new();
+    for file in &spec.template {
+        let (path, mut bytes) = (directory.join(file), Vec::new());
+        let size = File::open(&path)
+            .and_then(|it| it.take(MAX_TEMPLATE + 1).read_to_end(&mut bytes))
+            .map_err(|error| format!("{file}: cannot be read: {error}; check --template"))?;
+        if size.try_into().is_ok_and(|size: u64| size > MAX_TEMPLATE) {
+            return Err(format!("{file}: a template has at most 1 MiB; shorten it"));
+        }
+        let text = decoded(&bytes)
+            .and_then(|text| if text.contains('\0') { Err(1) } else { Ok(text) })
+            .map_err(|line| format!("{file}:{line}: is not UTF-8 text; save it as UTF-8"))?;
+        for (number, line) in (1..).zip(text.lines()) {
+            check_placeholders(line).map_err(|why| format!("{file}:{number}: {why}"))?;
+        }
+        let has_extension = EXTENSIONS.iter().any(|it| path.extension() == Some(it.as_ref()));
+        for name in path.file_name().into_iter().chain(path.file_stem().filter(|_| has_extension)) {
+            if all.iter().any(|other| other.name == name) {
+                return Err(format!("{file}: another template has the same name; rename one"));
+            }
+            all.push(ConfigTemplate { name: name.into(), text: text.clone() });
+        }
+    }
+    Ok(all)
+}

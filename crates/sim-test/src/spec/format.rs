@@ -1,0 +1,187 @@
+//! The options that say what the records of a topic look like, and how inputs are sent.
+
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Spec, one_or_many};
+
+/// Whether an encoded value starts with the ID of its schema.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Framing {
+    Registry,
+    Plain,
+}
+
+/// A `[test.topic.NAME]` table. Its keys override those of `[test]` for one topic.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+#[non_exhaustive]
+pub struct Format {
+    pub value: Option<String>,
+    pub key: Option<String>,
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub header: Vec<String>,
+    pub input_file: Option<PathBuf>,
+    pub input_command: Option<String>,
+    pub input_records: Option<PathBuf>,
+    pub token_field: Option<String>,
+    pub schema: Option<String>,
+    pub key_schema: Option<String>,
+    pub framing: Option<Framing>,
+}
+
+impl Format {
+    /// Returns the number of options that give the values.
+    pub(crate) fn value_options(&self) -> usize {
+        let Format { value, input_file, input_command, input_records, .. } = self;
+        value.iter().chain(input_command).count() + input_file.iter().chain(input_records).count()
+    }
+}
+
+/// An argument of the form `[TOPIC=]FILE`.
+pub struct TopicFile<'a> {
+    pub topic: Option<&'a str>,
+    pub file: &'a str,
+}
+
+impl TopicFile<'_> {
+    pub fn parse(text: &str) -> TopicFile<'_> {
+        match text.split_once('=') {
+            Some((topic, file)) if !topic.contains('/') => TopicFile { topic: Some(topic), file },
+            Some(_) | None => TopicFile { topic: None, file: text },
+        }
+    }
+}
+
+fn absolute(path: &Path) -> PathBuf {
+    std::path::absolute(path).unwrap_or_else(|_| path.into())
+}
+
+impl Spec {
+    /// Returns the options for all inputs.
+    pub(super) fn common_format(&self) -> Format {
+        Format {
+            value: self.value.clone(),
+            key: self.key.clone(),
+            header: self.header.clone(),
+            input_file: self.input_file.clone(),
+            input_command: self.input_command.clone(),
+            input_records: self.input_records.clone(),
+            token_field: self.token_field.clone(),
+            schema: file_for(&self.schema, None),
+            key_schema: file_for(&self.key_schema, None),
+            framing: self.framing,
+        }
+    }
+
+    /// Returns the options that name a topic.
+    pub(crate) fn format_of(&self, topic: &str) -> Format {
+        let table = self.topic.get(topic).cloned().unwrap_or_default();
+        Format {
+            schema: file_for(&self.schema, Some(topic)).or(table.schema),
+            key_schema: file_for(&self.key_schema, Some(topic)).or(table.key_schema),
+            framing: table.framing.or(self.framing),
+            ..table
+        }
+    }
+
+    /// Returns the options for an input topic.
+    pub(crate) fn format_of_input(&self, topic: &str) -> Format {
+        let (specific, common) = (self.format_of(topic), self.common_format());
+        let values = if specific.value_options() > 0 { specific.clone() } else { common.clone() };
+        Format {
+            key: specific.key.or(common.key),
+            header: [common.header, specific.header].concat(),
+            token_field: specific.token_field.or(common.token_field),
+            schema: specific.schema.or(common.schema),
+            key_schema: specific.key_schema.or(common.key_schema),
+            framing: specific.framing,
+            ..values
+        }
+    }
+
+    pub(crate) fn has_schema(&self) -> bool {
+        let mut tables = self.topic.values();
+        !(self.schema.is_empty() && self.key_schema.is_empty())
+            || tables.any(|it| it.schema.is_some() || it.key_schema.is_some())
+    }
+
+    /// Returns the topics that have options.
+    pub(crate) fn formatted_topics(&self) -> impl Iterator<Item = &str> {
+        let schemas = self.schema.iter().chain(&self.key_schema);
+        let named = schemas.filter_map(|text| TopicFile::parse(text).topic);
+        named.chain(self.topic.keys().map(String::as_str))
+    }
+
+    /// Makes the paths of the command line independent of a scenario's directory.
+    pub(super) fn make_paths_absolute(&mut self) {
+        for path in self.input_file.iter_mut().chain(&mut self.input_records) {
+            *path = absolute(path);
+        }
+        for text in &mut self.template {
+            *text = absolute(Path::new(text)).display().to_string();
+        }
+        for text in self.schema.iter_mut().chain(&mut self.key_schema).chain(&mut self.preload) {
+            let file = TopicFile::parse(text).file;
+            let prefix = &text[..text.len() - file.len()];
+            *text = format!("{prefix}{}", absolute(Path::new(file)).display());
+        }
+    }
+}
+
+fn file_for(arguments: &[String], topic: Option<&str>) -> Option<String> {
+    let mut all = arguments.iter().map(|text| TopicFile::parse(text));
+    all.rfind(|it| it.topic == topic).map(|it| it.file.into())
+}
+
+/// How inputs reach the application.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Transport {
+    Kafka,
+    Http { method: String, path: String },
+    Command(String),
+}
+
+impl Transport {
+    /// Returns whether inputs go to the port of an instance.
+    pub fn needs_server(&self) -> bool {
+        match self {
+            Transport::Kafka => false,
+            Transport::Http { .. } => true,
+            Transport::Command(command) => {
+                ["{http-port}", "$PORT", "${PORT}"].iter().any(|it| command.contains(it))
+            }
+        }
+    }
+
+    pub(super) fn of(spec: &Spec) -> Result<Transport, String> {
+        match (&spec.input_http, &spec.send_command) {
+            (None, None) if spec.input.is_empty() => {
+                Err("name the topic that the application reads with --input, or pass \
+                     --input-http or --send-command"
+                    .into())
+            }
+            (None, None) => Ok(Transport::Kafka),
+            (None, Some(command)) => Ok(Transport::Command(command.clone())),
+            (Some(route), None) if spec.input.is_empty() => Transport::http(route),
+            (Some(_), _) => Err("input-http: remove --input and --send-command".into()),
+        }
+    }
+
+    fn http(route: &str) -> Result<Transport, String> {
+        let (method, path) = match route.split_whitespace().collect::<Vec<&str>>()[..] {
+            [path] => ("POST", path),
+            [method, path] => (method, path),
+            _ => ("", ""),
+        };
+        if !path.starts_with('/') || !method.chars().all(|it| it.is_ascii_alphabetic()) {
+            return Err(format!(
+                "input-http: expected a method and a path such as 'POST /orders', found {route:?}"
+            ));
+        }
+        Ok(Transport::Http { method: method.to_ascii_uppercase(), path: path.into() })
+    }
+}

@@ -1,0 +1,188 @@
+//! The options of `sim test`, which are also the keys of `[test]`.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use clap::Args;
+use serde::{Deserialize, Deserializer, Serialize};
+
+use super::{Format, Framing};
+use crate::fault::Fault;
+
+#[derive(Args, Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub struct Spec {
+    /// The command that starts the application. A single argument with spaces is run by `sh`.
+    #[arg(last = true)]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub command: Vec<String>,
+    /// A topic that the application reads, such as `orders`, or `orders:6` for six partitions
+    /// instead of two. Can be repeated.
+    #[arg(long, value_name = "TOPIC", value_delimiter = ',')]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub input: Vec<String>,
+    /// A topic that the application writes. Can be repeated.
+    #[arg(long, value_name = "TOPIC", value_delimiter = ',')]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub output: Vec<String>,
+    /// What must hold: `lost=0`, `duplicated=0`, `reordered=0` or `changed=0` [default: lost=0].
+    #[arg(long, value_name = "CLAIM=BOUND", value_delimiter = ',')]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub claim: Vec<String>,
+    /// A field that `changed` does not compare, such as `worker` or `headers.attempt`.
+    #[arg(long, value_name = "FIELD", value_delimiter = ',')]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub ignore_field: Vec<String>,
+    /// The number of instances of the application [default: 1].
+    #[arg(long, value_name = "N")]
+    pub instances: Option<u32>,
+    /// How long to search. Confirming a failure can take longer [default: 2m, and up to 20m if the
+    /// essential faults need it].
+    #[arg(long, value_name = "TIME")]
+    pub budget: Option<String>,
+    /// The number of different inputs in each topic. A trial repeats them with new tokens
+    /// [default: 200, or all lines of the file or command].
+    #[arg(long, value_name = "N", help_heading = "Inputs")]
+    pub count: Option<usize>,
+    /// The value of each input. `{token}` is its unique number, `{uuid}` a UUID with that number,
+    /// `{index}` counts from 1, `{key}` cycles from 0 to 7, and `{time}` or `{time:iso}` advances
+    /// [default: {"id":"{token}","amount":{index}}].
+    #[arg(long, value_name = "TEMPLATE", help_heading = "Inputs")]
+    pub value: Option<String>,
+    /// The key of each input, or "" for none [default: key-{key}].
+    #[arg(long, value_name = "TEMPLATE", help_heading = "Inputs")]
+    pub key: Option<String>,
+    /// A header of each input, such as `id={uuid}`. Can be repeated.
+    #[arg(long, value_name = "NAME=TEMPLATE", help_heading = "Inputs")]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub header: Vec<String>,
+    /// A file with sample records, as `kcat -C -J` prints them.
+    #[arg(long, value_name = "FILE", help_heading = "Inputs")]
+    pub input_records: Option<PathBuf>,
+    /// A JSON Lines file with one value per line.
+    #[arg(long, value_name = "FILE", help_heading = "Inputs")]
+    pub input_file: Option<PathBuf>,
+    /// A shell command that prints one value per line.
+    #[arg(long, value_name = "COMMAND", help_heading = "Inputs")]
+    pub input_command: Option<String>,
+    /// The field that gets the token in a line without `{token}`, such as `order.id` [default: id].
+    #[arg(long, value_name = "FIELD", help_heading = "Inputs")]
+    pub token_field: Option<String>,
+    /// Fill a topic with records in the form of `kcat -C -J` before the application starts.
+    #[arg(long, value_name = "TOPIC=FILE", help_heading = "Inputs")]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub preload: Vec<String>,
+    /// Advance the event time by this much for each input, and close all windows at the end of a
+    /// trial [default: 100ms, if the application seems to have windows].
+    #[arg(long, value_name = "TIME", help_heading = "Inputs")]
+    pub time_step: Option<String>,
+    /// The Avro, Protobuf or JSON Schema of the values of the inputs, or of one topic. `FILE#NAME`
+    /// chooses a message. Without a template or samples, values are generated from it.
+    #[arg(long, value_name = "[TOPIC=]FILE", help_heading = "Schemas")]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub schema: Vec<String>,
+    /// The same for the keys.
+    #[arg(long, value_name = "[TOPIC=]FILE", help_heading = "Schemas")]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub key_schema: Vec<String>,
+    /// Whether encoded inputs start with the ID of their schema [default: whichever the application
+    /// accepts].
+    #[arg(long, value_name = "FRAMING", help_heading = "Schemas")]
+    pub framing: Option<Framing>,
+    /// Send each input as an HTTP request, such as 'POST /orders', to the port in PORT, SERVER_PORT
+    /// and `{http-port}`. After a 2xx response, it must arrive.
+    #[arg(long, value_name = "ROUTE", help_heading = "Inputs from outside Kafka")]
+    pub input_http: Option<String>,
+    /// A shell command that gets some inputs on stdin, one per line. After exit code 0, they must
+    /// arrive.
+    #[arg(long, value_name = "COMMAND", help_heading = "Inputs from outside Kafka")]
+    pub send_command: Option<String>,
+    /// Set an environment variable, such as `BROKERS={bootstrap}` or `REGISTRY={registry}`.
+    #[arg(long, value_name = "NAME=TEMPLATE", help_heading = "Configuration")]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub env: Vec<String>,
+    /// Copy a configuration file to `{dir}`, and fill in placeholders such as `{bootstrap}`.
+    #[arg(long, value_name = "FILE", help_heading = "Configuration")]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub template: Vec<String>,
+    /// A shell command that prints the tokens in a database or another sink. If it prints none,
+    /// its exit code decides.
+    #[arg(long, value_name = "COMMAND", help_heading = "Other sinks")]
+    pub check: Option<String>,
+    /// A shell command that clears the sink before each trial.
+    #[arg(long, value_name = "COMMAND", help_heading = "Other sinks")]
+    pub reset: Option<String>,
+    /// How long an idle application may still deliver a committed input [default: 4s; less if only
+    /// a dead instance had it, and more for a slow application].
+    #[arg(long, value_name = "TIME", help_heading = "Search")]
+    pub idle: Option<String>,
+    /// The number of trials at a time [default: as many as the CPU allows].
+    #[arg(long, value_name = "N", help_heading = "Search")]
+    pub jobs: Option<usize>,
+    /// A fixed port for the first broker, if the application has its address built in. Trials then
+    /// run one at a time, with one instance.
+    #[arg(long, help_heading = "Search")]
+    pub port: Option<u16>,
+    /// The seed that chooses the pairs of faults [default: 1].
+    #[arg(long, help_heading = "Search")]
+    pub seed: Option<u32>,
+    /// Override a key of the cluster's scenario, such as `cluster.brokers=5`.
+    #[arg(long, value_name = "KEY=VALUE", help_heading = "Search")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub set: Vec<String>,
+    /// The working directory of all commands, relative to the file.
+    #[arg(skip)]
+    pub directory: Option<PathBuf>,
+    /// The formats of single topics.
+    #[arg(skip)]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub topic: BTreeMap<String, Format>,
+    /// The processes of a pipeline.
+    #[arg(skip)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub process: Vec<Process>,
+    /// The faults that `--replay` injects.
+    #[arg(skip)]
+    pub fault: Option<Vec<Fault>>,
+}
+
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Process {
+    pub name: String,
+    #[serde(deserialize_with = "one_or_many")]
+    pub command: Vec<String>,
+    pub instances: Option<u32>,
+    #[serde(default, deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub env: Vec<String>,
+}
+
+/// The options that change what a search reports. They are also keys of `[test]`.
+#[derive(Args, Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, rename_all = "kebab-case", expecting = "a table")]
+#[non_exhaustive]
+pub struct SearchOptions {
+    /// Report every distinct cause instead of stopping at the first.
+    #[arg(long, help_heading = "Search")]
+    pub keep_going: bool,
+    /// Leave out a kind of fault, such as `pause`, or a known cause, such as `acks`.
+    #[arg(long, value_name = "NAME", value_delimiter = ',', help_heading = "Search")]
+    #[serde(deserialize_with = "one_or_many")]
+    pub skip: Vec<String>,
+}
+
+/// Reads a string, a list of strings, or a table as a list of `NAME=VALUE`.
+pub fn one_or_many<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(untagged, expecting = "expected a string or a list of strings")]
+    enum Either {
+        One(String),
+        Many(Vec<String>),
+        Named(BTreeMap<String, String>),
+    }
+    Ok(match Either::deserialize(from)? {
+        Either::One(one) => vec![one],
+        Either::Many(many) => many,
+        Either::Named(all) => all.iter().map(|(name, value)| format!("{name}={value}")).collect(),
+    })
+}

@@ -1,0 +1,22 @@
+//! Applications that commit no offsets: HTTP services, and consumers with their own store.
+
+use super::builder::Sent::*;
+use super::builder::*;
+use super::verdict::letters;
+use crate::history::Submission;
+
+#[test]
+fn a_loss_needs_a_later_output_and_a_restart() {
+    let mut builder = Builder::new();
+    builder.inputs(3).fetch(0..3).send(1..2, Written);
+    assert_eq!(letters(&builder.judge(&producer()).fates), "c.c");
+    assert_eq!(letters(&builder.restart().judge(&producer()).fates), "L.c");
+}
+
+#[test]
+fn only_an_accepted_request_can_be_lost() {
+    let mut builder = Builder::new();
+    builder.inputs(2).accept(Some("app#1")).send(0..2, Dropped);
+    builder.history.inputs[1].submission = Some(Submission::Failed("got status 503".into()));
+    assert_eq!(letters(&builder.restart().judge(&producer()).fates), "La");
+}
