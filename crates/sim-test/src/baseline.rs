@@ -135,6 +135,8 @@ pub struct Baseline {
     pub can_repeat: bool,
     /// Whether the application keeps the last outputs until more inputs arrive.
     pub buffers: bool,
+    /// Whether an accepted input from outside Kafka had its output only sometimes.
+    pub loses_without_faults: bool,
     /// Whether it works next to another copy of itself.
     pub can_coexist: bool,
     /// The groups that had the same name in both runs.
@@ -162,8 +164,23 @@ impl Baseline {
         let counts = |trace: &Trace| -> Vec<usize> {
             judged.iter().map(|it| trace.arrivals(it).len()).collect()
         };
-        let [one, other] = runs.map(|run| &run.inputs[..count]);
-        let differing = one.iter().zip(other).filter(|(a, b)| counts(a) != counts(b)).count();
+        // An accepted input that has an output in any run or pass must always have it.
+        let is_dropped =
+            |trace: &Trace| trace.is_accepted() && counts(trace).iter().all(|it| *it == 0);
+        let delivered = |input: usize| {
+            let mut copies = runs.iter().flat_map(|run| run.inputs[input..].iter().step_by(count));
+            copies.find(|trace| trace.is_accepted() && !is_dropped(trace))
+        };
+        let mut loses_without_faults = false;
+        let [one, other]: [Vec<&Trace>; 2] = runs.map(|run| {
+            let traces = run.inputs[..count].iter().enumerate().map(|(input, trace)| {
+                let delivered = delivered(input).filter(|_| is_dropped(trace));
+                loses_without_faults |= delivered.is_some();
+                delivered.unwrap_or(trace)
+            });
+            traces.collect()
+        });
+        let differing = one.iter().zip(&other).filter(|(a, b)| counts(a) != counts(b)).count();
         if differing > 0 {
             return Err(Unrepeatable::Differs(differing));
         }
@@ -185,7 +202,7 @@ impl Baseline {
         if buffers && !can_repeat && !is_fixed {
             return Err(Unrepeatable::CannotFlush);
         }
-        let mut expected: Vec<_> = other.iter().map(outputs_of).collect();
+        let mut expected: Vec<_> = other.into_iter().map(outputs_of).collect();
         // Outputs that differ only in a timestamp may be equal in one run and not in another.
         for (number, trace) in runs.iter().flat_map(|run| run.inputs.iter().enumerate()) {
             for (destination, found) in outputs_of(trace) {
@@ -207,6 +224,7 @@ impl Baseline {
             expected,
             can_repeat,
             buffers,
+            loses_without_faults,
             can_coexist: true,
             stable_groups: &groups[0] & &groups[1],
             timing: Timing::of(runs[0], count).max(Timing::of(runs[1], count)),
@@ -243,6 +261,16 @@ impl Baseline {
     /// Returns whether no output has a token, so that only totals or a check are judged.
     pub fn is_check_only(&self) -> bool {
         !(0..self.count()).any(|input| self.has_output(input))
+    }
+
+    /// Returns the input topics of which no token reaches an output.
+    pub fn topics_without_output(&self) -> Vec<&str> {
+        let topic = |input: usize| &*self.history.inputs[input].partition.topic;
+        let mut topics: BTreeSet<&str> = (0..self.count()).map(topic).collect();
+        for input in (0..self.count()).filter(|input| self.has_output(*input)) {
+            topics.remove(topic(input));
+        }
+        topics.into_iter().collect()
     }
 
     /// Returns whether outputs wait for later event times.

@@ -49,6 +49,8 @@ struct Shape {
     paths: Stability,
     /// The paths that tell the windows of one key apart.
     window: Vec<String>,
+    /// Whether the last values do not depend on the first pass, in which the faults fire.
+    is_overwritten: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -109,6 +111,12 @@ fn names_window(path: &str) -> bool {
         spaced.push(letter.to_ascii_lowercase());
     }
     spaced.split([' ', '.', '_', '-']).any(|word| WINDOW_WORDS.contains(&word))
+}
+
+/// Returns whether some text seems to contain a date or a Unix time.
+fn has_time(text: &str) -> bool {
+    text.split(|it: char| !it.is_ascii_digit() && !"-.".contains(it))
+        .any(|word| word.split('.').next().is_some_and(|whole| whole.len() >= 10))
 }
 
 /// Returns the paths whose values are the bounds of windows.
@@ -181,7 +189,30 @@ impl Shape {
             shape.learn((0, &[&one.fields]), (0, &[&other.fields]), Stability::Unstable);
         }
         shape.fields.values_mut().for_each(|it| *it = Stability::Stateful.max(*it));
+        shape.is_overwritten = shape.window.is_empty() && !shape.accumulates(runs[1], topic);
         Ok(shape)
+    }
+
+    /// Returns whether most keys of the first pass end the second with a value that they had not
+    /// had, other than a time.
+    fn accumulates(&self, run: &History, topic: &str) -> bool {
+        let Some(second) = run.passes.first().map(|input| run.inputs[*input].written) else {
+            return true;
+        };
+        let mut earlier: BTreeMap<String, Vec<&Fields>> = BTreeMap::new();
+        for update in run.updates_in(topic).filter(|update| update.at <= second) {
+            earlier.entry(self.key_of(&update.fields)).or_default().push(&update.fields);
+        }
+        let last = self.last_values(run, topic);
+        let is_kept = |(key, earlier): &(&String, &Vec<&Fields>)| {
+            let is_new = |(path, field): (&String, &Field)| {
+                self.stability(path) != Stability::Unstable
+                    && !has_time(&text(field))
+                    && earlier.iter().all(|fields| fields.get(path) != Some(field))
+            };
+            last[*key].at <= second || last[*key].fields.iter().any(is_new)
+        };
+        2 * earlier.iter().filter(is_kept).count() >= earlier.len()
     }
 }
 
@@ -270,6 +301,11 @@ impl Content {
                 all.push(format!(
                     "no field of the values in {topic} is the same in two runs without faults; \
                      if they are binary, pass --schema {topic}=FILE"
+                ));
+            } else if shape.is_overwritten {
+                all.push(format!(
+                    "later inputs overwrite the value of each key in {topic}, which hides the \
+                     effect of a fault; put {{token}} in a field that reaches it, or use --check"
                 ));
             }
         }

@@ -80,9 +80,9 @@ fn arguments(words: &[String], is_script: bool) -> Vec<Argument> {
     all
 }
 
-fn names_secret(name: &str) -> bool {
+pub fn names_secret(name: &str) -> bool {
     let lower = name.to_ascii_lowercase();
-    is_secret_name(name)
+    (is_secret_name(name) || lower == "cookie")
         && name != "PWD"
         && !lower.starts_with("--no-")
         && !PUBLIC_ENDINGS.iter().any(|ending| lower.ends_with(ending))
@@ -162,7 +162,7 @@ fn embedded(text: &str) -> Vec<Span> {
     if let Some(start) = text.find("-----BEGIN") {
         spans.push(Span { label: "a PEM block".into(), bytes: start..text.len() });
     }
-    if holds_secret(&text.replace('\'', "\"")) {
+    if holds_secret(&text.replace('\'', "\"")) || text.to_ascii_lowercase().starts_with("cookie") {
         spans.extend(text.match_indices(['=', ':']).filter_map(|(at, _)| assigned_value(text, at)));
         spans.extend(text.match_indices('@').filter_map(|(at, _)| url_password(text, at)));
     }
@@ -257,6 +257,10 @@ impl Debug for Secrets {
 }
 
 impl Secrets {
+    pub fn with(&self, more: impl IntoIterator<Item = String>) -> Secrets {
+        Secrets::new(self.0.iter().cloned().chain(more).collect())
+    }
+
     /// Combines these values with the secrets in the environment.
     pub fn new(mut values: Vec<String>) -> Secrets {
         for (name, value) in std::env::vars_os() {

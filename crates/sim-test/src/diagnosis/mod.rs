@@ -98,11 +98,11 @@ pub fn diagnose(
     let process = explanation.as_ref().map(|it| process_of(&it.instance));
     let signature = process.and_then(|it| history.signatures.get(it)).cloned().unwrap_or_default();
     let software = Software::of(&signature);
-    let input = problem
-        .map(|it| it.input)
-        .or(change.and_then(|it| it.input))
-        .or_else(|| evidence.input_for_check());
     let cause = explanation.as_ref().map_or(Cause::Unknown, |it| it.cause);
+    // A repeated input would mislead if a total is wrong for another reason.
+    let follows_input = change.is_none() || cause == Cause::StateUpdatedTwice;
+    let input = problem.map(|it| it.input).or(change.and_then(|it| it.input));
+    let input = input.or_else(|| evidence.input_for_check().filter(|_| follows_input));
     let mut timeline = timeline::of(history, Instant::ZERO..Instant::FAR, input, problem);
     timeline::add_client_behavior(&mut timeline, cause);
     let fetch = input.and_then(|input| history.inputs[input].fetches.last());

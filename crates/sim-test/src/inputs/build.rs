@@ -103,6 +103,7 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, String> {
         let texts = format.value.iter().chain(&format.key).chain(&format.header);
         warnings
             .extend(texts.chain(&spec.input_http).find_map(|it| unknown_placeholder(it, &topics)));
+        warnings.extend(source.as_ref().and_then(|source| builder.warning(source)));
         count = count.max(match source.is_some() && format.input_records.is_none() {
             true => patterns.len(),
             false => DEFAULT_COUNT.next_multiple_of(patterns.len()),

@@ -130,8 +130,7 @@ fn time_of(text: &str) -> Option<i64> {
     let digits = text.split('.').next()?;
     if let Ok(number) = digits.parse::<i64>() {
         return match digits.len() {
-            // Whole seconds do not show whether a time is round, so it is made odd.
-            10 => Some(number * 1_000 + 1),
+            10 => Some(of_seconds(number, &text[10..])),
             13 => Some(number),
             16 => Some(number / 1_000),
             19 => Some(number / 1_000_000),
@@ -139,5 +138,13 @@ fn time_of(text: &str) -> Option<i64> {
         };
     }
     let time = humantime::parse_rfc3339_weak(text.get(..19)?).ok()?;
-    Some(millis(time.duration_since(SystemTime::UNIX_EPOCH).ok()?) + 1)
+    let seconds = millis(time.duration_since(SystemTime::UNIX_EPOCH).ok()?) / 1_000;
+    Some(of_seconds(seconds, &text[19..]))
+}
+
+/// Converts seconds to milliseconds. `rest` may start with a fraction. A truncated event time has
+/// whole seconds too, so only a multiple of 5 s stays round.
+fn of_seconds(seconds: i64, rest: &str) -> i64 {
+    let mut fraction = rest.strip_prefix('.').unwrap_or("").bytes().take_while(u8::is_ascii_digit);
+    seconds * 1_000 + i64::from(seconds % 5 != 0 || fraction.any(|digit| digit != b'0'))
 }

@@ -16,7 +16,7 @@ mod template;
 mod tests;
 mod tokens;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -34,6 +34,7 @@ use self::template::{Template, Values};
 use self::tokens::Finder;
 pub use self::tokens::token;
 use crate::history::Partition;
+use crate::secrets::names_secret;
 use crate::spec::{Framing, Topic};
 
 const MAX_COUNT: usize = 10_000;
@@ -202,6 +203,14 @@ impl Inputs {
     /// Returns the path of the HTTP request for an input.
     pub fn path(&self, number: usize) -> Vec<u8> {
         self.path.render(&self.values(number))
+    }
+
+    /// Returns the values of the headers that are named like secrets.
+    pub fn secrets(&self) -> BTreeSet<String> {
+        let patterns = self.streams.iter().chain(self.preloads.iter()).flat_map(|it| &it.patterns);
+        let headers = patterns.flat_map(|it| &it.headers).filter(|it| names_secret(&it.name));
+        let values = headers.flat_map(|it| &it.value).filter(|it| !it.has_token());
+        values.flat_map(|it| String::from_utf8(it.render(&Values::default()))).collect()
     }
 
     pub fn value_format(&self) -> Option<Format> {

@@ -109,6 +109,29 @@ impl Builder<'_> {
         Ok(patterns)
     }
 
+    /// Returns what the user should know about the way in which a file is read.
+    pub fn warning(&self, source: &Source) -> Option<String> {
+        let (name, sample) =
+            (&source.name, decoded_sample(&source.lines[0].bytes, self.codecs).ok()?);
+        if self.format.input_records.is_none() {
+            let text =
+                format!("{name} looks like the output of kcat -J; pass it to --input-records");
+            return sample.timestamp.and(sample.key).map(|_| text);
+        }
+        let json = String::from_utf8(sample.value?).ok().filter(|text| !is_template(text))?;
+        let field = self
+            .guessed_field(&json)
+            .filter(|it| it != "id" && self.format.token_field.is_none())?;
+        Some(format!("{name}: the token replaces {field:?}; --token-field chooses another field"))
+    }
+
+    fn guessed_field(&self, json: &str) -> Option<String> {
+        match &self.codecs.value {
+            Some(codec) => codec.schema.id_field(),
+            None => json::id_field(json).filter(|_| self.format.input_records.is_some()),
+        }
+    }
+
     fn key_and_headers(&self) -> Result<Pattern, String> {
         let key = match (&self.format.key, &self.codecs.key) {
             (Some(key), _) => key.clone(),
@@ -173,10 +196,7 @@ impl Builder<'_> {
         }
         let json = if is_template { masked(text, self.topics) } else { text.into() };
         let schema = self.codecs.value.as_ref().map(|codec| &codec.schema);
-        let field = self.format.token_field.clone().or_else(|| match schema {
-            Some(schema) => schema.id_field(),
-            None => json::id_field(&json).filter(|_| self.format.input_records.is_some()),
-        });
+        let field = self.format.token_field.clone().or_else(|| self.guessed_field(&json));
         let place = json::place_of(&json, field.as_deref().unwrap_or("id"));
         let has_token = self.has_token_in_path || pattern.templates().any(Template::has_token);
         if has_token && !place.as_ref().is_ok_and(|place| !place.replaced.is_empty()) {

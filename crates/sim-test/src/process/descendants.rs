@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirEntry};
-use std::io;
+use std::io::{self, BufRead as _, BufReader};
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::{DirEntryExt as _, PermissionsExt as _};
 use std::path::PathBuf;
@@ -236,9 +236,14 @@ fn sockets(processes: &[Process], states: &[&str]) -> Vec<Socket> {
     }
     let mut sockets = Vec::new();
     for table in ["/proc/net/tcp", "/proc/net/tcp6"] {
-        for line in fs::read_to_string(table).unwrap_or_default().lines() {
+        let Ok(file) = fs::File::open(table) else { continue };
+        // The kernel takes long to list all connections. It lists only as much as is read, and the
+        // listening sockets first.
+        for line in BufReader::with_capacity(128, file).lines().map_while(Result::ok).skip(1) {
             let fields: Vec<&str> = line.split_whitespace().collect();
-            if let [_, local, remote, state, _, _, _, _, _, inode, ..] = fields[..]
+            if states == [TCP_LISTEN] && fields.get(3) != Some(&TCP_LISTEN) {
+                break;
+            } else if let [_, local, remote, state, _, _, _, _, _, inode, ..] = fields[..]
                 && inodes.contains(inode)
                 && states.contains(&state)
                 && let (Some(local), Some(remote)) = (parse_address(local), parse_address(remote))

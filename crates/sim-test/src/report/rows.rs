@@ -36,9 +36,15 @@ pub fn describe_baseline(baseline: &Baseline) -> String {
     }
     let count = baseline.count();
     let mut text = format!("{} give {}", counted(number(count), "input"), parts.join(" and "));
+    if baseline.loses_without_faults {
+        text += ", but some are missing at times";
+    }
     let without = (0..count).filter(|input| !baseline.has_output(*input)).count();
     if (1..count).contains(&without) {
         let _ = write!(text, "; {without} have no output");
+        if let topics @ [_, ..] = &baseline.topics_without_output()[..] {
+            let _ = write!(text, ", among them all of {}", topics.join(" and "));
+        }
     }
     text
 }
@@ -165,6 +171,10 @@ pub fn overview(test: &Test, results: &Results) -> Vec<Row> {
     let (coverage, mut rows) = (&results.coverage, Vec::new());
     rows.extend(results.baseline.as_ref().map(|it| ("normal", describe_baseline(it))));
     if let Some(baseline) = results.baseline.as_ref().filter(|_| test.compares_content()) {
+        for topic in baseline.judged.iter().filter(|it| baseline.is_opaque(it)) {
+            let text = "has no tokens, so a lost or duplicated input shows only as a changed value";
+            rows.push(("unjudged", format!("{topic} {text}")));
+        }
         let mut fields = Vec::from_iter(baseline.content.uncompared());
         if fields.len() > MAX_FIELDS {
             let more = fields.split_off(MAX_FIELDS).len();

@@ -1,5 +1,5 @@
 //! Suggests the option that is likely to help when a run without faults fails. It quotes what it
-//! has seen, and never affects a verdict that holds or is violated.
+//! has seen.
 
 use seedlog::message::Api;
 

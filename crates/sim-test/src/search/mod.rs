@@ -158,6 +158,9 @@ pub fn search(
     let started = Instant::now();
     let workspace = Workspace::new(console.is_interrupted)?;
     let inputs = crate::inputs::build(test, &workspace)?;
+    let mut test = test.clone();
+    test.secrets = test.secrets.with(inputs.secrets());
+    let test = &test;
     inputs.warnings.iter().for_each(|text| (console.line)(&format!("warning: {text}")));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start the clusters: {error}"))?;
@@ -183,6 +186,11 @@ pub fn search(
         let search = Search { context: &Context { inputs: &inputs, ..context }, jobs, ..search };
         match replayed {
             Some(faults) => search.replay(&baseline, faults, &mut results)?,
+            None if baseline.loses_without_faults => {
+                search.replay(&baseline, &[], &mut results)?;
+                let why = "without faults, some accepted inputs have their output only sometimes";
+                results.doubts.insert(0, Doubt::new(why.into()));
+            }
             None => search.explore(&baseline, &mut results)?,
         }
         results.baseline = Some(baseline);

@@ -145,10 +145,18 @@ impl Search<'_> {
             return doubt("the time ran out before the first fault; raise --budget".into(), None);
         };
         let why = match Baseline::new([&one.history, &other.history], count, test.destinations()) {
-            Ok(baseline) if baseline.is_check_only() && rejections(other) >= count.min(100) => {
-                "without faults, no output has a token, and the application seems to reject its inputs".into()
+            Ok(baseline) => {
+                let (topics, each) =
+                    (baseline.topics_without_output(), count / self.context.inputs.topics());
+                if topics.is_empty() || rejections(other) < each.min(100) {
+                    return Ok(baseline);
+                }
+                format!(
+                    "without faults, no output has a token from {}, and the application seems to \
+                     reject those inputs",
+                    topics.join(" or ")
+                )
             }
-            Ok(baseline) => return Ok(baseline),
             Err(Unrepeatable::Differs(differing)) => format!(
                 "the application is not repeatable: in two runs without faults, {differing} of \
                  {count} inputs had a different number of outputs; {}",

@@ -6,7 +6,7 @@ use std::time::Instant;
 use super::{Server, Source};
 use crate::cluster::Cluster;
 use crate::history::{History, Submission};
-use crate::inputs::Input;
+use crate::inputs::{Input, Inputs};
 use crate::process::{COMMAND_TIMEOUT, Group, Parameters, Workspace, describe};
 use crate::spec::Test;
 
@@ -19,6 +19,7 @@ struct Running<'a> {
 pub struct CommandSource<'a> {
     test: &'a Test,
     workspace: &'a Workspace,
+    inputs: &'a Inputs,
     command: &'a str,
     parameters: Parameters,
     bursts: VecDeque<Vec<Input>>,
@@ -29,12 +30,14 @@ impl<'a> CommandSource<'a> {
     pub const fn new(
         test: &'a Test,
         workspace: &'a Workspace,
+        inputs: &'a Inputs,
         command: &'a str,
         parameters: Parameters,
     ) -> CommandSource<'a> {
         CommandSource {
             test,
             workspace,
+            inputs,
             command,
             parameters,
             bursts: VecDeque::new(),
@@ -43,9 +46,12 @@ impl<'a> CommandSource<'a> {
     }
 
     fn start(&self, inputs: Vec<Input>) -> Result<Running<'a>, String> {
-        let lines = inputs.iter().flat_map(|it| it.value.iter().flatten().chain(b"\n"));
+        let lines = inputs
+            .iter()
+            .flat_map(|it| it.number)
+            .flat_map(|it| self.inputs.text(it).into_iter().chain(*b"\n"));
         let path = self.parameters.temporary.join("burst");
-        std::fs::write(&path, lines.copied().collect::<Vec<u8>>())
+        std::fs::write(&path, lines.collect::<Vec<u8>>())
             .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
         let parameters = Parameters { stdin: Some(path), ..self.parameters.clone() };
         let group = self.workspace.start_script(self.command, self.test, &parameters)?;

@@ -45,6 +45,9 @@ pub fn combine(scenario: &[claims::Claim], changed: Option<u64>) -> Result<Vec<C
         };
         all.push(Claim { kind, most: claim.most });
     }
+    if all.is_empty() {
+        all.push(Claim { kind: Kind::Lost, most: 0 });
+    }
     all.extend(changed.map(|most| Claim { kind: Kind::Changed, most }));
-    Ok(if all.is_empty() { vec![Claim { kind: Kind::Lost, most: 0 }] } else { all })
+    Ok(all)
 }

@@ -134,7 +134,11 @@ fn the_claim_changed_is_read_in_any_syntax_and_replayed() {
 
 #[test]
 fn secrets_in_variables_and_headers_stay_out_of_the_replay_file() {
-    let header = vec!["Authorization=Bearer made-up-1".into(), "token={token}".into()];
+    let header = vec![
+        "Authorization=Bearer made-up-1".into(),
+        "Cookie=a=made-up-3".into(),
+        "token={token}".into(),
+    ];
     let spec = Spec { header, env: vec!["DB_PASSWORD=made-up-2".into()], ..spec() };
     let file = Test::new(None, spec).unwrap().replay_file(&[]);
     assert!(!file.contains("made-up") && file.contains("token={token}"), "{file}");

@@ -318,7 +318,7 @@ pub fn baseline_of(pass: impl Fn(&mut Builder, Range<usize>)) -> Baseline {
 }
 
 pub fn producer() -> Baseline {
-    baseline_of(|it, inputs| _ = it.send(inputs, Written))
+    baseline_of(|it, inputs| _ = it.send(inputs, Sent::Written))
 }
 
 pub fn copier() -> Baseline {

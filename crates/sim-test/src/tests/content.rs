@@ -88,3 +88,13 @@ fn an_open_window_is_not_a_loss() {
     };
     assert_eq!(letters(&judged(&baseline(&run(0)), &run(1)).fates), "L...wwww");
 }
+
+#[test]
+fn values_that_the_second_pass_overwrites_cannot_be_judged() {
+    for (last, is_judged) in [("value.n=2", true), ("value.n=1", false)] {
+        let last = format!("key=a value.ts=2026-01-03 {last}");
+        let mut run = totals(&["key=a value.ts=2026-01-01 value.n=1", &last]);
+        run.updates[0].at = run.inputs[0].written;
+        assert_eq!(baseline(&run).content.blind_spots().is_empty(), is_judged);
+    }
+}

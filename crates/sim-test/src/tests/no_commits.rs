@@ -3,6 +3,7 @@
 use super::builder::Sent::*;
 use super::builder::*;
 use super::verdict::letters;
+use crate::baseline::Baseline;
 use crate::history::Submission;
 
 #[test]
@@ -19,4 +20,12 @@ fn only_an_accepted_request_can_be_lost() {
     builder.inputs(2).accept(Some("app#1")).send(0..2, Dropped);
     builder.history.inputs[1].submission = Some(Submission::Failed("got status 503".into()));
     assert_eq!(letters(&builder.restart().judge(&producer()).fates), "La");
+}
+
+#[test]
+fn an_accepted_input_is_not_filtered_if_its_repetition_has_an_output() {
+    let mut builder = Builder::new();
+    builder.inputs(2 * COUNT).accept(None).send(1..2 * COUNT, Written);
+    let baseline = Baseline::new([&builder.history; 2], COUNT, destinations()).unwrap();
+    assert!(baseline.loses_without_faults && baseline.has_output(0));
 }

@@ -184,7 +184,7 @@ impl<'a> Trial<'a> {
             Transport::Kafka => Box::new(TopicSource),
             Transport::Http { method, .. } => Box::new(HttpSource::new(inputs, method)),
             Transport::Command(command) => {
-                Box::new(CommandSource::new(test, workspace, command, parameters.clone()))
+                Box::new(CommandSource::new(test, workspace, inputs, command, parameters.clone()))
             }
         };
         let sink = test.spec.check.as_deref().map(|command| -> Box<dyn Sink> {

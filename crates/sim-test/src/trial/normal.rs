@@ -266,7 +266,7 @@ impl Run<'_, '_> {
     fn hint_if_slow(&self, done: usize) {
         let history = &self.trial.history;
         let elapsed = self.trial.now().since(history.inputs[0].written);
-        let is_working = self.trial.clock.idle() < elapsed / 2;
+        let is_working = self.trial.clock.idle() < elapsed / 2 && history.passes.is_empty();
         if elapsed > SLOW_AFTER && is_working && (2..history.inputs.len() / 2).contains(&done) {
             let done = u128::try_from(done).unwrap_or(0);
             (self.hint)(Hint::Slow(done * 60_000 / elapsed.as_millis()));

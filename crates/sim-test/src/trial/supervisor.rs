@@ -88,12 +88,21 @@ pub struct Supervisor<'a> {
     exited: Instant,
     sampled: Instant,
     is_busy: bool,
-    probed: Instant,
+    next_probe: Instant,
+    next_observation: Instant,
     /// The run without faults, unless this is one.
     normal: Option<&'a History>,
     /// The addresses of the cluster.
     brokers: BTreeSet<SocketAddr>,
     pub observations: Observations,
+}
+
+/// Does some work, and returns the time until it may be done again. The cluster waits meanwhile, so
+/// slow work is done less often.
+fn paced(interval: Duration, work: impl FnOnce()) -> Duration {
+    let began = std::time::Instant::now();
+    work();
+    interval.max(began.elapsed() * 15)
 }
 
 impl<'a> Supervisor<'a> {
@@ -114,7 +123,8 @@ impl<'a> Supervisor<'a> {
             exited: Instant::ZERO,
             sampled: Instant::ZERO,
             is_busy: false,
-            probed: Instant::ZERO,
+            next_probe: Instant::ZERO,
+            next_observation: Instant::ZERO,
             normal,
             brokers: BTreeSet::new(),
             observations: Observations::default(),
@@ -133,7 +143,14 @@ impl<'a> Supervisor<'a> {
         };
         let (test, process, client) =
             (self.context.test, process_of(name), history.clients.get(name));
-        let must_fetch = self.normal.unwrap_or(history).is_consumer(process)
+        let normal = self.normal.unwrap_or(history);
+        // A server may create all its clients at its first request.
+        let is_lazy = instance.address.is_some()
+            && normal.inputs.first().is_some_and(|first| {
+                let mut clients = normal.clients.iter().filter(|it| process_of(it.0) == process);
+                clients.all(|(_, client)| client.connected >= first.written)
+            });
+        let must_fetch = (normal.is_consumer(process) && !is_lazy)
             || (test.transport == Transport::Kafka && test.processes.len() == 1);
         if instance.address.is_none()
             && history.server.as_ref().is_some_and(|it| it.process == process)
@@ -330,9 +347,11 @@ impl<'a> Supervisor<'a> {
             }
             self.start(process, cluster, history)?;
         }
-        if self.context.test.transport.needs_server() && now >= self.probed + PROBE_INTERVAL {
-            self.probed = now;
-            self.probe(history);
+        if self.context.test.transport.needs_server() && now >= self.next_probe {
+            self.next_probe = now + paced(PROBE_INTERVAL, || self.probe(history));
+        }
+        if self.normal.is_none() && now >= self.next_observation {
+            self.next_observation = now + paced(SAMPLE_INTERVAL, || self.observe());
         }
         if now >= self.sampled + SAMPLE_INTERVAL {
             self.sample(now);
@@ -384,6 +403,15 @@ impl<'a> Supervisor<'a> {
         history.add_event(now, &name, EventKind::Exited(how));
     }
 
+    fn observe(&mut self) {
+        for group in self.instances.iter().flat_map(|instance| &instance.group) {
+            let peers = group.peers().into_iter();
+            self.observations.peers.extend(peers.filter(|it| !self.brokers.contains(it)));
+            self.observations.ports.extend(group.listening_ports());
+            self.observations.files.extend(group.written_files());
+        }
+    }
+
     fn sample(&mut self, now: Instant) {
         let mut busy = Duration::ZERO;
         for instance in &mut self.instances {
@@ -395,13 +423,6 @@ impl<'a> Supervisor<'a> {
                 instance.busy_at = now;
             }
             instance.has_idled |= now >= instance.busy_at + IDLE_START;
-            if self.normal.is_none() {
-                self.observations.ports.extend(group.listening_ports());
-                let peers = group.peers().into_iter();
-                let peers = peers.map(|it| SocketAddr::new(it.ip().to_canonical(), it.port()));
-                self.observations.peers.extend(peers.filter(|it| !self.brokers.contains(it)));
-                self.observations.files.extend(group.written_files());
-            }
         }
         self.is_busy = busy * 2 > now.since(self.sampled);
         self.sampled = now;
