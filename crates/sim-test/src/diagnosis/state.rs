@@ -16,7 +16,7 @@ impl<'a> Evidence<'a> {
             let fetch = fetches.rfind(|fetch| fetch.at <= change.at)?;
             return self.unread_table(fetch).and(Cause::TableNotLoaded.by(&fetch.by));
         }
-        // Only a number that moves in one direction shows whether it has too many inputs or too few.
+        // Only a number that moves in one direction shows whether it is ahead or behind.
         let series = self.baseline.content.series(&self.baseline.history, change);
         let (expected, found) =
             (number(change.expected.as_ref()?)?, number(change.found.as_ref()?)?);

@@ -184,13 +184,17 @@ impl Search<'_> {
             let is_settled = |run: &Finished| run.end == End::Settled;
             can_coexist = one.observations.exits == other.observations.exits
                 && is_settled(one) == is_settled(other);
+            let Context { test, inputs, .. } = self.context;
+            let is_repeatable = || {
+                Baseline::new([&one.history, &other.history], inputs.count(), test.destinations())
+                    .is_ok()
+            };
             // Windows differ until the event times are fixed.
-            let has_windows = !self.context.inputs.is_fixed
-                && runs.iter().any(|run| shows_state(self.context.test, run));
+            let has_windows = !inputs.is_fixed && runs.iter().any(|run| shows_state(test, run));
             if runs.iter().any(is_settled)
                 && self.has_time()
                 && !(has_windows && one.observations.exits == other.observations.exits)
-                && !(can_coexist && self.compare(&runs).is_ok())
+                && !(can_coexist && is_repeatable())
             {
                 let shared = shared_files(&runs).map(|path| format!(", and both write to {path}"));
                 (self.console.line)(&format!(
