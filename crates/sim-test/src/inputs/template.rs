@@ -7,6 +7,7 @@ use seedlog::config::suggestion;
 use seedlog::ids::TopicName;
 use strum::{EnumString, VariantNames};
 
+use super::signed;
 use super::tokens::{token_number, uuid};
 
 /// `{key}` has this many values.
@@ -201,7 +202,6 @@ impl Part {
             Part::Variable { variable, notation, topic } => (*variable, *notation, *topic),
         };
         let input = topic.map_or(values.number, |topic| values.first_number + topic);
-        let signed = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
         let number = match variable {
             Variable::Uuid if notation == Notation::Bytes => {
                 return unhex(&uuid(input).replace('-', "")).unwrap_or_default();

@@ -485,6 +485,7 @@ impl Run<'_, '_> {
         } else if trial.clock.idle() < limit || self.injections.iter().any(Injection::is_active) {
             return Ok(());
         }
+        // Another restart cannot help if the last one already followed all inputs.
         let is_hopeless = trial.history.restarted_after == trial.history.inputs.len().max(1);
         if std::mem::replace(&mut self.round.was_restarted, true) || is_hopeless {
             if trial.known_idle().is_some() {
