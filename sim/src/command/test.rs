@@ -10,9 +10,9 @@ use clap::Args;
 use seedlog_sim_test::{Console, Note, Outcome, SearchOptions, Shard, Spec, Test, search};
 
 use super::cli::{ShardChoice, shard};
-use super::junit::{self, Case};
+use super::output::{Case, Output, Report, Suite, warn};
 use super::sweep::fleet;
-use super::{execute, explain, print, progress};
+use super::{explain, print, progress};
 use crate::run::Verdict;
 
 /// The seconds between two lines of progress when stderr is not a terminal.
@@ -82,15 +82,23 @@ fn save(test: &Test, outcome: &mut Outcome, replayed: Option<&Path>) -> std::io:
     Ok(())
 }
 
-/// Prints a line to stderr, which is gone after SIGHUP.
-fn warn(line: &str) {
-    let _ = writeln!(std::io::stderr(), "{line}");
-}
-
-fn junit_case(name: String, outcome: &Outcome) -> Case {
-    let has_failed = outcome.verdict != Verdict::Held;
-    let failure = has_failed.then(|| (outcome.verdict.name(), outcome.summary.clone()));
-    Case { name, failure, detail: outcome.text() }
+fn report(name: &str, mut outcome: Outcome, has_page: bool) -> Report {
+    let case = |name: String, outcome: &Outcome| Case {
+        name,
+        verdict: outcome.verdict,
+        message: outcome.summary.clone(),
+        detail: outcome.text(),
+    };
+    let mut cases = vec![case(name.into(), &outcome)];
+    let findings = outcome.further.iter().filter(|it| it.verdict == Verdict::Violated);
+    for (number, finding) in (2..).zip(findings) {
+        cases.push(case(format!("{name} (finding {number})"), finding));
+    }
+    Report {
+        suites: vec![Suite { name: "sim test".into(), cases }],
+        page: has_page.then(|| explain::page_of_test(name, &mut outcome)),
+        ..Report::new(outcome.verdict, outcome.text(), outcome.json())
+    }
 }
 
 fn run(test: &Test, args: &TestArgs) -> Result<Outcome, String> {
@@ -131,15 +139,9 @@ pub fn command(args: &TestArgs) -> Result<u8, String> {
         let shard = fleet::shard(choice)?;
         test.shard = Shard::new(shard.index, shard.count);
     }
-    for path in args.junit.iter().chain(&args.html) {
-        if file.is_some_and(|file| file.canonicalize().ok() == path.canonicalize().ok()) {
-            return Err(format!(
-                "{} is the scenario; write the report to another file",
-                path.display()
-            ));
-        }
-        execute::may_write(path)?;
-    }
+    let output =
+        Output { json: args.json, junit: args.junit.as_deref(), html: args.html.as_deref() };
+    output.check(file.as_slice())?;
     if let Some(file) = file {
         warn(&format!("{} runs these commands:", file.display()));
         test.commands().iter().for_each(|command| warn(&format!("  {command}")));
@@ -158,23 +160,6 @@ pub fn command(args: &TestArgs) -> Result<u8, String> {
     if let Err(error) = saved {
         warn(&format!("sim: cannot write the replay file to the current directory: {error}"));
     }
-    let mut written = Ok(());
-    if let Some(path) = &args.junit {
-        let mut cases = vec![junit_case(test.name().into(), &outcome)];
-        let findings = outcome.further.iter().filter(|it| it.verdict == Verdict::Violated);
-        for (number, finding) in (2..).zip(findings) {
-            cases.push(junit_case(format!("{} (finding {number})", test.name()), finding));
-        }
-        written = execute::write(path, &junit::print(&[("sim test".into(), cases)]));
-    }
-    if let Some(path) = &args.html {
-        written =
-            written.and(execute::write(path, &explain::page_of_test(test.name(), &mut outcome)));
-    }
-    print::out(&if args.json { format!("{}\n", outcome.json()) } else { outcome.text() });
-    written?;
-    if let Some(path) = &args.html {
-        warn(&format!("open {} in a browser", path.display()));
-    }
-    Ok(if progress::is_interrupted() { progress::INTERRUPTED } else { outcome.verdict.exit_code() })
+    let exit_code = output.write(report(test.name(), outcome, args.html.is_some()))?;
+    Ok(if progress::is_interrupted() { progress::INTERRUPTED } else { exit_code })
 }

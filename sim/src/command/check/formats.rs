@@ -1,35 +1,12 @@
-//! Writes the results of `sim check` as text, JSON, JUnit XML and HTML.
-
-use std::fmt::Write as _;
+//! Builds the report of `sim check`: its blocks, its test cases and its JSON.
 
 use serde_json::{Value, json};
 
 use super::analysis::{Analysis, Risk, Row};
-use super::summary::{COLUMNS, Labeled, Summary, VERBATIM, table};
-use crate::command::junit::{Case, escape};
-use crate::command::print::{row, unwrapped_row};
+use super::summary::{Summary, table};
+use crate::command::output::{Block, Case, Report, Suite};
 use crate::run::Verdict;
 use crate::scenario::claims::ClaimKind;
-
-/// A part of the report for people.
-pub enum Block {
-    Rows(Vec<Labeled>),
-    Table(Vec<Vec<String>>),
-    /// The text has these blocks only if they are open.
-    Details {
-        title: String,
-        is_open: bool,
-        blocks: Vec<Block>,
-    },
-}
-
-/// The content of every output format.
-pub struct Report {
-    pub verdict: Option<Verdict>,
-    pub blocks: Vec<Block>,
-    pub suites: Vec<(String, Vec<Case>)>,
-    pub json: Value,
-}
 
 pub fn report(summary: &Summary<'_>) -> Report {
     Report {
@@ -37,6 +14,7 @@ pub fn report(summary: &Summary<'_>) -> Report {
         blocks: blocks(summary),
         suites: suites(summary),
         json: json(summary),
+        page: None,
     }
 }
 
@@ -54,112 +32,30 @@ fn blocks(summary: &Summary<'_>) -> Vec<Block> {
     blocks
 }
 
-/// Returns the rows with an empty label wherever it repeats the previous one, except a verdict.
-fn unrepeated(rows: &[Labeled]) -> impl Iterator<Item = (&str, &Labeled)> {
-    let is_new = |index: usize| {
-        let label = rows[index].0;
-        index == 0
-            || rows[index - 1].0 != label
-            || ["held", "violated", "undecided"].contains(&label)
-    };
-    rows.iter().enumerate().map(move |(index, it)| (if is_new(index) { it.0 } else { "" }, it))
-}
-
-pub fn text(blocks: &[Block]) -> String {
-    let print = |block: &Block| -> String {
-        match block {
-            Block::Details { is_open: false, .. } => String::new(),
-            Block::Details { title, blocks, .. } => {
-                row("report", &title.replace(char::is_control, " ")) + &text(blocks)
-            }
-            Block::Rows(rows) => unrepeated(rows)
-                .map(|(shown, (label, text))| {
-                    let text = text.replace(char::is_control, " ");
-                    if VERBATIM.contains(label) {
-                        unwrapped_row(shown, &text)
-                    } else {
-                        row(shown, &text)
-                    }
-                })
-                .collect(),
-            Block::Table(rows) => {
-                let width =
-                    |column: usize| rows.iter().map(|it| it[column].len()).max().unwrap_or(0);
-                let line = |cells: &Vec<String>| {
-                    let padded =
-                        cells.iter().enumerate().map(|(at, it)| format!("{it:0$}", width(at)));
-                    padded.collect::<Vec<_>>().join("  ").trim_end().to_owned() + "\n"
-                };
-                rows.iter().map(line).collect()
-            }
-        }
-    };
-    blocks.iter().map(print).filter(|text| !text.is_empty()).collect::<Vec<_>>().join("\n")
-}
-
-pub fn html(blocks: &[Block]) -> String {
-    include_str!("../../page/check.html").replace("REPORT", &html_body(blocks))
-}
-
-fn html_body(blocks: &[Block]) -> String {
-    let mut body = String::new();
-    for block in blocks {
-        match block {
-            Block::Details { title, is_open, blocks } => {
-                let (open, title) = (if *is_open { " open" } else { "" }, escape(title));
-                let _ = writeln!(body, "<details{open}><summary>{title}</summary>");
-                body += &(html_body(blocks) + "</details>\n");
-            }
-            Block::Rows(rows) => {
-                body.push_str("<dl>\n");
-                for (shown, (label, text)) in unrepeated(rows) {
-                    let tag = if VERBATIM.contains(label) { "code" } else { "span" };
-                    body.extend((!shown.is_empty()).then(|| format!("<dt>{shown}</dt>")));
-                    let _ = writeln!(body, "<dd><{tag}>{}</{tag}></dd>", escape(text));
-                }
-                body.push_str("</dl>\n");
-            }
-            Block::Table(rows) => {
-                body.push_str("<div><table>\n");
-                for (number, cells) in rows.iter().enumerate() {
-                    body.push_str("<tr>");
-                    for (column, cell) in cells.iter().enumerate() {
-                        let tag = if number == 0 || column == 0 { "th" } else { "td" };
-                        let is_found = tag == "td"
-                            && column <= COLUMNS.len()
-                            && !["-", "held", "checked"].contains(&&**cell);
-                        let class = if is_found { " class=\"found\"" } else { "" };
-                        let _ = write!(body, "<{tag}{class}>{}</{tag}>", escape(cell));
-                    }
-                    body.push_str("</tr>\n");
-                }
-                body.push_str("</table></div>\n");
-            }
-        }
-    }
-    body
-}
-
 /// Returns a test case for each claim and failure. Without claims, there is one for each failure,
 /// which has the results as its output and passes.
-fn suites(summary: &Summary<'_>) -> Vec<(String, Vec<Case>)> {
+fn suites(summary: &Summary<'_>) -> Vec<Suite> {
     let suite = |analysis: &Analysis| {
         let judged = summary.judgments(analysis).into_iter().map(|it| Case {
             name: format!("{}: {}", it.failure, it.claim),
-            failure: (it.verdict != Verdict::Held).then(|| (it.verdict.name(), it.reason)),
+            verdict: it.verdict,
+            message: it.reason,
             detail: String::new(),
         });
         let mut cases: Vec<Case> = judged.collect();
-        if let ([header, rows @ ..], true) = (&table(analysis)[..], cases.is_empty()) {
-            cases.extend(rows.iter().map(|cells| {
-                let named =
-                    header.iter().zip(cells).skip(1).map(|(name, it)| format!("{name}: {it}"));
-                let detail = named.collect::<Vec<_>>().join("; ");
-                Case { name: cells[0].clone(), failure: None, detail }
-            }));
+        if cases.is_empty()
+            && let [header, rows @ ..] = &table(analysis)[..]
+        {
+            for cells in rows {
+                let results = header.iter().zip(cells).skip(1);
+                let results = results.map(|(name, cell)| format!("{}: {}", name.text, cell.text));
+                let name = cells[0].text.clone();
+                let detail = results.collect::<Vec<_>>().join("; ");
+                cases.push(Case { name, verdict: Verdict::Held, message: String::new(), detail });
+            }
         }
         let part = analysis.deployment.part().map(|part| format!(" ({part})"));
-        (analysis.topics[0].clone() + &part.unwrap_or_default(), cases)
+        Suite { name: analysis.topics[0].clone() + &part.unwrap_or_default(), cases }
     };
     summary.analyses.iter().map(suite).collect()
 }

@@ -2,8 +2,7 @@
 //!
 //! - `failures` has the scenarios, and `analysis` runs them through the `cache` for its `results`.
 //! - `remedy` verifies fixes, and `clients` words them for each client library.
-//! - `summary` arranges the results for people, and `formats` writes them as text, JSON, JUnit XML
-//!   and HTML.
+//! - `summary` arranges the results for people, and `formats` builds the report.
 //! - For a directory, `scan` lists the files, and `overview` reports on all applications.
 
 mod analysis;
@@ -17,15 +16,15 @@ mod results;
 mod scan;
 mod summary;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use self::analysis::{Cache, Plan, PlanError, Progress};
-use self::formats::Report;
 use self::overview::Checked;
 use self::summary::Summary;
 use super::cli::CheckArgs;
+use super::output::{Output, Report, check_file};
 use super::progress::{INTERRUPTED, bar, catch_ctrl_c};
-use super::{execute, junit, parallel, print};
+use super::{execute, parallel};
 use crate::scenario::Client;
 use crate::scenario::deployment::{Application, Deployment, Options, Repository};
 use crate::scenario::read::suggestion;
@@ -45,7 +44,15 @@ pub fn command(args: &CheckArgs) -> Result<u8, String> {
         Ok((key, bound.parse::<i64>().map_or_else(|_| bound.trim_matches('"').into(), Into::into)))
     });
     let claims = claims.collect::<Result<toml::Table, String>>()?;
-    check_outputs(args)?;
+    let output =
+        Output { json: args.json, junit: args.junit.as_deref(), html: args.html.as_deref() };
+    match &args.write {
+        Some(path) if is_one_file(path) => check_file(path, &args.files)?,
+        Some(path) => std::fs::create_dir_all(path)
+            .map_err(|error| format!("--write {}: cannot be created: {error}", path.display()))?,
+        None => {}
+    }
+    output.check(&args.files)?;
     let progress = Progress(bar(0, "{spinner} {pos} runs: {msg}"));
     let checker = Checker { args, claims, progress, cache: Cache::default() };
     let report = match args.files.iter().any(|path| path.is_dir()) {
@@ -53,19 +60,11 @@ pub fn command(args: &CheckArgs) -> Result<u8, String> {
         false => checker.files(&options),
     };
     checker.progress.0.finish_and_clear();
-    let Some(Report { verdict, blocks, suites, json }) = report? else { return Ok(INTERRUPTED) };
+    let Some(report) = report? else { return Ok(INTERRUPTED) };
     if let Some(path) = &args.write {
         eprintln!("saved {}", path.display());
     }
-    if let Some(path) = &args.junit {
-        execute::write(path, &junit::print(&suites))?;
-    }
-    if let Some(path) = &args.html {
-        execute::write(path, &formats::html(&blocks))?;
-        eprintln!("open {} in a browser", path.display());
-    }
-    print::out(&if args.json { format!("{json}\n") } else { formats::text(&blocks) });
-    Ok(verdict.map_or(0, |verdict| verdict.exit_code()))
+    output.write(report)
 }
 
 /// Its methods return `None` after Ctrl-C.
@@ -206,23 +205,6 @@ fn expect_topics(deployments: &[&Deployment], chosen: &[String]) -> Result<(), S
 /// Returns whether `--write` names one file instead of a directory.
 fn is_one_file(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "toml")
-}
-
-/// Rejects output files that cannot be written or are inputs, before the long work begins.
-fn check_outputs(args: &CheckArgs) -> Result<(), String> {
-    let inputs: Vec<PathBuf> = args.files.iter().filter_map(|it| it.canonicalize().ok()).collect();
-    if let Some(folder) = args.write.as_ref().filter(|path| !is_one_file(path)) {
-        std::fs::create_dir_all(folder)
-            .map_err(|error| format!("--write {}: cannot be created: {error}", folder.display()))?;
-    }
-    let scenario = args.write.iter().filter(|path| is_one_file(path));
-    for path in args.junit.iter().chain(&args.html).chain(scenario) {
-        if path.canonicalize().is_ok_and(|path| inputs.contains(&path)) {
-            return Err(format!("{}: is an input file; choose a different one", path.display()));
-        }
-        execute::may_write(path)?;
-    }
-    Ok(())
 }
 
 /// Saves the scenario of every failure, or only that of the most serious finding.

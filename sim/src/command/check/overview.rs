@@ -5,12 +5,12 @@ use std::cmp::Reverse;
 use serde_json::{Value, json};
 
 use super::analysis::{Analysis, Risk};
-use super::formats::{self, Block, Report};
+use super::formats;
 use super::results::SEVERITY;
 use super::scan::SKIPPED;
-use super::summary::{Labeled, Summary, severity, worst};
+use super::summary::{Summary, severity, worst};
 use crate::command::cli::CheckArgs;
-use crate::command::junit::Case;
+use crate::command::output::{Block, Case, Cell, Labeled, Report, Suite};
 use crate::delivery::counted;
 use crate::run::Verdict;
 use crate::scenario::deployment::{Application, Repository, Variant};
@@ -69,12 +69,12 @@ impl Checked<'_> {
     }
 
     /// Returns what keeps a claim from holding, other than a violation.
-    fn doubts(&self) -> Vec<Labeled> {
+    fn undecided_rows(&self) -> Vec<Labeled> {
         let mut all = Vec::new();
         for result in &self.results {
             let rows = result
                 .as_ref()
-                .map_or_else(|reason| vec![("not read", reason.clone())], Summary::doubts);
+                .map_or_else(|reason| vec![("not read", reason.clone())], Summary::undecided_rows);
             for row in rows {
                 if !all.contains(&row) {
                     all.push(row);
@@ -92,7 +92,7 @@ impl Checked<'_> {
         }
         let read = variants.iter().filter(|variant| variant.deployment.is_ok());
         rows.extend(read.map(|variant| ("checked", describe(variant))));
-        rows.extend(self.doubts());
+        rows.extend(self.undecided_rows());
         if let Some(Worst { variant, analysis, risk }) = self.findings().first() {
             rows.push((risk.statement.harm.key(), risk.statement.why.clone()));
             let mut location = Vec::from_iter(analysis.deployment.part());
@@ -110,7 +110,7 @@ impl Checked<'_> {
         rows
     }
 
-    fn line(&self, args: &CheckArgs) -> Vec<String> {
+    fn line(&self, args: &CheckArgs) -> Vec<Cell> {
         let mut kinds: Vec<&str> = Vec::new();
         for kind in self.findings().iter().map(|it| it.risk.statement.harm.key()) {
             if !kinds.contains(&kind) {
@@ -118,16 +118,20 @@ impl Checked<'_> {
             }
         }
         let is_read = self.results.iter().any(Result::is_ok);
-        let result = match (self.verdict(args), is_read) {
-            (Some(verdict), _) => verdict.name(),
-            (None, false) => "not read",
-            (None, true) if self.doubts().is_empty() => "checked",
-            (None, true) => "incomplete",
+        let problem = |text: &str| Cell { text: text.into(), is_problem: true };
+        let result = match self.verdict(args) {
+            Some(verdict @ Verdict::Held) => Cell::plain(verdict.name()),
+            Some(verdict) => problem(verdict.name()),
+            None if !is_read => problem("not read"),
+            None if self.undecided_rows().is_empty() => Cell::plain("checked"),
+            None => problem("incomplete"),
         };
-        if kinds.is_empty() {
-            kinds.push(if is_read { "-" } else { "?" });
-        }
-        vec![self.application.name.replace(char::is_control, " "), result.into(), kinds.join(", ")]
+        let findings = match kinds[..] {
+            [] if is_read => Cell::plain("-"),
+            [] => problem("?"),
+            _ => problem(&kinds.join(", ")),
+        };
+        vec![Cell::plain(self.application.name.replace(char::is_control, " ")), result, findings]
     }
 }
 
@@ -140,13 +144,13 @@ pub fn report(
 ) -> Report {
     all.sort_by_cached_key(|checked| {
         let rank = checked.findings().first().map_or(usize::MAX, |worst| rank(worst.risk));
-        (Reverse(checked.verdict(args).map(severity)), rank, checked.doubts().is_empty())
+        (Reverse(checked.verdict(args).map(severity)), rank, checked.undecided_rows().is_empty())
     });
     let mut rows = vec![("scanned", counted(files, "file")), ("skipped", SKIPPED.into())];
     rows.extend(repository.clusters.iter().map(|files| ("cluster", files.clone())));
-    rows.extend(
-        repository.topic_files.first().map(|_| ("topics", listed(&repository.topic_files))),
-    );
+    if !repository.topic_files.is_empty() {
+        rows.push(("topics", listed(&repository.topic_files)));
+    }
     let (mut blocks, mut suites, mut applications) =
         (vec![Block::Rows(rows)], Vec::new(), Vec::new());
     let shows_details = all.len() == 1 || !args.application.is_empty();
@@ -158,12 +162,9 @@ pub fn report(
             let title = format!("{name} {}", describe(variant));
             let mut check = match result.as_ref().map(formats::report) {
                 Ok(report) => {
-                    suites.extend(
-                        report
-                            .suites
-                            .into_iter()
-                            .map(|(it, cases)| (format!("{title}: {it}"), cases)),
-                    );
+                    for Suite { name, cases } in report.suites {
+                        suites.push(Suite { name: format!("{title}: {name}"), cases });
+                    }
                     blocks.push(Block::Details {
                         title,
                         is_open: shows_details,
@@ -172,11 +173,11 @@ pub fn report(
                     report.json
                 }
                 Err(reason) => {
-                    let failure = args.claim.first().map(|_| ("undecided", reason.clone()));
-                    suites.push((
-                        name.clone(),
-                        vec![Case { name: "read".into(), failure, detail: reason.clone() }],
-                    ));
+                    let verdict =
+                        if args.claim.is_empty() { Verdict::Held } else { Verdict::Undecided };
+                    let (message, detail) = (reason.clone(), reason.clone());
+                    let cases = vec![Case { name: "read".into(), verdict, message, detail }];
+                    suites.push(Suite { name: name.clone(), cases });
                     json!({ "error": reason })
                 }
             };
@@ -189,21 +190,18 @@ pub fn report(
             "name": name, "kind": kind, "files": files, "verdict": verdict, "checks": checks,
         }));
     }
-    let header = ["application", "result", "findings"].map(String::from).to_vec();
+    let header = ["application", "result", "findings"].map(Cell::plain).into();
     blocks.push(Block::Table(
         [header].into_iter().chain(all.iter().map(|it| it.line(args))).collect(),
     ));
-    let next = (
-        "next",
-        "add --application NAME for the full report of one, or --html FILE for all".into(),
-    );
     if !shows_details {
-        blocks.push(Block::Rows(vec![next]));
+        let next = "add --application NAME for the full report of one, or --html FILE for all";
+        blocks.push(Block::Rows(vec![("next", next.into())]));
     }
     let verdict = worst(all.iter().filter_map(|checked| checked.verdict(args)));
     let json = json!({
         "verdict": verdict.map(Verdict::name), "scanned": files, "applications": applications,
         "clusters": repository.clusters, "topic_files": repository.topic_files,
     });
-    Report { verdict, blocks, suites, json }
+    Report { verdict, blocks, suites, json, page: None }
 }

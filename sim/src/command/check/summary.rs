@@ -7,6 +7,7 @@ use super::analysis::{Analysis, Risk, Row};
 use super::failures::Needs;
 use super::is_one_file;
 use crate::command::cli::CheckArgs;
+use crate::command::output::{Cell, Labeled};
 use crate::command::shrink::word;
 use crate::delivery::{Statement, counted, seconds, thousands};
 use crate::run::Verdict;
@@ -16,17 +17,11 @@ use crate::scenario::deployment::{Deployment, Source, Unread, UnreadKind};
 use crate::value::print_duration;
 
 /// The columns of the table between the failure and its longest stall.
-pub const COLUMNS: [(&str, &[ClaimKind]); 3] = [
+const COLUMNS: [(&str, &[ClaimKind]); 3] = [
     ("loss", &[ClaimKind::Lost, ClaimKind::Skipped, ClaimKind::Unflushed, ClaimKind::Failed]),
     ("duplicates", &[ClaimKind::Doubled, ClaimKind::Repeated, ClaimKind::Aborted]),
     ("reordering", &[ClaimKind::Reordered, ClaimKind::Misordered]),
 ];
-
-/// A label, and the text that follows it.
-pub type Labeled = (&'static str, String);
-
-/// The label of a row that must not be wrapped, because users copy it.
-pub const VERBATIM: [&str; 2] = ["fix", "reproduce"];
 
 pub struct Summary<'a> {
     pub deployment: &'a Deployment,
@@ -69,7 +64,7 @@ impl<'a> Summary<'a> {
     }
 
     /// Returns the keys that are not read, or else why claims are undecided.
-    pub fn doubts(&self) -> Vec<Labeled> {
+    pub fn undecided_rows(&self) -> Vec<Labeled> {
         let mut rows: Vec<Labeled> = self.unread_rows().collect();
         if self.unread().iter().all(|unread| self.is_ignored(unread)) {
             let judgments = self.analyses.iter().flat_map(|analysis| self.judgments(analysis));
@@ -421,22 +416,24 @@ fn without_fix(kind: ClaimKind) -> &'static str {
 }
 
 /// Returns the cells of the table, with its header.
-pub fn table(analysis: &Analysis) -> Vec<Vec<String>> {
+pub fn table(analysis: &Analysis) -> Vec<Vec<Cell>> {
     let header =
         ["failure"].into_iter().chain(COLUMNS.map(|(name, _)| name)).chain(["longest stall"]);
     let cells = |row: &Row| {
         let cell = |kinds: &[ClaimKind]| {
             let found = kinds.iter().filter(|kind| row.worst(**kind) > 0);
             let found = found.map(|kind| format!("{} {}", thousands(row.worst(*kind)), kind.key()));
-            let none = if row.doubt().is_some() { "?" } else { "-" };
-            found.reduce(|all, next| format!("{all}, {next}")).unwrap_or_else(|| none.into())
+            match found.reduce(|all, next| format!("{all}, {next}")) {
+                None if row.doubt().is_none() => Cell::plain("-"),
+                text => Cell { text: text.unwrap_or_else(|| "?".into()), is_problem: true },
+            }
         };
         let counts = COLUMNS.map(|(_, kinds)| cell(kinds));
-        let stall = seconds(row.longest_stall_ms());
-        [row.failure.name.to_owned()].into_iter().chain(counts).chain([stall]).collect()
+        let stall = Cell::plain(seconds(row.longest_stall_ms()));
+        [Cell::plain(row.failure.name)].into_iter().chain(counts).chain([stall]).collect()
     };
     let rows = analysis.rows.iter().filter(|row| !row.reports.is_empty()).map(cells);
-    [header.map(String::from).collect()].into_iter().chain(rows).collect()
+    [header.map(Cell::plain).collect()].into_iter().chain(rows).collect()
 }
 
 /// Returns the scenario of a row as a file. Without `--claim`, it claims the absence of the
@@ -457,17 +454,8 @@ pub fn saved_text(analysis: &Analysis, index: usize) -> String {
         if bounds.is_empty() {
             bounds.insert(ClaimKind::Lost.key(), "0".into());
         }
-        text.push_str(
-            "
-[claims]
-",
-        );
-        text.extend(bounds.iter().map(|(key, bound)| {
-            format!(
-                "{key} = {bound}
-"
-            )
-        }));
+        text.push_str("\n[claims]\n");
+        text.extend(bounds.iter().map(|(key, bound)| format!("{key} = {bound}\n")));
     }
     text
 }

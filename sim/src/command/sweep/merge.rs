@@ -6,8 +6,8 @@ use std::path::Path;
 use super::outcome::{self, Outcome};
 use super::totals::Totals;
 use crate::command::cli::MergeArgs;
-use crate::command::{execute, print};
-use crate::run::Verdict;
+use crate::command::output::Output;
+use crate::command::print;
 use crate::scenario::text::decoded;
 
 /// The runs by their index in the sweep, each with its JSON line if `--json` is set.
@@ -20,6 +20,8 @@ const HINT: &str = "pass the output of `sim sweep --json`";
 /// # Errors
 /// Returns a one-line message for the user.
 pub fn command(args: &MergeArgs) -> Result<u8, String> {
+    let output = Output { json: args.json, junit: args.junit.as_deref(), html: None };
+    output.check(&args.files)?;
     let (mut runs, mut totals) = (Runs::new(), Totals::default());
     for file in &args.files {
         read(file, args.json, &mut runs, &mut totals)?;
@@ -37,29 +39,13 @@ pub fn command(args: &MergeArgs) -> Result<u8, String> {
     let failures: String =
         outcomes.iter().filter(|it| it.fails()).map(Outcome::describe_failure).collect();
     outcome::tolerate_undecided(args.tolerance, &mut outcomes);
-    if let Some(path) = &args.junit {
-        let mut parts = args.files.iter().flat_map(|file| file.canonicalize());
-        if path.canonicalize().is_ok_and(|path| parts.any(|part| part == path)) {
-            return Err(format!(
-                "--junit {}: is one of the input files; choose a different file",
-                path.display()
-            ));
-        }
-        execute::write(path, &outcome::junit(&outcomes, gap.as_deref()))?;
-    }
-    if args.json {
-        lines.iter().flatten().for_each(|line| print::out(&format!("{line}\n")));
-    } else {
-        print::out(&failures);
-        print::out(&outcome::summary(&outcomes));
-        print::out(&totals.print(args.verbose));
-    }
-    let mut worst = outcome::worst(&outcomes);
+    let text = failures + &outcome::summary(&outcomes) + &totals.print(args.verbose);
+    let exit_code = output.write(outcome::report(&outcomes, gap.as_deref(), text))?;
+    lines.iter().flatten().for_each(|line| print::out(&format!("{line}\n")));
     if let Some(gap) = gap {
         eprintln!("sim: {gap}");
-        worst = worst.max(Verdict::Undecided);
     }
-    Ok(worst.exit_code())
+    Ok(exit_code)
 }
 
 fn read(

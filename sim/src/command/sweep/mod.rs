@@ -15,6 +15,7 @@ use self::outcome::Outcome;
 use self::plan::Job;
 use self::totals::Totals;
 use super::cli::{Shard, SweepArgs};
+use super::output::Output;
 use super::progress::{INTERRUPTED, bar, catch_ctrl_c, is_interrupted};
 use super::{execute, parallel, print};
 use crate::analysis::sweep::{SeedResult, run_seed};
@@ -32,28 +33,25 @@ pub fn command(args: &SweepArgs) -> Result<u8, String> {
     if jobs.is_empty() {
         eprintln!("sim: nothing to run in this shard: the sweep has fewer runs than shards");
     }
-    args.junit.as_deref().map(execute::may_write).transpose()?;
+    let output = Output { json: args.json, junit: args.junit.as_deref(), html: None };
+    output.check(&args.scenarios)?;
     let (mut reports, mut outcomes) = run_all(&jobs, args);
     outcome::tolerate_undecided(args.tolerance, &mut outcomes);
     let gap = is_interrupted()
         .then(|| format!("interrupted after {} of {} runs", outcomes.len(), jobs.len()));
-    if let Some(path) = &args.junit {
-        execute::write(path, &outcome::junit(&outcomes, gap.as_deref()))?;
-    }
-    if !args.json {
-        let totals = Totals::of(&reports);
-        // The zoo runs come last. Their scripts lose or duplicate records on purpose.
-        reports.truncate(outcomes.partition_point(|outcome| !outcome.sweep.zoo));
-        print::out(&outcome::summary(&outcomes));
-        print::out(&delivery_report(&reports));
-        print::out(&known_issues::of_sweep(&reports));
-        print::out(&totals.print(args.verbose));
-    }
+    let totals = Totals::of(&reports);
+    // The zoo runs come last. Their scripts lose or duplicate records on purpose.
+    reports.truncate(outcomes.partition_point(|outcome| !outcome.sweep.zoo));
+    let text = outcome::summary(&outcomes)
+        + &delivery_report(&reports)
+        + &known_issues::of_sweep(&reports)
+        + &totals.print(args.verbose);
+    let exit_code = output.write(outcome::report(&outcomes, gap.as_deref(), text))?;
     if let Some(gap) = gap {
         eprintln!("sim: {gap}");
         return Ok(INTERRUPTED);
     }
-    Ok(outcome::worst(&outcomes).exit_code())
+    Ok(exit_code)
 }
 
 /// Runs all jobs in parallel, and returns the results in job order. Prints the line of a job as
@@ -87,7 +85,9 @@ fn run_all(jobs: &[Job], args: &SweepArgs) -> (Vec<Report>, Vec<Outcome>) {
         let (next, lines) = &mut *pending.lock().expect("the lock is not poisoned");
         lines.insert(index, (line, ends(&outcome)));
         while let Some((line, is_last)) = lines.remove(next) {
-            line.iter().for_each(|line| bar.suspend(|| print::out(line)));
+            if let Some(line) = line {
+                bar.suspend(|| print::out(&line));
+            }
             *next = if is_last { usize::MAX } else { *next + 1 };
         }
         Some((report, outcome))

@@ -4,10 +4,11 @@
 use std::fmt::Write as _;
 
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::plan::SweepPosition;
 use crate::command::cli::Tolerance;
-use crate::command::junit::{self, Case};
+use crate::command::output::{Case, Report, Suite};
 use crate::command::print;
 use crate::delivery::{Note, counted, thousands};
 use crate::run::Verdict;
@@ -89,10 +90,6 @@ pub fn tolerate_undecided(tolerance: Tolerance, outcomes: &mut [Outcome]) {
     }
 }
 
-pub fn worst(outcomes: &[Outcome]) -> Verdict {
-    outcomes.iter().map(Outcome::counts_as).max().unwrap_or(Verdict::Held)
-}
-
 /// Formats one line per scenario, and one for the whole zoo.
 pub fn summary(outcomes: &[Outcome]) -> String {
     fn name(outcome: &Outcome) -> &str {
@@ -148,21 +145,25 @@ fn unguaranteed(runs: &[Outcome]) -> String {
     notes.iter().map(|note| print::unwrapped_row(&note.kind, &note.text)).collect()
 }
 
-/// Formats a JUnit report with a suite per scenario and a test case per seed. `gap` is the reason
-/// why runs are missing, and becomes a failed test case.
-pub fn junit(outcomes: &[Outcome], gap: Option<&str>) -> String {
-    let case = |outcome: &Outcome| {
-        let message = || outcome.describe_failure().lines().next().unwrap_or_default().to_owned();
-        let failure = outcome.fails().then(|| (outcome.counts_as().name(), message()));
-        let detail = if outcome.fails() { outcome.repro.clone() } else { String::new() };
-        Case { name: format!("seed {}", outcome.seed), failure, detail }
+/// Builds a report with a suite per scenario and a test case per seed. `gap` is the reason why runs
+/// are missing, and becomes an undecided test case.
+pub fn report(outcomes: &[Outcome], gap: Option<&str>, text: String) -> Report {
+    let case = |outcome: &Outcome| Case {
+        name: format!("seed {}", outcome.seed),
+        verdict: outcome.counts_as(),
+        message: outcome.describe_failure().lines().next().unwrap_or_default().into(),
+        detail: if outcome.fails() { outcome.repro.clone() } else { String::new() },
     };
-    let suite = |runs: &[Outcome]| (runs[0].scenario.clone(), runs.iter().map(case).collect());
-    let mut suites: Vec<_> =
-        outcomes.chunk_by(|one, other| one.scenario == other.scenario).map(suite).collect();
-    suites.extend(gap.map(|message| {
-        let (name, failure) = ("all runs completed".into(), Some(("undecided", message.into())));
-        ("sweep".into(), vec![Case { name, failure, detail: String::new() }])
-    }));
-    junit::print(&suites)
+    let mut suites = Vec::new();
+    for runs in outcomes.chunk_by(|one, other| one.scenario == other.scenario) {
+        let cases = runs.iter().map(case).collect();
+        suites.push(Suite { name: runs[0].scenario.clone(), cases });
+    }
+    if let Some(message) = gap.map(String::from) {
+        let name = "all runs completed".into();
+        let case = Case { name, verdict: Verdict::Undecided, message, detail: String::new() };
+        suites.push(Suite { name: "sweep".into(), cases: vec![case] });
+    }
+    let worst = suites.iter().flat_map(|suite| &suite.cases).map(|case| case.verdict).max();
+    Report { suites, ..Report::new(worst.unwrap_or(Verdict::Held), text, Value::Null) }
 }

@@ -1,0 +1,82 @@
+//! The report of a command, and its writers for text, JSON, JUnit XML and HTML.
+
+mod blocks;
+mod junit;
+
+use std::io::Write as _;
+use std::path::Path;
+
+use serde_json::Value;
+
+pub use self::blocks::{Block, Cell, Labeled};
+pub use self::junit::{Case, Suite};
+use super::{execute, print};
+use crate::run::Verdict;
+
+/// The content of every output format.
+#[derive(Default)]
+pub struct Report {
+    /// `None` if nothing was claimed.
+    pub verdict: Option<Verdict>,
+    pub blocks: Vec<Block>,
+    pub suites: Vec<Suite>,
+    /// `Null` if the command has printed an object for each run instead.
+    pub json: Value,
+    /// An interactive page, which replaces the HTML of the blocks.
+    pub page: Option<String>,
+}
+
+impl Report {
+    pub fn new(verdict: Verdict, text: String, json: Value) -> Report {
+        let blocks = vec![Block::Text(text)];
+        Report { verdict: Some(verdict), blocks, json, ..Report::default() }
+    }
+}
+
+/// The formats that the user has chosen.
+#[derive(Default)]
+pub struct Output<'a> {
+    pub json: bool,
+    pub junit: Option<&'a Path>,
+    pub html: Option<&'a Path>,
+}
+
+impl Output<'_> {
+    /// Checks its files before the long work begins.
+    pub fn check(&self, inputs: &[impl AsRef<Path>]) -> Result<(), String> {
+        self.junit.iter().chain(&self.html).try_for_each(|path| check_file(path, inputs))
+    }
+
+    /// Prints a report, also if one of its files cannot be written. Returns the exit code.
+    pub fn write(&self, report: Report) -> Result<u8, String> {
+        let Report { verdict, blocks, suites, json, page } = report;
+        // Write the files first, because the process exits if it cannot print.
+        let junit = self.junit.map(|path| execute::write(path, &junit::print(&suites)));
+        let page = || page.unwrap_or_else(|| blocks::html(&blocks));
+        let html = self.html.map(|path| execute::write(path, &page()).map(|()| path));
+        if !self.json {
+            print::out(&blocks::text(&blocks));
+        } else if !json.is_null() {
+            print::out(&format!("{json}\n"));
+        }
+        junit.transpose()?;
+        if let Some(path) = html.transpose()? {
+            warn(&format!("open {} in a browser", path.display()));
+        }
+        Ok(verdict.map_or(0, Verdict::exit_code))
+    }
+}
+
+/// Rejects an output file that cannot be written, or is one of the command's input files.
+pub fn check_file(path: &Path, inputs: &[impl AsRef<Path>]) -> Result<(), String> {
+    let mut inputs = inputs.iter().flat_map(|input| input.as_ref().canonicalize());
+    if path.canonicalize().is_ok_and(|path| inputs.any(|input| input == path)) {
+        return Err(format!("{}: is an input file; choose a different one", path.display()));
+    }
+    execute::may_write(path)
+}
+
+/// Prints a line to stderr, which is gone after SIGHUP.
+pub fn warn(line: &str) {
+    let _ = writeln!(std::io::stderr(), "{line}");
+}
