@@ -23,7 +23,9 @@ pub use known::{Known, topic_setting};
 pub use server::{
     BrokerConfig, ControllerConfig, MigrationPolicy, QuorumConfig, ServerConfig, Voter,
 };
-pub use setting::{ExtraSettings, Pair, Setting, is_misspelled, suggestion};
+pub use setting::{
+    ExtraSettings, Pair, Setting, SettingError, closest_name, is_misspelled, suggestion,
+};
 pub use topic::{
     BrokerCompression, CleanupPolicy, GzipLevel, Lz4Level, TimestampType, TopicConfig, ZstdLevel,
 };

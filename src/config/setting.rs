@@ -115,11 +115,20 @@ macro_rules! level_setting {
     };
 }
 
+/// The reason why a setting was rejected. It never has the value, which may be a password.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SettingError {
+    UnknownName,
+    /// The value does not match this description, such as `at least 1`.
+    Expected(String),
+}
+
 /// Rejects a number below `low`. A non-numeric value passes here and fails when it is parsed.
-pub(super) fn at_least(low: i64, name: &str, value: &str) -> Result<(), String> {
+pub(super) fn at_least(low: i64, value: &str) -> Result<(), SettingError> {
     match value.trim().parse::<i128>() {
         Ok(number) if number < i128::from(low) => {
-            Err(format!("{name} = {value:?}: expected at least {low}"))
+            Err(SettingError::Expected(format!("at least {low}")))
         }
         Ok(_) | Err(_) => Ok(()),
     }
@@ -149,14 +158,13 @@ pub(super) fn pair(
 pub type ExtraSettings = BTreeMap<&'static str, Arc<str>>;
 
 /// Validates and stores a setting that has no dedicated field.
-pub(super) fn give(
+pub(super) fn set_extra(
     others: &mut ExtraSettings,
     known: Option<&'static Known>,
-    name: &str,
     value: &str,
-) -> Result<(), String> {
-    let known = known.ok_or_else(|| format!("unknown setting {name:?}"))?;
-    known.check(value).map_err(|expected| format!("{name} = {value:?}: expected {expected}"))?;
+) -> Result<(), SettingError> {
+    let known = known.ok_or(SettingError::UnknownName)?;
+    known.check(value).map_err(SettingError::Expected)?;
     others.insert(known.name, known.shown(value).into());
     Ok(())
 }
@@ -195,23 +203,38 @@ macro_rules! settings {
             ///
             /// # Errors
             /// Returns a one-line message if the name is unknown or the value is invalid.
-            #[allow(unreachable_code, reason = "unreachable when the struct has `others`")]
             pub fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
+                self.try_set(name, value).map_err(|error| match error {
+                    $crate::config::SettingError::UnknownName => {
+                        format!("unknown setting {name:?}")
+                    }
+                    $crate::config::SettingError::Expected(expected) => {
+                        format!("{name} = {value:?}: expected {expected}")
+                    }
+                })
+            }
+
+            /// Sets a value like [`Self::set`], with an error that does not quote it.
+            ///
+            /// # Errors
+            /// If the name is unknown or the value is invalid.
+            #[allow(unreachable_code, reason = "unreachable when the struct has `others`")]
+            pub fn try_set(
+                &mut self,
+                name: &str,
+                value: &str,
+            ) -> Result<(), $crate::config::SettingError> {
                 match name {
                     $($key => {
-                        $($crate::config::setting::at_least($low, name, value)?;)?
-                        match $crate::config::Setting::parse(value) {
-                            Ok(parsed) => self.$field = parsed,
-                            Err(expected) => {
-                                return Err(format!("{name} = {value:?}: expected {expected}"));
-                            }
-                        }
+                        $($crate::config::setting::at_least($low, value)?;)?
+                        self.$field = <$type as $crate::config::Setting>::parse(value)
+                            .map_err(|text| $crate::config::SettingError::Expected(text.into()))?;
                     })*
                     _ => {
-                        $(return $crate::config::setting::give(
-                            &mut self.others, $known(name), name, value,
+                        $(return $crate::config::setting::set_extra(
+                            &mut self.others, $known(name), value,
                         );)?
-                        return Err(format!("unknown setting {name:?}"));
+                        return Err($crate::config::SettingError::UnknownName);
                     }
                 }
                 Ok(())
@@ -261,14 +284,18 @@ macro_rules! settings {
 /// The maximum number of names in a suggestion. A longer list would obscure the error.
 const MAX_SUGGESTIONS: usize = 100;
 
+/// Returns the known name that an unknown one is probably a misspelling of.
+#[must_use]
+pub fn closest_name<'a>(unknown: &str, known: &[&'a str]) -> Option<&'a str> {
+    let (edits, name) = known.iter().map(|name| (distance(unknown, name), *name)).min()?;
+    (edits <= 2.max(unknown.len() / 3)).then_some(name)
+}
+
 /// Suggests a fix for an unknown name: the closest known name, the names that contain it, or all
 /// names.
 #[must_use]
 pub fn suggestion(unknown: &str, known: &[&str]) -> String {
-    let nearest = known.iter().min_by_key(|name| (distance(unknown, name), **name));
-    if let Some(name) = nearest
-        && distance(unknown, name) <= 2.max(unknown.len() / 3)
-    {
+    if let Some(name) = closest_name(unknown, known) {
         return format!("did you mean {name:?}?");
     }
     let contains = |name: &&str| unknown.len() > 2 && name.contains(unknown);

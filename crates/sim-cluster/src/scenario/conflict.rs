@@ -54,6 +54,28 @@ pub(super) fn check_conflicts(text: &Text, scenario: &Scenario) -> Result<(), Er
     Ok(())
 }
 
+/// Returns the settings that can conflict with the default of a dotted scenario key.
+pub(super) fn conflicting_settings(
+    key: &str,
+    consumer: &ConsumerConfig,
+) -> &'static [&'static str] {
+    match key {
+        "producer.producer.sequence.max" => &["producer.sequence.max"],
+        "producer.transaction.timeout.ms" | "app.0.transaction.timeout.ms" => {
+            &["transaction.max.timeout.ms"]
+        }
+        "consumer.session.timeout.ms" => {
+            if consumer.heartbeat_interval >= consumer.session_timeout {
+                &["heartbeat.interval.ms"]
+            } else {
+                &["group.min.session.timeout.ms", "group.max.session.timeout.ms"]
+            }
+        }
+        "broker.group.consumer.heartbeat.interval.ms" => &["group.consumer.session.timeout.ms"],
+        _ => &[],
+    }
+}
+
 /// Returns the location and full name of a setting. An `[[app]]` inherits from `section`.
 fn locate(
     text: &Text,

@@ -276,17 +276,20 @@ impl Script<'_> {
         }
     }
 
-    /// Runs the actions that end an outage, and waits until the replicas have caught up.
-    fn recover(&mut self, after: &str, action: &str) {
-        match action.strip_prefix("start ").filter(|_| self.conditions.is_ephemeral) {
-            Some(brokers) => {
-                self.step("the outage continues", after);
-                self.replace_pods(brokers);
-                self.step("the outage ends", "0s")
-            }
-            None => self.step("the outage ends", after),
+    /// Ends an outage by starting brokers, which have empty disks if their storage is ephemeral.
+    fn restart(&mut self, after: &str, brokers: &str) {
+        let action = format!("start {brokers}");
+        if !self.conditions.is_ephemeral {
+            return self.recover(after, &action);
         }
-        .act(&[action]);
+        self.step("the outage continues", after);
+        self.replace_pods(brokers);
+        self.recover("0s", &action);
+    }
+
+    /// Runs the action that ends an outage, and waits until the replicas have caught up.
+    fn recover(&mut self, after: &str, action: &str) {
+        self.step("the outage ends", after).act(&[action]);
         self.step("the brokers are back", "1s").when("serving(brokers)", "60s");
         self.step("the replicas catch up", "3s");
     }
@@ -302,7 +305,7 @@ fn broker_crash(script: &mut Script<'_>) {
     script.warm_up();
     script.unreplicated_write();
     script.step("the leader crashes", "20ms").act(&["crash $old", "drop late"]);
-    script.recover(&print_duration(OUTAGE), "start $old");
+    script.restart(&print_duration(OUTAGE), "$old");
     if script.conditions.is_ephemeral {
         script.step("a replica has survived", "0s").line("when", "leader(PARTITION) != none");
         script.line("within", "1ms").line("or", "end");
@@ -314,14 +317,14 @@ fn broker_crash(script: &mut Script<'_>) {
         Risk::UnsentResponse(Api::Produce),
     );
     script.step("it crashes before it responds", "50ms").act(&["crash $next", "drop late"]);
-    script.recover("12s", "start $next");
+    script.restart("12s", "$next");
 }
 
 fn power_loss(script: &mut Script<'_>) {
     script.warm_up();
     script.unreplicated_write();
     script.step("the leader loses power", "20ms").act(&["power $old lost", "drop late"]);
-    script.recover("20s", "start $old");
+    script.restart("20s", "$old");
 }
 
 fn followers_behind(script: &mut Script<'_>, fault: &str) {
@@ -330,7 +333,7 @@ fn followers_behind(script: &mut Script<'_>, fault: &str) {
     let limit = script.lag_limit();
     script.step("the ISR shrinks", "0s").when("isr(PARTITION) == [$old]", &limit);
     script.step("the leader fails", "3s").act(&[fault, "drop late"]);
-    script.recover("15s", "start $old");
+    script.restart("15s", "$old");
 }
 
 fn in_sync_replicas_crash(script: &mut Script<'_>) {
@@ -343,7 +346,7 @@ fn in_sync_replicas_crash(script: &mut Script<'_>) {
     let others: Vec<String> = others.map(|it| format!("crash follower(PARTITION, {it})")).collect();
     let actions = others.iter().map(String::as_str).chain(["crash $old", "drop late"]);
     script.step("the other replicas crash", "3s").act(&actions.collect::<Vec<_>>());
-    script.recover("15s", "start brokers");
+    script.restart("15s", "brokers");
 }
 
 fn coordinator_power_loss(script: &mut Script<'_>) {
@@ -358,7 +361,7 @@ fn coordinator_power_loss(script: &mut Script<'_>) {
     script.step("the coordinator loses power", "0s");
     script.bind(&format!("coordinator = group_coordinator({plain})"));
     script.act(&["power $coordinator lost"]);
-    script.recover(&print_duration(OUTAGE), "start $coordinator");
+    script.restart(&print_duration(OUTAGE), "$coordinator");
 }
 
 fn zone_outage(script: &mut Script<'_>) {
@@ -394,13 +397,13 @@ fn rolling_restart(script: &mut Script<'_>) {
     script.step("the new leader takes over", "10ms").act(&["heal everything"]);
     script.step("the others are accepted", "50ms").act(&["release queued"]);
     script.step("the broker stops", "0s").when("down($old)", "30s");
-    script.recover("3s", "start $old");
+    script.restart("3s", "$old");
     for number in 1..=script.base.cluster.brokers.min(6) {
         let broker = format!("b{number}");
         script.step("the next broker shuts down", "0s").line("when", format!("{broker} != $old"));
         script.line("within", "1ms").line("or", "skip").act(&[&format!("shutdown {broker}")]);
         script.step("it stops", "0s").when(&format!("down({broker}) or {broker} == $old"), "30s");
-        script.recover("1s", &format!("start {broker}"));
+        script.restart("1s", &broker);
     }
 }
 

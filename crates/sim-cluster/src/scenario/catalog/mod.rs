@@ -154,10 +154,11 @@ impl Section {
     /// Suggests a fix for an unknown name.
     #[must_use]
     pub fn hint(self, client: Option<Client>, name: &str) -> String {
-        self.misplaced_hint(client, name).unwrap_or_else(|| {
-            let known = self.settings(client).into_iter().map(|(name, _)| name);
-            suggestion(name, &known.collect::<Vec<_>>())
-        })
+        self.misplaced_hint(client, name).unwrap_or_else(|| suggestion(name, &self.names(client)))
+    }
+
+    pub(super) fn names(self, client: Option<Client>) -> Vec<&'static str> {
+        self.settings(client).into_iter().map(|(name, _)| name).collect()
     }
 
     /// Says where a name belongs, if it is a setting of another section or client.

@@ -8,6 +8,7 @@ use seedlog_config_files::{Edit, Format, Scope};
 use super::{ANY_TOPIC, Deployment, Given, at};
 use crate::scenario::catalog::name_in;
 use crate::scenario::client::Client;
+use crate::scenario::conflict::conflicting_settings;
 use crate::scenario::text::Error;
 
 /// A change to the user's configuration.
@@ -196,17 +197,26 @@ impl Deployment {
         elsewhere("existing topics", "add replicas with kafka-reassign-partitions".into())
     }
 
+    /// Returns the entry that conflicts with the default of a scenario key.
+    fn conflicting(&self, key: &str) -> Option<&Given> {
+        let mut consumer = self.clients.consumer.unwrap_or(Client::Java).consumer();
+        if let Some(interval) = self.value(&Scope::Consumer, "heartbeat.interval.ms") {
+            consumer.set("heartbeat.interval.ms", interval).ok()?;
+        }
+        let names = conflicting_settings(key, &consumer);
+        let (_, given) = self.settings.iter().find(|((_, name), _)| names.contains(&&**name))?;
+        Some(given)
+    }
+
     /// Moves an error or a warning about a key of the scenario for `topic` to the line that gives
     /// its value.
     #[must_use]
     pub fn locate(&self, topic: &str, error: Error) -> Error {
         let key = error.key.replace('[', ".").replace(']', "");
         let given = setting(topic, &key).and_then(|(scope, name)| self.origin(&scope, name));
-        // In a conflict, the setting that the error is about may have its default.
-        let is_named = |name: &str| error.what.contains(name) || error.cure.contains(name);
-        let other = || self.settings.iter().find(|((_, name), _)| is_named(name)).map(|it| it.1);
         match given {
-            None if let Some(given) = other() => {
+            // In a conflict, the setting that the error is about may have its default.
+            None if let Some(given) = self.conflicting(&key) => {
                 Error { place: at(&given.entry, "").place, ..error }
             }
             Some(given) => Error { cure: error.cure, ..at(&given.entry, &error.what) },

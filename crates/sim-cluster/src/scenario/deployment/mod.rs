@@ -20,7 +20,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Debug, Formatter};
 use std::path::Path;
 
-use seedlog::config::{AppConfig, BrokerConfig, ConsumerConfig, ProducerConfig, TopicConfig};
+use seedlog::config::{
+    AppConfig, BrokerConfig, ConsumerConfig, ProducerConfig, SettingError, TopicConfig,
+    closest_name,
+};
 use seedlog_config_files::{
     ConfigFile, Entry, Format, Input, MAX_BYTES, Origin, Scope, Value, may_affect_delivery,
 };
@@ -336,9 +339,10 @@ impl Deployment {
     fn add_unknown(&mut self, entry: &Entry, scopes: &[Scope], name: &str) {
         let client = self.files.last().map(|file| file.client);
         let hint = scopes.iter().find_map(section).and_then(|section| {
-            let spelling =
-                || Some(section.hint(client, name)).filter(|it| it.starts_with("did you"));
-            section.misplaced_hint(client, name).or_else(spelling)
+            section.misplaced_hint(client, name).or_else(|| {
+                let closest = closest_name(name, &section.names(client))?;
+                Some(format!("did you mean {closest:?}?"))
+            })
         });
         let is_kafkas = Section::ALL.iter().any(|section| section.class(client, name).is_some());
         let is_passed_on = entry.scope != Scope::Flat;
@@ -423,8 +427,13 @@ impl Deployment {
                     (framework, _) => framework.name(),
                 }
             });
-            library.map(|name| format!("{name} ")).unwrap_or_default()
-                + &names.join(" and ").replacen(" and ", ", ", names.len().saturating_sub(2))
+            let list = match &names[..] {
+                [others @ .., last] if !others.is_empty() => {
+                    format!("{} and {last}", others.join(", "))
+                }
+                _ => names.concat(),
+            };
+            library.map(|name| format!("{name} ")).unwrap_or_default() + &list
         };
         names.into_iter().map(|name| (name, describe(name))).collect()
     }
@@ -446,22 +455,24 @@ fn section(scope: &Scope) -> Option<Section> {
 fn validate(scope: &Scope, name: &str, value: &str) -> Result<(), String> {
     let result = match (section(scope), name) {
         (_, "max.poll.records" | "concurrency") => {
-            AppConfig::default().set("max.poll.records", value)
+            AppConfig::default().try_set("max.poll.records", value)
         }
         (Some(Section::Streams), "processing.guarantee") => {
             let is_known = matches!(value, "at_least_once" | "exactly_once_v2");
             return if is_known { Ok(()) } else { Err("at_least_once or exactly_once_v2".into()) };
         }
-        (Some(Section::Streams), "commit.interval.ms") => AppConfig::default().set(name, value),
+        (Some(Section::Streams), "commit.interval.ms") => AppConfig::default().try_set(name, value),
         (Some(Section::Producer), _) if ProducerConfig::NAMES.contains(&name) => {
-            ProducerConfig::default().set(name, value)
+            ProducerConfig::default().try_set(name, value)
         }
         (Some(Section::Consumer), _) if ConsumerConfig::NAMES.contains(&name) => {
-            ConsumerConfig::default().set(name, value)
+            ConsumerConfig::default().try_set(name, value)
         }
-        (Some(Section::Broker), _) => BrokerConfig::default().set(name, value),
-        (Some(Section::Topic), _) => TopicConfig::default().set(name, value),
+        (Some(Section::Broker), _) => BrokerConfig::default().try_set(name, value),
+        (Some(Section::Topic), _) => TopicConfig::default().try_set(name, value),
         _ => Ok(()),
     };
-    result.map_err(|error| error.rsplit_once(": expected ").map_or("another", |it| it.1).into())
+    result.map_err(|error| {
+        if let SettingError::Expected(expected) = error { expected } else { "another".into() }
+    })
 }

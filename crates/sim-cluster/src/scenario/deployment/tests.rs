@@ -112,6 +112,7 @@ fn a_fix_is_a_line_of_the_users_file() {
 fn problems_name_their_line() {
     for (text, expected) in [
         ("linger.ms=1\nacks=2", "f:2: acks: invalid value; expected one of: 0 1 all"),
+        ("acks=1\nretries=hunter2", "f:2: retries: invalid value; expected a number (u32)"),
         (
             "ACKS=1\nlinger.ms=1",
             "f:1: ACKS: Kafka ignores a name that is spelled this way; write acks",
@@ -154,4 +155,19 @@ fn each_channel_is_checked_apart_and_each_value_has_a_source() {
     assert!(sources(one, "acks").starts_with("1 default of "));
     assert_eq!(sources(other, "acks"), "all application.properties:2");
     assert_eq!(sources(one, "replicas"), "1 default of Kafka");
+}
+
+#[test]
+fn a_conflict_with_a_default_names_the_line_of_the_other_setting() {
+    for (client, broker, expected) in [
+        ("heartbeat.interval.ms=50000", "group.min.session.timeout.ms=10", "c:1"),
+        ("heartbeat.interval.ms=1000", "group.min.session.timeout.ms=50000", "s:1"),
+        ("session.timeout.ms=30000", "group.consumer.session.timeout.ms=5000", "s:1"),
+        ("transactional.id=t", "transaction.max.timeout.ms=1000", "s:1"),
+    ] {
+        let deployment = read(&[("c", client), ("s", broker)]).unwrap();
+        let text = deployment.scenario(Some("orders")).0.to_string();
+        let error = Scenario::parse("s.toml", &text, &[]).unwrap_err();
+        assert_eq!(deployment.locate("orders", error).place, expected, "{broker}");
+    }
 }
