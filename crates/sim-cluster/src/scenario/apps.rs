@@ -9,10 +9,10 @@ use seedlog::time::Duration;
 use seedlog_sim_world::value::{Ratio, Span};
 
 use super::catalog::{Resolved, Section};
-use super::read::{Table, known_topics, suggestion};
+use super::read::{Table, known_topics, ms, suggestion, u32_of};
 use super::text::Error;
 use super::topics::Topic;
-use crate::app::{AppTable, FeedTable, Registry, STORE, ValueFormat};
+use crate::app::{AppTable, FeedTable, Registry, STORE, TableError, ValueFormat};
 
 /// The context in which `[[app]]` and `[[feed]]` tables are read.
 pub struct AppDefaults<'a> {
@@ -187,8 +187,7 @@ fn app(
     let kind = defaults.registry.app(&name).expect("the kind is in the registry");
 
     let mut app = AppTable {
-        instances: u32::try_from(table.number("instances", 1, 100)?.unwrap_or(1))
-            .expect("the range was checked"),
+        instances: table.number("instances", 1, 100)?.map_or(1, u32_of),
         input: topics(&mut table, "input", defaults)?,
         output: topics(&mut table, "output", defaults)?,
         changelog: changelog(&mut table, defaults)?,
@@ -219,8 +218,11 @@ fn app(
     let named = app.config.delivery;
     app.config.delivery = app.kind.delivery().unwrap_or(named);
     if app.is_exactly_once() {
-        let overridden = ProducerConfig::NAMES.iter().filter(|name| settings.contains_key(**name));
-        app.producer = over(defaults.transactional, overridden, &app.producer);
+        let given = std::mem::replace(&mut app.producer, defaults.transactional.clone());
+        for name in ProducerConfig::NAMES.iter().filter(|name| settings.contains_key(**name)) {
+            let value = given.get(name).expect("the setting name is known");
+            app.producer.set(name, &value).expect("a printed setting can be parsed");
+        }
     }
     if let Some((key, message, fix)) =
         inapplicable_key(&app, named, |key| settings.contains_key(key))
@@ -239,26 +241,12 @@ fn app(
     Ok(app)
 }
 
-/// Returns `config` with the settings in `names` copied from `other`.
-fn over<'a>(
-    config: &ProducerConfig,
-    names: impl Iterator<Item = &'a &'a str>,
-    other: &ProducerConfig,
-) -> ProducerConfig {
-    let mut config = config.clone();
-    for name in names {
-        let value = other.get(name).expect("the setting name is known");
-        config.set(name, &value).expect("a printed setting can be parsed");
-    }
-    config
-}
-
 /// Returns a key that does not apply to the delivery mode, with the problem and a suggested fix.
 fn inapplicable_key(
     app: &AppTable,
     named: Delivery,
     has: impl Fn(&str) -> bool,
-) -> Option<(&'static str, String, &'static str)> {
+) -> Option<TableError> {
     let delivery = app.config.delivery;
     if has("delivery") && named != delivery {
         let message = format!("this {} application supports only {}", app.name, delivery.print());
@@ -301,11 +289,9 @@ fn set(
         Some(Resolved { setting: None, warning: None }) => return Ok(()),
         Some(Resolved { warning: Some(_), .. }) | None => (key, value),
     };
-    let (hosts, consumes, produces) = (
-        AppConfig::NAMES.contains(&key),
-        ConsumerConfig::NAMES.contains(&key),
-        ProducerConfig::NAMES.contains(&key),
-    );
+    let hosts = AppConfig::NAMES.contains(&key);
+    let consumes = ConsumerConfig::NAMES.contains(&key);
+    let produces = ProducerConfig::NAMES.contains(&key);
     if hosts {
         app.config.set(key, value).map_err(plain)?;
     }
@@ -343,7 +329,6 @@ fn feed(mut table: Table<'_>, defaults: &AppDefaults<'_>) -> Result<FeedTable, E
     let [topic] = &topic[..] else {
         return Err(table.invalid("topic", "a feed writes to exactly one topic", "name one topic"));
     };
-    let millis = Duration::from_millis;
     let limit = u64::from(u32::MAX);
     let mut feed = defaults.registry.feed(&name).expect("the kind is in the registry");
     let format = format(&mut table, &name, feed.formats())?;
@@ -352,7 +337,7 @@ fn feed(mut table: Table<'_>, defaults: &AppDefaults<'_>) -> Result<FeedTable, E
         feed,
         format,
         topic: topic.clone(),
-        every: table.span("every")?.unwrap_or(Span::new(millis(10), millis(10))),
+        every: table.span("every")?.unwrap_or(Span::new(ms(10), ms(10))),
         pending: table.number("pending", 1, limit)?.unwrap_or(64),
         records: table.number("records", 0, limit)?.unwrap_or(0),
         repeat: table.ratio("repeat")?.unwrap_or(Ratio::NEVER),

@@ -41,20 +41,20 @@ fn action_lines(text: &Text) -> Vec<(String, Location, String)> {
 /// Returns how many brokers the script starts beyond those in `names`.
 pub(super) fn added_brokers(text: &Text, names: Names) -> u32 {
     let any = Names { brokers: MAX_BROKERS, ..names };
-    let started = action_lines(text).into_iter().filter_map(|(.., line)| {
-        let (Action::Process(ProcessAct::Start, ProcessSet::Nodes(nodes))
-        | Action::Reconfigure(ProcessAct::Start, ProcessSet::Nodes(nodes), _)) =
-            action(&any, &line).ok()?
-        else {
-            return None;
-        };
-        Some(nodes)
-    });
-    let numbers = started.flatten().filter_map(|node| {
-        let NodeExpr::Who(ProcessName { role: Role::Broker, number }) = node else { return None };
-        Some(number)
-    });
-    numbers.max().unwrap_or(0).saturating_sub(names.brokers)
+    let mut highest: u32 = 0;
+    for (.., line) in action_lines(text) {
+        if let Ok(Action::Process(act, set) | Action::Reconfigure(act, set, _)) =
+            action(&any, &line)
+            && let (ProcessAct::Start, ProcessSet::Nodes(nodes)) = (act, set)
+        {
+            for node in nodes {
+                if let NodeExpr::Who(ProcessName { role: Role::Broker, number }) = node {
+                    highest = highest.max(number);
+                }
+            }
+        }
+    }
+    highest.saturating_sub(names.brokers)
 }
 
 /// Returns the rack names that a script line uses.
@@ -87,9 +87,9 @@ pub(super) fn check_changes(text: &Text, scenario: &mut Scenario) -> Result<Vec<
         for warning in changed.reconfigure_set(set, settings).map_err(invalid)? {
             scenario.notes.warn(&invalid(warning));
         }
-        let conflict = check_conflicts(text, changed).err();
-        conflict
-            .map_or(Ok(()), |it| Err(invalid(format!("{}: {}; {}", it.key, it.what, it.cure))))?;
+        if let Err(error) = check_conflicts(text, changed) {
+            return Err(invalid(format!("{}: {}; {}", error.key, error.what, error.cure)));
+        }
         racks.extend(changed.cluster.racks.iter().cloned());
         all.push(changed.clone());
     }

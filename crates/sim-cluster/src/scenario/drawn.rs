@@ -83,35 +83,34 @@ impl Scenario {
             ("broker", _) => self.broker.set(name, value).map_err(plain),
             ("consumer", _) => {
                 self.consumer.set(name, value).map_err(plain)?;
-                self.apps
-                    .iter_mut()
-                    .try_for_each(|app| Arc::make_mut(app).consumer.set(name, value).map_err(plain))
+                for app in &mut self.apps {
+                    Arc::make_mut(app).consumer.set(name, value).map_err(plain)?;
+                }
+                Ok(())
             }
             ("producer", _) => {
                 self.producer.set(name, value).map_err(plain)?;
-                self.apps
-                    .iter_mut()
-                    .try_for_each(|app| Arc::make_mut(app).producer.set(name, value).map_err(plain))
+                for app in &mut self.apps {
+                    Arc::make_mut(app).producer.set(name, value).map_err(plain)?;
+                }
+                Ok(())
             }
             ("group", "static") => {
                 let is_static = boolean(value)?;
-                let group = self.group.as_mut().ok_or_else(no_group)?;
-                group.is_static = is_static;
+                self.group.as_mut().ok_or_else(no_group)?.is_static = is_static;
                 Ok(())
             }
             ("group", "commit") => self.set_commit(value),
             ("group", "work") => {
-                let work = Span::parse(value);
-                let work = work.ok_or_else(|| {
-                    plain(format!("{value:?} is not a duration or a range of durations"))
-                })?;
+                let work = span(value).map_err(|(message, _)| plain(message))?;
                 self.group.as_mut().ok_or_else(no_group)?.work = work;
                 Ok(())
             }
             ("app", "static") => {
                 let is_static = boolean(value)?;
-                let all = self.apps.iter_mut();
-                all.for_each(|app| Arc::make_mut(app).is_static = is_static);
+                for app in &mut self.apps {
+                    Arc::make_mut(app).is_static = is_static;
+                }
                 Ok(())
             }
             ("app", _) => self.set_of_apps(name, value).map_err(plain),
@@ -176,25 +175,24 @@ fn boolean(value: &str) -> Result<bool, Rejection> {
 mod tests {
     use super::*;
 
+    const TWO_DRAWS: &str = "# Any assignor works.\n[workload]\nconsumers = 2\n[group]\n\
+        members = 2\n[[draw]]\nkey = \"consumer.partition.assignment.strategy\"\n\
+        of = [\"range\", \"sticky\"]\n\
+        [[draw]]\nkey = \"group.static\"\nof = [\"true\", \"false\"]\n";
+
     fn parse(text: &str) -> Result<Scenario, Error> {
         Scenario::parse("s.toml", text, &[])
     }
 
     #[test]
     fn draws_vary_by_seed_and_are_reproducible() {
-        let text = "# Any assignor works.\n[workload]\nconsumers = 2\n[group]\nmembers = 2\n\
-                    [[draw]]\nkey = \"consumer.partition.assignment.strategy\"\n\
-                    of = [\"range\", \"sticky\"]\n\
-                    [[draw]]\nkey = \"group.static\"\nof = [\"true\", \"false\"]\n";
-        let scenario = Arc::new(parse(text).unwrap_or_else(|error| panic!("{error}")));
+        let scenario = Arc::new(parse(TWO_DRAWS).unwrap_or_else(|error| panic!("{error}")));
         let mut seen: Vec<_> = (0..20).map(|seed| scenario.drawn_by(Seed(seed))).collect();
         assert_eq!(seen[3].drawn, scenario.drawn_by(Seed(3)).drawn);
         for one in &seen {
             let group = one.group.as_ref().expect("the scenario has a group");
-            let strategy = ("range", "sticky");
-            let found = (one.drawn[0].1.as_str(), one.drawn[1].1.as_str());
-            assert!(found.0 == strategy.0 || found.0 == strategy.1);
-            assert_eq!(found.1, group.is_static.to_string());
+            assert!(matches!(one.drawn[0].1.as_str(), "range" | "sticky"));
+            assert_eq!(one.drawn[1].1, group.is_static.to_string());
         }
         seen.sort_by(|one, other| one.drawn.cmp(&other.drawn));
         seen.dedup_by(|one, other| one.drawn == other.drawn);
@@ -203,14 +201,10 @@ mod tests {
 
     #[test]
     fn an_override_removes_one_draw_and_keeps_the_others() {
-        let text = "# Any assignor works.\n[workload]\nconsumers = 2\n[group]\nmembers = 2\n\
-                    [[draw]]\nkey = \"consumer.partition.assignment.strategy\"\n\
-                    of = [\"range\", \"sticky\"]\n\
-                    [[draw]]\nkey = \"group.static\"\nof = [\"true\", \"false\"]\n";
         let set = "consumer.partition.assignment.strategy=roundrobin";
         let drawn = |overrides: &[String], seed| {
             let scenario =
-                Scenario::parse("s.toml", text, overrides).expect("the scenario is valid");
+                Scenario::parse("s.toml", TWO_DRAWS, overrides).expect("the scenario is valid");
             Arc::new(scenario).drawn_by(Seed(seed)).drawn.clone()
         };
         for seed in 0..8 {

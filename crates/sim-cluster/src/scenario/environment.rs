@@ -76,7 +76,7 @@ fn ratio_range(table: &mut Table<'_>, key: &'static str) -> Result<RatioRange, E
 
 pub(super) fn network(root: &mut Table<'_>) -> Result<Network, Error> {
     let delay = Span::new(Duration::from_micros(200), ms(2));
-    let mut table = root.table("network")?.unwrap_or_else(|| root.nameless());
+    let mut table = root.table_or_empty("network")?;
     let network = Network {
         delay: table.span("delay")?.unwrap_or(delay),
         loss: ratio_range(&mut table, "loss")?,
@@ -97,32 +97,25 @@ const MIN_CAPACITY: u64 = 20_000;
 
 pub(super) fn disk(root: &mut Table<'_>) -> Result<DiskTimes, Error> {
     let micros = |low, high| Span::new(Duration::from_micros(low), Duration::from_micros(high));
-    let mut disk = DiskTimes {
-        append: micros(0, 0),
-        flush: micros(500, 4_000),
-        save: micros(500, 4_000),
-        load: micros(50, 500),
-        capacity: None,
+    let mut table = root.table_or_empty("disk")?;
+    let disk = DiskTimes {
+        append: table.span("append")?.unwrap_or(micros(0, 0)),
+        flush: table.span("flush")?.unwrap_or(micros(500, 4_000)),
+        save: table.span("save")?.unwrap_or(micros(500, 4_000)),
+        load: table.span("load")?.unwrap_or(micros(50, 500)),
+        capacity: table.number("capacity", MIN_CAPACITY, u64::MAX)?,
     };
-    let Some(mut table) = root.table("disk")? else { return Ok(disk) };
-    disk.append = table.span("append")?.unwrap_or(disk.append);
-    disk.flush = table.span("flush")?.unwrap_or(disk.flush);
-    disk.save = table.span("save")?.unwrap_or(disk.save);
-    disk.load = table.span("load")?.unwrap_or(disk.load);
-    disk.capacity = table.number("capacity", MIN_CAPACITY, u64::MAX)?;
     table.end()?;
     Ok(disk)
 }
 
 pub(super) fn clock(root: &mut Table<'_>) -> Result<ClockErrors, Error> {
-    let none = Span::new(Duration::ZERO, Duration::ZERO);
-    let mut clock = ClockErrors { skew: none, drift_ppm: Range::new(0, 0) };
-    let Some(mut table) = root.table("clock")? else { return Ok(clock) };
-    clock.skew = table.span("skew")?.unwrap_or(clock.skew);
-    clock.drift_ppm = table.range("drift-ppm")?.unwrap_or(clock.drift_ppm);
-    if clock.drift_ppm.high > 500_000 {
+    let mut table = root.table_or_empty("clock")?;
+    let skew = table.span("skew")?.unwrap_or(Span::new(Duration::ZERO, Duration::ZERO));
+    let drift_ppm = table.range("drift-ppm")?.unwrap_or(Range::new(0, 0));
+    if drift_ppm.high > 500_000 {
         return Err(table.invalid("drift-ppm", "the drift exceeds 50%", "use at most 500000"));
     }
     table.end()?;
-    Ok(clock)
+    Ok(ClockErrors { skew, drift_ppm })
 }

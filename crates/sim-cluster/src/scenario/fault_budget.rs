@@ -36,14 +36,10 @@ pub(super) fn fault_budget(
         let min: u32 = given.and_then(|(_, value)| value.parse().ok()).unwrap_or(1);
         topic.replication_factor - min.clamp(1, topic.replication_factor)
     };
-    let mut budget = FaultBudget {
-        on: None,
-        brokers: topics.iter().map(spare).min().unwrap_or(0).max(1),
-        controllers: (cluster.controllers - 1) / 2,
-        require: Vec::new(),
-    };
-    let Some(mut table) = root.table("fault-budget")? else { return Ok(budget) };
-    budget.on = table.boolean("on")?;
+    let brokers = topics.iter().map(spare).min().unwrap_or(0).max(1);
+    let minority = (cluster.controllers - 1) / 2;
+    let mut table = root.table_or_empty("fault-budget")?;
+    let on = table.boolean("on")?;
     let (require, limits) = requirements(&mut table, workload)?;
     if let Some(limit) = limits.first() {
         let message =
@@ -51,13 +47,8 @@ pub(super) fn fault_budget(
         let fix = "upper bounds apply to every run: move it to the top-level `require`";
         return Err(table.invalid("require", message, fix));
     }
-    budget.require = require;
-    if let Some(brokers) = table.number("brokers", 0, 99)? {
-        budget.brokers = u32_of(brokers);
-    }
-    if let Some(controllers) = table.number("controllers", 0, 9)? {
-        budget.controllers = u32_of(controllers);
-    }
+    let brokers = table.number("brokers", 0, 99)?.map_or(brokers, u32_of);
+    let controllers = table.number("controllers", 0, 9)?.map_or(minority, u32_of);
     table.end()?;
-    Ok(budget)
+    Ok(FaultBudget { on, brokers, controllers, require })
 }

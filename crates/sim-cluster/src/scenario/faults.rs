@@ -172,13 +172,8 @@ fn fault(mut table: Table<'_>, topics: &[Topic]) -> Result<FaultSource, Error> {
         let fix = suggestion(meant, FaultKind::NAMES);
         return Err(table.invalid("kind", format!("unknown fault {name:?}"), &fix));
     };
-    let target = match table.string("target")? {
-        None => default_target(kind),
-        Some(name) => Target::parse(&name).ok_or_else(|| {
-            let fix = suggestion(&name, Target::NAMES);
-            table.invalid("target", format!("unknown target {name:?}"), &fix)
-        })?,
-    };
+    let target = one_of(&mut table, "target", Target::NAMES, Target::parse)?;
+    let target = target.unwrap_or(default_target(kind));
     use FaultKind::{Crash, Power, Shutdown, Wipe};
     if target == Target::Store && matches!(kind, Crash | Power | Shutdown | Wipe) {
         let message = format!("{name:?} cannot target the store, which keeps its state in memory");

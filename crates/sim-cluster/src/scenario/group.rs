@@ -9,7 +9,7 @@ use seedlog_sim_world::value::{Ratio, Span};
 use super::client::{Client, CommitPosition};
 use super::named::named;
 use super::read::{Table, one_of, u32_of};
-use super::text::{Error, Location};
+use super::text::Error;
 use super::workload::WorkloadSettings;
 
 named!(
@@ -155,7 +155,7 @@ impl GroupWork {
             delivery: one_of(&mut table, "delivery", MemberDelivery::NAMES, MemberDelivery::parse)?
                 .unwrap_or(MemberDelivery::AtLeastOnce),
             is_static: table.boolean("static")?.unwrap_or(false),
-            instances: names(table.strings("instances")?),
+            instances: table.strings("instances")?.into_iter().map(|(_, id)| id.into()).collect(),
             protocols: protocols(&mut table)?,
             work: table.span("work")?.unwrap_or(none),
             work_per_record: table.duration("work-per-record")?.unwrap_or_default(),
@@ -207,10 +207,6 @@ fn workers(
     };
     let position = position.or_else(|| client?.position()).unwrap_or(usual);
     Ok(Some(Workers { count: usize::try_from(count).expect("the range was checked"), position }))
-}
-
-fn names(names: Vec<(Location, String)>) -> Vec<Arc<str>> {
-    names.into_iter().map(|(_, name)| name.into()).collect()
 }
 
 fn protocols(table: &mut Table<'_>) -> Result<Vec<GroupProtocol>, Error> {

@@ -128,7 +128,7 @@ impl Normalizer<'_> {
     }
 
     /// Sets `key` in a top-level table, unless that table sets it at a later location.
-    fn set(&mut self, table: &str, key: &str, (location, value): (Location, String)) {
+    fn set(&mut self, table: &str, key: &str, location: Location, value: String) {
         let Kind::Table(root) = &mut self.text.root.kind else { return };
         let empty = || Value { kind: Kind::Table(BTreeMap::new()), place: location };
         if let Kind::Table(entries) = &mut root.entry(table.into()).or_insert_with(empty).kind
@@ -139,8 +139,8 @@ impl Normalizer<'_> {
     }
 
     fn producer(&mut self, settings: &mut Settings) {
-        if let Some(id) = settings.remove("transactional.id") {
-            self.set("transactions", "ids", id);
+        if let Some((location, id)) = settings.remove("transactional.id") {
+            self.set("transactions", "ids", location, id);
         }
         let is = |name, value| settings.get(name).is_some_and(|(_, given)| given == value);
         if let Some((location, _)) = settings.get("enable.idempotence")
@@ -160,13 +160,15 @@ impl Normalizer<'_> {
     }
 
     fn consumer(&mut self, settings: &mut Settings, is_librdkafka: bool) {
-        if let Some(id) = settings.remove("group.id") {
-            self.set("group", "id", id);
+        if let Some((location, id)) = settings.remove("group.id") {
+            self.set("group", "id", location, id);
         }
         let instance = settings.remove_entry("group.instance.id");
         if !self.has("group") {
             let mut unused: Vec<_> = instance.iter().map(|(name, given)| (name, given)).collect();
-            unused.extend(settings.iter().filter(|_| !self.has("app")));
+            if !self.has("app") {
+                unused.extend(settings.iter());
+            }
             for (name, (location, _)) in unused {
                 if OF_MEMBERS.contains(&&**name) {
                     let message = "has no effect without a consumer group; add group.id";
@@ -176,15 +178,21 @@ impl Normalizer<'_> {
             }
             return;
         }
-        if let Some((_, id)) = instance {
-            self.set("group", "instances", id);
+        if let Some((_, (location, id))) = instance {
+            self.set("group", "instances", location, id);
         }
         self.commit_mode(settings);
         if self.text.root.at(&["group", "protocols"]).is_some() {
             return;
         }
-        let is_classic = settings.get("group.protocol").is_none_or(|(_, it)| it == "classic");
-        for (name, instead) in OF_CLASSIC_MEMBERS.iter().filter(|_| !is_classic) {
+        if settings.get("group.protocol").is_none_or(|(_, it)| it == "classic") {
+            if let Some((location, _)) = settings.get("group.remote.assignor") {
+                let message = "has no effect without group.protocol=consumer";
+                self.warn(*location, "consumer.group.remote.assignor", message);
+            }
+            return;
+        }
+        for (name, instead) in &OF_CLASSIC_MEMBERS {
             let Some((location, _)) = settings.get(*name) else { continue };
             let message = format!(
                 "has no effect with group.protocol=consumer, where {instead} applies; Kafka's \
@@ -192,23 +200,19 @@ impl Normalizer<'_> {
             );
             self.warn(*location, &format!("consumer.{name}"), &message);
         }
-        if let Some((location, _)) = settings.get("group.remote.assignor").filter(|_| is_classic) {
-            let message = "has no effect without group.protocol=consumer";
-            self.warn(*location, "consumer.group.remote.assignor", message);
-        }
     }
 
     /// Derives `[group] commit` from `enable.auto.commit`, or warns if the two disagree.
     fn commit_mode(&mut self, settings: &Settings) {
         let Some((location, value)) = settings.get("enable.auto.commit") else { return };
         let Ok(is_auto) = value.parse::<bool>() else { return };
-        let mode = || (*location, if is_auto { "auto" } else { "sync" }.to_string());
+        let mode = if is_auto { "auto" } else { "sync" };
         let Some(commit) = self.text.root.at(&["group", "commit"]) else {
-            return self.set("group", "commit", mode());
+            return self.set("group", "commit", *location, mode.into());
         };
         match (commit.place, *location) {
             _ if (commit.kind == Kind::Text("auto".into())) == is_auto => {}
-            (_, Location::Set(_)) => self.set("group", "commit", mode()),
+            (_, Location::Set(_)) => self.set("group", "commit", *location, mode.into()),
             (Location::Set(_), Location::Line(_)) => {}
             (Location::Line(_), Location::Line(_)) => {
                 let message = "has no effect, because `commit` in [group] takes precedence";

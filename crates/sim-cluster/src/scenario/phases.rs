@@ -22,18 +22,11 @@ pub struct Phases {
 
 /// Reads `[phases]`. Also returns whether `liveness` is set. If not, it is derived from timeouts.
 pub(super) fn phases(root: &mut Table<'_>) -> Result<(Phases, bool), Error> {
-    let mut phases = Phases {
-        boot: ms(60_000),
-        safety: ms(60_000),
-        liveness: Duration::ZERO,
-        calm: Duration::ZERO,
-    };
-    let Some(mut table) = root.table("phases")? else { return Ok((phases, false)) };
-    phases.boot = table.duration("boot")?.unwrap_or(phases.boot);
-    phases.safety = table.duration("safety")?.unwrap_or(phases.safety);
+    let mut table = root.table_or_empty("phases")?;
+    let boot = table.duration("boot")?.unwrap_or(ms(60_000));
+    let safety = table.duration("safety")?.unwrap_or(ms(60_000));
     let liveness = table.duration("liveness")?;
-    phases.liveness = liveness.unwrap_or(phases.liveness);
-    phases.calm = table.duration("stabilization")?.unwrap_or(phases.calm);
+    let calm = table.duration("stabilization")?.unwrap_or_default();
     table.end()?;
-    Ok((phases, liveness.is_some()))
+    Ok((Phases { boot, safety, liveness: liveness.unwrap_or_default(), calm }, liveness.is_some()))
 }

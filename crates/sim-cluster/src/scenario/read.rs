@@ -110,15 +110,10 @@ impl<'t> Table<'t> {
     /// # Errors
     /// If the value is not a whole number in `low..=high`.
     pub fn number(&mut self, key: &'static str, low: u64, high: u64) -> Result<Option<u64>, Error> {
-        self.read(key, &|kind| match kind {
-            Kind::Integer(digits) => digits
-                .parse::<u64>()
-                .ok()
-                .filter(|number| (low..=high).contains(number))
-                .ok_or_else(|| format!("a whole number from {low} to {high}")),
-            Kind::Text(_) | Kind::Boolean(_) | Kind::Array(_) | Kind::Table(_) | Kind::Other(_) => {
-                Err(format!("a whole number from {low} to {high}"))
-            }
+        self.read(key, &|kind| {
+            let expected = || format!("a whole number from {low} to {high}");
+            let Kind::Integer(digits) = kind else { return Err(expected()) };
+            digits.parse::<u64>().ok().filter(|it| (low..=high).contains(it)).ok_or_else(expected)
         })
     }
 
@@ -127,11 +122,8 @@ impl<'t> Table<'t> {
     /// # Errors
     /// If the value is not a boolean.
     pub fn boolean(&mut self, key: &'static str) -> Result<Option<bool>, Error> {
-        self.read(key, &|kind| match kind {
-            Kind::Boolean(value) => Ok(*value),
-            Kind::Text(_) | Kind::Integer(_) | Kind::Array(_) | Kind::Table(_) | Kind::Other(_) => {
-                Err("true or false".into())
-            }
+        self.read(key, &|kind| {
+            if let Kind::Boolean(value) = kind { Ok(*value) } else { Err("true or false".into()) }
         })
     }
 
@@ -141,7 +133,7 @@ impl<'t> Table<'t> {
     /// # Errors
     /// If the value is neither a string nor a table.
     pub fn word(&mut self, key: &'static str) -> Result<Option<String>, Error> {
-        match self.entries.get(key).map(|value| &value.kind) {
+        match self.peek(key) {
             Some(Kind::Table(_)) => Ok(None),
             Some(_) | None => self.string(key),
         }
@@ -222,28 +214,16 @@ impl<'t> Table<'t> {
     /// If the value is neither.
     pub fn strings(&mut self, key: &'static str) -> Result<Vec<(Location, String)>, Error> {
         let Some(value) = self.take(key) else { return Ok(Vec::new()) };
-        let invalid = |location, kind: &Kind| {
-            let message =
-                format!("expected a string or an array of strings, found {}", shown(kind));
-            self.error(key, location, message, "")
-        };
-        match &value.kind {
-            Kind::Text(text) => Ok(vec![(value.place, text.clone())]),
-            Kind::Array(items) => items
-                .iter()
-                .map(|item| match &item.kind {
-                    Kind::Text(text) => Ok((item.place, text.clone())),
-                    Kind::Integer(_)
-                    | Kind::Boolean(_)
-                    | Kind::Array(_)
-                    | Kind::Table(_)
-                    | Kind::Other(_) => Err(invalid(item.place, &item.kind)),
-                })
-                .collect(),
-            Kind::Integer(_) | Kind::Boolean(_) | Kind::Table(_) | Kind::Other(_) => {
-                Err(invalid(value.place, &value.kind))
+        let read = |item: &Value| {
+            if let Kind::Text(text) = &item.kind {
+                return Ok((item.place, text.clone()));
             }
-        }
+            let found = shown(&item.kind);
+            let message = format!("expected a string or an array of strings, found {found}");
+            Err(self.error(key, item.place, message, ""))
+        };
+        let Kind::Array(items) = &value.kind else { return Ok(vec![read(value)?]) };
+        items.iter().map(read).collect()
     }
 
     /// Reads a nested table.
@@ -253,6 +233,11 @@ impl<'t> Table<'t> {
     pub fn table(&mut self, key: &'static str) -> Result<Option<Table<'t>>, Error> {
         let Some(value) = self.take(key) else { return Ok(None) };
         Table::of(self.text, self.name(key), value).map(Some)
+    }
+
+    /// Reads a nested table whose keys all have defaults.
+    pub(super) fn table_or_empty(&mut self, key: &'static str) -> Result<Table<'t>, Error> {
+        Ok(self.table(key)?.unwrap_or_else(|| self.nameless()))
     }
 
     /// Reads an array of tables (`[[key]]`).
@@ -316,13 +301,9 @@ pub(super) fn one_of<T>(
     parse: fn(&str) -> Option<T>,
 ) -> Result<Option<T>, Error> {
     let Some(word) = table.string(key)? else { return Ok(None) };
-    match parse(&word) {
-        Some(value) => Ok(Some(value)),
-        None => {
-            let fix = suggestion(&word, known);
-            Err(table.invalid(key, format!("unknown {key} {word:?}"), &fix))
-        }
-    }
+    let unknown =
+        || table.invalid(key, format!("unknown {key} {word:?}"), &suggestion(&word, known));
+    parse(&word).map(Some).ok_or_else(unknown)
 }
 
 /// Reads `every`, the interval between sends or faults. Its upper bound must be at least `min`,
@@ -346,12 +327,7 @@ pub(super) fn u32_of(number: u64) -> u32 {
 }
 
 fn string(kind: &Kind) -> Option<&str> {
-    match kind {
-        Kind::Text(text) => Some(text),
-        Kind::Integer(_) | Kind::Boolean(_) | Kind::Array(_) | Kind::Table(_) | Kind::Other(_) => {
-            None
-        }
-    }
+    if let Kind::Text(text) = kind { Some(text) } else { None }
 }
 
 /// Formats a value for an error: a scalar as written, anything else by its type.

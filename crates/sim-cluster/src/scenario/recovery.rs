@@ -25,32 +25,27 @@ impl Scenario {
         let transacts = self.transactions.as_ref().map(|_| &self.producer);
         let exact = self.apps.iter().filter(|app| app.is_exactly_once());
         let transactors = transacts.into_iter().chain(exact.map(|app| &app.producer));
-        let longest = |times: &mut dyn Iterator<Item = Duration>| times.max().unwrap_or_default();
-        let session = longest(&mut consumers.map(|consumer| self.session(consumer)));
+        let sessions = consumers.map(|consumer| self.session(consumer.group_protocol, consumer));
         let protocols = self.group.iter().flat_map(|group| &group.protocols);
-        let sessions = protocols.map(|protocol| self.session_of(*protocol, &self.consumer));
-        let session = session.max(longest(&mut sessions.into_iter()));
-        let transaction = longest(&mut transactors.map(|producer| self.transaction(producer)));
+        let mixed = protocols.map(|protocol| self.session(*protocol, &self.consumer));
+        let session = sessions.chain(mixed).max().unwrap_or_default();
+        let transaction = transactors.map(|it| self.transaction(it)).max().unwrap_or_default();
         // After a permanent fault, a partition may reject a send until the delivery timeout
         // expires.
-        let refused = self.faults.iter().any(|fault| fault.lasts.is_none());
-        let refused = if refused { self.producer.delivery_timeout } else { Duration::ZERO };
+        let has_permanent = self.faults.iter().any(|fault| fault.lasts.is_none());
+        let rejection = if has_permanent { self.producer.delivery_timeout } else { Duration::ZERO };
         let total = self.controller.broker_session_timeout
             + self.broker.replica_lag_time_max
             + self.producer.request_timeout.max(self.consumer.request_timeout) * REQUESTS
             + transaction
             + session
-            + refused
+            + rejection
             + CATCH_UP;
         self.reconfigured.iter().map(Scenario::recovery_time).fold(total, Duration::max)
     }
 
     /// Returns how long a dead member keeps its partitions, plus how long a rebalance waits for it.
-    fn session(&self, consumer: &ConsumerConfig) -> Duration {
-        self.session_of(consumer.group_protocol, consumer)
-    }
-
-    fn session_of(&self, protocol: GroupProtocol, consumer: &ConsumerConfig) -> Duration {
+    fn session(&self, protocol: GroupProtocol, consumer: &ConsumerConfig) -> Duration {
         match protocol {
             GroupProtocol::Classic => consumer.session_timeout + consumer.join_timeout(),
             GroupProtocol::Consumer => self.broker.group_consumer_session_timeout,

@@ -106,7 +106,9 @@ pub(super) fn requirements(
             "consumed" if workload.consumers == 0 => Some("consumers"),
             _ => None,
         };
-        if let Some(clients) = absent.filter(|_| at_least > 0) {
+        if at_least > 0
+            && let Some(clients) = absent
+        {
             let message = format!("{text:?} cannot be met without {clients}");
             let fix = format!("raise workload.{clients}, or remove the requirement");
             return Err(root.error("require", location, message, &fix));

@@ -26,9 +26,7 @@ pub(super) const MAX_BROKERS: u32 = 99;
 
 /// Reads `[cluster]`.
 pub(super) fn cluster(root: &mut Table<'_>) -> Result<Servers, Error> {
-    let Some(mut table) = root.table("cluster")? else {
-        return Ok(Servers { brokers: 3, added: 0, controllers: 3, racks: Vec::new() });
-    };
+    let mut table = root.table_or_empty("cluster")?;
     let cluster = Servers {
         brokers: u32_of(table.number("brokers", 1, MAX_BROKERS.into())?.unwrap_or(3)),
         added: 0,

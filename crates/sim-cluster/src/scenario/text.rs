@@ -302,12 +302,12 @@ impl Lines {
 fn table_value(table: &DeTable<'_>, lines: &Lines, location: Location) -> Value {
     let entries = table.iter().map(|(key, value)| {
         let location = Location::Line(lines.line(key.span().start));
-        (key.get_ref().to_string(), value_of(value.get_ref(), lines, location, value.span().start))
+        (key.get_ref().to_string(), value_of(value.get_ref(), lines, location))
     });
     Value { kind: Kind::Table(entries.collect()), place: location }
 }
 
-fn value_of(value: &DeValue<'_>, lines: &Lines, location: Location, start: usize) -> Value {
+fn value_of(value: &DeValue<'_>, lines: &Lines, location: Location) -> Value {
     let kind = match value {
         DeValue::String(text) => Kind::Text(text.to_string()),
         DeValue::Integer(number) if number.radix() == 10 => {
@@ -315,19 +315,13 @@ fn value_of(value: &DeValue<'_>, lines: &Lines, location: Location, start: usize
         }
         DeValue::Integer(_) => Kind::Other("a number that is not decimal"),
         DeValue::Boolean(value) => Kind::Boolean(*value),
-        DeValue::Array(items) => Kind::Array(
-            items
-                .iter()
-                .map(|item| {
-                    let location = Location::Line(lines.line(item.span().start));
-                    value_of(item.get_ref(), lines, location, item.span().start)
-                })
-                .collect(),
-        ),
-        DeValue::Table(table) => {
-            let header = Location::Line(lines.line(start));
-            return Value { kind: table_value(table, lines, header).kind, place: location };
+        DeValue::Array(items) => {
+            let line = |start| Location::Line(lines.line(start));
+            let values =
+                items.iter().map(|it| value_of(it.get_ref(), lines, line(it.span().start)));
+            Kind::Array(values.collect())
         }
+        DeValue::Table(table) => return table_value(table, lines, location),
         // Only Kafka settings accept a float, and they are read as text.
         DeValue::Float(number) => Kind::Text(number.as_str().replace('_', "")),
         DeValue::Datetime(_) => Kind::Other("a date"),
@@ -345,7 +339,7 @@ fn set(root: &mut Value, text: &str, location: Location, aliases: &[Alias]) -> R
     let (key, value) = (&*key.trim().replace('[', ".").replace(']', ""), value.trim());
     let lines = Lines::of(value);
     let kind = match DeValue::parse(value) {
-        Ok(parsed) => relocate(value_of(parsed.get_ref(), &lines, location, 0), location).kind,
+        Ok(parsed) => relocate(value_of(parsed.get_ref(), &lines, location), location).kind,
         Err(_) => Kind::Text(value.to_string()),
     };
     // A scenario without `[[topics]]` has one topic, which an override can also refer to.

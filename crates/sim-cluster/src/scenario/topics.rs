@@ -63,10 +63,7 @@ pub(super) fn topics(
     cluster: &Servers,
 ) -> Result<Vec<Topic>, Error> {
     let layout = default_layout(text, cluster)?;
-    let defaults = match root.table("topic")? {
-        Some(table) => topic_settings(root, "topic", table)?,
-        None => Vec::new(),
-    };
+    let defaults = topic_settings(root.table_or_empty("topic")?)?;
     let tables = root.tables("topics")?;
     let (mut topics, mut all) = (Vec::new(), 0);
     for table in tables {
@@ -95,17 +92,13 @@ pub(super) fn topics(
 }
 
 /// Validates Kafka topic settings, and returns them as the admin client will send them.
-fn topic_settings(
-    root: &Table<'_>,
-    section: &str,
-    table: Table<'_>,
-) -> Result<Vec<TextPair>, Error> {
+fn topic_settings(table: Table<'_>) -> Result<Vec<TextPair>, Error> {
     let mut config = TopicConfig::default();
     let mut list = Vec::new();
-    for (location, name, value) in table.settings() {
+    for (location, name, value) in table.clone().settings() {
         config.set(&name, &value).map_err(|message| {
             let fix = setting_hint(&name, &TopicConfig::all_names());
-            root.error(&format!("{section}.{name}"), location, message, &fix)
+            table.nameless().error(&format!("{}.{name}", table.name("")), location, message, &fix)
         })?;
         list.push((Arc::from(name), Arc::from(value)));
     }
@@ -118,7 +111,6 @@ fn topic(
     layout: Layout,
     defaults: &[TextPair],
 ) -> Result<Topic, Error> {
-    let counted = [table.place_of("partitions"), table.place_of("replication-factor")];
     let Some(name) = table.string("name")? else {
         return Err(table.invalid("name", "missing key", "add name = \"orders\""));
     };
@@ -130,11 +122,12 @@ fn topic(
     let assignments = assignments(&mut table, cluster)?;
     let count = u64::try_from(assignments.len()).expect("a length fits u64");
     let partitions = table.number("partitions", 1, 10_000)?;
-    if let (Some(partitions), true) = (partitions, count > 0)
+    if let Some(partitions) = partitions
+        && count > 0
         && partitions != count
     {
         let message = format!("{partitions} partitions, but assignments for {count}");
-        return Err(table.error("partitions", counted[0], message, "remove one of the two keys"));
+        return Err(table.invalid("partitions", message, "remove one of the two keys"));
     }
     let given = table.number("replication-factor", 1, 99)?;
     let default = assignments.first().map_or(u64::from(layout.1), |first| {
@@ -144,15 +137,12 @@ fn topic(
     if replication_factor > cluster.brokers {
         let message = format!("{replication_factor} replicas on {} brokers", cluster.brokers);
         let fix = "lower it, or raise cluster.brokers";
-        return Err(table.error("replication-factor", counted[1], message, fix));
+        return Err(table.invalid("replication-factor", message, fix));
     }
     let mut config = defaults.to_vec();
-    if let Some(overrides) = table.table("config")? {
-        let section = table.name("config");
-        for (name, value) in topic_settings(&table.nameless(), &section, overrides)? {
-            config.retain(|(known, _)| *known != name);
-            config.push((name, value));
-        }
+    for (name, value) in topic_settings(table.table_or_empty("config")?)? {
+        config.retain(|(known, _)| *known != name);
+        config.push((name, value));
     }
     let partitions = u32_of(if count > 0 { count } else { partitions.unwrap_or(layout.0.into()) });
     table.end()?;

@@ -41,36 +41,22 @@ pub(super) fn workload(
     root: &mut Table<'_>,
     client: Option<Client>,
 ) -> Result<WorkloadSettings, Error> {
-    let mut workload = WorkloadSettings {
-        producers: 1,
-        consumers: 1,
-        every: Span::new(ms(10), ms(10)),
-        keys: 16,
-        padding: Range::new(0, 64),
-        pending: 64,
-        records: 0,
-        automatic: true,
-        poll_records: client.map_or(500, Client::poll_records),
-        whims: Ratio::NEVER,
+    let mut table = root.table_or_empty("workload")?;
+    let limit = u64::from(u32::MAX);
+    let poll_records = client.map_or(500, Client::poll_records);
+    let workload = WorkloadSettings {
+        producers: table.number("producers", 0, 1_000)?.map_or(1, u32_of),
+        consumers: table.number("consumers", 0, 1_000)?.map_or(1, u32_of),
+        every: pace(&mut table, Duration::from_micros(1))?.unwrap_or(Span::new(ms(10), ms(10))),
+        keys: table.number("keys", 0, 100_000)?.unwrap_or(16),
+        padding: table.range("padding")?.unwrap_or(Range::new(0, 64)),
+        pending: table.number("pending", 1, limit)?.unwrap_or(64),
+        records: table.number("records", 0, limit)?.unwrap_or(0),
+        automatic: table.boolean("automatic")?.unwrap_or(true),
+        poll_records: table.number("poll-records", 1, limit)?.unwrap_or(poll_records),
+        whims: table.ratio("rare-calls")?.unwrap_or(Ratio::NEVER),
         topics: Vec::new(),
     };
-    let Some(mut table) = root.table("workload")? else { return Ok(workload) };
-    let limit = u64::from(u32::MAX);
-    if let Some(producers) = table.number("producers", 0, 1_000)? {
-        workload.producers = u32_of(producers);
-    }
-    if let Some(consumers) = table.number("consumers", 0, 1_000)? {
-        workload.consumers = u32_of(consumers);
-    }
-    workload.every = pace(&mut table, Duration::from_micros(1))?.unwrap_or(workload.every);
-    workload.keys = table.number("keys", 0, 100_000)?.unwrap_or(workload.keys);
-    workload.padding = table.range("padding")?.unwrap_or(workload.padding);
-    workload.pending = table.number("pending", 1, limit)?.unwrap_or(workload.pending);
-    workload.records = table.number("records", 0, limit)?.unwrap_or(workload.records);
-    workload.automatic = table.boolean("automatic")?.unwrap_or(workload.automatic);
-    let poll_records = table.number("poll-records", 1, limit)?;
-    workload.poll_records = poll_records.unwrap_or(workload.poll_records);
-    workload.whims = table.ratio("rare-calls")?.unwrap_or(workload.whims);
     if workload.padding.high > 1 << 20 {
         return Err(table.invalid("padding", "the padding exceeds 1 MiB", "use at most 1048576"));
     }
