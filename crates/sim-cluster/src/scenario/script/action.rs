@@ -10,7 +10,7 @@ use seedlog_sim_world::value::{Span, parse_duration};
 
 use super::super::read::suggestion;
 use super::condition::{self, Number};
-use super::lex::{Cursor, Token};
+use super::lex::Cursor;
 use super::names::{Names, NodeExpr, Part, ProcessName, ProcessSet, Role, number, part};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -276,19 +276,14 @@ pub fn action(names: &Names, line: &str) -> Result<Action, String> {
 }
 
 fn parse(names: &Names, cursor: &mut Cursor, verb: &str) -> Result<Action, String> {
-    let mut process = |act| Ok(Action::Process(act, names.group(cursor)?));
-    match verb {
-        "crash" => return process(ProcessAct::Crash),
-
-        "pause" => return process(ProcessAct::Pause),
-        "resume" => return process(ProcessAct::Resume),
-        "wipe" => return process(ProcessAct::Wipe),
-        "shutdown" => return process(ProcessAct::Shutdown),
-        "reset" => return process(ProcessAct::Reset),
-        "abandon" => return process(ProcessAct::Abandon),
-        _ => {}
-    }
     Ok(match verb {
+        "crash" => Action::Process(ProcessAct::Crash, names.group(cursor)?),
+        "pause" => Action::Process(ProcessAct::Pause, names.group(cursor)?),
+        "resume" => Action::Process(ProcessAct::Resume, names.group(cursor)?),
+        "wipe" => Action::Process(ProcessAct::Wipe, names.group(cursor)?),
+        "shutdown" => Action::Process(ProcessAct::Shutdown, names.group(cursor)?),
+        "reset" => Action::Process(ProcessAct::Reset, names.group(cursor)?),
+        "abandon" => Action::Process(ProcessAct::Abandon, names.group(cursor)?),
         "start" => start(names, cursor, ProcessAct::Start)?,
         "restart" => start(names, cursor, ProcessAct::Restart)?,
         "unregister" => unregister(names.group(cursor)?)?,
@@ -389,7 +384,9 @@ fn topic_verb(names: &Names, cursor: &mut Cursor, verb: &str) -> Result<Action, 
             let name = cursor.expect_word("a setting such as min.insync.replicas")?;
             let mut value = cursor.word().filter(|value| value != "default");
             // The value can be a list, as for cleanup.policy.
-            while let Some(list) = value.as_mut().filter(|_| cursor.sign(",")) {
+            while let Some(list) = &mut value
+                && cursor.sign(",")
+            {
                 list.push(',');
                 list.push_str(&cursor.expect_word("one more value")?);
             }
@@ -431,13 +428,11 @@ fn on_or_off(cursor: &mut Cursor) -> Result<bool, String> {
 }
 
 fn span(cursor: &mut Cursor) -> Result<Span, String> {
-    let word = cursor.expect_word("a duration or a range")?;
-    Span::parse(&word).ok_or_else(|| format!("expected a duration or a range, found {word:?}"))
+    cursor.parse_word("a duration or a range", Span::parse)
 }
 
 fn duration(cursor: &mut Cursor) -> Result<Duration, String> {
-    let word = cursor.expect_word("a duration")?;
-    parse_duration(&word).ok_or_else(|| format!("expected a duration, found {word:?}"))
+    cursor.parse_word("a duration", parse_duration)
 }
 
 fn power(names: &Names, cursor: &mut Cursor) -> Result<Action, String> {
@@ -479,9 +474,7 @@ fn hold(names: &Names, cursor: &mut Cursor) -> Result<MessageHold, String> {
         match () {
             () if cursor.keyword("nth") => {
                 hold.nth = count(cursor)?.max(1);
-                if hold.count == 0 {
-                    hold.count = 1;
-                }
+                hold.count = hold.count.max(1);
             }
             () if cursor.keyword("count") => hold.count = count(cursor)?,
             () if cursor.keyword("in-order") => hold.in_order = true,
@@ -503,11 +496,8 @@ fn send(names: &Names, cursor: &mut Cursor) -> Result<Action, String> {
     let producer = names.node(cursor)?;
     let target = cursor.expect_word("a topic or a partition")?;
     let records = if cursor.at_end() { 1 } else { count(cursor)? };
-    let split = target.rsplit_once('-').and_then(|(topic, partition)| {
-        Some((topic.to_string(), i32::from(partition.parse::<u16>().ok()?)))
-    });
-    Ok(match split {
-        Some((topic, partition)) => Action::Send(producer, topic.into(), Some(partition), records),
+    Ok(match Part::parse(&target) {
+        Some(part) => Action::Send(producer, part.topic, Some(part.partition), records),
         None => Action::Send(producer, target.into(), None, records),
     })
 }
@@ -516,19 +506,11 @@ fn create(names: &Names, cursor: &mut Cursor) -> Result<Action, String> {
     let topic = topic(cursor)?;
     let mut count = 1;
     let mut replicas = Vec::new();
-    while let Some(token) = cursor.peek() {
-        match token {
-            Token::Word(word) if word == "partitions" => {
-                cursor.word();
-                count = partitions(cursor)?;
-            }
-            Token::Word(word) if word == "on" => {
-                cursor.word();
-                replicas = names.list(cursor)?;
-            }
-            Token::Word(_) | Token::Sign(_) => {
-                return Err(cursor.expected("partitions N or on [b1, b2]"));
-            }
+    while !cursor.at_end() {
+        match () {
+            () if cursor.keyword("partitions") => count = partitions(cursor)?,
+            () if cursor.keyword("on") => replicas = names.list(cursor)?,
+            () => return Err(cursor.expected("partitions N or on [b1, b2]")),
         }
     }
     Ok(Action::Create(topic, count, replicas))

@@ -256,11 +256,7 @@ fn plain(names: &Names, cursor: &mut Cursor) -> Result<Condition, String> {
     cursor.back();
     if names.is_node(&word) {
         let node = names.node(cursor)?;
-        let equal = match () {
-            () if cursor.sign("==") => true,
-            () if cursor.sign("!=") => false,
-            () => return Err(cursor.expected("== or !=")),
-        };
+        let equal = equality(cursor)?;
         let other = if cursor.keyword("none") { None } else { Some(names.node(cursor)?) };
         return Ok(Condition::Node(node, equal, other));
     }
@@ -279,15 +275,20 @@ fn plain(names: &Names, cursor: &mut Cursor) -> Result<Condition, String> {
     Ok(Condition::Compare(left, comparison, number(names, cursor)?))
 }
 
+/// Parses `==` as true, and `!=` as false.
+fn equality(cursor: &mut Cursor) -> Result<bool, String> {
+    match () {
+        () if cursor.sign("==") => Ok(true),
+        () if cursor.sign("!=") => Ok(false),
+        () => Err(cursor.expected("== or !=")),
+    }
+}
+
 /// Parses `(p1) == PrepareCommit`.
 fn transaction(cursor: &mut Cursor) -> Result<Condition, String> {
     cursor.expect_sign("(")?;
     let id = closed(cursor.expect_word("a producer or a transactional id")?, cursor)?;
-    let equal = match () {
-        () if cursor.sign("==") => true,
-        () if cursor.sign("!=") => false,
-        () => return Err(cursor.expected("== or !=")),
-    };
+    let equal = equality(cursor)?;
     let word = cursor.expect_word("a state such as PrepareCommit")?;
     let Some(state) = state_of(&word) else {
         let fix = suggestion(&word, &STATES.map(|(name, _)| name));
@@ -325,10 +326,10 @@ fn quantity(names: &Names, cursor: &mut Cursor, word: &str) -> Result<Number, St
         "rebalances" => return Ok(Number::Rebalances),
         _ => {}
     }
-    if let Some(tally) = tally(word) {
+    if let Some(count) = client_count(word) {
         let client =
             if cursor.sign("(") { Some(closed(names.node(cursor)?, cursor)?) } else { None };
-        return Ok(Number::ClientCount(tally, client));
+        return Ok(Number::ClientCount(count, client));
     }
     if !FUNCTIONS.contains(&word) {
         let fix = suggestion(word, &FUNCTIONS);
@@ -336,12 +337,12 @@ fn quantity(names: &Names, cursor: &mut Cursor, word: &str) -> Result<Number, St
     }
     cursor.expect_sign("(")?;
     let value = match word {
-        "leo" => with_node(names, cursor, Number::LogEnd)?,
-        "start" => with_node(names, cursor, Number::LogStart)?,
-        "hw" => with_node(names, cursor, Number::HighWatermark)?,
-        "epoch" => with_view(names, cursor, Number::LeaderEpoch)?,
-        "partition_epoch" => with_view(names, cursor, Number::PartitionEpoch)?,
-        "lso" => with_node(names, cursor, Number::LastStable)?,
+        "leo" => Number::LogEnd(part(cursor)?, replica(names, cursor)?),
+        "start" => Number::LogStart(part(cursor)?, replica(names, cursor)?),
+        "hw" => Number::HighWatermark(part(cursor)?, replica(names, cursor)?),
+        "epoch" => Number::LeaderEpoch(part(cursor)?, names.viewer(cursor)?),
+        "partition_epoch" => Number::PartitionEpoch(part(cursor)?, names.viewer(cursor)?),
+        "lso" => Number::LastStable(part(cursor)?, replica(names, cursor)?),
         "offset" => {
             let group = cursor.expect_word("a group")?;
             cursor.expect_sign(",")?;
@@ -363,7 +364,7 @@ fn quantity(names: &Names, cursor: &mut Cursor, word: &str) -> Result<Number, St
     closed(value, cursor)
 }
 
-fn tally(word: &str) -> Option<ClientCount> {
+fn client_count(word: &str) -> Option<ClientCount> {
     Some(match word {
         "sent" => ClientCount::Sent,
         "acked" => ClientCount::Acked,
@@ -384,24 +385,10 @@ fn closed<T>(value: T, cursor: &mut Cursor) -> Result<T, String> {
     Ok(value)
 }
 
-fn with_node(
-    names: &Names,
-    cursor: &mut Cursor,
-    make: fn(Part, NodeExpr) -> Number,
-) -> Result<Number, String> {
-    let part = part(cursor)?;
+/// Parses the broker that follows a partition, such as `, b1`.
+fn replica(names: &Names, cursor: &mut Cursor) -> Result<NodeExpr, String> {
     cursor.expect_sign(",")?;
-    Ok(make(part, names.node(cursor)?))
-}
-
-fn with_view(
-    names: &Names,
-    cursor: &mut Cursor,
-    make: fn(Part, Option<NodeExpr>) -> Number,
-) -> Result<Number, String> {
-    let part = part(cursor)?;
-    let view = if cursor.sign(",") { Some(names.node(cursor)?) } else { None };
-    Ok(make(part, view))
+    names.node(cursor)
 }
 
 fn set(names: &Names, cursor: &mut Cursor, word: &str) -> Result<Option<SetOf>, String> {
@@ -413,10 +400,7 @@ fn set(names: &Names, cursor: &mut Cursor, word: &str) -> Result<Option<SetOf>, 
     let set = match word {
         "elr" => SetOf::Elr(part),
         "replicas" => SetOf::Replicas(part),
-        _ => {
-            let view = if cursor.sign(",") { Some(names.node(cursor)?) } else { None };
-            SetOf::Isr(part, view)
-        }
+        _ => SetOf::Isr(part, names.viewer(cursor)?),
     };
     closed(Some(set), cursor)
 }

@@ -41,15 +41,9 @@ fn is_word(c: char) -> bool {
 
 /// Returns the length of the leading word. A dash is part of a word unless it begins an arrow.
 fn word_end(text: &str) -> usize {
-    let mut end = 0;
-    for (index, c) in text.char_indices() {
-        let dash = c == '-' && !text[index..].starts_with("->");
-        if !is_word(c) && !dash {
-            break;
-        }
-        end = index + c.len_utf8();
-    }
-    end
+    let is_dash = |index: usize, c: char| c == '-' && !text[index..].starts_with("->");
+    let end = text.char_indices().find(|&(index, c)| !is_word(c) && !is_dash(index, c));
+    end.map_or(text.len(), |(index, _)| index)
 }
 
 /// Reads tokens one by one.
@@ -91,6 +85,16 @@ impl Cursor {
     /// If the next token is not a word. The message includes `expected`.
     pub fn expect_word(&mut self, expected: &str) -> Result<String, String> {
         self.word().ok_or_else(|| self.expected(expected))
+    }
+
+    /// Consumes a word and converts it.
+    pub(super) fn parse_word<T>(
+        &mut self,
+        expected: &str,
+        parse: fn(&str) -> Option<T>,
+    ) -> Result<T, String> {
+        let word = self.expect_word(expected)?;
+        parse(&word).ok_or_else(|| format!("expected {expected}, found {word:?}"))
     }
 
     /// Consumes the next token if it is `sign`, and returns whether it was.

@@ -72,11 +72,7 @@ pub use OnTimeout as Otherwise;
 /// Returns the first error, with its location and a suggested fix.
 pub fn steps(root: &mut Table<'_>, names: &Names) -> Result<Vec<Step>, Error> {
     let mut known = Definitions::default();
-    let mut steps = Vec::new();
-    for table in root.tables("step")? {
-        steps.push(step(table, names, &mut known)?);
-    }
-    Ok(steps)
+    root.tables("step")?.into_iter().map(|table| step(table, names, &mut known)).collect()
 }
 
 /// The variables and holds that a script has defined so far.
@@ -97,9 +93,9 @@ impl Definitions {
         if let (Some("hold"), Some(name)) = (word(0), word(1)) {
             self.holds.insert(name.to_string());
         }
-        let let_go = matches!(word(0), Some("release" | "drop")).then(|| word(1)).flatten();
+        let released = matches!(word(0), Some("release" | "drop")).then(|| word(1)).flatten();
         let held = (0..tokens.len()).filter(|at| word(*at) == Some("held"));
-        for name in held.filter_map(|at| word(at + 2)).chain(let_go) {
+        for name in held.filter_map(|at| word(at + 2)).chain(released) {
             if !self.holds.contains(name) {
                 let known: Vec<&str> = self.holds.iter().map(String::as_str).collect();
                 let fix = suggestion(name, &known);
@@ -135,29 +131,24 @@ fn step(mut table: Table<'_>, names: &Names, known: &mut Definitions) -> Result<
             return Err(table.invalid("or", message, "one of: undecided, skip, go on, end"));
         }
     };
+    let condition = |text: &str| condition::condition(names, text);
     let step = Step {
         line,
         name: table.string("name")?.unwrap_or_default(),
         after: table.duration("after")?.unwrap_or(Duration::ZERO),
-        when: conditions(&mut table, "when", names, known)?,
+        when: lines(&mut table, "when", known, condition)?,
         within: table.duration("within")?.unwrap_or(Duration::from_secs(60)),
         otherwise,
-        bind: bindings(&mut table, names, known)?,
-        expect: conditions(&mut table, "expect", names, known)?,
-        assert: conditions(&mut table, "assert", names, known)?,
+        bind: lines(&mut table, "bind", known, |text| binding(text, names))?
+            .into_iter()
+            .map(|written| written.what)
+            .collect(),
+        expect: lines(&mut table, "expect", known, condition)?,
+        assert: lines(&mut table, "assert", known, condition)?,
         act: lines(&mut table, "do", known, |text| action::action(names, text))?,
     };
     table.end()?;
     Ok(step)
-}
-
-fn conditions(
-    table: &mut Table<'_>,
-    key: &'static str,
-    names: &Names,
-    known: &mut Definitions,
-) -> Result<Vec<Written<Condition>>, Error> {
-    lines(table, key, known, |text| condition::condition(names, text))
 }
 
 /// Parses the script lines under `key`.
@@ -178,15 +169,6 @@ fn lines<T>(
         }
     }
     Ok(list)
-}
-
-fn bindings(
-    table: &mut Table<'_>,
-    names: &Names,
-    known: &mut Definitions,
-) -> Result<Vec<(String, Binding)>, Error> {
-    let bound = lines(table, "bind", known, |text| binding(text, names))?;
-    Ok(bound.into_iter().map(|written| written.what).collect())
 }
 
 /// Parses a binding such as `old = leader(orders-0)` or `before = leo(orders-0, b1)`.

@@ -85,6 +85,13 @@ pub struct Part {
     pub partition: i32,
 }
 
+impl Part {
+    pub(super) fn parse(word: &str) -> Option<Part> {
+        let (topic, partition) = word.rsplit_once('-')?;
+        Some(Part { topic: topic.into(), partition: partition.parse::<u16>().ok()?.into() })
+    }
+}
+
 impl fmt::Display for Part {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}", self.topic, self.partition)
@@ -206,43 +213,38 @@ impl Names {
         if let Some(name) = word.strip_prefix('$') {
             return Ok(NodeExpr::Bound(name.to_string()));
         }
-        match word.as_str() {
-            "controller" => return Ok(NodeExpr::Controller),
+        if let Some(process) = self.who(&word) {
+            return process.map(NodeExpr::Who);
+        }
+        if word == "controller" {
+            return Ok(NodeExpr::Controller);
+        }
+        if !self.is_node(&word) {
+            return Err(format!("expected {expected}, found {word:?}"));
+        }
+        cursor.expect_sign("(")?;
+        let node = match word.as_str() {
             "standby" => {
-                cursor.expect_sign("(")?;
                 let number = u32::try_from(number(cursor)?).ok().filter(|number| *number > 0);
-                let number = number.ok_or("standby numbers start at 1")?;
-                cursor.expect_sign(")")?;
-                return Ok(NodeExpr::Standby(number));
+                NodeExpr::Standby(number.ok_or("standby numbers start at 1")?)
             }
-            "leader" => {
-                cursor.expect_sign("(")?;
-                let part = part(cursor)?;
-                let by = if cursor.sign(",") { Some(Box::new(self.node(cursor)?)) } else { None };
-                cursor.expect_sign(")")?;
-                return Ok(NodeExpr::Leader(part, by));
-            }
-            "group_coordinator" => return coordinator(CoordinatorKind::Group, cursor),
-            "transaction_coordinator" => return coordinator(CoordinatorKind::Transaction, cursor),
-            "preferred" => {
-                cursor.expect_sign("(")?;
-                let part = part(cursor)?;
-                cursor.expect_sign(")")?;
-                return Ok(NodeExpr::Preferred(part));
-            }
+            "leader" => NodeExpr::Leader(part(cursor)?, self.viewer(cursor)?.map(Box::new)),
+            "preferred" => NodeExpr::Preferred(part(cursor)?),
             "follower" => {
-                cursor.expect_sign("(")?;
                 let part = part(cursor)?;
                 let number = if cursor.sign(",") { number(cursor)? } else { 1 };
-                cursor.expect_sign(")")?;
-                return Ok(NodeExpr::Follower(part, u32::try_from(number).unwrap_or(1)));
+                NodeExpr::Follower(part, u32::try_from(number).unwrap_or(1))
             }
-            _ => {}
-        }
-        match self.who(&word) {
-            Some(process) => process.map(NodeExpr::Who),
-            None => Err(format!("expected {expected}, found {word:?}")),
-        }
+            "group_coordinator" => coordinator(CoordinatorKind::Group, cursor)?,
+            _ => coordinator(CoordinatorKind::Transaction, cursor)?,
+        };
+        cursor.expect_sign(")")?;
+        Ok(node)
+    }
+
+    /// Parses an optional last argument such as `, b1`: the process whose metadata is read.
+    pub(super) fn viewer(&self, cursor: &mut Cursor) -> Result<Option<NodeExpr>, String> {
+        if cursor.sign(",") { self.node(cursor).map(Some) } else { Ok(None) }
     }
 
     /// Parses a list such as `[b1, b2]`.
@@ -304,11 +306,9 @@ impl Names {
     }
 }
 
-/// Parses the argument of a coordinator expression, such as `(p1)`.
+/// Parses the argument of a coordinator expression, such as `p1`.
 fn coordinator(kind: CoordinatorKind, cursor: &mut Cursor) -> Result<NodeExpr, String> {
-    cursor.expect_sign("(")?;
     let key = cursor.expect_word("a group, a producer or a transactional id")?;
-    cursor.expect_sign(")")?;
     Ok(NodeExpr::Coordinator(kind, key.into()))
 }
 
@@ -317,13 +317,7 @@ fn coordinator(kind: CoordinatorKind, cursor: &mut Cursor) -> Result<NodeExpr, S
 /// # Errors
 /// If the next token is not a partition.
 pub fn part(cursor: &mut Cursor) -> Result<Part, String> {
-    let expected = "a partition such as orders-0";
-    let word = cursor.expect_word(expected)?;
-    let parsed = word.rsplit_once('-').and_then(|(topic, partition)| {
-        let partition: u16 = partition.parse().ok()?;
-        Some(Part { topic: topic.into(), partition: i32::from(partition) })
-    });
-    parsed.ok_or_else(|| format!("expected {expected}, found {word:?}"))
+    cursor.parse_word("a partition such as orders-0", Part::parse)
 }
 
 /// Parses a whole number.
@@ -331,6 +325,5 @@ pub fn part(cursor: &mut Cursor) -> Result<Part, String> {
 /// # Errors
 /// If the next token is not one.
 pub fn number(cursor: &mut Cursor) -> Result<i64, String> {
-    let word = cursor.expect_word("a whole number")?;
-    word.parse().map_err(|_| format!("expected a whole number, found {word:?}"))
+    cursor.parse_word("a whole number", |word| word.parse().ok())
 }

@@ -158,59 +158,25 @@ impl fmt::Display for Action {
             Action::Clock(node, act) => clock(f, node, *act),
             Action::Disk(group, act) => disk(f, group, act),
             Action::End => f.write_str("end"),
-            Action::Reassign(..)
-            | Action::CancelReassignment(_)
-            | Action::Elect(..)
-            | Action::Create(..)
-            | Action::Delete(_)
-            | Action::Grow(..)
-            | Action::SetConfig(..)
-            | Action::Tool(_)
-            | Action::Trim(..) => admin(f, self),
+            Action::Reassign(part, nodes) => write!(f, "reassign {part} to {}", List(nodes)),
+            Action::CancelReassignment(part) => write!(f, "cancel {part}"),
+            Action::Elect(part, false) => write!(f, "elect {part}"),
+            Action::Elect(part, true) => write!(f, "elect {part} unclean"),
+            Action::Create(topic, partitions, nodes) if nodes.is_empty() => {
+                write!(f, "create {topic} partitions {partitions}")
+            }
+            Action::Create(topic, partitions, nodes) => {
+                write!(f, "create {topic} partitions {partitions} on {}", List(nodes))
+            }
+            Action::Delete(topic) => write!(f, "delete {topic}"),
+            Action::Grow(topic, partitions) => write!(f, "grow {topic} to {partitions}"),
+            Action::SetConfig(topic, name, value) => {
+                write!(f, "set {topic} {name} {}", value.as_deref().unwrap_or("default"))
+            }
+            Action::Tool(number) => write!(f, "tool {number}"),
+            Action::Trim(part, Number::Literal(to)) => write!(f, "trim {part} to {to}"),
+            Action::Trim(part, to) => write!(f, "trim {part} to {to:?}"),
         }
-    }
-}
-
-fn admin(f: &mut fmt::Formatter<'_>, action: &Action) -> fmt::Result {
-    match action {
-        Action::Reassign(part, nodes) => write!(f, "reassign {part} to {}", List(nodes)),
-        Action::CancelReassignment(part) => write!(f, "cancel {part}"),
-        Action::Elect(part, false) => write!(f, "elect {part}"),
-        Action::Elect(part, true) => write!(f, "elect {part} unclean"),
-        Action::Create(topic, partitions, nodes) if nodes.is_empty() => {
-            write!(f, "create {topic} partitions {partitions}")
-        }
-        Action::Create(topic, partitions, nodes) => {
-            write!(f, "create {topic} partitions {partitions} on {}", List(nodes))
-        }
-        Action::Delete(topic) => write!(f, "delete {topic}"),
-        Action::Grow(topic, partitions) => write!(f, "grow {topic} to {partitions}"),
-        Action::SetConfig(topic, name, value) => {
-            write!(f, "set {topic} {name} {}", value.as_deref().unwrap_or("default"))
-        }
-        Action::Tool(number) => write!(f, "tool {number}"),
-        Action::Trim(part, Number::Literal(to)) => write!(f, "trim {part} to {to}"),
-        Action::Trim(part, to) => write!(f, "trim {part} to {to:?}"),
-        Action::Process(..)
-        | Action::Reconfigure(..)
-        | Action::Unregister(_)
-        | Action::Power(..)
-        | Action::Link(..)
-        | Action::HealAll
-        | Action::Isolate(_)
-        | Action::Hold(_)
-        | Action::Release(..)
-        | Action::Drop(_)
-        | Action::Send(..)
-        | Action::Flush(_)
-        | Action::Feed(_)
-        | Action::Transact(..)
-        | Action::SendOffsets(..)
-        | Action::Member(..)
-        | Action::Workload(_)
-        | Action::Clock(..)
-        | Action::Disk(..)
-        | Action::End => unreachable!("not an admin action"),
     }
 }
 
