@@ -85,20 +85,18 @@ impl Invariant for Counted {
 
     fn noted(&mut self, event: &Event, _: Instant) -> Result<(), String> {
         let Event::Application(note) = event else { return Ok(()) };
-        let mine = |group: &Arc<str>| u64::from(*group == self.group);
+        let in_group = |group: &Arc<str>| u64::from(*group == self.group);
         match &**note {
-            ApplicationNote::Processed { group, .. } => self.noted.processed += mine(group),
+            ApplicationNote::Processed { group, .. } => self.noted.processed += in_group(group),
             ApplicationNote::Retried { group, .. } => {
-                let mine = mine(group);
-                self.noted.failed += mine;
-                self.noted.retried += mine;
+                self.noted.failed += in_group(group);
+                self.noted.retried += in_group(group);
             }
             ApplicationNote::DeadLettered { group, .. } => {
-                let mine = mine(group);
-                self.noted.failed += mine;
-                self.noted.dead_lettered += mine;
+                self.noted.failed += in_group(group);
+                self.noted.dead_lettered += in_group(group);
             }
-            ApplicationNote::Duplicate { group, .. } => self.noted.duplicates += mine(group),
+            ApplicationNote::Duplicate { group, .. } => self.noted.duplicates += in_group(group),
             // A process emits this note last in each step, after all the events that it counts.
             ApplicationNote::Counters { group, counters } if *group == self.group => {
                 return self.judge(counters);
@@ -160,24 +158,19 @@ mod tests {
     #[test]
     fn counters_must_match_the_events() {
         assert_eq!(judged_by(RIGHT), Ok(()));
+        for (counters, name, counted, noted) in [
+            (WRONG, "failed", 9, 2),
+            (Counters { processed: 2, ..RIGHT }, "processed", 2, 1),
+            (Counters { retried: 0, ..RIGHT }, "retried", 0, 1),
+            (Counters { dead_lettered: 0, ..RIGHT }, "dead-lettered", 0, 1),
+            (Counters { duplicates: 2, ..RIGHT }, "duplicates", 2, 1),
+        ] {
+            let expected = format!(
+                "the {name} counter of group g is {counted}, but the number of events is {noted}"
+            );
+            assert_eq!(judged_by(counters), Err(expected));
+        }
         let table = [
-            (WRONG, "the failed counter of group g is 9, but the number of events is 2"),
-            (
-                Counters { processed: 2, ..RIGHT },
-                "the processed counter of group g is 2, but the number of events is 1",
-            ),
-            (
-                Counters { retried: 0, ..RIGHT },
-                "the retried counter of group g is 0, but the number of events is 1",
-            ),
-            (
-                Counters { dead_lettered: 0, ..RIGHT },
-                "the dead-lettered counter of group g is 0, but the number of events is 1",
-            ),
-            (
-                Counters { duplicates: 2, ..RIGHT },
-                "the duplicates counter of group g is 2, but the number of events is 1",
-            ),
             (Counters { received: 0, ..RIGHT }, "group g processed 1 records but received only 0"),
             (
                 Counters { busiest: 3, ..RIGHT },

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use seedlog::broker::BrokerSetup;
 use seedlog::client::{AdminSetup, ConsumerSetup, GroupSetup, ProducerSetup, SPACE};
-use seedlog::config::{BrokerConfig, ConsumerConfig, Pair, ProducerConfig, ServerConfig, Voter};
+use seedlog::config::{ConsumerConfig, Pair, ProducerConfig, ServerConfig, Voter};
 use seedlog::controller::ControllerSetup;
 use seedlog::defect::Defect;
 use seedlog::format::MetaProperties;
@@ -290,20 +290,17 @@ fn setup(scenario: &Scenario, cluster: &Cluster, seed: Seed, process: ProcessId)
         .collect();
     let defects = scenario.defects;
     match name.role {
-        Role::Broker => Setup::Broker(Arc::new(BrokerSetup {
-            server: server(scenario, cluster, seed, process),
-            broker: BrokerConfig {
+        Role::Broker => {
+            let server = Arc::new(server(scenario, cluster, seed, process));
+            let mut broker = scenario.broker.clone();
+            if scenario.conduct {
                 // The reference models compare each response with its own request.
-                fetch_session_slots: if scenario.conduct {
-                    0
-                } else {
-                    scenario.broker.fetch_session_slots
-                },
-                ..scenario.broker.clone()
-            },
-        })),
+                broker.fetch_session_slots = 0;
+            }
+            Setup::Broker(Arc::new(BrokerSetup { server, broker }))
+        }
         Role::Controller => Setup::Controller(Arc::new(ControllerSetup {
-            server: Arc::unwrap_or_clone(server(scenario, cluster, seed, process)),
+            server: server(scenario, cluster, seed, process),
             controller: scenario.controller.clone(),
             with_brokers: false,
         })),
@@ -327,7 +324,7 @@ fn setup(scenario: &Scenario, cluster: &Cluster, seed: Seed, process: ProcessId)
         Role::App | Role::Store => {
             let (table, instance) =
                 scenario.cast(name).expect("the process belongs to an [[app]] or the store");
-            let store = cluster.all(Role::Store).next().filter(|_| table.store);
+            let store = if table.store { cluster.all(Role::Store).next() } else { None };
             let setup = Arc::new(HostSetup {
                 client_id,
                 instance,
@@ -379,12 +376,7 @@ fn group(scenario: &Scenario, name: ProcessName) -> Option<GroupSetup> {
     Some(GroupSetup { id: Arc::clone(&group.id), instance, assignor: scenario.assignor })
 }
 
-fn server(
-    scenario: &Scenario,
-    cluster: &Cluster,
-    seed: Seed,
-    process: ProcessId,
-) -> Arc<ServerConfig> {
+fn server(scenario: &Scenario, cluster: &Cluster, seed: Seed, process: ProcessId) -> ServerConfig {
     let name = cluster.who(process);
     let node = cluster.node(process).expect("a server has a node id");
     let voters = cluster.all(Role::Controller).map(|controller| {
@@ -394,18 +386,14 @@ fn server(
     });
     let racks = &scenario.cluster.racks;
     let index = usize::try_from(name.number - 1).expect("the process number is small");
-    let rack = match name.role {
-        Role::Broker if !racks.is_empty() => Some(racks[index % racks.len()].as_str().into()),
-        Role::Broker => scenario.broker.rack(),
-        Role::Controller
-        | Role::Producer
-        | Role::Consumer
-        | Role::Admin
-        | Role::Store
-        | Role::Feed
-        | Role::App => None,
+    let rack = if name.role != Role::Broker {
+        None
+    } else if racks.is_empty() {
+        scenario.broker.rack()
+    } else {
+        Some(racks[index % racks.len()].as_str().into())
     };
-    Arc::new(ServerConfig {
+    ServerConfig {
         node,
         cluster_id: Cluster::ID.into(),
         endpoint: endpoint(&name.to_string()),
@@ -414,5 +402,5 @@ fn server(
         voters: voters.collect(),
         quorum: scenario.quorum.clone(),
         defects: scenario.defects,
-    })
+    }
 }

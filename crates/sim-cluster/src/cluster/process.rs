@@ -172,25 +172,11 @@ impl Node for Process {
 impl Process {
     #[must_use]
     pub fn broker(&self) -> Option<&Broker> {
-        match self {
-            Process::Broker(broker) => Some(broker),
-            Process::Controller(_)
-            | Process::Producer(_)
-            | Process::Consumer(_)
-            | Process::Admin(_)
-            | Process::App(_) => None,
-        }
+        if let Process::Broker(broker) = self { Some(broker) } else { None }
     }
 
     #[must_use]
     pub fn controller(&self) -> Option<&Controller> {
-        match self {
-            Process::Controller(controller) => Some(controller),
-            Process::Broker(_)
-            | Process::Producer(_)
-            | Process::Consumer(_)
-            | Process::Admin(_)
-            | Process::App(_) => None,
-        }
+        if let Process::Controller(controller) = self { Some(controller) } else { None }
     }
 }

@@ -1,11 +1,8 @@
 //! Reads replica and quorum state from brokers and controllers.
 
-use std::sync::Arc;
-
 use seedlog::broker::Broker;
-use seedlog::controller::Controller;
 use seedlog::ids::{Offset, PartitionId};
-use seedlog::metadata::Image;
+use seedlog::raft::Raft;
 
 /// The state of a replica on its broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,29 +23,8 @@ pub struct QuorumState {
     pub high_watermark: Offset,
 }
 
-/// Returns the offset up to which a controller has applied the metadata log, and the resulting
-/// image.
 #[must_use]
-pub fn applied(controller: &Controller) -> (Offset, &Arc<Image>) {
-    (controller.applied(), controller.image())
-}
-
-#[must_use]
-pub fn is_active(controller: &Controller) -> bool {
-    controller.is_active()
-}
-
-#[must_use]
-pub fn controller_quorum(controller: &Controller) -> QuorumState {
-    quorum(controller.raft())
-}
-
-#[must_use]
-pub fn broker_quorum(broker: &Broker) -> QuorumState {
-    quorum(broker.raft())
-}
-
-fn quorum(raft: &seedlog::raft::Raft) -> QuorumState {
+pub fn quorum(raft: &Raft) -> QuorumState {
     QuorumState {
         epoch: raft.epoch().0,
         end: raft.end_offset(),

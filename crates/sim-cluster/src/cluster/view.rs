@@ -30,13 +30,9 @@ pub struct View<'a> {
 #[must_use]
 pub fn newest_image(world: &World<Process>, cluster: &Cluster) -> Option<(Offset, Arc<Image>)> {
     let controllers = cluster.all(Role::Controller);
-    let images = controllers.filter_map(|process| {
-        let controller = world.node(process)?.controller()?;
-        let (applied, image) = state::applied(controller);
-        Some((applied, image))
-    });
-    let newest = images.max_by_key(|(applied, _)| *applied);
-    newest.map(|(applied, image)| (applied, Arc::clone(image)))
+    let running = controllers.filter_map(|process| world.node(process)?.controller());
+    let newest = running.max_by_key(|controller| controller.applied())?;
+    Some((newest.applied(), Arc::clone(newest.image())))
 }
 
 impl<'a> View<'a> {
@@ -58,7 +54,7 @@ impl<'a> View<'a> {
         let controllers = self.cluster.all(Role::Controller);
         let active = controllers.filter_map(|process| {
             let controller = self.world.node(process)?.controller()?;
-            state::is_active(controller).then(|| (state::controller_quorum(controller), process))
+            controller.is_active().then(|| (state::quorum(controller.raft()), process))
         });
         active.max_by_key(|(quorum, _)| quorum.epoch).map(|(_, process)| process)
     }
@@ -70,7 +66,7 @@ impl<'a> View<'a> {
         if let Some(broker) = node.broker() {
             return Some(broker.image());
         }
-        node.controller().map(|controller| &**state::applied(controller).1)
+        node.controller().map(|controller| &**controller.image())
     }
 
     #[must_use]
@@ -87,10 +83,7 @@ impl<'a> View<'a> {
     /// Returns a partition from the metadata of one server.
     #[must_use]
     pub fn partition_of(&self, process: ProcessId, part: &Part) -> Option<&'a PartitionImage> {
-        let image = self.image_of(process)?;
-        let topic = *image.names.get(&part.topic)?;
-        let id = PartitionId { topic, partition: part.partition };
-        image.partition(id).map(|partition| &**partition)
+        View { image: self.image_of(process)?, ..*self }.partition(part)
     }
 
     /// Returns the process of a node, or `None` for [`NodeId::NONE`].
@@ -126,11 +119,8 @@ impl<'a> View<'a> {
     #[must_use]
     pub fn quorum(&self, process: ProcessId) -> Option<QuorumState> {
         let node = self.world.node(process)?;
-        match (node.broker(), node.controller()) {
-            (Some(broker), _) => Some(state::broker_quorum(broker)),
-            (None, Some(controller)) => Some(state::controller_quorum(controller)),
-            (None, None) => None,
-        }
+        let raft = node.broker().map(Broker::raft).or_else(|| Some(node.controller()?.raft()));
+        raft.map(state::quorum)
     }
 
     /// Returns the partitions that the scenario declares.
@@ -174,11 +164,6 @@ impl<'a> View<'a> {
     #[must_use]
     pub fn serves(&self, process: ProcessId) -> bool {
         let Some(node) = self.cluster.node(process) else { return false };
-        let running = self.world.node(process).and_then(Process::broker);
-        let registered = self.image.brokers.get(&node);
-        match (running, registered) {
-            (Some(broker), Some(image)) => broker.epoch() == image.epoch && image.is_active(),
-            (Some(_) | None, _) => false,
-        }
+        self.is_registered(node) && self.image.brokers.get(&node).is_some_and(|it| it.is_active())
     }
 }

@@ -2,14 +2,9 @@
 
 use seedlog::client::app::copy::Copy;
 use seedlog::machine::Effects;
-use seedlog_sim_check::{Content, Pipeline};
+use seedlog_sim_check::Pipeline;
 
 use super::{AppKind, AppTable, Begin, HostSetup, HostedApp, host};
-
-/// The expected output: the key and value of the input.
-fn copied(content: Content) -> Content {
-    content
-}
 
 /// Copies its inputs to its first output.
 #[derive(Clone)]
@@ -27,7 +22,7 @@ impl AppKind for CopyKind {
             group: table.group.clone(),
             promise: table.promise(),
             ordered: table.config.ordered,
-            function: Some(copied),
+            function: Some(std::convert::identity),
         };
         table.input.iter().map(pipeline).collect()
     }

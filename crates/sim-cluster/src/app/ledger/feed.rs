@@ -46,7 +46,7 @@ impl Default for LedgerFeed {
 }
 
 /// Spends draw on one of this many newest fundings of an account.
-const NEWEST: u64 = 2;
+const NEWEST: usize = 2;
 
 fn name(account: u64) -> String {
     format!("account-{account}")
@@ -78,12 +78,9 @@ impl LedgerFeed {
         let drawn = rng.chance(self.drawn.numerator.into(), self.drawn.denominator.into());
         let fundings =
             &self.fundings[usize::try_from(account).expect("the account number fits usize")];
-        let count = u64::try_from(fundings.len()).expect("a length fits");
         // Pick a recent funding, so that several spends draw on the same one.
-        let which = |rng: &mut dyn Draw| {
-            usize::try_from(count - 1 - rng.under(count.min(NEWEST))).expect("the index fits usize")
-        };
-        let funding = drawn.then(|| fundings[which(rng)].clone());
+        let age = drawn.then(|| rng.place(fundings.len().min(NEWEST)));
+        let funding = age.map(|age| fundings[fundings.len() - 1 - age].clone());
         Action::Spend { account: name(account), amount, funding }
     }
 }
@@ -98,14 +95,9 @@ impl Feed for LedgerFeed {
             "accounts" => self.accounts = number(value)?,
             "funds" => self.funds = number(value)?,
             "prefix" => self.prefix = value.into(),
-            _ => {
-                let ratio = probability(value)?;
-                *match key {
-                    "transfers" => &mut self.transfers,
-                    "funding" => &mut self.funding,
-                    _ => &mut self.drawn,
-                } = ratio;
-            }
+            "transfers" => self.transfers = probability(value)?,
+            "funding" => self.funding = probability(value)?,
+            _ => self.drawn = probability(value)?,
         }
         if self.accounts == 0 || self.funds < 2 {
             return Err("accounts must be at least 1, and funds at least 2".into());

@@ -128,8 +128,11 @@ impl LedgerReader {
 
     /// Records a request, or returns the change in a posting. Malformed records are skipped.
     pub fn visible(&mut self, visible: &Visible<'_>) -> Option<Posted> {
-        if let Some(Ok(request)) = self.requests.read(visible) {
-            self.requested(&request);
+        // A credit is the second half of a transfer, whose whole request is already known.
+        if let Some(Ok(request)) = self.requests.read(visible)
+            && !matches!(request.action, Action::Credit { .. })
+        {
+            self.actions.insert(request.id.into(), request.action);
         }
         let posting = self.postings.read(visible)?.ok()?;
         Some(self.posted(posting, visible))
@@ -151,16 +154,6 @@ impl LedgerReader {
             overwrites: false,
             funding: posting.funding.map(Into::into),
             origin: Origin { written_in, at: visible.at },
-        }
-    }
-
-    fn requested(&mut self, request: &LedgerRequest) {
-        match &request.action {
-            // The second half of a transfer. The whole request is already known.
-            Action::Credit { .. } => {}
-            action @ (Action::Fund { .. } | Action::Spend { .. } | Action::Transfer { .. }) => {
-                self.actions.insert(request.id.as_str().into(), action.clone());
-            }
         }
     }
 

@@ -44,7 +44,7 @@ mod tests {
 
     #[test]
     fn every_value_round_trips() {
-        let of = |format: ValueFormat| {
+        for &format in ValueFormat::TYPED {
             let formats = formats(format);
             let (account, amount) = ("a".to_owned(), i64::MIN);
             let actions = [
@@ -68,7 +68,6 @@ mod tests {
             let receipt = Receipt { request: "q1".into(), accepted: true };
             let bytes = formats.receipts.encode(&receipt);
             assert_eq!(formats.receipts.decode(Some(&bytes)), Ok(receipt), "{format:?}");
-        };
-        ValueFormat::TYPED.iter().for_each(|format| of(*format));
+        }
     }
 }

@@ -287,10 +287,7 @@ mod tests {
             let body = if *target == "in" { "hello" } else { body };
             let message = Message { id: "m".into(), body: body.into(), fails: *fails };
             let retry = target.strip_prefix("in-retry-");
-            let attempt = |number: &str| {
-                let number = number.trim_end_matches('!').to_string();
-                (ATTEMPT.into(), Some(Bytes::from(number)))
-            };
+            let attempt = |number: &str| (ATTEMPT.into(), Some(Bytes::from(number.to_owned())));
             let record = Record {
                 offset: Offset(offset),
                 timestamp: Timestamp(*time),

@@ -99,14 +99,13 @@ impl InOrder {
             ));
         }
         let Some(key) = key.filter(|_| self.is_ordered && seen.handled == 1) else { return Ok(()) };
-        let this = (seen.partition, seen.offset, id.clone());
-        let before = self.newest.insert(key.clone(), this.clone());
-        match before {
-            Some((partition, offset, id)) if partition == this.0 && offset > this.1 => {
+        match self.newest.insert(key.clone(), (seen.partition, seen.offset, id.clone())) {
+            Some((partition, offset, later))
+                if partition == seen.partition && offset > seen.offset =>
+            {
                 Err(format!(
-                    "ticket {} was sent before {id} but handled after it, although both have key \
-                     {}",
-                    this.2,
+                    "ticket {id} was sent before {later} but handled after it, although both have \
+                     key {}",
                     naming::bytes(Some(key))
                 ))
             }

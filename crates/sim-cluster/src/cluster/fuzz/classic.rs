@@ -85,9 +85,9 @@ impl<'a> Fuzzer<'a> {
     fn join(&mut self, group: Arc<str>, member: Member) -> Request {
         let known = self.classic_group(&group);
         let old = known.and_then(|known| known.members.get(&member.id));
-        let protocols = match old.filter(|_| self.rng.chance(3, 4)) {
-            Some(old) => old.protocols.clone(),
-            None => self.protocols(member.generation),
+        let protocols = match old {
+            Some(old) if self.rng.chance(3, 4) => old.protocols.clone(),
+            Some(_) | None => self.protocols(member.generation),
         };
         let config = &self.view.scenario.broker;
         let (min, max) = (config.group_min_session_timeout, config.group_max_session_timeout);

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use seedlog::client::app::ledger::format::{Action, LedgerRequest, Receipt};
 use seedlog::client::app::ledger::{EXTERNAL, TRANSIT};
-use seedlog::event::{Event, OffsetNote};
-use seedlog::ids::{Offset, TopicName};
+use seedlog::event::Event;
+use seedlog::ids::Offset;
 use seedlog::time::Instant;
 use seedlog_sim_check::{Invariant, Values, Visible};
 
@@ -57,12 +57,12 @@ struct RequestSeen {
     is_payable: bool,
     is_done: bool,
     accepted: u64,
-    refused: u64,
+    rejected: u64,
 }
 
 /// Returns the account and the funding that a request withdraws from, and the amount. Returns
 /// `None` for a deposit.
-fn taken(action: &Action) -> Option<(&str, Option<&str>, i64)> {
+fn withdrawal(action: &Action) -> Option<(&str, Option<&str>, i64)> {
     match action {
         Action::Spend { account, amount, funding } => Some((account, funding.as_deref(), *amount)),
         Action::Transfer { from, amount, .. } => Some((from, None, *amount)),
@@ -104,7 +104,7 @@ impl Receipts {
 
     /// Returns whether the request can be paid now.
     fn can_pay(&self, action: &Action) -> bool {
-        let Some((account, funding, amount)) = taken(action) else { return is_valid(action) };
+        let Some((account, funding, amount)) = withdrawal(action) else { return is_valid(action) };
         let balance = self.balances.get(account).copied().unwrap_or(0);
         let left = funding.map(|id| {
             let key = (Arc::from(account), Arc::from(id));
@@ -125,12 +125,12 @@ impl Receipts {
             return;
         }
         let is_payable = self.can_pay(&request.action);
-        if let (true, Some((account, ..))) = (is_payable, taken(&request.action)) {
+        if is_payable && let Some((account, ..)) = withdrawal(&request.action) {
             self.payable.entry(account.into()).or_default().insert(Arc::clone(&id));
         }
-        let (is_done, accepted, refused) = (false, 0, 0);
+        let (is_done, accepted, rejected) = (false, 0, 0);
         let action = request.action;
-        self.by_id.insert(id, RequestSeen { action, at, is_payable, is_done, accepted, refused });
+        self.by_id.insert(id, RequestSeen { action, at, is_payable, is_done, accepted, rejected });
     }
 
     fn on_posting(&mut self, posted: &Posted) {
@@ -152,7 +152,7 @@ impl Receipts {
         payable.remove(request);
         payable.retain(|id| {
             let still = self.can_pay(&self.by_id[id].action);
-            if let (false, Some(seen)) = (still, self.by_id.get_mut(id)) {
+            if !still && let Some(seen) = self.by_id.get_mut(id) {
                 seen.is_payable = false;
             }
             still
@@ -165,7 +165,7 @@ impl Receipts {
         self.fresh.insert(Arc::clone(&id));
         let Some(seen) = self.by_id.get_mut(&id) else { return Ok(()) };
         if !receipt.accepted {
-            seen.refused += 1;
+            seen.rejected += 1;
             return Ok(());
         }
         seen.accepted += 1;
@@ -184,14 +184,14 @@ impl Receipts {
         let Some(seen) = self.by_id.get(id) else {
             return Err(format!("there is a receipt for request {id}, which was never sent"));
         };
-        let RequestSeen { ref action, is_payable, is_done, accepted, refused, .. } = *seen;
+        let RequestSeen { ref action, is_payable, is_done, accepted, rejected, .. } = *seen;
         if accepted > 0 && !is_done {
             return Err(format!("request {id} has an accepting receipt, but was not applied"));
         }
-        if refused == 0 || !is_payable {
+        if rejected == 0 || !is_payable {
             return Ok(());
         }
-        let (account, change) = match (action, taken(action)) {
+        let (account, change) = match (action, withdrawal(action)) {
             (_, Some((account, funding, amount))) => {
                 let of = funding.map_or_else(String::new, |id| format!(", out of funding {id}"));
                 (account, format!("withdraws {amount} from {account}{of}"))
@@ -206,19 +206,6 @@ impl Receipts {
             "request {id} was rejected, but was payable the whole time since it was sent: it \
              {change}, and the balance is now {has}"
         ))
-    }
-
-    /// Checks the requests that received a receipt since the last cut.
-    fn judge_fresh(&mut self) -> Result<(), String> {
-        let fresh = std::mem::take(&mut self.fresh);
-        fresh.iter().try_for_each(|id| self.judge(id))
-    }
-
-    fn read_up_to(&mut self, note: &OffsetNote, topic: &TopicName) {
-        if note.group == self.guarantees.group && note.topic == *topic {
-            let committed = self.committed.entry(note.partition).or_insert(Offset::ZERO);
-            *committed = (*committed).max(note.offset);
-        }
     }
 }
 
@@ -240,30 +227,35 @@ impl Invariant for Receipts {
 
     fn noted(&mut self, event: &Event, at: Instant) -> Result<(), String> {
         self.reader.noted(event, at).iter().for_each(|posted| self.on_posting(posted));
-        if let Event::OffsetCommitted(note) = event {
-            let topic = self.requests.topic.clone();
-            self.read_up_to(note, &topic);
+        if let Event::OffsetCommitted(note) = event
+            && note.group == self.guarantees.group
+            && note.topic == self.requests.topic
+        {
+            let committed = self.committed.entry(note.partition).or_insert(Offset::ZERO);
+            *committed = (*committed).max(note.offset);
         }
         Ok(())
     }
 
+    /// Checks the requests that received a receipt since the last cut.
     fn cut(&mut self) -> Result<(), String> {
-        self.judge_fresh()
+        let fresh = std::mem::take(&mut self.fresh);
+        fresh.iter().try_for_each(|id| self.judge(id))
     }
 
     fn ended(&mut self) -> Result<(), String> {
-        self.judge_fresh()?;
+        self.cut()?;
         for (id, seen) in &self.by_id {
             let (partition, offset) = seen.at;
             if self.committed.get(&partition).is_none_or(|committed| *committed <= offset) {
                 continue;
             }
             self.judged += 1;
-            let RequestSeen { is_done, accepted, refused, .. } = *seen;
+            let RequestSeen { is_done, accepted, rejected, .. } = *seen;
             if is_done && accepted == 0 {
                 return Err(format!("request {id} was applied, but has no accepting receipt"));
             }
-            if accepted + refused == 0 {
+            if accepted + rejected == 0 {
                 return Err(format!(
                     "request {id} at {}-{partition} offset {offset} has no receipt, although \
                      group {:?} has committed past it",

@@ -66,7 +66,7 @@ pub struct FundingLimit {
 #[derive(Clone, Default)]
 struct Funding {
     /// The deposit, or `None` if it has not been applied yet.
-    brought: Option<Posted>,
+    deposit: Option<Posted>,
     spent: i64,
     draws: Vec<Posted>,
 }
@@ -80,24 +80,24 @@ impl FundingLimit {
         let Posted { request, account, delta, .. } = posted;
         if matches!(posted.action, Some(Action::Fund { .. })) && &**account != EXTERNAL {
             let key = (Arc::clone(account), Arc::clone(request));
-            self.fundings.entry(key).or_default().brought = Some(posted.clone());
+            self.fundings.entry(key).or_default().deposit = Some(posted.clone());
         }
         let Some(id) = posted.funding.as_ref().filter(|_| *delta < 0) else { return Ok(()) };
         self.judged += 1;
         let funding = self.fundings.entry((Arc::clone(account), Arc::clone(id))).or_default();
         funding.spent -= delta;
         funding.draws.push(posted.clone());
-        let Some(brought) = &funding.brought else {
+        let Some(deposit) = &funding.deposit else {
             return Err(format!("{posted} draws on funding {id}, which {account} never had"));
         };
-        if funding.spent <= brought.delta {
+        if funding.spent <= deposit.delta {
             return Ok(());
         }
         let draws: Vec<String> = funding.draws.iter().map(ToString::to_string).collect();
         Err(format!(
             "funding {id} is overspent: it deposited {} into {account} ({}), but {} spent {} of it",
-            brought.delta,
-            brought.origin,
+            deposit.delta,
+            deposit.origin,
             draws.join(" and "),
             funding.spent
         ))
@@ -115,8 +115,7 @@ mod tests {
 
     #[test]
     fn l3_a_request_applied_by_two_processes() {
-        let claim = NoDoubleSpend::new(reader());
-        let mut harness = Harness::new(claim);
+        let mut harness = Harness::new(NoDoubleSpend::new(reader()));
         harness.submits("s", spend("a", 40, None));
         assert_eq!(harness.puts("x1", "s", ("a", -40, 60)), Ok(()));
         assert_eq!(harness.puts("x1", "s", (EXTERNAL, 40, 40)), Ok(()));
@@ -127,8 +126,7 @@ mod tests {
 
     #[test]
     fn the_halves_of_a_transfer_are_not_duplicates() {
-        let claim = NoDoubleSpend::new(reader());
-        let mut harness = Harness::new(claim);
+        let mut harness = Harness::new(NoDoubleSpend::new(reader()));
         harness.submits("t", transfer("a", "b", 40));
         for (account, delta) in [("a", -40), ("transit", 40), ("transit", -40), ("b", 40)] {
             assert_eq!(harness.posts("t", account, delta), Ok(()));
@@ -138,8 +136,7 @@ mod tests {
     }
 
     fn funded() -> Harness<FundingLimit> {
-        let claim = FundingLimit::new(reader());
-        let mut harness = Harness::new(claim);
+        let mut harness = Harness::new(FundingLimit::new(reader()));
         harness.submits("f", fund("a", 100));
         harness.submits("g", fund("a", 100));
         harness.submits("s", spend("a", 60, Some("f")));
