@@ -51,13 +51,13 @@ pub fn read(
         for set in &environments {
             let label = set.label().filter(|_| environments.len() > 1);
             let found = application(group.format, &group.sources, set, options, load)?;
-            all.extend(
-                found
-                    .into_iter()
-                    .map(|it| it.within(group.part.as_deref()).within(label.as_deref())),
-            );
+            for part in found {
+                all.push(part.within(group.part.as_deref()).within(label.as_deref()));
+            }
         }
-        used.extend(chosen.into_iter().filter(|_| group.format != Format::Properties));
+        if group.format != Format::Properties {
+            used.extend(chosen);
+        }
     }
     for (_, set) in sets.iter().enumerate().filter(|(at, _)| !used.contains(at)) {
         let label = set.label().filter(|_| sets.len() > 1);
@@ -68,10 +68,9 @@ pub fn read(
     }
     let mut files: Vec<ConfigFile> =
         all.into_iter().filter(|it| !it.is_empty()).map(Found::finish).collect();
-    files
-        .iter_mut()
-        .filter(|it| it.names.is_empty())
-        .for_each(|it| it.names.push(first.to_owned()));
+    for file in files.iter_mut().filter(|it| it.names.is_empty()) {
+        file.names.push(first.to_owned());
+    }
     // The caller lets a later plain file override an earlier one.
     files.sort_by_cached_key(|file| inputs.iter().position(|it| it.name == file.names[0]));
     Ok(files)
@@ -157,7 +156,9 @@ impl Group {
         let pairs = || self.sources.iter().flat_map(Source::pairs);
         let mut names: BTreeSet<String> = pairs().flat_map(Pair::references).collect();
         let is_layered = !matches!(self.format, Format::Properties | Format::Connect);
-        names.extend(pairs().filter(|_| is_layered).map(|it| letters(&it.key)));
+        if is_layered {
+            names.extend(pairs().map(|it| letters(&it.key)));
+        }
         let is_setting = |Pair { key, value, .. }: &Pair| {
             is_kafka_delivery(key)
                 || value.contains("-D")

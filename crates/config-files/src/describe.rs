@@ -64,7 +64,9 @@ pub fn read(text: &str, found: &mut Found) -> Result<(), Error> {
     for (at, line) in lines(text).filter(|(_, line)| !line.trim_start().starts_with('#')) {
         if let Some((name, rest)) = header(line) {
             entity = parse_entity(name, line.trim_start().starts_with("All"), at, found);
-            entity.iter().for_each(|entity| list(rest, entity, at, found));
+            if let Some(entity) = &entity {
+                list(rest, entity, at, found);
+            }
         } else if let Some(name) = word(line, "Topic:") {
             entity = None;
             let Some(topic) = found.topic(name, &found.at(at)) else { continue };

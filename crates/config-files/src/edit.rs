@@ -120,16 +120,9 @@ impl Location {
         let Self { syntax, is_string, .. } = *self;
         let value = &spelled(value, self.spelling);
         if self.prefix.is_empty() {
-            let path = self.path.clone()?;
-            let addition = Addition {
-                file,
-                syntax,
-                under: path.under,
-                key: path.key,
-                is_string,
-                ..Addition::default()
-            };
-            return Some(addition.edit("", value));
+            let path = self.path.as_ref()?;
+            let addition = Addition::new(&file, syntax, &path.under, &path.key);
+            return Some(Addition { is_string, ..addition }.edit("", value));
         }
         let value =
             format!("{}{value}{}", self.placeholder.concat(), "}".repeat(self.placeholder.len()));

@@ -26,11 +26,11 @@ const KAFKA_KEYS: &str = "group.id group.protocol group.instance.id client.id ap
 
 fn is_kafka_key(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
-    let is_word = |word: &str| KAFKA_WORDS.split(' ').any(|it| it == word);
+    let is_word = |word: &str| is_listed(KAFKA_WORDS, word);
     let is_logging = ["log4j", "logg", "appender"].iter().any(|start| key.starts_with(start));
     !is_logging
         && (key.split(['.', '_', '-']).any(is_word)
-            || KAFKA_KEYS.split(' ').any(|it| it == key)
+            || is_listed(KAFKA_KEYS, &key)
             || is_single_word(&key) && key != "debug")
 }
 
@@ -94,13 +94,8 @@ pub fn read(source: &Source, options: &Options) -> Result<Found, Error> {
     }
     found.notes.clone_from(&source.notes);
     if source.syntax == Syntax::Json {
-        found.additions.push(Addition {
-            scope: Some(Scope::Flat),
-            file: source.file.to_string(),
-            syntax: Syntax::Json,
-            key: "{name}".to_owned(),
-            ..Addition::default()
-        });
+        let addition = Addition::new(&source.file, Syntax::Json, "", "{name}");
+        found.additions.push(Addition { scope: Some(Scope::Flat), ..addition });
     }
     let sections = source.headers.iter().cloned().zip(source.documents.iter().cloned());
     let sections: Vec<Section> =

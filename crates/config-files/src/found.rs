@@ -9,7 +9,7 @@ use crate::model::{Brokers, ConfigFile, Entry, Format, Note, Origin, Scope, Topi
 use crate::secret::{self, holds_secret, is_secret_name};
 
 /// What a reader has found so far. It becomes one [`ConfigFile`].
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Found {
     /// The main file.
     pub file: Arc<str>,
@@ -34,23 +34,7 @@ pub struct Found {
 
 impl Found {
     pub fn new(file: &str, format: Format) -> Self {
-        Self {
-            file: file.into(),
-            names: Vec::new(),
-            format,
-            part: None,
-            roles: BTreeSet::new(),
-            settings: BTreeMap::new(),
-            empty_locations: BTreeMap::new(),
-            topics: BTreeMap::new(),
-            replica_locations: BTreeMap::new(),
-            additions: Vec::new(),
-            embedded: BTreeMap::new(),
-            brokers: None,
-            notes: Vec::new(),
-            assumptions: Vec::new(),
-            other_profiles: BTreeSet::new(),
-        }
+        Self { file: file.into(), format, ..Self::default() }
     }
 
     /// Returns a line of the main file.
@@ -122,13 +106,8 @@ impl Found {
             self.note(origin, "skipped: a topic name has only letters, digits, `.`, `_` and `-`");
             return None;
         }
-        Some(self.topics.entry(name.to_owned()).or_insert_with(|| Topic {
-            name: name.to_owned(),
-            partitions: None,
-            replicas: None,
-            assignments: Vec::new(),
-            origin: origin.clone(),
-        }))
+        let entry = self.topics.entry(name.to_owned());
+        Some(entry.or_insert_with(|| Topic::named(name, origin.clone())))
     }
 
     /// Puts the name of a container or an embedded file before that of the part.
@@ -172,20 +151,17 @@ impl Found {
             additions: self.additions,
             embedded: self.embedded,
         };
-        let Self {
-            names, format, part, roles, brokers, notes, assumptions, other_profiles, ..
-        } = self;
         ConfigFile {
-            names,
-            format,
-            part,
-            roles,
+            names: self.names,
+            format: self.format,
+            part: self.part,
+            roles: self.roles,
             entries,
             topics,
-            brokers,
-            notes,
-            assumptions,
-            other_profiles,
+            brokers: self.brokers,
+            notes: self.notes,
+            assumptions: self.assumptions,
+            other_profiles: self.other_profiles,
             locations,
         }
     }

@@ -30,7 +30,7 @@ pub enum Spelling {
 }
 
 /// Where and how a setting is written. It has no part of the value.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Location {
     pub origin: Origin,
     pub syntax: Syntax,
@@ -59,27 +59,10 @@ pub struct KeyPath {
     pub key: String,
 }
 
-impl Default for Location {
-    fn default() -> Self {
-        Self::of(Origin::Default(""))
-    }
-}
-
 impl Location {
     /// Returns a location that cannot be edited.
     pub fn of(origin: Origin) -> Self {
-        Self {
-            origin,
-            syntax: Syntax::Properties,
-            prefix: String::new(),
-            suffix: String::new(),
-            is_string: false,
-            spelling: Spelling::Dotted,
-            placeholder: Vec::new(),
-            broker: None,
-            is_folded: false,
-            path: None,
-        }
+        Self { origin, ..Self::default() }
     }
 
     pub fn new(file: &Arc<str>, line: u32, syntax: Syntax, prefix: &str) -> Self {
@@ -135,6 +118,12 @@ pub struct Addition {
     pub spelling: Spelling,
     /// Whether a number or a boolean needs quotes too.
     pub is_string: bool,
+}
+
+impl Addition {
+    pub fn new(file: &str, syntax: Syntax, under: &str, key: &str) -> Self {
+        Self { file: file.into(), syntax, under: under.into(), key: key.into(), ..Self::default() }
+    }
 }
 
 /// What is needed to edit a configuration.

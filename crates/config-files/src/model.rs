@@ -37,9 +37,10 @@ pub struct Error {
 }
 
 /// The program that reads a configuration.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Format {
     /// Java properties, or the configuration of librdkafka or kcat.
+    #[default]
     Properties,
     Spring,
     Quarkus,
@@ -84,6 +85,14 @@ pub struct Topic {
     pub assignments: Vec<Vec<i32>>,
     /// Where its replica count is, or else its name.
     pub origin: Origin,
+}
+
+impl Topic {
+    /// Returns a topic whose partitions and replicas are not known.
+    pub fn named(name: &str, origin: Origin) -> Self {
+        let name = name.to_owned();
+        Self { name, partitions: None, replicas: None, assignments: Vec::new(), origin }
+    }
 }
 
 /// The nodes of a cluster that the file describes.

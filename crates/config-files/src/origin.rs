@@ -32,6 +32,12 @@ pub enum Origin {
     Default(&'static str),
 }
 
+impl Default for Origin {
+    fn default() -> Self {
+        Origin::Default("")
+    }
+}
+
 impl Display for Origin {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {

@@ -176,7 +176,9 @@ fn pair(
         }
         if let Some(inner) = unquote(value) {
             value = inner;
-            notes.extend(option.is_none().then_some((number, QUOTES)));
+            if option.is_none() {
+                notes.push((number, QUOTES));
+            }
         }
     }
     Some(Pair { key, value: unescape(value), location })

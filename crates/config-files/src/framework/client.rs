@@ -194,23 +194,12 @@ impl Target<'_> {
             let name = dotted(&format!("{under}.{key}")).replace('.', "_").to_ascii_uppercase();
             return self.variable(&name.replace("{NAME}", "{name}"));
         };
-        Addition {
-            file: source.file.to_string(),
-            syntax: source.syntax,
-            under: under.to_owned(),
-            key: key.to_owned(),
-            is_string: source.syntax == Syntax::Json,
-            ..Addition::default()
-        }
+        let is_string = source.syntax == Syntax::Json;
+        Addition { is_string, ..Addition::new(&source.file, source.syntax, under, key) }
     }
 
     pub fn variable(&self, name: &str) -> Addition {
-        let plain = || Addition {
-            file: ENVIRONMENT.to_owned(),
-            syntax: Syntax::Variable,
-            key: "{name}".to_owned(),
-            ..Addition::default()
-        };
+        let plain = || Addition::new(ENVIRONMENT, Syntax::Variable, "", "{name}");
         let addition = self.application.addition.cloned().unwrap_or_else(plain);
         Addition {
             key: addition.key.replace("{name}", name),

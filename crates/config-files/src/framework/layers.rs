@@ -103,7 +103,9 @@ pub fn active<'a>(
         let name = profile_of(source);
         let position = profiles.iter().rposition(|it| Some(it.as_str()) == name);
         if let (Some(name), None) = (name, position) {
-            found.other_profiles.extend(is_key(name).then(|| name.to_owned()));
+            if is_key(name) {
+                found.other_profiles.insert(name.to_owned());
+            }
             let origin = Origin::Line { file: source.file.clone(), line: 1 };
             found.note(&origin, "skipped: the profile of this file is not active");
             continue;

@@ -78,7 +78,7 @@ pub fn topics(script: &Pair, is_kafka_image: bool, reader: &mut Reader<'_>) -> R
         let mut names = option(script, &command, "--topic");
         if changes_topics || is_creation && names.len() != 1 {
             reader.found.unread(origin, "command", "changes topics in a way that is not read");
-        } else if let Some(name) = names.pop().filter(|_| is_creation) {
+        } else if is_creation && let Some(name) = names.pop() {
             create(script, &command, name, reader)?;
         }
         for name in words(&command).map(base_name).filter(|it| it.ends_with(".sh")) {

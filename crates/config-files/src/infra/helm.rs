@@ -344,7 +344,7 @@ fn settings(levels: &[&Values<'_>], is_old: bool, reader: &mut Reader<'_>) -> Re
             reader.found.unread(&list.node.location.origin, &list.path, "is not a list");
         }
         for pair in list.node.children.iter().filter_map(|it| env_item(it, &list.path)) {
-            if let Some(name) = pair.key.strip_prefix("KAFKA_CFG_").filter(|_| uses_variables) {
+            if uses_variables && let Some(name) = pair.key.strip_prefix("KAFKA_CFG_") {
                 reader.set(&Scope::Broker, &name.to_lowercase().replace('_', "."), &pair);
             } else if may_affect_delivery(&pair.key) {
                 let reason = "may not be used by the image; move it to the chart's configuration";

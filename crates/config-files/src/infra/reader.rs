@@ -54,14 +54,8 @@ pub fn location_of(parent: &Node, under: &str, key: &str) -> Location {
 
 /// Returns how to add a setting to a mapping in the file of `location`.
 pub fn addition(scope: Scope, location: &Location, under: &str) -> Addition {
-    Addition {
-        scope: Some(scope),
-        file: location.file().unwrap_or_default().to_owned(),
-        syntax: location.syntax,
-        under: under.to_owned(),
-        key: "{name}".to_owned(),
-        ..Addition::default()
-    }
+    let file = location.file().unwrap_or_default();
+    Addition { scope: Some(scope), ..Addition::new(file, location.syntax, under, "{name}") }
 }
 
 /// Returns how to add a line to a broker's [`Properties`].

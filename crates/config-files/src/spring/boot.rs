@@ -153,7 +153,9 @@ pub fn read(mut found: Found, view: &View<'_>) -> Found {
             }
         }
         found.additions.push(view.addition(&scope, None, &format!("{parent}.properties.{{name}}")));
-        found.roles.extend((scope != Scope::Clients && view.has(parent)).then(|| scope.clone()));
+        if scope != Scope::Clients && view.has(parent) {
+            found.roles.insert(scope.clone());
+        }
     }
     let id = "transactional.id";
     set(&mut found, &Scope::Producer, id, view.get(TRANSACTION), Kind::Text);
@@ -163,7 +165,9 @@ pub fn read(mut found: Found, view: &View<'_>) -> Found {
         set(&mut found, &Scope::Listener, name, property, Kind::Constant);
     }
     found.additions.push(view.addition(&Scope::Listener, None, "spring.kafka.listener.{name}"));
-    found.roles.extend(view.has("spring.kafka.listener").then_some(Scope::Consumer));
+    if view.has("spring.kafka.listener") {
+        found.roles.insert(Scope::Consumer);
+    }
     if let Some(topic) = view.get("spring.kafka.template.default-topic") {
         match topic.text() {
             Some(name) => drop(found.topic(name, &topic.location.origin)),

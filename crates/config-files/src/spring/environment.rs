@@ -124,11 +124,9 @@ fn key_path(key: &str) -> KeyPath {
 fn target(documents: &[Document], application: &Application<'_>) -> Addition {
     let mut in_files = documents.iter().take_while(|it| !it.is_variables).flat_map(|it| &it.pairs);
     if let Some(Pair { location, .. }) = in_files.find(|it| recognizes(&it.key)) {
-        let file = location.file().unwrap_or_default().to_owned();
-        return Addition { file, syntax: location.syntax, ..Addition::default() };
+        return Addition::new(location.file().unwrap_or_default(), location.syntax, "", "");
     }
-    let (file, key) = (ENVIRONMENT.to_owned(), "{name}".to_owned());
-    let variable = Addition { file, key, syntax: Syntax::Variable, ..Addition::default() };
+    let variable = Addition::new(ENVIRONMENT, Syntax::Variable, "", "{name}");
     Addition { spelling: Spelling::Upper, ..application.addition.cloned().unwrap_or(variable) }
 }
 

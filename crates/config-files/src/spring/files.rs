@@ -196,7 +196,9 @@ impl Tree<'_> {
         let mut pending: Vec<usize> = self.roots.iter().rev().copied().collect();
         let mut active = Vec::new();
         while let Some(id) = pending.pop() {
-            active.extend(self.is_active(id).then_some(id));
+            if self.is_active(id) {
+                active.push(id);
+            }
             pending.extend(self.nodes[id].early.iter().chain(&self.nodes[id].late).rev());
         }
         active

@@ -203,7 +203,7 @@ impl Deployment {
     fn expect_settings(&self) -> Result<(), Error> {
         for File { content, scopes, .. } in &self.files {
             let is_plain = content.format == Format::Properties;
-            if let Some((entry, meant)) = plain::misspelled(content).filter(|_| is_plain) {
+            if is_plain && let Some((entry, meant)) = plain::misspelled(content) {
                 let error = at(entry, "Kafka ignores a name that is spelled this way");
                 return Err(Error { cure: format!("write {meant}"), ..error });
             } else if scopes.is_empty() && (is_plain || !self.configures_anything()) {

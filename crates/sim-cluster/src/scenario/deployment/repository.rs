@@ -166,9 +166,9 @@ fn deployments(Group { path, members }: Group<'_>) -> Vec<Group<'_>> {
 fn applications<'a>(all: &'a [Found], options: &Options) -> Vec<Group<'a>> {
     let mut modules: BTreeMap<PathBuf, Vec<&Found>> = BTreeMap::new();
     for found in all {
-        application_directory(found)
-            .into_iter()
-            .for_each(|it| modules.entry(it).or_default().push(found));
+        if let Some(path) = application_directory(found) {
+            modules.entry(path).or_default().push(found);
+        }
     }
     let (mut groups, mut used) = (Vec::new(), BTreeSet::new());
     for (path, mut members) in modules {
@@ -357,14 +357,12 @@ impl Repository {
                     .iter()
                     .flat_map(|it| &it.deployment)
                     .flat_map(Deployment::applications);
-                if parts.any(|part| {
-                    part.used_topics().is_none_or(|used| {
-                        part.files
-                            .iter()
-                            .flat_map(|it| &it.content.topics)
-                            .all(|it| used.contains(&&*it.name))
-                    })
-                }) {
+                let uses_all_topics = |part: Deployment| {
+                    let Some(used) = part.used_topics() else { return true };
+                    let mut topics = part.files.iter().flat_map(|file| &file.content.topics);
+                    topics.all(|topic| used.contains(&&*topic.name))
+                };
+                if parts.any(uses_all_topics) {
                     unused.remove(&index);
                 }
                 found.extend(variants);

@@ -115,7 +115,9 @@ fn terraform(files: Vec<Input>, kind: &ContentKind) -> Vec<Found> {
     let (context, mut values): (Vec<Input>, Vec<Input>) = files.into_iter().partition(is_loaded);
     let main =
         context.iter().find(|it| contains(it, "kafka_topic\"") || contains(it, "\"aws_msk_"));
-    values.extend(main.or(context.first()).filter(|_| values.is_empty()).cloned());
+    if values.is_empty() {
+        values.extend(main.or(context.first()).cloned());
+    }
     values
         .into_iter()
         .map(|input| Found { input, kind: kind.clone(), context: context.clone() })
@@ -127,13 +129,10 @@ pub fn merged<'a>(inputs: impl IntoIterator<Item = &'a Input>) -> Vec<Input> {
     let mut all: Vec<Input> = Vec::new();
     for input in inputs {
         match all.iter_mut().find(|other| other.name == input.name) {
-            Some(same) => {
-                same.parts = same
-                    .parts
-                    .take()
-                    .zip(input.parts.clone())
-                    .map(|(one, other)| [one, other].concat())
-            }
+            Some(same) => match (&mut same.parts, &input.parts) {
+                (Some(parts), Some(more)) => parts.extend_from_slice(more),
+                _ => same.parts = None,
+            },
             None => all.push(input.clone()),
         }
     }

@@ -69,7 +69,7 @@ impl Deployment {
         let mut topics: Vec<Topic> = Vec::new();
         let named = self.settings.keys().filter_map(|(scope, _)| {
             let Scope::Topic(name) = scope else { return None };
-            (!name.is_empty()).then(|| unknown_layout(name))
+            (!name.is_empty()).then(|| Topic::named(name, Origin::Default("Kafka")))
         });
         let described = self.files.iter().flat_map(|file| file.content.topics.iter().cloned());
         for topic in described.chain(named).filter(|topic| !topic.name.starts_with("__")) {
@@ -82,7 +82,7 @@ impl Deployment {
         let used = self.used_topics();
         topics.retain(|topic| used.as_ref().is_none_or(|used| used.contains(&&*topic.name)));
         if topics.is_empty() {
-            topics.push(unknown_layout(DEFAULT_TOPIC));
+            topics.push(Topic::named(DEFAULT_TOPIC, Origin::Default("Kafka")));
         }
         topics
     }
@@ -170,16 +170,6 @@ impl Deployment {
     }
 }
 
-fn unknown_layout(name: &str) -> Topic {
-    Topic {
-        name: name.into(),
-        partitions: None,
-        replicas: None,
-        assignments: Vec::new(),
-        origin: Origin::Default("Kafka"),
-    }
-}
-
 impl Builder<'_> {
     fn assume(&mut self, assumption: impl Into<String>) {
         self.assumptions.push(assumption.into());
@@ -239,10 +229,9 @@ impl Builder<'_> {
         if shapes().any(|it| it.has_racks) || entries.any(|entry| entry.name == "broker.rack") {
             self.set("cluster", "racks", vec!["a", "b", "c"]);
         }
-        for name in ["offsets.topic.num.partitions", "transaction.state.log.num.partitions"] {
-            if is_scaled {
-                broker.insert(name.into(), 1.into());
-            }
+        if is_scaled {
+            broker.insert("offsets.topic.num.partitions".into(), 1.into());
+            broker.insert("transaction.state.log.num.partitions".into(), 1.into());
         }
         self.root.insert("broker".into(), broker.into());
         let is_described = |file: &super::File| {
