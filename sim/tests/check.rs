@@ -17,14 +17,20 @@ const SAFE: [(&str, &str); 3] = [
 
 const CHECK: &str = "check producer.properties consumer.properties server.properties --seeds 1";
 
+/// Writes a file, and creates its directory.
+fn write(folder: &Path, name: &str, text: impl AsRef<[u8]>) {
+    let path = folder.join(name);
+    fs::create_dir_all(path.parent().expect("it has a parent")).expect("it can be created");
+    fs::write(path, text).expect("the file can be written");
+}
+
 /// Writes the safe configuration with more lines in the file with this index.
 fn folder(name: &str, file: usize, more: &str) -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("check").join(name);
     let _ = fs::remove_dir_all(&folder);
-    fs::create_dir_all(&folder).expect("the directory can be created");
     for (index, (name, text)) in SAFE.iter().enumerate() {
         let more = if index == file { more } else { "" };
-        fs::write(folder.join(name), format!("{text}{more}\n")).expect("the file can be written");
+        write(&folder, name, format!("{text}{more}\n"));
     }
     folder
 }
@@ -153,7 +159,7 @@ fn a_transaction_log_with_one_replica_is_no_false_alarm() {
     let folder = folder("one-log", 2, "transaction.state.log.replication.factor=1");
     let scenario = "# A.\ninclude = \"server.properties\"\nrequire = [\"committed >= 5\"]\n\
                     phases.safety = \"2s\"\n[transactions]\n";
-    fs::write(folder.join("s.toml"), scenario).expect("the file can be written");
+    write(&folder, "s.toml", scenario);
     let (code, out, _) = sim(&folder, "run s.toml");
     assert_eq!(code, 0, "{out}");
 }
@@ -208,7 +214,7 @@ fn a_scenario_includes_files_and_its_recording_does_not_need_them() {
                     [broker]\nnum.partitions = 2\n[[step]]\nassert = \"partitions(orders) == 2\"\n\
                     do = [\"hold h Fetch response brokers -> brokers\"]\n\
                     [[step]]\nafter = \"1s\"\nassert = \"acked >= 50\"\ndo = [\"release h\"]\n";
-    fs::write(folder.join("s.toml"), scenario).expect("the file can be written");
+    write(&folder, "s.toml", scenario);
     assert_eq!(sim(&folder, "run s.toml --record r.toml").0, 0);
     // Only the included acks=1 lets the leader acknowledge without its followers.
     assert_eq!(sim(&folder, "run s.toml --set producer.acks=all").0, 1);
@@ -220,14 +226,9 @@ fn a_scenario_includes_files_and_its_recording_does_not_need_them() {
 }
 
 /// Checks one file, and asserts that the report has these texts. Returns the report on one line.
-fn assert_reports(
-    name: &str,
-    (file, text): (&str, &str),
-    flags: &str,
-    expected: &[&str],
-) -> String {
+fn assert_reports(name: &str, file: &str, text: &str, flags: &str, expected: &[&str]) -> String {
     let folder = folder(name, 0, "");
-    fs::write(folder.join(file), text).expect("the file can be written");
+    write(&folder, file, text);
     let (_, out, err) = sim(&folder, &format!("check {file} --seeds 1{flags}"));
     let line = out.split_whitespace().collect::<Vec<_>>().join(" ");
     for text in expected {
@@ -241,33 +242,33 @@ fn assert_reports(
 fn a_slow_poll_is_the_cause_and_only_a_plain_consumer_skips_records() {
     let spring = ("application.yml", "spring.kafka.consumer.group-id: g");
     let plain = ("consumer.properties", "group.id=g\nenable.auto.commit=false");
-    for (file, row) in [(spring, "slow consumer - "), (plain, "slow consumer 20 skipped")] {
+    for ((file, text), row) in [(spring, "slow consumer - "), (plain, "slow consumer 20 skipped")] {
         let expected = [row, "longer than max.poll.interval.ms=300000", "1000000"];
-        assert_reports("slow", file, " --processing-time 1s", &expected);
+        assert_reports("slow", file, text, " --processing-time 1s", &expected);
     }
 }
 
 #[test]
 fn an_earlier_rebalance_is_not_the_cause_of_reprocessing_after_a_power_loss() {
     let text = "node.id=1\ngroup.initial.rebalance.delay.ms=0\nauto.create.topics.enable=false";
-    let file = ("server.properties", text);
-    assert_reports("truncated", file, "", &["read their offsets again; b3 lost power at"]);
+    let expected = ["read their offsets again; b3 lost power at"];
+    assert_reports("truncated", "server.properties", text, "", &expected);
 }
 
 #[test]
 fn causes_and_fixes_use_the_settings_of_librdkafka() {
-    let file = ("producer.conf", "enable.idempotence=true\nrequest.timeout.ms=1000");
+    let (file, text) = ("producer.conf", "enable.idempotence=true\nrequest.timeout.ms=1000");
     let expected = ["wait up to socket.timeout.ms=60000", "producer.conf: socket.timeout.ms=10000"];
-    assert_reports("socket", file, " --client librdkafka --claim blocked=59s", &expected);
-    let file = ("rdkafka.conf", "enable.idempotence=true\nmessage.timeout.ms=5000");
+    assert_reports("socket", file, text, " --client librdkafka --claim blocked=59s", &expected);
+    let (file, text) = ("rdkafka.conf", "enable.idempotence=true\nmessage.timeout.ms=5000");
     let expected = ["message.timeout.ms=5000 expired", ":2: message.timeout.ms=300000"];
-    assert_reports("timeout", file, "", &expected);
+    assert_reports("timeout", file, text, "", &expected);
 }
 
 #[test]
 fn causes_and_fixes_use_the_options_of_sarama() {
     let expected = ["with Producer.RequiredAcks=WaitForLocal,", "and Net.MaxOpenRequests=1"];
-    assert_reports("sarama", ("producer.properties", "acks=1"), " --client sarama", &expected);
+    assert_reports("sarama", "producer.properties", "acks=1", " --client sarama", &expected);
 }
 
 fn strimzi(brokers: u32, replicas: u32, storage: &str) -> String {
@@ -283,7 +284,7 @@ fn a_replaced_pod_loses_its_ephemeral_storage() {
     let cause = "cause a replaced broker pod starts with an empty disk";
     for (brokers, replicas) in [(1, 1), (3, 3)] {
         let text = strimzi(brokers, replicas, "ephemeral");
-        let out = assert_reports("ephemeral", ("k.yaml", &text), "", &[cause, "persistent-claim"]);
+        let out = assert_reports("ephemeral", "k.yaml", &text, "", &[cause, "persistent-claim"]);
         assert_eq!(out.contains("rolling restart - "), replicas == 3, "{out}");
     }
 }
@@ -291,13 +292,12 @@ fn a_replaced_pod_loses_its_ephemeral_storage() {
 #[test]
 fn a_fix_that_blocks_two_brokers_is_extended_with_a_third() {
     let text = strimzi(2, 2, "persistent-claim");
-    assert_reports("two", ("k.yaml", &text), "", &["min.insync.replicas: 2", "run 3 brokers"]);
+    assert_reports("two", "k.yaml", &text, "", &["min.insync.replicas: 2", "run 3 brokers"]);
 }
 
 #[test]
 fn a_result_that_a_fix_makes_worse_is_reported() {
-    let file = ("producer.properties", "acks=0");
-    assert_reports("worse", file, "", &["slow network: a stall of"]);
+    assert_reports("worse", "producer.properties", "acks=0", "", &["slow network: a stall of"]);
 }
 
 #[test]
@@ -311,9 +311,7 @@ fn a_directory_has_one_line_for_each_application_and_the_worst_comes_first() {
         (".ignore", "old/\nconsumer.properties"),
         ("akka.conf", "kafka {\n  acks = 1\n}"),
     ] {
-        let path = folder.join(name);
-        fs::create_dir_all(path.parent().expect("it has a parent")).expect("it can be created");
-        fs::write(path, text).expect("the file can be written");
+        write(&folder, name, text);
     }
     let (code, out, err) = sim(&folder, "check . --seeds 1 --claim lost=0 --json");
     let report: Value = serde_json::from_str(&out).expect(&err);
@@ -336,10 +334,9 @@ fn variables_in_a_directory_do_not_hide_a_loss() {
         ("all", ".env", options, "undecided"),
     ] {
         let folder = folder(&format!("variables{name}"), 0, "").join("shop");
-        fs::create_dir_all(&folder).expect("it can be created");
         let settings = format!("spring.kafka.producer.acks={acks}");
-        fs::write(folder.join("application.properties"), settings).expect("it can be written");
-        fs::write(folder.join(name), text).expect("it can be written");
+        write(&folder, "application.properties", settings);
+        write(&folder, name, text);
         let (_, out, err) = sim(&folder, "check . --seeds 1 --claim lost=0 --json");
         let report: Value = serde_json::from_str(&out).expect(&err);
         assert_eq!(report["verdict"], verdict, "{name}");
@@ -348,9 +345,10 @@ fn variables_in_a_directory_do_not_hide_a_loss() {
 
 #[test]
 fn a_loss_that_depends_on_an_unknown_value_is_undecided() {
-    let file = ("server.properties", "default.replication.factor=3\nmin.insync.replicas=${ISR}");
+    let (file, text) =
+        ("server.properties", "default.replication.factor=3\nmin.insync.replicas=${ISR}");
     let folder = folder("unknown-isr", 0, "");
-    fs::write(folder.join(file.0), file.1).expect("the file can be written");
+    write(&folder, file, text);
     let (code, out, _) = sim(&folder, "check server.properties --seeds 1 --claim lost=0");
     assert!(code == 3 && out.contains("were lost"), "{out}");
 }
@@ -358,10 +356,9 @@ fn a_loss_that_depends_on_an_unknown_value_is_undecided() {
 #[test]
 fn the_default_acks_of_an_old_client_is_undecided() {
     let (folder, file) = (folder("old-client", 0, ""), "src/main/resources/application.yml");
-    fs::create_dir_all(folder.join("src/main/resources")).expect("it can be created");
     let text = "micronaut.application.name: shop\nkafka.bootstrap.servers: localhost:9092";
-    fs::write(folder.join(file), text).expect("it can be written");
-    fs::write(folder.join("gradle.properties"), "micronautVersion=2.3.3").expect("it is written");
+    write(&folder, file, text);
+    write(&folder, "gradle.properties", "micronautVersion=2.3.3");
     let (code, out, _) = sim(&folder, &format!("check {file} --seeds 1 --claim lost=0"));
     assert!(code == 3 && out.contains("gradle.properties:1: acks is not set"), "{out}");
 }

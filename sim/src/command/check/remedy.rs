@@ -215,9 +215,9 @@ impl Trials<'_> {
         let fixes = statement.fixes.iter().filter_map(|fix| self.clients.adapt(fix.clone()));
         fixes.filter(|fix| {
             let scenario = Scenario::parse(FILE, &self.rows[0].text, &fix.set);
-            let is_refused = scenario.is_ok_and(|it| !self.clients.accept(&it));
+            let is_rejected = scenario.is_ok_and(|it| !self.clients.accept(&it));
             self.deployment.changes(&self.base.topics[0].name, &fix.set).is_some()
-                && !(is_refused && self.clients.accept(self.base))
+                && !(is_rejected && self.clients.accept(self.base))
         })
     }
 
