@@ -1,6 +1,6 @@
 //! Tells from its words whether a key may affect delivery.
 
-use crate::text::{is_listed, letters, words};
+use crate::text::{contains_any, is_listed, letters, words};
 
 /// A key with one of these words is about security, logging or monitoring.
 const OTHER_SUBJECTS: &str = "ssl tls sasl jaas oauth oauthbearer kerberos security log4j logging \
@@ -37,15 +37,12 @@ pub fn may_affect_delivery(key: &str) -> bool {
     is_certain
         || !is_name
             && !words.iter().any(|word| is_listed(OTHER_SUBJECTS, word))
-            && (words.iter().any(|word| is_listed(WORDS, word))
-                || STEMS.split(' ').any(|stem| joined.contains(stem)))
+            && (words.iter().any(|word| is_listed(WORDS, word)) || contains_any(&joined, STEMS))
 }
 
 /// Returns whether a key may affect delivery, and is about Kafka wherever it stands.
 pub fn is_kafka_delivery(key: &str) -> bool {
     let joined = letters(key);
-    (joined.contains("kafka")
-        || joined.ends_with("acks")
-        || KAFKA_STEMS.split(' ').any(|stem| joined.contains(stem)))
+    (joined.contains("kafka") || joined.ends_with("acks") || contains_any(&joined, KAFKA_STEMS))
         && may_affect_delivery(key)
 }

@@ -15,7 +15,7 @@ use crate::found::Found;
 use crate::location::{Pair, Syntax};
 use crate::model::{Error, Format};
 use crate::source::{Application, Source};
-use crate::text::{base_name, is_listed, letters};
+use crate::text::{base_name, is_listed, letters, starts_with_any};
 use crate::{flat, spring};
 
 /// The most keys that an application may have.
@@ -72,8 +72,7 @@ pub fn is_application(name: &str) -> bool {
 /// Returns the framework that the names of variables show.
 pub fn of_variables(pairs: &[Pair]) -> Option<Format> {
     let names: Vec<String> = pairs.iter().map(|pair| letters(&pair.key)).collect();
-    let has =
-        |starts: &str| names.iter().any(|name| starts.split(' ').any(|it| name.starts_with(it)));
+    let has = |starts: &str| names.iter().any(|name| starts_with_any(name, starts));
     let is_section = |Pair { key, .. }: &Pair| {
         key.contains("__")
             && (is_kafka_delivery(key)

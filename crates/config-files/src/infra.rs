@@ -26,6 +26,7 @@ use crate::found::Found;
 use crate::location::{Location, Syntax};
 use crate::manifest::{Deployed, Embedded, Manifest, ManifestKind};
 use crate::model::{Content, ContentKind, Error, Format, Loader, Options};
+use crate::text::contains_any;
 use crate::yaml::Node;
 
 /// Everything in the manifests. Each cluster and group of topics has its name as its part.
@@ -126,7 +127,7 @@ fn application(container: &mut Container) -> Option<Container> {
     let mut application = (!container.has_kafka_image()).then(|| container.clone())?;
     let is_client = |key: &str| {
         !is_broker_variable(key)
-            && (!key.starts_with("KAFKA_") || reader::contains_any(key, container::CLIENT_WORDS))
+            && (!key.starts_with("KAFKA_") || contains_any(key, container::CLIENT_WORDS))
     };
     application.variables = container.variables.extract_if(.., |it| is_client(&it.key)).collect();
     Some(application).filter(|it| !it.variables.is_empty())

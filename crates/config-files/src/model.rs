@@ -1,6 +1,7 @@
 //! What the readers return.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::{self, Debug, Formatter};
 use std::sync::Arc;
 
 use crate::location::Locations;
@@ -15,13 +16,19 @@ pub struct Options {
     pub variables: BTreeMap<String, String>,
 }
 
-/// A file to read. It may hold a password, so it does not implement `Debug`.
+/// A file to read. It may hold a password, so `Debug` shows only its name.
 #[derive(Clone)]
 pub struct Input {
     pub name: String,
     pub bytes: Arc<[u8]>,
     /// The only containers or clusters of the file to read, by [`Content::part`]. `None` means all.
     pub parts: Option<Vec<String>>,
+}
+
+impl Debug for Input {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        Debug::fmt(&self.name, f)
+    }
 }
 
 /// Returns the content of a file that another refers to, or `None` if it does not exist.
@@ -99,11 +106,9 @@ impl Topic {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Brokers {
     pub count: Option<u32>,
-    pub controllers: Option<u32>,
     pub has_racks: bool,
     /// If a broker that is replaced loses its data, the change that prevents that.
     pub ephemeral: Option<Edit>,
-    pub origin: Origin,
 }
 
 /// Something that was skipped or interpreted.

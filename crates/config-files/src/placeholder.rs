@@ -191,7 +191,7 @@ fn unresolved(name: &str) -> Value {
 }
 
 /// Splits text at its first `${..}`, and drops the delimiters.
-fn split(text: &str) -> Option<(&str, &str, &str)> {
+pub fn split(text: &str) -> Option<(&str, &str, &str)> {
     let (before, rest) = text.split_once("${")?;
     let mut depth = 1_usize;
     let end = rest.find(|c| {

@@ -5,7 +5,7 @@ use crate::detect::{self, Detected};
 use crate::manifest::Manifest;
 use crate::model::{Content, ContentKind, Error, Format, MAX_BYTES, Options, Scope};
 use crate::source::Source;
-use crate::text::{base_name, is_listed, letters};
+use crate::text::{base_name, contains_any, is_listed, letters};
 use crate::{assemble, flat, framework, infra, spring, text};
 
 const EXTENSIONS: &str = "properties props yml yaml json conf config cfg ini toml hocon txt";
@@ -125,25 +125,16 @@ fn of_manifest(manifest: Manifest) -> Result<Vec<Content>, Error> {
 fn of_source(source: &Source) -> Result<Vec<Content>, Error> {
     let is_kafka = |key: &str| {
         let plain = letters(key);
-        let is_tooling = ["logg", "serilog", "quarkuslog", "devservices", "testresources"]
-            .iter()
-            .any(|it| plain.contains(it));
+        let is_tooling = contains_any(&plain, "logg serilog quarkuslog devservices testresources");
         is_kafka_delivery(key)
-            || !is_tooling
-                && ["kafka", "mpmessaging", "bootstrapservers"].iter().any(|it| plain.contains(it))
+            || !is_tooling && contains_any(&plain, "kafka mpmessaging bootstrapservers")
     };
     let any = |test: &dyn Fn(&str) -> bool| source.keys().any(test);
     let has_clients = |format| {
-        let read = |profiles| {
-            assemble::application(
-                format,
-                std::slice::from_ref(source),
-                &Default::default(),
-                &Options { profiles, ..Options::default() },
-                &|_| Ok(None),
-            )
-        };
-        let Ok(all) = read(Vec::new()) else { return true };
+        let (sources, options) = (std::slice::from_ref(source), Options::default());
+        let read =
+            assemble::application(format, sources, &Default::default(), &options, &|_| Ok(None));
+        let Ok(all) = read else { return true };
         all.iter()
             .any(|found| !found.is_empty() || any(&|key| key.starts_with('%') && is_kafka(key)))
     };

@@ -119,6 +119,15 @@ pub fn is_listed(list: &str, word: &str) -> bool {
     list.contains(word) && list.split(' ').any(|it| it == word)
 }
 
+/// Returns whether text contains one of the space-separated words.
+pub fn contains_any(text: &str, words: &str) -> bool {
+    words.split(' ').any(|word| text.contains(word))
+}
+
+pub fn starts_with_any(text: &str, words: &str) -> bool {
+    words.split(' ').any(|word| text.starts_with(word))
+}
+
 /// Returns the last component of a path.
 pub fn base_name(path: &str) -> &str {
     path.rsplit(['/', '\\']).next().unwrap_or(path)

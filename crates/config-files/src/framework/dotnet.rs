@@ -14,7 +14,7 @@ use crate::mapping::Meaning::{Only, Topics};
 use crate::mapping::{Rule, rule};
 use crate::model::{Error, Format, Scope, Value};
 use crate::source::Application;
-use crate::text::{is_listed, letters};
+use crate::text::{is_listed, letters, starts_with_any};
 
 /// The settings that have no property, so that binding a section ignores them.
 const NO_PROPERTY: &str = "request.required.acks retries buffer.memory delivery.timeout.ms \
@@ -50,8 +50,7 @@ pub fn read(application: &Application<'_>) -> Result<Vec<Found>, Error> {
     });
     let variables = application.variables.iter().map(|it| candidate(it, VARIABLES));
     let mut properties = layers::merge(in_files.chain(variables).collect(), application, &mut base);
-    properties
-        .retain(|it| !["logging.", "serilog.", "nlog."].iter().any(|log| it.key.starts_with(log)));
+    properties.retain(|it| !starts_with_any(&it.key, "logging. serilog. nlog."));
     properties.iter_mut().for_each(convert);
     let sections = sections(&properties, &mut base);
     client::check_size(sections.len(), properties.len())?;
@@ -95,9 +94,9 @@ fn environments(application: &Application<'_>, found: &mut Found) -> Vec<String>
     let as_written = |name: String| {
         let mut names = application.sources.iter().filter_map(layers::profile_of);
         let written = names.find(|it| it.eq_ignore_ascii_case(&name) && *it != name);
-        found
-            .assumptions
-            .extend(written.map(|_| "the case of file names does not matter".to_owned()));
+        if written.is_some() {
+            found.assumptions.push("the case of file names does not matter".to_owned());
+        }
         written.map_or(name, str::to_owned)
     };
     layers::profiles(application, stated, "Production").into_iter().map(as_written).collect()
@@ -165,9 +164,9 @@ fn sections<'a>(properties: &'a [Property], found: &mut Found) -> Vec<Section<'a
         });
         match setting(name) {
             Some(name) => {
-                of_kafka.extend(
-                    (name == "bootstrap.servers" || is_kafka_delivery(name)).then_some(parent),
-                );
+                if name == "bootstrap.servers" || is_kafka_delivery(name) {
+                    of_kafka.insert(parent);
+                }
                 section.known.push(Attribute { name, property });
             }
             None => section.others.push(Attribute { name, property }),

@@ -9,10 +9,14 @@ use crate::model::{Format, Origin, Value};
 use crate::placeholder::Resolver;
 use crate::secret::is_key;
 use crate::source::{Application, Source};
-use crate::text::{base_name, letters};
+use crate::text::{base_name, contains_any, letters};
 
 /// The rank of variables, which is above that of every file.
 pub const VARIABLES: usize = usize::MAX;
+
+/// The words in the system properties that configure channels, or select profiles or files.
+const SYSTEM_PROPERTIES: &str =
+    "mp.messaging quarkus.profile .environments quarkus.config. micronaut.config.";
 
 /// One of the values of a key.
 pub struct Candidate<'a> {
@@ -149,19 +153,9 @@ pub fn merge(
     let property = |(candidate, pair): (&Candidate<'_>, &Pair)| {
         let (value, location) = resolver.resolve(pair, found);
         let is_option = |word: &str| {
-            word.starts_with("-D")
-                && word.split_once('=').is_some_and(|(key, _)| {
-                    is_kafka_delivery(key)
-                        || [
-                            "mp.messaging",
-                            "quarkus.profile",
-                            ".environments",
-                            "quarkus.config.",
-                            "micronaut.config.",
-                        ]
-                        .iter()
-                        .any(|it| key.contains(it))
-                })
+            let Some((key, _)) = word.split_once('=') else { return false };
+            key.starts_with("-D")
+                && (is_kafka_delivery(key) || contains_any(key, SYSTEM_PROPERTIES))
         };
         let is_variable = candidate.rank == VARIABLES;
         let written = candidate.pair.key.clone();

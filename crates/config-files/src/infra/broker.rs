@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use super::command;
 use super::container::{Container, suffix};
 use super::pool::{self, Pool};
-use super::reader::{Reader, TopicFields, contains_any, property_addition, starts_with_any};
+use super::reader::{Reader, TopicFields, property_addition};
 use crate::delivery::may_affect_delivery;
 use crate::found::Found;
 use crate::location::{Addition, Pair, Spelling};
 use crate::model::{Edit, Error, Format, Options, Scope};
-use crate::text::is_listed;
+use crate::text::{contains_any, is_listed, starts_with_any};
 
 const MAX_BROKERS: usize = 256;
 /// The variables that configure an image, the JVM, or the internal topics of Confluent's add-ons.
@@ -152,7 +152,7 @@ fn pool(container: &Container, options: &Options) -> Result<Pool, Error> {
             let reason = "may not be used: the image generates its configuration from variables";
             reader.found.unread(&file.location.origin, "server.properties", reason);
         }
-    } else if let Some(script) = container.script.as_ref().filter(|_| starts_directly) {
+    } else if starts_directly && let Some(script) = &container.script {
         let key = "--override {name}={value}".to_owned();
         let addition = Addition { key, ..property_addition(&script.location, &script.key) };
         reader.found.additions.push(addition);
@@ -174,22 +174,17 @@ fn pool(container: &Container, options: &Options) -> Result<Pool, Error> {
     if let Some(script) = &container.script {
         overrides(script, &mut reader);
     }
-    let count = match &container.replicas {
-        Some(pair) => reader.count(Some(pair))?,
-        None => (!container.is_partial()).then_some(1),
+    let (count, origin) = match &container.replicas {
+        Some(pair) => (reader.count(Some(pair))?, &pair.location.origin),
+        None => ((!container.is_partial()).then_some(1), &container.origin),
     };
     let roles = container.variables.iter().rfind(|it| suffix(&it.key) == Some("PROCESS_ROLES"));
     let roles = roles.and_then(|it| reader.text(it));
     let roles = setting(&reader.found, "process.roles").or(roles.as_deref()).unwrap_or("broker");
     Ok(Pool {
         count,
-        origin: container
-            .replicas
-            .as_ref()
-            .map_or(&container.origin, |it| &it.location.origin)
-            .clone(),
+        origin: origin.clone(),
         is_broker: roles != "controller",
-        is_controller: roles.contains("controller"),
         ephemeral: ephemeral(container, image, &reader.found),
         found: reader.found,
     })

@@ -1,9 +1,10 @@
 //! Reads the Kafka commands in the shell script of a container.
 
 use super::files::base_name;
-use super::reader::{Reader, TopicFields, contains_any, starts_with_any};
+use super::reader::{Reader, TopicFields};
 use crate::location::{Addition, KeyPath, Location, Pair, Syntax};
 use crate::model::{Error, Scope};
+use crate::text::{contains_any, starts_with_any};
 
 /// Splits a script into words, without their quotes.
 pub fn words(script: &str) -> impl Iterator<Item = &str> {

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use super::container::Container;
 use super::dotenv::Interpolator;
 use super::files::{Files, base_name, beside, directory};
-use super::reader::{Properties, addition, children, contains_any, field, printable};
+use super::reader::{Properties, addition, children, field, printable};
 use crate::found::Found;
 use crate::location::{Addition, KeyPath, Location, Pair, Syntax};
 use crate::manifest::Manifest;
 use crate::model::{Error, Format, Scope};
-use crate::text::is_listed;
+use crate::text::{contains_any, is_listed};
 use crate::yaml::{self, Node};
 
 const MAX_DEPTH: usize = 16;

@@ -2,13 +2,13 @@
 
 use super::command;
 use super::files::base_name;
-use super::reader::{Properties, contains_any, printable, starts_with_any};
+use super::reader::{Properties, printable};
 use crate::delivery::may_affect_delivery;
 use crate::found::Found;
 use crate::location::{Addition, Pair};
 use crate::manifest::VariableSet;
 use crate::model::{Format, Origin};
-use crate::text::is_listed;
+use crate::text::{contains_any, is_listed, starts_with_any};
 
 const BROKER_IMAGES: &str = "kafka kafka-native cp-kafka cp-server cp-enterprise-kafka \
     confluent-local";

@@ -8,6 +8,7 @@ use crate::delivery::may_affect_delivery;
 use crate::found::Found;
 use crate::location::{Location, Pair, Syntax};
 use crate::model::Error;
+use crate::placeholder;
 use crate::secret::{is_key, is_secret_name};
 use crate::text::lines;
 
@@ -76,15 +77,9 @@ impl<'a> Interpolator<'a> {
         };
         let mut expanded = String::new();
         while let Some((before, rest)) = text.split_once('$') {
-            let (inner, after) = if let Some(rest) = rest.strip_prefix('{') {
-                let mut open = 1_usize;
-                let Some(end) = rest.find(|c| {
-                    open = open + usize::from(c == '{') - usize::from(c == '}');
-                    open == 0
-                }) else {
-                    break;
-                };
-                (&rest[..end], &rest[end + 1..])
+            let (inner, after) = if rest.starts_with('{') {
+                let Some((_, inner, after)) = placeholder::split(text) else { break };
+                (inner, after)
             } else {
                 rest.strip_prefix('$').map_or_else(|| rest.split_at(name_end(rest)), |it| ("", it))
             };

@@ -8,15 +8,14 @@ use super::files::{Files, base_name, directory};
 use super::kubernetes::{env_addition, env_item, file};
 use super::pool::{self, Pool};
 use super::reader::{
-    Properties, Reader, TopicFields, addition, children, contains_any, field, location_of,
-    property_addition,
+    Properties, Reader, TopicFields, addition, children, field, location_of, property_addition,
 };
 use crate::delivery::{is_kafka_delivery, may_affect_delivery};
 use crate::found::Found;
 use crate::location::{Addition, Location, Pair, Spelling};
 use crate::manifest::Manifest;
 use crate::model::{Error, Format, Note, Options, Origin, Scope};
-use crate::text::is_listed;
+use crate::text::{contains_any, is_listed};
 use crate::yaml::{self, Node};
 
 const CHART: &str = "the Bitnami chart";
@@ -242,14 +241,10 @@ fn chart(values: &Values<'_>, options: &Options, reader: &mut Reader<'_>) -> Res
     };
     let assumption = format!("the values are for Bitnami's Kafka chart, version {version}");
     reader.found.assumptions.push(assumption);
+    let pool = |role| nodes(values, role, options);
     let pools = match is_old {
-        true => vec![nodes(values, None, options)?],
-        false => {
-            vec![
-                nodes(values, Some("controller"), options)?,
-                nodes(values, Some("broker"), options)?,
-            ]
-        }
+        true => vec![pool(None)?],
+        false => vec![pool(Some("controller"))?, pool(Some("broker"))?],
     };
     let has_racks = values.get("brokerRackAssignment").is_some()
         || values.node.text_at(&["brokerRackAwareness", "enabled"]) == Some("true");
@@ -289,7 +284,6 @@ fn nodes(values: &Values<'_>, role: Option<&str>, options: &Options) -> Result<P
     let mut is = |pair: &Pair, value| reader.text(pair).is_some_and(|it| it == value);
     Ok(Pool {
         is_broker: !field("controllerOnly").is_some_and(|it| is(&it, "true")),
-        is_controller,
         ephemeral: persistence.filter(|it| is(it, "false")).and_then(|it| it.location.edit("true")),
         count: if is_off { Some(0) } else { reader.count(Some(&replicas))? },
         origin: replicas.location.origin,

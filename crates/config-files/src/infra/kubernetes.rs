@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::container::{Container, Mount};
 use super::files::Files;
-use super::reader::{Properties, addition, children, contains_any, field, location_of, printable};
+use super::reader::{Properties, addition, children, field, location_of, printable};
 use crate::location::{Addition, KeyPath, Location, Pair};
 use crate::manifest::Embedded;
 use crate::model::{Error, Origin, Scope};
 use crate::secret::is_secret_name;
-use crate::text::is_listed;
+use crate::text::{contains_any, is_listed};
 use crate::yaml::Node;
 
 const POD_PATHS: [&[&str]; 3] = [

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::reader::starts_with_any;
 use crate::delivery::may_affect_delivery;
 use crate::found::Found;
 use crate::location::Location;
 use crate::model::{Brokers, Edit, Origin, Scope};
-use crate::text::is_listed;
+use crate::text::{is_listed, starts_with_any};
 
 /// The topic defaults that a KRaft controller takes from its own configuration.
 const CONTROLLER_SETTINGS: &str =
@@ -19,7 +18,6 @@ pub struct Pool {
     pub count: Option<u32>,
     pub origin: Origin,
     pub is_broker: bool,
-    pub is_controller: bool,
     pub ephemeral: Option<Edit>,
 }
 
@@ -64,23 +62,15 @@ pub fn combine(pools: &[Pool], has_racks: bool, cluster: &mut Found) {
         }
     }
     combine_additions(&brokers, cluster);
-    let total = |has_role: fn(&&Pool) -> bool| {
-        let mut counts = running().filter(has_role).map(|it| it.count);
-        counts.try_fold(0_u32, |sum, it| Some(sum.saturating_add(it?))).filter(|sum| *sum > 0)
-    };
+    let total = brokers.iter().try_fold(0_u32, |sum, it| Some(sum.saturating_add(it.count?)));
+    let count = total.filter(|sum| *sum > 0);
     let racks: BTreeSet<_> =
         brokers.iter().filter_map(|it| it.found.text(&Scope::Broker, "broker.rack")).collect();
     let mut ephemeral = first.ephemeral.clone().filter(|_| is_ephemeral);
     if let Some(edit) = ephemeral.as_mut().filter(|_| brokers.len() > 1) {
         edit.text.push_str("  # for every broker");
     }
-    cluster.brokers = Some(Brokers {
-        count: total(|it| it.is_broker),
-        controllers: total(|it| it.is_controller),
-        has_racks: has_racks || racks.len() > 1,
-        ephemeral,
-        origin: first.origin.clone(),
-    });
+    cluster.brokers = Some(Brokers { count, has_racks: has_racks || racks.len() > 1, ephemeral });
 }
 
 /// Adds an addition that names the mapping of every broker.

@@ -68,15 +68,6 @@ pub fn printable(name: &str) -> &str {
     if name.is_empty() || crate::secret::is_key(name) { name } else { "unnamed" }
 }
 
-/// Returns whether text contains one of the space-separated words.
-pub fn contains_any(text: &str, words: &str) -> bool {
-    words.split(' ').any(|word| text.contains(word))
-}
-
-pub fn starts_with_any(text: &str, words: &str) -> bool {
-    words.split(' ').any(|word| text.starts_with(word))
-}
-
 impl<'a> Reader<'a> {
     pub fn new(file: &str, format: Format, part: &str, options: &'a Options) -> Self {
         let mut found = Found::new(file, format);

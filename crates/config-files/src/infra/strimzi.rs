@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use super::files::{Files, directory};
 use super::kubernetes::{self, file, kind, name};
 use super::pool::{self, Pool};
-use super::reader::{Reader, TopicFields, addition, children, contains_any, field, location_of};
+use super::reader::{Reader, TopicFields, addition, children, field, location_of};
 use crate::found::Found;
 use crate::model::{Edit, Error, Format, Scope};
-use crate::text::is_listed;
+use crate::text::{contains_any, is_listed};
 use crate::yaml::Node;
 
 const CLIENTS: &str = "KafkaConnect KafkaConnector KafkaMirrorMaker KafkaMirrorMaker2 KafkaBridge";
@@ -116,7 +116,6 @@ fn nodes(spec: &Node, under: &str, reader: &mut Reader<'_>) -> Result<Pool, Erro
         count: reader.count(field(spec, under, "replicas").as_ref())?,
         origin: location_of(spec, under, "replicas").origin,
         is_broker: roles.as_ref().is_none_or(|it| it.contains("broker")),
-        is_controller: roles.is_some_and(|it| it.contains("controller")),
         ephemeral: spec.get(&["storage"]).and_then(|it| ephemeral(it, under, reader)),
     })
 }

@@ -7,13 +7,12 @@ use hcl_edit::structure::{Block, Body};
 
 use super::files::{Files, base_name, directory};
 use super::hcl::{Context, Data, Field, HclFile, Module};
-use super::reader::{
-    Properties, Reader, TopicFields, addition, contains_any, printable, property_addition,
-};
+use super::reader::{Properties, Reader, TopicFields, addition, printable, property_addition};
 use crate::found::Found;
 use crate::location::{Addition, KeyPath, Location, Pair};
 use crate::manifest::ManifestKind;
 use crate::model::{Brokers, Error, Format, Origin, Scope};
+use crate::text::contains_any;
 
 const MSK: &str = "Amazon MSK";
 const CONFLUENT: &str = "Confluent Cloud";
@@ -312,7 +311,6 @@ fn cluster(it: &Resource<'_>, all: &[Resource<'_>], reader: &mut Reader<'_>) -> 
     } else if found.text(&Scope::Broker, unclean).is_none() {
         found.unread(&origin, unclean, "has no known default for this type of broker or storage");
     }
-    found.brokers =
-        Some(Brokers { count, controllers: None, has_racks: true, ephemeral: None, origin });
+    found.brokers = Some(Brokers { count, has_racks: true, ephemeral: None });
     Ok(())
 }

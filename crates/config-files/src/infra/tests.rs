@@ -4,11 +4,7 @@ const MIN_ISR: &str = "min.insync.replicas";
 
 /// Reads files, each a name and a text. One whose name starts with `+` can only be loaded.
 fn read(files: &[[&str; 2]]) -> Result<Vec<ConfigFile>, Error> {
-    let input = |[name, text]: &[&str; 2]| Input {
-        name: (*name).into(),
-        bytes: text.as_bytes().into(),
-        parts: None,
-    };
+    let input = |[name, text]: &[&str; 2]| crate::tests::input(name, text.as_bytes());
     let inputs: Vec<Input> = files.iter().filter(|it| !it[0].starts_with('+')).map(input).collect();
     let options =
         Options { variables: [("GIVEN".into(), "5".into())].into(), ..Options::default() };

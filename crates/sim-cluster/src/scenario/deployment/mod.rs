@@ -17,7 +17,6 @@ mod tables;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::{self, Debug, Formatter};
 use std::path::Path;
 
 use seedlog::config::{
@@ -58,19 +57,10 @@ pub struct Deployment {
     /// The simulated settings whose value is a placeholder without a value.
     unresolved: BTreeSet<String>,
     unread: Vec<Unread>,
-    inputs: Inputs,
+    /// The files so far, which a further one may change the meaning of. They may hold passwords.
+    inputs: Vec<Input>,
     /// Whether the files also describe the topics of other applications.
     has_other_topics: bool,
-}
-
-/// The files so far, which a further one may change the meaning of. They may hold passwords.
-#[derive(Clone, Default)]
-struct Inputs(Vec<Input>);
-
-impl Debug for Inputs {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.0.iter().map(|input| &input.name)).finish()
-    }
 }
 
 /// A key that may affect delivery, and that is not simulated as it is written.
@@ -167,7 +157,7 @@ impl Deployment {
         };
         // The other files keep the options with which they were added.
         let kept: Vec<&File> = self.files.iter().filter(|file| !is_merged(file)).collect();
-        let mut inputs = self.inputs.0.clone();
+        let mut inputs = self.inputs.clone();
         inputs.retain(|input| kept.iter().all(|file| !file.content.names.contains(&input.name)));
         inputs.push(input);
         let Deployment { files, inputs, .. } = Deployment::of(inputs, options)?;
@@ -186,7 +176,7 @@ impl Deployment {
         let Options { profiles, variables, client } = options.clone();
         let syntax = seedlog_config_files::Options { profiles, variables };
         let contents = seedlog_config_files::read(&inputs, &syntax, &load).map_err(from_syntax)?;
-        let mut deployment = Deployment { inputs: Inputs(inputs), ..Deployment::default() };
+        let mut deployment = Deployment { inputs, ..Deployment::default() };
         for content in contents {
             let client = client.unwrap_or_else(|| plain::client(&content));
             let scopes = plain::scopes(&content, client);
@@ -261,20 +251,21 @@ impl Deployment {
             Some(section) => section.class(client, name),
             None => Some(tables::listener_class(name)),
         };
-        let known: Vec<_> = scopes.iter().filter_map(|it| Some((it, class(it)?))).collect();
+        let mut known: Vec<_> = scopes.iter().filter_map(|it| Some((it, class(it)?))).collect();
         if known.is_empty() {
             self.add_unknown(entry, &scopes, name);
             return Ok(());
         }
-        let matters = |class| class != Class::Irrelevant;
         // `broker.rack` is simulated as three zones.
-        if !known.iter().any(|(_, class)| matters(*class)) && name != "broker.rack" {
+        if name == "broker.rack" {
+            return Ok(());
+        }
+        known.retain(|(_, class)| *class != Class::Irrelevant);
+        if known.is_empty() {
             self.notes.irrelevant.insert(name.into());
         }
-        for (scope, class) in known {
-            if matters(class) && name != "broker.rack" {
-                self.add_setting(file, entry, scope, name)?;
-            }
+        for (scope, _) in known {
+            self.add_setting(file, entry, scope, name)?;
         }
         Ok(())
     }
