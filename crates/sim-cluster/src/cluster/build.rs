@@ -53,15 +53,8 @@ impl Cluster {
     /// Returns the process names that scripts can use.
     #[must_use]
     pub fn names(&self) -> Names {
-        Names {
-            brokers: self.brokers,
-            controllers: self.controllers,
-            producers: self.producers,
-            consumers: self.consumers,
-            stores: self.stores,
-            feeds: self.feeds,
-            apps: self.apps,
-        }
+        let Cluster { brokers, controllers, producers, consumers, stores, feeds, apps } = *self;
+        Names { brokers, controllers, producers, consumers, stores, feeds, apps }
     }
 
     /// Returns the id of the first process with this role.

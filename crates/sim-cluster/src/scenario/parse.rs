@@ -208,7 +208,7 @@ fn transaction_protocol(root: &mut Table<'_>, producer: &mut ProducerConfig) -> 
 /// Reads `[consumer] max.poll.records`, Kafka's name for `[workload] poll-records`.
 fn poll_records(text: &Text) -> Result<Option<u64>, Error> {
     let mut root = Table::root(text);
-    let settings = root.table("consumer")?.map(Table::settings).unwrap_or_default();
+    let settings = root.table_or_empty("consumer")?.settings();
     let setting = settings.into_iter().find(|(_, name, _)| name == MAX_POLL_RECORDS);
     let Some((location, _, value)) = setting else { return Ok(None) };
     let number = value.parse().ok().filter(|number| *number > 0);

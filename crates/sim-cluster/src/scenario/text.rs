@@ -418,12 +418,9 @@ mod tests {
 
     #[test]
     fn overrides_accept_both_index_forms() {
-        for key in ["a.1.b", "a[1].b"] {
-            let text = "[[a]]\nb = 1\n[[a]]\nb = 2\n";
-            let parsed = Text::parse("f", text, &[format!("{key}=7")]).unwrap();
-            let expected = Text::parse("f", text, &["a.1.b=7".into()]).unwrap();
-            assert_eq!(parsed.root, expected.root, "{key}");
-        }
+        let text = "[[a]]\nb = 1\n[[a]]\nb = 2\n";
+        let root = |set: &str| Text::parse("f", text, &[set.into()]).unwrap().root;
+        assert_eq!(root("a[1].b=7"), root("a.1.b=7"));
     }
 
     #[test]

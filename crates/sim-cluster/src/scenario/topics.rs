@@ -98,7 +98,8 @@ fn topic_settings(table: Table<'_>) -> Result<Vec<TextPair>, Error> {
     for (location, name, value) in table.clone().settings() {
         config.set(&name, &value).map_err(|message| {
             let fix = setting_hint(&name, &TopicConfig::all_names());
-            table.nameless().error(&format!("{}.{name}", table.name("")), location, message, &fix)
+            let section = table.name("");
+            table.nameless().error(&format!("{section}.{name}"), location, message, &fix)
         })?;
         list.push((Arc::from(name), Arc::from(value)));
     }

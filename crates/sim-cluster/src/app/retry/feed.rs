@@ -38,12 +38,11 @@ impl Feed for MessagesFeed {
     }
 
     fn set(&mut self, key: &str, value: &str) -> Result<(), String> {
-        if key == "keys" {
-            self.keys = number(value)?;
-            return if self.keys > 0 { Ok(()) } else { Err("keys must be at least 1".into()) };
+        match key {
+            "keys" => self.keys = number(value)?,
+            _ => self.fails = probability(value)?,
         }
-        self.fails = probability(value)?;
-        Ok(())
+        if self.keys > 0 { Ok(()) } else { Err("keys must be at least 1".into()) }
     }
 
     fn formats(&self) -> &'static [ValueFormat] {

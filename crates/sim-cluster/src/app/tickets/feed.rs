@@ -46,16 +46,11 @@ impl Feed for TicketsFeed {
     }
 
     fn set(&mut self, key: &str, value: &str) -> Result<(), String> {
-        if key == "customers" {
-            self.customers = number(value)?;
-            return if self.customers > 0 {
-                Ok(())
-            } else {
-                Err("customers must be at least 1".into())
-            };
+        match key {
+            "customers" => self.customers = number(value)?,
+            _ => self.fails = probability(value)?,
         }
-        self.fails = probability(value)?;
-        Ok(())
+        if self.customers > 0 { Ok(()) } else { Err("customers must be at least 1".into()) }
     }
 
     fn formats(&self) -> &'static [ValueFormat] {

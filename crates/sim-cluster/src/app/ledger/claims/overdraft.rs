@@ -41,13 +41,9 @@ impl LedgerAccount {
         };
         let had = read.unwrap_or(self.balance - last.delta);
         let left = seen.map_or_else(String::new, |seen| format!(", written by {seen}"));
-        let not: Vec<String> = unseen.iter().map(ToString::to_string).collect();
-        let not = if not.is_empty() {
-            String::new()
-        } else {
-            format!(", and missed {}", not.join(" and "))
-        };
-        format!("it acted on a balance of {had}{left}{not}")
+        let changes: Vec<String> = unseen.iter().map(ToString::to_string).collect();
+        let missed = if changes.is_empty() { "" } else { ", and missed " };
+        format!("it acted on a balance of {had}{left}{missed}{}", changes.join(" and "))
     }
 }
 
@@ -90,8 +86,7 @@ mod tests {
     use crate::app::ledger::testing::{Harness, fund, reader, spend};
 
     fn harness() -> Harness<NoOverdraft> {
-        let claim = NoOverdraft::new(reader(), 0);
-        let mut harness = Harness::new(claim);
+        let mut harness = Harness::new(NoOverdraft::new(reader(), 0));
         harness.submits("f", fund("a", 100));
         harness.submits("s", spend("a", 80, None));
         harness.submits("t", spend("a", 80, None));
