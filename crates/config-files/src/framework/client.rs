@@ -2,17 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::layers::{Property, dotted};
+use super::layers::{Property, dotted, list};
 use crate::client_names::owner;
 use crate::delivery::{is_kafka_delivery, may_affect_delivery};
 use crate::edit::ENVIRONMENT;
 use crate::found::Found;
 use crate::location::{Addition, Spelling, Syntax};
-use crate::mapping::{self, Item, Rule};
+use crate::mapping::{self, Meaning, Rule};
 use crate::model::{Error, Scope};
 use crate::secret::is_key;
 use crate::source::{Application, Source};
-use crate::text::is_listed;
+use crate::text::{is_listed, letters};
 
 /// A property, and the rest of its key after a prefix.
 #[derive(Clone, Copy)]
@@ -107,17 +107,25 @@ pub fn apply_table(
     attribute: Attribute<'_>,
     found: &mut Found,
 ) -> bool {
-    let Attribute { name: key, property: Property { written, value, location, .. } } = attribute;
-    let has_rule = mapping::has_rule(table, key);
-    if has_rule {
-        mapping::apply(
-            table,
-            role,
-            Item { written, key, value: value.clone(), location: location.clone() },
-            found,
-        );
+    let Some(meaning) = mapping::find(table, attribute.name) else { return false };
+    let Property { written, value, location, .. } = attribute.property;
+    let text = attribute.property.text();
+    match meaning {
+        Meaning::Setting(name) => found.set(role.clone(), name, value.clone(), location.clone()),
+        Meaning::Topics => {
+            for name in list(text.unwrap_or("")) {
+                found.topic(&name, &location.origin);
+            }
+        }
+        Meaning::Only(values) => {
+            let plain = |it: &str| (letters(it), it.starts_with('-'));
+            if !text.is_some_and(|text| values.iter().any(|it| plain(it) == plain(text))) {
+                found.unread(&location.origin, written, "has an effect that is not simulated");
+            }
+        }
+        Meaning::Harmless => {}
     }
-    has_rule
+    true
 }
 
 /// Applies attributes in order. Those that the table lacks have Kafka's names.

@@ -181,7 +181,7 @@ fn sections<'a>(properties: &'a [Property], found: &mut Found) -> Vec<Section<'a
         for Attribute { name, property } in &section.others {
             let key = &property.written;
             if (is_kafka_delivery(key) || is_kafka && may_affect_delivery(key))
-                && !crate::mapping::has_rule(OTHERS, name)
+                && crate::mapping::find(OTHERS, name).is_none()
             {
                 let reason = "is not a name of Confluent.Kafka, so its effect is unknown";
                 found.unread(&property.location.origin, key, reason);
