@@ -7,6 +7,8 @@ use std::sync::Arc;
 use seedlog::time::{Duration, Instant};
 use seedlog_sim_world::{Lifecycle, ProcessId};
 
+use super::{Period, push_bounded};
+
 /// Why a process was unavailable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AbsenceCause {
@@ -57,17 +59,15 @@ pub struct Absence {
 }
 
 impl Absence {
-    /// Returns whether the outage ends after `at`, or has not ended.
-    #[must_use]
-    pub fn is_on(&self, at: Instant) -> bool {
-        self.to.is_none_or(|end| end > at)
+    /// Returns whether the outage lasts at any time in the interval.
+    fn overlaps(&self, period: Period) -> bool {
+        self.from <= period.to && self.to.is_none_or(|end| end > period.from)
     }
 
     /// Returns how much of the outage overlaps the interval.
     #[must_use]
-    pub fn within(&self, (from, to): (Instant, Instant)) -> Duration {
-        let (from, to) = (self.from.max(from), self.to.unwrap_or(to).min(to));
-        if from < to { to.since(from) } else { Duration::ZERO }
+    pub fn within(&self, period: Period) -> Duration {
+        period.overlap(self.from, self.to)
     }
 
     /// Describes the outage, such as `b2 lost power at 12.3 s`.
@@ -98,10 +98,8 @@ impl Absences {
         self.0.pop_back_if(|last| {
             how == AbsenceCause::Wiped && (last.process, last.from) == (process, now)
         });
-        if self.0.len() == REMEMBERED {
-            self.0.pop_front();
-        }
-        self.0.push_back(Absence { process, name: Arc::clone(name), how, from: now, to: None });
+        let absence = Absence { process, name: Arc::clone(name), how, from: now, to: None };
+        push_bounded(&mut self.0, absence, REMEMBERED);
     }
 
     /// Ends a process's network isolation if `was_cut_off` is set, and its other outages otherwise.
@@ -122,32 +120,22 @@ impl Absences {
         }
     }
 
-    /// Returns the outage that overlaps the interval most, among the processes that `is_one`
-    /// accepts.
-    pub fn during(
-        &self,
-        (from, to): (Instant, Instant),
-        is_one: impl Fn(ProcessId) -> bool,
-    ) -> Option<&Absence> {
-        let overlaps = |absence: &&Absence| {
-            absence.from <= to && absence.is_on(from) && is_one(absence.process)
-        };
-        self.0.iter().filter(overlaps).max_by_key(|absence| absence.within((from, to)))
+    /// Returns the outage that overlaps the interval most, among the processes that `accept`
+    /// selects.
+    pub fn during(&self, period: Period, accept: impl Fn(ProcessId) -> bool) -> Option<&Absence> {
+        let matching = self.0.iter().filter(|it| it.overlaps(period) && accept(it.process));
+        matching.max_by_key(|absence| absence.within(period))
     }
 
     /// Returns up to three outages that explain a wait, in order of their start. Prefers outages
     /// that started with the wait over those that only cover at least an eighth of it.
-    pub fn all_during(
-        &self,
-        during: (Instant, Instant),
-        is_one: impl Fn(ProcessId) -> bool,
-    ) -> Vec<&Absence> {
-        let least = during.1.since(during.0) / 8;
+    pub fn all_during(&self, during: Period, accept: impl Fn(ProcessId) -> bool) -> Vec<&Absence> {
+        let least = during.length() / 8;
         let begins = |absence: &Absence| {
-            absence.from <= during.0 + MOMENT && absence.from + MOMENT >= during.0
+            absence.from <= during.from + MOMENT && absence.from + MOMENT >= during.from
         };
         let counts = |absence: &&Absence| {
-            is_one(absence.process) && (begins(absence) || absence.within(during) >= least)
+            accept(absence.process) && (begins(absence) || absence.within(during) >= least)
         };
         let mut found: Vec<&Absence> = self.0.iter().filter(counts).collect();
         found.sort_by_key(|absence| Reverse((begins(absence), absence.within(during))));
@@ -158,35 +146,33 @@ impl Absences {
 
     /// Returns the longest outage of the named process that covers at least a quarter of the
     /// interval.
-    pub fn of(&self, name: &str, during: (Instant, Instant)) -> Option<&Absence> {
-        let least = during.1.since(during.0) / 4;
+    pub fn of(&self, name: &str, during: Period) -> Option<&Absence> {
+        let least = during.length() / 4;
         let mine = self.0.iter().filter(|it| *it.name == *name && it.within(during) >= least);
         mine.max_by_key(|absence| absence.within(during))
     }
 
     /// Counts how often the selected processes crashed, lost power or were stopped during the
     /// interval or just before it.
-    pub fn ended(&self, during: (Instant, Instant), is_one: impl Fn(ProcessId) -> bool) -> usize {
+    pub fn ended(&self, during: Period, accept: impl Fn(ProcessId) -> bool) -> usize {
         let counts = |absence: &&Absence| {
-            let in_time = absence.from + MOMENT >= during.0 && absence.from <= during.1;
+            let in_time = absence.from + MOMENT >= during.from && absence.from <= during.to;
             let is_end = !matches!(absence.how, AbsenceCause::Paused | AbsenceCause::CutOff);
-            in_time && is_end && is_one(absence.process)
+            in_time && is_end && accept(absence.process)
         };
         self.0.iter().filter(counts).count()
     }
 
     /// Returns up to three power losses and wipes of the selected processes at or after `from`.
-    pub fn data_losses(&self, from: Instant, is_one: impl Fn(ProcessId) -> bool) -> Vec<&Absence> {
+    pub fn data_losses(&self, from: Instant, accept: impl Fn(ProcessId) -> bool) -> Vec<&Absence> {
         let loses = |it: &&Absence| matches!(it.how, AbsenceCause::PowerLost | AbsenceCause::Wiped);
         let losses = self.0.iter().filter(loses);
-        losses.filter(|it| it.from >= from && is_one(it.process)).take(3).collect()
+        losses.filter(|it| it.from >= from && accept(it.process)).take(3).collect()
     }
 
     /// Returns the first outage of a process that overlaps the interval.
-    pub fn first(&self, (from, to): (Instant, Instant), process: ProcessId) -> Option<&Absence> {
-        self.0
-            .iter()
-            .find(|absence| absence.process == process && absence.from <= to && absence.is_on(from))
+    pub fn first(&self, period: Period, process: ProcessId) -> Option<&Absence> {
+        self.0.iter().find(|absence| absence.process == process && absence.overlaps(period))
     }
 
     /// Returns the last outage of a process that started at or before `now`.

@@ -28,7 +28,8 @@ impl EndOfRun<'_> {
     /// Changes a setting of the topics that `needs` selects, at the level that takes effect.
     pub(super) fn topic_setting(
         &self,
-        (name, value): (&str, &str),
+        name: &str,
+        value: &str,
         needs: impl Fn(&Topic, &TopicConfig) -> bool,
         cost: &str,
     ) -> Option<Change> {
@@ -47,8 +48,9 @@ impl EndOfRun<'_> {
             let set = indexes.iter().map(|index| format!("topics.{index}.config.{name}={value}"));
             return Change::new(set, cost);
         }
-        let of_brokers = scenario.broker.others.get(name).filter(|_| !is_drawn);
-        let is_static = of_brokers.is_some() && of_brokers == scenario.controller.others.get(name);
+        let of_brokers = scenario.broker.others.get(name);
+        let is_static =
+            !is_drawn && of_brokers.is_some() && of_brokers == scenario.controller.others.get(name);
         let section = if is_static { "broker" } else { "topic" };
         Change::when(!indexes.is_empty(), format!("{section}.{name}={value}"), cost)
     }
@@ -83,9 +85,9 @@ impl EndOfRun<'_> {
         let cost = "sends are rejected while only one replica is in sync";
         let is_low = |_: &Topic, config: &TopicConfig| config.min_insync_replicas < 2;
         Change::all([
-            self.more_replicas(USUAL_REPLICAS).filter(|_| is_single),
+            if is_single { self.more_replicas(USUAL_REPLICAS) } else { None },
             Change::when(acks != AcksSetting::All, "producer.acks=all", "sends wait for followers"),
-            self.topic_setting(("min.insync.replicas", "2"), is_low, cost),
+            self.topic_setting("min.insync.replicas", "2", is_low, cost),
         ])
     }
 
@@ -129,6 +131,11 @@ impl EndOfRun<'_> {
             Change::when(producer.retries == 0, "producer.retries=2147483647", ""),
             Change::when(producer.max_in_flight > 5, in_flight, ""),
         ])
+    }
+
+    pub(super) fn no_linger(&self) -> Option<Change> {
+        let lingers = !self.scenario.producer.linger.is_zero();
+        Change::when(lingers, "producer.linger.ms=0", "smaller batches")
     }
 
     /// Returns the `--set` key of a consumer setting of a group's members.
@@ -193,7 +200,7 @@ impl EndOfRun<'_> {
     pub(super) fn shorter_session(&self, group: &str) -> Option<Change> {
         let time = self.short_timeout().max(self.scenario.broker.group_min_session_timeout);
         let change = self.session_of(group, time, "slow members are removed sooner");
-        change.filter(|_| time < self.session(group).1)
+        if time < self.session(group).1 { change } else { None }
     }
 
     /// Makes a group keep a member that sends no heartbeat for this long.

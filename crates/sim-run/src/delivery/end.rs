@@ -84,6 +84,13 @@ impl EndOfRun<'_> {
         self.scenario.group.as_ref().filter(|work| &*work.id == group)
     }
 
+    /// Returns the `[group]` table with its longest processing time, unless that is zero.
+    pub(super) fn processing_time(&self, group: &str) -> Option<(&GroupWork, Duration)> {
+        let work = self.work_of(group)?;
+        let time = work.longest(self.scenario.workload.poll_records);
+        (!time.is_zero()).then_some((work, time))
+    }
+
     /// Returns the consumer settings of a group's members.
     pub(super) fn consumer_of(&self, group: &str) -> &ConsumerConfig {
         self.app_of(group).map_or(&self.scenario.consumer, |(_, app)| &app.consumer)
@@ -134,9 +141,9 @@ impl DeliveryReport {
         let (waits, longest_stall) = self.blocked(end, logs);
         let mut statements = self.lost(end, logs);
         statements.extend(self.unflushed(end, logs));
-        statements.extend(self.given_up(end, longest_stall));
+        statements.extend(self.failed_sends(end, longest_stall));
         statements.extend(self.skipped(end, logs));
-        statements.extend(self.repeated(end));
+        statements.extend(self.reprocessed(end));
         statements.extend(self.without_offsets(end, logs));
         statements.extend(self.aborted(end, logs));
         statements.extend(self.misplaced(end, logs));

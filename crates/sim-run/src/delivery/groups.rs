@@ -1,7 +1,6 @@
 //! Reports the records that groups skipped or reprocessed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use seedlog::config::{Delivery, IsolationLevel, TopicConfig};
 use seedlog::coordinator::shard_of;
@@ -16,6 +15,7 @@ use seedlog_sim_world::value::Span;
 use super::absences::AbsenceCause;
 use super::changes::twice;
 use super::end::Logs;
+use super::latency::Period;
 use super::losses::unclean_election;
 use super::readers::{Group, LateStart, OwnerChange, Poison, ReprocessCause};
 use super::reason::Change;
@@ -53,14 +53,14 @@ impl DeliveryReport {
             // The count, the topics and the first partition of each cause.
             let mut causes: BTreeMap<Missed, (u64, BTreeSet<&TopicName>, &TopicPartition)> =
                 BTreeMap::new();
-            for (missed, tp, count) in self.missed(end, logs, name, group) {
+            for (missed, tp, count) in self.missed(end, logs, group) {
                 let (sum, topics, _) = causes.entry(missed).or_insert((0, BTreeSet::new(), tp));
                 *sum += count;
                 topics.insert(&tp.0);
             }
             statements.extend(causes.into_iter().map(|(missed, (count, topics, tp))| {
                 let summary = format!("group {name} skipped {}", of_topics(count, &topics));
-                let reason = self.explain_skip(end, (name, group), missed, tp);
+                let reason = self.explain_skip(end, group, missed, tp);
                 let statement = reason.statement(ClaimKind::Skipped, count, summary);
                 Statement { topic: only(&topics), group: Some(name.to_string()), ..statement }
             }));
@@ -73,7 +73,6 @@ impl DeliveryReport {
         &'a self,
         end: &EndOfRun<'_>,
         logs: &Logs,
-        name: &Arc<str>,
         group: &'a Group,
     ) -> Vec<(Missed, &'a TopicPartition, u64)> {
         let mut missed = Vec::new();
@@ -86,7 +85,7 @@ impl DeliveryReport {
             let (Some(id), Some(log)) = (self.id(tp), logs.get(tp)) else { continue };
             // A member that resets to the end of an idle partition has nothing to commit yet.
             let reset = || Some(group.parts.get(tp)?.late.last()?.0);
-            let committed = (end.committed)(name, tp).filter(|offset| *offset >= log.start);
+            let committed = (end.committed)(&group.name, tp).filter(|offset| *offset >= log.start);
             let end_offset = committed.or_else(reset).unwrap_or_default().max(log.start);
             let passed = part.acked.iter().filter(|acked| acked.offset < end_offset);
             for acked in passed.filter(|acked| group.has_missed(tp, acked)) {
@@ -106,10 +105,11 @@ impl DeliveryReport {
     fn explain_skip(
         &self,
         end: &EndOfRun<'_>,
-        (name, group): (&str, &Group),
+        group: &Group,
         missed: Missed,
         tp: &TopicPartition,
     ) -> Reason {
+        let name = &*group.name;
         let latest = |cause, text: &str| Reason::new(cause, text).fix(end.earliest());
         match missed {
             Missed::BeganLate(LateStart::NoOffset) => without_offset(end, None),
@@ -152,9 +152,11 @@ impl DeliveryReport {
                 let text = "the partition lost records that the group had read, and wrote these at \
                            the same offsets";
                 let id = self.id(tp).filter(|id| end.checkers.had_unclean_election(*id));
-                match id.filter(|_| end.unclean) {
-                    Some(id) if (end.replicas)(id).len() > 1 => unclean_election(end, id)
-                        .reworded(|_| format!("after an unclean election, {text}")),
+                match id {
+                    Some(id) if end.unclean && (end.replicas)(id).len() > 1 => {
+                        unclean_election(end, id)
+                            .reworded(|_| format!("after an unclean election, {text}"))
+                    }
                     Some(_) | None => Reason::new("offsets-reused", text).fix(end.two_copies()),
                 }
             }
@@ -192,10 +194,10 @@ impl DeliveryReport {
             (None, None) => ("retention", "a temporary retention setting".into()),
         };
         let is_it = |topic: &Topic, _: &TopicConfig| topic.name == tp.0;
-        let raise = |setting| end.topic_setting(setting, is_it, "uses more disk space");
+        let raise = |key, value| end.topic_setting(key, value, is_it, "uses more disk space");
         let longer = Change::all([
-            by_time.and_then(|_| raise(("retention.ms", "604800000"))),
-            by_size.and_then(|_| raise(("retention.bytes", "-1"))),
+            by_time.and_then(|_| raise("retention.ms", "604800000")),
+            by_size.and_then(|_| raise("retention.bytes", "-1")),
         ]);
         Reason::new(cause, format!("{limit} deleted them before the group read them"))
             .fix(longer)
@@ -203,13 +205,14 @@ impl DeliveryReport {
     }
 
     /// Reports records that groups processed more than once.
-    pub(super) fn repeated(&self, end: &EndOfRun<'_>) -> Vec<Statement> {
-        let groups = self.groups.iter().filter(|(_, group)| !group.exact);
-        groups.filter_map(|(name, group)| self.repeated_by(end, name, group)).collect()
+    pub(super) fn reprocessed(&self, end: &EndOfRun<'_>) -> Vec<Statement> {
+        let groups = self.groups.values().filter(|group| !group.exact);
+        groups.filter_map(|group| self.reprocessed_by(end, group)).collect()
     }
 
     /// Returns the statement for one group, with the most frequent cause of reprocessing.
-    fn repeated_by(&self, end: &EndOfRun<'_>, name: &str, group: &Group) -> Option<Statement> {
+    fn reprocessed_by(&self, end: &EndOfRun<'_>, group: &Group) -> Option<Statement> {
+        let name = &*group.name;
         let mut causes: BTreeMap<ReprocessCause, (u64, Option<&OwnerChange>)> = BTreeMap::new();
         let mut topics: BTreeSet<&TopicName> = BTreeSet::new();
         for ((topic, _), reader) in &group.parts {
@@ -221,7 +224,7 @@ impl DeliveryReport {
         let count = causes.values().map(|(count, _)| count).sum();
         let (_, (_, change)) = causes.into_iter().max_by_key(|(_, (count, _))| *count)?;
         let reason = lost_offsets(end, name).unwrap_or_else(|| match change {
-            Some(change) => self.explain_reprocessing(end, (name, group), change),
+            Some(change) => self.explain_reprocessing(end, group, change),
             None => self.explain_truncation(end, group).unwrap_or_else(|| rewound(end, group)),
         });
         let summary = format!("group {name} reprocessed {}", of_topics(count, &topics));
@@ -252,9 +255,10 @@ impl DeliveryReport {
     fn explain_reprocessing(
         &self,
         end: &EndOfRun<'_>,
-        (name, group): (&str, &Group),
+        group: &Group,
         change: &OwnerChange,
     ) -> Reason {
+        let name = &*group.name;
         let (member, when) = (&change.member, super::at(change.at));
         let exact = || end.delivery(name, Delivery::ExactlyOnce, "lower throughput");
         let commit = |reason: Reason| {
@@ -270,7 +274,7 @@ impl DeliveryReport {
                  the earlier records of the poll"
             )),
             ReprocessCause::Crash => {
-                let moment = (change.at, change.at);
+                let moment = Period::new(change.at, change.at);
                 match self.absences.during(moment, |it| Some(it) == group.coordinator) {
                     Some(outage) => uncoordinated(end, &outage.describe()).reworded(|text| {
                         format!("{member} crashed at {when} and had been unable to commit: {text}")
@@ -295,7 +299,7 @@ impl DeliveryReport {
                     .fix_as("give each member a unique group.instance.id", Change::new(unique, ""))
             }
             ReprocessCause::Timeout => self
-                .explain_removal(end, (name, group), change)
+                .explain_removal(end, group, change)
                 .reworded(|text| format!("{member} was removed from the group at {when}: {text}")),
             ReprocessCause::Rebalance => {
                 let text = format!(
@@ -315,17 +319,19 @@ impl DeliveryReport {
     pub(super) fn explain_removal(
         &self,
         end: &EndOfRun<'_>,
-        (name, group): (&str, &Group),
+        group: &Group,
         change: &OwnerChange,
     ) -> Reason {
+        let name = &*group.name;
         let (setting, session) = end.session(name);
         let silent = format!("no heartbeat arrived within {setting}={}", session.as_millis());
         let from = Instant::ZERO + change.at.since(Instant::ZERO).saturating_sub(session * 2);
-        let outage = self.absences.of(&change.member, (from, change.at));
+        let before = Period::new(from, change.at);
+        let outage = self.absences.of(&change.member, before);
         if let Some(outage) =
             outage.filter(|it| matches!(it.how, AbsenceCause::Paused | AbsenceCause::CutOff))
         {
-            let silence = outage.within((outage.from, end.now));
+            let silence = outage.within(Period::new(outage.from, end.now));
             let text = format!("{silent}, because {}", outage.describe());
             return Reason::new("session-timeout", text)
                 .fix(end.longer_session(name, silence))
@@ -336,11 +342,11 @@ impl DeliveryReport {
         }
         let former = || {
             let shard = shard_of(end.checkers.image(), CoordinatorKind::Group, name)?;
-            let mut outage = self.absences.all_during((from, change.at), end.is_server).into_iter();
+            let mut outage = self.absences.all_during(before, end.is_server).into_iter();
             let outage = outage.find(|it| self.leader_at(shard, it.from) == Some(it.process))?;
             Some(format!(" after the previous coordinator {}", outage.describe()))
         };
-        match self.absences.during((from, change.at), |it| Some(it) == group.coordinator) {
+        match self.absences.during(before, |it| Some(it) == group.coordinator) {
             Some(outage) => uncoordinated(end, &outage.describe()).advise(IDEMPOTENT),
             // No session can time out this early.
             None if change.at < Instant::ZERO + session => {
@@ -357,15 +363,14 @@ impl DeliveryReport {
         let name = &end.scenario.group.as_ref()?.id;
         let group = self.groups.get(name)?;
         let poison = group.parts.iter().find_map(|(tp, it)| poisoned(tp, it.poison.as_ref()));
-        poison.or_else(|| {
-            let times = counted(length(group.removals.len()), "time");
-            let reason = too_slow(end, name).filter(|_| group.removals.len() > 1)?;
-            Some(
-                reason.reworded(|text| {
-                    format!("members of group {name} were removed {times}: {text}")
-                }),
-            )
-        })
+        if poison.is_some() || group.removals.len() <= 1 {
+            return poison;
+        }
+        let times = counted(length(group.removals.len()), "time");
+        let reason = too_slow(end, name)?;
+        Some(
+            reason.reworded(|text| format!("members of group {name} were removed {times}: {text}")),
+        )
     }
 }
 
@@ -501,10 +506,8 @@ pub(super) fn uncoordinated(end: &EndOfRun<'_>, outage: &str) -> Reason {
 }
 
 /// Explains a stall by a record that crashes every member that receives it.
-pub(super) fn poisoned(
-    (topic, partition): &TopicPartition,
-    poison: Option<&Poison>,
-) -> Option<Reason> {
+pub(super) fn poisoned(tp: &TopicPartition, poison: Option<&Poison>) -> Option<Reason> {
+    let (topic, partition) = tp;
     let poison = poison?;
     Some(poison_fixes(format!(
         "the application always fails on {topic}-{partition} offset {}, and restarts at the same \
@@ -527,14 +530,11 @@ fn poison_fixes(text: String) -> Reason {
 /// Explains the removal of members by a processing time that exceeds a timeout, if it can.
 fn too_slow(end: &EndOfRun<'_>, name: &str) -> Option<Reason> {
     let (work, consumer) = (end.work_of(name)?, &end.scenario.consumer);
+    let poll_records = end.scenario.workload.poll_records;
     // A member with workers polls again once they have taken all but the last records.
-    let rounds = work
-        .workers
-        .map_or(1, |workers| end.scenario.workload.poll_records.div_ceil(length(workers.count)));
-    let busy = work
-        .longest(end.scenario.workload.poll_records)
-        .saturating_mul(u32::try_from(rounds).unwrap_or(u32::MAX));
-    let fewer = |reason: Reason| match end.scenario.workload.poll_records {
+    let rounds = work.workers.map_or(1, |workers| poll_records.div_ceil(length(workers.count)));
+    let busy = work.longest(poll_records).saturating_mul(u32::try_from(rounds).unwrap_or(u32::MAX));
+    let fewer = |reason: Reason| match poll_records {
         1 => reason,
         _ => reason.advise("reduce max.poll.records"),
     };
@@ -558,10 +558,7 @@ fn too_slow(end: &EndOfRun<'_>, name: &str) -> Option<Reason> {
     let (cause, setting, time) = limits.into_iter().find(|(_, _, time)| busy >= *time)?;
     let mut text = format!("processing took longer than {setting}={}", time.as_millis());
     if !work.work_per_record.is_zero() {
-        text = format!(
-            "{text} for a poll of {}",
-            counted(end.scenario.workload.poll_records, "record")
-        );
+        text = format!("{text} for a poll of {}", counted(poll_records, "record"));
     }
     let longer = format!("consumer.{setting}={}", twice(busy));
     let longer = Change::when(true, longer, "stuck members are detected later");
@@ -584,5 +581,5 @@ fn of_topics(count: u64, topics: &BTreeSet<&TopicName>) -> String {
 }
 
 fn only(topics: &BTreeSet<&TopicName>) -> Option<String> {
-    topics.first().filter(|_| topics.len() == 1).map(ToString::to_string)
+    if topics.len() == 1 { topics.first().map(ToString::to_string) } else { None }
 }

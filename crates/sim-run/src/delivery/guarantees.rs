@@ -42,8 +42,9 @@ impl DeliveryReport {
             let text = format!("{claim} held, but is not guaranteed: with {setting}, {effect}");
             notes.push(Note { kind: Note::UNSAFE, text });
             // A script is not bound by the fault budget, and its author chose its faults.
-            let limit = limit.filter(|_| end.scenario.steps.is_empty());
-            notes.extend(limit.map(|text| Note { kind: Note::LIMIT, text }));
+            if end.scenario.steps.is_empty() {
+                notes.extend(limit.map(|text| Note { kind: Note::LIMIT, text }));
+            }
         }
         notes
     }
@@ -223,9 +224,9 @@ fn duplicates(scenario: &Scenario, topic: &Topic) -> Option<Weakness> {
 
 fn reordering(producer: &ProducerConfig) -> Option<Weakness> {
     let in_flight = producer.max_in_flight;
-    let setting = unchecked_retries(producer).filter(|_| in_flight > 1)?;
+    let setting = unchecked_retries(producer)?;
     let settings = format!("{setting} and max.in.flight.requests.per.connection={in_flight}");
-    Some(Weakness::new(settings, "a later send can overtake a retry"))
+    (in_flight > 1).then(|| Weakness::new(settings, "a later send can overtake a retry"))
 }
 
 const SKIPS: &str = "a crash can skip records that are committed but not processed";

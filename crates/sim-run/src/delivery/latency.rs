@@ -1,24 +1,33 @@
-//! Intervals without progress, and latency histograms.
+//! Intervals of time, and latency histograms.
 
 use seedlog::time::{Duration, Instant};
 
-/// The longest time in which a client waited without any progress.
+/// An interval of simulated time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct LongestStall {
+pub struct Period {
     pub from: Instant,
     pub to: Instant,
 }
 
-impl LongestStall {
+impl Period {
+    pub fn new(from: Instant, to: Instant) -> Period {
+        Period { from, to }
+    }
+
+    /// Returns how much of the period lies between `from` and `to`, or after `from` without an end.
+    pub fn overlap(self, from: Instant, to: Option<Instant>) -> Duration {
+        to.unwrap_or(self.to).min(self.to).since(from.max(self.from))
+    }
+
     #[must_use]
     pub fn length(self) -> Duration {
         self.to.since(self.from)
     }
 
-    /// Records an interval without progress, and keeps it if it is the longest.
-    pub fn waited(&mut self, from: Instant, now: Instant) {
-        if from < now && now.since(from) > self.length() {
-            *self = LongestStall { from, to: now };
+    /// Replaces the period with another one if that is longer.
+    pub fn keep_longer(&mut self, from: Instant, to: Instant) {
+        if to.since(from) > self.length() {
+            *self = Period { from, to };
         }
     }
 }
@@ -129,10 +138,10 @@ mod tests {
     #[test]
     fn the_longest_stretch_counts() {
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
-        let mut stretch = LongestStall::default();
+        let mut stretch = Period::default();
         for (from, to) in [(0, 5), (10, 30), (40, 50), (60, 60)] {
-            stretch.waited(at(from), at(to));
+            stretch.keep_longer(at(from), at(to));
         }
-        assert_eq!(stretch, LongestStall { from: at(10), to: at(30) });
+        assert_eq!(stretch, Period { from: at(10), to: at(30) });
     }
 }

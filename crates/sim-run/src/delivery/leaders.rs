@@ -7,7 +7,7 @@ use seedlog::ids::{LeaderEpoch, PartitionId};
 use seedlog::time::{Duration, Instant};
 use seedlog_sim_world::ProcessId;
 
-use super::DeliveryReport;
+use super::{DeliveryReport, Period, push_bounded};
 
 /// The ISR of a partition as its leader saw it.
 #[derive(Clone, Copy, Debug)]
@@ -24,16 +24,9 @@ pub struct InSync {
 /// The number of recent changes kept for each partition.
 const CHANGES: usize = 256;
 
-fn remember<T>(changes: &mut VecDeque<T>, change: T) {
-    changes.push_back(change);
-    if changes.len() > CHANGES {
-        changes.pop_front();
-    }
-}
-
 impl DeliveryReport {
     pub(super) fn leader_started(&mut self, id: PartitionId, leader: ProcessId, now: Instant) {
-        remember(self.leaders.entry(id).or_default(), (now, leader));
+        push_bounded(self.leaders.entry(id).or_default(), (now, leader), CHANGES);
     }
 
     pub(super) fn isr_changed(
@@ -47,7 +40,7 @@ impl DeliveryReport {
         if changes.back().is_none_or(|last| last.epoch <= view.leader_epoch) {
             let (committed, maximal) = (view.committed.len(), view.maximal.len());
             let epoch = view.leader_epoch;
-            remember(changes, InSync { since: now, epoch, committed, maximal, min });
+            push_bounded(changes, InSync { since: now, epoch, committed, maximal, min }, CHANGES);
         }
     }
 
@@ -65,13 +58,13 @@ impl DeliveryReport {
     pub(super) fn below_min_isr(
         &self,
         id: PartitionId,
-        (from, to): (Instant, Instant),
+        period: Period,
     ) -> Option<(Duration, usize)> {
         let changes = self.in_sync.get(&id)?;
-        let ends = changes.iter().skip(1).map(|next| next.since).chain([to]);
+        let ends = changes.iter().skip(1).map(|next| next.since).chain([period.to]);
         let below = changes.iter().zip(ends).filter_map(|(isr, until)| {
-            let (from, to) = (isr.since.max(from), until.min(to));
-            (isr.committed < isr.min && from < to).then(|| (to.since(from), isr.min))
+            let time = period.overlap(isr.since, Some(until));
+            (isr.committed < isr.min && !time.is_zero()).then_some((time, isr.min))
         });
         below.reduce(|(sum, _), (time, min)| (sum + time, min))
     }

@@ -6,15 +6,11 @@ use std::sync::Arc;
 use seedlog::config::TopicConfig;
 use seedlog::message::quota::ByteRate;
 use seedlog::time::{Duration, Instant};
-use seedlog_sim_cluster::scenario::Scenario;
-use seedlog_sim_cluster::scenario::Topic;
+use seedlog_sim_cluster::scenario::{Scenario, Topic};
 use seedlog_sim_world::ProcessId;
 
 use super::reason::{Change, list};
-use super::{DeliveryReport, EndOfRun, Note, Reason, at, ms, recent, seconds, thousands};
-
-/// An interval of simulated time.
-type Period = (Instant, Instant);
+use super::{DeliveryReport, EndOfRun, Note, Period, Reason, at, ms, recent, seconds, thousands};
 
 /// How many throttle periods of a client are remembered.
 const REMEMBERED: usize = 1 << 10;
@@ -46,14 +42,9 @@ struct FullDisk {
     to: Option<Instant>,
 }
 
-fn overlap(one: Period, other: Period) -> Duration {
-    let (from, to) = (one.0.max(other.0), one.1.min(other.1));
-    if from < to { to.since(from) } else { Duration::ZERO }
-}
-
 /// Returns whether a time is positive and at least half as long as a period.
-fn is_half_of(time: Duration, (from, to): Period) -> bool {
-    !time.is_zero() && time * 2 >= to.since(from)
+fn is_half_of(time: Duration, period: Period) -> bool {
+    !time.is_zero() && time * 2 >= period.length()
 }
 
 impl Limits {
@@ -66,32 +57,30 @@ impl Limits {
     pub(super) fn throttled(&mut self, key: (ByteRate, Arc<str>), now: Instant, time: Duration) {
         let Throttle { periods, longest } = self.throttles.entry(key).or_default();
         *longest = time.max(*longest);
-        let ongoing = periods.pop_back_if(|(_, to)| now <= *to);
-        let (from, to) = ongoing.unwrap_or((now, now));
-        if periods.len() == REMEMBERED {
-            periods.pop_front();
-        }
-        periods.push_back((from, to.max(now + time)));
+        let ongoing = periods.pop_back_if(|last| now <= last.to);
+        let Period { from, to } = ongoing.unwrap_or(Period::new(now, now));
+        super::push_bounded(periods, Period::new(from, to.max(now + time)), REMEMBERED);
     }
 
     /// Returns when the last throttle time of a quota ends.
     fn throttled_until(&self, quota: ByteRate) -> Option<Instant> {
         let throttles = self.throttles.iter().filter(|((kind, _), _)| *kind == quota);
-        throttles.filter_map(|(_, it)| Some(it.periods.back()?.1)).max()
+        throttles.filter_map(|(_, it)| Some(it.periods.back()?.to)).max()
     }
 
-    /// Explains a problem by a quota, if it throttled a client that `is_one` accepts for at least
+    /// Explains a problem by a quota, if it throttled a client that `accept` selects for at least
     /// half of the period.
     pub(super) fn explain_throttling(
         &self,
         end: &EndOfRun<'_>,
-        (quota, is_one): (ByteRate, &dyn Fn(&str) -> bool),
+        quota: ByteRate,
+        accept: impl Fn(&str) -> bool,
         during: Period,
     ) -> Option<Reason> {
-        let clients = self.throttles.iter().filter(|((kind, id), _)| *kind == quota && is_one(id));
+        let clients = self.throttles.iter().filter(|((kind, id), _)| *kind == quota && accept(id));
         let times = clients.map(|((_, id), throttle)| {
-            let time: Duration = throttle.periods.iter().map(|it| overlap(*it, during)).sum();
-            (time, id, throttle)
+            let overlaps = throttle.periods.iter().map(|it| during.overlap(it.from, Some(it.to)));
+            (overlaps.sum::<Duration>(), id, throttle)
         });
         let (time, client, throttle) = times.max_by_key(|(time, ..)| *time)?;
         if !is_half_of(time, during) {
@@ -116,19 +105,19 @@ impl Limits {
         ByteRate::ALL.into_iter().filter_map(of_quota).collect()
     }
 
-    /// Explains a problem by brokers that `is_one` accepts, if their disks were full for at least
+    /// Explains a problem by brokers that `accept` selects, if their disks were full for at least
     /// half of the period.
     pub(super) fn explain_full_disk(
         &self,
         end: &EndOfRun<'_>,
-        is_one: impl Fn(ProcessId) -> bool,
+        accept: impl Fn(ProcessId) -> bool,
         during: Period,
     ) -> Option<Reason> {
         let capacity = end.scenario.disk.capacity?;
         let mut times: BTreeMap<&str, Duration> = BTreeMap::new();
-        for disk in self.full_disks.iter().filter(|disk| is_one(disk.process)) {
+        for disk in self.full_disks.iter().filter(|disk| accept(disk.process)) {
             *times.entry(&disk.name).or_default() +=
-                overlap((disk.from, disk.to.unwrap_or(end.now)), during);
+                during.overlap(disk.from, disk.to.or(Some(end.now)));
         }
         times.retain(|_, time| is_half_of(*time, during));
         let first = self.full_disks.iter().find(|disk| times.contains_key(&*disk.name))?.from;
@@ -171,8 +160,8 @@ fn retention_within(end: &EndOfRun<'_>, capacity: u64) -> Option<Change> {
     let is_rare = end.scenario.broker.log_retention_check_interval > Duration::from_secs(1);
     let cost = "older records are deleted, even if they are unread";
     Change::all([
-        end.topic_setting(("retention.bytes", &bytes.to_string()), is_kept, cost),
-        end.topic_setting(("segment.bytes", &(bytes / 2).to_string()), is_large, ""),
+        end.topic_setting("retention.bytes", &bytes.to_string(), is_kept, cost),
+        end.topic_setting("segment.bytes", &(bytes / 2).to_string(), is_large, ""),
         Change::when(is_rare, "broker.log.retention.check.interval.ms=1000", ""),
     ])
 }

@@ -178,7 +178,7 @@ impl DeliveryReport {
         let mut leaders = self.leaders.get(&loss.id)?.iter();
         let next = leaders.find(|(since, broker)| *since > loss.first && *broker != old);
         let until = next.map_or(end.now, |(since, _)| *since);
-        if let Some(absence) = self.absences.first((loss.first, until), old) {
+        if let Some(absence) = self.absences.first(super::Period::new(loss.first, until), old) {
             return Some((absence.describe(), absence.from));
         }
         let ((since, _), (topic, partition)) = (next?, loss.tp);
@@ -206,11 +206,7 @@ impl DeliveryReport {
             let reason = if lingers * 2 >= missing.len() && !linger.is_zero() {
                 let time = linger.as_millis();
                 let text = format!("{event}, while they waited in its buffer for linger.ms={time}");
-                Reason::new("linger", text).fix(Change::when(
-                    true,
-                    "producer.linger.ms=0",
-                    "smaller batches",
-                ))
+                Reason::new("linger", text).fix(end.no_linger())
             } else {
                 Reason::new("unsent", format!("{event}, before a broker had received them"))
             };
@@ -246,7 +242,8 @@ pub(super) fn unclean_election(end: &EndOfRun<'_>, id: PartitionId) -> Reason {
     let text =
         "unclean.leader.election.enable=true allowed a replica without them to become leader";
     Reason::new("unclean-election", text).fix(end.topic_setting(
-        ("unclean.leader.election.enable", "false"),
+        "unclean.leader.election.enable",
+        "false",
         |topic, _| image.names.get(&topic.name).is_some_and(|id| allows(*id)),
         "the partition stays offline until an in-sync replica returns",
     ))
@@ -260,7 +257,7 @@ fn all_copies_lost(end: &EndOfRun<'_>, damaged: &[&Absence], replicas: usize) ->
         let is_lazy = |_: &Topic, config: &TopicConfig| config.flush_messages > 1;
         return Reason::new("power-loss", text)
             .advise("put brokers on independent power supplies")
-            .fix(end.topic_setting(("flush.messages", "1"), is_lazy, "slow"));
+            .fix(end.topic_setting("flush.messages", "1", is_lazy, "slow"));
     }
     let count = u32::try_from(replicas + 1).expect("the replica count fits u32");
     Reason::new("all-copies-lost", "every replica that could be elected had lost its copy")

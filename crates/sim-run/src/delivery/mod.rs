@@ -63,13 +63,13 @@ pub use reason::Reason;
 pub use statement::{Fix, Statement, broken, worst};
 
 use absences::{AbsenceCause, Absences};
-use latency::Latency;
+use latency::{Latency, Period};
 use leaders::InSync;
 use limits::Limits;
-use readers::{Group, ReprocessCause};
+use readers::{Group, Member, ReprocessCause};
 use standalone::StandaloneConsumer;
 use transactions::LongTransactions;
-use written::{Abandoned, Acked, Written};
+use written::{Abandoned, Acked, Records, Written};
 
 /// A topic name and a partition index.
 type TopicPartition = (TopicName, i32);
@@ -107,10 +107,12 @@ pub struct DeliveryReport {
     tidied: Instant,
 }
 
-#[derive(Clone, Debug)]
-struct Member {
-    group: Arc<str>,
-    name: Arc<str>,
+/// Appends an item, and drops the oldest one if there would be more than `max`.
+fn push_bounded<T>(items: &mut VecDeque<T>, item: T, max: usize) {
+    if items.len() == max {
+        items.pop_front();
+    }
+    items.push_back(item);
 }
 
 /// Returns the time within which an active reader gets a new record, besides its processing time.
@@ -175,11 +177,11 @@ impl DeliveryReport {
         let mut consumers = Vec::new();
         let name = |process: ProcessId| -> Arc<str> { cluster.who(process).to_string().into() };
         let member = |process: ProcessId, group: &Arc<str>| {
-            (process, Member { group: Arc::clone(group), name: name(process) })
+            (process, Member { process, group: Arc::clone(group), name: name(process) })
         };
         if let Some(work) = &scenario.group {
-            let topics = scenario.topics.iter().map(|topic| topic.name.clone()).collect();
-            let mut group = Group::reading(topics);
+            let mut group = Group::new(&work.id);
+            group.topics = scenario.topics.iter().map(|topic| topic.name.clone()).collect();
             group.piles_up = work.workers.is_some();
             groups.insert(Arc::clone(&work.id), group);
             consumers.extend(cluster.all(Role::Consumer).zip(0..work.members).map(|(it, _)| it));
@@ -189,7 +191,8 @@ impl DeliveryReport {
         let standalone = standalone.map(|it| StandaloneConsumer::new(it, name(it))).collect();
         let mut processes = cluster.all(Role::App);
         for app in &scenario.apps {
-            let group: &mut Group = groups.entry(Arc::clone(&app.group)).or_default();
+            let group: &mut Group =
+                groups.entry(Arc::clone(&app.group)).or_insert_with(|| Group::new(&app.group));
             group.topics.extend(app.input.iter().cloned());
             group.exact |= app.is_exactly_once();
             let instances = (0..app.instances).filter_map(|_| processes.next());
@@ -227,7 +230,7 @@ impl DeliveryReport {
         match event {
             ClientEvent::Sent(Sent { record, topic, outcome, since }) => {
                 let Some(by) = self.producer(record.source) else { return };
-                self.sent(&by, (topic, (*record).into()), outcome, (*since, now));
+                self.sent(&by, topic, (*record).into(), outcome, Period::new(*since, now));
             }
             ClientEvent::Abandoned { record, topic, since } => {
                 let Some(by) = self.producer(record.source) else { return };
@@ -235,16 +238,17 @@ impl DeliveryReport {
                 self.written.abandoned.entry(topic.clone()).or_default().push(abandoned);
             }
             ClientEvent::Poisoned { consumer, record, action } => {
-                if let Some((process, name, group)) = self.consumer(*consumer) {
-                    group.failed_on((process, &name), record, *action, now);
+                if let Some((member, group)) = self.consumer(*consumer) {
+                    group.failed_on(member, record, *action, now);
                 }
             }
             ClientEvent::Fed(FeedSend { by, topic, tag, outcome, since, is_repeat }) => {
                 let repeats = self.written.fed.entry(topic.clone()).or_default();
                 if *is_repeat && let Outcome::Sent { partition, offset, .. } = outcome {
-                    repeats.get_or_insert((0, (*partition, *offset))).0 += 1;
+                    let first = Records { count: 0, partition: *partition, offset: *offset };
+                    repeats.get_or_insert(first).count += 1;
                 }
-                self.sent(by, (topic, *tag), outcome, (*since, now));
+                self.sent(by, topic, *tag, outcome, Period::new(*since, now));
             }
             ClientEvent::Polled { consumer, records } => {
                 let number = usize::try_from(*consumer).expect("the client number fits usize");
@@ -263,13 +267,13 @@ impl DeliveryReport {
                 }
             }
             ClientEvent::Rebalanced { consumer, change, .. } => {
-                if let Some((process, name, group)) = self.consumer(*consumer) {
-                    group.rebalanced((process, &name), change, now);
+                if let Some((member, group)) = self.consumer(*consumer) {
+                    group.rebalanced(member, change, now);
                 }
             }
             ClientEvent::Left { consumer } => {
-                if let Some((process, name, group)) = self.consumer(*consumer) {
-                    group.gone((process, &name), ReprocessCause::Rebalance, now);
+                if let Some((member, group)) = self.consumer(*consumer) {
+                    group.gone(member, ReprocessCause::Rebalance, now);
                 }
             }
             // The group commits offsets in transactions, so reprocessing a record has no visible
@@ -300,17 +304,18 @@ impl DeliveryReport {
     fn sent(
         &mut self,
         by: &Arc<str>,
-        (topic, tag): (&TopicName, Tag),
+        topic: &TopicName,
+        tag: Tag,
         outcome: &Outcome,
-        (since, now): (Instant, Instant),
+        pending: Period,
     ) {
         match outcome {
             Outcome::Sent { partition, offset, .. } => {
-                let acked = Acked { offset: *offset, tag, sent: since, at: now };
+                let acked = Acked { offset: *offset, tag, sent: pending.from, at: pending.to };
                 self.written.acked(by, (topic.clone(), *partition), acked);
             }
-            Outcome::Failed(error) => self.written.failed(by, (*error, false), (since, now)),
-            Outcome::Unknown(error) => self.written.failed(by, (*error, true), (since, now)),
+            Outcome::Failed(error) => self.written.failed(by, *error, false, pending),
+            Outcome::Unknown(error) => self.written.failed(by, *error, true, pending),
             Outcome::Done
             | Outcome::Polled(_)
             | Outcome::Rebalanced(_)
@@ -319,11 +324,16 @@ impl DeliveryReport {
         }
     }
 
-    /// Returns the process, name and group of a consumer that belongs to a group.
-    fn consumer(&mut self, number: u32) -> Option<(ProcessId, Arc<str>, &mut Group)> {
+    /// Returns the member that a process is, and its group.
+    fn member(&mut self, process: ProcessId) -> Option<(&Member, &mut Group)> {
+        let member = self.members.get(&process)?;
+        Some((member, self.groups.get_mut(&member.group)?))
+    }
+
+    /// Like [`Self::member`], but takes the number of a consumer.
+    fn consumer(&mut self, number: u32) -> Option<(&Member, &mut Group)> {
         let process = *self.consumers.get(usize::try_from(number).ok()?)?;
-        let Member { group, name } = self.members.get(&process)?;
-        Some((process, Arc::clone(name), self.groups.get_mut(group)?))
+        self.member(process)
     }
 
     /// Records an event that a process emitted.
@@ -355,8 +365,7 @@ impl DeliveryReport {
                 }
             }
             Event::Reset(note) => {
-                let group = self.members.get(&process).map(|member| &member.group);
-                if let Some(group) = group.and_then(|group| self.groups.get_mut(group)) {
+                if let Some((_, group)) = self.member(process) {
                     group.reset(note, now);
                 }
             }
@@ -411,10 +420,10 @@ impl DeliveryReport {
                 group.order.processed(&record, now);
             }
         } else if let ApplicationNote::Rebalanced { group, change } = note
-            && let Some(Member { name, .. }) = self.members.get(&process)
+            && let Some(member) = self.members.get(&process)
             && let Some(group) = self.groups.get_mut(group)
         {
-            group.rebalanced((process, name), change, now);
+            group.rebalanced(member, change, now);
         }
     }
 
@@ -429,17 +438,21 @@ impl DeliveryReport {
         let Some(cause) = AbsenceCause::of(change) else {
             self.absences.ends(process, false, now);
             self.limits.started(process, now);
-            return standalone.into_iter().for_each(|it| it.started(now));
+            if let Some(consumer) = standalone {
+                consumer.started(now);
+            }
+            return;
         };
         self.absences.begins(process, name, cause, now);
         if cause == AbsenceCause::Paused {
             return;
         }
         self.written.gone(name);
-        standalone.into_iter().for_each(StandaloneConsumer::gone);
-        let group = self.members.get(&process).map(|member| &member.group);
-        if let Some(group) = group.and_then(|group| self.groups.get_mut(group)) {
-            group.gone((process, name), ReprocessCause::Crash, now);
+        if let Some(consumer) = standalone {
+            consumer.gone();
+        }
+        if let Some((member, group)) = self.member(process) {
+            group.gone(member, ReprocessCause::Crash, now);
         }
     }
 
@@ -470,8 +483,8 @@ impl DeliveryReport {
         }
     }
 
-    fn id(&self, (topic, partition): &TopicPartition) -> Option<PartitionId> {
-        Some(PartitionId { topic: *self.topics.get(topic)?, partition: *partition })
+    fn id(&self, tp: &TopicPartition) -> Option<PartitionId> {
+        Some(PartitionId { topic: *self.topics.get(&tp.0)?, partition: tp.1 })
     }
 
     /// Prunes records some time after their deletion, to bound memory use in long runs.
@@ -535,7 +548,7 @@ impl DeliveryReport {
     /// Returns whether a process is down, paused or isolated.
     #[must_use]
     pub fn is_unavailable(&self, process: ProcessId, now: Instant) -> bool {
-        self.absences.during((now, now), |name| name == process).is_some()
+        self.absences.during(Period::new(now, now), |name| name == process).is_some()
     }
 
     /// Returns the send latency and the end-to-end latency from producer to consumer.

@@ -7,7 +7,7 @@ use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_world::value::print_duration;
 
 use super::readers::Group;
-use super::{DeliveryReport, EndOfRun, Statement, counted, length, ms, seconds};
+use super::{DeliveryReport, EndOfRun, Period, Statement, counted, length, ms, seconds};
 
 /// A line of the delivery report that no claim limits.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,9 +43,10 @@ impl DeliveryReport {
             let is_stuck =
                 |it: &Statement| it.harm == ClaimKind::Blocked && it.group.as_deref() == Some(name);
             let is_slow = self.is_group_reading(name, end.scenario, end.now);
-            let lag =
-                self.lag(group, end.now).filter(|_| is_slow || !statements.iter().any(is_stuck));
-            notes.extend(lag.map(|lag| lag_note(end, name, &lag, is_slow)));
+            if is_slow || !statements.iter().any(is_stuck) {
+                notes
+                    .extend(self.lag(group, end.now).map(|lag| lag_note(end, name, &lag, is_slow)));
+            }
             if group.dead_letters > 0 {
                 let records = counted(group.dead_letters, "record");
                 let text = format!("group {name} set aside {records} that it cannot process");
@@ -77,7 +78,8 @@ impl DeliveryReport {
     /// Describes the partition that was below `min.insync.replicas` for the longest time.
     fn min_isr_note(&self, end: &EndOfRun<'_>) -> Option<Note> {
         let times = self.written.parts.iter().filter_map(|(tp, part)| {
-            let (time, min) = self.below_min_isr(self.id(tp)?, (part.first?, end.now))?;
+            let (time, min) =
+                self.below_min_isr(self.id(tp)?, Period::new(part.first?, end.now))?;
             Some((time, min, tp))
         });
         let (time, min, (topic, partition)) = times.max_by_key(|(time, ..)| *time)?;
@@ -98,15 +100,12 @@ fn lag_note(end: &EndOfRun<'_>, name: &str, lag: &Lag<'_>, is_slow: bool) -> Not
     let (records, age) = (counted(lag.records, "record"), seconds(ms(lag.age)));
     let mut text =
         format!("group {name} was {records} behind at the end; the oldest was {age} old");
-    let work = end
-        .work_of(name)
-        .filter(|work| is_slow && !work.longest(end.scenario.workload.poll_records).is_zero());
-    if let Some(work) = work {
+    if is_slow && let Some((work, time)) = end.processing_time(name) {
         let each = match work.workers {
             Some(_) => "record".into(),
             None => format!("poll of {}", counted(end.scenario.workload.poll_records, "record")),
         };
-        let time = print_duration(work.longest(end.scenario.workload.poll_records));
+        let time = print_duration(time);
         text += &format!(": it is slower than the producers, and takes up to {time} per {each}");
     }
     Note { kind: "lag", text }

@@ -12,7 +12,7 @@ use seedlog_sim_check::Tag;
 use seedlog_sim_cluster::scenario::group::PoisonAction;
 use seedlog_sim_world::ProcessId;
 
-use super::latency::{Latency, LongestStall};
+use super::latency::{Latency, Period};
 use super::processing::{KeyOrder, Processed};
 use super::written::{Acked, Written};
 use super::{ByPartition, TopicPartition};
@@ -58,11 +58,12 @@ pub struct OwnerChange {
     pub at: Instant,
 }
 
-/// The member that owns a partition.
+/// A process that can be a member of a group.
 #[derive(Clone, Debug)]
-struct Owner {
-    process: ProcessId,
-    name: Arc<str>,
+pub struct Member {
+    pub process: ProcessId,
+    pub name: Arc<str>,
+    pub group: Arc<str>,
 }
 
 /// A group's progress in one partition.
@@ -75,10 +76,10 @@ pub struct GroupPosition {
     received_before: Offset,
     last: Instant,
     /// The longest interval in which records were available but none was read.
-    waited: LongestStall,
+    waited: Period,
     /// Like `waited`, but without the time before the first assignment of the group.
-    pub waited_running: LongestStall,
-    owner: Option<Owner>,
+    pub waited_running: Period,
+    owner: Option<Member>,
     /// When the partition was first assigned to a member.
     pub taken: Option<Instant>,
     pub change: Option<OwnerChange>,
@@ -108,10 +109,10 @@ impl GroupPosition {
 
     /// Assigns the partition to a member. Returns true if the previous owner did not release it:
     /// that member was removed after a timeout, and may still be processing.
-    fn assign(&mut self, (process, name): (ProcessId, &Arc<str>), now: Instant) -> bool {
+    fn assign(&mut self, member: &Member, now: Instant) -> bool {
         self.taken.get_or_insert(now);
-        let owner = Owner { process, name: Arc::clone(name) };
-        if let Some(old) = self.owner.replace(owner).filter(|old| old.process != process) {
+        let old = self.owner.replace(member.clone());
+        if let Some(old) = old.filter(|old| old.process != member.process) {
             self.change =
                 Some(OwnerChange { how: ReprocessCause::Timeout, member: old.name, at: now });
             return true;
@@ -131,9 +132,9 @@ impl GroupPosition {
     /// Records a read of data that had been available from `since` on. `began` is the time of
     /// the group's first assignment.
     fn got(&mut self, since: Instant, began: Option<Instant>, now: Instant) {
-        self.waited_running.waited(since.max(self.last).max(began.unwrap_or(now)), now);
+        self.waited_running.keep_longer(since.max(self.last).max(began.unwrap_or(now)), now);
         let before = self.waited;
-        self.waited.waited(since.max(self.last), now);
+        self.waited.keep_longer(since.max(self.last), now);
         if self.waited != before {
             self.stalled_by.clone_from(&self.change);
         }
@@ -142,10 +143,10 @@ impl GroupPosition {
 
     /// Returns the longest wait, including an ongoing one for a record that is unread since `left`.
     #[must_use]
-    pub fn longest(&self, left: Option<Instant>, now: Instant) -> LongestStall {
+    pub fn longest(&self, left: Option<Instant>, now: Instant) -> Period {
         let mut longest = self.waited;
         if let Some(since) = self.poison.as_ref().map(|_| self.last).or(left) {
-            longest.waited(since.max(self.last), now);
+            longest.keep_longer(since.max(self.last), now);
         }
         longest
     }
@@ -154,6 +155,7 @@ impl GroupPosition {
 /// A consumer group, or the instances of an application.
 #[derive(Clone, Debug, Default)]
 pub struct Group {
+    pub name: Arc<str>,
     pub topics: Vec<TopicName>,
     /// Whether it commits offsets and output in one transaction, so that reprocessing has no
     /// visible effect.
@@ -185,8 +187,8 @@ const SETTLING: Duration = Duration::from_secs(5);
 
 impl Group {
     #[must_use]
-    pub fn reading(topics: Vec<TopicName>) -> Self {
-        Group { topics, ..Group::default() }
+    pub fn new(name: &Arc<str>) -> Self {
+        Group { name: Arc::clone(name), ..Group::default() }
     }
 
     fn reader(&mut self, tp: TopicPartition) -> &mut GroupPosition {
@@ -194,7 +196,7 @@ impl Group {
     }
 
     /// Records a change in a member's assignment.
-    pub fn rebalanced(&mut self, member: (ProcessId, &Arc<str>), change: &Rebalance, now: Instant) {
+    pub fn rebalanced(&mut self, member: &Member, change: &Rebalance, now: Instant) {
         match change {
             Rebalance::Assigned(partitions, _) => {
                 self.began.get_or_insert(now);
@@ -216,7 +218,7 @@ impl Group {
 
     fn lost(
         &mut self,
-        member: (ProcessId, &Arc<str>),
+        member: &Member,
         partitions: &[TopicPartition],
         how: ReprocessCause,
         now: Instant,
@@ -224,10 +226,10 @@ impl Group {
         for tp in partitions {
             let reader = self.reader(tp.clone());
             // Otherwise another member already owns the partition.
-            if reader.is_of(member.0) {
+            if reader.is_of(member.process) {
                 reader.owner = None;
                 reader.received_before = reader.received;
-                reader.change = Some(OwnerChange { how, member: Arc::clone(member.1), at: now });
+                reader.change = Some(OwnerChange { how, member: member.name.clone(), at: now });
                 if how == ReprocessCause::Timeout {
                     self.removals.insert(now);
                 }
@@ -236,9 +238,9 @@ impl Group {
     }
 
     /// Records that a member crashed or left the group.
-    pub fn gone(&mut self, member: (ProcessId, &Arc<str>), how: ReprocessCause, now: Instant) {
-        self.in_progress.remove(&member.0);
-        let partitions = self.parts.iter().filter(|(_, reader)| reader.is_of(member.0));
+    pub fn gone(&mut self, member: &Member, how: ReprocessCause, now: Instant) {
+        self.in_progress.remove(&member.process);
+        let partitions = self.parts.iter().filter(|(_, reader)| reader.is_of(member.process));
         let partitions: Vec<TopicPartition> = partitions.map(|(tp, _)| tp.clone()).collect();
         self.lost(member, &partitions, how, now);
     }
@@ -292,7 +294,7 @@ impl Group {
     /// Records that a member failed on a record. Call it before [`Self::worked`].
     pub fn failed_on(
         &mut self,
-        member: (ProcessId, &Arc<str>),
+        member: &Member,
         record: &ConsumedRecord,
         action: PoisonAction,
         now: Instant,
@@ -403,7 +405,7 @@ impl Group {
         }
         let missed = gone.iter().filter(|acked| self.has_missed(tp, acked)).count();
         let reader = self.reader(tp.clone());
-        reader.deleted += u64::try_from(missed).expect("a count fits u64");
+        reader.deleted += super::length(missed);
         reader.done.forget(below);
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog::config::{AcksSetting, ProducerConfig, SequenceRestart, TopicConfig};
 use seedlog::error::ErrorCode;
-use seedlog::ids::{Offset, TopicName};
+use seedlog::ids::TopicName;
 use seedlog::message::quota::ByteRate;
 use seedlog::time::{Duration, Instant};
 use seedlog_sim_check::{Misplaced, ReadableRecords, Tag};
@@ -14,8 +14,8 @@ use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use super::changes::twice;
 use super::end::Logs;
 use super::reason::Change;
-use super::written::Failure;
-use super::{DeliveryReport, EndOfRun, Reason, Statement, counted, length, were};
+use super::written::{Failure, Records};
+use super::{DeliveryReport, EndOfRun, Period, Reason, Statement, counted, length, were};
 
 /// A `retries` value of at least this counts as unlimited.
 pub(super) const SOME_RETRIES: u32 = 1_000;
@@ -36,22 +36,23 @@ impl DeliveryReport {
 
     /// Reports failed sends. Excludes transactional producers, which abort, and feeds, which
     /// resend.
-    pub(super) fn given_up(&self, end: &EndOfRun<'_>, stall: Duration) -> Option<Statement> {
+    pub(super) fn failed_sends(&self, end: &EndOfRun<'_>, stall: Duration) -> Option<Statement> {
         let senders = self.plain_producers(end).filter_map(|name| self.written.senders.get(name));
         let (mut count, mut uncertain, mut last) = (0, 0, None);
         for sender in senders {
-            count += sender.given_up.0;
-            uncertain += sender.given_up.1;
+            count += sender.failed;
+            uncertain += sender.uncertain;
             last = sender.failure.or(last);
         }
         let failure = last?;
         let since = Instant::ZERO + failure.at.since(Instant::ZERO + failure.after);
-        let during = (since, failure.at);
-        let limited = self.limits.explain_throttling(end, (ByteRate::Producer, &|_| true), during);
+        let during = Period::new(since, failure.at);
+        let limited = self.limits.explain_throttling(end, ByteRate::Producer, |_| true, during);
         let limited = limited.or_else(|| self.limits.explain_full_disk(end, |_| true, during));
         // A record that joins an old batch expires with it, before its own timeout.
         let has_expired = limited.is_some() && failure.error == ErrorCode::RequestTimedOut;
-        let reason = failed_early(end, failure).filter(|_| !has_expired).unwrap_or_else(|| {
+        let early = if has_expired { None } else { failed_early(end, failure) };
+        let reason = early.unwrap_or_else(|| {
             let config = &end.scenario.producer;
             let blocked = config.max_block..config.delivery_timeout.min(config.max_block + LATE);
             let (name, time) = match blocked.contains(&failure.after) {
@@ -91,9 +92,10 @@ impl DeliveryReport {
         let recounts = !end.scenario.swarm && end.checkers.holes().next().is_none();
         for (tp, log) in logs.iter().filter(|(_, log)| recounts && log.is_of_one_replica) {
             let id = self.id(tp).filter(|id| end.checkers.has_lost_records(*id));
-            let Some(id) = id.filter(|_| end.scenario.workload.topics.contains(&tp.0)) else {
+            let Some(id) = id else { continue };
+            if !end.scenario.workload.topics.contains(&tp.0) {
                 continue;
-            };
+            }
             for (known, found) in all.iter_mut().zip(misplaced_in(log)) {
                 let count = known.get(&id).map_or(0, |it| it.count);
                 known.extend(found.filter(|it| it.count > count).map(|it| (id, it)));
@@ -103,11 +105,12 @@ impl DeliveryReport {
         for (kind, found) in [ClaimKind::Doubled, ClaimKind::Reordered].into_iter().zip(&all) {
             for (topic, id) in &self.topics {
                 let mine: Vec<_> = found.iter().filter(|(it, _)| it.topic == *id).collect();
-                let Some((first, oddity)) = mine.first() else { continue };
-                let count: u64 = mine.iter().map(|(_, oddity)| oddity.count).sum();
+                let Some((first, misplaced)) = mine.first() else { continue };
+                let count: u64 = mine.iter().map(|(_, misplaced)| misplaced.count).sum();
                 let reason = retried(end, kind, end.checkers.has_lost_records(**first));
-                let first = (first.partition, oddity.first);
-                statements.push(written(reason, kind, topic, count, first));
+                let records =
+                    Records { count, partition: first.partition, offset: misplaced.first };
+                statements.push(written(reason, kind, topic, records));
             }
         }
         statements
@@ -119,7 +122,7 @@ impl DeliveryReport {
         let uncovered = "idempotence and transactions cover only the client's own retries";
         let mut statements = Vec::new();
         for (topic, repeats) in &self.written.fed {
-            if let Some((count, first)) = *repeats {
+            if let Some(records) = *repeats {
                 let feeds = end.scenario.feeds.iter().enumerate();
                 let feeds = feeds.filter(|(_, feed)| feed.repeat.numerator > 0);
                 let once = Change::new(feeds.map(|(at, _)| format!("feed.{at}.repeat=0/1")), "");
@@ -127,9 +130,9 @@ impl DeliveryReport {
                 let reason = Reason::new("application-resend", text)
                     .advise(advice)
                     .fix_as("never resend an acknowledged record", once);
-                statements.push(written(reason, ClaimKind::Doubled, topic, count, first));
+                statements.push(written(reason, ClaimKind::Doubled, topic, records));
             }
-            let Some((count, first)) = self.unacknowledged_copies(topic, logs) else { continue };
+            let Some(records) = self.unacknowledged_copies(topic, logs) else { continue };
             let reason = if !end.scenario.producer.is_idempotent() {
                 retried(end, ClaimKind::Doubled, false)
             } else if end.resent {
@@ -140,26 +143,23 @@ impl DeliveryReport {
             } else {
                 continue;
             };
-            statements.push(written(reason, ClaimKind::Doubled, topic, count, first));
+            statements.push(written(reason, ClaimKind::Doubled, topic, records));
         }
         statements
     }
 
     /// Counts the copies of acknowledged records that exceed their acknowledgments, and returns
     /// the first. Records of feeds are identified by their content.
-    fn unacknowledged_copies(
-        &self,
-        topic: &TopicName,
-        logs: &Logs,
-    ) -> Option<(u64, (i32, Offset))> {
+    fn unacknowledged_copies(&self, topic: &TopicName, logs: &Logs) -> Option<Records> {
         let parts = self.written.parts.iter().filter(|((name, _), _)| name == topic);
         let mut acks: BTreeMap<Tag, u64> = BTreeMap::new();
         for acked in parts.flat_map(|(_, part)| &part.acked) {
             *acks.entry(acked.tag).or_default() += 1;
         }
         let mut copies = Vec::new();
-        for ((_, partition), log) in logs.iter().filter(|((name, _), _)| name == topic) {
-            for (offset, tag, _) in log.records().filter(|_| log.is_of_one_replica) {
+        let logs = logs.iter().filter(|((name, _), log)| name == topic && log.is_of_one_replica);
+        for ((_, partition), log) in logs {
+            for (offset, tag, _) in log.records() {
                 match acks.get_mut(&tag) {
                     Some(0) => copies.push((*partition, offset)),
                     Some(left) => *left -= 1,
@@ -167,7 +167,8 @@ impl DeliveryReport {
                 }
             }
         }
-        Some((length(copies.len()), *copies.first()?))
+        let (partition, offset) = *copies.first()?;
+        Some(Records { count: length(copies.len()), partition, offset })
     }
 }
 
@@ -190,13 +191,8 @@ fn misplaced_in(log: &ReadableRecords) -> [Option<Misplaced>; 2] {
     found
 }
 
-fn written(
-    reason: Reason,
-    kind: ClaimKind,
-    topic: &TopicName,
-    count: u64,
-    (partition, offset): (i32, Offset),
-) -> Statement {
+fn written(reason: Reason, kind: ClaimKind, topic: &TopicName, records: Records) -> Statement {
+    let Records { count, partition, offset } = records;
     let how = match kind == ClaimKind::Doubled {
         true => "more than once",
         false => "after later records of the same producer",
@@ -301,7 +297,7 @@ fn too_large(end: &EndOfRun<'_>) -> Reason {
             format!("producer.max.request.size={size}"),
             "",
         ),
-        end.topic_setting(("max.message.bytes", &batch.to_string()), is_small, ""),
+        end.topic_setting("max.message.bytes", &batch.to_string(), is_small, ""),
     ]);
     let text = format!("the records exceed a size limit ({})", ErrorCode::MessageTooLarge);
     Reason::new("record-too-large", text).fix(larger).advise("send smaller records")

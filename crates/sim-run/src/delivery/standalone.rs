@@ -12,7 +12,7 @@ use seedlog_sim_world::ProcessId;
 
 use super::end::Logs;
 use super::groups::is_there;
-use super::latency::{Latency, LongestStall};
+use super::latency::{Latency, Period};
 use super::processing::{KeyOrder, Processed};
 use super::reason::Change;
 use super::written::Written;
@@ -29,7 +29,7 @@ pub struct StandaloneConsumer {
     up: Option<Instant>,
     /// The longest interval in which it read none of a partition's available records, and the
     /// partition.
-    longest: Option<(LongestStall, TopicPartition)>,
+    longest: Option<(Period, TopicPartition)>,
     /// The time from the creation of a record until the consumer gets it.
     pub latency: Latency,
     /// The highest position that it has reached in each partition, across restarts.
@@ -111,7 +111,7 @@ impl StandaloneConsumer {
                 self.gaps.push((tp.clone(), *furthest, first.offset));
             }
             *furthest = (*furthest).max(last.offset.next());
-            let wait = LongestStall { from: since.max(part.last).min(now), to: now };
+            let wait = Period { from: since.max(part.last).min(now), to: now };
             *part = Position { next: last.offset + 1, last: now, is_rewound };
             keep_longest(&mut self.longest, wait, &tp);
         }
@@ -145,13 +145,13 @@ impl StandaloneConsumer {
         partitions: impl Iterator<Item = &'a TopicPartition>,
         left: impl Fn(&TopicPartition, Offset) -> Option<Instant>,
         now: Instant,
-    ) -> Option<(LongestStall, TopicPartition)> {
+    ) -> Option<(Period, TopicPartition)> {
         let mut longest = self.longest.clone();
         let Some(up) = self.up else { return longest };
         for tp in partitions {
             let part = self.parts.get(tp).copied().unwrap_or_default();
             if let Some(since) = left(tp, part.next) {
-                let wait = LongestStall { from: since.max(part.last).max(up).min(now), to: now };
+                let wait = Period { from: since.max(part.last).max(up).min(now), to: now };
                 keep_longest(&mut longest, wait, tp);
             }
         }
@@ -199,11 +199,7 @@ impl DeliveryReport {
     }
 }
 
-fn keep_longest(
-    longest: &mut Option<(LongestStall, TopicPartition)>,
-    wait: LongestStall,
-    tp: &TopicPartition,
-) {
+fn keep_longest(longest: &mut Option<(Period, TopicPartition)>, wait: Period, tp: &TopicPartition) {
     if longest.as_ref().is_none_or(|(longest, _)| longest.length() < wait.length()) {
         *longest = Some((wait, tp.clone()));
     }

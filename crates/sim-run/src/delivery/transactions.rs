@@ -6,7 +6,7 @@ use std::sync::Arc;
 use seedlog::event::{TransactionNote, TransactionState};
 use seedlog::time::{Duration, Instant};
 
-use super::TopicPartition;
+use super::{Period, TopicPartition, push_bounded};
 
 /// A transaction that is open, or that was open for a long time.
 #[derive(Clone, Debug)]
@@ -33,27 +33,20 @@ impl LongTransactions {
         let id = &note.transactional_id;
         match note.to {
             TransactionState::Ongoing => {
-                let (id, partitions) = (Arc::clone(id), Arc::clone(&note.partitions));
-                let begins = || LongTransaction {
-                    id: Arc::clone(&id),
-                    from: now,
-                    to: None,
-                    partitions: [].into(),
-                };
-                self.open.entry(Arc::clone(&id)).or_insert_with(begins).partitions = partitions;
+                let from = self.open.get(id).map_or(now, |open| open.from);
+                let partitions = Arc::clone(&note.partitions);
+                let open = LongTransaction { id: Arc::clone(id), from, to: None, partitions };
+                self.open.insert(Arc::clone(id), open);
             }
             TransactionState::CompleteCommit
             | TransactionState::CompleteAbort
             | TransactionState::Empty
             | TransactionState::Dead => {
                 let Some(open) = self.open.remove(id) else { return };
-                if now.since(open.from) < LONG {
-                    return;
+                if now.since(open.from) >= LONG {
+                    let ended = LongTransaction { to: Some(now), ..open };
+                    push_bounded(&mut self.over, ended, REMEMBERED);
                 }
-                if self.over.len() == REMEMBERED {
-                    self.over.pop_front();
-                }
-                self.over.push_back(LongTransaction { to: Some(now), ..open });
             }
             TransactionState::PrepareCommit
             | TransactionState::PrepareAbort
@@ -62,17 +55,10 @@ impl LongTransactions {
     }
 
     /// Returns the transaction that blocked a partition for at least half of the interval.
-    pub fn during(
-        &self,
-        tp: &TopicPartition,
-        (from, to): (Instant, Instant),
-    ) -> Option<&LongTransaction> {
-        let share = |open: &LongTransaction| {
-            let (from, to) = (open.from.max(from), open.to.unwrap_or(to).min(to));
-            if from < to { to.since(from) } else { Duration::ZERO }
-        };
+    pub fn during(&self, tp: &TopicPartition, period: Period) -> Option<&LongTransaction> {
+        let share = |open: &LongTransaction| period.overlap(open.from, open.to);
         let all = self.over.iter().chain(self.open.values());
         let here = all.filter(|open| open.partitions.contains(tp));
-        here.max_by_key(|open| share(open)).filter(|open| share(open) * 2 >= to.since(from))
+        here.max_by_key(|open| share(open)).filter(|open| share(open) * 2 >= period.length())
     }
 }

@@ -23,7 +23,7 @@ impl DeliveryReport {
         }
         scenario.claims.iter().find_map(|claim| {
             // Each seed of a swarm draws its own faults, and some of them prevent any progress.
-            let of_run = || self.unobserved(end, logs, claim).filter(|_| !scenario.swarm);
+            let of_run = || if scenario.swarm { None } else { self.unobserved(end, logs, claim) };
             let mut reason = self.without_clients(end, claim).map(Into::into).or_else(of_run)?;
             if self.is_served && !scenario.workload.automatic {
                 reason = EXTERNAL_CLIENTS.into();
@@ -75,8 +75,8 @@ impl DeliveryReport {
             })
         };
         let unread = || {
-            let idle = readers().next().filter(|_| !readers().any(|it| it.has_read))?;
-            Some(format!("{} received no record", idle.name))
+            let first = readers().next()?;
+            readers().all(|it| !it.has_read).then(|| format!("{} received no record", first.name))
         };
         let has_sent = !self.written.senders.is_empty() || !self.written.abandoned.is_empty();
         let unsent = || (!has_sent && end.waiting.is_empty()).then(|| "nothing was sent".into());
@@ -210,9 +210,10 @@ impl DeliveryReport {
 
     /// Describes a partition whose aborted records may have been processed and then removed.
     fn incomplete(&self, end: &EndOfRun<'_>, logs: &Logs, reader: &Reader<'_>) -> Option<String> {
-        let may_have_read = reader.reads_uncommitted(end) && end.view.coordinators.aborted > 0;
-        let mut partitions = reader.parts.iter().map(|(tp, _)| *tp).filter(|_| may_have_read);
-        let (topic, partition) = partitions.find(|tp| {
+        if !reader.reads_uncommitted(end) || end.view.coordinators.aborted == 0 {
+            return None;
+        }
+        let (topic, partition) = reader.parts.iter().map(|(tp, _)| *tp).find(|tp| {
             let has_lost = self.id(tp).is_some_and(|id| end.checkers.has_lost_records(id));
             has_lost || logs.get(*tp).is_some_and(|log| !log.is_whole)
         })?;

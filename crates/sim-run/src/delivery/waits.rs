@@ -1,7 +1,5 @@
 //! Reports which clients were blocked from writing or reading, for how long, and why.
 
-use std::sync::Arc;
-
 use seedlog::config::{AcksSetting, IsolationLevel, TopicConfig};
 use seedlog::coordinator::shard_of;
 use seedlog::ids::PartitionId;
@@ -17,7 +15,7 @@ use super::absences::{Absence, AbsenceCause, describe_all};
 use super::changes::{MOVE_FIRST, USUAL_REPLICAS};
 use super::end::Logs;
 use super::groups::{is_there, poisoned, uncoordinated};
-use super::latency::LongestStall;
+use super::latency::Period;
 use super::readers::{Group, GroupPosition, ReprocessCause};
 use super::reason::Change;
 use super::standalone::StandaloneConsumer;
@@ -34,7 +32,7 @@ enum Waiter<'a> {
     /// The producers of a partition.
     Partition(&'a TopicPartition),
     Sender(&'a str),
-    Group(&'a Arc<str>, &'a Group, &'a TopicPartition),
+    Group(&'a Group, &'a TopicPartition),
     Standalone(&'a StandaloneConsumer, TopicPartition),
 }
 
@@ -43,21 +41,21 @@ impl DeliveryReport {
     pub(super) fn blocked(&self, end: &EndOfRun<'_>, logs: &Logs) -> (Vec<Statement>, Duration) {
         let mut waits = self.write_waits(end);
         waits.extend(self.read_waits(end, logs));
-        let is_start = |wait: &LongestStall, waiter: &Waiter<'_>| {
-            let Waiter::Group(_, group, _) = waiter else { return false };
+        let is_start = |wait: &Period, waiter: &Waiter<'_>| {
+            let Waiter::Group(group, _) = waiter else { return false };
             Some(wait.from) < group.began && wait.to < end.now
         };
         let others =
             waits.iter().filter(|(wait, waiter)| !is_start(wait, waiter)).map(|(wait, _)| *wait);
         let parts = self.groups.values().flat_map(|group| group.parts.values());
         let all = others.chain(parts.map(|reader| reader.waited_running));
-        let longest = all.map(LongestStall::length).max().unwrap_or_default();
+        let longest = all.map(Period::length).max().unwrap_or_default();
         waits.retain(|(wait, _)| wait.length() >= end.least.min(LONG));
         (waits.iter().map(|(wait, waiter)| self.waited(end, *wait, waiter)).collect(), longest)
     }
 
     /// Returns the longest wait of each topic, and of each sender that waited even longer.
-    fn write_waits(&self, end: &EndOfRun<'_>) -> Vec<(LongestStall, Waiter<'_>)> {
+    fn write_waits(&self, end: &EndOfRun<'_>) -> Vec<(Period, Waiter<'_>)> {
         let of_topics = self.topics.keys().filter_map(|topic| {
             let parts = self.written.parts.iter().filter(|((name, _), _)| name == topic);
             let (tp, part) = parts.max_by_key(|(_, part)| part.waited.length())?;
@@ -76,15 +74,15 @@ impl DeliveryReport {
             end.waiting.iter().filter(|(name, _)| !self.written.senders.contains_key(*name));
         let first = first.filter_map(|(name, from)| {
             let name = self.producers.iter().find(|known| *known == name)?;
-            Some((LongestStall { from: *from, to: end.now }, Waiter::Sender(name)))
+            Some((Period { from: *from, to: end.now }, Waiter::Sender(name)))
         });
         waits.extend(first);
         waits
     }
 
     /// Returns the longest wait of each group, and of all consumers without a group.
-    fn read_waits(&self, end: &EndOfRun<'_>, logs: &Logs) -> Vec<(LongestStall, Waiter<'_>)> {
-        let groups = self.groups.iter().filter_map(|(name, group)| {
+    fn read_waits(&self, end: &EndOfRun<'_>, logs: &Logs) -> Vec<(Period, Waiter<'_>)> {
+        let groups = self.groups.values().filter_map(|group| {
             let parts = group.parts.iter().filter(|((topic, _), _)| group.topics.contains(topic));
             let waits = parts.map(|(tp, reader)| {
                 let part = self.written.parts.get(tp).zip(logs.get(tp));
@@ -92,7 +90,7 @@ impl DeliveryReport {
                     let backlog = group.backlog(tp, &part.acked);
                     backlog.filter(|acked| is_there(end, log, acked)).map(|acked| acked.at).min()
                 });
-                (reader.longest(left, end.now), Waiter::Group(name, group, tp))
+                (reader.longest(left, end.now), Waiter::Group(group, tp))
             });
             waits.max_by_key(|(wait, _)| wait.length())
         });
@@ -108,8 +106,7 @@ impl DeliveryReport {
         groups.chain(standalone.max_by_key(|(wait, _)| wait.length())).collect()
     }
 
-    fn waited(&self, end: &EndOfRun<'_>, wait: LongestStall, waiter: &Waiter<'_>) -> Statement {
-        let during = (wait.from, wait.to);
+    fn waited(&self, end: &EndOfRun<'_>, wait: Period, waiter: &Waiter<'_>) -> Statement {
         let (summary, tp, group, reason) = match waiter {
             Waiter::Partition(tp) => {
                 let summary = format!("no send to {}-{} was acknowledged", tp.0, tp.1);
@@ -118,7 +115,7 @@ impl DeliveryReport {
             }
             Waiter::Sender(name) => {
                 let reason = self.without_replicas(end, wait.from + wait.length() / 2);
-                let outage = || self.absences.of(name, during).map(Absence::describe);
+                let outage = || self.absences.of(name, wait).map(Absence::describe);
                 let reason =
                     reason.or_else(|| Some(Reason::new("client-down", outage()?))).or_else(|| {
                         partitions(end).find_map(|tp| {
@@ -129,15 +126,15 @@ impl DeliveryReport {
                 let summary = format!("no send by {name} was acknowledged");
                 (summary, None, None, reason.unwrap_or_else(|| self.absent(end, wait)))
             }
-            Waiter::Group(name, group, tp) => {
+            Waiter::Group(group, tp) => {
                 let is_poisoned = group.parts.get(*tp).is_some_and(|it| it.poison.is_some());
                 let verb = if is_poisoned { "made no progress in" } else { "read nothing from" };
-                let summary = format!("group {name} {verb} {}-{}", tp.0, tp.1);
-                let reason = self.explain_unread(end, (name, group), tp, wait);
-                (summary, Some(*tp), Some(name.to_string()), reason)
+                let summary = format!("group {} {verb} {}-{}", group.name, tp.0, tp.1);
+                let reason = self.explain_unread(end, group, tp, wait);
+                (summary, Some(*tp), Some(group.name.to_string()), reason)
             }
             Waiter::Standalone(consumer, tp) => {
-                let outage = self.absences.of(&consumer.name, during);
+                let outage = self.absences.of(&consumer.name, wait);
                 let reason = self
                     .explain_uncommitted(end, "", tp, wait)
                     .or_else(|| Some(Reason::new("client-down", outage?.describe())))
@@ -147,11 +144,11 @@ impl DeliveryReport {
                 (summary, Some(tp), None, reason)
             }
         };
-        let is_exact = matches!(waiter, Waiter::Group(_, group, _) if group.exact);
-        let reason =
-            self.explain_transaction_stall(end, wait).filter(|_| is_exact).unwrap_or(reason);
+        let is_exact = matches!(waiter, Waiter::Group(group, _) if group.exact);
+        let stall = if is_exact { self.explain_transaction_stall(end, wait) } else { None };
+        let reason = stall.unwrap_or(reason);
         // If the last sends fail, the wait continues after its cause has ended.
-        let start = LongestStall { from: wait.from, to: wait.to.min(wait.from + LONG) };
+        let start = Period { from: wait.from, to: wait.to.min(wait.from + LONG) };
         let period = if reason.cause == "unknown" { start } else { wait };
         let limited = |wait| self.explain_limit(end, waiter, tp, wait);
         let reason = limited(wait).or_else(|| limited(period)).unwrap_or(reason);
@@ -167,9 +164,9 @@ impl DeliveryReport {
     }
 
     /// Explains a wait by a transaction log that needs both of its two replicas.
-    fn explain_transaction_stall(&self, end: &EndOfRun<'_>, wait: LongestStall) -> Option<Reason> {
+    fn explain_transaction_stall(&self, end: &EndOfRun<'_>, wait: Period) -> Option<Reason> {
         let id = self.id(&(CoordinatorKind::Transaction.topic().into(), 0))?;
-        let (time, min) = self.below_min_isr(id, (wait.from, wait.to))?;
+        let (time, min) = self.below_min_isr(id, wait)?;
         let is_cause = end.scenario.cluster.brokers == 2 && min == 2 && time * 2 >= wait.length();
         let text = "transactions stop while one of 2 brokers is out of sync, because \
                    transaction.state.log.min.isr=2";
@@ -184,16 +181,15 @@ impl DeliveryReport {
         end: &EndOfRun<'_>,
         waiter: &Waiter<'_>,
         tp: Option<&TopicPartition>,
-        wait: LongestStall,
+        wait: Period,
     ) -> Option<Reason> {
-        let during = (wait.from, wait.to);
         let replicas = tp.and_then(|tp| self.id(tp)).map(end.replicas);
         let is_replica = |broker| replicas.as_ref().is_none_or(|all| all.contains(&broker));
         let is_waiting = |client: &str| match waiter {
             Waiter::Partition(_) => true,
             Waiter::Sender(name) => client == *name,
-            Waiter::Group(name, ..) => {
-                self.members.values().any(|it| it.group == **name && &*it.name == client)
+            Waiter::Group(group, _) => {
+                self.members.values().any(|it| it.group == group.name && &*it.name == client)
             }
             Waiter::Standalone(consumer, _) => client == &*consumer.name,
         };
@@ -201,23 +197,19 @@ impl DeliveryReport {
             Waiter::Partition(_) | Waiter::Sender(_) => ByteRate::Producer,
             Waiter::Group(..) | Waiter::Standalone(..) => ByteRate::Consumer,
         };
-        let throttled = self.limits.explain_throttling(end, (quota, &is_waiting), during);
-        throttled.or_else(|| self.limits.explain_full_disk(end, is_replica, during))
+        let throttled = self.limits.explain_throttling(end, quota, is_waiting, wait);
+        throttled.or_else(|| self.limits.explain_full_disk(end, is_replica, wait))
     }
 
     /// Explains a wait by server outages or, if there were none, by the network.
-    fn absent(&self, end: &EndOfRun<'_>, wait: LongestStall) -> Reason {
-        let outages = self.absences.all_during((wait.from, wait.to), end.is_server);
+    fn absent(&self, end: &EndOfRun<'_>, wait: Period) -> Reason {
+        let outages = self.absences.all_during(wait, end.is_server);
         let linger = end.scenario.producer.linger;
         if !outages.is_empty() {
             Reason::new("server-down", describe_all(&outages))
         } else if linger * 2 >= wait.length() {
             let text = format!("the producer waits linger.ms={} for a batch", linger.as_millis());
-            Reason::new("linger", text).fix(Change::when(
-                !linger.is_zero(),
-                "producer.linger.ms=0",
-                "smaller batches",
-            ))
+            Reason::new("linger", text).fix(end.no_linger())
         } else if end.network {
             Reason::new("network", "the network lost or delayed messages")
         } else {
@@ -242,8 +234,9 @@ impl DeliveryReport {
         when: Instant,
     ) -> Option<Reason> {
         let replicas = (end.replicas)(self.id(tp)?);
-        let outage_of =
-            |process: &ProcessId| self.absences.during((when, when), |it| it == *process);
+        let outage_of = |process: &ProcessId| {
+            self.absences.during(Period::new(when, when), |it| it == *process)
+        };
         let down: Vec<&Absence> = replicas.iter().filter_map(outage_of).collect();
         let (left, (topic, partition)) = (replicas.len() - down.len(), tp);
         if down.is_empty() {
@@ -268,21 +261,15 @@ impl DeliveryReport {
                 "{topic}-{partition} had fewer available replicas than \
                  min.insync.replicas={min}: {outages}"
             );
-            below_minimum(end, text, (min, replicas.len()), down.len())
+            below_minimum(end, text, min, replicas.len(), down.len())
         })
     }
 
     /// Explains a wait by an ISR that was below `min.insync.replicas` for a quarter of it.
-    fn explain_min_isr(
-        &self,
-        end: &EndOfRun<'_>,
-        id: PartitionId,
-        wait: LongestStall,
-    ) -> Option<Reason> {
-        let during = (wait.from, wait.to);
-        let (time, min) = self.below_min_isr(id, during).filter(|it| it.0 * 4 >= wait.length())?;
+    fn explain_min_isr(&self, end: &EndOfRun<'_>, id: PartitionId, wait: Period) -> Option<Reason> {
+        let (time, min) = self.below_min_isr(id, wait).filter(|it| it.0 * 4 >= wait.length())?;
         let replicas = (end.replicas)(id);
-        let outage_of = |process: &ProcessId| self.absences.during(during, |it| it == *process);
+        let outage_of = |process: &ProcessId| self.absences.during(wait, |it| it == *process);
         let mut down: Vec<&Absence> = replicas.iter().filter_map(outage_of).collect();
         down.sort_by_key(|absence| absence.from);
         let outages = if down.is_empty() { "followers lagged".into() } else { describe_all(&down) };
@@ -292,7 +279,7 @@ impl DeliveryReport {
             seconds(ms(time)),
             replicas.len()
         );
-        Some(below_minimum(end, text, (min, replicas.len()), down.len()))
+        Some(below_minimum(end, text, min, replicas.len(), down.len()))
     }
 
     /// Explains a wait of producers by the state of a partition's replicas.
@@ -300,20 +287,19 @@ impl DeliveryReport {
         &self,
         end: &EndOfRun<'_>,
         tp: &TopicPartition,
-        wait: LongestStall,
+        wait: Period,
     ) -> Option<Reason> {
         let id = self.id(tp)?;
         let middle = wait.from + wait.length() / 2;
         let offline = self.too_few_replicas(end, tp, middle).filter(|it| it.cause == "no-replica");
         let waits_for_all = end.scenario.producer.acks == AcksSetting::All;
-        let below = || self.explain_min_isr(end, id, wait).filter(|_| waits_for_all);
+        let below = || if waits_for_all { self.explain_min_isr(end, id, wait) } else { None };
         if let Some(reason) = offline.or_else(below) {
             return Some(reason);
         }
         let replicas = (end.replicas)(id);
         let has_led = |absence: &Absence| self.leader_at(id, absence.from) == Some(absence.process);
-        let mut outages =
-            self.absences.all_during((wait.from, wait.to), |it| replicas.contains(&it));
+        let mut outages = self.absences.all_during(wait, |it| replicas.contains(&it));
         outages.retain(|absence| waits_for_all || has_led(absence));
         Some(match outages[..] {
             [] => return None,
@@ -332,8 +318,7 @@ impl DeliveryReport {
             }
             [one] => {
                 let timeout = end.scenario.producer.request_timeout;
-                let setting = ("producer.request.timeout.ms", timeout);
-                self.explain_leaderless(end, id, one, wait, setting)
+                self.explain_leaderless(end, id, one, wait, "producer.request.timeout.ms", timeout)
             }
             ref several => {
                 let text = format!("several of its replicas failed: {}", describe_all(several));
@@ -342,15 +327,16 @@ impl DeliveryReport {
         })
     }
 
-    /// Explains a wait by the outage of a partition's leader. `timeout` is the key and the value of
-    /// the client's request timeout.
+    /// Explains a wait by the outage of a partition's leader. `key` is the setting of the
+    /// client's request `timeout`.
     fn explain_leaderless(
         &self,
         end: &EndOfRun<'_>,
         id: PartitionId,
         gone: &Absence,
-        wait: LongestStall,
-        (key, timeout): (&str, Duration),
+        wait: Period,
+        key: &str,
+        timeout: Duration,
     ) -> Reason {
         let text = format!("its leader {}", gone.describe());
         let mut leaders = self.leaders.get(&id).into_iter().flatten();
@@ -405,7 +391,8 @@ const ONE_AT_A_TIME: &str = "stop brokers one at a time, each after the previous
 fn below_minimum(
     end: &EndOfRun<'_>,
     text: String,
-    (min, replicas): (usize, usize),
+    min: usize,
+    replicas: usize,
     down: usize,
 ) -> Reason {
     let reason = Reason::new("below-min-isr", text);
@@ -418,7 +405,7 @@ fn below_minimum(
         config.min_insync_replicas >= topic.replication_factor
     };
     let lower =
-        |cost| end.topic_setting(("min.insync.replicas", &(min - 1).to_string()), is_full, cost);
+        |cost| end.topic_setting("min.insync.replicas", &(min - 1).to_string(), is_full, cost);
     match min {
         ..=2 => reason.fix(more),
         _ => reason.fix(lower("a record may have one copy fewer")).fix(more),
@@ -433,12 +420,12 @@ impl DeliveryReport {
         end: &EndOfRun<'_>,
         group: &str,
         tp: &TopicPartition,
-        wait: LongestStall,
+        wait: Period,
     ) -> Option<Reason> {
         if end.consumer_of(group).isolation_level != IsolationLevel::ReadCommitted {
             return None;
         }
-        let open = self.transactions.during(tp, (wait.from, wait.to))?;
+        let open = self.transactions.during(tp, wait)?;
         let text = format!(
             "with isolation.level=read_committed, consumers cannot read past an open \
              transaction, and the transaction of {} had been open since {}",
@@ -459,34 +446,35 @@ impl DeliveryReport {
         &self,
         end: &EndOfRun<'_>,
         tp: &TopicPartition,
-        wait: LongestStall,
+        wait: Period,
         least: Duration,
     ) -> Option<Reason> {
-        let (id, during) = (self.id(tp)?, (wait.from, wait.to));
+        let id = self.id(tp)?;
         // Below the minimum, the high watermark does not pass records sent with acks=1.
         let may_be_hidden = end.scenario.producer.acks != AcksSetting::All;
-        self.explain_min_isr(end, id, wait).filter(|_| may_be_hidden).or_else(|| {
-            let leader = self.leader_at(id, wait.from)?;
-            let gone = self.absences.during(during, |it| it == leader)?;
-            let timeout = ("consumer.request.timeout.ms", end.scenario.consumer.request_timeout);
-            (gone.within(during) >= least)
-                .then(|| self.explain_leaderless(end, id, gone, wait, timeout))
-        })
+        if may_be_hidden && let Some(reason) = self.explain_min_isr(end, id, wait) {
+            return Some(reason);
+        }
+        let leader = self.leader_at(id, wait.from)?;
+        let gone = self.absences.during(wait, |it| it == leader)?;
+        let (key, timeout) = ("consumer.request.timeout.ms", end.scenario.consumer.request_timeout);
+        (gone.within(wait) >= least)
+            .then(|| self.explain_leaderless(end, id, gone, wait, key, timeout))
     }
 
     /// Returns the first cause that explains most of a group's wait or, failing that, part of it.
     fn explain_unread(
         &self,
         end: &EndOfRun<'_>,
-        (name, group): (&str, &Group),
+        group: &Group,
         tp: &TopicPartition,
-        wait: LongestStall,
+        wait: Period,
     ) -> Reason {
-        let during = (wait.from, wait.to);
+        let name = &*group.name;
         let reader = group.parts.get(tp);
         let server = |least: Duration| {
-            let coordinator = self.absences.during(during, |it| Some(it) == group.coordinator);
-            let coordinator = coordinator.filter(|absence| absence.within(during) >= least);
+            let coordinator = self.absences.during(wait, |it| Some(it) == group.coordinator);
+            let coordinator = coordinator.filter(|absence| absence.within(wait) >= least);
             let coordinator = coordinator.or_else(|| self.wiped_coordinator(end, name, wait.from));
             let unserved = self.explain_unserved(end, tp, wait, least);
             let coordinator = coordinator.map(|it| uncoordinated(end, &it.describe()));
@@ -503,10 +491,10 @@ impl DeliveryReport {
             .or_else(|| self.explain_shrinking(end, name, wait))
             .or_else(|| self.explain_member_down(end, name, wait))
             .or_else(|| server(wait.length() / 4))
-            .or_else(|| self.explain_eviction(end, (name, group), reader?, wait))
+            .or_else(|| self.explain_eviction(end, group, reader?, wait))
             .or_else(|| self.explain_rebalance(end, name, wait))
             .or_else(|| explain_joining(end, group, wait))
-            .or_else(|| explain_undiscovered(end, (name, group), reader, wait))
+            .or_else(|| explain_undiscovered(end, group, reader, wait))
             .or_else(|| explain_slow(end, name))
             .unwrap_or_else(|| self.absent(end, wait))
     }
@@ -520,8 +508,9 @@ impl DeliveryReport {
     ) -> Option<&Absence> {
         let id = shard_of(end.checkers.image(), CoordinatorKind::Group, group)?;
         let (since, leader) = self.leaders.get(&id)?.iter().rfind(|(since, _)| *since <= when)?;
-        let last = self.absences.before(when, *leader).filter(|_| (end.replicas)(id).len() == 1);
-        last.filter(|it| it.how == AbsenceCause::Wiped && it.from > *since)
+        let last = self.absences.before(when, *leader);
+        let is_unreplicated = (end.replicas)(id).len() == 1;
+        last.filter(|it| is_unreplicated && it.how == AbsenceCause::Wiped && it.from > *since)
     }
 
     fn is_member(&self, group: &str, it: ProcessId) -> bool {
@@ -535,15 +524,14 @@ impl DeliveryReport {
         end: &EndOfRun<'_>,
         group: &str,
         reader: &GroupPosition,
-        wait: LongestStall,
+        wait: Period,
     ) -> Option<Reason> {
-        let during = (wait.from, wait.to);
         let change = reader.stalled_by.as_ref().or(reader.change.as_ref());
         let change = change.filter(|it| it.how == ReprocessCause::Crash && it.at <= wait.to)?;
         let (member, when) = (&change.member, at(change.at));
         let is_alone = self.members.values().filter(|it| &*it.group == group).count() == 1;
-        let outages = self.absences.during(during, |process| self.is_member(group, process));
-        if is_alone && outages.is_some_and(|outages| outages.within(during) * 2 >= wait.length()) {
+        let outages = self.absences.during(wait, |process| self.is_member(group, process));
+        if is_alone && outages.is_some_and(|outages| outages.within(wait) * 2 >= wait.length()) {
             let text = format!("{member} crashed at {when}, and the group has no other member");
             let consumers = end.scenario.workload.consumers + 1;
             let set = match end.app_of(group) {
@@ -568,13 +556,8 @@ impl DeliveryReport {
     }
 
     /// Explains a wait by several stopped members, each of which cost a session timeout.
-    fn explain_shrinking(
-        &self,
-        end: &EndOfRun<'_>,
-        group: &str,
-        wait: LongestStall,
-    ) -> Option<Reason> {
-        let times = self.absences.ended((wait.from, wait.to), |it| self.is_member(group, it));
+    fn explain_shrinking(&self, end: &EndOfRun<'_>, group: &str, wait: Period) -> Option<Reason> {
+        let times = self.absences.ended(wait, |it| self.is_member(group, it));
         let (name, time) = end.session(group);
         let time = print_duration(time);
         let text = format!(
@@ -586,33 +569,23 @@ impl DeliveryReport {
     }
 
     /// Explains a wait by any outage of the group's members.
-    fn explain_member_down(
-        &self,
-        end: &EndOfRun<'_>,
-        group: &str,
-        wait: LongestStall,
-    ) -> Option<Reason> {
-        let outages =
-            self.absences.all_during((wait.from, wait.to), |it| self.is_member(group, it));
+    fn explain_member_down(&self, end: &EndOfRun<'_>, group: &str, wait: Period) -> Option<Reason> {
+        let outages = self.absences.all_during(wait, |it| self.is_member(group, it));
         // A member that shuts down leaves its group at once.
         let is_abrupt = outages.iter().any(|absence| absence.how != AbsenceCause::Stopped);
-        let sooner = end.shorter_session(group).filter(|_| is_abrupt);
+        let sooner = if is_abrupt { end.shorter_session(group) } else { None };
         (!outages.is_empty())
             .then(|| Reason::new("member-down", describe_all(&outages)).fix(sooner))
     }
 
     /// Explains a wait by a rebalance that ended with the session of a member that failed earlier.
-    fn explain_rebalance(
-        &self,
-        end: &EndOfRun<'_>,
-        group: &str,
-        wait: LongestStall,
-    ) -> Option<Reason> {
+    fn explain_rebalance(&self, end: &EndOfRun<'_>, group: &str, wait: Period) -> Option<Reason> {
         let (name, time) = end.session(group);
         let slack = end.consumer_of(group).heartbeat_interval + MARGIN;
         let failed = Instant::ZERO + wait.to.since(Instant::ZERO).checked_sub(time + slack)?;
-        let absence =
-            self.absences.during((failed, failed + slack * 2), |it| self.is_member(group, it))?;
+        let absence = self
+            .absences
+            .during(Period::new(failed, failed + slack * 2), |it| self.is_member(group, it))?;
         let time = print_duration(time);
         let text = format!(
             "{}, and a rebalance waited for it until {name} ({time}) expired",
@@ -627,13 +600,16 @@ impl DeliveryReport {
     fn explain_eviction(
         &self,
         end: &EndOfRun<'_>,
-        (name, group): (&str, &Group),
+        group: &Group,
         reader: &GroupPosition,
-        wait: LongestStall,
+        wait: Period,
     ) -> Option<Reason> {
         let times = group.removals.range(wait.from..=wait.to).count();
-        let change = reader.stalled_by.as_ref().or(reader.change.as_ref()).filter(|_| times > 1)?;
-        Some(self.explain_removal(end, (name, group), change).reworded(|text| {
+        if times <= 1 {
+            return None;
+        }
+        let change = reader.stalled_by.as_ref().or(reader.change.as_ref())?;
+        Some(self.explain_removal(end, group, change).reworded(|text| {
             format!("members were removed from the group {times} times in that period: {text}")
         }))
     }
@@ -642,31 +618,28 @@ impl DeliveryReport {
 /// Explains a wait by running members that have not discovered the partition.
 fn explain_undiscovered(
     end: &EndOfRun<'_>,
-    (name, group): (&str, &Group),
+    group: &Group,
     reader: Option<&GroupPosition>,
-    wait: LongestStall,
+    wait: Period,
 ) -> Option<Reason> {
     let others = group.since.is_some_and(|since| since <= wait.from + MARGIN);
     let taken = reader.and_then(|reader| reader.taken);
     (others && taken.is_none_or(|taken| taken + MARGIN >= wait.to)).then(|| {
-        let time = end.consumer_of(name).metadata_max_age;
+        let time = end.consumer_of(&group.name).metadata_max_age;
         let text = format!(
             "no member had discovered the partition: members refresh metadata only every \
              metadata.max.age.ms={}",
             time.as_millis()
         );
-        let key = end.member_key(name, "metadata.max.age.ms");
+        let key = end.member_key(&group.name, "metadata.max.age.ms");
         Reason::new("new-partition", text).fix(end.shorter(&key, time, "more requests"))
     })
 }
 
 /// Explains a wait by members that were still processing earlier records.
 fn explain_slow(end: &EndOfRun<'_>, name: &str) -> Option<Reason> {
-    let work = end
-        .work_of(name)
-        .filter(|work| !work.longest(end.scenario.workload.poll_records).is_zero())?;
-
-    let time = print_duration(work.longest(end.scenario.workload.poll_records));
+    let (work, time) = end.processing_time(name)?;
+    let time = print_duration(time);
     let each = if work.workers.is_some() { "per record" } else { "per poll" };
     let text = format!(
         "its members were still processing earlier records, which takes up to {time} {each}"
@@ -676,7 +649,7 @@ fn explain_slow(end: &EndOfRun<'_>, name: &str) -> Option<Reason> {
 }
 
 /// Explains a wait by the first rebalance of a group.
-fn explain_joining(end: &EndOfRun<'_>, group: &Group, wait: LongestStall) -> Option<Reason> {
+fn explain_joining(end: &EndOfRun<'_>, group: &Group, wait: Period) -> Option<Reason> {
     let delay = end.scenario.broker.group_initial_rebalance_delay;
     let is_first =
         group.began? >= wait.from + wait.length() / 2 && wait.length() <= delay * 3 + MARGIN;

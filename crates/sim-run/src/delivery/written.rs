@@ -6,12 +6,12 @@ use std::sync::Arc;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{Offset, TopicName};
 use seedlog::op::ConsumedRecord;
-use seedlog::time::{Duration, Instant, millis};
+use seedlog::time::{Duration, Instant};
 use seedlog_sim_check::{RecordId, Tag};
 use seedlog_sim_world::value::Span;
 
 use super::end::Logs;
-use super::latency::{Latency, LongestStall};
+use super::latency::{Latency, Period};
 use super::{ByPartition, TopicPartition};
 
 /// An acknowledged record.
@@ -40,7 +40,7 @@ pub struct WrittenPartition {
     pub deleted_ages: Option<Span>,
     last: Instant,
     /// The longest interval in which sends to the partition were pending and none was acknowledged.
-    pub waited: LongestStall,
+    pub waited: Period,
 }
 
 /// One producer or feed.
@@ -52,9 +52,11 @@ pub struct Sender {
     /// When it began to end its transaction, if that is in progress.
     ending: Option<Instant>,
     /// The longest interval in which its sends were pending and none was acknowledged.
-    waited: LongestStall,
-    /// The number of failed sends, and how many of them may have been written.
-    pub given_up: (u64, u64),
+    waited: Period,
+    /// The number of failed sends.
+    pub failed: u64,
+    /// The number of failed sends that may have been written.
+    pub uncertain: u64,
     /// The last failed send.
     pub failure: Option<Failure>,
 }
@@ -80,7 +82,12 @@ pub struct Abandoned {
 }
 
 /// A number of records, with the partition and offset of the first.
-type Repeats = (u64, (i32, Offset));
+#[derive(Clone, Copy, Debug)]
+pub struct Records {
+    pub count: u64,
+    pub partition: i32,
+    pub offset: Offset,
+}
 
 #[derive(Clone, Debug, Default)]
 pub struct Written {
@@ -89,7 +96,7 @@ pub struct Written {
     /// The abandoned sends by topic, except those that are known to be committed.
     pub abandoned: BTreeMap<TopicName, Vec<Abandoned>>,
     /// The topics that feeds wrote to, with the records that were acknowledged a second time.
-    pub fed: BTreeMap<TopicName, Option<Repeats>>,
+    pub fed: BTreeMap<TopicName, Option<Records>>,
     /// The time from a send until its acknowledgment.
     pub latency: Latency,
     /// The wall-clock time at time zero, if it is not the default.
@@ -107,42 +114,35 @@ impl Written {
     /// Records the acknowledgment of a send.
     pub fn acked(&mut self, by: &Arc<str>, tp: TopicPartition, acked: Acked) {
         let (since, now) = (acked.sent, acked.at);
-        let ms = millis(now.since(since));
-        self.latency.took(u64::try_from(ms).expect("a duration is not negative"));
+        self.latency.took(super::ms(now.since(since)));
         let sender = self.sender(by);
         let from = sender.failing.take().unwrap_or(since.max(sender.last));
-        sender.waited.waited(from, now);
+        sender.waited.keep_longer(from, now);
         sender.last = now;
         let part = self.parts.entry(tp).or_default();
         part.first.get_or_insert(now);
         if acked.offset == Offset::NONE {
             return part.blind.push(acked);
         }
-        part.waited.waited(since.max(part.last), now);
+        part.waited.keep_longer(since.max(part.last), now);
         part.last = now;
         part.acked.push_back(acked);
     }
 
-    /// Records the failure of a send that started at `since`. `uncertain` means that the record may
-    /// have been written.
-    pub fn failed(
-        &mut self,
-        by: &Arc<str>,
-        (error, uncertain): (ErrorCode, bool),
-        (since, now): (Instant, Instant),
-    ) {
+    /// Records the failure of a send. `uncertain` means that the record may have been written.
+    pub fn failed(&mut self, by: &Arc<str>, error: ErrorCode, uncertain: bool, pending: Period) {
         let sender = self.sender(by);
-        sender.failing.get_or_insert(since.max(sender.last));
-        sender.given_up.0 += 1;
-        sender.given_up.1 += u64::from(uncertain);
+        sender.failing.get_or_insert(pending.from.max(sender.last));
+        sender.failed += 1;
+        sender.uncertain += u64::from(uncertain);
         // The gap that a failed send leaves in the sequence also fails the sends behind it.
         if error == ErrorCode::OutOfOrderSequenceNumber && sender.failure.is_some() {
             return;
         }
         // A batch expires as a whole, so only its first record waits for the full timeout.
         let before = sender.failure.filter(|last| last.error == error).map(|last| last.after);
-        let after = now.since(since).max(before.unwrap_or_default());
-        sender.failure = Some(Failure { error, after, at: now });
+        let after = pending.length().max(before.unwrap_or_default());
+        sender.failure = Some(Failure { error, after, at: pending.to });
     }
 
     /// Records that a producer began to commit or abort. It cannot send until that completes.
@@ -154,7 +154,7 @@ impl Written {
     pub fn ended(&mut self, by: &Arc<str>, has_succeeded: bool, now: Instant) {
         let sender = self.sender(by);
         let Some(since) = sender.ending.take().map(|since| since.max(sender.last)) else { return };
-        sender.waited.waited(since, now);
+        sender.waited.keep_longer(since, now);
         if !has_succeeded {
             sender.failing.get_or_insert(since);
         }
@@ -197,11 +197,11 @@ impl Written {
 impl Sender {
     /// Returns the longest wait, including an ongoing one for a send that is pending since `open`.
     #[must_use]
-    pub fn longest(&self, open: Option<Instant>, now: Instant) -> LongestStall {
+    pub fn longest(&self, open: Option<Instant>, now: Instant) -> Period {
         let mut longest = self.waited;
         let open = open.into_iter().chain(self.ending).map(|since| since.max(self.last));
         if let Some(from) = self.failing.into_iter().chain(open).min() {
-            longest.waited(from, now);
+            longest.keep_longer(from, now);
         }
         longest
     }

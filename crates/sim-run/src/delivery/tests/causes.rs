@@ -6,7 +6,7 @@ use crate::run::Verdict;
 
 /// Runs a scenario that must violate `claim` for this cause, and hold with the first fix.
 #[track_caller]
-fn assert_fixed(lines: &str, (claim, cause): (&str, &str), detail: &str, fix: &str) {
+fn assert_fixed(lines: &str, claim: &str, cause: &str, detail: &str, fix: &str) {
     let report = run(lines);
     let text = print::report(&report, &[]);
     assert_eq!(report.failure(), Some((claim.into(), cause)), "{text}");
@@ -30,7 +30,7 @@ workload.every = "100ms"
 phases.safety = "8s"
 fault = [{ kind = "crash", target = "producer", every = "4500ms", for = "1s" }]
 claims.unflushed = 0"#;
-    assert_fixed(lines, ("unflushed", "linger"), "linger.ms=3000", "producer.linger.ms=0");
+    assert_fixed(lines, "unflushed", "linger", "linger.ms=3000", "producer.linger.ms=0");
     let closed = run_with(lines, &run(lines).fixes()[1].set);
     let stops = (closed.count("fault.shutdown"), closed.count("fault.crash"));
     assert_eq!((closed.verdict, stops), (Verdict::Held, (1, 0)), "{:?}", closed.account);
@@ -44,7 +44,7 @@ fn aborted_records_are_reported_for_groups_and_other_consumers() {
              workload.every = \"50ms\"\nclaims.aborted = 0"
         );
         let fix = "consumer.isolation.level=read_committed";
-        assert_fixed(&lines, ("aborted", "read-uncommitted"), "read_uncommitted", fix);
+        assert_fixed(&lines, "aborted", "read-uncommitted", "read_uncommitted", fix);
     }
 }
 
@@ -55,7 +55,7 @@ workload = { keys = 1, every = "40ms" }
 group = { workers = 4, work = "1ms..60ms", position = "done" }
 phases.safety = "5s"
 claims = { misordered = 0, reordered = 0 }"#;
-    assert_fixed(lines, ("misordered", "concurrent-workers"), "4 workers", "group.workers=1");
+    assert_fixed(lines, "misordered", "concurrent-workers", "4 workers", "group.workers=1");
     assert_eq!(run(lines).findings.len(), 1, "the log is in order");
 }
 
@@ -68,7 +68,7 @@ feed = [{ kind = "tickets", topic = "in", customers = 2, fails = "1/4", every = 
 app = [{ kind = "tickets", input = "in", output = "out", ordered = false }]
 phases.safety = "6s"
 claims.misordered = 0"#;
-    assert_fixed(lines, ("misordered", "concurrent-workers"), "ordered=", "app.0.ordered=true");
+    assert_fixed(lines, "misordered", "concurrent-workers", "ordered=", "app.0.ordered=true");
 }
 
 #[test]
@@ -81,7 +81,7 @@ group.work = "250ms"
 step = [{ after = "6s", do = "grow orders to 3" }, { after = "5s" }]
 claims.misordered = 0"#;
     let fix = "topics.0.partitions=3";
-    assert_fixed(lines, ("misordered", "partitions-added"), "from 1 to 3", fix);
+    assert_fixed(lines, "misordered", "partitions-added", "from 1 to 3", fix);
 }
 
 #[test]
@@ -92,7 +92,7 @@ feed = [{ kind = "messages", topic = "orders", repeat = "1/3", every = "50ms" }]
 phases.safety = "3s"
 claims.duplicated = 0"#;
     let text = "sent acknowledged records again";
-    assert_fixed(lines, ("duplicated", "application-resend"), text, "feed.0.repeat=0/1");
+    assert_fixed(lines, "duplicated", "application-resend", text, "feed.0.repeat=0/1");
 }
 
 #[test]
@@ -105,7 +105,7 @@ phases.liveness = "0s"
 step = [{ after = "2s", do = ["crash [b3, b4]", "abandon [b3, b4]"] }, { after = "12s" }]
 claims.lost = 0"#;
     let fix = "topics.0.assignments=[[3,4,1]]";
-    assert_fixed(lines, ("lost", "replicas-removed"), "never came back", fix);
+    assert_fixed(lines, "lost", "replicas-removed", "never came back", fix);
     assert!(run(lines).account[0].cure.starts_with("move the replicas first"));
 }
 
@@ -119,7 +119,7 @@ phases.safety = "4s"
 fault = [{ kind = "wipe", target = "leader", every = "2s", count = 1 }]"#;
     let fix = "topics.0.replication-factor=3 cluster.brokers=3 topic.min.insync.replicas=2";
     let claimed = format!("{lines}\nclaims.lost = 0");
-    assert_fixed(&claimed, ("lost", "single-replica"), "lost its disk", fix);
+    assert_fixed(&claimed, "lost", "single-replica", "lost its disk", fix);
     let blocked = run(lines);
     assert_eq!(blocked.verdict, Verdict::Undecided);
     assert!(blocked.why.ends_with("--set fault-budget.on=false"), "{}", blocked.why);
@@ -139,7 +139,7 @@ step = [
 ]
 claims.lost = 0"#;
     let fix = "producer.acks=all topic.min.insync.replicas=2";
-    assert_fixed(lines, ("lost", "lost-disk"), "b1 lost its disk", fix);
+    assert_fixed(lines, "lost", "lost-disk", "b1 lost its disk", fix);
 }
 
 #[test]
@@ -154,7 +154,7 @@ workload.every = "200ms"
 step = [{{ do = "crash leader(orders-0)" }}, {{ after = "20s", do = "start brokers" }}]
 claims.blocked = "12s""#
         );
-        assert_fixed(&lines, ("blocked", "below-min-isr"), "min.insync.replicas=3", fix);
+        assert_fixed(&lines, "blocked", "below-min-isr", "min.insync.replicas=3", fix);
     }
 }
 
@@ -174,7 +174,7 @@ step = [{{ after = "5s", do = "pause k1" }}, {{ after = "8s", do = "resume k1" }
 claims.skipped = 0"#
         );
         let text = limit.replace(' ', "");
-        assert_fixed(&lines, ("skipped", cause), &text, &format!("topics.0.config.{fix}"));
+        assert_fixed(&lines, "skipped", cause, &text, &format!("topics.0.config.{fix}"));
         assert!(!run(&lines).account[0].cure.contains("member"), "there is one partition");
     }
 }
@@ -205,7 +205,7 @@ phases.safety = "15s"
 phases.liveness = "30s"
 claims.reprocessed = 0"#;
     let fix = "consumer.max.poll.interval.ms=8000";
-    assert_fixed(lines, ("reprocessed", "max-poll-interval"), "=3000", fix);
+    assert_fixed(lines, "reprocessed", "max-poll-interval", "=3000", fix);
 }
 
 #[test]
@@ -218,8 +218,8 @@ phases = { safety = "5s", liveness = "25s" }
 "#;
     let (text, fix) = ("always fails on orders-0 offset", "group.on-poison=dead-letter");
     let claimed = format!("{lines}claims = {{ blocked = \"20s\", skipped = 0 }}");
-    assert_fixed(&claimed, ("blocked", "poison-record"), text, fix);
-    assert_fixed(lines, ("L0", "poison-record"), text, fix);
+    assert_fixed(&claimed, "blocked", "poison-record", text, fix);
+    assert_fixed(lines, "L0", "poison-record", text, fix);
     let skipping = run_with(&claimed, &["group.on-poison=skip".into()]);
     assert_eq!(skipping.failure(), Some(("skipped".into(), "poison-skipped")));
 }
