@@ -12,39 +12,32 @@ impl Survivors<'_> {
         self.view.cluster.node(process).map(|_| process)
     }
 
+    /// Like [`Self::target_disk`], if the fault budget lets that server stop and lose data.
+    fn expendable_disk(&self, source: &mut Source) -> Option<ProcessId> {
+        self.target_disk(source).filter(|it| self.may_take_down(*it) && self.may_lose(*it))
+    }
+
     pub(super) fn slow_disk(&self, source: &mut Source) -> Option<PlannedFault> {
         let group = self.view.cluster.only(self.target_disk(source)?);
-        let slow = DiskAct::Slow(source.settings.amount);
-        Some(PlannedFault {
-            begin: vec![Action::Disk(group.clone(), slow)],
-            end: vec![Action::Disk(group, DiskAct::Ok)],
-            ..PlannedFault::default()
-        })
+        let disk = |act| Action::Disk(group.clone(), act);
+        Some(PlannedFault::temporary(
+            disk(DiskAct::Slow(source.settings.amount)),
+            disk(DiskAct::Ok),
+        ))
     }
 
     pub(super) fn stall_disk(&self, source: &mut Source) -> Option<PlannedFault> {
-        let process = self.target_disk(source)?;
-        if !self.may_take_down(process) {
-            return None;
-        }
+        let process = self.target_disk(source).filter(|it| self.may_take_down(*it))?;
         let lasts = source.settings.lasts.expect("a disk stall is never permanent");
         let time = lasts.draw(&mut source.rng);
-        let group = self.view.cluster.only(process);
-        Some(PlannedFault {
-            begin: vec![Action::Disk(group.clone(), DiskAct::Stall(time))],
-            end: vec![Action::Disk(group, DiskAct::Ok)],
-            away: vec![process],
-            loses: None,
-        })
+        let disk = |act| Action::Disk(self.view.cluster.only(process), act);
+        Some(PlannedFault::outage(process, disk(DiskAct::Stall(time)), disk(DiskAct::Ok)))
     }
 
     /// Plans a disk error. The failed write is lost and the process stops, so this counts as a
     /// crash with data loss.
     pub(super) fn fail_disk(&self, source: &mut Source, act: DiskAct) -> Option<PlannedFault> {
-        let process = self.target_disk(source)?;
-        if !self.may_take_down(process) || !self.may_lose(process) {
-            return None;
-        }
+        let process = self.expendable_disk(source)?;
         let group = self.view.cluster.only(process);
         let start = Action::Process(ProcessAct::Start, group.clone());
         Some(PlannedFault {
@@ -57,10 +50,7 @@ impl Survivors<'_> {
 
     /// Plans a controlled shutdown, and damage to a log just before the restart.
     pub(super) fn damage_log(&self, source: &mut Source, act: DiskAct) -> Option<PlannedFault> {
-        let process = self.target_disk(source)?;
-        if !self.may_take_down(process) || !self.may_lose(process) {
-            return None;
-        }
+        let process = self.expendable_disk(source)?;
         let group = self.view.cluster.only(process);
         Some(PlannedFault {
             begin: vec![Action::Process(ProcessAct::Shutdown, group.clone())],
@@ -76,10 +66,7 @@ impl Survivors<'_> {
     /// Plans a crash and a bit flip in one of the process's logs. Log recovery finds it at the next
     /// start.
     pub(super) fn rot_disk(&self, source: &mut Source) -> Option<PlannedFault> {
-        let process = self.target_disk(source)?;
-        if !self.may_take_down(process) || !self.may_lose(process) {
-            return None;
-        }
+        let process = self.expendable_disk(source)?;
         let group = self.view.cluster.only(process);
         let crash = Action::Process(ProcessAct::Crash, group.clone());
         Some(PlannedFault {

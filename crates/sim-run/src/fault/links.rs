@@ -24,12 +24,9 @@ impl Survivors<'_> {
         let nodes: Vec<NodeExpr> = inside.iter().map(|one| cluster.node_expr(*one)).collect();
         let one = ProcessSet::Nodes(nodes.clone());
         let other = ProcessSet::Except(Box::new(ProcessSet::Everybody), nodes);
-        Some(PlannedFault {
-            begin: vec![Action::Link(LinkAct::Cut, one.clone(), other.clone(), true)],
-            end: vec![Action::Link(LinkAct::Heal, one, other, true)],
-            away: inside,
-            loses: None,
-        })
+        let link = |act| Action::Link(act, one.clone(), other.clone(), true);
+        let split = PlannedFault::temporary(link(LinkAct::Cut), link(LinkAct::Heal));
+        Some(PlannedFault { away: inside, ..split })
     }
 
     /// Draws the servers and clients of the smaller side, within the fault budget.
@@ -75,12 +72,9 @@ impl Survivors<'_> {
         let kind = source.settings.kind;
         let (from, to) = if kind == FaultKind::Deafen { (&all, &one) } else { (&one, &all) };
         let cut = Action::Link(LinkAct::Cut, from.clone(), to.clone(), kind == FaultKind::Isolate);
-        Some(PlannedFault {
-            begin: vec![cut],
-            end: vec![Action::Link(LinkAct::Heal, one, all, true)],
-            away: vec![process],
-            loses: is_permanent.then_some(process),
-        })
+        let outage =
+            PlannedFault::outage(process, cut, Action::Link(LinkAct::Heal, one, all, true));
+        Some(PlannedFault { loses: is_permanent.then_some(process), ..outage })
     }
 
     /// Plans to cut a server off from the brokers, the controllers, or both. Clients can still
@@ -89,14 +83,8 @@ impl Survivors<'_> {
         let process = self.target(source).filter(|process| self.may_take_down(*process))?;
         let others = [ProcessSet::Servers, ProcessSet::Brokers, ProcessSet::Controllers];
         let others = source.rng.pick(&others);
-        let link =
-            |act| vec![Action::Link(act, self.view.cluster.only(process), others.clone(), true)];
-        Some(PlannedFault {
-            begin: link(LinkAct::Cut),
-            end: link(LinkAct::Heal),
-            away: vec![process],
-            loses: None,
-        })
+        let link = |act| Action::Link(act, self.view.cluster.only(process), others.clone(), true);
+        Some(PlannedFault::outage(process, link(LinkAct::Cut), link(LinkAct::Heal)))
     }
 
     /// Plans a fault in one direction of a link that is in use. A fault on an unused link would
@@ -111,10 +99,7 @@ impl Survivors<'_> {
         let to = rng.pick(&peers);
         let (from, to) = (self.view.cluster.only(from), self.view.cluster.only(to));
         let (from, to) = if rng.chance(1, 2) { (from, to) } else { (to, from) };
-        Some(PlannedFault {
-            begin: vec![Action::Link(act, from.clone(), to.clone(), false)],
-            end: vec![Action::Link(LinkAct::Heal, from, to, false)],
-            ..PlannedFault::default()
-        })
+        let link = |act| Action::Link(act, from.clone(), to.clone(), false);
+        Some(PlannedFault::temporary(link(act), link(LinkAct::Heal)))
     }
 }

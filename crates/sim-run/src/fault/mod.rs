@@ -259,6 +259,16 @@ impl PlannedFault {
     fn of(action: Action) -> Self {
         PlannedFault { begin: vec![action], ..PlannedFault::default() }
     }
+
+    /// Creates a fault that `end` undoes.
+    fn temporary(begin: Action, end: Action) -> Self {
+        PlannedFault { end: vec![end], ..PlannedFault::of(begin) }
+    }
+
+    /// Creates a fault that makes a process unavailable until `end`.
+    fn outage(process: ProcessId, begin: Action, end: Action) -> Self {
+        PlannedFault { away: vec![process], ..PlannedFault::temporary(begin, end) }
+    }
 }
 
 impl Source {

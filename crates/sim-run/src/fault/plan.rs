@@ -147,12 +147,8 @@ impl Survivors<'_> {
         } else {
             Action::Process(begin, group.clone())
         };
-        Some(PlannedFault {
-            begin: vec![begin],
-            end: vec![Action::Process(end, group)],
-            away: vec![process],
-            loses: loses.then_some(process),
-        })
+        let outage = PlannedFault::outage(process, begin, Action::Process(end, group));
+        Some(PlannedFault { loses: loses.then_some(process), ..outage })
     }
 
     /// Returns the next server of a rolling restart, once every partition has a full ISR again.
@@ -178,17 +174,9 @@ impl Survivors<'_> {
     }
 
     fn freeze_clock(&self, source: &mut Source) -> Option<PlannedFault> {
-        let process = self.target(source)?;
-        if !self.may_take_down(process) {
-            return None;
-        }
+        let process = self.target(source).filter(|it| self.may_take_down(*it))?;
         let clock = |act| Action::Clock(self.view.cluster.node_expr(process), act);
-        Some(PlannedFault {
-            begin: vec![clock(ClockAct::Freeze)],
-            end: vec![clock(ClockAct::Thaw)],
-            away: vec![process],
-            loses: None,
-        })
+        Some(PlannedFault::outage(process, clock(ClockAct::Freeze), clock(ClockAct::Thaw)))
     }
 
     fn jump_clock(&self, source: &mut Source) -> Option<PlannedFault> {

@@ -118,11 +118,11 @@ impl Survivors<'_> {
             cast.is_some_and(|(table, _)| table.group == app.group)
         };
         let mut processes = cluster.all(Role::App).filter(is_its);
-        let mut stores = cluster.all(Role::Store).filter(|_| app.store);
+        let mut stores = cluster.all(Role::Store);
         let written = app.output.iter().chain(&app.changelog).cloned();
         let mut written = written.chain(app.kind.writes(app));
         processes.any(|process| !self.faults.is_gone(process))
-            && stores.all(|store| !self.faults.is_gone(store))
+            && (!app.store || stores.all(|store| !self.faults.is_gone(store)))
             && self.can_coordinate(&app.group)
             && (!app.is_exactly_once() || self.can_end_transactions())
             && written.all(|topic| self.topic_takes_records(&topic))

@@ -99,7 +99,7 @@ impl Survivors<'_> {
         if leaves_no_candidate(self.view, &begin) {
             return None;
         }
-        Some(PlannedFault { begin: vec![begin], end: vec![set(before)], ..PlannedFault::default() })
+        Some(PlannedFault::temporary(begin, set(before)))
     }
 
     /// Returns whether every record of a topic is needed: it is internal, or the input or changelog

@@ -23,10 +23,8 @@ impl Survivors<'_> {
     pub(super) fn grace_period(&self, source: usize, exposure: Exposure) -> Option<Duration> {
         let settings = &self.faults.sources[source].settings;
         let is_client = self.view.cluster.node(exposure.process).is_none();
-        settings
-            .lasts
-            .filter(|_| is_client && settings.kind == FaultKind::Shutdown)
-            .map(|it| it.low())
+        let lasts = settings.lasts?;
+        (is_client && settings.kind == FaultKind::Shutdown).then(|| lasts.low())
     }
 
     /// Returns whether it is worth waiting for a recurring risk with a source's kind of fault.
