@@ -10,6 +10,7 @@ use seedlog_sim_cluster::scenario::Scenario;
 use seedlog_sim_world::{ProcessId, World};
 
 use super::rare_calls::RareCalls;
+use super::{CALLS_PER_INCARNATION, per_partition};
 
 /// One consumer process. It assigns itself all partitions of all topics, and polls continuously.
 #[derive(Clone, Debug)]
@@ -36,9 +37,6 @@ const TIMEOUT: Duration = Duration::from_millis(500);
 impl ConsumerClient {
     #[must_use]
     pub fn new(scenario: &Scenario, number: u32, process: ProcessId) -> Self {
-        let positions = |topic: &seedlog_sim_cluster::scenario::Topic| {
-            vec![0; usize::try_from(topic.partitions).expect("the partition count fits usize")]
-        };
         let partitions = scenario.topics.iter().flat_map(|topic| {
             (0..).zip(0..topic.partitions).map(|(partition, _)| (topic.name.clone(), partition))
         });
@@ -49,7 +47,7 @@ impl ConsumerClient {
             calls: 0,
             polling: None,
             topics: scenario.topics.iter().map(|topic| topic.name.clone()).collect(),
-            positions: scenario.topics.iter().map(positions).collect(),
+            positions: per_partition(scenario, 0),
             max_records: usize::try_from(scenario.workload.poll_records).unwrap_or(usize::MAX),
             partitions: partitions.collect(),
             rare_calls: None,
@@ -63,7 +61,7 @@ impl ConsumerClient {
 
     fn call(&mut self, world: &mut World<Process>, op: Op) -> CallId {
         self.calls += 1;
-        let call = CallId((self.incarnation << 40) + self.calls);
+        let call = CallId(self.incarnation * CALLS_PER_INCARNATION + self.calls);
         world.call(self.process, call, Arc::new(op));
         call
     }
@@ -83,7 +81,9 @@ impl ConsumerClient {
     pub fn gone(&mut self) {
         self.incarnation += 1;
         self.polling = None;
-        self.rare_calls.iter_mut().for_each(RareCalls::forget);
+        if let Some(rare_calls) = &mut self.rare_calls {
+            rare_calls.forget();
+        }
         for positions in &mut self.positions {
             positions.fill(0);
         }

@@ -13,6 +13,8 @@ use seedlog_sim_cluster::app::{FeedTable, HostedFeed};
 use seedlog_sim_cluster::cluster::Process;
 use seedlog_sim_world::{ProcessId, Seed, Subject, World};
 
+use super::CALLS_PER_INCARNATION;
+
 /// The state of one feed process.
 #[derive(Clone, Debug)]
 pub struct Feeder {
@@ -53,9 +55,6 @@ pub struct FeedSend {
     /// Whether an earlier send of the record was acknowledged.
     pub is_repeat: bool,
 }
-
-/// The range of call IDs per incarnation, so that incarnations never share an ID.
-const CALLS_PER_INCARNATION: u64 = 1 << 40;
 
 impl Feeder {
     #[must_use]
@@ -149,20 +148,13 @@ impl Feeder {
         self.feed.answered(&record, outcome);
         let tag = Tag::of(record.key.as_ref(), record.value.as_ref());
         let (by, topic) = (Arc::clone(by), record.topic.clone());
-        match outcome {
-            Outcome::Sent { .. } => {
-                self.acked += 1;
-                if self.table.repeat.draw(&mut self.repeats) {
-                    self.again.push_back((record, true));
-                }
+        if let Outcome::Sent { .. } = outcome {
+            self.acked += 1;
+            if self.table.repeat.draw(&mut self.repeats) {
+                self.again.push_back((record, true));
             }
-            Outcome::Failed(_)
-            | Outcome::Unknown(_)
-            | Outcome::Done
-            | Outcome::Polled(_)
-            | Outcome::Rebalanced(_)
-            | Outcome::Committed(_)
-            | Outcome::Answered(_) => self.again.push_back((record, is_repeat)),
+        } else {
+            self.again.push_back((record, is_repeat));
         }
         Some(FeedSend { by, topic, tag, outcome: outcome.clone(), since, is_repeat })
     }

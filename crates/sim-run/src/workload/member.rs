@@ -14,9 +14,9 @@ use seedlog_sim_cluster::scenario::group::PoisonAction;
 use seedlog_sim_cluster::scenario::{CommitMode, GroupWork, MemberDelivery, Scenario};
 use seedlog_sim_world::{ProcessId, Seed, World};
 
-use super::ClientEvent;
 use super::pool::Pool;
 use super::rare_calls::RareCalls;
+use super::{CALLS_PER_INCARNATION, ClientEvent, per_partition};
 
 /// One member process.
 #[derive(Clone, Debug)]
@@ -36,8 +36,10 @@ pub struct MemberClient {
     done: BTreeMap<(TopicName, i32), Offset>,
     /// The worker pool, if the member processes records concurrently.
     pool: Option<Pool>,
-    /// `auto.commit.interval.ms`, and the time of the application's next periodic commit.
-    pace: (Duration, Instant),
+    /// `auto.commit.interval.ms`
+    commit_interval: Duration,
+    /// The time of the application's next periodic commit.
+    next_commit: Instant,
     /// `commit.before.rejoin`
     commits_before_rejoin: bool,
     /// The assigned partitions.
@@ -94,7 +96,6 @@ enum After {
 const TIMEOUT: Duration = Duration::from_millis(500);
 /// The backoff after an error.
 const BACKOFF: Duration = Duration::from_millis(200);
-const CALLS_PER_INCARNATION: u64 = 1 << 40;
 
 impl MemberClient {
     #[must_use]
@@ -105,9 +106,6 @@ impl MemberClient {
         number: u32,
         process: ProcessId,
     ) -> Self {
-        let reached = |topic: &seedlog_sim_cluster::scenario::Topic| {
-            vec![-1; usize::try_from(topic.partitions).expect("the partition count fits usize")]
-        };
         MemberClient {
             process,
             number,
@@ -120,7 +118,8 @@ impl MemberClient {
             commits: Vec::new(),
             done: BTreeMap::new(),
             pool: work.workers.map(Pool::new),
-            pace: (scenario.consumer.auto_commit_interval, Instant::ZERO),
+            commit_interval: scenario.consumer.auto_commit_interval,
+            next_commit: Instant::ZERO,
             commits_before_rejoin: scenario.consumer.commit_before_rejoin,
             owned: Vec::new(),
             metadata: outside(&work.id),
@@ -129,7 +128,7 @@ impl MemberClient {
             has_failed: false,
             rng: seed.stream("member", u64::from(number), 0),
             rare_calls: RareCalls::new(scenario, seed, process),
-            reached: scenario.topics.iter().map(reached).collect(),
+            reached: per_partition(scenario, -1),
             consumed: 0,
             fenced: 0,
             is_fenced: false,
@@ -196,7 +195,9 @@ impl MemberClient {
         let call = self.call(world, Op::Unsubscribe);
         self.owned.clear();
         self.done.clear();
-        self.pool.iter_mut().for_each(Pool::leave);
+        if let Some(pool) = &mut self.pool {
+            pool.leave();
+        }
         self.metadata = outside(&self.work.id);
         call
     }
@@ -209,11 +210,10 @@ impl MemberClient {
 
     /// Commits all processed offsets.
     pub fn commit(&mut self, world: &mut World<Process>) -> Option<CallId> {
-        let positions = self.positions();
+        let positions = self.take_positions();
         if positions.is_empty() {
             return None;
         }
-        self.done.clear();
         let call = self.call(world, Op::Commit(Some(positions.clone())));
         self.commits.push((call, positions));
         Some(call)
@@ -312,12 +312,12 @@ impl MemberClient {
             return None;
         }
         let is_ready = match self.work.commit {
-            CommitMode::Auto => self.pace.1 <= now,
+            CommitMode::Auto => self.next_commit <= now,
             CommitMode::Sync | CommitMode::Async => true,
             CommitMode::None => false,
         };
         if is_ready && self.work.automatic && self.commits.is_empty() {
-            self.pace.1 = now + self.pace.0;
+            self.next_commit = now + self.commit_interval;
             self.commit(world);
         }
         wake
@@ -509,7 +509,9 @@ impl MemberClient {
                 let commits = commits && self.commits_before_rejoin;
                 self.owned.retain(|owned| !partitions.contains(owned));
                 if commits && self.work.automatic && !self.done.is_empty() {
-                    self.pool.iter_mut().for_each(|pool| pool.give_up(partitions));
+                    if let Some(pool) = &mut self.pool {
+                        pool.give_up(partitions);
+                    }
                     return self.commit_and_wait(world, After::Poll);
                 }
                 self.give_up(partitions);
@@ -521,7 +523,9 @@ impl MemberClient {
     fn give_up(&mut self, partitions: &[(TopicName, i32)]) {
         self.owned.retain(|owned| !partitions.contains(owned));
         self.done.retain(|partition, _| !partitions.contains(partition));
-        self.pool.iter_mut().for_each(|pool| pool.give_up(partitions));
+        if let Some(pool) = &mut self.pool {
+            pool.give_up(partitions);
+        }
     }
 
     fn commit_and_wait(&mut self, world: &mut World<Process>, after: After) -> Option<Instant> {

@@ -102,6 +102,20 @@ pub struct ExternalTotals {
     pub consumed: u64,
 }
 
+/// The range of call IDs per incarnation, so that incarnations never share an ID.
+const CALLS_PER_INCARNATION: u64 = 1 << 40;
+
+/// Returns a table by topic and partition in which every entry is `value`.
+fn per_partition(scenario: &Scenario, value: i64) -> Vec<Vec<i64>> {
+    scenario.topics.iter().map(|topic| (0..topic.partitions).map(|_| value).collect()).collect()
+}
+
+/// Returns the error of a call that failed or may have failed.
+pub(crate) fn error_of(outcome: &Outcome) -> Option<ErrorCode> {
+    let (Outcome::Failed(error) | Outcome::Unknown(error)) = outcome else { return None };
+    Some(*error)
+}
+
 /// Returns the seek that retries a batch, if a poll failed because the batch was unreadable.
 fn read_again(world: &World<Process>, process: ProcessId) -> Option<Op> {
     let Some(Process::Consumer(consumer)) = world.node(process) else { return None };
@@ -130,9 +144,6 @@ impl Workload {
         let feeders = (0..).zip(cluster.all(Role::Feed)).zip(&scenario.feeds);
         let feeders =
             feeders.map(|((number, process), table)| Feeder::new(table, seed, number, process));
-        let partitions = |topic: &seedlog_sim_cluster::scenario::Topic| {
-            vec![-1; usize::try_from(topic.partitions).expect("the partition count fits usize")]
-        };
         Workload {
             producers: producers.collect(),
             members,
@@ -144,12 +155,8 @@ impl Workload {
             is_replay: false,
             automatic: scenario.workload.automatic,
             supervised: scenario.steps.is_empty(),
-            responses: scenario
-                .topics
-                .iter()
-                .map(|topic| vec![0; partitions(topic).len()])
-                .collect(),
-            acked: scenario.topics.iter().map(partitions).collect(),
+            responses: per_partition(scenario, 0),
+            acked: per_partition(scenario, -1),
             falls_back: scenario.producer.acks == AcksSetting::Leader,
             topics: scenario.topics.iter().map(|topic| topic.name.clone()).collect(),
             events: Vec::new(),
@@ -208,7 +215,7 @@ impl Workload {
         let name = cluster.who(process);
         let index = usize::try_from(name.number - 1).expect("the client number fits usize");
         match name.role {
-            Role::Producer => self.producer_returned(process, index, call, outcome),
+            Role::Producer => self.producer_returned(index, call, outcome),
             Role::Consumer => match index.checked_sub(self.members.len()) {
                 None => self.member_returned(world, index, call, outcome),
                 Some(index) => {
@@ -238,14 +245,9 @@ impl Workload {
         }
     }
 
-    fn producer_returned(
-        &mut self,
-        process: ProcessId,
-        index: usize,
-        call: CallId,
-        outcome: &Outcome,
-    ) {
+    fn producer_returned(&mut self, index: usize, call: CallId, outcome: &Outcome) {
         let producer = &mut self.producers[index];
+        let process = producer.process;
         if producer.is_closed_by(call) && producer.is_stopping() {
             return self.closed.push(process);
         }
@@ -260,8 +262,10 @@ impl Workload {
             None => {
                 let Some(sent) = producer.returned(call, outcome) else { return };
                 let next = producer.sent_in_transaction(&sent);
-                if producer.transactor.is_none() {
-                    self.note_acked(&sent);
+                if producer.transactor.is_none()
+                    && let Outcome::Sent { partition, offset, .. } = sent.outcome
+                {
+                    self.note_placed(&sent.topic, partition, offset.0);
                 }
                 self.events.push(ClientEvent::Sent(sent));
                 next
@@ -286,12 +290,10 @@ impl Workload {
             Some(ClientEvent::Ended(transaction, Decision::Commit, Outcome::Done))
                 if transaction.source == self.producers[index].source()
         );
-        let Some(transactor) = self.producers[index].transactor.as_mut().filter(|_| committed)
-        else {
-            return;
-        };
-        for (topic, partition, offset) in transactor.take_placed() {
-            self.note_placed(&topic, partition, offset);
+        if committed && let Some(transactor) = &mut self.producers[index].transactor {
+            for (topic, partition, offset) in transactor.take_placed() {
+                self.note_placed(&topic, partition, offset);
+            }
         }
     }
 
@@ -348,12 +350,6 @@ impl Workload {
             | Outcome::Answered(_) => self.history.ok += 1,
             Outcome::Failed(_) => self.history.fail += 1,
             Outcome::Unknown(_) => self.history.info += 1,
-        }
-    }
-
-    fn note_acked(&mut self, sent: &Sent) {
-        if let Outcome::Sent { partition, offset, .. } = sent.outcome {
-            self.note_placed(&sent.topic, partition, offset.0);
         }
     }
 

@@ -14,6 +14,7 @@ use seedlog_sim_cluster::scenario::Scenario;
 use seedlog_sim_world::value::{Range, Span};
 use seedlog_sim_world::{Draw as _, ProcessId, Seed, Subject, World};
 
+use super::CALLS_PER_INCARNATION;
 use super::event::{ClientEvent, Sent};
 use super::rare_calls::{RareCalls, RareSend};
 use super::transactor::{Due, TransactionTotals, Transactor};
@@ -69,8 +70,6 @@ pub fn source(producer: u32, incarnation: u32) -> u32 {
     producer * INCARNATIONS + incarnation.min(INCARNATIONS - 1)
 }
 
-/// The range of call IDs per incarnation, so that incarnations never share an ID.
-const CALLS_PER_INCARNATION: u64 = 1 << 40;
 /// The call ID of a flush. Sends use lower IDs.
 const FLUSH: u64 = 1 << 39;
 /// The call ID of a close. Rare flush calls use the IDs above it.
@@ -136,7 +135,7 @@ impl ProducerClient {
     ) -> RecordId {
         self.sent += 1;
         self.totals.sent += 1;
-        let record = RecordId { source: source(self.number, self.incarnation), number: self.sent };
+        let record = RecordId { source: self.source(), number: self.sent };
         let mut draws = world.dice(Subject::Send(self.process), &mut self.rng);
         let key = (!self.keys.is_empty()).then(|| match partition {
             None => self.keys[draws.place(self.keys.len())].clone(),
@@ -159,18 +158,16 @@ impl ProducerClient {
             let (number, topic) = (self.sent, topic.clone());
             self.pending.push(Pending { number, topic, since: world.now() });
         }
-        let call = CallId(u64::from(self.incarnation) * CALLS_PER_INCARNATION + self.sent);
-        world.call(self.process, call, Arc::new(op));
+        world.call(self.process, self.call_id(self.sent), Arc::new(op));
         if let Some(transaction) = self.in_transaction() {
             events.push(ClientEvent::Joined(transaction, record));
         }
-        let first = u64::from(self.incarnation) * CALLS_PER_INCARNATION + CLOSE;
         match rare_call {
             Some(RareSend::Flush) => {
-                world.call(self.process, CallId(first + self.sent), Arc::new(Op::Flush));
+                world.call(self.process, self.call_id(CLOSE + self.sent), Arc::new(Op::Flush));
             }
             Some(RareSend::Close) if !std::mem::replace(&mut self.is_closing, true) => {
-                world.call(self.process, CallId(first), Arc::new(Op::Close));
+                world.call(self.process, self.call_id(CLOSE), Arc::new(Op::Close));
             }
             Some(RareSend::Close | RareSend::Large(_)) | None => {}
         }
@@ -181,8 +178,7 @@ impl ProducerClient {
     pub fn close(&mut self, world: &mut World<Process>) {
         self.is_stopping = true;
         if !std::mem::replace(&mut self.is_closing, true) {
-            let call = CallId(u64::from(self.incarnation) * CALLS_PER_INCARNATION + CLOSE);
-            world.call(self.process, call, Arc::new(Op::Close));
+            world.call(self.process, self.call_id(CLOSE), Arc::new(Op::Close));
         }
     }
 
@@ -195,19 +191,18 @@ impl ProducerClient {
     /// Returns whether this is the call with which the application closed the client.
     #[must_use]
     pub fn is_closed_by(&self, call: CallId) -> bool {
-        call.0 == u64::from(self.incarnation) * CALLS_PER_INCARNATION + CLOSE
+        call == self.call_id(CLOSE)
     }
 
     /// Requests that all buffered records are sent immediately.
     pub fn flush(&mut self, world: &mut World<Process>) {
-        let call = CallId(u64::from(self.incarnation) * CALLS_PER_INCARNATION + FLUSH);
-        world.call(self.process, call, Arc::new(Op::Flush));
+        world.call(self.process, self.call_id(FLUSH), Arc::new(Op::Flush));
     }
 
     /// Returns the open transaction, if there is one.
     fn in_transaction(&self) -> Option<TransactionRef> {
         let number = self.transactor.as_ref()?.open()?;
-        Some(TransactionRef { source: source(self.number, self.incarnation), number })
+        Some(TransactionRef { source: self.source(), number })
     }
 
     /// The producer's index, from 0.
@@ -244,7 +239,11 @@ impl ProducerClient {
 
     /// Returns the ID of a transactional call in this incarnation.
     pub(super) fn call(&self, number: u64) -> CallId {
-        CallId(u64::from(self.incarnation) * CALLS_PER_INCARNATION + CONTROL + number)
+        self.call_id(CONTROL + number)
+    }
+
+    fn call_id(&self, number: u64) -> CallId {
+        CallId(u64::from(self.incarnation) * CALLS_PER_INCARNATION + number)
     }
 
     /// Returns the session ID of this incarnation.
@@ -258,13 +257,12 @@ impl ProducerClient {
         self.transactor_gone(events);
         let lost = self.pending();
         self.totals.unknown += lost;
-        let (source, is_plain) = (self.source(), self.transactor.is_none());
-        let pending = self.pending.drain(..).filter(|_| is_plain);
-        events.extend(pending.map(|Pending { number, topic, since }| ClientEvent::Abandoned {
-            record: RecordId { source, number },
-            topic,
-            since,
-        }));
+        for Pending { number, topic, since } in std::mem::take(&mut self.pending) {
+            if self.transactor.is_none() {
+                let record = RecordId { source: self.source(), number };
+                events.push(ClientEvent::Abandoned { record, topic, since });
+            }
+        }
         self.incarnation += 1;
         self.sent = 0;
         self.is_closing = false;
@@ -275,7 +273,7 @@ impl ProducerClient {
     /// Handles the result of a call. Returns the completed send if the call was a send of this
     /// incarnation.
     pub fn returned(&mut self, call: CallId, outcome: &Outcome) -> Option<Sent> {
-        let number = call.0.checked_sub(u64::from(self.incarnation) * CALLS_PER_INCARNATION)?;
+        let number = call.0.checked_sub(self.call_id(0).0)?;
         let index = self.pending.iter().position(|pending| pending.number == number)?;
         let Pending { topic, since, .. } = self.pending.swap_remove(index);
         match outcome {
@@ -289,7 +287,7 @@ impl ProducerClient {
                 self.totals.unknown += 1;
             }
         }
-        let record = RecordId { source: source(self.number, self.incarnation), number };
+        let record = RecordId { source: self.source(), number };
         Some(Sent { record, topic, outcome: outcome.clone(), since })
     }
 }

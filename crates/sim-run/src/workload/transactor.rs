@@ -13,7 +13,7 @@ use seedlog_sim_cluster::scenario::Scenario;
 use seedlog_sim_world::value::{Range, Ratio};
 use seedlog_sim_world::{Seed, World};
 
-use super::{ClientEvent, ProducerClient, Sent};
+use super::{ClientEvent, ProducerClient, Sent, error_of};
 
 /// The transaction state of one producer.
 #[derive(Clone, Debug)]
@@ -28,8 +28,6 @@ pub struct Transactor {
     calls: u64,
     /// The call that the stage waits for.
     awaited: Option<CallId>,
-    /// The calls that add a consumer's offsets to the transaction.
-    offsets: Vec<CallId>,
     /// The topic, partition and offset of each acknowledged record in the open transaction.
     placed: Vec<(TopicName, i32, i64)>,
     /// Whether this client has received a fencing error.
@@ -98,7 +96,6 @@ impl Transactor {
             begun: 0,
             calls: 0,
             awaited: None,
-            offsets: Vec::new(),
             placed: Vec::new(),
             fenced: false,
             totals: TransactionTotals::default(),
@@ -152,14 +149,8 @@ impl Transactor {
 
 /// Returns whether an error makes the client unusable.
 fn is_fatal(error: ErrorCode) -> bool {
-    matches!(
-        error,
-        ErrorCode::ProducerFenced
-            | ErrorCode::InvalidProducerEpoch
-            | ErrorCode::InvalidProducerIdMapping
-            | ErrorCode::TransactionCoordinatorFenced
-            | ErrorCode::InvalidTxnState
-    )
+    is_fencing(error)
+        || matches!(error, ErrorCode::TransactionCoordinatorFenced | ErrorCode::InvalidTxnState)
 }
 
 /// Returns whether an error means that another producer has taken over the transactional ID. When a
@@ -196,9 +187,7 @@ impl ProducerClient {
 
     /// Begins a transaction, which includes all following sends.
     pub fn begin(&mut self, world: &mut World<Process>) -> bool {
-        if self.control(world, Op::BeginTransaction).is_none() {
-            return false;
-        }
+        self.control(world, Op::BeginTransaction);
         let Some(transactor) = &mut self.transactor else { return false };
         let left = transactor.size.draw(&mut transactor.rng);
         let aborts = transactor.aborts.draw(&mut transactor.rng);
@@ -243,28 +232,17 @@ impl ProducerClient {
         };
         let transaction = TransactionRef { source: self.source(), number };
         events.push(ClientEvent::Offsets(transaction, Arc::clone(&group.group), positions.clone()));
-        let call = self.control(world, Op::SendOffsets { positions, group });
-        if let Some(transactor) = &mut self.transactor {
-            transactor.offsets.extend(call);
-        }
+        self.control(world, Op::SendOffsets { positions, group });
         true
     }
 
     /// Handles the result of a send in the open transaction.
     pub(super) fn sent_in_transaction(&mut self, sent: &Sent) -> Next {
         let Some(transactor) = &mut self.transactor else { return Next::Nothing };
-        match &sent.outcome {
-            Outcome::Sent { partition, offset, .. } => {
-                transactor.placed.push((sent.topic.clone(), *partition, offset.0));
-                Next::Nothing
-            }
-            Outcome::Failed(error) | Outcome::Unknown(error) => transactor.failed(*error),
-            Outcome::Done
-            | Outcome::Polled(_)
-            | Outcome::Rebalanced(_)
-            | Outcome::Committed(_)
-            | Outcome::Answered(_) => Next::Nothing,
+        if let Outcome::Sent { partition, offset, .. } = sent.outcome {
+            transactor.placed.push((sent.topic.clone(), partition, offset.0));
         }
+        error_of(&sent.outcome).map_or(Next::Nothing, |error| transactor.failed(error))
     }
 
     /// Handles the result of a transactional call. Returns `None` for any other call.
@@ -280,15 +258,7 @@ impl ProducerClient {
         if call.0 <= first || call.0 > first + transactor.calls {
             return None;
         }
-        let error = match outcome {
-            Outcome::Failed(error) | Outcome::Unknown(error) => Some(*error),
-            Outcome::Done
-            | Outcome::Sent { .. }
-            | Outcome::Polled(_)
-            | Outcome::Rebalanced(_)
-            | Outcome::Committed(_)
-            | Outcome::Answered(_) => None,
-        };
+        let error = error_of(outcome);
         if transactor.awaited != Some(call) {
             // This is the result of a begin or of sending offsets. After an error, the transaction
             // can only be aborted.
@@ -335,7 +305,6 @@ impl ProducerClient {
         transactor.begun = 0;
         transactor.calls = 0;
         transactor.awaited = None;
-        transactor.offsets.clear();
         transactor.placed.clear();
         transactor.fenced = false;
     }
@@ -364,37 +333,24 @@ impl Transactor {
     }
 
     fn ended(&mut self, decision: Decision, outcome: &Outcome) -> Next {
-        match outcome {
-            Outcome::Failed(error) => {
-                self.note_fencing(*error);
-                if decision == Decision::Commit && !is_fatal(*error) {
-                    self.stage = TransactionStage::Open { left: 0, aborts: true, doomed: true };
-                    return Next::Nothing;
-                }
-                self.totals.unknown += u64::from(decision == Decision::Abort);
-                self.stage = TransactionStage::Over;
-                Next::NewLife
+        let Some(error) = error_of(outcome) else {
+            match decision {
+                Decision::Commit => self.totals.committed += 1,
+                Decision::Abort => self.totals.aborted += 1,
             }
-            Outcome::Unknown(error) => {
-                self.note_fencing(*error);
-                self.totals.unknown += 1;
-                self.stage = TransactionStage::Over;
-                Next::NewLife
-            }
-            Outcome::Done
-            | Outcome::Sent { .. }
-            | Outcome::Polled(_)
-            | Outcome::Rebalanced(_)
-            | Outcome::Committed(_)
-            | Outcome::Answered(_) => {
-                match decision {
-                    Decision::Commit => self.totals.committed += 1,
-                    Decision::Abort => self.totals.aborted += 1,
-                }
-                self.stage = TransactionStage::Idle;
-                Next::Nothing
-            }
+            self.stage = TransactionStage::Idle;
+            return Next::Nothing;
+        };
+        self.note_fencing(error);
+        let is_failed_commit =
+            decision == Decision::Commit && matches!(outcome, Outcome::Failed(_));
+        if is_failed_commit && !is_fatal(error) {
+            self.stage = TransactionStage::Open { left: 0, aborts: true, doomed: true };
+            return Next::Nothing;
         }
+        self.totals.unknown += u64::from(!is_failed_commit);
+        self.stage = TransactionStage::Over;
+        Next::NewLife
     }
 
     /// Removes and returns the positions of the records in the transaction that just committed.
@@ -419,7 +375,6 @@ mod tests {
             begun: 1,
             calls: 0,
             awaited: None,
-            offsets: Vec::new(),
             placed: Vec::new(),
             fenced: false,
             totals: TransactionTotals::default(),
