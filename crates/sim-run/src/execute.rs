@@ -152,7 +152,7 @@ pub fn observe_again(recording: Recording) -> Result<(Report, Recording), String
 /// Runs to the end, and collects a digest at every checkpoint.
 fn observe(run: &mut Run) -> (Report, Vec<(u64, String)>) {
     let mut checkpoints = Vec::new();
-    let result = caught(|| {
+    let report = report_after(run, |run| {
         let mut next = CHECKPOINT;
         while run.step() {
             if run.world.events() >= next {
@@ -161,10 +161,6 @@ fn observe(run: &mut Run) -> (Report, Vec<(u64, String)>) {
             }
         }
     });
-    let report = match result {
-        Ok(()) => run.report(),
-        Err(payload) => panicked(run, &*payload),
-    };
     (report, checkpoints)
 }
 
@@ -188,7 +184,12 @@ pub fn narrated(mut run: Run) -> Run {
 /// that point.
 #[must_use]
 pub fn advance(run: &mut Run, mut proceed: impl FnMut(&mut Run) -> bool) -> Report {
-    match caught(|| while proceed(run) && run.step() {}) {
+    report_after(run, |run| while proceed(run) && run.step() {})
+}
+
+/// Returns the report of a run after `drive` has returned or panicked.
+pub(crate) fn report_after(run: &mut Run, drive: impl FnOnce(&mut Run)) -> Report {
+    match caught(|| drive(run)) {
         Ok(()) => run.report(),
         Err(payload) => panicked(run, &*payload),
     }
@@ -213,16 +214,12 @@ pub fn events_before(mut run: Run, report: &Report) -> Vec<String> {
 
 /// Continues a run until event `to` or the end. Writes the trace as it goes, then the findings.
 pub fn trace(mut run: Run, to: u64, mut write: impl FnMut(&str)) -> Report {
-    let result = caught(|| {
+    let report = report_after(&mut run, |run| {
         while run.world.events() <= to && run.step() {
-            drain(&mut run, &mut write);
+            drain(run, &mut write);
         }
     });
     drain(&mut run, &mut write);
-    let report = match result {
-        Ok(()) => run.report(),
-        Err(payload) => panicked(&run, &*payload),
-    };
     for finding in &report.findings {
         write(&format!("{} {}: {}\n", finding.code, finding.name, finding.detail));
     }

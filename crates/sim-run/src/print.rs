@@ -115,10 +115,9 @@ fn heading(report: &Report) -> String {
 /// Formats the cause of a violated invariant. For claims, the delivery report has the causes.
 fn cause(report: &Report) -> String {
     let is_invariant = report.findings.first().is_some_and(|it| !it.is_of_claims());
-    let diagnosis = report.diagnosis.as_ref().filter(|_| report.verdict == Verdict::Violated);
-    let Some((_, reason)) = diagnosis.filter(|_| is_invariant) else { return String::new() };
+    let Some((_, reason)) = &report.diagnosis else { return String::new() };
     // A known issue has its own row.
-    if reason.cause == "known-issue" {
+    if !is_invariant || report.verdict != Verdict::Violated || reason.cause == "known-issue" {
         return String::new();
     }
     let fix = Some(reason.cure()).filter(|fix| !fix.is_empty());

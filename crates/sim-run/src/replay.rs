@@ -39,7 +39,7 @@ pub fn replay(mut run: Run, recording: &Recording) -> Replayed {
     let mut last = 0;
     let mut checkpoints = recording.checkpoints.iter();
     let mut next = checkpoints.next();
-    let result = execute::caught(|| {
+    let report = execute::report_after(&mut run, |run| {
         while run.step() {
             let Some((events, digest)) = next else { continue };
             if run.world.events() < *events {
@@ -53,10 +53,6 @@ pub fn replay(mut run: Run, recording: &Recording) -> Replayed {
             next = checkpoints.next();
         }
     });
-    let report = match result {
-        Ok(()) => run.report(),
-        Err(payload) => execute::panicked(&run, &*payload),
-    };
     let same = report.digest == recording.digest && report.verdict.name() == recording.verdict;
     if diverged.is_none() && !same {
         diverged = Some((last, recording.events.max(report.events)));

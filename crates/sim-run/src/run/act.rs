@@ -5,8 +5,8 @@ use seedlog::time::millis;
 use seedlog_sim_check::Decision;
 use seedlog_sim_cluster::cluster::{self, Timer};
 use seedlog_sim_cluster::scenario::script::{
-    Action, ClockAct, LinkAct, MessageHold, NodeExpr, Number, ProcessAct, ProcessName, ProcessSet,
-    Role, Step, TransactAct, Unflushed,
+    Action, ClockAct, LinkAct, MessageHold, Number, ProcessAct, ProcessSet, Role, Step,
+    TransactAct, Unflushed,
 };
 use seedlog_sim_world::{Fault, PowerLoss, ProcessId};
 
@@ -77,8 +77,7 @@ impl Run {
     }
 
     fn transact(&mut self, producer: usize, act: TransactAct) {
-        let number = u32::try_from(producer + 1).expect("the producer number fits u32");
-        let node = NodeExpr::Who(ProcessName { role: Role::Producer, number });
+        let node = self.cluster.node_expr(self.workload.producers[producer].process);
         self.decided(&Action::Transact(act, node));
     }
 
@@ -226,13 +225,15 @@ impl Run {
         if self.watch.chronicle.is_some() || self.watch.diagram.is_some() {
             let action = &self.evaluator().named(action);
             let text = self.script.resolve(action.to_string(), &self.cluster);
-            if let Some(diagram) = &mut self.watch.diagram {
+            // The lifecycle event of the process adds the row for a start.
+            let is_start = matches!(action, Action::Process(ProcessAct::Start, _));
+            if !is_start && let Some(diagram) = &mut self.watch.diagram {
                 diagram.action(&self.world, action.doing(), &text);
             }
             // After a crash of the sender, a delay has nothing to release.
             let is_void = matches!(action, Action::Release(name, _)
                 if name.starts_with(DELAY_PREFIX) && self.held.count(name, &self.world) == 0);
-            if let Some(timeline) = self.watch.chronicle.as_mut().filter(|_| !is_void) {
+            if !is_void && let Some(timeline) = &mut self.watch.chronicle {
                 timeline.action(&self.world, action, text);
             }
         }
@@ -268,10 +269,7 @@ impl Run {
                     self.world.power_loss(process, power_loss(*unflushed), &mut self.watch);
                 }
             }
-            Action::Link(act, from, to, both) => {
-                let (one, other) = (now.group(from)?, now.group(to)?);
-                self.link_act(act, (from, &one), (to, &other), *both);
-            }
+            Action::Link(act, from, to, both) => self.link_act(act, from, to, *both)?,
             Action::HealAll => self.heal_everything(),
             Action::Isolate(group) => {
                 let inside = now.group(group)?;
@@ -396,20 +394,20 @@ impl Run {
         }
     }
 
-    /// Changes the links between two process sets, each given with its current members. The
-    /// delivery report treats named processes that are cut from a whole class (such as `all` or
-    /// `brokers`) as isolated.
+    /// Changes the links between two process sets. The delivery report treats named processes that
+    /// are cut from a whole class (such as `all` or `brokers`) as isolated.
     fn link_act(
         &mut self,
         act: &LinkAct,
-        (from, senders): (&ProcessSet, &[ProcessId]),
-        (to, receivers): (&ProcessSet, &[ProcessId]),
+        from: &ProcessSet,
+        to: &ProcessSet,
         both: bool,
-    ) {
+    ) -> Option<()> {
+        let (senders, receivers) = (self.evaluator().group(from)?, self.evaluator().group(to)?);
         let is_all = |group: &ProcessSet| !matches!(group, ProcessSet::Nodes(_));
-        let cut_off = match (is_all(from), is_all(to)) {
-            (false, true) => senders,
-            (true, false) => receivers,
+        let cut_off: &[ProcessId] = match (is_all(from), is_all(to)) {
+            (false, true) => &senders,
+            (true, false) => &receivers,
             (true, true) | (false, false) => &[],
         };
         match act {
@@ -417,21 +415,16 @@ impl Run {
             LinkAct::Heal => self.watch.cut_off(cut_off, false, &self.world),
             LinkAct::Clog | LinkAct::Lag(_) => {}
         }
-        let links = links::between(senders, receivers, both);
+        let links = links::between(&senders, &receivers, both);
         self.links.act(act, &links, &self.faults.gone, &mut self.world);
+        Some(())
     }
 
     fn hold(&mut self, hold: &MessageHold) -> Option<bool> {
         let now = self.evaluator();
-        let ends = |group: &ProcessSet| match group {
-            ProcessSet::Everybody => Some(vec![None]),
-            ProcessSet::Nodes(_)
-            | ProcessSet::Brokers
-            | ProcessSet::Controllers
-            | ProcessSet::Servers
-            | ProcessSet::Clients
-            | ProcessSet::Rack(_)
-            | ProcessSet::Except(..) => Some(now.group(group)?.into_iter().map(Some).collect()),
+        let ends = |group: &ProcessSet| match *group == ProcessSet::Everybody {
+            true => Some(vec![None]),
+            false => Some(now.group(group)?.into_iter().map(Some).collect()),
         };
         let (from, to) = (ends(&hold.from)?, ends(&hold.to)?);
         self.held.hold(hold, &from, &to, &mut self.world);

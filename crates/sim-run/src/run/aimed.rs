@@ -54,7 +54,9 @@ impl Run {
     #[inline(never)]
     pub(super) fn observe_risks(&mut self) {
         self.with_aim(|aim, cx| aim.observe(cx));
-        self.watch.risks.iter_mut().for_each(RiskMonitor::clear_news);
+        if let Some(risks) = &mut self.watch.risks {
+            risks.clear_news();
+        }
     }
 
     /// Returns the timer of the aim, which has the number after the last source.

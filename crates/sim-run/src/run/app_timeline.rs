@@ -21,6 +21,7 @@ use super::Finding;
 use super::line::{Line, Moment};
 use super::response_error::refused;
 use super::timeline::{Part, moved, offset_committed};
+use crate::workload::error_of;
 
 /// The maximum number of lines of each kind. The newest lines are kept.
 const RECORDS: usize = 16;
@@ -189,7 +190,9 @@ impl AppTimeline {
     }
 
     fn decided(&mut self, world: &World<Process>, process: ProcessId, note: &TransactionNote) {
-        if let Some(commit) = note.to.decision().filter(|_| note.committed) {
+        if let Some(commit) = note.to.decision()
+            && note.committed
+        {
             let text = if commit { "committed" } else { "aborted" };
             let id = &note.transactional_id;
             let text = format!("records the transaction of {id} as {text}");
@@ -266,10 +269,10 @@ impl AppTimeline {
         }
         let events = || shown.iter().map(|line| line.line.at.event);
         let last = events().max().unwrap_or(u64::MAX);
-        let within = (events().min().unwrap_or(0), last);
-        shown.extend(self.around(within, LIFECYCLES, |kind| matches!(kind, Kind::Lifecycle)));
-        shown.extend(self.around(within, MOVES, |kind| matches!(kind, Kind::Move)));
-        shown.extend(self.around(within, COMMITS, |kind| matches!(kind, Kind::Commit { .. })));
+        let first = events().min().unwrap_or(0);
+        shown.extend(self.around(first, last, LIFECYCLES, |kind| matches!(kind, Kind::Lifecycle)));
+        shown.extend(self.around(first, last, MOVES, |kind| matches!(kind, Kind::Move)));
+        shown.extend(self.around(first, last, COMMITS, |kind| matches!(kind, Kind::Commit { .. })));
         if is_stuck {
             shown.extend(self.errors(finding.at_ms));
         }
@@ -360,12 +363,7 @@ impl AppTimeline {
 
     /// Returns lines of one kind: the last few before a range of events, those within it, and then
     /// those after it.
-    fn around(
-        &self,
-        (first, last): (u64, u64),
-        max: usize,
-        is: impl Fn(&Kind) -> bool,
-    ) -> Vec<&Entry> {
+    fn around(&self, first: u64, last: u64, max: usize, is: impl Fn(&Kind) -> bool) -> Vec<&Entry> {
         const LED: usize = 3;
         let lines: Vec<&Entry> = self.entries.iter().filter(|line| is(&line.kind)).collect();
         let from = lines.partition_point(|line| line.line.at.event < first).saturating_sub(LED);
@@ -438,15 +436,7 @@ fn unsent(note: &UnsentNote) -> String {
 }
 
 fn failure(outcome: &Outcome) -> String {
-    match outcome {
-        Outcome::Failed(error) | Outcome::Unknown(error) => error.to_string(),
-        Outcome::Done
-        | Outcome::Sent { .. }
-        | Outcome::Polled(_)
-        | Outcome::Rebalanced(_)
-        | Outcome::Committed(_)
-        | Outcome::Answered(_) => format!("{outcome:?}"),
-    }
+    error_of(outcome).map_or_else(|| format!("{outcome:?}"), |error| error.to_string())
 }
 
 fn entry_kind(note: &WorkedNote) -> Kind {

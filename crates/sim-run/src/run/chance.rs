@@ -51,7 +51,7 @@ fn subject(subject: Subject, cluster: &Cluster) -> String {
     }
 }
 
-fn kind_name(kind: MessageKind) -> &'static str {
+pub fn kind_name(kind: MessageKind) -> &'static str {
     match kind {
         MessageKind::Request => "request",
         MessageKind::Response => "response",

@@ -26,9 +26,6 @@ const NETWORK: [Fault; 9] = [
     Fault::Reset,
 ];
 
-/// The clients that share an ID, and how often one of them was fenced.
-type SharingClients = (Vec<String>, u64);
-
 impl RunView<'_> {
     /// Returns the statements of the delivery report. Empty if the run has no checkers.
     #[must_use]
@@ -89,12 +86,14 @@ impl RunView<'_> {
     /// them was fenced.
     fn shared_names(&self) -> Vec<Shared> {
         let view = self.view;
-        let mut names: BTreeMap<(&'static str, Arc<str>), SharingClients> = BTreeMap::new();
+        let mut names: BTreeMap<(&'static str, Arc<str>), Shared> = BTreeMap::new();
         let mut add = |setting, name: Option<Arc<str>>, process, fenced| {
             let Some(name) = name else { return };
-            let (clients, times) = names.entry((setting, name)).or_default();
-            clients.push(view.world.name(process).to_string());
-            *times += fenced;
+            let key = (setting, Arc::clone(&name));
+            let unused = Shared { setting, name, clients: Vec::new(), times: 0 };
+            let shared = names.entry(key).or_insert(unused);
+            shared.clients.push(view.world.name(process).to_string());
+            shared.times += fenced;
         };
         for producer in &self.workload.producers {
             let all = view.scenario.transactions.as_ref();
@@ -107,14 +106,6 @@ impl RunView<'_> {
                 group.and_then(|it| it.instance(member.number, &member.process.0.to_string()));
             add("group.instance.id", instance, member.process, member.fenced);
         }
-        let shared =
-            names.into_iter().filter(|(_, (clients, times))| clients.len() > 1 && *times > 0);
-        let shared = shared.map(|((setting, name), (clients, times))| Shared {
-            setting,
-            name,
-            clients,
-            times,
-        });
-        shared.collect()
+        names.into_values().filter(|it| it.clients.len() > 1 && it.times > 0).collect()
     }
 }

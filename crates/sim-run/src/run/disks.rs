@@ -58,7 +58,9 @@ impl Disks {
                 }
                 // The reference models assume that durable records stay.
                 watch.conformance = None;
-                watch.checkers.iter_mut().for_each(|it| it.log_damaged(node, log, is_gone));
+                if let Some(checkers) = &mut watch.checkers {
+                    checkers.log_damaged(node, log, is_gone);
+                }
             }
         }
     }

@@ -140,7 +140,8 @@ impl Evaluator<'_> {
         } else if let Action::Link(_, from, to, _) | Action::Hold(MessageHold { from, to, .. }) =
             &mut action
         {
-            [from, to].into_iter().for_each(all);
+            all(from);
+            all(to);
         } else if let Action::Reassign(_, to) = &mut action {
             to.iter_mut().for_each(one);
         } else if let Action::Clock(target, _) = &mut action {
@@ -159,6 +160,7 @@ impl Evaluator<'_> {
             Some(by) => view.partition_of(self.node(by)?, part),
         };
         let quorum = |node: &NodeExpr| view.quorum(self.node(node)?);
+        let count = |count: usize| i64::try_from(count).expect("a count fits i64");
         Some(match number {
             Number::Literal(number) => *number,
             Number::Plus(number, more) => self.number(number)?.saturating_add(*more),
@@ -187,16 +189,19 @@ impl Evaluator<'_> {
             Number::Starts(node) => i64::from(self.view.world.incarnation(self.node(node)?)),
             Number::Partitions(topic) => {
                 let id = self.view.image.names.get(topic)?;
-                i64::try_from(self.view.image.topics.get(id)?.partitions.len())
-                    .expect("a count fits i64")
+                count(view.image.topics.get(id)?.partitions.len())
             }
             Number::LastStable(part, node) => replica(part, node)?.last_stable.0,
-            Number::Committed(..)
-            | Number::Generation(_)
-            | Number::Members(_)
-            | Number::Owned(_)
-            | Number::ProducerEpoch(_)
-            | Number::Rebalances => self.coordinated(number)?,
+            Number::Committed(group, part) => {
+                view.coordinators.offset(group, &part.topic, part.partition)?.0
+            }
+            Number::Generation(group) => i64::from(view.coordinators.group(group)?.generation),
+            Number::Members(group) => count(view.coordinators.group(group)?.members.len()),
+            Number::Owned(node) => count(self.workload.members[self.member(node)?].owned().len()),
+            Number::ProducerEpoch(id) => {
+                i64::from(view.coordinators.transaction(&self.transactional_id(id))?.epoch.0)
+            }
+            Number::Rebalances => i64::try_from(view.coordinators.rebalances).ok()?,
         })
     }
 
@@ -208,47 +213,6 @@ impl Evaluator<'_> {
         let transactions = self.view.scenario.transactions.as_ref();
         let id = producer.zip(transactions).and_then(|(producer, all)| all.id(producer));
         id.unwrap_or_else(|| Arc::clone(word))
-    }
-
-    /// Evaluates a number that comes from a coordinator or a group member.
-    fn coordinated(&self, number: &Number) -> Option<i64> {
-        let coordinators = self.view.coordinators;
-        let count = |count: usize| i64::try_from(count).expect("a count fits i64");
-        Some(match number {
-            Number::Committed(group, part) => {
-                coordinators.offset(group, &part.topic, part.partition)?.0
-            }
-            Number::Generation(group) => i64::from(coordinators.group(group)?.generation),
-            Number::Members(group) => count(coordinators.group(group)?.members.len()),
-            Number::Owned(node) => {
-                let process = self.node(node)?;
-                let mut members = self.workload.members.iter();
-                count(members.find(|member| member.process == process)?.owned().len())
-            }
-            Number::ProducerEpoch(id) => {
-                i64::from(coordinators.transaction(&self.transactional_id(id))?.epoch.0)
-            }
-            Number::Rebalances => i64::try_from(coordinators.rebalances).ok()?,
-            Number::Literal(_)
-            | Number::Plus(..)
-            | Number::Bound(_)
-            | Number::Time
-            | Number::Waited
-            | Number::LogEnd(..)
-            | Number::LogStart(..)
-            | Number::HighWatermark(..)
-            | Number::LeaderEpoch(..)
-            | Number::PartitionEpoch(..)
-            | Number::ClientCount(..)
-            | Number::Held(_)
-            | Number::QuorumEpoch(_)
-            | Number::QuorumLogEnd(_)
-            | Number::QuorumHighWatermark(_)
-            | Number::BrokerEpoch(_)
-            | Number::Starts(_)
-            | Number::Partitions(_)
-            | Number::LastStable(..) => return None,
-        })
     }
 
     fn tally(&self, tally: ClientCount, target: Option<&NodeExpr>) -> Option<i64> {
@@ -270,7 +234,7 @@ impl Evaluator<'_> {
         let fenced: u64 = members.map(|member| member.fenced).sum();
         let fenced = if tally == ClientCount::Fenced { fenced } else { 0 };
         let external: u64 =
-            external.filter(|_| tally == ClientCount::Acked).map(|it| it.acked).sum();
+            if tally == ClientCount::Acked { external.map(|it| it.acked).sum() } else { 0 };
         let producers = self.workload.producers.iter().filter(|p| matches(p.process));
         let count = producers.map(|producer| match tally {
             ClientCount::Sent => producer.totals.sent,

@@ -91,14 +91,12 @@ impl LinkFaults {
         let (unavailable, connected): (Vec<ProcessId>, Vec<ProcessId>) =
             everybody.iter().copied().partition(|one| is_cut_off(*one, core, world));
         watch.cut_off(&connected, false, world);
-        for one in everybody.iter().copied() {
-            for other in everybody.iter().copied().filter(|other| *other != one) {
-                world.unclog(one, other);
-                if unavailable.contains(&one) || unavailable.contains(&other) {
-                    world.block(one, other);
-                } else {
-                    world.unblock(one, other);
-                }
+        for (one, other) in between(&everybody, &everybody, false) {
+            world.unclog(one, other);
+            if unavailable.contains(&one) || unavailable.contains(&other) {
+                world.block(one, other);
+            } else {
+                world.unblock(one, other);
             }
         }
     }
@@ -127,10 +125,8 @@ pub fn between(from: &[ProcessId], to: &[ProcessId], both: bool) -> Vec<Link> {
 
 /// Cuts all links between the `inside` processes and all others.
 pub fn isolate(inside: &[ProcessId], cluster: &Cluster, world: &mut World<Process>) {
-    for one in inside {
-        for other in cluster.everybody().filter(|other| !inside.contains(other)) {
-            world.block(*one, other);
-            world.block(other, *one);
-        }
+    let outside: Vec<ProcessId> = cluster.everybody().filter(|it| !inside.contains(it)).collect();
+    for (from, to) in between(inside, &outside, true) {
+        world.block(from, to);
     }
 }

@@ -160,34 +160,23 @@ impl RunView<'_> {
     /// Returns the last offset that consumers must read, by topic and partition, or -1 if there is
     /// none.
     fn expected_reads(&self) -> Vec<Vec<i64>> {
+        let view = self.view;
         let mut expected = self.workload.acked.clone();
         for (topic, highest) in self.view.scenario.topics.iter().zip(&mut expected) {
             for (partition, highest) in (0..).zip(highest) {
                 let part = Part { topic: topic.name.clone(), partition };
-                *highest = self.visible(&part, *highest).min(self.last_there(&part));
+                let leader = view.partition(&part).and_then(|state| view.process(state.leader));
+                let log = leader.and_then(|leader| view.replica(leader, view.id(&part)?));
+                let (start, last) = log.map_or((0, i64::MAX), |log| (log.start.0, log.end.0 - 1));
+                // After the loss of all replicas, a log can end below acknowledged offsets.
+                *highest = self.visible(&part, *highest).min(last);
                 // Deleted records no longer need to be read.
-                if self.log_start(&part).unwrap_or(0) > *highest {
+                if start > *highest {
                     *highest = -1;
                 }
             }
         }
         expected
-    }
-
-    /// Returns the last offset in the leader's log. It can be below acknowledged offsets, because a
-    /// log restarts after the loss of all replicas.
-    fn last_there(&self, part: &Part) -> i64 {
-        let view = self.view;
-        let leader = view.partition(part).and_then(|state| view.process(state.leader));
-        let replica = leader.and_then(|leader| view.replica(leader, view.id(part)?));
-        replica.map_or(i64::MAX, |replica| replica.end.0 - 1)
-    }
-
-    /// Returns the leader's log start offset, or `None` if there is no leader.
-    fn log_start(&self, part: &Part) -> Option<i64> {
-        let view = self.view;
-        let leader = view.process(view.partition(part)?.leader)?;
-        Some(view.replica(leader, view.id(part)?)?.start.0)
     }
 
     /// Returns the last offset, up to `highest`, that `read_committed` consumers can read. Without
@@ -207,8 +196,8 @@ impl RunView<'_> {
         let view = self.view;
         let has_lost = self.watch.checkers.as_ref().is_some_and(|it| it.may_hang(id));
         let leader = view.image.partition(id).and_then(|state| view.process(state.leader));
-        let replica = leader.filter(|_| has_lost).and_then(|leader| view.replica(leader, id));
-        replica.is_some_and(|replica| replica.last_stable < replica.high_watermark)
+        let replica = leader.and_then(|leader| view.replica(leader, id));
+        has_lost && replica.is_some_and(|replica| replica.last_stable < replica.high_watermark)
     }
 
     /// Returns whether any such transaction exists. It could block reads of group offsets or of an
@@ -233,11 +222,10 @@ impl RunView<'_> {
             return None;
         }
         let topics = self.view.scenario.topics.iter().zip(&self.workload.acked);
-        let acked = topics.flat_map(|(topic, highest)| {
+        let mut acked = topics.flat_map(|(topic, highest)| {
             let highest = (0..).zip(highest).filter(|(_, highest)| **highest >= 0);
             highest.map(move |(partition, highest)| (&topic.name, partition, *highest))
         });
-        let mut acked = acked.into_iter();
         acked
             .find_map(|(topic, partition, highest)| self.unprocessed_in(topic, partition, highest))
             .or_else(|| self.unprocessed_by_apps())

@@ -272,8 +272,9 @@ impl Run {
     fn begin_stabilization(&mut self) {
         let (now, phases) = (self.world.now(), self.scenario.phases);
         let is_whole = self.faults.gone.is_empty() && self.faults.data_loss.lost_voters.is_empty();
-        if let Some(conformance) =
-            self.watch.conformance.as_mut().filter(|_| is_whole && !phases.calm.is_zero())
+        if let Some(conformance) = &mut self.watch.conformance
+            && is_whole
+            && !phases.calm.is_zero()
         {
             conformance.unrest = Some((now, String::new()));
             let (on, is_replay) = (self.scenario.workload.automatic, self.decisions.is_replaying());
@@ -378,7 +379,7 @@ impl Run {
             );
         }
         let can_end = self.survivors().can_end_transactions();
-        let checkers = self.watch.checkers.as_ref().filter(|_| can_end);
+        let checkers = if can_end { self.watch.checkers.as_ref() } else { None };
         match checkers.and_then(Checkers::hanging_transaction) {
             Some(open) => {
                 let check = Check::NoHangingTransaction;

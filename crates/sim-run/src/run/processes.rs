@@ -84,10 +84,9 @@ impl Shutdowns {
             },
             Role::Producer => {
                 let mut producers = workload.producers.iter_mut();
-                producers
-                    .find(|it| it.process == process)
-                    .into_iter()
-                    .for_each(|it| it.close(world));
+                if let Some(producer) = producers.find(|it| it.process == process) {
+                    producer.close(world);
+                }
             }
             Role::Controller | Role::Admin | Role::Store | Role::Feed => {
                 crash(process, world, watch);

@@ -20,17 +20,8 @@ impl Evaluator<'_> {
     pub fn admin_request(&self, action: &Action) -> Option<Request> {
         let timeout = ADMIN_TIMEOUT;
         Some(match action {
-            Action::Reassign(part, to) => {
-                let replicas = self.node_ids(to)?;
-                let partitions = vec![(part.topic.clone(), part.partition, Some(replicas))];
-                let request = reassignments(timeout, partitions);
-                Request::AlterPartitionReassignments(request)
-            }
-            Action::CancelReassignment(part) => {
-                let partitions = vec![(part.topic.clone(), part.partition, None)];
-                let request = reassignments(timeout, partitions);
-                Request::AlterPartitionReassignments(request)
-            }
+            Action::Reassign(part, to) => reassign(part, Some(self.node_ids(to)?)),
+            Action::CancelReassignment(part) => reassign(part, None),
             Action::Elect(part, unclean) => Request::ElectLeaders(admin::ElectLeadersRequest {
                 election: if *unclean {
                     admin::Election::Unclean
@@ -120,11 +111,12 @@ impl Evaluator<'_> {
     }
 }
 
-fn reassignments(
-    timeout: Duration,
-    partitions: Vec<(Arc<str>, i32, Option<Vec<NodeId>>)>,
-) -> admin::AlterReassignmentsRequest {
-    admin::AlterReassignmentsRequest { timeout, allow_factor_change: true, partitions }
+fn reassign(part: &Part, replicas: Option<Vec<NodeId>>) -> Request {
+    Request::AlterPartitionReassignments(admin::AlterReassignmentsRequest {
+        timeout: ADMIN_TIMEOUT,
+        allow_factor_change: true,
+        partitions: vec![(part.topic.clone(), part.partition, replicas)],
+    })
 }
 
 fn set_config(topic: &Arc<str>, name: &Arc<str>, value: Option<&Arc<str>>) -> Request {

@@ -7,29 +7,11 @@ use seedlog::message::error_response::error_of;
 /// Returns the first error in a response to a group member or a producer.
 #[must_use]
 pub fn refused(response: &Response) -> Option<ErrorCode> {
-    data_error(response)
-        .or_else(|| membership_error(response))
-        .or_else(|| offset_error(response))
-        .or_else(|| transaction_error(response))
-        .or_else(|| first([error_of(response)]))
-}
-
-fn first(errors: impl IntoIterator<Item = ErrorCode>) -> Option<ErrorCode> {
-    errors.into_iter().find(|error| !error.is_ok())
-}
-
-fn data_error(response: &Response) -> Option<ErrorCode> {
     if let Response::Produce(body) = response {
         first(body.partitions.iter().map(|partition| partition.error))
     } else if let Response::Fetch(body) = response {
         first([body.error].into_iter().chain(body.partitions.iter().map(|each| each.error)))
-    } else {
-        None
-    }
-}
-
-fn membership_error(response: &Response) -> Option<ErrorCode> {
-    if let Response::FindCoordinator(body) = response {
+    } else if let Response::FindCoordinator(body) = response {
         first(body.coordinators.iter().map(|found| found.error))
     } else if let Response::JoinGroup(body) = response {
         first([body.error])
@@ -39,13 +21,7 @@ fn membership_error(response: &Response) -> Option<ErrorCode> {
         first([body.error])
     } else if let Response::ConsumerGroupHeartbeat(body) = response {
         first([body.error])
-    } else {
-        None
-    }
-}
-
-fn offset_error(response: &Response) -> Option<ErrorCode> {
-    if let Response::OffsetCommit(body) = response {
+    } else if let Response::OffsetCommit(body) = response {
         first(body.partitions.iter().map(|(_, _, error)| *error))
     } else if let Response::OffsetFetch(body) = response {
         let of = body.groups.iter().flat_map(|group| {
@@ -55,13 +31,7 @@ fn offset_error(response: &Response) -> Option<ErrorCode> {
         first(of)
     } else if let Response::TxnOffsetCommit(body) = response {
         first(body.partitions.iter().map(|(_, _, error)| *error))
-    } else {
-        None
-    }
-}
-
-fn transaction_error(response: &Response) -> Option<ErrorCode> {
-    if let Response::AddPartitionsToTxn(body) = response {
+    } else if let Response::AddPartitionsToTxn(body) = response {
         let of = body.transactions.iter().flat_map(|(_, partitions)| partitions);
         first([body.error].into_iter().chain(of.map(|(_, _, error)| *error)))
     } else if let Response::AddOffsetsToTxn(body) = response {
@@ -69,6 +39,10 @@ fn transaction_error(response: &Response) -> Option<ErrorCode> {
     } else if let Response::EndTxn(body) = response {
         first([body.error])
     } else {
-        None
+        first([error_of(response)])
     }
+}
+
+fn first(errors: impl IntoIterator<Item = ErrorCode>) -> Option<ErrorCode> {
+    errors.into_iter().find(|error| !error.is_ok())
 }

@@ -9,7 +9,15 @@ use std::sync::Arc;
 
 use super::*;
 use crate::execute::{execute, first_difference, record};
-use crate::replay::replay;
+use crate::replay::{Replayed, replay};
+
+fn parse(text: &str) -> Arc<Scenario> {
+    Arc::new(Scenario::parse("s.toml", text, &[]).unwrap_or_else(|error| panic!("{error}")))
+}
+
+fn replayed(recording: &Recording) -> Replayed {
+    replay(Run::replaying(recording.clone(), None).expect("the scenario is valid"), recording)
+}
 
 fn scenario(more: &str) -> (Arc<Scenario>, String) {
     let text = format!(
@@ -19,8 +27,7 @@ fn scenario(more: &str) -> (Arc<Scenario>, String) {
          [[fault]]\nkind = \"crash\"\ntarget = \"server\"\nevery = \"500ms..2s\"\n\
          for = \"100ms..1s\"\n"
     );
-    let scenario = Scenario::parse("small.toml", &text, &[]).expect("the scenario is valid");
-    (Arc::new(scenario), text)
+    (parse(&text), text)
 }
 
 #[test]
@@ -98,8 +105,7 @@ fn a_replay_matches_its_recording() {
     let (report, recording) = record(&scenario, text, 9);
     let read = Recording::parse("r.toml", &recording.print()).expect("a printed recording parses");
     assert_eq!(read, recording);
-    let run = Run::replaying(read.clone(), None).expect("the scenario is valid");
-    let again = replay(run, &read);
+    let again = replayed(&read);
     assert_eq!((&again.report.digest, again.parted), (&report.digest, None));
     assert_eq!((again.exit_code(), again.carried_out), (0, read.len()));
 }
@@ -110,12 +116,10 @@ fn a_recording_does_not_depend_on_fault_probabilities() {
     let (report, mut recording) = record(&scenario, text, 9);
     assert!(report.count("fault.loss") > 0, "{:?}", report.faults);
     recording.text = recording.text.replace("loss = \"5/1000\"", "loss = \"999/1000\"");
-    let run = Run::replaying(recording.clone(), None).expect("the scenario is valid");
-    let again = replay(run, &recording);
+    let again = replayed(&recording);
     assert_eq!((again.report.digest, again.parted), (report.digest, None));
     recording.chances = Arc::default();
-    let run = Run::replaying(recording.clone(), None).expect("the scenario is valid");
-    let without = replay(run, &recording);
+    let without = replayed(&recording);
     assert_eq!(without.report.count("fault.loss"), 0, "faults that are not recorded do not happen");
     assert!(without.parted.is_some());
 }
@@ -126,8 +130,7 @@ fn a_replay_reports_where_it_diverged() {
     let (_, mut recording) = record(&scenario, text, 9);
     let middle = recording.decisions.len() / 2;
     recording.decisions.truncate(middle);
-    let run = Run::replaying(recording.clone(), None).expect("the scenario is valid");
-    let diverged = replay(run, &recording);
+    let diverged = replayed(&recording);
     assert!(diverged.parted.is_some_and(|(before, after)| before < after));
     let reason = "half of the scenario's faults are missing";
     assert_eq!(
@@ -149,16 +152,14 @@ fn a_second_broker_shutdown_passes_the_conformance_checks() {
     let text = "# Twice.\nconformance = true\n\
                 [[step]]\nafter = \"1s\"\ndo = [\"shutdown b3\", \"shutdown b3\"]\n\
                 [[step]]\nafter = \"2s\"\ndo = \"end\"\n";
-    let scenario = Scenario::parse("twice.toml", text, &[]).expect("the scenario is valid");
-    let report = execute(&Arc::new(scenario), 1);
+    let report = execute(&parse(text), 1);
     assert_eq!(report.verdict, Verdict::Held, "{:?}", report.findings);
 }
 
 #[test]
 fn a_run_without_activity_is_undecided() {
     let text = "# Nothing is lost.\n[workload]\nproducers = 0\n[phases]\nsafety = \"1s\"\n";
-    let scenario = Scenario::parse("idle.toml", text, &[]).expect("the scenario is valid");
-    let report = execute(&Arc::new(scenario), 1);
+    let report = execute(&parse(text), 1);
     assert_eq!(report.verdict, Verdict::Undecided, "{:?}", report.findings);
 }
 

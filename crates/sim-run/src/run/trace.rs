@@ -40,35 +40,29 @@ impl Trace {
 
     pub fn delivered(&mut self, world: &World<Process>, process: ProcessId, input: &Input) {
         if self.wants(world, process) {
-            self.line(world, process, "input", &shorten(format!("{input:?}")));
+            self.push(world, world.name(process), "input", &shorten(format!("{input:?}")));
         }
     }
 
     pub fn effects(&mut self, world: &World<Process>, process: ProcessId, effects: &[Effect]) {
         if self.wants(world, process) {
             for effect in effects {
-                self.line(world, process, "effect", &shorten(format!("{effect:?}")));
+                self.push(world, world.name(process), "effect", &shorten(format!("{effect:?}")));
             }
         }
     }
 
     pub fn lifecycle(&mut self, world: &World<Process>, process: ProcessId, change: Lifecycle) {
         if self.wants(world, process) {
-            self.line(world, process, "process", &format!("{change:?}"));
+            self.push(world, world.name(process), "process", &format!("{change:?}"));
         }
     }
 
     /// Traces a fault or a script action.
     pub fn action(&mut self, world: &World<Process>, text: &str) {
         if (self.from..=self.to).contains(&world.events()) {
-            let name = "run";
-            self.push(world, name, "action", text);
+            self.push(world, "run", "action", text);
         }
-    }
-
-    fn line(&mut self, world: &World<Process>, process: ProcessId, kind: &str, text: &str) {
-        let name = world.name(process).to_string();
-        self.push(world, &name, kind, text);
     }
 
     fn push(&mut self, world: &World<Process>, name: &str, kind: &str, text: &str) {
@@ -131,8 +125,7 @@ pub fn shorten(text: String) -> String {
     }
     short.push_str(rest);
     if short.len() > LIMIT {
-        let cut = (0..=LIMIT).rev().find(|at| short.is_char_boundary(*at)).unwrap_or(0);
-        short.truncate(cut);
+        short.truncate(short.floor_char_boundary(LIMIT));
         short.push('…');
     }
     short

@@ -112,10 +112,6 @@ impl Watch {
         }
     }
 
-    fn server(&self, process: ProcessId) -> Option<seedlog::ids::NodeId> {
-        self.cluster.node(process)
-    }
-
     /// Notifies the checkers that wall clocks may be wrong.
     pub fn doubt_clocks(&mut self) {
         if let Some(checkers) = &mut self.checkers {
@@ -130,33 +126,13 @@ impl Coverage {
         self.sometimes.iter().map(|(point, count)| (*point, *count))
     }
 
-    fn effect(&mut self, event: &Event) {
-        match event {
-            Event::LeaderStarted { .. } => self.leaders += 1,
-            Event::RoleChanged { role: RaftRole::Leader, .. } => self.controllers += 1,
-            Event::Sometimes(point) => *self.sometimes.entry(*point).or_default() += 1,
-            Event::RoleChanged { .. }
-            | Event::FollowerStarted { .. }
-            | Event::ReplicaStopped { .. }
-            | Event::HighWatermark { .. }
-            | Event::Isr { .. }
-            | Event::Registered { .. }
-            | Event::Fenced { .. }
-            | Event::MetadataApplied { .. }
-            | Event::Voted { .. }
-            | Event::QuorumHighWatermark { .. }
-            | Event::Snapshot { .. }
-            | Event::StateApplied { .. }
-            | Event::ControllerReplied { .. }
-            | Event::Transaction(_)
-            | Event::Group(_)
-            | Event::OffsetCommitted(_)
-            | Event::Application(_)
-            | Event::SettingWithoutEffect { .. }
-            | Event::Damaged { .. }
-            | Event::Throttled { .. }
-            | Event::LogIncomplete { .. }
-            | Event::Reset(_) => {}
+    fn count(&mut self, event: &Event) {
+        if let Event::LeaderStarted { .. } = event {
+            self.leaders += 1;
+        } else if let Event::RoleChanged { role: RaftRole::Leader, .. } = event {
+            self.controllers += 1;
+        } else if let Event::Sometimes(point) = event {
+            *self.sometimes.entry(*point).or_default() += 1;
         }
     }
 }
@@ -210,7 +186,7 @@ impl Observer<Process> for Watch {
                 self.cues.push((cue, process));
             }
             if let Effect::Note(event) = effect {
-                self.marks.effect(event);
+                self.marks.count(event);
                 self.coordinators.observe(process, event);
                 self.apps.noted(event, world.now());
                 if let (Some(delivery), Some(checkers)) = (&mut self.account, &self.checkers) {
@@ -272,7 +248,7 @@ impl Observer<Process> for Watch {
                 delivery.disk_filled((process, world.name(process)), world.now());
             }
         }
-        let node = self.server(process);
+        let node = self.cluster.node(process);
         let name = self.cluster.who(process);
         let Some(checkers) = &mut self.checkers else { return };
         checkers.at(world.now(), world.events());
@@ -310,7 +286,9 @@ impl Observer<Process> for Watch {
         outcome: &Outcome,
     ) {
         self.returned.push((process, call, outcome.clone()));
-        if let Some(arrivals) = self.arrivals.as_mut().filter(|_| process == self.cluster.admin()) {
+        if let Some(arrivals) = &mut self.arrivals
+            && process == self.cluster.admin()
+        {
             arrivals.push(Arrival::Admin(call, outcome.clone()));
         }
     }

@@ -98,8 +98,6 @@ impl Diagram {
     pub fn action(&mut self, world: &World<Process>, doing: ActionClass, text: &str) {
         match doing {
             ActionClass::Fault => self.row(world, None, Kind::Fault, text),
-            // The lifecycle event of the process adds this row.
-            ActionClass::Repair if text.starts_with("start ") => {}
             ActionClass::Repair => self.row(world, None, Kind::Process, text),
             ActionClass::Operation => {}
         }

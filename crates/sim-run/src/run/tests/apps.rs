@@ -147,65 +147,60 @@ fn invalid_application_settings_are_rejected_with_location_and_hint() {
     let app = |lines: &str| format!("[[app]]\ninput = \"in\"\noutput = \"out\"\n{lines}");
     let designs = "check-then-act atomic-apply transactions";
     let modes = "at-most-once at-least-once exactly-once";
-    let cases = [
+    assert_rejected(&[
         (
             app("kind = \"ledgr\""),
-            "12: app[0].kind: unknown application kind \"ledgr\"; did you mean \"ledger\"?".into(),
+            "12: app[0].kind: unknown application kind \"ledgr\"; did you mean \"ledger\"?",
         ),
         (
             app("kind = \"ledger\"\ndesign = \"x\""),
-            format!("13: app[0].design: expected one of: {designs}, found \"x\""),
+            format!("13: app[0].design: expected one of: {designs}, found \"x\"").as_str(),
         ),
         (
             app("kind = \"ledger\"\ndelivery = \"at-least-once\""),
             "13: app[0].delivery: this ledger application supports only exactly-once; remove \
-             the key"
-                .into(),
+             the key",
         ),
         (
             app("kind = \"ledger\""),
             "9: app[0].changelog: the transactions design stores balances in a changelog; \
-             set it to a topic with as many partitions as the input"
-                .into(),
+             set it to a topic with as many partitions as the input",
         ),
         (
             app("kind = \"copy\"\ndelivery = \"twice\""),
-            format!("13: app[0].delivery: delivery = \"twice\": expected one of: {modes}"),
+            format!("13: app[0].delivery: delivery = \"twice\": expected one of: {modes}").as_str(),
         ),
         (
             app("kind = \"tickets\"\nformat = \"xml\""),
-            "13: app[0].format: unknown format \"xml\"; one of: json, avro".into(),
+            "13: app[0].format: unknown format \"xml\"; one of: json, avro",
         ),
         (
             app("kind = \"tickets\"\nformat = \"bytes\""),
             "13: app[0].format: kind tickets does not support the format bytes; one of: \
-             json, avro"
-                .into(),
+             json, avro",
         ),
         (
             app("kind = \"copy\"\nformat = \"avro\""),
-            "13: app[0].format: kind copy does not support the format avro; one of: bytes".into(),
+            "13: app[0].format: kind copy does not support the format avro; one of: bytes",
         ),
         (
             app("kind = \"tickets\"\nworkrs = 3"),
-            "13: app[0].workrs: unknown key; did you mean \"workers\"?".into(),
+            "13: app[0].workrs: unknown key; did you mean \"workers\"?",
         ),
         (
             "[[app]]\nkind = \"copy\"\ninput = \"in\"\noutput = \"otu\"".into(),
-            "12: app[0].output: unknown topic \"otu\"; did you mean \"out\"?".into(),
+            "12: app[0].output: unknown topic \"otu\"; did you mean \"out\"?",
         ),
         (
             "[[app]]\nkind = \"copy\"\ninput = \"elsewhere\"".into(),
-            "11: app[0].input: unknown topic \"elsewhere\"; one of: in, out".into(),
+            "11: app[0].input: unknown topic \"elsewhere\"; one of: in, out",
         ),
         (
             "[[app]]\nkind = \"copy\"\ninput = \"in\"".into(),
             "11: app[0].output: the application has no output topic; name one of the \
-             scenario's topics"
-                .into(),
+             scenario's topics",
         ),
-    ];
-    assert_rejected(&cases);
+    ]);
 }
 
 #[test]
@@ -219,31 +214,27 @@ fn invalid_application_topics_and_groups_are_rejected() {
         (
             format!("{topics}{retry}"),
             "15: app[0]: the application writes to the topic \"in-dlt\", which is not \
-             defined; add it with [[topics]]"
-                .into(),
+             defined; add it with [[topics]]",
         ),
         (
             app("copy", "input = \"in\"\noutput = \"out\"\ngroup = \"\""),
-            "13: app[0].group: the group id is empty; set a name, or remove the line".into(),
+            "13: app[0].group: the group id is empty; set a name, or remove the line",
         ),
         (
             app("copy", "input = \"in\"\noutput = [\"out\", \"in\"]"),
             "12: app[0].output: the application would read its own output: \"in\" is also an \
-             input; use another topic"
-                .into(),
+             input; use another topic",
         ),
         (
             app("ledger", "input = \"in\"\noutput = \"out\"\nchangelog = \"in\""),
             "13: app[0].changelog: the application would read its own output: \"in\" is also \
-             an input; use another topic"
-                .into(),
+             an input; use another topic",
         ),
         (
             app("copy", "input = \"in\"\noutput = \"out\"\n")
                 + &app("copy", "group = \"back\"\ninput = \"out\"\noutput = \"in\""),
             "17: app[1].output: the earlier applications route this output back to the input \
-             \"out\"; use a topic that none of them reads, or records would loop forever"
-                .into(),
+             \"out\"; use a topic that none of them reads, or records would loop forever",
         ),
     ]);
 }
@@ -269,21 +260,21 @@ fn invalid_feed_settings_are_rejected_with_location_and_hint() {
     assert_rejected(&[
         (
             feed("kind = \"ticket\""),
-            "11: feed[0].kind: unknown feed kind \"ticket\"; did you mean \"tickets\"?".into(),
+            "11: feed[0].kind: unknown feed kind \"ticket\"; did you mean \"tickets\"?",
         ),
         (
             feed("kind = \"tickets\"\nformat = \"Avro\""),
-            "12: feed[0].format: unknown format \"Avro\"; one of: json, avro".into(),
+            "12: feed[0].format: unknown format \"Avro\"; one of: json, avro",
         ),
         (
             feed("kind = \"tickets\"\nfail = \"1/2\""),
-            "12: feed[0].fail: unknown key; did you mean \"fails\"?".into(),
+            "12: feed[0].fail: unknown key; did you mean \"fails\"?",
         ),
     ]);
 }
 
 /// Asserts that each scenario text is rejected with its message.
-fn assert_rejected(cases: &[(String, String)]) {
+fn assert_rejected(cases: &[(String, &str)]) {
     for (lines, message) in cases {
         let text = format!("{TOPICS}{lines}\n");
         let found = Scenario::parse_with("s.toml", &text, &[], &Registry::built_in());

@@ -1,15 +1,14 @@
 //! Tests that each fault source injects its fault and repairs it.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use seedlog::broker::Broker;
 use seedlog::time::Duration;
 use seedlog_sim_cluster::cluster::Process;
-use seedlog_sim_cluster::scenario::Scenario;
 use seedlog_sim_cluster::scenario::script::{Action, LinkAct, ProcessAct, ProcessSet, Role};
 use seedlog_sim_world::ProcessId;
 
+use super::parse;
 use crate::run::{Phase, Run};
 
 /// Returns a run with one fault source, just after its first fault began.
@@ -22,19 +21,24 @@ fn after_first_fault_of(source: &str, seed: u64) -> Run {
         "# One source.\n[cluster]\nbrokers = 3\ncontrollers = 3\n\
          [[fault]]\n{source}\nevery = \"1s\"\nfor = \"2s\"\n"
     );
-    let scenario = Scenario::parse("one.toml", &text, &[]).expect("the scenario is valid");
-    let mut run = Run::new(&Arc::new(scenario), seed, true);
+    let mut run = Run::new(&parse(&text), seed, true);
     while run.faults.sources[0].begun == 0 {
         assert!(run.step(), "the source begins a fault before the run ends");
     }
     run
 }
 
-/// Returns all blocked links.
-fn blocked(run: &Run) -> BTreeSet<(ProcessId, ProcessId)> {
+type Links = BTreeSet<(ProcessId, ProcessId)>;
+
+/// Returns the links that `accept` selects by their sender and receiver.
+fn links(run: &Run, accept: impl Fn(ProcessId, ProcessId) -> bool) -> Links {
     let all: Vec<ProcessId> = run.world.processes().collect();
     let pairs = all.iter().flat_map(|from| all.iter().map(move |to| (*from, *to)));
-    pairs.filter(|(from, to)| from != to && run.world.is_blocked(*from, *to)).collect()
+    pairs.filter(|(from, to)| from != to && accept(*from, *to)).collect()
+}
+
+fn blocked(run: &Run) -> Links {
+    links(run, |from, to| run.world.is_blocked(from, to))
 }
 
 /// Checks that the source ends its fault before it begins the next.
@@ -45,36 +49,20 @@ fn ends_before_the_next(mut run: Run) {
     assert_eq!(blocked(&run), BTreeSet::new());
 }
 
-fn others(run: &Run, victim: ProcessId) -> Vec<ProcessId> {
-    run.world.processes().filter(|process| *process != victim).collect()
-}
-
 #[test]
-fn isolate_blocks_both_directions() {
-    let run = after_first_fault("kind = \"isolate\"\ntarget = \"broker\"");
-    let victim = run.faults.sources[0].away[0];
-    let both =
-        others(&run, victim).into_iter().flat_map(|other| [(victim, other), (other, victim)]);
-    assert_eq!(blocked(&run), both.collect());
-    ends_before_the_next(run);
-}
-
-#[test]
-fn deafen_blocks_inbound_messages() {
-    let run = after_first_fault("kind = \"deafen\"\ntarget = \"controller\"");
-    let victim = run.faults.sources[0].away[0];
-    let to_it = others(&run, victim).into_iter().map(|other| (other, victim));
-    assert_eq!(blocked(&run), to_it.collect());
-    ends_before_the_next(run);
-}
-
-#[test]
-fn mute_blocks_outbound_messages() {
-    let run = after_first_fault("kind = \"mute\"\ntarget = \"server\"");
-    let victim = run.faults.sources[0].away[0];
-    let from_it = others(&run, victim).into_iter().map(|other| (victim, other));
-    assert_eq!(blocked(&run), from_it.collect());
-    ends_before_the_next(run);
+fn isolate_deafen_and_mute_block_their_directions() {
+    for (kind, target, inbound, outbound) in [
+        ("isolate", "broker", true, true),
+        ("deafen", "controller", true, false),
+        ("mute", "server", false, true),
+    ] {
+        let run = after_first_fault(&format!("kind = {kind:?}\ntarget = {target:?}"));
+        let victim = run.faults.sources[0].away[0];
+        let expected =
+            links(&run, |from, to| (inbound && to == victim) || (outbound && from == victim));
+        assert_eq!(blocked(&run), expected, "{kind}");
+        ends_before_the_next(run);
+    }
 }
 
 #[test]
@@ -83,9 +71,8 @@ fn split_partitions_the_network_in_two() {
     let inside: BTreeSet<ProcessId> = run.faults.sources[0].away.iter().copied().collect();
     let all: Vec<ProcessId> = run.world.processes().collect();
     assert!(!inside.is_empty() && inside.len() < all.len(), "{inside:?} of {all:?}");
-    let pairs = all.iter().flat_map(|from| all.iter().map(move |to| (*from, *to)));
-    let across = pairs.filter(|(from, to)| inside.contains(from) != inside.contains(to));
-    assert_eq!(blocked(&run), across.collect());
+    let across = links(&run, |from, to| inside.contains(&from) != inside.contains(&to));
+    assert_eq!(blocked(&run), across);
     ends_before_the_next(run);
 }
 
@@ -128,8 +115,7 @@ fn a_rolling_restart_takes_every_server_in_turn_and_one_at_a_time() {
 fn stable_run() -> Run {
     let text = "# Calm.\n[cluster]\nbrokers = 3\ncontrollers = 3\n\
                 [controller]\nbroker.session.timeout.ms = 9000\n";
-    let scenario = Scenario::parse("calm.toml", text, &[]).expect("the scenario is valid");
-    let mut run = Run::new(&Arc::new(scenario), 1, true);
+    let mut run = Run::new(&parse(text), 1, true);
     while !matches!(run.phase(), Phase::Safety { .. }) {
         assert!(run.step(), "the cluster boots");
     }

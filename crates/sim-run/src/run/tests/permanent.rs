@@ -1,14 +1,12 @@
 //! Tests permanent faults (`for = "ever"`): the failed process stays down, and the others must make
 //! whatever progress is still possible.
 
-use std::sync::Arc;
-
 use seedlog_sim_cluster::scenario::Scenario;
 use seedlog_sim_cluster::scenario::script::Role;
 use seedlog_sim_world::ProcessId;
 
+use super::{parse, replayed};
 use crate::execute::{execute, record};
-use crate::replay::replay;
 use crate::run::{Phase, Run, Verdict};
 
 const KINDS: [&str; 6] = ["crash", "power", "wipe", "shutdown", "pause", "isolate"];
@@ -25,13 +23,9 @@ fn text(kind: &str, target: &str, more: &str) -> String {
     )
 }
 
-fn scenario(text: &str) -> Arc<Scenario> {
-    Arc::new(Scenario::parse("ever.toml", text, &[]).unwrap_or_else(|error| panic!("{error}")))
-}
-
 /// Runs to the end, and asserts that the run holds.
 fn held(text: &str, seed: u64) -> Run {
-    let mut run = Run::new(&scenario(text), seed, true);
+    let mut run = Run::new(&parse(text), seed, true);
     run.finish_all();
     let report = run.report();
     assert_eq!(report.verdict, Verdict::Held, "{text}\nseed {seed}: {report:#?}");
@@ -64,7 +58,7 @@ fn the_cluster_survives_a_permanent_broker_failure() {
 fn with_too_few_replicas_sends_fail_without_a_violation() {
     for seed in 0..4 {
         let text = text("crash", "broker", "[fault-budget]\nbrokers = 2\n");
-        let mut run = Run::new(&scenario(&text), seed, true);
+        let mut run = Run::new(&parse(&text), seed, true);
         while run.faults.gone.len() < 2 {
             assert!(run.step(), "{seed}: two brokers fail before the run ends");
         }
@@ -91,7 +85,7 @@ fn with_too_few_replicas_sends_fail_without_a_violation() {
 fn the_remaining_servers_must_make_progress() {
     let lasts = ["safety = \"20s\"", "safety = \"4s\"\nliveness = \"3s\""];
     let text = text("crash", "leader", "count = 1\n").replace(lasts[0], lasts[1]);
-    let report = execute(&scenario(&text), 1);
+    let report = execute(&parse(&text), 1);
     assert_eq!(report.broken(), ["L0"], "{report:#?}");
 }
 
@@ -151,11 +145,10 @@ fn a_script_can_abandon_a_process() {
 #[test]
 fn a_replay_repeats_permanent_faults() {
     let text = text("crash", "broker", "count = 1\n");
-    let (report, recording) = record(&scenario(&text), text, 2);
-    let again =
-        replay(Run::replaying(recording.clone(), None).expect("the scenario is valid"), &recording);
+    let (report, recording) = record(&parse(&text), text, 2);
+    let again = replayed(&recording);
     assert_eq!((again.parted, again.report.digest), (None, report.digest));
-    assert_eq!(execute(&scenario(&recording.text), 2).events, report.events);
+    assert_eq!(execute(&parse(&recording.text), 2).events, report.events);
 }
 
 #[test]

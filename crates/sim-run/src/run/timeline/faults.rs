@@ -7,10 +7,10 @@ use seedlog::time::{Duration, millis};
 use seedlog_sim_cluster::scenario::script::{
     Action, ClockAct, DiskAct, LinkAct, MessageHold, ProcessAct, ProcessSet, Settings,
 };
-use seedlog_sim_world::MessageKind;
 
 use super::description::list;
 use crate::delivery::seconds;
+use crate::run::chance::kind_name;
 
 /// Descriptions of held messages, by the name of the hold in the script.
 pub type Held = BTreeMap<String, String>;
@@ -120,10 +120,7 @@ fn link(act: LinkAct, from: &ProcessSet, to: &ProcessSet, both: bool) -> String 
 /// Returns the quantifier (`one `) and the description (`Fetch response from b1 to b2`) of a hold.
 fn messages(hold: &MessageHold) -> (&'static str, String) {
     let api = hold.api.map(|api| format!("{} ", Api::name(api))).unwrap_or_default();
-    let kind = match hold.kind {
-        MessageKind::Request => "request",
-        MessageKind::Response => "response",
-    };
+    let kind = kind_name(hold.kind);
     let end = |word: &str, target: &ProcessSet| match *target == ProcessSet::Everybody {
         true => String::new(),
         false => format!(" {word} {target}"),
