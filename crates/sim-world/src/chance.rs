@@ -95,7 +95,8 @@ impl ChanceLog {
     /// Returns the faults of a message: `drawn`, or the recorded ones in a replay.
     pub(super) fn message_faults(
         &mut self,
-        (from, to): (ProcessId, ProcessId),
+        from: ProcessId,
+        to: ProcessId,
         payload: Payload<'_>,
         drawn: MessageFaults,
     ) -> MessageFaults {
@@ -118,7 +119,8 @@ impl ChanceLog {
     /// Returns the extra delay of messages that are in flight when their connection is closed.
     pub(super) fn lingers(
         &mut self,
-        (from, to): (ProcessId, ProcessId),
+        from: ProcessId,
+        to: ProcessId,
         drawn: Option<Duration>,
     ) -> Option<Duration> {
         let Some(entries) = &mut self.0 else { return drawn };
@@ -218,7 +220,7 @@ impl<N: Node> World<N> {
         };
         let is_met = |(id, _): &(&DecisionId, &Chance)| self.has_met(**id);
         let is_same = recorded.iter().filter(is_met).eq(other.iter().filter(is_met));
-        if let Some(entries) = self.chance_log.0.as_mut().filter(|_| is_same) {
+        if is_same && let Some(entries) = &mut self.chance_log.0 {
             entries.recorded = Some(Arc::clone(other));
         }
         is_same

@@ -74,7 +74,8 @@ impl<N: Node> World<N> {
     pub(super) fn die(
         &mut self,
         process: ProcessId,
-        (before, number): (Effect, u64),
+        before: Effect,
+        number: u64,
         observer: &mut impl Observer<N>,
     ) {
         (self.crash_point, self.is_cut_short) = (None, false);

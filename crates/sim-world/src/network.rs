@@ -97,9 +97,9 @@ impl<N: Node> World<N> {
         }
         let link = direction.link;
         if self.links.may_linger(link) {
-            let ends = (connection.end(side).process, connection.end(side.other()).process);
+            let (from, to) = (connection.end(side).process, connection.end(side.other()).process);
             let drawn = self.links.lingers(link);
-            if let Some(lingers) = self.chance_log.lingers(ends, drawn) {
+            if let Some(lingers) = self.chance_log.lingers(from, to, drawn) {
                 connection.direction_mut(side).not_before = self.time + lingers;
             }
         }
@@ -238,9 +238,9 @@ impl<N: Node> World<N> {
         if !self.chance_log.is_on() {
             return message_faults;
         }
-        let ends = (connection.end(sender).process, connection.end(sender.other()).process);
+        let (from, to) = (connection.end(sender).process, connection.end(sender.other()).process);
         let payload = message.payload().expect("`Fin` has no faults");
-        self.chance_log.message_faults(ends, payload, message_faults)
+        self.chance_log.message_faults(from, to, payload, message_faults)
     }
 
     /// Applies faults to a message. Returns false if the message does not arrive.

@@ -274,8 +274,8 @@ impl<N: Node> World<N> {
         }
         self.out = out;
         self.digest.join(step);
-        if let Some(point) = dies {
-            self.die(process, point, observer);
+        if let Some((before, image)) = dies {
+            self.die(process, before, image, observer);
         } else if halts {
             self.end(process, Lifecycle::Halted, observer);
         } else {

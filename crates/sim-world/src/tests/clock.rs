@@ -3,15 +3,7 @@
 use seedlog::time::Duration;
 
 use super::peer::*;
-use crate::{EPOCH_MS, Fault, ProcessId, Seed, World, WorldConfig};
-
-fn sleeping() -> (World<Peer>, ProcessId) {
-    let mut world = World::new(Seed(1), WorldConfig::default());
-    let process = add(&mut world, "sleeper", sleeper);
-    world.start(process, &mut ());
-    world.run_for(millis(1), &mut ());
-    (world, process)
-}
+use crate::{EPOCH_MS, Fault, ProcessId, World};
 
 /// Returns the true time in milliseconds at which the deadline woke the process.
 fn woken_after(mut world: World<Peer>, process: ProcessId) -> Option<u128> {
@@ -26,7 +18,7 @@ fn woken_after(mut world: World<Peer>, process: ProcessId) -> Option<u128> {
 
 #[test]
 fn a_deadline_is_met_by_the_clock_of_its_process() {
-    let (world, process) = sleeping();
+    let (world, process) = single(1, sleeper);
     assert_eq!(woken_after(world.clone(), process), Some(1_000));
     let mut fast = world.clone();
     fast.drift_clock(process, 1_000_000);
@@ -44,7 +36,7 @@ fn a_deadline_is_met_by_the_clock_of_its_process() {
 
 #[test]
 fn skew_and_jumps_move_the_wall_and_no_deadline() {
-    let (mut world, process) = sleeping();
+    let (mut world, process) = single(1, sleeper);
     world.skew_clock(process, 250);
     world.jump_clock(process, -1_000);
     assert_eq!(world.clock(process).wall.0, EPOCH_MS + 1 + 250 - 1_000);
@@ -55,7 +47,7 @@ fn skew_and_jumps_move_the_wall_and_no_deadline() {
 
 #[test]
 fn a_clock_fault_counts_when_the_process_reads_its_clocks() {
-    let (mut world, process) = sleeping();
+    let (mut world, process) = single(1, sleeper);
     world.skew_clock(process, 5);
     world.jump_clock(process, 5);
     world.drift_clock(process, 5);

@@ -80,7 +80,7 @@ fn the_digest_locates_the_first_divergent_event() {
 
 #[test]
 fn a_fork_writes_to_a_separate_disk() {
-    let (mut world, process) = disk(1, writer);
+    let (mut world, process) = single(1, writer);
     send(&mut world, process, 1..=100);
     world.run_for(millis(1), &mut ());
     let mut fork = world.clone();

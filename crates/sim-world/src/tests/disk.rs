@@ -11,7 +11,7 @@ use crate::{DiskFaults, Fault, PowerLoss, ProcessId, Seed, World};
 
 /// Appends `before` batches, flushes them, and appends `after` more.
 fn written(seed: u64, before: u64, after: u64) -> (World<Peer>, ProcessId) {
-    let (mut world, process) = disk(seed, writer);
+    let (mut world, process) = single(seed, writer);
     send(&mut world, process, 1..=before);
     call(&mut world, process, CallId(0));
     world.run_for(millis(10), &mut ());
@@ -76,7 +76,7 @@ fn a_power_loss_keeps_any_prefix_of_the_unflushed_writes() {
 #[test]
 fn a_flush_is_durable_on_completion_even_after_a_crash() {
     for crash_after_ms in [0, 20] {
-        let (mut world, process) = disk(1, writer);
+        let (mut world, process) = single(1, writer);
         world.set_disk(
             process,
             DiskFaults { flush: Span::exactly(millis(10)), ..Default::default() },
@@ -100,7 +100,7 @@ fn a_flush_is_durable_on_completion_even_after_a_crash() {
 
 #[test]
 fn a_stalled_disk_completes_nothing_until_it_resumes() {
-    let (mut world, process) = disk(1, writer);
+    let (mut world, process) = single(1, writer);
     world.stall_disk(process, true);
     send(&mut world, process, 1..=1);
     call(&mut world, process, CallId(0));
@@ -149,7 +149,7 @@ fn writes_after_a_failure_are_dropped_until_it_is_reported() {
 
 #[test]
 fn errors_occur_at_the_configured_rate() {
-    let (mut world, process) = disk(1, writer);
+    let (mut world, process) = single(1, writer);
     world.set_disk(process, DiskFaults { error: Ratio::new(1, 4), ..Default::default() });
     for number in 1..=100 {
         send(&mut world, process, number..=number);
@@ -162,7 +162,7 @@ fn errors_occur_at_the_configured_rate() {
 
 #[test]
 fn a_full_disk_rejects_writes_until_it_has_space() {
-    let (mut world, process) = disk(1, writer);
+    let (mut world, process) = single(1, writer);
     world.fill_disk(process, true);
     send(&mut world, process, 1..=1);
     call(&mut world, process, SAVE);
@@ -196,7 +196,7 @@ fn rot_flips_one_bit_of_one_stored_batch() {
 /// Returns the file that a crash during a save leaves, for each of many seeds.
 fn after_a_crash_in_a_save(faults: &DiskFaults, power: bool) -> Vec<Option<Bytes>> {
     let crash = |seed| {
-        let (mut world, process) = disk(seed, writer);
+        let (mut world, process) = single(seed, writer);
         world.set_disk(process, faults.clone());
         call(&mut world, process, SAVE);
         world.step(&mut ());

@@ -169,10 +169,7 @@ fn a_blocked_link_loses_one_way_and_unblocking_resets_it() {
         world.run_for(millis(10), &mut ());
         let closed = |process| count(&world, process, is_closed);
         assert_eq!((closed(server), closed(client)), (1, 1));
-        call(&mut world, client, RECONNECT);
-        world.run_for(millis(10), &mut ());
-        call(&mut world, client, SEND_ON_NEW);
-        world.run_for(millis(10), &mut ());
+        send_on_new_connection(&mut world, client);
         assert_eq!(count(&world, client, is_response), 1);
     }
 }
@@ -299,10 +296,7 @@ fn a_held_message_of_a_closed_connection_still_arrives() {
     let (mut world, server, client) = pair(1);
     let hold = world.hold(hold_of(client, server));
     send(&mut world, client, 1..=1);
-    call(&mut world, client, RECONNECT);
-    world.run_for(millis(10), &mut ());
-    call(&mut world, client, SEND_ON_NEW);
-    world.run_for(millis(10), &mut ());
+    send_on_new_connection(&mut world, client);
     assert_eq!(numbers(&world, server), [1_000]);
     world.release(hold);
     world.run_for(millis(10), &mut ());
@@ -317,10 +311,7 @@ fn held_messages_are_released_one_by_one_on_closed_connections() {
     let (mut world, server, client) = pair(1);
     let hold = world.hold(Hold { limit: 2, ..hold_of(client, server) });
     send(&mut world, client, 1..=1);
-    call(&mut world, client, RECONNECT);
-    world.run_for(millis(10), &mut ());
-    call(&mut world, client, SEND_ON_NEW);
-    world.run_for(millis(10), &mut ());
+    send_on_new_connection(&mut world, client);
     for arrived in [&[1][..], &[1, 1_000]] {
         world.release_some(hold, 1);
         world.run_for(millis(10), &mut ());

@@ -249,6 +249,14 @@ pub(super) fn pair(seed: u64) -> (World<Peer>, ProcessId, ProcessId) {
     (world, server, client)
 }
 
+/// Replaces the client's connection, and sends request 1,000 on the new one.
+pub(super) fn send_on_new_connection(world: &mut World<Peer>, client: ProcessId) {
+    for id in [RECONNECT, SEND_ON_NEW] {
+        call(world, client, id);
+        world.run_for(millis(10), &mut ());
+    }
+}
+
 /// Sends requests `numbers` from the client, all at once.
 pub(super) fn send(
     world: &mut World<Peer>,
@@ -259,7 +267,7 @@ pub(super) fn send(
 }
 
 /// Returns a world with one started process that runs `script`.
-pub(super) fn disk(seed: u64, script: Script) -> (World<Peer>, ProcessId) {
+pub(super) fn single(seed: u64, script: Script) -> (World<Peer>, ProcessId) {
     let mut world = World::new(Seed(seed), WorldConfig::default());
     let process = add(&mut world, "writer", script);
     world.start(process, &mut ());

@@ -27,10 +27,7 @@ fn a_crash_closes_the_connections_and_a_restart_is_a_new_incarnation() {
     world.start(server, &mut ());
     world.run_for(millis(10), &mut ());
     assert_eq!(count(&world, client, is_closed), 1);
-    call(&mut world, client, RECONNECT);
-    world.run_for(millis(10), &mut ());
-    call(&mut world, client, SEND_ON_NEW);
-    world.run_for(millis(10), &mut ());
+    send_on_new_connection(&mut world, client);
     assert_eq!(numbers(&world, server), [1_000], "the first request was sent to a dead process");
     assert_ne!(world.node(server).expect("up").seed, first_seed);
     assert_eq!(world.incarnation(server), 2);
@@ -132,7 +129,7 @@ fn a_resumed_process_may_be_paused_again_before_it_has_caught_up() {
 
 #[test]
 fn a_halt_stops_the_process_and_the_effects_behind_it() {
-    let (mut world, process) = disk(1, writer);
+    let (mut world, process) = single(1, writer);
     call(&mut world, process, CallId(1));
     call(&mut world, process, HALT);
     world.run_for(millis(1), &mut ());
@@ -143,7 +140,7 @@ fn a_halt_stops_the_process_and_the_effects_behind_it() {
 
 #[test]
 fn a_wiped_process_finds_nothing_and_a_new_config_counts_at_the_next_start() {
-    let (mut world, process) = disk(1, writer);
+    let (mut world, process) = single(1, writer);
     call(&mut world, process, CallId(1));
     world.run_for(millis(1), &mut ());
     world.crash(process, &mut ());
@@ -186,7 +183,7 @@ impl Observer<Peer> for Recorder {
 #[test]
 fn an_observer_is_called_before_each_step_and_its_effects() {
     let mut recorder = Recorder::default();
-    let (mut world, process) = disk(1, writer);
+    let (mut world, process) = single(1, writer);
     call(&mut world, process, CallId(1));
     world.run_for(millis(1), &mut recorder);
     world.crash(process, &mut recorder);
