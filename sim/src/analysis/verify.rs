@@ -65,8 +65,12 @@ impl Experiment<'_> {
     /// fails with a candidate, the candidates for that run are combined with it.
     pub fn first_fix(&self, report: &Report, runner: Option<Runner<'_>>) -> Option<Verified> {
         let mut search = Search { fewest_seeds: 0, runner, ..Search::new(self, report, None)? };
-        let Passed { fix, seeds, .. } = search.find().filter(|_| !search.was_canceled)?;
-        Some(Verified { fix, seeds: seeds.runs, without: seeds.without })
+        let Passed { fix, seeds, .. } = search.find()?;
+        (!search.was_canceled).then_some(Verified {
+            fix,
+            seeds: seeds.runs,
+            without: seeds.without,
+        })
     }
 
     /// Returns the scenario with more overrides, or `None` if they make it invalid.
@@ -200,8 +204,10 @@ impl<'a> Search<'a> {
                 Ok(passed) => return Some(passed),
                 Err(rejection) => rejection,
             };
-            if let Rejection::Fails(failed) | Rejection::ShrunkRunFails(failed) = &rejection {
-                let more = candidates(failed).into_iter().filter(|_| depth < DEPTH);
+            if let Rejection::Fails(failed) | Rejection::ShrunkRunFails(failed) = &rejection
+                && depth < DEPTH
+            {
+                let more = candidates(failed).into_iter();
                 queue.extend(more.map(|next| (combined(&fix, &next), depth + 1)));
             }
             self.rejected.push((fix, rejection));
@@ -241,8 +247,10 @@ impl<'a> Search<'a> {
             return Err(Rejection::Inconclusive(seeds));
         }
         let is_rare = seeds.without < RARE && seeds.without < seeds.runs;
-        let shrunk = self.shrunk.filter(|_| is_rare);
-        let timings = shrunk.map(|shrunk| self.retime(shrunk, fix)).transpose()?.flatten();
+        let timings = match self.shrunk {
+            Some(shrunk) if is_rare => self.retime(shrunk, fix)?,
+            Some(_) | None => None,
+        };
         Ok(Passed { fix: fix.clone(), seeds, timings })
     }
 
@@ -325,7 +333,9 @@ pub fn combined(first: &Fix, second: &Fix) -> Fix {
     let kept: Vec<&String> = first.set.iter().filter(is_kept).collect();
     let mut costs: Vec<&str> = first.cost.split("; ").filter(|_| !kept.is_empty()).collect();
     costs.retain(|cost| !second.cost.contains(cost));
-    costs.extend((!second.cost.is_empty()).then_some(&*second.cost));
+    if !second.cost.is_empty() {
+        costs.push(&second.cost);
+    }
     Fix { set: kept.into_iter().chain(&second.set).cloned().collect(), cost: costs.join("; ") }
 }
 

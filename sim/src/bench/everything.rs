@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use seedlog::time::Instant;
-
 use super::measure::Measure;
 use crate::run::Run;
 use crate::scenario::Scenario;
@@ -18,12 +16,5 @@ pub(super) const NAME: &str = "everything/all-checkers";
 pub(super) fn run() -> Measure {
     let scenario = Scenario::parse("scenarios/everything.toml", SCENARIO, &[])
         .expect("the embedded scenario is valid");
-    let mut run = Run::new(&Arc::new(scenario), SEED, true);
-    let measure = Measure::of(NAME, || {
-        run.finish_all();
-        run.world.events()
-    });
-    let simulated = run.world.now() - Instant::ZERO;
-    let verdict = run.report().verdict.name();
-    measure.with_simulated(simulated).with("verdict", verdict)
+    Measure::of_run(NAME, &mut Run::new(&Arc::new(scenario), SEED, true))
 }

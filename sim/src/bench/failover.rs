@@ -34,15 +34,8 @@ fn begin(with_checkers: bool, overrides: &[String]) -> Run {
 
 /// Measures one complete run.
 pub(super) fn run(with_checkers: bool) -> Measure {
-    let mut run = begin(with_checkers, &[]);
     let name = if with_checkers { WITH_CHECKERS } else { WITHOUT };
-    let measure = Measure::of(name, || {
-        run.finish_all();
-        run.world.events()
-    });
-    let simulated = run.world.now() - Instant::ZERO;
-    let verdict = run.report().verdict.name();
-    measure.with_simulated(simulated).with("verdict", verdict)
+    Measure::of_run(name, &mut begin(with_checkers, &[]))
 }
 
 /// Measures one of the long runs.
@@ -55,15 +48,9 @@ pub(super) fn long(name: &str) -> Measure {
     ];
     let mut run = begin(true, &overrides);
     let before = measure::rss_mib();
-    let measure = Measure::of(name, || {
-        run.finish_all();
-        run.world.events()
-    });
-    let simulated = run.world.now() - Instant::ZERO;
+    let measure = Measure::of_run(name, &mut run);
     let grown = measure::difference(measure.peak_rss_mib, before);
     let counts = Footprint::of(&run).counts();
-    let verdict = run.report().verdict.name();
-    let measure = measure.with_simulated(simulated).with("verdict", verdict);
     let measure = measure.with("peak_rss_grown_mib", grown);
     counts.into_iter().fold(measure, |measure, (name, count)| measure.with(name, count))
 }
@@ -72,14 +59,7 @@ pub(super) fn long(name: &str) -> Measure {
 pub(super) fn fork() -> Measure {
     let mut run = begin(false, &[]);
     while run.world.now() < Instant::ZERO + MIDDLE && run.step() {}
-    let batches: usize = run
-        .world
-        .processes()
-        .flat_map(|process| {
-            let disk = run.world.disk(process);
-            disk.logs().map(|(log, _)| disk.batches(log).count()).collect::<Vec<_>>()
-        })
-        .sum();
+    let batches = Footprint::of(&run).stored_batches;
     let before = measure::rss_mib();
     let mut forks = Vec::new();
     let measure = Measure::of(FORK, || {

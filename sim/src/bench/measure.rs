@@ -1,8 +1,13 @@
 //! Measures the time and memory of one workload.
 
+#![expect(clippy::float_arithmetic, reason = "the values are only displayed")]
+
 use std::fmt;
 
+use seedlog::time::Instant;
 use serde::Serialize;
+
+use crate::run::Run;
 
 /// How often a short workload is repeated, to filter out noise from other processes.
 const RUNS: usize = 5;
@@ -33,7 +38,6 @@ impl Measure {
         clippy::disallowed_methods,
         reason = "it measures real time"
     )]
-    #[expect(clippy::float_arithmetic, reason = "the value is only displayed")]
     pub(super) fn of(workload: &str, run: impl FnOnce() -> u64) -> Self {
         forget_peak();
         let (cpu, wall) = (cpu_seconds(), std::time::Instant::now());
@@ -48,7 +52,7 @@ impl Measure {
             cpu_s,
             events_per_s: (count / cpu_s).round(),
             ns_per_event: cpu_s * 1e9 / count.max(1.0),
-            peak_rss_mib: peak_rss_mib(),
+            peak_rss_mib: status_mib("VmHWM:"),
             more: serde_json::Map::new(),
         }
     }
@@ -67,13 +71,18 @@ impl Measure {
         self
     }
 
-    /// Adds the simulated time and its ratio to wall-clock time.
-    #[must_use]
-    #[expect(clippy::float_arithmetic, reason = "the value is only displayed")]
-    pub(super) fn with_simulated(self, simulated: std::time::Duration) -> Self {
-        let simulated = simulated.as_secs_f64();
-        let speed = (simulated / self.wall_s).round();
-        self.with("simulated_s", rounded(simulated)).with("simulated_over_wall", speed)
+    /// Measures a whole run, with its simulated time and the ratio of that to wall-clock time.
+    pub(super) fn of_run(workload: &str, run: &mut Run) -> Self {
+        let measure = Measure::of(workload, || {
+            run.finish_all();
+            run.world.events()
+        });
+        let simulated = run.world.now().since(Instant::ZERO).as_secs_f64();
+        let speed = (simulated / measure.wall_s).round();
+        measure
+            .with("simulated_s", rounded(simulated))
+            .with("simulated_over_wall", speed)
+            .with("verdict", run.report().verdict.name())
     }
 
     /// Formats the measurement as one line of JSON.
@@ -97,18 +106,15 @@ impl fmt::Display for Measure {
 }
 
 /// Returns the CPU time per event in microseconds.
-#[expect(clippy::float_arithmetic, reason = "the value is only displayed")]
 pub(super) fn per_event_us(measure: &Measure) -> f64 {
     rounded(measure.ns_per_event / 1e3)
 }
 
-#[expect(clippy::float_arithmetic, reason = "the value is only displayed")]
 pub(super) fn difference(after: f64, before: f64) -> f64 {
     rounded(after - before)
 }
 
 /// Rounds to three decimal places.
-#[expect(clippy::float_arithmetic, reason = "the value is only displayed")]
 pub(super) fn rounded(value: f64) -> f64 {
     (value * 1e3).round() / 1e3
 }
@@ -117,13 +123,10 @@ pub(super) fn rounded(value: f64) -> f64 {
 pub(super) fn float(count: u64) -> f64 {
     let (high, low) = (count >> 32, count & u64::from(u32::MAX));
     let part = |part: u64| f64::from(u32::try_from(part).expect("32 bits"));
-    #[expect(clippy::float_arithmetic, reason = "a conversion without `as`")]
-    let float = part(high) * 4_294_967_296.0 + part(low);
-    float
+    part(high) * 4_294_967_296.0 + part(low)
 }
 
 /// Returns the CPU time of all threads so far, or 0 if the platform does not report it.
-#[expect(clippy::float_arithmetic, reason = "the value is only displayed")]
 #[expect(clippy::disallowed_methods, reason = "it measures real time")]
 fn cpu_seconds() -> f64 {
     // Linux updates the CPU time of a running thread only at a tick or a context switch. A tick can
@@ -146,16 +149,11 @@ fn forget_peak() {
     drop(std::fs::write("/proc/self/clear_refs", "5"));
 }
 
-fn peak_rss_mib() -> f64 {
-    status_mib("VmHWM:")
-}
-
 /// Returns the current resident memory in MiB.
 pub(super) fn rss_mib() -> f64 {
     status_mib("VmRSS:")
 }
 
-#[expect(clippy::float_arithmetic, reason = "the value is only displayed")]
 fn status_mib(field: &str) -> f64 {
     let kib = || {
         let status = std::fs::read_to_string("/proc/self/status").ok()?;

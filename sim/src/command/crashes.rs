@@ -115,7 +115,7 @@ fn recoveries(run: &Run, write: u64, args: &CrashesArgs) -> Result<Vec<Recovery>
     Ok(std::iter::once(first).chain(others).collect())
 }
 
-/// Selects up to `most - 1` of `count` images besides image 0: image 1, the last, then random ones.
+/// Selects up to `max - 1` of `count` images besides image 0: image 1, the last, then random ones.
 fn other_images(write: u64, count: u64, max: u32) -> Vec<u64> {
     let mut rng = Seed(write).stream("images", 0, 0);
     let drawn = std::iter::repeat_with(|| rng.below(count));
@@ -136,7 +136,7 @@ fn recover(mut run: Run, point: CrashPoint, args: &CrashesArgs) -> Recovery {
         true
     });
     let crashed = run.world.crashed().expect("the next step contains that write");
-    let finding = report.findings.first().filter(|_| run.watch.chronicle.is_some());
+    let finding = report.findings.first();
     let timeline = finding.map(|it| run.story(Some(it), &[], execute::STORY)).unwrap_or_default();
     let crash = crash.unwrap_or_else(|| describe(&run, crashed));
     let given_up = run.given_up().map(String::from);

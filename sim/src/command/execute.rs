@@ -10,7 +10,7 @@ pub use seedlog_sim_run::execute::*;
 
 use super::cli::{RunArgs, RunSelector};
 use super::print;
-use super::progress::Simulated;
+use super::progress::finish_with_bar;
 use crate::run::Run;
 use crate::scenario::Scenario;
 use crate::scenario::starter::read_scenario;
@@ -95,7 +95,7 @@ pub fn write(path: &Path, text: &str) -> Result<(), String> {
     std::fs::write(path, text).map_err(|error| unwritable(path, &error))
 }
 
-fn unwritable(path: &Path, error: &std::io::Error) -> String {
+pub fn unwritable(path: &Path, error: &std::io::Error) -> String {
     format!("{}: cannot be written: {error}; choose a file in a writable directory", path.display())
 }
 
@@ -114,16 +114,7 @@ pub fn command(args: &RunArgs) -> Result<u8, String> {
             written.map_err(|error| format!("{}: {error}", path.display()))?;
             report
         }
-        None => {
-            let run = Run::new(&scenario, seed, !args.no_checks);
-            let progress = Simulated::of(&run);
-            let report = finish_while(run, |run| {
-                progress.update(run);
-                true
-            });
-            progress.end();
-            report.expect("the run is never canceled")
-        }
+        None => finish_with_bar(Run::new(&scenario, seed, !args.no_checks)),
     };
     if args.json {
         print::out(&format!("{}\n", report.json()));

@@ -35,7 +35,7 @@ pub fn command(args: &ForkArgs) -> Result<u8, String> {
     if let Some(time) = args.lasts {
         run.heal_within(time);
     }
-    let at = (run.world.events(), print::seconds(run.simulated_ms()));
+    let (event, time) = (run.world.events(), print::seconds(run.simulated_ms()));
     catch_ctrl_c();
     let threads = args.jobs.map_or_else(parallel::cores, usize::from);
     let bar = bar(args.branches.end - args.branches.first, "{bar:40} {pos}/{len} {eta}");
@@ -51,11 +51,9 @@ pub fn command(args: &ForkArgs) -> Result<u8, String> {
         kind.0 += 1;
     }
     let mut text = format!(
-        "{} seed {seed}: {} branches from event {}, at {}\n",
+        "{} seed {seed}: {} branches from event {event}, at {time}\n",
         scenario.name,
-        reports.len(),
-        at.0,
-        at.1
+        reports.len()
     );
     for ((verdict, summary), (count, first)) in &kinds {
         let name = verdict.name();
@@ -68,12 +66,9 @@ pub fn command(args: &ForkArgs) -> Result<u8, String> {
     }
     if let [(branch, report)] = &reports[..] {
         run.world.part_ways(Seed(*branch));
-        text.extend(
-            report
-                .findings
-                .first()
-                .map(|it| format!("\n{}", print::unwrapped_row("observed", &it.detail))),
-        );
+        if let Some(finding) = report.findings.first() {
+            let _ = write!(text, "\n{}", print::unwrapped_row("observed", &finding.detail));
+        }
         text.extend(execute::around(run, report).iter().map(|line| format!("  {line}\n")));
     }
     print::out(&text);

@@ -6,7 +6,7 @@ use std::io::{ErrorKind, Write as _};
 use std::path::Path;
 
 use super::cli::NewArgs;
-use super::print;
+use super::{execute, print};
 use crate::run::shell_word;
 use crate::scenario::starter::Starter;
 
@@ -49,12 +49,10 @@ fn listed() -> String {
 /// Writes a new file. An existing one is not overwritten.
 fn write(path: &Path, starter: &Starter) -> Result<(), String> {
     let message = |error: std::io::Error| {
-        let (text, hint) = if error.kind() == ErrorKind::AlreadyExists {
-            ("already exists".into(), "pass a different file name")
-        } else {
-            (format!("cannot be written: {error}"), "choose a file in a writable directory")
-        };
-        format!("{}: {text}; {hint}", path.display())
+        if error.kind() == ErrorKind::AlreadyExists {
+            return format!("{}: already exists; pass a different file name", path.display());
+        }
+        execute::unwritable(path, &error)
     };
     let mut file = File::create_new(path).map_err(message)?;
     file.write_all(starter.text.as_bytes()).map_err(message)

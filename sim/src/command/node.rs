@@ -185,14 +185,16 @@ fn recorded(step: &Step, at: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::path::{Path, PathBuf};
+    use std::path::Path;
 
     use bytes::Bytes;
+    use clap::Parser as _;
     use seedlog::ids::{LogId, PartitionId, TopicId};
     use seedlog::machine::{FileKey, LogName, Survived, SurvivedLog};
     use seedlog_recording::{HEAD, Writer};
 
     use super::*;
+    use crate::command::cli::{Cli, Command};
 
     /// Replays a broker that starts with the given disk contents and was recorded as halting.
     fn started(disk: Survived) -> Incarnation {
@@ -213,18 +215,8 @@ mod tests {
             Ok(())
         });
         written.expect("writing to a vector cannot fail");
-        let args = ReplayArgs {
-            html: None,
-            recording: PathBuf::new(),
-            delays: None,
-            exact: false,
-            trace: false,
-            state_changes: false,
-            from: 0,
-            to: u64::MAX,
-            json: false,
-            verbose: false,
-        };
+        let cli = Cli::parse_from(["sim", "replay", "node.rec"]);
+        let Command::Replay(args) = cli.command else { panic!("expected `sim replay`") };
         let mut replay = Replay::new(&file[..]).expect("the recording is valid");
         replay_incarnation(&mut replay, &args)
             .expect("the recording is readable")

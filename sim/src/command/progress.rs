@@ -2,10 +2,11 @@
 
 use std::sync::Once;
 
-use seedlog::time::{Duration, Instant};
+use seedlog::time::Instant;
 
-pub use crate::analysis::progress::{ProgressBar, bar, interrupt, is_interrupted};
-use crate::run::Run;
+pub use crate::analysis::progress::{bar, interrupt, is_interrupted};
+use crate::execute::advance;
+use crate::run::{Report, Run};
 
 /// Exit code after Ctrl-C.
 pub const INTERRUPTED: u8 = 130;
@@ -36,32 +37,19 @@ pub fn catch_ctrl_c_and_termination() {
     });
 }
 
-/// A progress bar for a single run, in simulated time.
-pub struct Simulated {
-    bar: ProgressBar,
-    until: Instant,
-}
-
-impl Simulated {
+/// Runs to the end, with a progress bar in simulated time.
+pub fn finish_with_bar(mut run: Run) -> Report {
     /// Events between two updates of the bar.
-    const PACE: u64 = 4_096;
-
-    #[must_use]
-    pub fn of(run: &Run) -> Self {
-        // Most runs recover long before their deadline.
-        let until = Instant::ZERO + run.scenario.phases.safety + Duration::from_secs(10);
-        let template = "{bar:40} {pos} of about {len} s simulated {eta} {msg}";
-        Simulated { bar: bar(until.since(Instant::ZERO).as_secs(), template), until }
-    }
-
-    pub fn update(&self, run: &Run) {
-        if run.world.events().is_multiple_of(Self::PACE) {
-            let now = run.world.now().min(self.until);
-            self.bar.set_position(now.since(Instant::ZERO).as_secs());
+    const INTERVAL: u64 = 4_096;
+    // Most runs recover long before their deadline.
+    let seconds = run.scenario.phases.safety.as_secs() + 10;
+    let bar = bar(seconds, "{bar:40} {pos} of about {len} s simulated {eta} {msg}");
+    let report = advance(&mut run, |run| {
+        if run.world.events().is_multiple_of(INTERVAL) {
+            bar.set_position(run.world.now().since(Instant::ZERO).as_secs().min(seconds));
         }
-    }
-
-    pub fn end(&self) {
-        self.bar.finish_and_clear();
-    }
+        true
+    });
+    bar.finish_and_clear();
+    report
 }

@@ -14,8 +14,17 @@ use super::reproduce::command;
 use super::*;
 use crate::app::keyed;
 
-/// Returns a simulation with an application of this kind and a requirement that cannot be met.
+/// Writes a scenario to a temporary file of the calling test.
 #[expect(clippy::disallowed_methods, reason = "the test needs a temporary directory")]
+fn scenario_file(name: &str, text: &str) -> PathBuf {
+    let test = std::thread::current().name().unwrap_or_default().replace(':', "-");
+    let name = format!("simulation-{}-{test}-{name}.toml", std::process::id());
+    let path = std::env::temp_dir().join(name);
+    std::fs::write(&path, text).expect("the temporary directory is writable");
+    path
+}
+
+/// Returns a simulation with an application of this kind and a requirement that cannot be met.
 fn simulation(kind: &str) -> (Simulation, PathBuf) {
     let text = format!(
         "# Many.\nrequire = [\"processed >= 1000000\"]\n\
@@ -24,16 +33,8 @@ fn simulation(kind: &str) -> (Simulation, PathBuf) {
          [[feed]]\nkind = \"tickets\"\ntopic = \"in\"\nformat = \"avro\"\n\
          [[app]]\nkind = \"{kind}\"\ninput = \"in\"\noutput = \"out\"\nformat = \"avro\"\n"
     );
-    let path = std::env::temp_dir().join(format!("simulation-{}-{kind}.toml", std::process::id()));
-    std::fs::write(&path, text).expect("the temporary directory is writable");
+    let path = scenario_file(kind, &text);
     (Simulation::of(&path), path)
-}
-
-/// Returns the panic message of a failing `check`.
-fn printed(simulation: Simulation) -> String {
-    let check = std::panic::AssertUnwindSafe(|| simulation.check(7..8));
-    let payload = std::panic::catch_unwind(check).expect_err("too few are processed");
-    *payload.downcast::<String>().expect("a report is text")
 }
 
 const AGAIN: &str = "SEED=7 cargo test -p seedlog-sim \
@@ -47,7 +48,7 @@ fn a_run_with_user_code_is_reproduced_by_its_test() {
     let report = custom.run(7);
     assert!(report.count("processed") > 0 && report.count("malformed") == 0, "{report:?}");
     assert_eq!(report.repro, AGAIN);
-    let text = printed(custom);
+    let text = panic_of(|| custom.check(7..8));
     assert!(
         text.ends_with(&format!("\nTo reproduce:\n{AGAIN}")) && !text.contains("sim run"),
         "{text}"
@@ -55,7 +56,7 @@ fn a_run_with_user_code_is_reproduced_by_its_test() {
 
     let (known, path) = simulation("tickets");
     let both = format!("\nTo reproduce:\nsim run {} --seed 7\n{AGAIN}", path.display());
-    let text = printed(known);
+    let text = panic_of(|| known.check(7..8));
     assert!(text.ends_with(&both), "{text}");
 }
 
@@ -152,7 +153,6 @@ fn copied(record: &ConsumedRecord) -> SendRecord {
 }
 
 /// Returns a simulation with application crashes, whose processor must copy each record.
-#[expect(clippy::disallowed_methods, reason = "the test needs a temporary directory")]
 fn copying(delivery: &str, does: fn(&ConsumedRecord, &mut Context<'_>)) -> Simulation {
     let text = format!(
         "# Each is copied.\nrequire = [\"processed >= 20\"]\n\
@@ -165,28 +165,20 @@ fn copying(delivery: &str, does: fn(&ConsumedRecord, &mut Context<'_>)) -> Simul
          [[fault]]\nkind = \"crash\"\ntarget = \"app\"\nevery = \"2s..4s\"\n\
          for = \"100ms..2s\"\n"
     );
-    let test = std::thread::current().name().unwrap_or_default().replace(':', "-");
-    let name = format!("simulation-{}-{test}-{delivery}.toml", std::process::id());
-    let path = std::env::temp_dir().join(name);
-    std::fs::write(&path, text).expect("the temporary directory is writable");
-    Simulation::of(&path)
+    Simulation::of(scenario_file(delivery, &text))
         .processor("mine", move |_| FnProcessor(does))
         .expect_output("mine", |record| vec![SendRecord { topic: "".into(), ..copied(record) }])
 }
 
 const MODES: [&str; 3] = ["at-most-once", "at-least-once", "exactly-once"];
 
-fn check_count(report: &Report, code: &str) -> u64 {
-    report.checks.iter().find(|(name, ..)| name == code).map_or(0, |check| check.2)
-}
-
 #[test]
 fn expected_output_is_checked_according_to_the_delivery_mode() {
     for mode in MODES {
         let report = copying(mode, |record, context| context.emit(copied(record))).run(1);
         assert_eq!(report.verdict, Verdict::Held, "{mode}: {report:?}");
-        assert!(check_count(&report, "A2") > 0, "{mode}: {report:?}");
-        assert_eq!(check_count(&report, "A1") > 0, mode != "at-most-once", "{mode}: {report:?}");
+        assert!(report.count("check.A2") > 0, "{mode}: {report:?}");
+        assert_eq!(report.count("check.A1") > 0, mode != "at-most-once", "{mode}: {report:?}");
 
         let dropped = copying(mode, |_, context| context.ack()).run(1);
         let broken = if mode == "at-most-once" { vec![] } else { vec!["A1"] };
@@ -342,7 +334,6 @@ fn to_one(members: &[Member], counts: &Counts) -> Assignments {
 }
 
 #[test]
-#[expect(clippy::disallowed_methods, reason = "the test needs a temporary directory")]
 fn members_use_a_custom_assignor() {
     let text = "# One has all.\nrequire = [\"consumed >= 10\"]\n\
                 [broker]\ngroup.initial.rebalance.delay.ms = 500\n\
@@ -351,8 +342,7 @@ fn members_use_a_custom_assignor() {
                 [[topics]]\nname = \"in\"\npartitions = 4\n\
                 [[step]]\nwhen = [\"members(g) == 2\", \"owned(k1) == 4 or owned(k2) == 4\", \
                 \"consumed >= 10\"]\ndo = [\"end\"]\n";
-    let path = std::env::temp_dir().join(format!("simulation-{}-share.toml", std::process::id()));
-    std::fs::write(&path, text).expect("the temporary directory is writable");
+    let path = scenario_file("assignor", text);
     let known = Simulation::of(&path).run(7);
     assert_eq!(known.verdict, Verdict::Undecided, "{known:?}");
     let custom = Simulation::of(&path).assignor(to_one).run(7);

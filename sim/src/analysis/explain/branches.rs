@@ -37,9 +37,9 @@ impl Curve {
         let mut moments: Vec<Moment> = moments.collect();
         moments.dedup();
         let max = usize::try_from(EVENTS / BRANCHES / finding.event.max(1)).unwrap_or(0).max(3);
-        let strikes =
+        let has_fault =
             |at: &Moment| timeline.iter().any(|line| line.at == *at && line.fault.is_some());
-        moments.sort_by_key(|at| Reverse((*at == Moment::START, strikes(at), *at)));
+        moments.sort_by_key(|at| Reverse((*at == Moment::START, has_fault(at), *at)));
         moments.truncate(max);
         moments.sort_unstable();
         bar.set_length(BRANCHES * u64::try_from(moments.len()).expect("the count fits u64"));
@@ -51,20 +51,13 @@ impl Curve {
             if reached.is_err() {
                 return Some((at, 0));
             }
-            let which = 0..BRANCHES;
-            let reports =
-                run_branches(&run.clone().spared(SuppressedFaults::Rest), which, threads, bar);
+            let fork = run.clone().spared(SuppressedFaults::Rest);
+            let reports = run_branches(&fork, 0..BRANCHES, threads, bar);
             // After Ctrl-C, some branches are missing.
             let is_whole = u64::try_from(reports.len()) == Ok(BRANCHES);
-            is_whole.then(|| {
-                (
-                    at,
-                    reports
-                        .iter()
-                        .map(|(_, it)| u64::from(!it.findings.iter().any(|it| it.is_like(finding))))
-                        .sum(),
-                )
-            })
+            let fails = |report: &Report| report.findings.iter().any(|it| it.is_like(finding));
+            let avoided: u64 = reports.iter().map(|(_, report)| u64::from(!fails(report))).sum();
+            is_whole.then_some((at, avoided))
         });
         Some(Curve { points: points.collect::<Option<_>>()? })
     }

@@ -51,8 +51,8 @@ impl Mitigation<'_> {
         let (mut rows, is_fixed) = self.search(self.report, &[], &is_canceled);
         let claims: Vec<&Finding> =
             self.report.findings.iter().filter(|it| it.is_of_claims()).collect();
-        for claim in claims.iter().filter(|_| claims.len() > 1) {
-            if is_fixed || is_canceled() {
+        for claim in &claims {
+            if claims.len() == 1 || is_fixed || is_canceled() {
                 break;
             }
             let others: Vec<&Finding> = claims.iter().copied().filter(|it| it != claim).collect();

@@ -85,7 +85,7 @@ fn fresh_seeds(seeds: &Range<u64>, failing: u64) -> Range<u64> {
 pub fn violations(report: &Report) -> Vec<Row> {
     let rows = report.main_findings().flat_map(|finding| {
         // The detail of a violated claim includes its cause.
-        let cause = report.cause().filter(|_| !finding.is_of_claims());
+        let cause = if finding.is_of_claims() { None } else { report.cause() };
         let rows =
             [(finding.label(), print::property(finding)), ("observed", finding.detail.clone())];
         rows.into_iter().chain(cause.map(|cause| ("cause", cause)))

@@ -85,7 +85,7 @@ pub fn page(explained: &Explained, command: &str) -> String {
         let text = format!("{}, at {}", line.sentence(), print::seconds(line.at.ms()));
         Switch { run, text, without }
     });
-    fill_template(&json(&Page {
+    render(&Page {
         scenario: &report.scenario,
         heading,
         // Omit a claim that only repeats the rule.
@@ -97,7 +97,7 @@ pub fn page(explained: &Explained, command: &str) -> String {
         faults: switches.collect(),
         branches,
         runs: std::iter::once(data).chain(others).collect(),
-    }))
+    })
 }
 
 /// Returns the page of a run that cannot be repeated with other faults.
@@ -110,7 +110,7 @@ pub fn page_of_run(
     mut run: RunData,
 ) -> String {
     run.fit(BYTES);
-    fill_template(&json(&Page {
+    render(&Page {
         scenario,
         heading: &format!("{scenario}: {}", verdict.name()),
         claim,
@@ -121,16 +121,13 @@ pub fn page_of_run(
         faults: Vec::new(),
         branches: None,
         runs: vec![run],
-    }))
+    })
 }
 
 /// Renders the page of `sim test`.
 pub fn page_of_application(data: &impl Serialize) -> String {
-    // The data comes last, because it may contain text that looks like a placeholder.
-    include_str!("../../page/test.html")
-        .replacen("/*STYLE*/", include_str!("../../page/test.css"), 1)
-        .replacen("/*SCRIPT*/", include_str!("../../page/test.js"), 1)
-        .replacen("/*DATA*/", &json(data), 1)
+    let (style, script) = (include_str!("../../page/test.css"), include_str!("../../page/test.js"));
+    fill_template(include_str!("../../page/test.html"), style, script, data)
 }
 
 /// Serializes data for a `<script>` element. Escapes `<`, so that no string can close the element.
@@ -138,23 +135,14 @@ pub fn json(data: &impl Serialize) -> String {
     serde_json::to_string(data).expect("the data is serializable").replace('<', "\\u003c")
 }
 
-/// Fills the template's placeholders in one pass, because user text may look like a placeholder.
-fn fill_template(data: &str) -> String {
-    let mut page = String::new();
-    let mut rest = HTML;
-    while let Some(at) = rest.find("/*") {
-        let end = rest[at..].find("*/").map_or(rest.len(), |end| at + end + 2);
-        page.push_str(&rest[..at]);
-        match &rest[at..end] {
-            "/*STYLE*/" => page.push_str(STYLE),
-            "/*SCRIPT*/" => page.push_str(&SCRIPT.join("\n")),
-            "/*DATA*/" => page.push_str(data),
-            other => page.push_str(other),
-        }
-        rest = &rest[end..];
-    }
-    page.push_str(rest);
-    page
+fn render(page: &impl Serialize) -> String {
+    fill_template(HTML, STYLE, &SCRIPT.join("\n"), page)
+}
+
+fn fill_template(html: &str, style: &str, script: &str, data: &impl Serialize) -> String {
+    let html = html.replacen("/*STYLE*/", style, 1).replacen("/*SCRIPT*/", script, 1);
+    // The data comes last, because it may contain text that looks like a placeholder.
+    html.replacen("/*DATA*/", &json(data), 1)
 }
 
 #[cfg(test)]
@@ -163,7 +151,7 @@ mod tests {
 
     #[test]
     fn user_text_cannot_close_an_element_or_act_as_a_placeholder() {
-        let page = fill_template(&json(&"</script>/*STYLE*/"));
+        let page = render(&"</script>/*STYLE*/");
         assert!(page.contains("\\u003c/script>/*STYLE*/"));
         assert_eq!(page.matches("</script>").count(), HTML.matches("</script>").count());
     }

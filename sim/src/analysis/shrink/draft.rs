@@ -262,6 +262,11 @@ pub fn begun_hold(act: &str) -> Option<&str> {
     if verb(act) == "hold" { act.split(' ').nth(1) } else { None }
 }
 
+/// Returns the name of the hold whose messages an action releases or drops.
+pub fn ended_hold(act: &str) -> Option<&str> {
+    if matches!(verb(act), "release" | "drop") { act.split(' ').nth(1) } else { None }
+}
+
 /// Makes a hold of only the first matching message apply to all of them.
 pub fn widen_hold(act: &mut String) {
     let words: Vec<&str> = act.split(' ').collect();

@@ -115,12 +115,12 @@ impl<'a> HillClimb<'a> {
             .take(SEEDS)
             .flat_map(|it| [RunVariant::Delays(it), RunVariant::Seed(it)]);
         let trials: Vec<RunVariant> = std::iter::once(RunVariant::Recorded).chain(others).collect();
-        let can_succeed = |score: &Score| score.broken.is_empty() && score.events < BEGINNING;
+        let can_succeed = |score: &Score| score.failing.is_empty() && score.events < BEGINNING;
         let mut drafts =
             std::iter::once(first.clone()).chain(reliable::busy(first).into_iter().take(1));
         drafts.find_map(|draft| {
             let score = goal.score(&draft, &trials, Duration::MAX, can_succeed);
-            let witness = *score.broken.first()?;
+            let witness = *score.failing.first()?;
             let is_held_without = goal.has_defect() && goal.is_held_without(&draft, witness);
             let (seen, tried, events) = (OnceCell::new(), BTreeSet::new(), score.events);
             Some(HillClimb {
@@ -141,10 +141,10 @@ impl<'a> HillClimb<'a> {
 
     fn run(&mut self) {
         self.widen(1, self.plan.seeds);
-        self.pass(Objective::MoreReliable, |it| roles::placed(&it.draft, it.seen()));
-        self.pass(Objective::MoreReliable, |it| reliable::endings(&it.draft, it.seen()));
+        self.improve(roles::placed);
+        self.improve(reliable::endings);
         self.limit = self.events + self.plan.simpler;
-        self.simplify(self.score.broken.len().min(self.trials() - 1));
+        self.simplify(self.score.failing.len().min(self.trials() - 1));
         self.limit = self.plan.small_steps;
         self.widen(4, 10);
         self.make_reliable();
@@ -160,7 +160,7 @@ impl<'a> HillClimb<'a> {
                 self.enlarge();
             }
             self.make_reliable();
-            if self.score.broken.len() * 2 < self.trials() {
+            if self.score.failing.len() * 2 < self.trials() {
                 break;
             }
             self.polish();
@@ -172,11 +172,11 @@ impl<'a> HillClimb<'a> {
 
     /// Returns the percentage of trials that reproduce the violation.
     fn percent(&self) -> usize {
-        self.score.broken.len() * 100 / self.trials()
+        self.score.failing.len() * 100 / self.trials()
     }
 
     fn trials(&self) -> usize {
-        self.score.broken.len() + self.score.unbroken.len()
+        self.score.failing.len() + self.score.passing.len()
     }
 
     /// Switches to a new set of trials: the given number of each kind, and one that is known to
@@ -185,8 +185,10 @@ impl<'a> HillClimb<'a> {
         let seeds = (self.first_seed..).take(seeds).map(RunVariant::Seed);
         let mut trials: Vec<RunVariant> =
             seeds.chain((self.first_seed..).take(delays).map(RunVariant::Delays)).collect();
-        let known = self.score.broken[0];
-        trials.extend(Some(known).filter(|known| !trials.contains(known)));
+        let known = self.score.failing[0];
+        if !trials.contains(&known) {
+            trials.push(known);
+        }
         let score = self.goal.score(&self.draft, &trials, Duration::MAX, |_| true);
         self.events += score.events;
         self.tried.clear();
@@ -199,7 +201,7 @@ impl<'a> HillClimb<'a> {
     fn seen(&self) -> &Observations {
         self.seen.get_or_init(|| {
             let scenario = self.goal.scenario(&self.draft, &[]).expect("the draft has run before");
-            watch(self.goal.begin(&scenario, self.score.broken[0]))
+            watch(self.goal.begin(&scenario, self.score.failing[0]))
         })
     }
 
@@ -229,7 +231,7 @@ impl<'a> HillClimb<'a> {
     }
 
     fn is_reliable(&self) -> bool {
-        self.score.unbroken.len() <= self.trials() / 12
+        self.score.passing.len() <= self.trials() / 12
     }
 
     /// Makes the draft more readable without making it less reliable.
@@ -239,7 +241,7 @@ impl<'a> HillClimb<'a> {
         self.pass(aim, |it| simpler::states_for_waits(&it.draft, it.seen()));
         self.simplify(self.trials());
         self.limit = self.events + BEGINNING;
-        self.pass(Objective::Simpler(self.score.broken.len().max(2) - 1), |it| {
+        self.pass(Objective::Simpler(self.score.failing.len().max(2) - 1), |it| {
             simpler::round_waits(&it.draft)
         });
     }
@@ -247,8 +249,8 @@ impl<'a> HillClimb<'a> {
     /// Adds records, delays or repetitions to make the draft more reliable. Returns whether any
     /// helped.
     fn enlarge(&mut self) -> bool {
-        self.pass(Objective::MoreReliable, |it| reliable::more_records(&it.draft, it.seen()))
-            || self.pass(Objective::MoreReliable, |it| reliable::slower(&it.draft, it.seen()))
+        self.improve(reliable::more_records)
+            || self.improve(reliable::slower)
             || self.pass(Objective::MoreReliable, |it| reliable::again(&it.draft))
             || self.pass(Objective::MoreReliable, |it| reliable::busy(&it.draft))
     }
@@ -258,18 +260,12 @@ impl<'a> HillClimb<'a> {
         while !self.is_reliable() && self.events < self.limit && !self.goal.effort.is_spent() {
             let before = self.events;
             let gains = [
-                self.pass(Objective::MoreReliable, |it| roles::placed(&it.draft, it.seen())),
-                self.pass(Objective::MoreReliable, |it| roles::each(&it.draft, it.seen())),
-                self.pass(Objective::MoreReliable, |it| roles::others(&it.draft, it.seen())),
-                self.pass(Objective::MoreReliable, |it| {
-                    reliable::all_by_state(&it.draft, it.seen())
-                }),
-                self.pass(Objective::MoreReliable, |it| {
-                    reliable::each_by_state(&it.draft, it.seen())
-                }),
-                self.pass(Objective::MoreReliable, |it| {
-                    reliable::less_randomness(&it.draft, it.seen())
-                }),
+                self.improve(roles::placed),
+                self.improve(roles::each),
+                self.improve(roles::others),
+                self.improve(reliable::all_by_state),
+                self.improve(reliable::each_by_state),
+                self.improve(reliable::less_randomness),
                 self.pass(Objective::MoreReliable, |it| reliable::other_times(&it.draft)),
             ];
             let goes_on = gains.contains(&true)
@@ -282,6 +278,11 @@ impl<'a> HillClimb<'a> {
                 return;
             }
         }
+    }
+
+    /// Keeps the edits of one kind that make the draft more reliable. Returns whether any did.
+    fn improve(&mut self, edits: fn(&Draft, &Observations) -> Vec<Draft>) -> bool {
+        self.pass(Objective::MoreReliable, |it| edits(&it.draft, it.seen()))
     }
 
     /// Tests the drafts of one kind in order, and continues from each that meets the aim. Returns
@@ -324,11 +325,11 @@ impl<'a> HillClimb<'a> {
     fn keep(&mut self, draft: Draft, score: Score) {
         let goal = self.goal;
         self.is_held_without = self.is_held_without
-            || (goal.has_defect() && goal.is_held_without(&draft, score.broken[0]));
+            || (goal.has_defect() && goal.is_held_without(&draft, score.failing[0]));
         (self.draft, self.score, self.seen) = (draft, score, OnceCell::new());
-        let (acts, broken) = (self.draft.acts().count(), self.score.broken.len());
+        let (acts, failing) = (self.draft.acts().count(), self.score.failing.len());
         goal.effort
-            .set_status(format!("{acts} actions fail with {broken} of {} seeds", self.trials()));
+            .set_status(format!("{acts} actions fail with {failing} of {} seeds", self.trials()));
     }
 }
 
@@ -349,29 +350,29 @@ fn judge(
     }
     let (trials, needed, chances) = match aim {
         Objective::Simpler(enough) => {
-            ([&old.broken[..], &old.unbroken], old.broken.len().min(enough), 3)
+            ([&old.failing[..], &old.passing], old.failing.len().min(enough), 3)
         }
         Objective::MoreReliable => (
-            [&old.unbroken[..], &old.broken],
-            old.broken.len() + 1,
-            CHANCES.min(old.unbroken.len()),
+            [&old.passing[..], &old.failing],
+            old.failing.len() + 1,
+            CHANCES.min(old.passing.len()),
         ),
     };
     let mut trials = trials.concat();
     if aim == Objective::MoreReliable {
         // Some seeds never fail. Shuffle, so that they do not come first for every draft.
         let mut rng = Rng::from_number(crc32c(draft.print().as_bytes()).into());
-        trials[..old.unbroken.len()].sort_by_cached_key(|_| rng.next_u64());
+        trials[..old.passing.len()].sort_by_cached_key(|_| rng.next_u64());
     }
     let can_succeed = |score: &Score| {
-        let is_vain = score.broken.is_empty() && score.unbroken.len() >= chances;
-        !is_vain && score.unbroken.len() + needed <= trials.len()
+        let is_vain = score.failing.is_empty() && score.passing.len() >= chances;
+        !is_vain && score.passing.len() + needed <= trials.len()
     };
     let waits = |draft: &Draft| draft.steps.iter().map(|step| step.after).sum::<Duration>();
     let time = old.latest + waits(draft).saturating_sub(waits(before)) + LATER;
     let score = goal.score(draft, &trials, time, can_succeed);
-    let is_accepted = score.broken.len() >= needed
+    let is_accepted = score.failing.len() >= needed
         && !goal.effort.is_spent()
-        && (!must_hold || goal.is_held_without(draft, score.broken[0]));
+        && (!must_hold || goal.is_held_without(draft, score.failing[0]));
     (is_accepted, score)
 }

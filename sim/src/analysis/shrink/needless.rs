@@ -1,6 +1,6 @@
 //! Removes the faults that one run does not need, which a script keeps for other seeds.
 
-use super::draft::{Draft, begun_hold, quoted, verb};
+use super::draft::{Draft, begun_hold, ended_hold, quoted};
 use super::failure::Failure;
 use crate::analysis::execute;
 use crate::analysis::progress::is_interrupted;
@@ -57,10 +57,9 @@ fn without_one_fault(small: &Recording) -> Vec<Recording> {
         let removed = steps[step].acts.remove(at);
         // A script cannot end a hold that it never begins.
         if let Some(name) = begun_hold(&removed) {
-            let ends = |act: &str| {
-                ["release", "drop"].contains(&verb(act)) && act.split(' ').nth(1) == Some(name)
-            };
-            steps.iter_mut().for_each(|step| step.acts.retain(|act| !ends(act)));
+            for step in &mut steps {
+                step.acts.retain(|act| ended_hold(act) != Some(name));
+            }
         }
         let changed = steps.iter().enumerate().filter(|(at, step)| draft.steps[*at] != **step);
         let mut other = small.clone();

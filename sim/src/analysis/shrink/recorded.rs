@@ -108,7 +108,7 @@ impl Shrinking<'_> {
         let seeds: Vec<u64> = (0..DELAYS.0.min(DELAYS.1 / self.small.events.max(1))).collect();
         let with = |at: usize| {
             let delays = Some(seeds[at]);
-            delays.filter(|_| self.breaks(Recording { delays, ..self.small.clone() }))
+            self.breaks(Recording { delays, ..self.small.clone() }).then_some(seeds[at])
         };
         self.small.delays =
             until(self.effort.threads, seeds.len(), with, Option::is_some).pop().flatten();

@@ -117,7 +117,9 @@ pub fn one_partition(draft: &Draft, seen: &Observations) -> Vec<Draft> {
             draft.rename(&part.to_string(), &format!("{}-0", part.topic));
             for topic in draft.topic(&part.topic).filter(|_| seen.placed.len() > 1) {
                 topic.remove(&["partitions", "assignments"]);
-                row.into_iter().for_each(|row| topic.set("assignments", &format!("[{row:?}]")));
+                if let Some(row) = row {
+                    topic.set("assignments", &format!("[{row:?}]"));
+                }
             }
         })
     };

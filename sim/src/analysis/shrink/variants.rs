@@ -31,8 +31,8 @@ pub enum RunVariant {
 /// The result of a set of trials.
 #[derive(Clone, Debug, Default)]
 pub struct Score {
-    pub broken: Vec<RunVariant>,
-    pub unbroken: Vec<RunVariant>,
+    pub failing: Vec<RunVariant>,
+    pub passing: Vec<RunVariant>,
     /// The latest simulated time at which a trial failed.
     pub latest: Duration,
     /// The cost of the trials, in events of the default cluster. Events of a larger cluster cost
@@ -102,7 +102,9 @@ impl<'a> Goal<'a> {
             return Run::new(scenario, seed, true);
         }
         let mut run = Run::new(scenario, self.recording.seed, true);
-        self.recording.delays.into_iter().for_each(|it| run.world.set_timed_delays(Seed(it)));
+        if let Some(delays) = self.recording.delays {
+            run.world.set_timed_delays(Seed(delays));
+        }
         run.world.replay_chances(Arc::clone(&self.recording.chances));
         if let RunVariant::Delays(seed) = trial {
             let mut booted = run.clone();
@@ -133,10 +135,10 @@ impl<'a> Goal<'a> {
             }
             let mut run = self.begin(&scenario, *trial);
             if self.effort.breaks(&mut run, self.failure, may_yet) {
-                score.broken.push(*trial);
+                score.failing.push(*trial);
                 score.latest = score.latest.max(age(&run));
             } else {
-                score.unbroken.push(*trial);
+                score.passing.push(*trial);
             }
             let processes = run.cluster.everybody().map(|_| 1).sum::<u64>();
             score.events +=

@@ -1,27 +1,31 @@
 //! Tests custom processors in each delivery mode.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use seedlog::client::app::{Context, Processor};
 use seedlog::ids::Offset;
 use seedlog::message::store::{Apply, Change, StoreRequest, StoreResponse};
-use seedlog::op::{ConsumedRecord, SendRecord};
+use seedlog::op::ConsumedRecord;
 use seedlog::time::Duration;
 
+use super::{MODES, copied, scenario_file};
 use crate::Simulation;
-use crate::app::keyed;
 use crate::run::Verdict;
 
 /// Returns a simulation with one application `mine`, configured by these lines.
 fn mine(name: &str, lines: &str) -> Simulation {
-    scenario(name, ["processed >= 20", "true", "2"], lines)
+    scenario(name, "processed >= 20", true, 2, lines)
 }
 
 /// Like `mine`, but also sets the requirement, whether the feed is automatic, and the partition
 /// count.
-#[expect(clippy::disallowed_methods, reason = "the test needs a temporary directory")]
-fn scenario(name: &str, [require, automatic, partitions]: [&str; 3], lines: &str) -> Simulation {
+fn scenario(
+    name: &str,
+    require: &str,
+    automatic: bool,
+    partitions: u32,
+    lines: &str,
+) -> Simulation {
     let text = format!(
         "# Each is worked on.\nrequire = [\"{require}\"]\n\
          [workload]\nautomatic = {automatic}\nproducers = 0\nconsumers = 0\n\
@@ -32,16 +36,7 @@ fn scenario(name: &str, [require, automatic, partitions]: [&str; 3], lines: &str
          [[feed]]\nkind = \"tickets\"\ntopic = \"in\"\nevery = \"20ms\"\n\
          [[app]]\nkind = \"mine\"\ninput = \"in\"\noutput = \"out\"\n{lines}"
     );
-    let path: PathBuf =
-        std::env::temp_dir().join(format!("own-{}-{name}.toml", std::process::id()));
-    std::fs::write(&path, text).expect("the temporary directory is writable");
-    Simulation::of(path)
-}
-
-fn copied(record: &ConsumedRecord) -> SendRecord {
-    let (key, value) = (record.key.clone(), record.value.clone());
-    let copy = keyed(key.unwrap_or_default(), value.unwrap_or_default());
-    SendRecord { topic: "out".into(), ..copy }
+    Simulation::of(scenario_file(name, &text))
 }
 
 /// Emits each record unless its state marks the record as already emitted.
@@ -70,8 +65,6 @@ fn an_abort_rolls_back_state_without_a_changelog() {
         .expect_output("mine", |record| vec![copied(record)])
         .check(0..30);
 }
-
-const MODES: [&str; 3] = ["at-most-once", "at-least-once", "exactly-once"];
 
 /// Counts each record in the external store, and then emits it.
 #[derive(Clone)]
@@ -177,7 +170,7 @@ fn a_late_claim_does_not_rewind_the_group() {
          do = [\"crash x1\", \"release plain\", \"release added\", \"start x2\"]\n\
          [[step]]\nafter = \"8s\"\ndo = [\"end\"]\n"
     );
-    scenario("late", ["processed >= 1", "false", "1"], &lines)
+    scenario("late", "processed >= 1", false, 1, &lines)
         .processor("mine", |_| StoreCounter)
         .expect_output("mine", |record| vec![copied(record)])
         .check(0..8);
