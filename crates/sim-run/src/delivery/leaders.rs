@@ -1,7 +1,5 @@
 //! Tracks the recent leaders and ISR sizes of each partition.
 
-use std::collections::VecDeque;
-
 use seedlog::event::IsrView;
 use seedlog::ids::{LeaderEpoch, PartitionId};
 use seedlog::time::{Duration, Instant};
