@@ -198,6 +198,8 @@ pub struct Settings {
     values: BTreeMap<String, SourcedValue>,
     /// The name and source of each line of the file that is not a setting.
     pub ignored: Vec<(String, String)>,
+    /// The names in the `--set` arguments of a server.
+    argument_names: Vec<String>,
 }
 
 impl Settings {
@@ -208,7 +210,14 @@ impl Settings {
             let shown = if must_hide(name, value) { String::new() } else { format!("={value}") };
             (name.clone(), value.clone(), format!("--set {name}{shown}"))
         }));
-        Settings::merge(file.map_or_else(|| Ok(Vec::new()), lines)?, others)
+        let merged = Settings::merge(file.map_or_else(|| Ok(Vec::new()), lines)?, others)?;
+        let argument_names = arguments.iter().map(|(name, _)| name.trim().to_owned()).collect();
+        Ok(Settings { argument_names, ..merged })
+    }
+
+    /// Returns whether the value of a server's setting comes from `--set`.
+    pub fn is_argument(&self, name: &str) -> bool {
+        self.argument_names.iter().any(|other| other == name)
     }
 
     fn merge(mut file: Vec<Entry>, others: Vec<Entry>) -> Result<Settings, String> {
@@ -217,7 +226,7 @@ impl Settings {
             |(name, ..): &mut Entry| may_ignore(name) && !Providers::is_declaration(name);
         let ignored =
             file.extract_if(.., is_foreign).map(|(name, _, location)| (name, location)).collect();
-        let mut settings = Settings { values: BTreeMap::new(), ignored };
+        let mut settings = Settings { ignored, ..Settings::default() };
         for (name, value, location) in file.into_iter().chain(others) {
             if Providers::is_declaration(&name) {
                 continue;

@@ -49,7 +49,7 @@ pub fn warn_about_ignored(config: &BrokerConfig, settings: &Settings, used: &[&s
     for name in config.others.keys().filter(|name| !applies(name)) {
         // The source of a `--set` argument is obvious, so omit it.
         let source = settings.get(name).map(|given| &*given.location);
-        warn_no_effect(name, source.filter(|source| !source.starts_with("--set")));
+        warn_no_effect(name, if settings.is_argument(name) { None } else { source });
     }
     for (name, source) in &settings.ignored {
         warn(format_args!(
