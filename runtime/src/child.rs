@@ -96,7 +96,7 @@ impl Child {
         match tokio::time::timeout(STATUS_TIMEOUT, reply).await {
             Ok(reply) => reply.unwrap_or(Status::not_ready("failed")),
             // The process is suspended, or the machine is overloaded.
-            Err(_) => Status::not_ready("does not answer"),
+            Err(_) => Status::not_ready("does not respond"),
         }
     }
 
