@@ -4,24 +4,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{Args, value_parser};
-use seedlog::client::{Consumer, ConsumerSetup, SPACE};
 use seedlog::config::{ConsumerConfig, OffsetReset, Pair};
-use seedlog::defect::Defects;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{Endpoint, TopicName};
 use seedlog::op::{ConsumedRecord, Op, Outcome};
-use seedlog::record::Compression;
 
 use super::client_settings::{FileArgs, help, pair};
 use super::error::Error;
 use super::line::Line;
 use super::terminal::print;
 use crate::address::endpoints;
-use crate::client::Client;
 use crate::client::topics::Topics;
-use crate::entropy::seed;
+use crate::client::{Client, connection_context};
 use crate::log::warn;
-use crate::security::{CLIENT_ID, Connector};
+use crate::security::Connector;
 
 const HELP: &str = "\
 Examples:
@@ -89,17 +85,9 @@ pub async fn consume(args: ConsumeArgs) -> Result<(), Error> {
     let topic: TopicName = args.topic.as_str().into();
     let timeout = Duration::from_secs(args.idle_seconds.unwrap_or(3_600));
     let count = partitions(&args, connector.clone(), timeout).await?;
-    let (client_id, defects) = (CLIENT_ID.into(), Defects::NONE);
-    let setup = Arc::new(ConsumerSetup {
-        client_id,
-        bootstrap: args.bootstrap,
-        config,
-        group: None,
-        defects,
-        space: SPACE,
-    });
-    let start = move |now, out: &mut _| Consumer::start(&setup, seed(), now, out);
-    let mut client = Client::run(Compression::None, connector, start);
+    let mut context = connection_context(connector);
+    context.is_awaited = true;
+    let mut client = Client::consumer(&args.bootstrap, config, None, context);
     let assigned = (0..).take(count).map(|partition| (topic.clone(), partition)).collect();
     client.call(Op::Assign(assigned)).await;
     if begins_at_the_end {

@@ -3,9 +3,7 @@
 use std::sync::Arc;
 
 use clap::Args;
-use seedlog::client::{Producer, ProducerSetup, SPACE};
 use seedlog::config::{Pair, ProducerConfig};
-use seedlog::defect::Defects;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{Endpoint, TopicName};
 use seedlog::op::{Op, Outcome, SendRecord};
@@ -15,10 +13,8 @@ use super::client_settings::{FileArgs, help, pair};
 use super::error::Error;
 use super::line::Line;
 use crate::address::endpoints;
-use crate::client::Client;
-use crate::entropy::seed;
+use crate::client::{Client, connection_context};
 use crate::log::warn;
-use crate::security::CLIENT_ID;
 
 /// Errors of the topic or the cluster. Later records would fail too, so reading stops.
 const FATAL_ERRORS: [ErrorCode; 2] = [ErrorCode::InvalidTopicException, ErrorCode::RequestTimedOut];
@@ -65,20 +61,9 @@ fn start(args: &ProduceArgs) -> Result<Client, Error> {
         config.set("compression.type", compression)?;
     }
     config.max_block = config.max_block.min(config.delivery_timeout);
-    let compression = config.compression_type.into();
-    let client_id = CLIENT_ID.into();
-    let (defects, partitioner) = (Defects::NONE, None);
-    let setup = Arc::new(ProducerSetup {
-        client_id,
-        bootstrap: Arc::clone(&args.bootstrap),
-        config,
-        defects,
-        partitioner,
-        transactional_id: None,
-        space: SPACE,
-    });
-    let start = move |now, out: &mut _| Producer::start(&setup, seed(), now, out);
-    Ok(Client::run(compression, connector, start))
+    let mut context = connection_context(connector);
+    context.is_awaited = true;
+    Ok(Client::producer(&args.bootstrap, config, context))
 }
 
 pub async fn produce(args: ProduceArgs) -> Result<(), Error> {

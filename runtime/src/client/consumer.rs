@@ -3,20 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use seedlog::client::{Consumer as Machine, ConsumerSetup, GroupSetup, SPACE};
-use seedlog::defect::Defects;
+use seedlog::client::GroupSetup;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{CallId, LeaderEpoch, Offset, TopicName};
 use seedlog::op::{ConsumedRecord, Op, Outcome, Position, SeekTo};
-use seedlog::record::Compression;
 use seedlog::time::Duration;
 
-use super::Client;
 use super::topics::Topics;
+use super::{Client, connection_context};
 use crate::config::Config;
-use crate::entropy::seed;
-use crate::security::{CLIENT_ID, Connectors};
-use crate::socket::ConnectionContext;
 
 /// Maximum number of records per poll.
 const MAX_POLL_RECORDS: usize = 500;
@@ -74,25 +69,10 @@ impl Consumer {
         // The application commits explicitly.
         settings.enable_auto_commit = false;
         let group = group.map(|id| GroupSetup { id: id.into(), instance: None, assignor: None });
-        let named = resolved.client_id.clone();
-        let setup = Arc::new(ConsumerSetup {
-            client_id: resolved.client_id.unwrap_or_else(|| CLIENT_ID.into()),
-            bootstrap: resolved.bootstrap,
-            config: settings,
-            group,
-            defects: Defects::NONE,
-            space: SPACE,
-        });
-        let (connectors, compression) =
-            (Connectors::of_client(resolved.connector), Some(Compression::None));
-        let context = ConnectionContext {
-            connectors,
-            compression,
-            client_id: named,
-            ..ConnectionContext::default()
-        };
-        let start = move |now, out: &mut _| Machine::start(&setup, seed(), now, out);
-        Ok(Consumer { client: Client::run_in(context, start), poll: None, polled: None })
+        let mut context = connection_context(resolved.connector);
+        context.client_id = resolved.client_id;
+        let client = Client::consumer(&resolved.bootstrap, settings, group, context);
+        Ok(Consumer { client, poll: None, polled: None })
     }
 
     /// Waits for the next records, which are ordered within each partition. This method is cancel

@@ -6,8 +6,10 @@ pub mod topics;
 
 use std::sync::Arc;
 
-use seedlog::client::{Admin, AdminSetup};
-use seedlog::config::AdminConfig;
+use seedlog::client::{
+    Admin, AdminSetup, Consumer, ConsumerSetup, GroupSetup, Producer, ProducerSetup, SPACE,
+};
+use seedlog::config::{AdminConfig, ConsumerConfig, ProducerConfig};
 use seedlog::defect::Defects;
 use seedlog::ids::{CallId, Endpoint};
 use seedlog::machine::{Effects, Input, Machine};
@@ -25,6 +27,12 @@ use crate::security::{CLIENT_ID, Connector, Connectors};
 use crate::socket::ConnectionContext;
 use crate::status::Status;
 
+/// Returns the connection settings of a client that warns only about lasting failures.
+pub fn connection_context(connector: Connector) -> ConnectionContext {
+    let connectors = Connectors::of_client(connector);
+    ConnectionContext { connectors, ..ConnectionContext::default() }
+}
+
 /// A handle for making calls to a client state machine that runs in a task.
 pub struct Client {
     mailbox: Mailbox,
@@ -35,23 +43,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// Starts a client for interactive use, which reports connection errors immediately.
-    pub fn run<M: Machine + Send + 'static>(
-        compression: Compression,
-        connector: Connector,
-        start: impl FnOnce(Now, &mut Effects) -> M + Send + 'static,
-    ) -> Self {
-        let (compression, connectors) = (Some(compression), Connectors::of_client(connector));
-        let context = ConnectionContext {
-            connectors,
-            compression,
-            is_awaited: true,
-            ..ConnectionContext::default()
-        };
-        Client::run_in(context, start)
-    }
-
-    pub fn run_in<M: Machine + Send + 'static>(
+    fn run<M: Machine + Send + 'static>(
         context: ConnectionContext,
         start: impl FnOnce(Now, &mut Effects) -> M + Send + 'static,
     ) -> Self {
@@ -70,6 +62,43 @@ impl Client {
         Client { mailbox, outcomes, calls: 0, context }
     }
 
+    /// Starts a producer without a transactional ID.
+    pub fn producer(
+        bootstrap: &Arc<[Endpoint]>,
+        config: ProducerConfig,
+        mut context: ConnectionContext,
+    ) -> Self {
+        context.compression = Some(config.compression_type.into());
+        let setup = Arc::new(ProducerSetup {
+            client_id: context.client_id.clone().unwrap_or_else(|| CLIENT_ID.into()),
+            bootstrap: Arc::clone(bootstrap),
+            config,
+            defects: Defects::NONE,
+            partitioner: None,
+            transactional_id: None,
+            space: SPACE,
+        });
+        Client::run(context, move |now, out| Producer::start(&setup, seed(), now, out))
+    }
+
+    pub fn consumer(
+        bootstrap: &Arc<[Endpoint]>,
+        config: ConsumerConfig,
+        group: Option<GroupSetup>,
+        mut context: ConnectionContext,
+    ) -> Self {
+        context.compression = Some(Compression::None);
+        let setup = Arc::new(ConsumerSetup {
+            client_id: context.client_id.clone().unwrap_or_else(|| CLIENT_ID.into()),
+            bootstrap: Arc::clone(bootstrap),
+            config,
+            group,
+            defects: Defects::NONE,
+            space: SPACE,
+        });
+        Client::run(context, move |now, out| Consumer::start(&setup, seed(), now, out))
+    }
+
     /// Starts an admin client whose calls time out after `timeout`. If `is_awaited` is set, it
     /// reports connection errors immediately.
     pub fn admin(
@@ -86,15 +115,10 @@ impl Client {
             config,
             defects: Defects::NONE,
         });
-        let start = move |now, out: &mut _| Admin::start(&setup, seed(), now, out);
-        let (compression, connectors) = (Some(Compression::None), Connectors::of_client(connector));
-        let context = ConnectionContext {
-            connectors,
-            compression,
-            is_awaited,
-            ..ConnectionContext::default()
-        };
-        Client::run_in(context, start)
+        let compression = Some(Compression::None);
+        let context =
+            ConnectionContext { compression, is_awaited, ..connection_context(connector) };
+        Client::run(context, move |now, out| Admin::start(&setup, seed(), now, out))
     }
 
     /// Sends a call without waiting for its outcome. Calls are numbered from 0.

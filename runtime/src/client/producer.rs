@@ -2,21 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
-use std::sync::Arc;
 
-use seedlog::client::{Producer as Machine, ProducerSetup, SPACE};
-use seedlog::defect::Defects;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{CallId, Offset};
 use seedlog::op::{Op, Outcome, SendRecord};
-use seedlog::record::Compression;
 use tokio::sync::{mpsc, oneshot};
 
-use super::Client;
+use super::{Client, connection_context};
 use crate::config::Config;
-use crate::entropy::seed;
-use crate::security::{CLIENT_ID, Connectors};
-use crate::socket::ConnectionContext;
 
 /// Sends records. Clones share one producer, which closes when the last clone is dropped.
 #[derive(Clone)]
@@ -53,26 +46,9 @@ impl Producer {
     /// Returns an error if the settings are invalid.
     pub fn start(config: &Config) -> Result<Self, String> {
         let resolved = config.resolve()?;
-        let compression = Some(Compression::from(resolved.producer.compression_type));
-        let connectors = Connectors::of_client(resolved.connector);
-        let client_id = resolved.client_id.clone();
-        let context = ConnectionContext {
-            connectors,
-            compression,
-            client_id,
-            ..ConnectionContext::default()
-        };
-        let setup = Arc::new(ProducerSetup {
-            client_id: resolved.client_id.unwrap_or_else(|| CLIENT_ID.into()),
-            bootstrap: resolved.bootstrap,
-            config: resolved.producer,
-            defects: Defects::NONE,
-            partitioner: None,
-            transactional_id: None,
-            space: SPACE,
-        });
-        let start = move |now, out: &mut _| Machine::start(&setup, seed(), now, out);
-        let client = Client::run_in(context, start);
+        let mut context = connection_context(resolved.connector);
+        context.client_id = resolved.client_id;
+        let client = Client::producer(&resolved.bootstrap, resolved.producer, context);
         let (sender, requests) = mpsc::unbounded_channel();
         tokio::spawn(dispatch(client, requests));
         Ok(Producer(sender))

@@ -13,22 +13,20 @@ use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::routing::get;
 use clap::Args;
-use seedlog::client::{Consumer, ConsumerSetup, GroupSetup, SPACE};
+use seedlog::client::GroupSetup;
 use seedlog::config::{ConsumerConfig, OffsetReset};
-use seedlog::defect::Defects;
 use seedlog::ids::{CallId, Endpoint, LeaderEpoch, Offset, TopicName};
 use seedlog::op::{ConsumedRecord, Op, Outcome, Position, Rebalance};
 use serde::Deserialize;
 use tokio::sync::{mpsc, oneshot};
 
-use super::{Lines, Service, ServiceHost, connection_context, error_response, lines};
+use super::{Lines, Service, ServiceHost, error_response, lines};
 use crate::address::{endpoint, endpoints};
 use crate::cli::error::Error;
 use crate::cli::line::Line;
 use crate::client::Client;
-use crate::entropy::seed;
 use crate::metrics::Metrics;
-use crate::security::CLIENT_ID;
+use crate::socket::ConnectionContext;
 use crate::status::Status;
 
 /// Maximum number of buffered records.
@@ -243,16 +241,8 @@ pub async fn consumer(args: ConsumerArgs) -> Result<(), Error> {
     };
     let instance = args.instance.map(Into::into);
     let group = GroupSetup { id: args.group.into(), instance, assignor: None };
-    let setup = Arc::new(ConsumerSetup {
-        client_id: CLIENT_ID.into(),
-        bootstrap: Arc::clone(&args.bootstrap),
-        config,
-        group: Some(group),
-        defects: Defects::NONE,
-        space: SPACE,
-    });
-    let start = move |now, out: &mut _| Consumer::start(&setup, seed(), now, out);
-    let mut client = Client::run_in(connection_context(), start);
+    let mut client =
+        Client::consumer(&args.bootstrap, config, Some(group), ConnectionContext::default());
     let mut service = ConsumerService {
         topic: args.topic.into(),
         partitions: BTreeSet::new(),

@@ -11,7 +11,6 @@ use axum::Router;
 use axum::http::{HeaderName, StatusCode, header};
 use seedlog::ids::{CallId, Endpoint};
 use seedlog::op::{Op, Outcome};
-use seedlog::record::Compression;
 use serde_json::json;
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
@@ -25,7 +24,7 @@ use crate::client::Client;
 use crate::mailbox::{Handle, NodeMessage};
 use crate::metrics::Metrics;
 use crate::security::listeners::is_loopback;
-use crate::socket::{ConnectionContext, bind};
+use crate::socket::bind;
 use crate::status::Status;
 use crate::{http, log};
 
@@ -152,12 +151,6 @@ async fn check_readiness(bootstrap: Arc<[Endpoint]>, status: Status) -> Status {
         }
     }
     Status::not_ready("reaches no broker")
-}
-
-/// Returns the connection settings of a service. Its client keeps reconnecting, and warns only
-/// about lasting failures.
-fn connection_context() -> ConnectionContext {
-    ConnectionContext { compression: Some(Compression::None), ..ConnectionContext::default() }
 }
 
 /// An HTTP response with a JSON Lines body.

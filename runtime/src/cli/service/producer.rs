@@ -11,24 +11,21 @@ use axum::extract::{DefaultBodyLimit, State};
 use axum::http::StatusCode;
 use axum::routing::post;
 use clap::Args;
-use seedlog::client::{Producer, ProducerSetup, SPACE};
 use seedlog::config::ProducerConfig;
-use seedlog::defect::Defects;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{CallId, Endpoint, TopicName};
 use seedlog::op::{Op, Outcome, SendRecord};
 use serde_json::{Value, json};
 use tokio::sync::{mpsc, oneshot};
 
-use super::{Lines, Service, ServiceHost, connection_context, error_response, lines};
+use super::{Lines, Service, ServiceHost, error_response, lines};
 use crate::address::{endpoint, endpoints};
 use crate::cli::error::Error;
 use crate::cli::line::Line;
 use crate::cli::tools::explain_error;
 use crate::client::Client;
-use crate::entropy::seed;
 use crate::metrics::Metrics;
-use crate::security::CLIENT_ID;
+use crate::socket::ConnectionContext;
 use crate::status::Status;
 
 /// Maximum size of a request body.
@@ -113,17 +110,7 @@ pub async fn producer(args: ProducerArgs) -> Result<(), Error> {
         request_timeout: DELIVERY_TIMEOUT / 2,
         ..ProducerConfig::default()
     };
-    let setup = Arc::new(ProducerSetup {
-        client_id: CLIENT_ID.into(),
-        bootstrap: Arc::clone(&args.bootstrap),
-        config,
-        defects: Defects::NONE,
-        partitioner: None,
-        transactional_id: None,
-        space: SPACE,
-    });
-    let start = move |now, out: &mut _| Producer::start(&setup, seed(), now, out);
-    let client = Client::run_in(connection_context(), start);
+    let client = Client::producer(&args.bootstrap, config, ConnectionContext::default());
     let topic: TopicName = args.topic.into();
     let host = ServiceHost { name: "producer", listen: args.listen, bootstrap: args.bootstrap };
     host.check_open(args.allow_unauthenticated)?;
