@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use crate::address::LOOPBACK;
-use crate::cluster::{Cluster, Hosting, Ports, defaults};
+use crate::cluster::{BrokerOptions, Cluster, Hosting, Ports, defaults};
 use crate::config::Config;
 use crate::settings::Settings;
 
@@ -24,9 +24,10 @@ impl Brokers {
     /// Returns an error if no ports are free or startup times out.
     pub async fn start(count: u16) -> Result<Self, String> {
         let ports = Ports { host: Ipv4Addr::LOCALHOST.into(), first: free(count)?, http: None };
-        let config = (defaults(count), Settings::default(), Vec::new());
+        let config = defaults(count);
+        let options = BrokerOptions { config, settings: Settings::default(), racks: Vec::new() };
         let mut cluster =
-            Cluster::start(count, 1, ports, config, Hosting::Shared, None, None).await?;
+            Cluster::start(count, 1, ports, options, Hosting::Shared, None, None).await?;
         match tokio::time::timeout(STARTUP_TIMEOUT, cluster.ready()).await {
             Ok(ready) => ready.map(|()| Brokers(cluster)),
             Err(_) => Err("timed out waiting for the brokers to start".to_owned()),

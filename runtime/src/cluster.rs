@@ -70,6 +70,13 @@ impl Ports {
     }
 }
 
+/// The configuration of the brokers of a cluster.
+pub struct BrokerOptions {
+    pub config: BrokerConfig,
+    pub settings: Settings,
+    pub racks: Vec<Arc<str>>,
+}
+
 /// Runs brokers 1..=n, on consecutive ports, and their controllers.
 pub struct Cluster {
     hosting: Hosting,
@@ -183,11 +190,12 @@ impl Cluster {
         brokers: u16,
         controllers: u16,
         at: Ports,
-        (config, settings, racks): (BrokerConfig, Settings, Vec<Arc<str>>),
+        options: BrokerOptions,
         hosting: Hosting,
         data: Option<PathBuf>,
         record: Option<PathBuf>,
     ) -> Result<Cluster, String> {
+        let BrokerOptions { config, settings, racks } = options;
         if let Some(dir) = &record {
             let made = std::fs::create_dir_all(dir);
             made.map_err(|error| format!("{}: {error}", dir.display()))?;
@@ -217,7 +225,9 @@ impl Cluster {
             brokers: Vec::new(),
             services: Services::default(),
         };
-        if let Some(data) = cluster.data.as_ref().filter(|_| !cluster.is_temporary()) {
+        if let Some(data) = &cluster.data
+            && !cluster.is_temporary()
+        {
             check_controllers(data, controllers)?;
             check_brokers(data, brokers)?;
         }
@@ -323,16 +333,17 @@ impl Cluster {
         let variables =
             self.settings.iter().filter(|(name, _)| listener_of(name).as_ref() == Some(listener));
         let variables = variables.map(|(name, given)| (variable(name), given.value.clone()));
-        let of_brokers = [
-            ("listeners", format!("{listener}://{listen}")),
-            ("listener.security.protocol.map", format!("{listener}:{protocol}")),
-        ];
-        let rack = self.rack(number).map(|(name, rack)| (name, rack.to_string()));
-        let of_brokers = of_brokers.into_iter().chain(rack).filter(|_| is_broker);
-        let of_brokers = of_brokers.map(|(name, value)| (variable(name), value));
-        let settings = set.chain(variables).chain(of_brokers).collect();
+        let mut settings: Vec<_> = set.chain(variables).collect();
+        if is_broker {
+            settings.extend([
+                (variable("listeners"), format!("{listener}://{listen}")),
+                (variable("listener.security.protocol.map"), format!("{listener}:{protocol}")),
+            ]);
+            settings
+                .extend(self.rack(number).map(|(name, rack)| (variable(name), rack.to_string())));
+        }
         // Health checks run only with services. Otherwise, a suspended broker is left alone.
-        let health = http_address.filter(|_| self.has_services());
+        let health = if self.has_services() { http_address } else { None };
         Child::new(Program { name, args, settings, health })
     }
 

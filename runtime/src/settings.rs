@@ -138,11 +138,11 @@ pub struct SourcedValue {
 
 impl SourcedValue {
     pub fn parse<T>(&self, read: impl FnOnce(&str) -> Result<T, String>) -> Result<T, String> {
-        read(&self.value).map_err(|reason| self.wrong(reason))
+        read(&self.value).map_err(|reason| self.error(reason))
     }
 
     /// Formats an error about this value, prefixed with its source.
-    pub fn wrong(&self, reason: impl std::fmt::Display) -> String {
+    pub fn error(&self, reason: impl std::fmt::Display) -> String {
         format!("{}: {reason}", self.location)
     }
 }
@@ -205,7 +205,7 @@ pub struct Settings {
 impl Settings {
     /// Merges the file, the environment and the `--set` arguments. Later sources take precedence.
     pub fn gather(file: Option<&Path>, arguments: &[Pair]) -> Result<Settings, String> {
-        let mut others: Vec<Entry> = environment_variables().filter_map(of_variable).collect();
+        let mut others = from_variables(environment_variables());
         others.extend(arguments.iter().map(|(name, value)| {
             let shown = if must_hide(name, value) { String::new() } else { format!("={value}") };
             (name.clone(), value.clone(), format!("--set {name}{shown}"))
@@ -266,7 +266,7 @@ impl Settings {
     pub fn apply(&self, config: &mut BrokerConfig) -> Result<(), String> {
         let mut of_all = self.values.iter().filter(|(name, _)| !name.starts_with(LISTENER_PREFIX));
         of_all.try_for_each(|(name, given)| {
-            config.set(name, &given.value).map_err(|reason| given.wrong(reason))
+            config.set(name, &given.value).map_err(|reason| given.error(reason))
         })
     }
 
@@ -275,11 +275,16 @@ impl Settings {
     }
 }
 
-/// Returns the setting in an environment variable, if it holds one.
-fn of_variable((variable, value): (String, String)) -> Option<Entry> {
-    let words = variable.strip_prefix(PREFIX)?.split("__").map(|part| part.replace('_', "."));
-    let name = words.collect::<Vec<String>>().join("_").to_lowercase();
-    Some((name, value, format!("environment variable {variable}")))
+/// Returns the settings among environment variables.
+fn from_variables(variables: impl IntoIterator<Item = (String, String)>) -> Vec<Entry> {
+    let mut entries = Vec::new();
+    for (variable, value) in variables {
+        let Some(suffix) = variable.strip_prefix(PREFIX) else { continue };
+        let words: Vec<String> = suffix.split("__").map(|part| part.replace('_', ".")).collect();
+        let name = words.join("_").to_lowercase();
+        entries.push((name, value, format!("environment variable {variable}")));
+    }
+    entries
 }
 
 /// Reads a settings file. Returns the name, value and `file:line` of each setting.
@@ -431,7 +436,7 @@ mod tests {
         let merged = |variable: &str| {
             let variables = [variable, "LOG_RETENTION_MS"].map(|name| (name.into(), "5".into()));
             let file = vec![entry("log.retention.ms", "1"), entry("num.partitions", "3")];
-            Settings::merge(file, variables.into_iter().filter_map(of_variable).collect())
+            Settings::merge(file, from_variables(variables))
         };
         let settings = merged("SEEDLOG_SET_LOG_RETENTION_MS").expect("the input is valid");
         assert_eq!((settings.values.len(), retention(&settings)), (2, "5"));

@@ -269,11 +269,11 @@ fn check(all: &[Mutant], each: usize, seed: u64) -> Result<u8, String> {
         let baseline = case.baseline();
         let result = case.with(&[mutant.number], &baseline);
         let broken = search::failed_check(&case, mutant.number, &result);
-        match broken.filter(|_| !baseline.report.is_red()) {
-            Some(rule) => {
+        match broken {
+            Some(rule) if !baseline.report.is_red() => {
                 print_out(&format!("{}\n    killed again by {rule}\n", row::describe(&mutant)));
             }
-            None => moved.push(mutant),
+            Some(_) | None => moved.push(mutant),
         }
     }
     let rows = search::search(&moved, Checks::Guarantees, table.method.events, command::cores())?;

@@ -125,15 +125,11 @@ impl Wire<Vec<DescribeAclsResource>> for Vec<Acl> {
     fn back(wire: Vec<DescribeAclsResource>, version: i16) -> Self {
         let mut acls = Vec::new();
         for resource in wire {
-            let types = (resource.resource_type, resource.pattern_type);
+            let (kind, pattern_type) = (resource.resource_type, resource.pattern_type);
             acls.extend(resource.acls.into_iter().filter_map(|acl| {
                 let name = resource.resource_name.clone();
-                let rule = (acl.operation, acl.permission_type);
-                read(
-                    types,
-                    rule,
-                    [name, acl.principal, acl.host].map(|text| Wire::back(text, version)),
-                )
+                let texts = [name, acl.principal, acl.host].map(|text| Wire::back(text, version));
+                read(kind, pattern_type, acl.operation, acl.permission_type, texts)
             }));
         }
         acls
@@ -142,13 +138,15 @@ impl Wire<Vec<DescribeAclsResource>> for Vec<Acl> {
 
 /// Builds an ACL. Returns `None` if a code is unknown.
 fn read(
-    (kind, how): (i8, i8),
-    (operation, permission): (i8, i8),
+    kind: i8,
+    pattern_type: i8,
+    operation: i8,
+    permission: i8,
     [name, principal, host]: [Arc<str>; 3],
 ) -> Option<Acl> {
     let kind = ResourceType::from_code(kind)?;
     Some(Acl {
-        pattern: Pattern { kind, name, how: PatternType::from_code(how)? },
+        pattern: Pattern { kind, name, how: PatternType::from_code(pattern_type)? },
         principal,
         host,
         operation: Operation::from_code(operation)?,
@@ -175,8 +173,7 @@ macro_rules! rules {
             fn back(wire: $wire, version: i16) -> Self {
                 let texts = [wire.resource_name, wire.principal, wire.host];
                 let texts = texts.map(|text| Wire::back(text, version));
-                let rule = (wire.operation, wire.permission_type);
-                read((wire.resource_type, wire.$how), rule, texts)
+                read(wire.resource_type, wire.$how, wire.operation, wire.permission_type, texts)
             }
         }
     )*};

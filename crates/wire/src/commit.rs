@@ -154,7 +154,9 @@ impl Wire<wire::offset_fetch_request::OffsetFetchRequestGroup> for OffsetFetchGr
         let mut out = wire::offset_fetch_request::OffsetFetchRequestGroup::default()
             .with_group_id(self.group.out(version))
             .with_topics(self.partitions.out(version));
-        if let Some((member, epoch)) = self.member.as_ref().filter(|_| version >= 9) {
+        if let Some((member, epoch)) = &self.member
+            && version >= 9
+        {
             (out.member_id, out.member_epoch) = (Some(member.out(version)), *epoch);
         }
         out

@@ -36,7 +36,9 @@ impl Wire<wire::FetchRequest> for FetchRequest {
             .with_topics(self.partitions.out(version));
         set_field!(out.replica_state, &self.replica, version, 15);
         set_field!(out.rack_id, &self.rack, version, 11);
-        if let Some(session) = self.session.as_ref().filter(|_| version >= 7) {
+        if let Some(session) = &self.session
+            && version >= 7
+        {
             (out.session_id, out.session_epoch) = (session.id, session.epoch);
             out.forgotten_topics_data = session.forgotten.out(version);
         }

@@ -304,7 +304,9 @@ fn api_versions(head: Head, server: &ServerContext, error: ErrorCode) -> Result<
         ];
         body.finalized_features_epoch = 0;
     }
-    if let Some(id) = server.directory.as_ref().filter(|_| head.version >= 3) {
+    if let Some(id) = &server.directory
+        && head.version >= 3
+    {
         body.unknown_tagged_fields.insert(convert::SEEDLOG_TAG, id.to_string().into());
     }
     response_frame(head, &body.with_error_code(error.code()))

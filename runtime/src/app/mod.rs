@@ -140,7 +140,9 @@ impl<P: Processor + Send + 'static> Service<P> {
 
     fn setups(&self, resolved: &config::Resolved) -> Vec<Arc<AppSetup>> {
         let mut app = resolved.app.clone();
-        if let Some(delivery) = self.delivery.filter(|_| !self.config.names("delivery")) {
+        if let Some(delivery) = self.delivery
+            && !self.config.names("delivery")
+        {
             app.delivery = delivery;
         }
         if app.delivery == Delivery::ExactlyOnce && !self.config.names("buffered.records") {
@@ -216,10 +218,11 @@ impl<P: Processor + Send + 'static> Service<P> {
             };
             let network = Network::Sockets(Arc::clone(&context));
             let node = Node::new(mailbox.clone(), Disk::default(), network, clock, view, returns);
-            let (processor, shared) =
-                (self.processor.clone(), (times.clone(), service_topics.ends.clone()));
-            let start =
-                move |now, out: &mut _| Worker::start(&setup, processor, seed(), shared, now, out);
+            let processor = self.processor.clone();
+            let (times, ends) = (times.clone(), service_topics.ends.clone());
+            let start = move |now, out: &mut _| {
+                Worker::start(&setup, processor, seed(), times, ends, now, out)
+            };
             nodes.spawn(async move { drop(node.run(start, inbox).await) });
             members.push(Member { mailbox, closed });
         }

@@ -88,7 +88,8 @@ impl<P: Processor> Worker<P> {
         setup: &Arc<AppSetup>,
         processor: P,
         seed: [u8; 32],
-        (times, ends): (Histogram, Ends),
+        times: Histogram,
+        ends: Ends,
         now: Now,
         out: &mut Effects,
     ) -> Self {

@@ -111,7 +111,8 @@ impl Identity {
     async fn start_controller(
         &self,
         arguments: &Arguments,
-        (data, record): (&Path, Option<PathBuf>),
+        data: &Path,
+        record: Option<PathBuf>,
         with_brokers: bool,
     ) -> Result<(Running, Vec<Listener>), Error> {
         let id = self.id;
@@ -189,8 +190,8 @@ pub async fn controller(args: ControllerArgs) -> Result<(), Error> {
     log::set_node_name(format!("controller {id}"));
     let arguments = Arguments { listen, advertise: None, allow_unauthenticated };
     let http_listener = http::bind(node.http.as_ref()).await?;
-    let files = (&*identity.data, node.record);
-    let (mut running, all) = identity.start_controller(&arguments, files, with_brokers).await?;
+    let (mut running, all) =
+        identity.start_controller(&arguments, &identity.data, node.record, with_brokers).await?;
     serve_http(http_listener, &running);
     print(format!("controller {id} listens on {}\n", addresses(&all, |listener| &listener.at)));
     let end = supervise(&mut running, None).await?;
@@ -272,7 +273,7 @@ async fn start_embedded_controller(
     }
     let arguments = Arguments { allow_unauthenticated, ..Arguments::default() };
     let dir = data.join(format!("controller-{id}"));
-    let (controller, _) = identity.start_controller(&arguments, (&dir, None), false).await?;
+    let (controller, _) = identity.start_controller(&arguments, &dir, None, false).await?;
     Ok((data.join(format!("broker-{id}")), Some(controller)))
 }
 

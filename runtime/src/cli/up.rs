@@ -13,7 +13,7 @@ use super::error::Error;
 use super::settings::{SettingsArgs, warn_about_ignored};
 use super::terminal::{print, warn_if_slow};
 use crate::address::LOOPBACK;
-use crate::cluster::{self, Cluster, Hosting, Ports};
+use crate::cluster::{self, BrokerOptions, Cluster, Hosting, Ports};
 use crate::descriptors;
 use crate::entropy::random_bytes;
 use crate::log::warn;
@@ -106,8 +106,9 @@ pub async fn up(args: UpArgs) -> Result<(), Error> {
         Hosting::Shared
     };
     let data = data.or_else(|| temporary.clone());
-    let config = (config, settings, args.racks.into_iter().map(Into::into).collect());
-    let start = Cluster::start(brokers, controllers, ports, config, hosting, data, record);
+    let racks = args.racks.into_iter().map(Into::into).collect();
+    let options = BrokerOptions { config, settings, racks };
+    let start = Cluster::start(brokers, controllers, ports, options, hosting, data, record);
     let done = match start.await {
         Ok(cluster) => supervise(cluster, port, &storage_notice).await,
         Err(error) => Err(error),

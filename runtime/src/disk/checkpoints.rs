@@ -116,7 +116,7 @@ impl Checkpoints {
         if self.get(log, kind) == value.as_ref() {
             return;
         }
-        write_entry(&mut self.pending, (log, kind), value.as_ref());
+        write_entry(&mut self.pending, log, kind, value.as_ref());
         match value {
             Some(value) => self.values.insert((log, kind), value),
             None => self.values.remove(&(log, kind)),
@@ -147,7 +147,9 @@ impl Checkpoints {
             self.end = Some(end + wide(block.len()));
         } else {
             let mut payload = Vec::new();
-            self.values.iter().for_each(|(key, it)| write_entry(&mut payload, *key, Some(it)));
+            for (&(log, kind), value) in &self.values {
+                write_entry(&mut payload, log, kind, Some(value));
+            }
             let bytes = [&MAGIC[..], &blocks::encode(&payload)].concat();
             save(&self.path, &bytes)?;
             self.compacted = wide(bytes.len());
@@ -158,7 +160,7 @@ impl Checkpoints {
     }
 }
 
-fn write_entry(out: &mut Vec<u8>, (log, kind): (LogKey, Kind), value: Option<&Bytes>) {
+fn write_entry(out: &mut Vec<u8>, log: LogKey, kind: Kind, value: Option<&Bytes>) {
     let length = |value: &Bytes| i32::try_from(value.len()).expect("a checkpoint should be small");
     out.put_u128(log);
     out.put_u8(kind.0);

@@ -295,7 +295,9 @@ impl Files {
             if self.unreadable.replace(Some(range.log)) != Some(range.log) {
                 warn(at(&log.dir)(error));
             }
-            if let Some((_, mailbox)) = self.running.as_ref().filter(|_| !is_damage) {
+            if let Some((_, mailbox)) = &self.running
+                && !is_damage
+            {
                 let _ = mailbox.send(NodeMessage::Input(Input::Lost { log: range.log }));
             }
             Vec::new()

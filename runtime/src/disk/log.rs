@@ -261,7 +261,7 @@ impl LogFiles {
         };
         let (clean, rest) = self.segments.split_at_mut(at);
         let (clean, old) = (&mut clean[at - 1], &mut rest[0]);
-        clean.take(old, part, batches);
+        clean.take(old, part.0, part.1, batches);
         let rewrite = Rewrite {
             clean: Arc::clone(&clean.file),
             base: clean.base,

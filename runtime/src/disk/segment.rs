@@ -157,7 +157,7 @@ impl Segment {
     }
 
     /// Appends a range of another segment, followed by new batches. The worker writes them later.
-    pub fn take(&mut self, old: &Segment, (from, to): (u64, u64), batches: &[Bytes]) {
+    pub fn take(&mut self, old: &Segment, from: u64, to: u64, batches: &[Bytes]) {
         let begin = self.size;
         self.index.push((old.base, begin));
         let within = old.index.iter().filter(|(_, at)| (from + 1..to).contains(at));

@@ -38,7 +38,9 @@ impl Frames {
                 if length > self.limit {
                     return None;
                 }
-                if let Some(limits) = self.limits.as_ref().filter(|_| self.memory.is_none()) {
+                if let Some(limits) = &self.limits
+                    && self.memory.is_none()
+                {
                     self.memory = limits.memory(length).await;
                 }
                 if self.buffer.len() >= 4 + length {

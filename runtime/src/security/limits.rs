@@ -97,10 +97,10 @@ fn overrides(settings: Scope<'_>) -> Result<BTreeMap<IpAddr, u32>, String> {
     for item in items(&given.value) {
         let parts = item.rsplit_once(':').and_then(|(host, max)| Some((host, max.parse().ok()?)));
         let to_error =
-            || given.wrong(format!("{item:?}: expected HOST:NUMBER, such as 127.0.0.1:100"));
+            || given.error(format!("{item:?}: expected HOST:NUMBER, such as 127.0.0.1:100"));
         let (host, max): (&str, u32) = parts.ok_or_else(to_error)?;
         let found = (host.trim_matches(['[', ']']), 0).to_socket_addrs();
-        let found = found.map_err(|error| given.wrong(format!("{host}: {error}")))?;
+        let found = found.map_err(|error| given.error(format!("{host}: {error}")))?;
         all.extend(found.map(|address| (address.ip(), max)));
     }
     Ok(all)

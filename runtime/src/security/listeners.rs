@@ -73,7 +73,7 @@ fn protocols(settings: &Settings) -> Result<BTreeMap<String, Protocol>, String> 
     let mut all = BTreeMap::new();
     let Some(given) = settings.get(PROTOCOLS) else { return Ok(all) };
     for item in items(&given.value) {
-        let to_error = |reason: String| given.wrong(format!("{PROTOCOLS}: {reason}"));
+        let to_error = |reason: String| given.error(format!("{PROTOCOLS}: {reason}"));
         let parts = item.split_once(':');
         let (name, protocol) =
             parts.ok_or_else(|| to_error(format!("{item:?}: expected NAME:PROTOCOL")))?;
@@ -151,13 +151,13 @@ fn entries(settings: &Settings, setting: &str) -> Result<Vec<(String, Endpoint)>
     let mut all: Vec<(String, Endpoint)> = Vec::new();
     let Some(given) = settings.get(setting) else { return Ok(all) };
     for item in items(&given.value) {
-        let to_error = || given.wrong(format!("{item:?}: expected NAME://HOST:PORT"));
+        let to_error = || given.error(format!("{item:?}: expected NAME://HOST:PORT"));
         let (name, at) = item.split_once("://").ok_or_else(to_error)?;
         let name = name.to_uppercase();
         if all.iter().any(|(other, _)| *other == name) {
-            return Err(given.wrong(format!("listener {name} is listed twice")));
+            return Err(given.error(format!("listener {name} is listed twice")));
         }
-        all.push((name, endpoint(at).map_err(|reason| given.wrong(reason))?));
+        all.push((name, endpoint(at).map_err(|reason| given.error(reason))?));
     }
     Ok(all)
 }
@@ -325,7 +325,7 @@ pub fn check_inter_broker(settings: &Settings) -> Result<(), String> {
             .iter()
             .any(|name| *name == requested || (setting != BROKERS && has_protocol(name)))
         {
-            return Err(given.wrong(format!("{setting}: {requested} is not in {LISTENERS}")));
+            return Err(given.error(format!("{setting}: {requested} is not in {LISTENERS}")));
         }
     }
     Ok(())
@@ -336,7 +336,7 @@ pub fn of_brokers(settings: &Settings, all: &[Listener]) -> Result<usize, String
     let by_name = |name: &str| all.iter().position(|it| it.name.eq_ignore_ascii_case(name));
     if let Some(given) = settings.get(BROKERS).filter(|given| !given.value.is_empty()) {
         let missing =
-            || given.wrong(format!("{} is not a listener name in {LISTENERS}", given.value));
+            || given.error(format!("{} is not a listener name in {LISTENERS}", given.value));
         return by_name(&given.value).ok_or_else(missing);
     }
     let only = (all.len() == 1).then_some(0);
@@ -344,7 +344,7 @@ pub fn of_brokers(settings: &Settings, all: &[Listener]) -> Result<usize, String
         let only = only.filter(|only| all[*only].protocol.name() == given.value);
         let reason =
             format!("security.inter.broker.protocol: no listener is named {}", given.value);
-        return by_name(&given.value).or(only).ok_or_else(|| given.wrong(reason));
+        return by_name(&given.value).or(only).ok_or_else(|| given.error(reason));
     }
     let missing = || format!("there are several listeners; set {BROKERS}=NAME to choose one");
     by_name("PLAINTEXT").or(only).ok_or_else(missing)

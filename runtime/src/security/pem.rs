@@ -41,15 +41,15 @@ fn store(
     }
     let Some(given) = settings.get(location) else { return Ok(None) };
     let path = &given.value;
-    let text = std::fs::read(path).map_err(|error| given.wrong(format!("{path}: {error}")))?;
+    let text = std::fs::read(path).map_err(|error| given.error(format!("{path}: {error}")))?;
     if !text.windows(11).any(|part| part == b"-----BEGIN ") {
         let is_jks = text.starts_with(&JKS);
         if !is_jks && text.first() != Some(&0x30) {
-            return Err(given.wrong(format!("{path} contains no PEM key or certificate")));
+            return Err(given.error(format!("{path} contains no PEM key or certificate")));
         }
         let kind = if is_jks { "JKS" } else { "PKCS12" };
         let convert = convert(path, is_jks);
-        return Err(given.wrong(format!(
+        return Err(given.error(format!(
             "{path} is a {kind} store, but only PEM is supported. Convert it, and use the PEM \
              file instead:\n  {convert}"
         )));

@@ -40,7 +40,7 @@ impl Rules {
         let is_scram = |mechanism: &Mechanism| *mechanism != Mechanism::Plain;
         if role == Role::Controller && mechanisms.iter().any(is_scram) {
             let reason = "controller listeners do not support SCRAM; use PLAIN";
-            return Err(enabled.wrong(reason));
+            return Err(enabled.error(reason));
         }
         let mut users = Jaas::default();
         if mechanisms.contains(&Mechanism::Plain) {

@@ -34,14 +34,14 @@ fn provider(settings: &Scope<'_>) -> Result<Arc<CryptoProvider>, String> {
         let names: Vec<String> = names.map(|name| name.replace("TLS13_", "TLS_")).collect();
         let is_suite = |name: &&str| name.starts_with("TLS_") || name.starts_with("SSL_");
         if let Some(other) = items(&given.value).find(|name| !is_suite(name)) {
-            return Err(given.wrong(format!("ssl.cipher.suites: {other} is not a cipher suite")));
+            return Err(given.error(format!("ssl.cipher.suites: {other} is not a cipher suite")));
         }
         let mut is_listed = names.iter().map(|name| items(&given.value).any(|it| it == name));
         provider.cipher_suites.retain(|_| is_listed.next() == Some(true));
         if provider.cipher_suites.is_empty() {
             let reason =
                 format!("ssl.cipher.suites has no supported suite; use {}", names.join(", "));
-            return Err(given.wrong(reason));
+            return Err(given.error(reason));
         }
     }
     Ok(Arc::new(provider))

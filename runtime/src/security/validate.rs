@@ -41,7 +41,7 @@ pub fn validate(settings: &Settings, role: Role) -> Result<(), String> {
         if let Some(listener) = listener_of(name).filter(|it| knows_all && !names.contains(it)) {
             let names = names.into_iter().collect::<Vec<_>>().join(", ");
             return Err(
-                given.wrong(format!("{name}: there is no listener {listener}, only {names}"))
+                given.error(format!("{name}: there is no listener {listener}, only {names}"))
             );
         }
         if value.is_empty() {
@@ -49,11 +49,11 @@ pub fn validate(settings: &Settings, role: Role) -> Result<(), String> {
         }
         let class = value.strip_prefix("org.apache.kafka.common.security.");
         if PLUGINS.contains(&setting) && !class.is_some_and(|class| BUILT_IN.contains(&class)) {
-            return Err(given.wrong(format!("{name}: seedlog cannot load Java classes; remove it")));
+            return Err(given.error(format!("{name}: seedlog cannot load Java classes; remove it")));
         }
         let choices = CHOICES.iter().find(|(known, _)| *known == setting).map(|(_, all)| *all);
         if let Some(all) = choices.filter(|all| !all.contains(&&*value.to_uppercase())) {
-            return Err(given.wrong(format!("{name} = {value:?}: expected {}", all.join(", "))));
+            return Err(given.error(format!("{name} = {value:?}: expected {}", all.join(", "))));
         }
     }
     Ok(())
@@ -89,7 +89,7 @@ pub fn warn_about_unused(settings: &Settings, open: &[Listener]) {
             continue;
         }
         if known::listeners_heed(setting) {
-            warn(given.wrong(format!("{name} has no effect on the listeners of this node")));
+            warn(given.error(format!("{name} has no effect on the listeners of this node")));
         } else {
             warn_no_effect(name, Some(&given.location));
         }

@@ -298,7 +298,9 @@ impl<const N: usize> Recordable for [u8; N] {
 impl<T: Recordable> Recordable for Option<T> {
     fn write(&self, to: &mut Sink) {
         self.is_some().write(to);
-        self.iter().for_each(|value| value.write(to));
+        if let Some(value) = self {
+            value.write(to);
+        }
     }
     fn read(from: &mut Source) -> Result<Self> {
         if bool::read(from)? { T::read(from).map(Some) } else { Ok(None) }

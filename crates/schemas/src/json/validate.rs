@@ -87,7 +87,8 @@ impl<'a> Validator<'a> {
             let mut schemas = Vec::from_iter(schema["properties"].get(name));
             for (pattern, schema) in schema["patternProperties"].as_object().into_iter().flatten() {
                 match self.document.patterns.get(pattern) {
-                    Some(regex) => schemas.extend(regex.is_match(name).then_some(schema)),
+                    Some(regex) if regex.is_match(name) => schemas.push(schema),
+                    Some(_) => {}
                     None => schemas.push(&Value::Null),
                 }
             }

@@ -213,7 +213,7 @@ fn described(topic: &TopicInfo, configs: &[&ConfigEntry]) -> (String, Value) {
     let mut table = Table::new(["PARTITION", "LEADER", "REPLICAS", "IN SYNC", "OFFLINE"]);
     let mut partitions = Vec::new();
     for partition in &topic.partitions {
-        let leader = Some(partition.leader.0).filter(|_| partition.leader != NodeId::NONE);
+        let leader = (partition.leader != NodeId::NONE).then_some(partition.leader.0);
         table.add([
             partition.partition.to_string(),
             or_none(leader),
