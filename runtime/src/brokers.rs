@@ -82,18 +82,17 @@ const PORTS: Range<u16> = 12_000..30_000;
 /// Ports are allocated in blocks of this size.
 const SLOT: u16 = 10;
 
-/// Returns the first of `count` consecutive free ports. The search starts at a different block for
-/// each call and process, because the ports must stay free until they are bound.
+/// Returns the first of `count` consecutive free ports. The ports must stay free until they are
+/// bound, so each process starts at a different block, and concurrent calls never try the same one.
 fn free(count: u16) -> Result<u16, String> {
     static TAKEN: AtomicU32 = AtomicU32::new(0);
     let slots = u32::from((PORTS.end - PORTS.start) / SLOT);
-    let taken = TAKEN.fetch_add(count.div_ceil(SLOT).into(), Ordering::Relaxed);
-    let begin = std::process::id() % slots + taken;
-    let first = |slot: u32| {
-        PORTS.start
-            + SLOT * u16::try_from((begin + slot) % slots).expect("the slot number should fit")
+    let next_block = |_| {
+        let taken = TAKEN.fetch_add(count.div_ceil(SLOT).into(), Ordering::Relaxed);
+        let slot = (std::process::id() % slots + taken) % slots;
+        PORTS.start + SLOT * u16::try_from(slot).expect("the slot number should fit")
     };
     let is_free = |port: u16| TcpListener::bind((LOOPBACK, port)).is_ok();
-    let found = (0..slots).map(first).find(|first| (*first..*first + count).all(is_free));
+    let found = (0..slots).map(next_block).find(|first| (*first..*first + count).all(is_free));
     found.ok_or_else(|| format!("cannot find {count} consecutive free ports"))
 }

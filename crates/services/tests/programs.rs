@@ -2,7 +2,7 @@
 //! crates run.
 
 use std::io::{Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -94,8 +94,7 @@ async fn readiness_fails_while_kafka_or_redis_is_unreachable() {
     let Some(redis) = crate::store::Server::start() else { return };
     let brokers = Brokers::start(3).await.expect("the brokers start");
     let start = |program: &str, more: &[&str]| {
-        let free = TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr());
-        let address = free.expect("a port is free").to_string();
+        let address = format!("127.0.0.1:{}", crate::free_port());
         let mut command = tokio::process::Command::new(program);
         command.args(["--brokers", &brokers.bootstrap(), "--listen", &address]).args(more);
         command.stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);

@@ -1,7 +1,7 @@
 //! Checks that the Redis store responds like the simulator's in-memory store.
 
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use proptest::prelude::*;
 use seedlog::message::store::{Apply, Change, Fence, StoreRequest, StoreResponse};
-use seedlog_runtime::{Memory, Redis, Store};
+use seedlog_runtime::{Memory, Redis};
 
 /// A `redis-server` process with persistence disabled.
 pub struct Server {
@@ -20,8 +20,7 @@ pub struct Server {
 
 impl Server {
     pub fn start() -> Option<Self> {
-        let free = TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr());
-        let port = free.expect("a port is free").port().to_string();
+        let port = crate::free_port().to_string();
         let dir = std::env::temp_dir().join(format!("seedlog-redis-{port}"));
         std::fs::create_dir_all(&dir).expect("the directory is created");
         let mut command = Command::new("redis-server");
