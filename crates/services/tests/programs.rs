@@ -18,14 +18,20 @@ const PROGRAMS: [&str; 5] = [
     env!("CARGO_BIN_EXE_tickets"),
 ];
 
+/// Runs a service until it exits, and returns its exit code, stdout and stderr.
+fn run(service: &mut Command) -> (Option<i32>, String, String) {
+    let output = service.output().expect("the service starts");
+    let text = |bytes| String::from_utf8(bytes).expect("text");
+    (output.status.code(), text(output.stdout), text(output.stderr))
+}
+
 #[test]
 fn a_misconfigured_service_exits_with_the_reason() {
     for program in PROGRAMS {
         let mut service = Command::new(program);
         service.env("KAFKA_BROKERS", "127.0.0.1:1").env("KAFKA_CONSUMER_WORKERS", "many");
-        let output = service.output().expect("the service starts");
-        let stderr = String::from_utf8(output.stderr).expect("text");
-        assert!(!output.status.success(), "{program}: {stderr}");
+        let (code, _, stderr) = run(&mut service);
+        assert_ne!(code, Some(0), "{program}: {stderr}");
         assert!(
             stderr.contains("environment variable KAFKA_CONSUMER_WORKERS"),
             "{program}: {stderr}"
@@ -36,15 +42,6 @@ fn a_misconfigured_service_exits_with_the_reason() {
 #[test]
 fn a_service_has_help_a_version_and_options_that_override_its_variables() {
     for program in PROGRAMS {
-        let run = |args: &[&str]| {
-            let output =
-                Command::new(program).args(args).env("KAFKA_BROKERS", "127.0.0.1:1").output();
-            let output = output.expect("the service starts");
-            (
-                output.status.code(),
-                String::from_utf8([output.stdout, output.stderr].concat()).expect("text"),
-            )
-        };
         for (args, code, text) in [
             (&["--help"][..], 0, "[env: KAFKA_BROKERS]"),
             (&["--version"], 0, env!("CARGO_PKG_VERSION")),
@@ -52,11 +49,11 @@ fn a_service_has_help_a_version_and_options_that_override_its_variables() {
             (&["--brokers", "no port"], 1, "error: --brokers: "),
             (&["--set", "producer.acks=some"], 1, "error: --set: "),
         ] {
-            let output = run(args);
-            assert!(
-                output.0 == Some(code) && output.1.contains(text),
-                "{program} {args:?}: {output:?}"
-            );
+            let (actual, stdout, stderr) =
+                run(Command::new(program).args(args).env("KAFKA_BROKERS", "127.0.0.1:1"));
+            let output = stdout + &stderr;
+            assert_eq!(actual, Some(code), "{program} {args:?}: {output}");
+            assert!(output.contains(text), "{program} {args:?}: {output}");
         }
     }
 }
@@ -67,8 +64,7 @@ fn the_config_option_replaces_its_variable_and_other_variables_override_the_file
     std::fs::write(&file, "bootstrap.servers=127.0.0.1:1\nworkers=some\n").expect("it is written");
     let mut service = Command::new(LEDGER);
     service.arg("--config").arg(file).env("KAFKA_CONFIG", "missing.properties");
-    let output = service.env("KAFKA_CONSUMER_WORKERS", "many").output().expect("it starts");
-    let stderr = String::from_utf8(output.stderr).expect("text");
+    let (_, _, stderr) = run(service.env("KAFKA_CONSUMER_WORKERS", "many"));
     // The error names the setting that is applied first.
     assert!(stderr.contains("client.properties:2"), "{stderr}");
 }

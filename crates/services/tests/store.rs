@@ -120,31 +120,26 @@ fn add(delta: i64) -> StoreRequest {
     StoreRequest::Apply(Apply { request, by, once: None, changes, fence: None })
 }
 
-#[test]
-fn a_balance_is_exact_and_an_overflow_is_refused() {
+#[tokio::test]
+async fn a_balance_is_exact_and_an_overflow_is_refused() {
     let Some(server) = Server::start() else { return };
-    let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
-    let _inside = runtime.enter();
     let redis = Redis::open(&server.url).expect("the URL is valid");
-    let execute = |request| runtime.block_on(redis.ask(request));
-    assert_eq!(execute(add(1 << 53)), Ok(StoreResponse::Applied(vec![1 << 53])));
-    assert_eq!(execute(add(1)), Ok(StoreResponse::Applied(vec![(1 << 53) + 1])));
-    assert_eq!(execute(add(i64::MAX)), Ok(StoreResponse::Refused));
+    assert_eq!(redis.ask(add(1 << 53)).await, Ok(StoreResponse::Applied(vec![1 << 53])));
+    assert_eq!(redis.ask(add(1)).await, Ok(StoreResponse::Applied(vec![(1 << 53) + 1])));
+    assert_eq!(redis.ask(add(i64::MAX)).await, Ok(StoreResponse::Refused));
     let get = StoreRequest::Get { key: "balance:ann".into() };
-    assert_eq!(execute(get), Ok(StoreResponse::Value(Some((1 << 53) + 1))));
+    assert_eq!(redis.ask(get).await, Ok(StoreResponse::Value(Some((1 << 53) + 1))));
 }
 
-#[test]
-fn nothing_is_applied_while_redis_may_evict_request_ids() {
+#[tokio::test]
+async fn nothing_is_applied_while_redis_may_evict_request_ids() {
     let Some(server) = Server::start() else { return };
-    let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
-    let _inside = runtime.enter();
     let redis = Redis::open(&server.url).expect("the URL is valid");
     for policy in ["volatile-lru", "allkeys-lfu", "volatile-ttl"] {
         server.run(&format!("CONFIG SET maxmemory-policy {policy}"));
-        let error = runtime.block_on(redis.ask(add(1))).expect_err(policy);
+        let error = redis.ask(add(1)).await.expect_err(policy);
         assert!(error.contains("maxmemory-policy to noeviction"), "{error}");
     }
     server.run("CONFIG SET maxmemory-policy noeviction");
-    assert_eq!(runtime.block_on(redis.ask(add(1))), Ok(StoreResponse::Applied(vec![1])));
+    assert_eq!(redis.ask(add(1)).await, Ok(StoreResponse::Applied(vec![1])));
 }

@@ -45,10 +45,7 @@ async fn main() -> ExitCode {
 }
 
 async fn run(cli: Cli) -> Result<(), String> {
-    let (brokers, config) = cli.args.connect().await?;
-    if let Some(brokers) = &brokers {
-        println!("bootstrap: {}", brokers.bootstrap());
-    }
+    let (_brokers, config) = seedlog_services::connect(&cli.args).await?;
     let copier = Service::new("copier", Copier { output: "copies".into() }).input("orders");
     copier
         .delivery(Delivery::ExactlyOnce)

@@ -39,10 +39,7 @@ async fn main() -> ExitCode {
 }
 
 async fn run(cli: Cli) -> Result<(), String> {
-    let (brokers, config) = cli.args.connect().await?;
-    if let Some(brokers) = &brokers {
-        println!("bootstrap: {}", brokers.bootstrap());
-    }
+    let (_brokers, config) = seedlog_services::connect(&cli.args).await?;
     let topics = Topics::of(&config)?;
     // The store records which messages have been handled.
     let mut service =

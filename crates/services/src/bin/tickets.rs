@@ -35,10 +35,7 @@ async fn main() -> ExitCode {
 }
 
 async fn run(cli: Cli) -> Result<(), String> {
-    let (brokers, config) = cli.args.connect().await?;
-    if let Some(brokers) = &brokers {
-        println!("bootstrap: {}", brokers.bootstrap());
-    }
+    let (_brokers, config) = seedlog_services::connect(&cli.args).await?;
     // If the topic already exists, it keeps its partition count.
     let _ = Topics::of(&config)?.create("tickets", Some(6), None).await;
     let service = Service::new("tickets", tickets()).input("tickets").config(config);
