@@ -17,12 +17,13 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_MESSAGE: usize = 1 << 30;
 
-const AUTH_OK: i32 = 0;
+// The codes of the Authentication messages.
+pub const AUTH_OK: i32 = 0;
 const AUTH_CLEARTEXT: i32 = 3;
 const AUTH_MD5: i32 = 5;
 const AUTH_SASL: i32 = 10;
 const AUTH_SASL_CONTINUE: i32 = 11;
-const AUTH_SASL_FINAL: i32 = 12;
+pub const AUTH_SASL_FINAL: i32 = 12;
 
 /// Overrides the settings of the role and the database. Not every version has every timeout.
 const SETTINGS: &str = "SET search_path = pg_catalog; SET default_transaction_read_only = off;

@@ -26,7 +26,7 @@ mod tests;
 mod url;
 
 pub use catalog::Column;
-pub use client::Address;
+pub use client::{AUTH_OK, AUTH_SASL_FINAL, Address};
 pub use database::Database;
 pub use reader::Table;
 pub use server::Server;

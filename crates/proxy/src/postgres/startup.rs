@@ -4,6 +4,8 @@ use std::io::{self, ErrorKind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use seedlog_postgres::{AUTH_OK, AUTH_SASL_FINAL};
+
 use super::connection::Connection;
 use super::message::{Message, Reader, backend, malformed, queue_body, read_body};
 use crate::intercept::Session;
@@ -13,8 +15,6 @@ const CANCEL_REQUEST: usize = 80_877_102;
 const SSL_REQUEST: usize = 80_877_103;
 const GSSENC_REQUEST: usize = 80_877_104;
 const MAX_STARTUP: usize = 10_000;
-const AUTHENTICATION_OK: usize = 0;
-const SASL_FINAL: usize = 12;
 const NEEDS_TLS: &str = "the client requires TLS, which is not supported; set sslmode=disable";
 /// With `sslmode=prefer`, pgx closes the connection and opens one without TLS within this time.
 const FALLBACK_TIMEOUT: Duration = Duration::from_millis(200);
@@ -126,14 +126,14 @@ fn log_in(client: &mut Peer, server: &mut Peer, session: &mut dyn Session) -> io
         server.flush()?;
         let message = Message::read(server)?;
         message.queue(client);
-        match (message.kind, Reader(&message.body).u32()) {
+        match (message.kind, message.body.first_chunk().copied().map(i32::from_be_bytes)) {
             (backend::READY, _) => return client.flush(),
             (backend::ERROR, _) => {
                 session.problem(&format!("the login failed: {}", message.error_field(b'M')));
                 client.flush()?;
                 return Err(ErrorKind::PermissionDenied.into());
             }
-            (backend::AUTHENTICATION, Some(AUTHENTICATION_OK | SASL_FINAL)) => {}
+            (backend::AUTHENTICATION, Some(AUTH_OK | AUTH_SASL_FINAL)) => {}
             (backend::AUTHENTICATION, _) => {
                 client.flush()?;
                 Message::read(client)?.queue(server);
