@@ -2,7 +2,7 @@
 
 use crate::data::{Directory, seedlog, up};
 use crate::hostile::{exchange, frame};
-use crate::support::{free_ports, run};
+use crate::support::{assert_exits, free_ports, run_client};
 
 const STANDARD: &str =
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
@@ -35,29 +35,18 @@ fn an_acl_survives_a_crash() {
         up(&data.0, port, &["--brokers", "1", "--set", STANDARD, "--set", super_users])
     };
     let (mut cluster, bootstrap) = start("super.users=User:ANONYMOUS");
-    let program = env!("CARGO_BIN_EXE_seedlog");
-    run(program, &["topic", "create", "orders", "stock", "--bootstrap", &bootstrap], "");
+    run_client(&bootstrap, "topic create orders stock", "");
     let response = exchange(&bootstrap, &let_write("or"));
     // After the correlation ID: no throttling, one result, no error.
     assert_eq!(response[4..14], [0, 0, 0, 0, 0, 0, 0, 1, 0, 0]);
-    cluster.process.kill().expect("the process should be running");
-    cluster.process.wait().expect("the process should exit");
+    cluster.kill();
 
     let (_cluster, bootstrap) = start("super.users=User:root");
-    run(program, &["produce", "--topic", "orders", "--bootstrap", &bootstrap], "apple\n");
-    let refused = |command: &str, topic: &str| {
-        let mut command_line = seedlog();
-        command_line.args([command, "--topic", topic, "--bootstrap", &bootstrap]);
-        let output = command_line
-            .stdin(std::process::Stdio::null())
-            .output()
-            .expect("the process should start");
-        assert_eq!(output.status.code(), Some(1), "{command} {topic}");
-        let message = String::from_utf8(output.stderr).expect("valid UTF-8");
-        assert!(message.contains("TOPIC_AUTHORIZATION_FAILED"), "{message}");
-    };
-    refused("consume", "orders");
-    refused("consume", "stock");
-    let listed = run(program, &["topic", "list", "--bootstrap", &bootstrap], "");
+    run_client(&bootstrap, "produce --topic orders", "apple\n");
+    for topic in ["orders", "stock"] {
+        let args = ["consume", "--topic", topic, "--bootstrap", &bootstrap];
+        assert_exits(seedlog().args(args), 1, "TOPIC_AUTHORIZATION_FAILED");
+    }
+    let listed = run_client(&bootstrap, "topic list", "");
     assert!(listed.contains("orders") && !listed.contains("stock"), "{listed}");
 }

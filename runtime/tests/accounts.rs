@@ -10,12 +10,11 @@ use std::time::{Duration, Instant};
 
 use seedlog::client::app::ledger::format::{Action, LedgerRequest, Receipt};
 
-use crate::applications::{Replace, create, member, storm};
+use crate::applications::{Replace, create, member, on_seedlog, storm};
 use crate::broker_kills::random_index;
 use crate::data::{Directory, seedlog};
 use crate::pages::try_request;
-use crate::processes::{Nodes, REPLICAS};
-use crate::support::{FAST_SETTINGS, TestProcess, free_ports, skipped_without, succeeds};
+use crate::support::{TestProcess, capture, free_ports, skipped_without, succeeds};
 use crate::transactions::SetOnDrop;
 
 const ACCOUNTS: [&str; 5] = ["ann", "bob", "cid", "dan", "eve"];
@@ -87,12 +86,7 @@ fn use_ledger(port: u16, user: u32, over: &AtomicBool) -> Vec<(LedgerRequest, bo
 fn accepted(bootstrap: &str) -> BTreeSet<String> {
     let mut consumer = seedlog();
     consumer.args(["consume", "--topic", "receipts", "--from-beginning", "--idle-seconds", "3"]);
-    let output = consumer
-        .args(["--bootstrap", bootstrap])
-        .output()
-        .expect("the process should start")
-        .stdout;
-    let receipts = String::from_utf8(output).expect("valid UTF-8");
+    let (_, receipts, _) = capture(consumer.args(["--bootstrap", bootstrap]));
     let receipt = |line: &str| {
         let (_, value) = line.rsplit_once('\t').expect("a value comes last");
         let receipt: Receipt = serde_json::from_str(value).expect("a receipt");
@@ -181,12 +175,5 @@ pub fn balances_match_accepted_requests(bootstrap: &str, replace: Replace<'_>) {
 
 #[test]
 fn balances_match_accepted_requests_whichever_brokers_and_ledgers_are_killed() {
-    let nodes = Nodes::new("accounts");
-    let settings = [FAST_SETTINGS, REPLICAS].concat();
-    let _controller = nodes.controller(&settings);
-    let mut brokers = nodes.brokers(&settings);
-    let bootstrap = nodes.bootstrap();
-    balances_match_accepted_requests(&bootstrap, &mut |index| {
-        nodes.replace(index, &mut brokers[index], &settings);
-    });
+    on_seedlog("accounts", balances_match_accepted_requests);
 }

@@ -3,17 +3,16 @@
 //!
 //! Set `SEEDLOG_TEST_STORM=300` to run for that many seconds.
 
-use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::broker_kills::{duration, kill, random_index};
+use crate::broker_kills::{duration, random_index};
 use crate::data::seedlog;
 use crate::processes::{Nodes, REPLICAS};
-use crate::support::{FAST_SETTINGS, TestProcess, run, skipped};
+use crate::support::{FAST_SETTINGS, SEEDLOG, TestProcess, run_client, skipped};
 use crate::transactions::SetOnDrop;
 
 const SECONDS: u64 = 25;
@@ -31,7 +30,7 @@ pub type Replace<'a> = &'a mut (dyn FnMut(usize) + Send);
 /// Returns the command for a service, or `None` if Cargo has not built it next to `seedlog`. A
 /// restarted process replaces its predecessor immediately, through its `group.instance.id`.
 pub fn member(service: &str, bootstrap: &str, number: usize) -> Option<Command> {
-    let program = Path::new(env!("CARGO_BIN_EXE_seedlog")).with_file_name(service);
+    let program = Path::new(SEEDLOG).with_file_name(service);
     if !program.exists() {
         skipped(&format!("the {service} service is missing; run cargo build --workspace"));
         return None;
@@ -44,9 +43,8 @@ pub fn member(service: &str, bootstrap: &str, number: usize) -> Option<Command> 
 
 /// Creates topics that tolerate the loss of any one broker.
 pub fn create(bootstrap: &str, topics: &[&str]) {
-    let kept = ["--partitions", "6", "--replication-factor", "3", "--set", "min.insync.replicas=2"];
-    let args = [&["topic", "create", "--bootstrap", bootstrap], topics, &kept].concat();
-    run(env!("CARGO_BIN_EXE_seedlog"), &args, "");
+    let options = "--partitions 6 --replication-factor 3 --set min.insync.replicas=2";
+    run_client(bootstrap, &format!("topic create {} {options}", topics.join(" ")), "");
 }
 
 /// Kills brokers and group members, one of each at a time, for the duration of the test. Returns
@@ -69,7 +67,7 @@ pub fn storm(
     thread::scope(|scope| {
         let brokers = scope.spawn(|| each(3, 0, replace));
         let members = each(members.len(), 1 << 16, &mut |number| {
-            kill(&mut members[number]);
+            members[number].kill();
             members[number] = start(number);
         });
         [brokers.join().expect("brokers should restart"), members]
@@ -81,21 +79,16 @@ fn send(bootstrap: &str, started: Instant, over: &AtomicBool) -> usize {
     let mut producer = seedlog();
     producer.args(["produce", "--topic", "orders", "--bootstrap", bootstrap]);
     producer.args(["--key-separator", ":"]);
-    let mut producer = producer.stdin(Stdio::piped()).spawn().expect("the process should start");
-    let (mut input, mut sent) = (producer.stdin.take().expect("piped"), 0);
+    let (mut producer, mut sent) = (TestProcess::start(&mut producer), 0);
     while !over.load(Ordering::Relaxed) {
         let now = started.elapsed().as_millis();
         for customer in 0..CUSTOMERS {
-            writeln!(input, "{customer}:{sent} {now}").expect("I/O should succeed");
+            producer.send_line(&format!("{customer}:{sent} {now}"));
             sent += 1;
         }
         thread::sleep(Duration::from_millis(20));
     }
-    drop(input);
-    assert!(
-        producer.wait().expect("the process should exit").success(),
-        "some records were not acknowledged"
-    );
+    assert!(producer.close().success(), "some records were not acknowledged");
     sent
 }
 
@@ -180,14 +173,16 @@ pub fn each_record_has_one_copy(bootstrap: &str, replace: Replace<'_>) {
     }
 }
 
-#[test]
-fn each_record_has_one_copy_whichever_brokers_and_copiers_are_killed() {
-    let nodes = Nodes::new("copied");
+/// Runs a test on three broker processes.
+pub fn on_seedlog(name: &str, test: fn(&str, Replace<'_>)) {
+    let nodes = Nodes::new(name);
     let settings = [FAST_SETTINGS, REPLICAS].concat();
     let _controller = nodes.controller(&settings);
     let mut brokers = nodes.brokers(&settings);
-    let bootstrap = nodes.bootstrap();
-    each_record_has_one_copy(&bootstrap, &mut |index| {
-        nodes.replace(index, &mut brokers[index], &settings);
-    });
+    test(&nodes.bootstrap(), &mut |index| nodes.replace(index, &mut brokers[index], &settings));
+}
+
+#[test]
+fn each_record_has_one_copy_whichever_brokers_and_copiers_are_killed() {
+    on_seedlog("copied", each_record_has_one_copy);
 }

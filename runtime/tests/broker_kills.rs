@@ -40,12 +40,6 @@ pub fn random_index(rng: &mut u32, of: usize) -> usize {
     usize::try_from(*rng >> 16).expect("16 bits") % of
 }
 
-pub fn kill(node: &mut TestProcess) {
-    // SIGKILL
-    node.process.kill().expect("the process should be running");
-    node.process.wait().expect("the process should exit");
-}
-
 /// Checks a report of duplicates. `PARTITION: 3,9 4,10` means that the records at offsets 3 and 4
 /// appear again at 9 and 10.
 fn check_duplicates(nodes: &Nodes, duplicates: &str) {
@@ -78,7 +72,7 @@ fn process_kills_cause_no_loss_duplicates_or_partial_transactions() {
         thread::sleep(PACE);
         turn += 1;
         if turn % ALL == 0 {
-            brokers.iter_mut().chain([&mut controller]).for_each(kill);
+            brokers.iter_mut().chain([&mut controller]).for_each(TestProcess::kill);
             controller = nodes.controller(SETTINGS);
             brokers = nodes.brokers(SETTINGS);
             continue;
@@ -94,5 +88,5 @@ fn process_kills_cause_no_loss_duplicates_or_partial_transactions() {
         line = client.next();
     }
     println!("{line}");
-    assert!(client.process.wait().expect("the process should exit").success());
+    assert!(client.wait().success());
 }

@@ -1,10 +1,10 @@
 //! The command line: a usage error is reported in one line and ends the process.
 
 use std::fs::File;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::support::{TestProcess, cluster, free_ports};
+use crate::support::{SEEDLOG, TestProcess, capture, cluster, start_cluster, up_command};
 
 /// The first line that a cluster writes to stderr.
 const IN_MEMORY: &str =
@@ -14,22 +14,23 @@ const IN_MEMORY: &str =
 const CLOSED_PORT: &str = "127.0.0.1:1";
 
 fn seedlog(args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_seedlog"));
+    let mut command = Command::new(SEEDLOG);
     command.args(args).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
 }
 
 /// Runs a command, checks that it exits in time, and returns its exit code and stderr.
-fn ends(command: &mut Command, within: Duration) -> (Option<i32>, String) {
+fn run_briefly(command: &mut Command) -> (Option<i32>, String) {
     let started = Instant::now();
-    let Output { status, stderr, .. } = command.output().expect("the process should start");
-    let message = String::from_utf8(stderr).expect("valid UTF-8");
-    assert!(started.elapsed() < within, "{:?}: {message}", started.elapsed());
-    (status.code(), message)
+    let (code, _, stderr) = capture(command);
+    assert!(started.elapsed() < Duration::from_secs(20), "{:?}: {stderr}", started.elapsed());
+    (code, stderr)
 }
 
-fn soon(command: &mut Command) -> (Option<i32>, String) {
-    ends(command, Duration::from_secs(20))
+#[track_caller]
+fn assert_usage_error(command: &mut Command, message: &str) {
+    let (code, stderr) = run_briefly(command);
+    assert!(code == Some(2) && stderr.contains(message), "{code:?} {stderr}");
 }
 
 #[test]
@@ -43,28 +44,24 @@ fn an_invalid_setting_is_a_usage_error_with_a_fix() {
         ("transaction.state.log.min.isr=5", "transaction.state.log.min.isr = 5: at most 3"),
     ];
     for (setting, message) in table {
-        let (code, error) = soon(&mut seedlog(&["up", "--set", setting]));
-        assert_eq!(code, Some(2), "{error}");
-        assert!(error.contains(message), "{error}");
+        assert_usage_error(&mut seedlog(&["up", "--set", setting]), message);
     }
     for client in ["produce", "consume"] {
         let misspelled = ["--topic", "t", "--set", "retry.backof.ms=1"];
-        let (code, error) = soon(&mut seedlog(&[&[client][..], &misspelled].concat()));
-        assert_eq!(code, Some(2), "{error}");
-        assert!(error.contains("did you mean \"retry.backoff.ms\"?"), "{error}");
-        let (code, error) = soon(&mut seedlog(&[client, "--topic", "t", "--bootstrap", "here"]));
-        assert_eq!(code, Some(2), "{error}");
-        assert!(error.contains("\"here\": expected host:port"), "{error}");
+        let message = "did you mean \"retry.backoff.ms\"?";
+        assert_usage_error(seedlog(&[client]).args(misspelled), message);
+        let message = "\"here\": expected host:port";
+        assert_usage_error(&mut seedlog(&[client, "--topic", "t", "--bootstrap", "here"]), message);
     }
-    let help = seedlog(&["up", "--help"]).output().expect("the process should start").stdout;
-    assert!(String::from_utf8(help).expect("valid UTF-8").contains("offsets.retention.minutes"));
+    let (_, help, _) = capture(&mut seedlog(&["up", "--help"]));
+    assert!(help.contains("offsets.retention.minutes"));
 }
 
 #[test]
 fn clients_report_an_unreachable_broker_once_and_exit() {
     let refused = format!("seedlog: {CLOSED_PORT}: Connection refused (os error 111)\n");
     let idle = ["--bootstrap", CLOSED_PORT, "--topic", "t", "--idle-seconds", "2"];
-    let (code, message) = soon(&mut seedlog(&[&["consume"][..], &idle].concat()));
+    let (code, message) = run_briefly(seedlog(&["consume"]).args(idle));
     assert_eq!(code, Some(1));
     assert_eq!(
         message,
@@ -74,47 +71,35 @@ fn clients_report_an_unreachable_broker_once_and_exit() {
         )
     );
     let brief = ["--bootstrap", CLOSED_PORT, "--topic", "t", "--set", "delivery.timeout.ms=2000"];
-    let mut producer = seedlog(&[&["produce"][..], &brief].concat());
     // Keep stdin open, so that only the error can end the process.
-    let mut producer = producer.stdin(Stdio::piped()).spawn().expect("the process should start");
-    let mut input = producer.stdin.take().expect("piped");
-    std::io::Write::write_all(&mut input, b"a\nb\n").expect("I/O should succeed");
-    let output = producer.wait_with_output().expect("the process should exit");
-    drop(input);
-    assert_eq!(output.status.code(), Some(1));
+    let mut producer = TestProcess::start(seedlog(&["produce"]).args(brief));
+    producer.send_line("a\nb");
+    assert_eq!(producer.wait().code(), Some(1));
     let gave_up = "seedlog: 2 records were not acknowledged: REQUEST_TIMED_OUT\n";
-    assert_eq!(String::from_utf8_lossy(&output.stderr), format!("{refused}{gave_up}"));
+    assert_eq!(producer.read_stderr(), format!("{refused}{gave_up}"));
 }
 
 #[test]
 fn an_invalid_topic_name_fails_immediately() {
     let (_cluster, bootstrap) = cluster();
     let at = ["--bootstrap", &bootstrap, "--topic", "bad name!"];
-    let mut producer =
-        TestProcess::start(seedlog(&[&["produce"][..], &at].concat()).stderr(Stdio::inherit()));
+    let mut producer = TestProcess::start(seedlog(&["produce"]).args(at).stderr(Stdio::inherit()));
     producer.send_line("a");
-    assert_eq!(producer.process.wait().expect("the process should exit").code(), Some(1));
-    let (code, message) = soon(&mut seedlog(&[&["consume"][..], &at].concat()));
+    assert_eq!(producer.wait().code(), Some(1));
+    let (code, message) = run_briefly(seedlog(&["consume"]).args(at));
     assert_eq!(code, Some(1));
     assert_eq!(message, "seedlog: cannot read topic \"bad name!\": INVALID_TOPIC_EXCEPTION\n");
 }
 
 #[test]
 fn a_closed_stdout_stops_the_cluster_and_a_full_disk_is_an_error() {
-    let up = || {
-        let port = free_ports(1).to_string();
-        seedlog(&["up", "--brokers", "1", "--port", &port])
-    };
     // Keep stdin open, because closing it would also stop the cluster.
-    let mut cluster = up().stdin(Stdio::piped()).spawn().expect("the process should start");
-    let input = cluster.stdin.take();
-    drop(cluster.stdout.take());
-    let output = cluster.wait_with_output().expect("the process should exit");
-    drop(input);
-    assert_eq!(output.status.code(), Some(0));
-    assert_eq!(String::from_utf8_lossy(&output.stderr), IN_MEMORY);
+    let mut cluster = TestProcess::start(up_command(1).stderr(Stdio::piped()));
+    cluster.stdout = None;
+    assert_eq!(cluster.wait().code(), Some(0));
+    assert_eq!(cluster.read_stderr(), IN_MEMORY);
     let full = File::options().write(true).open("/dev/full").expect("/dev/full should exist");
-    let (code, message) = soon(up().stdout(full));
+    let (code, message) = run_briefly(up_command(1).stdout(full));
     assert_eq!(code, Some(2));
     let trouble = message.strip_prefix(IN_MEMORY).expect("the storage notice should come first");
     assert!(trouble.starts_with("seedlog: cannot write to stdout: "), "{message}");
@@ -123,14 +108,11 @@ fn a_closed_stdout_stops_the_cluster_and_a_full_disk_is_an_error() {
 #[test]
 fn the_log_option_selects_json_and_node_events() {
     for more in [&[][..], &["--processes"]] {
-        let port = free_ports(1).to_string();
-        let mut command = seedlog(&["up", "--brokers", "1", "--port", &port, "--log", "json,info"]);
-        let mut cluster = TestProcess::start(command.args(more));
-        cluster.next();
+        let (mut cluster, _) = start_cluster(
+            up_command(1).args(["--log", "json,info"]).args(more).stderr(Stdio::piped()),
+        );
         cluster.send_line("quit");
-        let mut log = String::new();
-        let mut stderr = cluster.process.stderr.take().expect("piped");
-        std::io::Read::read_to_string(&mut stderr, &mut log).expect("valid UTF-8");
+        let log = cluster.read_stderr();
         let line = |line: &str| serde_json::from_str(line).unwrap_or_else(|_| panic!("{line}"));
         let lines: Vec<serde_json::Value> = log.lines().map(line).collect();
         let has = |level: &str, node: Option<&str>, message: &str| {
@@ -143,9 +125,8 @@ fn the_log_option_selects_json_and_node_events() {
         assert!(has("INFO", Some("broker 1"), "Registered { "), "{log}");
         assert!(lines.iter().all(|line| line["timestamp"].is_string()), "{log}");
     }
-    let (code, message) = soon(seedlog(&["up"]).env("SEEDLOG_LOG", "jsn"));
-    assert_eq!(code, Some(2));
-    assert!(message.contains("SEEDLOG_LOG: \"jsn\": expected text or json"), "{message}");
+    let message = "SEEDLOG_LOG: \"jsn\": expected text or json";
+    assert_usage_error(seedlog(&["up"]).env("SEEDLOG_LOG", "jsn"), message);
 }
 
 #[test]
@@ -160,20 +141,15 @@ fn the_console_reports_redundant_and_invalid_commands() {
         ("broker stop 4", "no broker 4: broker IDs are 1 to 3"),
         ("producer stop", "this cluster has no producer service; start it with --services"),
     ] {
-        cluster.send_line(command);
-        assert_eq!(cluster.next(), response);
+        assert_eq!(cluster.request(command), response);
     }
-    cluster.send_line("status");
-    for broker in 1..4 {
-        let line = cluster.next();
+    for (broker, line) in (1..).zip(cluster.status(3)) {
         assert!(line.starts_with(&format!("broker {broker} 127.0.0.1:")), "{line}");
     }
-    cluster.send_line("help");
-    let help = cluster.next();
+    let help = cluster.request("help");
     let commands = ["broker stop N", "broker start N", "status", "help", "quit"];
     assert!(commands.iter().all(|command| help.contains(command)), "{help}");
-    cluster.send_line("quit");
-    assert_eq!(cluster.process.wait().expect("the process should exit").code(), Some(0));
+    assert_eq!(cluster.quit().code(), Some(0));
 }
 
 /// Every released flag, and every setting with its value in the released scenario, is still
@@ -210,31 +186,28 @@ fn released_command_lines_are_accepted() {
     for (command, section, flags, invalid) in table {
         let settings = settings(section);
         assert!(settings.len() > 15, "{settings:?}");
-        let (code, message) =
-            soon(seedlog(&[command]).args(settings).args(flags.split_whitespace()));
-        assert_eq!(code, Some(2), "{message}");
-        assert!(message.contains(invalid), "{message}");
-        assert_eq!(soon(&mut seedlog(&[command, "--help"])).0, Some(0));
+        assert_usage_error(
+            seedlog(&[command]).args(settings).args(flags.split_whitespace()),
+            invalid,
+        );
+        assert_eq!(run_briefly(&mut seedlog(&[command, "--help"])).0, Some(0));
     }
     let both = ["up", "--in-process", "--services"];
     for (args, code) in
         [(&["--help"][..], 0), (&["--version"], 0), (&[], 2), (&["produce"], 2), (&both, 2)]
     {
-        assert_eq!(soon(&mut seedlog(args)).0, Some(code), "{args:?}");
+        assert_eq!(run_briefly(&mut seedlog(args)).0, Some(code), "{args:?}");
     }
 }
 
 #[test]
 fn completions_prints_a_script_for_each_supported_shell() {
     for shell in ["bash", "elvish", "fish", "powershell", "zsh"] {
-        let output = seedlog(&["completions", shell]).output().expect("seedlog should start");
-        assert!(output.status.success() && output.stderr.is_empty(), "{shell}: {output:?}");
-        let script = String::from_utf8(output.stdout).expect("the script should be UTF-8");
+        let (code, script, stderr) = capture(&mut seedlog(&["completions", shell]));
+        assert_eq!((code, &*stderr), (Some(0), ""), "{shell}");
         for word in ["seedlog", "reset-offsets", "from-beginning"] {
             assert!(script.contains(word), "the {shell} script does not contain {word}");
         }
     }
-    let (code, stderr) = soon(&mut seedlog(&["completions", "cmd"]));
-    assert_eq!(code, Some(2), "{stderr}");
-    assert!(stderr.contains("possible values: bash"), "{stderr}");
+    assert_usage_error(&mut seedlog(&["completions", "cmd"]), "possible values: bash");
 }

@@ -9,7 +9,7 @@ use kafka_protocol::messages::{
 
 use crate::data::{Directory, consumed_from, produce, seedlog, up};
 use crate::protocol::{send_request, text};
-use crate::support::{TestProcess, free_ports};
+use crate::support::{TestProcess, assert_exits, capture, free_ports, up_command};
 
 fn cluster_id(broker: &str) -> String {
     send_request(broker, 12, &MetadataRequest::default()).cluster_id.expect("an ID").to_string()
@@ -57,8 +57,7 @@ fn a_combined_node_starts_and_keeps_its_records_and_cluster_id() {
     assert_eq!(line, format!("bootstrap: {broker}"));
     produce(&broker, "one\n");
     let id = cluster_id(&broker);
-    node.send_line("quit");
-    assert!(node.process.wait().expect("the process should exit").success());
+    assert!(node.quit().success());
     let _node = start(&dir, port, "broker,controller", 1);
     assert_eq!(
         (consumed_from(&broker, "orders", 1), cluster_id(&broker)),
@@ -126,11 +125,10 @@ fn a_broker_describes_its_volume_and_an_unknown_group() {
 
 /// Runs `seedlog up` until its input ends. Returns its exit code and its log.
 fn up_briefly(settings: &str) -> (Option<i32>, String) {
-    let mut command = seedlog();
-    command.args(["up", "--brokers", "1", "--port", &free_ports(1).to_string()]);
+    let mut command = up_command(1);
     command.args(settings.split(' ').flat_map(|setting| ["--set", setting]));
-    let output = command.stdin(Stdio::piped()).output().expect("the process should start");
-    (output.status.code(), String::from_utf8(output.stderr).expect("valid UTF-8"))
+    let (code, _, log) = capture(command.stdin(Stdio::piped()));
+    (code, log)
 }
 
 #[test]
@@ -169,8 +167,7 @@ fn a_security_setting_that_is_not_understood_stops_the_start() {
 
 #[test]
 fn an_unknown_name_in_a_file_stops_the_start_if_it_concerns_security() {
-    let dir = Directory::new("names");
-    fs::create_dir(&dir.0).expect("the directory should be created");
+    let dir = Directory::create("names");
     let file = dir.0.join("server.properties");
     for (name, code) in [
         ("listner.name.ssl.ssl.client.auth", 2),
@@ -180,11 +177,7 @@ fn an_unknown_name_in_a_file_stops_the_start_if_it_concerns_security() {
         ("vendor.license", 0),
     ] {
         fs::write(&file, format!("{name}=required\n")).expect("the write should succeed");
-        let mut command = seedlog();
-        command.args(["up", "--brokers", "1", "--port", &free_ports(1).to_string(), "--config"]);
-        let output = command.arg(&file).stdin(Stdio::piped()).output().expect("it should start");
-        let log = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.code() == Some(code) && log.contains(name), "{name}: {log}");
+        assert_exits(up_command(1).arg("--config").arg(&file).stdin(Stdio::piped()), code, name);
     }
 }
 

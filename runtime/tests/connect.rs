@@ -1,10 +1,9 @@
 //! Kafka Connect copies each line of a file exactly once, across a restart of its worker.
 
 use std::fs;
-use std::process::Stdio;
 
 use crate::peers::{ClientProgram, scratch_dir};
-use crate::support::{FAST_SETTINGS, cluster_set, free_ports};
+use crate::support::{fast_cluster, free_ports};
 
 pub fn carries_once(program: &ClientProgram, bootstrap: &str) {
     let port = free_ports(1).to_string();
@@ -17,6 +16,6 @@ pub fn carries_once(program: &ClientProgram, bootstrap: &str) {
 #[test]
 fn a_connect_worker_carries_each_line_once() {
     let Some(program) = ClientProgram::java("Connect") else { return };
-    let (_cluster, bootstrap) = cluster_set(FAST_SETTINGS, Stdio::inherit());
+    let (_cluster, bootstrap) = fast_cluster();
     carries_once(&program, &bootstrap);
 }

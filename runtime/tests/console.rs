@@ -6,23 +6,20 @@ use std::process::{Command, Stdio};
 
 use crate::data::{Directory, seedlog};
 use crate::support::{
-    FAST_SETTINGS, TestProcess, cluster_set, free_ports, run, skipped_without, succeeds,
+    FAST_SETTINGS, TestProcess, capture, fast_cluster, free_ports, run_client, skipped_without,
+    start_cluster, succeeds, up_command,
 };
-
-const SEEDLOG: &str = env!("CARGO_BIN_EXE_seedlog");
 
 /// Runs `seedlog ctl`, and returns its exit code and output.
 fn ctl(port: &str, words: &str) -> (Option<i32>, String) {
-    let mut command = Command::new(SEEDLOG);
-    let output = command.args(["ctl", "--port", port]).args(words.split(' ')).output();
-    let output = output.expect("the process should start");
-    let message = String::from_utf8([output.stdout, output.stderr].concat()).expect("valid UTF-8");
-    (output.status.code(), message)
+    let (code, stdout, stderr) =
+        capture(seedlog().args(["ctl", "--port", port]).args(words.split(' ')));
+    (code, stdout + &stderr)
 }
 
 #[test]
 fn ctl_controls_a_cluster_until_it_exits() {
-    let (mut cluster, bootstrap) = cluster_set(FAST_SETTINGS, Stdio::inherit());
+    let (mut cluster, bootstrap) = fast_cluster();
     let first = bootstrap.split(',').next().expect("there are three");
     let port = first.rsplit(':').next().expect("the address should have a port");
     for (words, code, response) in [
@@ -39,7 +36,7 @@ fn ctl_controls_a_cluster_until_it_exits() {
     assert_eq!(code, Some(1));
     assert!(refused.starts_with("seedlog: unknown command; broker list | "), "{refused}");
     assert_eq!(ctl(port, "quit"), (Some(0), String::new()));
-    assert_eq!(cluster.process.wait().expect("the process should exit").code(), Some(0));
+    assert_eq!(cluster.wait().code(), Some(0));
     let (code, gone) = ctl(port, "status");
     assert_eq!(code, Some(1));
     assert!(gone.contains(&format!("cannot reach `seedlog up --port {port}`")), "{gone}");
@@ -50,14 +47,15 @@ fn a_restarted_broker_keeps_its_records() {
     let data = Directory::new("stopped");
     let kept = ["--data", data.0.to_str().expect("valid UTF-8")];
     for more in [&[][..], &kept] {
-        let (mut cluster, at) = alone(more, Stdio::null());
-        run(SEEDLOG, &["produce", "--topic", "t", "--bootstrap", &at], "one\ntwo\n");
+        let (mut cluster, at) = single_broker(more, Stdio::null());
+        run_client(&at, "produce --topic t", "one\ntwo\n");
         for (words, response) in [("stop", "stopped"), ("start", "started")] {
-            cluster.send_line(&format!("broker {words} 1"));
-            assert_eq!(cluster.next(), format!("broker 1 {response}"));
+            assert_eq!(
+                cluster.request(&format!("broker {words} 1")),
+                format!("broker 1 {response}")
+            );
         }
-        let read = ["consume", "--topic", "t", "--from-beginning", "--count", "2"];
-        let read = run(SEEDLOG, &[&read[..], &["--bootstrap", &at]].concat(), "");
+        let read = run_client(&at, "consume --topic t --from-beginning --count 2", "");
         assert_eq!(read, "0\t0\tnull\tone\n0\t1\tnull\ttwo\n", "{more:?}");
     }
 }
@@ -66,8 +64,8 @@ fn a_restarted_broker_keeps_its_records() {
 fn a_failed_broker_start_keeps_its_in_memory_data() {
     let records = Directory::new("unrecorded");
     let (_cluster, at) =
-        alone(&["--record", records.0.to_str().expect("valid UTF-8")], Stdio::null());
-    run(SEEDLOG, &["produce", "--topic", "t", "--bootstrap", &at], "one\n");
+        single_broker(&["--record", records.0.to_str().expect("valid UTF-8")], Stdio::null());
+    run_client(&at, "produce --topic t", "one\n");
     let port = at.rsplit(':').next().expect("the address should have a port");
     assert_eq!(ctl(port, "broker stop 1").0, Some(0));
     let recording = records.0.join("broker-1.rec");
@@ -77,8 +75,7 @@ fn a_failed_broker_start_keeps_its_in_memory_data() {
     assert!(refused.contains("is not a recording"), "{refused}");
     remove_file(&recording).expect("it should exist");
     assert_eq!(ctl(port, "broker start 1"), (Some(0), "broker 1 started\n".to_owned()));
-    let read = ["consume", "--topic", "t", "--from-beginning", "--idle-seconds", "5"];
-    let read = run(SEEDLOG, &[&read[..], &["--bootstrap", &at]].concat(), "");
+    let read = run_client(&at, "consume --topic t --from-beginning --idle-seconds 5", "");
     assert_eq!(read, "0\t0\tnull\tone\n");
 }
 
@@ -86,7 +83,7 @@ fn a_failed_broker_start_keeps_its_in_memory_data() {
 fn a_broker_with_a_failed_disk_suggests_a_restart() {
     let data = Directory::new("failed");
     let (mut cluster, at) =
-        alone(&["--data", data.0.to_str().expect("valid UTF-8")], Stdio::piped());
+        single_broker(&["--data", data.0.to_str().expect("valid UTF-8")], Stdio::piped());
     // A file blocks the path of the partition directory.
     let obstacle = data.0.join("broker-1/orders-0");
     File::create(&obstacle).expect("the broker's directory should exist");
@@ -102,39 +99,28 @@ fn a_broker_with_a_failed_disk_suggests_a_restart() {
         ("status", format!("broker 1 {at}: {hint}")),
         ("broker start 1", "broker 1 started".to_owned()),
     ] {
-        cluster.send_line(words);
-        assert_eq!(cluster.next(), response);
+        assert_eq!(cluster.request(words), response);
         let _ = remove_file(&obstacle);
     }
-    drop(producer.stdin.take());
-    assert!(
-        producer.process.wait().expect("the process should exit").success(),
-        "the record was not acknowledged"
-    );
+    assert!(producer.close().success(), "the record was not acknowledged");
 }
 
 /// Starts a cluster of one broker, and returns it with its address.
-fn alone(more: &[&str], stderr: Stdio) -> (TestProcess, String) {
-    let port = free_ports(1).to_string();
-    let mut command = seedlog();
-    command.args(["up", "--brokers", "1", "--port", &port]).args(more);
+fn single_broker(more: &[&str], stderr: Stdio) -> (TestProcess, String) {
+    let mut command = up_command(1);
     command.args(FAST_SETTINGS.iter().flat_map(|setting| ["--set", setting]));
-    let mut cluster = TestProcess::start(command.stderr(stderr));
-    let at = cluster.next().split_off("bootstrap: ".len());
-    (cluster, at)
+    start_cluster(command.args(more).stderr(stderr))
 }
 
 #[test]
 fn a_stale_control_socket_is_replaced() {
     let port = free_ports(1).to_string();
     for _ in 0..2 {
-        let mut command = Command::new(SEEDLOG);
-        let mut cluster =
-            TestProcess::start(command.args(["up", "--brokers", "1", "--port", &port]));
-        cluster.next();
+        let (mut cluster, _) =
+            start_cluster(seedlog().args(["up", "--brokers", "1", "--port", &port]));
         let list = format!("broker 1 127.0.0.1:{port}: started\n");
         assert_eq!(ctl(&port, "broker list"), (Some(0), list));
-        cluster.process.kill().expect("the process should be running");
+        cluster.kill();
     }
 }
 
@@ -155,6 +141,5 @@ fn the_prompt_has_completion_and_history() {
         terminal.send_line(typed);
         while !terminal.next().contains(&list) {}
     }
-    terminal.send_line("quit");
-    assert_eq!(terminal.process.wait().expect("the process should exit").code(), Some(0));
+    assert_eq!(terminal.quit().code(), Some(0));
 }

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Stdio;
 
-use crate::data::{Directory, consumed_from, copy, produce, seedlog, up};
-use crate::support::{TestProcess, free_ports};
+use crate::data::{Directory, consumed_from, copy, produce, up};
+use crate::support::{assert_exits, free_ports, start_cluster, up_command};
 
 const FIRST: &str = "00000000000000000000.log";
 
@@ -14,8 +14,7 @@ fn stopped(name: &str) -> Directory {
     let data = Directory::new(name);
     let (mut cluster, bootstrap) = up(&data.0, free_ports(3), &["--set", "log.segment.bytes=100"]);
     ["1\n", "2\n", "3\n"].iter().for_each(|line| produce(&bootstrap, line));
-    cluster.send_line("quit");
-    cluster.process.wait().expect("the process should exit");
+    cluster.quit();
     data
 }
 
@@ -35,23 +34,21 @@ const DAMAGE: [fn(&Path); 4] = [
     |broker| remove(&broker.join("orders-0")),
     |broker| {
         let segment = broker.join("orders-0/00000000000000000002.log");
-        [broker.join("checkpoints"), segment.with_extension("batches"), segment]
-            .iter()
-            .for_each(|it| remove(it));
+        remove(&broker.join("checkpoints"));
+        remove(&segment.with_extension("batches"));
+        remove(&segment);
     },
 ];
 
 /// Starts a damaged cluster, reads all records, and stops it. Returns its log.
 fn recovers(data: &Directory) -> String {
-    let mut command = seedlog();
-    command.args(["up", "--port", &free_ports(3).to_string(), "--data"]).arg(&data.0);
-    let mut cluster = TestProcess::start(command.stderr(Stdio::piped()));
-    let bootstrap = cluster.next().split_off("bootstrap: ".len());
+    let (mut cluster, bootstrap) =
+        start_cluster(up_command(3).arg("--data").arg(&data.0).stderr(Stdio::piped()));
     assert_eq!(consumed_from(&bootstrap, "orders", 3), ["1", "2", "3"]);
     // This write needs every replica that is in sync.
     produce(&bootstrap, "4\n");
     cluster.send_line("quit");
-    std::io::read_to_string(cluster.process.stderr.take().expect("piped")).expect("text")
+    cluster.read_stderr()
 }
 
 /// Any broker may have been the last leader, so each one is damaged in turn.
@@ -87,11 +84,8 @@ fn the_only_controller_does_not_start_with_an_incomplete_log() {
     let data = stopped("controller");
     cut(&data.0.join("controller-1/__cluster_metadata-0").join(FIRST));
     for _ in 0..2 {
-        let mut command = seedlog();
-        command.args(["up", "--port", &free_ports(3).to_string(), "--data"]).arg(&data.0);
-        let output = command.stdin(Stdio::piped()).output().expect("the process should start");
-        let log = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.code() == Some(1) && log.contains("from a backup"), "{log}");
+        let mut command = up_command(3);
+        assert_exits(command.arg("--data").arg(&data.0).stdin(Stdio::piped()), 1, "from a backup");
     }
     assert!(data.0.join("broker-1/orders-0").join(FIRST).exists());
 }

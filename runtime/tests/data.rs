@@ -1,14 +1,14 @@
 //! `seedlog up --data`: acknowledged records survive any kind of shutdown.
 
-use std::fmt::Write as _;
-use std::io::Write as _;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{TestProcess, free_ports};
+use crate::support::{
+    SEEDLOG, TestProcess, assert_exits, capture, free_ports, run_client, signal, start_cluster,
+};
 
 /// A temporary directory that is removed on drop.
 pub struct Directory(pub PathBuf);
@@ -16,6 +16,12 @@ pub struct Directory(pub PathBuf);
 impl Directory {
     pub fn new(name: &str) -> Self {
         Directory(std::env::temp_dir().join(format!("seedlog-{name}-{}", std::process::id())))
+    }
+
+    pub fn create(name: &str) -> Self {
+        let dir = Directory::new(name);
+        std::fs::create_dir(&dir.0).expect("the directory should be created");
+        dir
     }
 }
 
@@ -26,29 +32,16 @@ impl Drop for Directory {
 }
 
 pub fn seedlog() -> Command {
-    Command::new(env!("CARGO_BIN_EXE_seedlog"))
+    Command::new(SEEDLOG)
 }
 
 pub fn up(data: &Path, port: u16, more: &[&str]) -> (TestProcess, String) {
-    let port = port.to_string();
-    let mut command = seedlog();
-    command.args(["up", "--port", &port, "--data"]).arg(data).args(more).stderr(Stdio::null());
-    let mut cluster = TestProcess::start(&mut command);
-    let line = cluster.next();
-    (cluster, line.strip_prefix("bootstrap: ").expect("the first line").to_owned())
+    let args = ["up", "--port", &port.to_string(), "--data"];
+    start_cluster(seedlog().args(args).arg(data).args(more).stderr(Stdio::null()))
 }
 
 pub fn produce(bootstrap: &str, lines: &str) {
-    let mut command = seedlog();
-    command.args(["produce", "--topic", "orders", "--bootstrap", bootstrap]);
-    let mut producer = command.stdin(Stdio::piped()).spawn().expect("the process should start");
-    let mut input = producer.stdin.take().expect("piped");
-    input.write_all(lines.as_bytes()).expect("I/O should succeed");
-    drop(input);
-    assert!(
-        producer.wait().expect("the process should exit").success(),
-        "some records were not acknowledged"
-    );
+    run_client(bootstrap, "produce --topic orders", lines);
 }
 
 fn consumed(bootstrap: &str, count: usize) -> Vec<String> {
@@ -61,8 +54,7 @@ pub fn consumed_from(bootstrap: &str, topic: &str, count: usize) -> Vec<String> 
     let topic = format!("--topic={topic}");
     command.args(["consume", &topic, "--from-beginning", "--bootstrap", bootstrap]);
     command.args(["--idle-seconds", "20", "--count", &count.to_string()]);
-    let output = command.output().expect("the process should start").stdout;
-    let text = String::from_utf8(output).expect("valid UTF-8");
+    let (_, text, _) = capture(&mut command);
     let values = text.lines().map(|line| line.rsplit('\t').next().unwrap_or_default().to_owned());
     values.collect()
 }
@@ -71,30 +63,25 @@ pub fn consumed_from(bootstrap: &str, topic: &str, count: usize) -> Vec<String> 
 fn acknowledged_records_survive_any_shutdown() {
     let data = Directory::new("data");
     let port = free_ports(3);
-    let mut sent = Vec::new();
+    let mut sent: Vec<String> = Vec::new();
     // In-process and multi-process clusters take turns with the same directory.
     let apart = &["--processes"][..];
     let ends = ["kill", "quit", "terminate", "kill", "kill"];
     for (end, more) in ends.into_iter().zip([&[], apart, apart, apart, &[]]) {
         let (mut cluster, bootstrap) = up(&data.0, port, more);
-        assert_eq!(consumed_if_any(&bootstrap, &sent), sent, "before {end}");
+        if !sent.is_empty() {
+            assert_eq!(consumed(&bootstrap, sent.len()), sent, "before {end}");
+        }
         let lines: Vec<String> =
             (0..200).map(|number| format!("{end} {more:?} {number}")).collect();
-        let text = lines.iter().fold(String::new(), |mut text, line| {
-            let _ = writeln!(text, "{line}");
-            text
-        });
-        produce(&bootstrap, &text);
+        produce(&bootstrap, &(lines.join("\n") + "\n"));
         sent.extend(lines);
         match end {
-            "kill" => cluster.process.kill().expect("the process should be running"),
+            "kill" => cluster.kill(),
             "quit" => cluster.send_line("quit"),
-            _ => {
-                let id = cluster.process.id().to_string();
-                assert!(Command::new("kill").arg(id).status().expect("it should exist").success());
-            }
+            _ => signal("-TERM", &cluster.process.id().to_string()),
         }
-        cluster.process.wait().expect("the process should exit");
+        cluster.wait();
     }
     let (_cluster, bootstrap) = up(&data.0, port, &[]);
     assert_eq!(consumed(&bootstrap, sent.len()), sent);
@@ -110,10 +97,6 @@ fn a_port_that_is_about_to_be_free_is_waited_for() {
     thread::sleep(Duration::from_millis(700));
     drop(held);
     assert_eq!(starting.join().expect("the cluster should start"), format!("127.0.0.1:{port}"));
-}
-
-fn consumed_if_any(bootstrap: &str, sent: &[String]) -> Vec<String> {
-    if sent.is_empty() { Vec::new() } else { consumed(bootstrap, sent.len()) }
 }
 
 pub fn copy(from: &Path, to: &Path) {
@@ -144,10 +127,8 @@ fn opens(name: &str) {
     let mut kept = consumed(&bootstrap, 4);
     kept.sort_unstable();
     assert_eq!(kept, ["four", "one", "three", "two"]);
-    let mut command = seedlog();
-    command.args(["group", "describe", "billing", "--json", "--bootstrap", &bootstrap]);
-    let output = command.output().expect("the process should start").stdout;
-    let groups: serde_json::Value = serde_json::from_slice(&output).expect("JSON");
+    let output = run_client(&bootstrap, "group describe billing --json", "");
+    let groups: serde_json::Value = serde_json::from_str(&output).expect("JSON");
     let offsets = groups["groups"][0]["offsets"].as_array().expect("a list");
     let actual: Vec<_> = offsets.iter().map(|it| (&it["committed"], &it["end"])).collect();
     assert_eq!(actual, [(&1.into(), &1.into()), (&1.into(), &3.into())]);
@@ -161,27 +142,18 @@ fn an_incompatible_directory_is_rejected_with_the_reason() {
     let port = free_ports(3);
     let (cluster, bootstrap) = up(&data.0, port, &[]);
     produce(&bootstrap, "one\n");
-    let refused = |more: &[&str]| {
-        let mut command = seedlog();
-        let port = free_ports(3).to_string();
-        command.args(["up", "--port", &port, "--data"]).arg(&data.0).args(more);
-        let output = command.stdin(Stdio::null()).output().expect("the process should start");
-        assert_eq!(output.status.code(), Some(1));
-        String::from_utf8(output.stderr).expect("valid UTF-8")
+    let assert_rejected = |more: &[&str], message: &str| {
+        let args = ["up", "--port", &free_ports(3).to_string(), "--data"];
+        assert_exits(seedlog().args(args).arg(&data.0).args(more), 1, message);
     };
-    let error = refused(&[]);
-    assert!(error.contains("in use by another process"), "{error}");
+    assert_rejected(&[], "in use by another process");
     drop(cluster);
-    let error = refused(&["--controllers", "3"]);
-    assert!(error.contains("was created with --controllers 1"), "{error}");
-    let error = refused(&["--brokers", "2"]);
-    assert!(error.contains("start it with --brokers 3 or more"), "{error}");
+    assert_rejected(&["--controllers", "3"], "was created with --controllers 1");
+    assert_rejected(&["--brokers", "2"], "start it with --brokers 3 or more");
     std::fs::remove_dir_all(data.0.join("controller-1")).expect("it should exist");
-    let error = refused(&[]);
-    assert!(error.contains("starting would delete the records"), "{error}");
+    assert_rejected(&[], "starting would delete the records");
     std::fs::remove_dir_all(&data.0).expect("it should exist");
     std::fs::write(&data.0, "a file").expect("the write should succeed");
-    let error = refused(&[]);
+    assert_rejected(&[], "seedlog-refused");
     std::fs::remove_file(&data.0).expect("it should exist");
-    assert!(error.contains("seedlog-refused"), "{error}");
 }

@@ -23,9 +23,7 @@ use proptest::sample::select;
 
 use crate::data::{Directory, consumed_from, up};
 use crate::protocol::{send_request, send_request_as, text};
-use crate::support::{TestProcess, free_ports, run};
-
-const SEEDLOG: &str = env!("CARGO_BIN_EXE_seedlog");
+use crate::support::{SEEDLOG, TestProcess, free_ports, run_client, start_cluster};
 
 #[derive(Clone, Debug)]
 enum Action {
@@ -119,13 +117,12 @@ impl Harness {
             }
             Action::LongStrings(length) => self.send_long_strings(&"s".repeat(*length)),
             Action::Restart { is_clean } => {
-                all_serve(&mut self.cluster, 2);
+                self.cluster.assert_serving(2);
                 if *is_clean {
-                    self.cluster.send_line("quit");
+                    self.cluster.quit();
                 } else {
-                    self.cluster.process.kill().expect("the process should be running");
+                    self.cluster.kill();
                 }
-                self.cluster.process.wait().expect("the process should exit");
                 (self.cluster, self.bootstrap) = Harness::start(&self.data);
             }
         }
@@ -135,8 +132,8 @@ impl Harness {
         let Some(records) = self.topics.get_mut(topic) else { return };
         self.written += 1;
         records.push(format!("{:04}", self.written));
-        let args = ["produce", &format!("--topic={topic}"), "--bootstrap", &self.bootstrap];
-        run(SEEDLOG, &args, &format!("{:04}\n", self.written));
+        let line = format!("produce --topic={topic}");
+        run_client(&self.bootstrap, &line, &format!("{:04}\n", self.written));
     }
 
     /// A broker may reject these requests or close their connections.
@@ -184,12 +181,6 @@ impl Harness {
     }
 }
 
-fn all_serve(cluster: &mut TestProcess, brokers: usize) {
-    cluster.send_line("status");
-    let lines: Vec<String> = (0..brokers).map(|_| cluster.next()).collect();
-    assert!(lines.iter().all(|line| line.contains(": serving")), "{lines:.99?}");
-}
-
 proptest! {
     #![proptest_config(ProptestConfig { max_shrink_iters: 20, ..ProptestConfig::with_cases(4) })]
 
@@ -208,7 +199,7 @@ proptest! {
             kept.sort_unstable();
             prop_assert_eq!(&kept, records, "{}", topic);
         }
-        all_serve(&mut harness.cluster, 2);
+        harness.cluster.assert_serving(2);
     }
 }
 
@@ -229,17 +220,12 @@ fn more_segments_and_connections_than_descriptors_stop_no_broker() {
     let start = || {
         let mut command = Command::new("sh");
         command.args(["-c", "ulimit -n 200 && exec \"$0\" \"$@\"", SEEDLOG, "up", "--port", &port]);
-        let mut cluster =
-            TestProcess::start(command.arg("--data").arg(&data.0).stderr(Stdio::piped()));
-        let bootstrap = cluster.next().split_off("bootstrap: ".len());
-        (cluster, bootstrap)
+        start_cluster(command.arg("--data").arg(&data.0).stderr(Stdio::piped()))
     };
     let (mut cluster, bootstrap) = start();
-    let at = ["--bootstrap", &*bootstrap];
-    run(SEEDLOG, &[&["topic", "create", "wide", "--partitions", "300"][..], &at].concat(), "");
-    let mut command = Command::new(SEEDLOG);
-    let mut producer =
-        TestProcess::start(command.args(["produce", "--topic", "wide", "--json"]).args(at));
+    run_client(&bootstrap, "topic create wide --partitions 300", "");
+    let args = ["produce", "--topic", "wide", "--json", "--bootstrap", &bootstrap];
+    let mut producer = TestProcess::start(Command::new(SEEDLOG).args(args));
     let mut send = |partitions: std::ops::Range<i32>| {
         partitions
             .for_each(|it| producer.send_line(&format!(r#"{{"partition": {it}, "value": "x"}}"#)));
@@ -249,12 +235,11 @@ fn more_segments_and_connections_than_descriptors_stop_no_broker() {
     let first = bootstrap.split(',').next().expect("an address");
     let idle: Vec<TcpStream> = (0..250).filter_map(|_| TcpStream::connect(first).ok()).collect();
     send(30..300);
-    drop(producer.stdin.take());
-    assert!(producer.process.wait().expect("the process should exit").success());
-    all_serve(&mut cluster, 3);
+    assert!(producer.close().success());
+    cluster.assert_serving(3);
     drop(idle);
     cluster.send_line("quit");
-    let log = std::io::read_to_string(cluster.process.stderr.take().expect("piped")).expect("text");
+    let log = cluster.read_stderr();
     assert!(log.contains("limit of 200 open files; raise it with `ulimit -n`"), "{log}");
     let (_cluster, bootstrap) = start();
     assert_eq!(consumed_from(&bootstrap, "wide", 300).len(), 300);

@@ -1,16 +1,14 @@
 //! Disk failures in nodes that run as processes.
 
-use std::fmt::Write as _;
 use std::fs::{self, File};
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
 use std::thread;
-use std::time::{Duration, Instant};
 
 use crate::data::{Directory, seedlog};
 use crate::processes::{Nodes, REPLICAS, consumed};
 use crate::small_disk::mount_small;
-use crate::support::{FAST_SETTINGS, TestProcess, free_ports, skipped};
+use crate::support::{FAST_SETTINGS, TestProcess, skipped, up_command, wait_until};
 
 const DISK: &str = "40m";
 /// The size of the file that initially occupies most of the disk.
@@ -22,20 +20,11 @@ const ROUND: usize = 6_000;
 fn produce(bootstrap: &str, numbers: std::ops::Range<usize>) {
     let mut command = seedlog();
     command.args(["produce", "--topic", "orders", "--set", "acks=all", "--bootstrap", bootstrap]);
-    let mut producer = command
-        .stdin(Stdio::piped())
-        .stderr(Stdio::null())
-        .spawn()
-        .expect("the process should start");
-    let lines = numbers.fold(String::new(), |mut lines, number| {
-        let _ = writeln!(lines, "{number:01000}");
-        lines
-    });
-    producer.stdin.take().expect("piped").write_all(lines.as_bytes()).expect("I/O should succeed");
-    assert!(
-        producer.wait().expect("the process should exit").success(),
-        "some records were not acknowledged"
-    );
+    let mut producer = TestProcess::start(command.stderr(Stdio::null()));
+    for number in numbers {
+        producer.send_line(&format!("{number:01000}"));
+    }
+    assert!(producer.close().success(), "some records were not acknowledged");
 }
 
 fn has_all(bootstrap: &str, count: usize) {
@@ -53,7 +42,7 @@ fn fills_up(nodes: &Nodes) {
     fs::write(&taken, vec![0; TAKEN]).expect("the disk should have space");
     let settings = [FAST_SETTINGS, REPLICAS].concat();
     let _controller = nodes.controller(&settings);
-    let log = nodes.data.0.join("said");
+    let log = nodes.data.0.join("log");
     let stderr = File::create(&log).expect("the directory is there");
     let mut full = TestProcess::start(nodes.command("broker", 0, &settings).stderr(stderr));
     let others = [1, 2].map(|index| (index, nodes.start("broker", index, &settings)));
@@ -64,7 +53,7 @@ fn fills_up(nodes: &Nodes) {
     });
 
     produce(&nodes.bootstrap(), 0..ROUND);
-    assert_eq!(full.process.wait().expect("the process should exit").code(), Some(1));
+    assert_eq!(full.wait().code(), Some(1));
     let log = fs::read_to_string(log).expect("valid UTF-8");
     let dir = dir.display().to_string();
     let names_file = |line: &str| line.contains(&dir) && line.contains("No space left on device");
@@ -74,25 +63,12 @@ fn fills_up(nodes: &Nodes) {
     has_all(&nodes.bootstrap(), 2 * ROUND);
 
     let mut early = nodes.start("broker", 0, &settings);
-    assert_eq!(
-        early.process.wait().expect("the process should exit").code(),
-        Some(1),
-        "the disk is still full"
-    );
+    assert_eq!(early.wait().code(), Some(1), "the disk is still full");
     fs::remove_file(taken).expect("it should exist");
-    let mut back = nodes.start("broker", 0, &settings);
-    nodes.serves(0, &mut back);
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while {
-        back.send_line("status");
-        back.next().contains("behind in")
-    } {
-        assert!(Instant::now() < deadline, "the broker did not catch up");
-        thread::sleep(Duration::from_millis(100));
-    }
+    let mut back = nodes.broker(0, &settings);
+    wait_until(60, "the broker did not catch up", || !back.request("status").contains("behind in"));
     for other in &mut others {
-        other.send_line("quit");
-        other.process.wait().expect("the process should exit");
+        other.quit();
     }
     has_all(&nodes.at(0), 2 * ROUND);
 }
@@ -113,9 +89,8 @@ fn a_controller_reports_a_failed_disk() {
     // Block the file in which the controller stores its vote.
     let obstacle = data.0.join("controller-1/quorum-state.new");
     fs::create_dir_all(obstacle).expect("the directory should be created");
-    let mut command = seedlog();
-    command.args(["up", "--brokers", "1", "--port", &free_ports(1).to_string(), "--data"]);
-    let mut cluster = TestProcess::start(command.arg(&data.0).stderr(Stdio::piped()));
+    let mut cluster =
+        TestProcess::start(up_command(1).arg("--data").arg(&data.0).stderr(Stdio::piped()));
     let stderr = BufReader::new(cluster.process.stderr.take().expect("piped"));
     let hint = "its disk has failed; restart the cluster";
     let log = format!("seedlog: controller 1 stopped: {hint}");

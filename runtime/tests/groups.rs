@@ -1,11 +1,7 @@
 //! Consumer groups survive broker restarts.
 
-use std::process::Stdio;
-
 use crate::peers::ClientProgram;
-use crate::support::{
-    FAST_SETTINGS, TestProcess, cluster_of_processes, cluster_set, follow_requests,
-};
+use crate::support::{TestProcess, cluster_of_processes, fast_cluster, follow_requests};
 
 /// Stops each broker, and so each coordinator, in turn. Members of both protocols must keep their
 /// assignments, and committed offsets and an open transaction must survive.
@@ -17,12 +13,10 @@ fn survives(program: Option<ClientProgram>, start: fn() -> (TestProcess, String)
 
 #[test]
 fn confluent_kafkas_groups_survive_the_stop_of_their_coordinators() {
-    survives(ClientProgram::confluent("survive.py"), || {
-        cluster_set(FAST_SETTINGS, Stdio::inherit())
-    });
+    survives(ClientProgram::confluent("survive.py"), fast_cluster);
 }
 
 #[test]
 fn the_java_clients_groups_survive_the_stop_of_their_coordinators() {
-    survives(ClientProgram::java("Survive"), || cluster_of_processes(FAST_SETTINGS));
+    survives(ClientProgram::java("Survive"), cluster_of_processes);
 }

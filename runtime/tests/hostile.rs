@@ -3,14 +3,13 @@
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::process::Stdio;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use seedlog::record::{Builder, Compression, HEADER_BYTES, repack, verify};
 use seedlog::time::Timestamp;
 
 use crate::processes::Nodes;
-use crate::support::{FAST_SETTINGS, TestProcess, cluster, cluster_with, run};
+use crate::support::{FAST_SETTINGS, cluster, cluster_with, run_client, wait_until};
 
 pub fn dial(bootstrap: &str) -> TcpStream {
     let first = bootstrap.split(',').next().expect("the list should not be empty");
@@ -70,16 +69,8 @@ fn served(bootstrap: &str) -> Vec<(i16, i16, i16)> {
     rows.map(|row| (i16_at(row, 0), i16_at(row, 2), i16_at(row, 4))).collect()
 }
 
-fn all_serve(cluster: &mut TestProcess) {
-    cluster.send_line("status");
-    for _ in 0..3 {
-        let line = cluster.next();
-        assert!(line.contains("serving"), "{line}");
-    }
-}
-
 /// Sends garbage in every version of every API, and checks the server's health after each API.
-fn bombard(at: &str, mut is_well: impl FnMut()) {
+fn bombard(at: &str, mut check_health: impl FnMut()) {
     let apis = served(at);
     assert!(apis.len() >= 12, "{apis:?}");
     for (key, from, to) in apis {
@@ -96,14 +87,14 @@ fn bombard(at: &str, mut is_well: impl FnMut()) {
                 response_to(at, &frame(key, version, &body));
             }
         }
-        is_well();
+        check_health();
     }
 }
 
 #[test]
 fn garbage_in_any_api_version_affects_only_its_connection() {
     let (mut cluster, bootstrap) = cluster_with(Stdio::null());
-    bombard(&bootstrap, || all_serve(&mut cluster));
+    bombard(&bootstrap, || cluster.assert_serving(3));
 }
 
 #[test]
@@ -111,20 +102,10 @@ fn garbage_sent_to_a_controller_affects_only_its_connection() {
     let nodes = Nodes::new("garbage");
     let mut controller = nodes.controller(FAST_SETTINGS);
     // The controller becomes leader only after it has stored its own vote.
-    let deadline = Instant::now() + Duration::from_secs(20);
-    while {
-        controller.send_line("status");
-        controller.next() != "leads the quorum"
-    } {
-        assert!(Instant::now() < deadline, "the controller did not become leader");
-        thread::sleep(Duration::from_millis(20));
-    }
-    bombard(&nodes.at(3), || {
-        controller.send_line("status");
-        assert_eq!(controller.next(), "leads the quorum");
-    });
-    let mut broker = nodes.start("broker", 0, FAST_SETTINGS);
-    nodes.serves(0, &mut broker);
+    let mut is_leader = || controller.request("status") == "leads the quorum";
+    wait_until(20, "the controller did not become leader", &mut is_leader);
+    bombard(&nodes.at(3), || assert!(is_leader()));
+    let _broker = nodes.broker(0, FAST_SETTINGS);
     let of_controllers: Vec<i16> = [52, 53, 54, 56, 59, 62, 63, 67].into();
     let offered = |at: &str| served(at).into_iter().map(|(key, ..)| key).collect::<Vec<_>>();
     let (controllers, brokers) = (offered(&nodes.at(3)), offered(&nodes.at(0)));
@@ -165,7 +146,7 @@ fn malformed_frames_close_the_connection() {
             assert!(response.is_empty(), "version {version} of API {key}");
         }
     }
-    all_serve(&mut cluster);
+    cluster.assert_serving(3);
 }
 
 #[cfg(target_os = "linux")]
@@ -175,14 +156,8 @@ fn an_announced_frame_length_does_not_allocate() {
     let announced = (100_i32 << 20).to_be_bytes();
     let mut waiting: Vec<TcpStream> = (0..200).map(|_| dial(&bootstrap)).collect();
     waiting.iter_mut().for_each(|stream| stream.write_all(&announced).expect("I/O should succeed"));
-    all_serve(&mut cluster);
-    let status = format!("/proc/{}/status", cluster.process.id());
-    let status = std::fs::read_to_string(status).expect("/proc should have the status");
-    let size = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmSize:"))
-        .expect("the status should have a size");
-    let kib: u64 = size.trim().trim_end_matches(" kB").parse().expect("a number");
+    cluster.assert_serving(3);
+    let kib = cluster.memory_kib("VmSize:");
     assert!(kib < 4 << 20, "200 announced frames of 100 MiB reserved {kib} KiB");
 }
 
@@ -207,9 +182,7 @@ fn an_unknown_api_versions_version_keeps_the_connection_open() {
 #[test]
 fn an_invalid_compressed_batch_is_rejected() {
     let (_cluster, bootstrap) = cluster();
-    let seedlog = env!("CARGO_BIN_EXE_seedlog");
-    let at = ["--bootstrap", &bootstrap, "--topic", "broken"];
-    run(seedlog, &[&["produce"][..], &at].concat(), "good\n");
+    run_client(&bootstrap, "produce --topic broken", "good\n");
     let mut builder = Builder::new();
     builder.append(Timestamp(1), None, Some(b"lost"));
     let good = builder.build();
@@ -221,18 +194,12 @@ fn an_invalid_compressed_batch_is_rejected() {
     body.extend(b"broken\0\0\0\x01\0\0\0\0");
     body.extend(length(&bad));
     body.extend(&bad[..]);
-    let responses = bootstrap.split(',').map(|broker| {
-        let mut stream = dial(broker);
-        stream.write_all(&frame(0, 3, &body)).expect("I/O should succeed");
-        let mut response = [0; 50];
-        stream.read_exact(&mut response).expect("a response should arrive");
-        // Skip the length, correlation ID, topic count, topic name, partition count and index.
-        i16_at(&response, 4 + 4 + 4 + 2 + 6 + 4 + 4)
-    });
-    let mut responses: Vec<i16> = responses.collect();
+    // Skip the correlation ID, topic count, topic name, partition count and index.
+    let error_code = |broker| i16_at(&exchange(broker, &frame(0, 3, &body)), 4 + 4 + 2 + 6 + 4 + 4);
+    let mut responses: Vec<i16> = bootstrap.split(',').map(error_code).collect();
     responses.sort_unstable();
     assert_eq!(responses, [6, 6, 87], "the leader should return INVALID_RECORD");
-    run(seedlog, &[&["produce"][..], &at].concat(), "more\n");
-    let consume = [&["consume"][..], &at, &["--from-beginning", "--count", "2"]].concat();
-    assert_eq!(run(seedlog, &consume, ""), "0\t0\tnull\tgood\n0\t1\tnull\tmore\n");
+    run_client(&bootstrap, "produce --topic broken", "more\n");
+    let read = run_client(&bootstrap, "consume --topic broken --from-beginning --count 2", "");
+    assert_eq!(read, "0\t0\tnull\tgood\n0\t1\tnull\tmore\n");
 }

@@ -7,12 +7,11 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc;
-use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use crate::peers::{ClientProgram, jars, scratch_dir};
 use crate::support::{
-    Brokers, FAST_SETTINGS, TestProcess, follow_requests, free_ports, skipped, succeeds,
+    Brokers, FAST_SETTINGS, TestProcess, follow_requests, free_ports, skipped, succeeds, wait_until,
 };
 use crate::transactions::{PACED, each_output_once};
 use crate::{accounts, applications, connect, load, streams};
@@ -63,9 +62,7 @@ impl Kafka {
         nodes.iter().for_each(Node::wait);
         Some(Kafka { bootstrap, nodes })
     }
-}
 
-impl Kafka {
     /// Kills a node, restarts it with its data, and waits until it is listening.
     fn replace(&mut self, index: usize) {
         let node = &mut self.nodes[index];
@@ -102,11 +99,9 @@ impl Drop for Kafka {
 
 impl Node {
     fn wait(&self) {
-        let deadline = Instant::now() + Duration::from_secs(120);
-        while TcpStream::connect(("127.0.0.1", self.port)).is_err() {
-            assert!(Instant::now() < deadline, "Kafka did not start");
-            thread::sleep(Duration::from_millis(200));
-        }
+        wait_until(120, "Kafka did not start", || {
+            TcpStream::connect(("127.0.0.1", self.port)).is_ok()
+        });
     }
 }
 

@@ -43,7 +43,7 @@ fn connect(dir: &Directory, server: &str, client: &str) -> Result<(), String> {
         return Ok(());
     }
     drop(cluster.stdin.take());
-    Err(std::io::read_to_string(cluster.process.stderr.take().expect("piped")).expect("text"))
+    Err(cluster.read_stderr())
 }
 
 #[test]
@@ -51,8 +51,7 @@ fn keys_that_kafka_accepts_work_or_the_error_names_an_alternative() {
     if !succeeds("openssl", &["version"]) {
         return skipped_without("openssl");
     }
-    let dir = Directory::new("keys");
-    fs::create_dir(&dir.0).expect("the directory should be created");
+    let dir = Directory::create("keys");
     let made = Command::new("sh").args(["-c", SCRIPT]).current_dir(&dir.0).output();
     assert!(made.as_ref().is_ok_and(|output| output.status.success()), "{made:?}");
     let store = |name: &str| format!("ssl.keystore.location={name}.pem\n");

@@ -1,10 +1,9 @@
 //! Runs kcat against brokers that have racks or quotas.
 
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use crate::hostile::{exchange, frame};
 use crate::support::{cluster_of, kcat, run};
 
 #[test]
@@ -29,17 +28,11 @@ fn kcat_reads_from_the_replica_in_its_rack() {
 /// Sets the default `producer_byte_rate` of client ids with AlterClientQuotas version 0.
 fn limit_producers(broker: &str, rate: f64) {
     let one = 1_i32.to_be_bytes();
-    let header: [&[u8]; 3] = [&[0, 49, 0, 0], &one, &[0xff, 0xff]];
     let entity: [&[u8]; 4] = [&one, &one, b"\0\x09client-id", &[0xff, 0xff]];
     let change: [&[u8]; 4] = [&one, b"\0\x12producer_byte_rate", &rate.to_be_bytes(), &[0, 0]];
-    let request = [header.concat(), entity.concat(), change.concat()].concat();
-    let size = u32::try_from(request.len()).expect("the request is small").to_be_bytes();
-    let mut stream = TcpStream::connect(broker).expect("the broker should listen");
-    stream.write_all(&[&size[..], &request].concat()).expect("the connection should be open");
-    // The size, the correlation id, the throttle time, the number of entries and the error code.
-    let mut response = [0; 18];
-    stream.read_exact(&mut response).expect("the broker should respond");
-    assert_eq!(response[16..], [0, 0]);
+    let response = exchange(broker, &frame(49, 0, &[entity.concat(), change.concat()].concat()));
+    // The error code follows the correlation id, the throttle time and the number of entries.
+    assert_eq!(response[12..14], [0, 0]);
 }
 
 #[test]

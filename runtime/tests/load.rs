@@ -1,9 +1,7 @@
 //! A producer with default settings can send at full speed, also in transactions.
 
-use std::process::Stdio;
-
 use crate::peers::ClientProgram;
-use crate::support::{FAST_SETTINGS, cluster_set};
+use crate::support::fast_cluster;
 
 pub fn is_carried(program: &ClientProgram, bootstrap: &str) {
     program.assert_succeeds(bootstrap, "load-", &[]);
@@ -12,6 +10,6 @@ pub fn is_carried(program: &ClientProgram, bootstrap: &str) {
 #[test]
 fn transactions_of_a_fast_producer_are_read_whole_and_in_order() {
     let Some(program) = ClientProgram::java("Load") else { return };
-    let (_cluster, bootstrap) = cluster_set(FAST_SETTINGS, Stdio::inherit());
+    let (_cluster, bootstrap) = fast_cluster();
     is_carried(&program, &bootstrap);
 }

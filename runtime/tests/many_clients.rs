@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::hostile::{dial, frame};
-use crate::support::{TestProcess, cluster_of, run};
+use crate::support::{TestProcess, cluster_of, run_client, wait_until};
 
 const IDLE: usize = 1_000;
 const BUSY: usize = 200;
@@ -24,13 +24,13 @@ fn is_served(stream: &mut TcpStream) -> bool {
     stream.read_exact(&mut response).is_ok() && response[..4] == [0, 0, 0, 7]
 }
 
-fn alone(settings: &[&str]) -> (TestProcess, String) {
+fn single_broker(settings: &[&str]) -> (TestProcess, String) {
     cluster_of(1, &[], settings, Stdio::null())
 }
 
 #[test]
 fn idle_clients_do_not_starve_busy_ones() {
-    let (_cluster, bootstrap) = alone(&[]);
+    let (_cluster, bootstrap) = single_broker(&[]);
     let mut idle: Vec<TcpStream> = (0..IDLE).map(|_| dial(&bootstrap)).collect();
     let started = Instant::now();
     thread::scope(|scope| {
@@ -47,34 +47,21 @@ fn idle_clients_do_not_starve_busy_ones() {
 
 #[test]
 fn connections_per_address_are_limited() {
-    let (_cluster, bootstrap) = alone(&["max.connections.per.ip=3"]);
+    let (_cluster, bootstrap) = single_broker(&["max.connections.per.ip=3"]);
     let mut first: Vec<TcpStream> = (0..3).map(|_| dial(&bootstrap)).collect();
     assert!(first.iter_mut().all(is_served));
     assert!(!is_served(&mut dial(&bootstrap)));
     first.pop();
-    let deadline = Instant::now() + Duration::from_secs(10);
-    while !is_served(&mut dial(&bootstrap)) {
-        assert!(Instant::now() < deadline, "the slot was not released");
-    }
+    wait_until(10, "the slot was not released", || is_served(&mut dial(&bootstrap)));
 }
 
 #[cfg(target_os = "linux")]
 #[test]
 fn a_client_that_does_not_read_holds_only_one_response() {
-    let (cluster, bootstrap) = alone(&[]);
-    let seedlog = env!("CARGO_BIN_EXE_seedlog");
-    let at = ["--bootstrap", &bootstrap, "--topic", "large"];
+    let (cluster, bootstrap) = single_broker(&[]);
     let lines = format!("{}\n", "x".repeat(900_000)).repeat(20);
-    run(seedlog, &[&["produce"][..], &at].concat(), &lines);
-    let memory = || {
-        let status = format!("/proc/{}/status", cluster.process.id());
-        let status = std::fs::read_to_string(status).expect("/proc should have the status");
-        let size = status
-            .lines()
-            .find_map(|line| line.strip_prefix("VmRSS:"))
-            .expect("the status should have a size");
-        size.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") >> 10
-    };
+    run_client(&bootstrap, "produce --topic large", &lines);
+    let memory = || cluster.memory_kib("VmRSS:") >> 10;
     let before = memory();
     // Send 64 Fetch version 4 requests, each for all 18 MB of partition 0.
     let max_bytes = (50_i32 << 20).to_be_bytes();

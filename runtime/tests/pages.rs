@@ -4,8 +4,8 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::process::Stdio;
 
-use crate::data::seedlog;
-use crate::support::{TestProcess, free_ports, run};
+use crate::data::{produce, seedlog};
+use crate::support::{free_ports, start_cluster};
 
 /// Sends a GET request, and returns the status code and the body.
 fn page(port: u16, path: &str) -> (u16, String) {
@@ -36,10 +36,8 @@ fn a_broker_serves_health_readiness_and_metrics() {
         let (port, http) = (ports.to_string(), (ports + 2).to_string());
         let mut command = seedlog();
         command.args(["up", "--brokers", "2", "--port", &port, "--http", &http]).args(more);
-        let mut cluster = TestProcess::start(command.stderr(Stdio::null()));
-        let bootstrap = cluster.next().split_off("bootstrap: ".len());
-        let sent = ["produce", "--topic", "orders", "--bootstrap", &bootstrap];
-        run(env!("CARGO_BIN_EXE_seedlog"), &sent, "one\ntwo\n");
+        let (_cluster, bootstrap) = start_cluster(command.stderr(Stdio::null()));
+        produce(&bootstrap, "one\ntwo\n");
         let (mut led, mut ends) = (0, 0);
         for http in [ports + 2, ports + 3] {
             assert_eq!(page(http, "/healthz"), (200, "ok\n".to_owned()));

@@ -93,8 +93,7 @@ impl ClientProgram {
 
     /// Runs the program, and asserts that it succeeds.
     pub fn assert_succeeds(&self, bootstrap: &str, prefix: &str, more: &[&str]) {
-        let ended =
-            self.start(bootstrap, prefix, more).process.wait().expect("the process should exit");
+        let ended = self.start(bootstrap, prefix, more).wait();
         assert!(ended.success(), "{:?} {more:?}", self.args.last());
     }
 

@@ -2,18 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::Write;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::broker_kills::{kill, random_index};
-use crate::data::{Directory, seedlog};
+use crate::broker_kills::random_index;
+use crate::data::{Directory, produce, seedlog};
 #[cfg(target_os = "linux")]
-use crate::services::signal;
-use crate::support::{FAST_SETTINGS, TestProcess, free_ports};
+use crate::services::{children, process};
+use crate::support::{
+    FAST_SETTINGS, TestProcess, assert_exits, capture, free_ports, signal, start_cluster,
+    up_command, wait_until,
+};
 
 /// How long the test keeps killing brokers.
 const STORM: Duration = Duration::from_secs(24);
@@ -84,12 +86,17 @@ impl Nodes {
         assert_eq!(broker.next(), format!("bootstrap: {}", self.at(index)));
     }
 
+    /// Starts a broker, and waits until it is serving.
+    pub fn broker(&self, index: u16, settings: &[&str]) -> TestProcess {
+        let mut broker = self.start("broker", index, settings);
+        self.serves(index, &mut broker);
+        broker
+    }
+
     /// Kills a broker, restarts it with its data, and waits until it is serving.
     pub fn replace(&self, index: usize, broker: &mut TestProcess, settings: &[&str]) {
-        kill(broker);
-        let index = u16::try_from(index).expect("the index should fit");
-        *broker = self.start("broker", index, settings);
-        self.serves(index, broker);
+        broker.kill();
+        *broker = self.broker(u16::try_from(index).expect("the index should fit"), settings);
     }
 
     pub fn brokers(&self, settings: &[&str]) -> Vec<TestProcess> {
@@ -106,9 +113,9 @@ pub fn consumed(bootstrap: &str, count: usize) -> BTreeMap<String, Vec<usize>> {
     consumer.args(["consume", "--topic", "orders", "--from-beginning", "--bootstrap", bootstrap]);
     // Ask for one more record than expected, to detect duplicates.
     consumer.args(["--idle-seconds", "3", "--count", &(count + 1).to_string()]);
-    let output = consumer.stderr(Stdio::null()).output().expect("the process should start").stdout;
+    let (_, output, _) = capture(&mut consumer);
     let mut partitions: BTreeMap<String, Vec<usize>> = BTreeMap::new();
-    for line in String::from_utf8(output).expect("valid UTF-8").lines() {
+    for line in output.lines() {
         let (partition, _) = line.split_once('\t').expect("a partition comes first");
         let (_, value) = line.rsplit_once('\t').expect("a value comes last");
         let values = partitions.entry(partition.to_owned()).or_default();
@@ -126,24 +133,18 @@ fn acknowledged_records_survive_broker_kills_exactly_once() {
     let mut producer = seedlog();
     producer.args(["produce", "--topic", "orders", "--bootstrap", &nodes.bootstrap()]);
     producer.args(["--set", "acks=all", "--set", "linger.ms=5"]);
-    let mut producer = producer
-        .stdin(Stdio::piped())
-        .stderr(Stdio::null())
-        .spawn()
-        .expect("the process should start");
-    let mut input = producer.stdin.take().expect("piped");
+    let mut producer = TestProcess::start(producer.stderr(Stdio::null()));
     let over = AtomicBool::new(false);
     let (sent, killed) = thread::scope(|scope| {
         let sender = scope.spawn(|| {
             let mut sent = 0;
             while !over.load(Ordering::Relaxed) {
                 for _ in 0..20 {
-                    writeln!(input, "{sent}").expect("I/O should succeed");
+                    producer.send_line(&format!("{sent}"));
                     sent += 1;
                 }
                 thread::sleep(Duration::from_millis(10));
             }
-            drop(input);
             sent
         });
         let (started, mut killed, mut rng) = (Instant::now(), Vec::new(), std::process::id());
@@ -155,10 +156,7 @@ fn acknowledged_records_survive_broker_kills_exactly_once() {
         over.store(true, Ordering::Relaxed);
         (sender.join().expect("the sender should not panic"), killed)
     });
-    assert!(
-        producer.wait().expect("the process should exit").success(),
-        "some records were not acknowledged: {killed:?}"
-    );
+    assert!(producer.close().success(), "some records were not acknowledged: {killed:?}");
     assert!(killed.len() > 3 && sent > 5_000, "{killed:?} {sent}");
     let partitions = consumed(&nodes.bootstrap(), sent);
     for (partition, numbers) in &partitions {
@@ -174,27 +172,15 @@ fn acknowledged_records_survive_broker_kills_exactly_once() {
 fn a_broker_keeps_its_records_if_the_controller_lost_its_data() {
     let nodes = Nodes::of(1, "stranger");
     let dir = |name: &str| nodes.data.0.join(name);
-    let start = || {
-        let controller = nodes.controller(&[]);
-        let mut broker = nodes.start("broker", 0, &[]);
-        nodes.serves(0, &mut broker);
-        [controller, broker]
-    };
+    let start = || [nodes.controller(&[]), nodes.broker(0, &[])];
     let running = start();
-    let mut producer = seedlog();
-    producer.args(["produce", "--topic", "orders", "--bootstrap", &nodes.bootstrap()]);
-    let mut producer = producer.stdin(Stdio::piped()).spawn().expect("the process should start");
-    writeln!(producer.stdin.take().expect("piped"), "0\n1\n2").expect("I/O should succeed");
-    assert!(producer.wait().expect("the process should exit").success());
+    produce(&nodes.bootstrap(), "0\n1\n2\n");
     drop(running);
     let mut other = seedlog();
     other.args(["broker", "--id", "7", "--listen", &nodes.at(0), "--voters", "2@127.0.0.1:1"]);
-    let other = other.arg("--data").arg(dir("1")).output().expect("the process should start");
-    let message = String::from_utf8(other.stderr).expect("valid UTF-8");
-    assert!(
-        message.contains("the data directory belongs to node 1 (meta.properties)"),
-        "{message}"
-    );
+    other.arg("--data").arg(dir("1"));
+    let (_, _, stderr) = capture(&mut other);
+    assert!(stderr.contains("the data directory belongs to node 1 (meta.properties)"), "{stderr}");
     fs::rename(dir("2"), dir("right")).expect("it should exist");
     let controller = nodes.controller(&[]);
     let log = dir("log");
@@ -202,14 +188,10 @@ fn a_broker_keeps_its_records_if_the_controller_lost_its_data() {
     let broker = TestProcess::start(
         broker.stderr(File::create(&log).expect("the directory should be writable")),
     );
-    let deadline = Instant::now() + Duration::from_secs(20);
-    while !fs::read_to_string(&log)
-        .expect("valid UTF-8")
-        .contains("has a different data directory than before")
-    {
-        assert!(Instant::now() < deadline, "the broker did not report the problem");
-        thread::sleep(Duration::from_millis(50));
-    }
+    wait_until(20, "the broker did not report the problem", || {
+        let text = fs::read_to_string(&log).expect("valid UTF-8");
+        text.contains("has a different data directory than before")
+    });
     drop((broker, controller));
     fs::remove_dir_all(dir("2")).expect("it should exist");
     fs::rename(dir("right"), dir("2")).expect("it should exist");
@@ -223,7 +205,7 @@ fn a_broker_keeps_its_records_if_the_controller_lost_its_data() {
 fn a_broker_stops_when_another_registers_with_its_id() {
     let nodes = Nodes::of(2, "twins");
     let _controller = nodes.controller(FAST_SETTINGS);
-    let message = nodes.data.0.join("said");
+    let message = nodes.data.0.join("log");
     let mut first = nodes.command("broker", 0, FAST_SETTINGS);
     let mut first = TestProcess::start(
         first.stderr(File::create(&message).expect("the directory should be writable")),
@@ -235,11 +217,9 @@ fn a_broker_stops_when_another_registers_with_its_id() {
     let mut twin = TestProcess::start(twin.stderr(Stdio::null()));
     nodes.serves(1, &mut twin);
     signal("-CONT", &id);
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while first.process.try_wait().expect("the child should be waitable").is_none() {
-        assert!(Instant::now() < deadline, "the broker did not stop");
-        thread::sleep(Duration::from_millis(50));
-    }
+    wait_until(30, "the broker did not stop", || {
+        first.process.try_wait().expect("the child should be waitable").is_some()
+    });
     let message = fs::read_to_string(message).expect("valid UTF-8");
     assert!(message.contains("another process has registered with its node.id"), "{message}");
 }
@@ -248,25 +228,17 @@ fn a_broker_stops_when_another_registers_with_its_id() {
 fn a_node_handles_stdin_commands_and_exits_with_its_parent() {
     let nodes = Nodes::new("console");
     let mut controller = nodes.controller(FAST_SETTINGS);
-    let mut broker = nodes.start("broker", 0, FAST_SETTINGS);
-    nodes.serves(0, &mut broker);
-    for (node, status, help) in [
-        (&mut controller, "leads the quorum", "status | help | quit"),
-        (&mut broker, "serving, leads []", "status | help | quit"),
-    ] {
-        node.send_line("status");
-        assert_eq!(node.next(), status);
-        node.send_line("help");
-        assert_eq!(node.next(), help);
+    let mut broker = nodes.broker(0, FAST_SETTINGS);
+    assert_eq!(controller.request("status"), "leads the quorum");
+    assert_eq!(broker.request("status"), "serving, leads []");
+    for node in [&mut controller, &mut broker] {
+        assert_eq!(node.request("help"), "status | help | quit");
     }
-    broker.send_line("quit");
-    assert_eq!(broker.process.wait().expect("the process should exit").code(), Some(0));
-    let mut broker = nodes.start("broker", 0, FAST_SETTINGS);
-    nodes.serves(0, &mut broker);
+    assert_eq!(broker.quit().code(), Some(0));
+    let broker = nodes.broker(0, FAST_SETTINGS);
     for mut node in [broker, controller] {
-        drop(node.stdin.take());
         let ended = Instant::now();
-        assert_eq!(node.process.wait().expect("the process should exit").code(), Some(0));
+        assert_eq!(node.close().code(), Some(0));
         assert!(ended.elapsed() < Duration::from_secs(2), "{:?}", ended.elapsed());
     }
 }
@@ -305,71 +277,33 @@ fn a_node_reads_its_identity_from_server_properties() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_killed_node_is_started_again_and_nothing_outlives_its_cluster() {
-    let dir = Directory::new("apart");
-    fs::create_dir(&dir.0).expect("the directory should be created");
-    let mut command = seedlog();
-    command.args(["up", "--processes", "--port", &free_ports(3).to_string()]);
+    let dir = Directory::create("apart");
+    let mut command = up_command(3);
+    command.arg("--processes");
     command.args(FAST_SETTINGS.iter().flat_map(|setting| ["--set", setting]));
-    let mut cluster = TestProcess::start(command.env("TMPDIR", &dir.0).stderr(Stdio::null()));
-    assert!(cluster.next().starts_with("bootstrap: "));
-    let id = cluster.process.id();
-    let nodes = || -> Vec<String> {
-        let nodes = fs::read_to_string(format!("/proc/{id}/task/{id}/children"));
-        nodes
-            .expect("/proc should list the children")
-            .split_whitespace()
-            .map(str::to_owned)
-            .collect()
-    };
+    let (mut cluster, _) = start_cluster(command.env("TMPDIR", &dir.0).stderr(Stdio::null()));
     // The command line is empty once a process has exited, even if it has not been reaped.
     let command_of = |node: &String| fs::read(format!("/proc/{node}/cmdline")).unwrap_or_default();
-    let is_second = |node: &String| command_of(node).starts_with(b"seedlog\0broker\0--id\x002\0");
-    let second = nodes().into_iter().find(is_second).expect("broker 2 should be running");
-    assert!(
-        Command::new("kill")
-            .args(["-9", &second])
-            .status()
-            .expect("the process should be running")
-            .success()
-    );
-    let mut brokers = |word: &str| {
-        let deadline = Instant::now() + Duration::from_secs(20);
-        while {
-            cluster.send_line("status");
-            let lines = [cluster.next(), cluster.next(), cluster.next()];
-            !lines[1].contains(word)
-        } {
-            assert!(Instant::now() < deadline, "broker 2 is not {word}");
-            thread::sleep(Duration::from_millis(20));
-        }
-    };
-    brokers("starting");
-    brokers("serving");
-    let all = nodes();
+    let second = process(&cluster, "broker\0--id\x002").expect("broker 2 should be running");
+    signal("-KILL", &second);
+    for word in ["starting", "serving"] {
+        wait_until(20, &format!("broker 2 is not {word}"), || cluster.status(3)[1].contains(word));
+    }
+    let all = children(&cluster);
     assert!(all.len() == 4 && !all.contains(&second), "{all:?}");
-    cluster.process.kill().expect("the process should be running");
-    cluster.process.wait().expect("the process should exit");
-    let deadline = Instant::now() + Duration::from_secs(10);
+    cluster.kill();
     // The control socket remains. The next cluster on that port replaces it.
     let directories = || {
         let entries = fs::read_dir(&dir.0).expect("it should exist").flatten();
         entries.filter(|entry| entry.path().is_dir()).count()
     };
-    while all.iter().any(|node| !command_of(node).is_empty()) || directories() > 0 {
-        assert!(Instant::now() < deadline, "processes or directories remain");
-        thread::sleep(Duration::from_millis(20));
-    }
+    wait_until(10, "processes or directories remain", || {
+        all.iter().all(|node| command_of(node).is_empty()) && directories() == 0
+    });
 }
 
 #[test]
 fn invalid_ids_and_listeners_are_usage_errors() {
-    let refused = |args: &str| {
-        let mut command: Command = seedlog();
-        command.args(args.split(' ')).args(["--data", "/nowhere"]);
-        let output = command.stdin(Stdio::null()).output().expect("the process should start");
-        assert_eq!(output.status.code(), Some(2), "{args}");
-        String::from_utf8(output.stderr).expect("valid UTF-8")
-    };
     for (args, message) in [
         // The former name of the flag is still accepted, so the error is about something else.
         ("broker --allow-anyone --id 1 --voters 1@h:1", "--id 1 is the ID of a controller"),
@@ -398,7 +332,6 @@ fn invalid_ids_and_listeners_are_usage_errors() {
             "missing --voters ID@HOST:PORT,..; pass it, or set controller.quorum.voters in the",
         ),
     ] {
-        let error = refused(args);
-        assert!(error.contains(message), "{error}");
+        assert_exits(seedlog().args(args.split(' ')).args(["--data", "/nowhere"]), 2, message);
     }
 }

@@ -7,17 +7,14 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use bytes::{BufMut, Bytes, BytesMut};
+use kafka_protocol::messages::AlterUserScramCredentialsRequest;
 use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
-use kafka_protocol::messages::{
-    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, RequestHeader,
-};
-use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, SanType};
 use ring::pbkdf2::{PBKDF2_HMAC_SHA256, PBKDF2_HMAC_SHA512, derive};
 
 use crate::data::{Directory, seedlog};
-use crate::support::{FAST_SETTINGS, TestProcess, free_ports, kcat, python, run};
+use crate::protocol::{send_request, text};
+use crate::support::{FAST_SETTINGS, TestProcess, capture, free_ports, kcat, python, run};
 
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 
@@ -41,8 +38,7 @@ fn authority(name: &str) -> CertifiedIssuer<'static, KeyPair> {
 
 impl Secure {
     fn start(name: &str, settings: &str) -> Secure {
-        let dir = Directory::new(name);
-        std::fs::create_dir(&dir.0).expect("the directory should be created");
+        let dir = Directory::create(name);
         let mut secure = Secure { dir, port: free_ports(6), nodes: Vec::new() };
         let (trusted, other) = (authority("own"), authority("other"));
         secure.write("ca.pem", &trusted.pem());
@@ -139,31 +135,13 @@ impl Secure {
         let rounds = ROUNDS.unsigned_abs().try_into().expect("it is not zero");
         derive(algorithm, rounds, salt, password.as_bytes(), &mut salted);
         let user = ScramCredentialUpsertion::default()
-            .with_name(StrBytes::from_string(name.to_owned()))
+            .with_name(text(name))
             .with_mechanism(mechanism)
             .with_iterations(ROUNDS)
             .with_salt(salt.to_vec().into())
             .with_salted_password(salted.into());
-        let mut request = BytesMut::new();
-        // Reserve space for the length prefix.
-        request.put_i32(0);
-        let header = RequestHeader::default().with_request_api_key(51);
-        header.encode(&mut request, 2).expect("the value should be valid");
-        let body = AlterUserScramCredentialsRequest::default().with_upsertions(vec![user]);
-        body.encode(&mut request, 0).expect("the value should be valid");
-        let length = i32::try_from(request.len() - 4).expect("the request should fit");
-        request[..4].copy_from_slice(&length.to_be_bytes());
-        let mut stream =
-            TcpStream::connect(self.at("INSIDE")).expect("the connection should be open");
-        stream.write_all(&request).expect("I/O should succeed");
-        let mut length = [0; 4];
-        stream.read_exact(&mut length).expect("a response should arrive");
-        let mut response = vec![0; usize::try_from(i32::from_be_bytes(length)).expect("a length")];
-        stream.read_exact(&mut response).expect("the response should be complete");
-        // Skip the five-byte response header.
-        let mut response = Bytes::from(response).slice(5..);
-        let response = AlterUserScramCredentialsResponse::decode(&mut response, 0)
-            .expect("the value should be valid");
+        let request = AlterUserScramCredentialsRequest::default().with_upsertions(vec![user]);
+        let response = send_request(&self.at("INSIDE"), 0, &request);
         assert!(response.results.iter().all(|result| result.error_code == 0), "{response:?}");
     }
 
@@ -171,9 +149,8 @@ impl Secure {
     fn tool(&self, listener: &str, config: &str) -> (Option<i32>, String) {
         let (at, timeout) = (self.at(listener), ["--timeout", "3"]);
         let args = ["topic", "list", "--bootstrap", &at, "--config", config];
-        let output = seedlog().args(args).args(timeout).output().expect("the process should start");
-        let message = [output.stdout, output.stderr].concat();
-        (output.status.code(), String::from_utf8(message).expect("valid UTF-8"))
+        let (code, stdout, stderr) = capture(seedlog().args(args).args(timeout));
+        (code, stdout + &stderr)
     }
 }
 
@@ -253,38 +230,20 @@ fn kcat_gets_the_address_of_the_listener_that_it_uses() {
     let secure = Secure::start("kcat", "");
     let (at, ca) = (secure.at("SASL_SSL"), secure.dir.0.join("ca.pem").display().to_string());
     let ca = format!("ssl.ca.location={ca}");
-    let login = |password: &str| {
-        ["security.protocol=SASL_SSL".to_owned(), ca.clone()]
-            .into_iter()
-            .chain(["sasl.mechanism=PLAIN".to_owned(), "sasl.username=ann".to_owned()])
-            .chain([format!("sasl.password={password}")])
-            .flat_map(|setting| ["-X".to_owned(), setting])
-            .collect::<Vec<String>>()
+    let login = [SASL_SSL, &ca, BY_PLAIN, "sasl.username=ann"].map(|it| ["-X", it]).concat();
+    let run_kcat = |args: &[&str], input: &str| {
+        run(kcat, &[args, &login, &["-X", "sasl.password=secret", "-b", &at]].concat(), input)
     };
-    let right = login("secret");
-    let args = |words: &[&str]| -> Vec<String> {
-        let words = words.iter().map(|word| (*word).to_owned());
-        words.chain(["-b".to_owned(), at.clone()]).chain(right.clone()).collect()
-    };
-    let kcat_does = |words: &[&str], input: &str| {
-        let args = args(words);
-        run(kcat, &args.iter().map(String::as_str).collect::<Vec<_>>(), input)
-    };
-    kcat_does(&["-P", "-t", "orders"], "apple\npear\n");
-    let read = kcat_does(&["-C", "-t", "orders", "-o", "beginning", "-e", "-q"], "");
+    run_kcat(&["-P", "-t", "orders"], "apple\npear\n");
+    let read = run_kcat(&["-C", "-t", "orders", "-o", "beginning", "-e", "-q"], "");
     assert_eq!(read, "apple\npear\n");
-    assert!(kcat_does(&["-L"], "").contains(&format!("broker 1 at {at}")));
+    assert!(run_kcat(&["-L"], "").contains(&format!("broker 1 at {at}")));
     let inside = secure.at("INSIDE");
     let listed = run(kcat, &["-L", "-b", &inside], "");
     assert!(listed.contains(&format!("broker 1 at {inside}")), "{listed}");
-    let mut guesser = Command::new(kcat);
-    let guesser = guesser.args(["-L", "-m", "1", "-b", &at]).args(login("guessed"));
-    let output = guesser.output().expect("the process should start");
-    let message = String::from_utf8(output.stderr).expect("valid UTF-8");
-    assert!(
-        !output.status.success() && message.contains("Invalid username or password"),
-        "{message}"
-    );
+    let args = ["-L", "-m", "1", "-b", &at, "-X", "sasl.password=guessed"];
+    let (code, _, stderr) = capture(Command::new(kcat).args(args).args(&login));
+    assert!(code != Some(0) && stderr.contains("Invalid username or password"), "{stderr}");
 }
 
 /// This test cannot use kcat. Debian's build has a librdkafka before 2.6.1, whose SCRAM exchange
@@ -313,7 +272,7 @@ fn is_closed(stream: &mut TcpStream, within: Duration) -> bool {
     stream.set_read_timeout(Some(within)).expect("setting a timeout should succeed");
     let mut rest = Vec::new();
     let read = stream.read_to_end(&mut rest);
-    read.is_ok_and(|_| true) || stream.take_error().is_ok_and(|error| error.is_some())
+    read.is_ok() || stream.take_error().is_ok_and(|error| error.is_some())
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::support::{Brokers, TestProcess, free_ports, run};
+use crate::support::{Brokers, TestProcess, free_ports, run, start_cluster};
 
 /// The control API of a served cluster.
 pub struct Served {
@@ -29,8 +29,7 @@ impl Served {
         if let ["--racks", racks] = flags {
             command.arg(format!("--set=cluster.racks={:?}", racks.split(',').collect::<Vec<_>>()));
         }
-        let mut cluster = TestProcess::start(&mut command);
-        let bootstrap = cluster.next().replace("bootstrap: ", "");
+        let (mut cluster, bootstrap) = start_cluster(&mut command);
         cluster.served = Some(Served { sim, control: cluster.next().replace("control: ", "") });
         (cluster, bootstrap)
     }

@@ -1,7 +1,7 @@
 //! `seedlog up --services`: the HTTP producer and consumer services.
 
 use std::net::TcpStream;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::data::seedlog;
 use crate::pages::request;
-use crate::support::{FAST_SETTINGS, TestProcess, free_ports};
+use crate::support::{FAST_SETTINGS, TestProcess, free_ports, signal, start_cluster, wait_until};
 
 /// Sends an HTTP request, and returns the status and the JSON lines of the response.
 fn call(port: u16, route: &str, body: &str) -> (u16, Vec<Value>) {
@@ -31,39 +31,28 @@ fn values(port: u16) -> Vec<String> {
     }
 }
 
-/// Returns the process ID of a service, if it is running.
-fn process(cluster: &TestProcess, service: &str) -> Option<String> {
+/// Returns the IDs of a cluster's child processes.
+pub fn children(cluster: &TestProcess) -> Vec<String> {
     let id = cluster.process.id();
-    let processes = std::fs::read_to_string(format!("/proc/{id}/task/{id}/children"));
-    let processes = processes.expect("/proc should list the children");
+    let ids = std::fs::read_to_string(format!("/proc/{id}/task/{id}/children"));
+    ids.expect("/proc should list the children").split_whitespace().map(str::to_owned).collect()
+}
+
+/// Returns the ID of the child process whose NUL-separated arguments start with `args`.
+pub fn process(cluster: &TestProcess, args: &str) -> Option<String> {
     let command = |id: &str| std::fs::read(format!("/proc/{id}/cmdline")).unwrap_or_default();
-    let start = format!("seedlog\0{service}\0");
-    let mut found =
-        processes.split_whitespace().filter(|id| command(id).starts_with(start.as_bytes()));
-    found.next().map(str::to_owned)
+    let start = format!("seedlog\0{args}\0");
+    children(cluster).into_iter().find(|id| command(id).starts_with(start.as_bytes()))
 }
 
 /// Sends a signal to a service, and waits until its replacement is listening.
 fn replace(cluster: &TestProcess, service: &str, port: u16, with: &str) {
     let old = process(cluster, service).expect("the process should be running");
     signal(with, &old);
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while process(cluster, service).is_none_or(|new| new == old)
-        || TcpStream::connect(("127.0.0.1", port)).is_err()
-    {
-        assert!(Instant::now() < deadline, "the {service} was not restarted");
-        thread::sleep(Duration::from_millis(20));
-    }
-}
-
-pub fn signal(signal: &str, process: &str) {
-    assert!(
-        Command::new("kill")
-            .args([signal, process])
-            .status()
-            .expect("the process should be running")
-            .success()
-    );
+    wait_until(30, &format!("the {service} was not restarted"), || {
+        process(cluster, service).is_some_and(|new| new != old)
+            && TcpStream::connect(("127.0.0.1", port)).is_ok()
+    });
 }
 
 #[cfg(target_os = "linux")]
@@ -73,8 +62,7 @@ fn services_pass_records_on_and_are_started_again_when_they_die_or_hang() {
     let mut command = seedlog();
     command.args(["up", "--brokers", "2", "--services", "--port", &port.to_string()]);
     command.args(FAST_SETTINGS.iter().flat_map(|setting| ["--set", setting]));
-    let mut cluster = TestProcess::start(command.stderr(Stdio::null()));
-    assert!(cluster.next().starts_with("bootstrap: "));
+    let (mut cluster, _) = start_cluster(command.stderr(Stdio::null()));
     let (producer, consumer) = (port + 2, port + 3);
     assert_eq!(cluster.next(), format!("producer: http://127.0.0.1:{producer}"));
     assert_eq!(cluster.next(), format!("consumer: http://127.0.0.1:{consumer}"));
@@ -110,8 +98,7 @@ fn services_pass_records_on_and_are_started_again_when_they_die_or_hang() {
     let waits = thread::spawn(move || call(consumer, "GET /records?wait=30", ""));
     thread::sleep(Duration::from_millis(500));
     let stopping = Instant::now();
-    cluster.send_line("consumer stop");
-    assert_eq!(cluster.next(), "consumer stopped");
+    assert_eq!(cluster.request("consumer stop"), "consumer stopped");
     assert!(stopping.elapsed() < Duration::from_secs(5), "{:?}", stopping.elapsed());
     assert_eq!(waits.join().expect("the request should complete"), (200, Vec::new()));
     for (words, response) in [
@@ -119,16 +106,14 @@ fn services_pass_records_on_and_are_started_again_when_they_die_or_hang() {
         ("consumer start", "consumer started"),
         ("restart all", "all brokers and services restarted"),
     ] {
-        cluster.send_line(words);
-        assert_eq!(cluster.next(), response);
+        assert_eq!(cluster.request(words), response);
     }
-    cluster.send_line("status");
-    let lines: Vec<String> = (0..4).map(|_| cluster.next()).collect();
+    let lines = cluster.status(4);
     let start = format!("producer 127.0.0.1:{producer}: serving, ");
     assert!(lines[2].starts_with(&start), "{lines:?}");
     assert!(lines[3].starts_with(&format!("consumer 127.0.0.1:{consumer}: ")), "{lines:?}");
     signal("-TERM", &cluster.process.id().to_string());
-    assert_eq!(cluster.process.wait().expect("the process should exit").code(), Some(0));
+    assert_eq!(cluster.wait().code(), Some(0));
     assert!(
         TcpStream::connect(("127.0.0.1", producer)).is_err(),
         "the producer is still listening"

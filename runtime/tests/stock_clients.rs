@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{Brokers as _, TestProcess, cluster, kcat, python, run};
+use crate::support::{Brokers as _, TestProcess, cluster, kcat, python, run, run_client};
 
 #[test]
 fn kcat_reads_back_acknowledged_records() {
@@ -66,7 +66,7 @@ fn kcat_loses_and_repeats_nothing_while_its_leader_stops() {
         );
     });
     // kcat exits once all records are acknowledged.
-    assert!(producer.process.wait().expect("the process should exit").success());
+    assert!(producer.wait().success());
     let from = ["-C", "-b", &bootstrap, "-t", "spends", "-o", "beginning", "-e", "-q"];
     let read = run(kcat, &from, "");
     let expected = ["first".to_owned()].into_iter().chain(lines);
@@ -77,15 +77,13 @@ fn kcat_loses_and_repeats_nothing_while_its_leader_stops() {
 fn kcat_and_the_core_clients_open_each_others_batches() {
     let Some(kcat) = kcat() else { return };
     let (_cluster, bootstrap) = cluster();
-    let seedlog = env!("CARGO_BIN_EXE_seedlog");
     for codec in ["gzip", "snappy", "lz4", "zstd"] {
         let lines: String = (0..500).map(|i| format!("{codec} of a line, {i}\n")).collect();
         run(kcat, &["-P", "-b", &bootstrap, "-t", codec, "-z", codec], &lines);
-        let at = ["--bootstrap", &bootstrap, "--topic", codec];
-        run(seedlog, &[&["produce", "--compression", codec][..], &at].concat(), &lines);
+        run_client(&bootstrap, &format!("produce --topic {codec} --compression {codec}"), &lines);
         let expected = lines.repeat(2);
-        let args = ["consume", "--from-beginning", "--count", "1000"];
-        let read = run(seedlog, &[&args[..], &at].concat(), "");
+        let consume = format!("consume --topic {codec} --from-beginning --count 1000");
+        let read = run_client(&bootstrap, &consume, "");
         let values = read.lines().map(|line| line.rsplit('\t').next().unwrap_or_default());
         assert!(values.eq(expected.lines()), "{codec} by kcat");
         let args = ["-C", "-b", &bootstrap, "-t", codec, "-o", "beginning", "-e", "-q"];
@@ -117,42 +115,31 @@ fn confluent_kafka_loses_and_repeats_nothing_while_leaders_stop() {
         }
     }
     assert_eq!(stopped, 2);
-    assert!(client.process.wait().expect("the process should exit").success());
+    assert!(client.wait().success());
 }
 
 #[test]
 fn the_core_clients_speak_the_same_protocol() {
     let (mut cluster, bootstrap) = cluster();
-    let seedlog = env!("CARGO_BIN_EXE_seedlog");
-    let at = ["--bootstrap", &bootstrap, "--topic", "own"];
+    let produce = "produce --topic own --key-separator :";
     let lines: String = (0..1_000).map(|i| format!("key:{i}\n")).collect();
-    run(seedlog, &[&["produce"][..], &at, &["--key-separator", ":"]].concat(), &lines);
-    let ends = ["--from-beginning", "--count", "1000"];
-    let read = run(seedlog, &[&["consume"][..], &at, &ends].concat(), "");
+    run_client(&bootstrap, produce, &lines);
+    let read = run_client(&bootstrap, "consume --topic own --from-beginning --count 1000", "");
     let expected: String = (0..1_000).map(|i| format!("0\t{i}\tkey\t{i}\n")).collect();
     assert_eq!(read, expected);
     let mut whole = expected;
     for (number, codec) in (1..).zip(["gzip", "snappy", "lz4", "zstd"]) {
-        let args = ["--key-separator", ":", "--compression", codec];
-        run(seedlog, &[&["produce"][..], &at, &args].concat(), &lines);
+        run_client(&bootstrap, &format!("{produce} --compression {codec}"), &lines);
         whole.extend((0..1_000).map(|i| format!("0\t{}\tkey\t{i}\n", number * 1_000 + i)));
     }
-    let read = run(
-        seedlog,
-        &[&["consume"][..], &at, &["--from-beginning", "--count", "5000"]].concat(),
-        "",
-    );
+    let read = run_client(&bootstrap, "consume --topic own --from-beginning --count 5000", "");
     assert!(read == whole, "compressed records should read back");
-    cluster.send_line("status");
-    let status: Vec<String> = (0..3).map(|_| cluster.next()).collect();
-    assert!(status.iter().all(|line| line.contains("serving")), "{status:?}");
-    cluster.send_line("nonsense");
-    assert!(cluster.next().starts_with("unknown command"));
+    cluster.assert_serving(3);
+    assert!(cluster.request("nonsense").starts_with("unknown command"));
 }
 
 #[test]
 fn closing_stdin_stops_the_cluster() {
     let (mut cluster, _) = cluster();
-    cluster.stdin = None;
-    assert!(cluster.process.wait().expect("the process should exit").success());
+    assert!(cluster.close().success());
 }

@@ -2,10 +2,9 @@
 //! restore from the changelog.
 
 use std::fs;
-use std::process::Stdio;
 
 use crate::peers::{ClientProgram, scratch_dir};
-use crate::support::{FAST_SETTINGS, TestProcess, cluster_set};
+use crate::support::{TestProcess, fast_cluster};
 
 pub fn counts_once(program: &ClientProgram, bootstrap: &str) {
     let folder = scratch_dir().join(format!("streams-{}", std::process::id()));
@@ -15,20 +14,17 @@ pub fn counts_once(program: &ClientProgram, bootstrap: &str) {
         assert_eq!(application.next(), "running");
         application
     };
-    let close = |mut application: TestProcess, how: &str| {
-        application.send_line(how);
-        assert_eq!(application.next(), "closed");
+    let close = |mut application: TestProcess, command: &str| {
+        assert_eq!(application.request(command), "closed");
     };
     let mut watcher = program.start(bootstrap, "streams-", &["watch"]);
     assert_eq!(watcher.next(), "topics");
     let application = run();
-    watcher.send_line("go on");
-    assert_eq!(watcher.next(), "some of round 1");
+    assert_eq!(watcher.request("go on"), "some of round 1");
     assert_eq!(watcher.next(), "round 1");
     close(application, "and clean up");
     let application = run();
-    watcher.send_line("go on");
-    assert_eq!(watcher.next(), "some of round 2");
+    assert_eq!(watcher.request("go on"), "some of round 2");
     drop(application);
     let application = run();
     assert_eq!(watcher.next(), "round 2");
@@ -39,6 +35,6 @@ pub fn counts_once(program: &ClientProgram, bootstrap: &str) {
 #[test]
 fn a_streams_application_counts_each_record_once() {
     let Some(program) = ClientProgram::java("Streams") else { return };
-    let (_cluster, bootstrap) = cluster_set(FAST_SETTINGS, Stdio::inherit());
+    let (_cluster, bootstrap) = fast_cluster();
     counts_once(&program, &bootstrap);
 }

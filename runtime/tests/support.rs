@@ -3,13 +3,15 @@
 use std::io::{BufRead, BufReader, Lines, Write};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::served::Served;
+
+pub const SEEDLOG: &str = env!("CARGO_BIN_EXE_seedlog");
 
 /// Much longer than any process of a test should run.
 const STUCK: Duration = Duration::from_secs(600);
@@ -66,6 +68,87 @@ impl TestProcess {
             .expect("the process should print another line")
             .expect("the output should be UTF-8")
     }
+
+    /// Sends a line, and returns the next line of output.
+    pub fn request(&mut self, line: &str) -> String {
+        self.send_line(line);
+        self.next()
+    }
+
+    /// Returns the status lines of a cluster with `count` brokers and services.
+    pub fn status(&mut self, count: usize) -> Vec<String> {
+        self.send_line("status");
+        (0..count).map(|_| self.next()).collect()
+    }
+
+    pub fn assert_serving(&mut self, brokers: usize) {
+        let lines = self.status(brokers);
+        assert!(lines.iter().all(|line| line.contains(": serving")), "{lines:.99?}");
+    }
+
+    /// Reads stderr until the process exits.
+    pub fn read_stderr(&mut self) -> String {
+        std::io::read_to_string(self.process.stderr.take().expect("piped")).expect("valid UTF-8")
+    }
+
+    pub fn wait(&mut self) -> ExitStatus {
+        self.process.wait().expect("the process should exit")
+    }
+
+    /// Sends `quit`, and waits for the exit.
+    pub fn quit(&mut self) -> ExitStatus {
+        self.send_line("quit");
+        self.wait()
+    }
+
+    /// Closes stdin, and waits for the exit.
+    pub fn close(&mut self) -> ExitStatus {
+        self.stdin = None;
+        self.wait()
+    }
+
+    /// Sends SIGKILL, and waits for the exit.
+    pub fn kill(&mut self) {
+        self.process.kill().expect("the process should be running");
+        self.wait();
+    }
+
+    /// Returns a size in `/proc/PID/status`, such as `VmRSS:`.
+    #[cfg(target_os = "linux")]
+    pub fn memory_kib(&self, label: &str) -> u64 {
+        let path = format!("/proc/{}/status", self.process.id());
+        let status = std::fs::read_to_string(path).expect("/proc should have the status");
+        let size = status.lines().find_map(|line| line.strip_prefix(label)).expect("a size");
+        size.trim().trim_end_matches(" kB").parse().expect("a number")
+    }
+}
+
+/// Polls a condition, and panics with `failure` if it is still false after `seconds`.
+#[track_caller]
+pub fn wait_until(seconds: u64, failure: &str, mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(seconds);
+    while !condition() {
+        assert!(Instant::now() < deadline, "{failure}");
+        thread::sleep(Duration::from_millis(20));
+    }
+}
+
+/// Runs a command, and returns its exit code, stdout and stderr.
+pub fn capture(command: &mut Command) -> (Option<i32>, String, String) {
+    let output = command.output().expect("the process should start");
+    let text = |bytes| String::from_utf8(bytes).expect("valid UTF-8");
+    (output.status.code(), text(output.stdout), text(output.stderr))
+}
+
+/// Runs a command, and asserts its exit code and a part of its stderr.
+#[track_caller]
+pub fn assert_exits(command: &mut Command, code: i32, message: &str) {
+    let (actual, _, stderr) = capture(command);
+    assert!(actual == Some(code) && stderr.contains(message), "{command:?}: {actual:?} {stderr}");
+}
+
+pub fn signal(signal: &str, process: &str) {
+    assert!(succeeds("kill", &[signal, process]), "kill {signal} {process}");
 }
 
 /// A cluster whose brokers can be stopped and started. Brokers are numbered from 1.
@@ -82,25 +165,19 @@ impl Brokers for TestProcess {
         if let Some(served) = &mut self.served {
             return served.stop(broker);
         }
-        let deadline = Instant::now() + Duration::from_secs(60);
-        while {
-            self.send_line("status");
-            let brokers: Vec<String> = (0..3).map(|_| self.next()).collect();
-            brokers.iter().any(|line| line.contains(": starting") || line.contains(", behind in "))
-        } {
-            assert!(Instant::now() < deadline, "the brokers did not catch up");
-            thread::sleep(Duration::from_millis(100));
-        }
-        self.send_line(&format!("broker stop {broker}"));
-        assert_eq!(self.next(), format!("broker {broker} stopped"));
+        let is_behind =
+            |line: &String| line.contains(": starting") || line.contains(", behind in ");
+        wait_until(60, "the brokers did not catch up", || !self.status(3).iter().any(is_behind));
+        let reply = self.request(&format!("broker stop {broker}"));
+        assert_eq!(reply, format!("broker {broker} stopped"));
     }
 
     fn start(&mut self, broker: usize) {
         if let Some(served) = &mut self.served {
             return served.start(broker);
         }
-        self.send_line(&format!("broker start {broker}"));
-        assert_eq!(self.next(), format!("broker {broker} started"));
+        let reply = self.request(&format!("broker start {broker}"));
+        assert_eq!(reply, format!("broker {broker} started"));
     }
 }
 
@@ -122,7 +199,7 @@ pub fn follow_requests(cluster: &mut dyn Brokers, clients: &mut [TestProcess]) {
         }
     }
     for client in clients {
-        assert!(client.process.wait().expect("the process should exit").success());
+        assert!(client.wait().success());
     }
 }
 
@@ -148,7 +225,7 @@ pub const FAST_SETTINGS: &[&str] = &[
 
 /// Starts three brokers, and returns the process and the bootstrap list.
 pub fn cluster_with(stderr: Stdio) -> (TestProcess, String) {
-    cluster_set(&[], stderr)
+    cluster_of(3, &[], &[], stderr)
 }
 
 /// Returns the first of `count` consecutive free ports. They are below the ephemeral range, so that
@@ -163,13 +240,14 @@ pub fn free_ports(count: u16) -> u16 {
         .expect("a port should be free")
 }
 
-pub fn cluster_set(settings: &[&str], stderr: Stdio) -> (TestProcess, String) {
-    cluster_of(3, &[], settings, stderr)
+/// Starts three brokers with [`FAST_SETTINGS`].
+pub fn fast_cluster() -> (TestProcess, String) {
+    cluster_of(3, &[], FAST_SETTINGS, Stdio::inherit())
 }
 
 /// Starts three brokers, with each node in its own process.
-pub fn cluster_of_processes(settings: &[&str]) -> (TestProcess, String) {
-    cluster_of(3, &["--processes"], settings, Stdio::inherit())
+pub fn cluster_of_processes() -> (TestProcess, String) {
+    cluster_of(3, &["--processes"], FAST_SETTINGS, Stdio::inherit())
 }
 
 /// Starts a cluster with `nodes` brokers and as many controllers. It is a simulated one if
@@ -183,14 +261,23 @@ pub fn cluster_of(
     if let Ok(sim) = std::env::var("SEEDLOG_TEST_SIM") {
         return Served::start_cluster(sim, nodes, flags, settings);
     }
-    let (port, count) = (free_ports(nodes).to_string(), nodes.to_string());
-    let mut command = Command::new(env!("CARGO_BIN_EXE_seedlog"));
-    command.args(["up", "--brokers", &count, "--controllers", &count, "--port", &port]);
-    command.args(flags);
+    let mut command = up_command(nodes);
+    command.args(["--controllers", &nodes.to_string()]).args(flags);
     command.args(settings.iter().flat_map(|setting| ["--set", setting]));
-    let mut cluster = TestProcess::start(command.stderr(stderr));
-    let line = cluster.next();
-    let bootstrap = line.strip_prefix("bootstrap: ").expect("the first line").to_owned();
+    start_cluster(command.stderr(stderr))
+}
+
+/// Returns the command for `seedlog up` on free ports.
+pub fn up_command(brokers: u16) -> Command {
+    let (mut command, port) = (Command::new(SEEDLOG), free_ports(brokers).to_string());
+    command.args(["up", "--brokers", &brokers.to_string(), "--port", &port]);
+    command
+}
+
+/// Starts a cluster, and returns the process and the bootstrap list once it is ready.
+pub fn start_cluster(command: &mut Command) -> (TestProcess, String) {
+    let mut cluster = TestProcess::start(command);
+    let bootstrap = cluster.next().strip_prefix("bootstrap: ").expect("the first line").to_owned();
     (cluster, bootstrap)
 }
 
@@ -239,6 +326,12 @@ pub fn python() -> Option<String> {
         skipped_without("confluent-kafka for Python");
     }
     found
+}
+
+/// Runs a client command of `seedlog`, which must succeed, and returns its stdout.
+pub fn run_client(bootstrap: &str, line: &str, input: &str) -> String {
+    let args: Vec<&str> = line.split(' ').chain(["--bootstrap", bootstrap]).collect();
+    run(SEEDLOG, &args, input)
 }
 
 pub fn run(program: &str, args: &[&str], input: &str) -> String {

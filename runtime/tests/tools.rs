@@ -1,15 +1,12 @@
 //! The admin commands behave the same with seedlog and Apache Kafka, and report the same as Kafka's
 //! own tools.
 
-use std::process::{Command, Stdio};
-
 use serde_json::{Value, json};
 
+use crate::data::seedlog;
 use crate::kafka::Kafka;
 use crate::peers::{ClientProgram, jars};
-use crate::support::{FAST_SETTINGS, TestProcess, cluster_set, run};
-
-const SEEDLOG: &str = env!("CARGO_BIN_EXE_seedlog");
+use crate::support::{TestProcess, assert_exits, capture, fast_cluster, run, run_client};
 
 /// A cluster that may be shared, so all names have a unique prefix.
 struct Cluster<'a> {
@@ -18,19 +15,12 @@ struct Cluster<'a> {
 }
 
 impl Cluster<'_> {
-    /// Splits a command line into arguments. `@` stands for the prefix.
-    fn args(&self, line: &str) -> Vec<String> {
-        let args = line.split(' ').map(|arg| arg.replace('@', &self.prefix));
-        args.chain(["--bootstrap".to_owned(), self.bootstrap.to_owned()]).collect()
-    }
-
-    /// Runs a command, and returns its exit code, stdout and stderr.
+    /// Runs a command, and returns its exit code, stdout and stderr. `@` stands for the prefix.
     fn tool(&self, line: &str) -> (i32, String, String) {
-        let output =
-            Command::new(SEEDLOG).args(self.args(line)).output().expect("the process should start");
-        let text =
-            |bytes| String::from_utf8(bytes).expect("valid UTF-8").replace(&self.prefix, "@");
-        (output.status.code().expect("no signal"), text(output.stdout), text(output.stderr))
+        let line = format!("{} --bootstrap {}", line.replace('@', &self.prefix), self.bootstrap);
+        let (code, stdout, stderr) = capture(seedlog().args(line.split(' ')));
+        let mask = |text: String| text.replace(&self.prefix, "@");
+        (code.expect("no signal"), mask(stdout), mask(stderr))
     }
 
     /// Runs a command that must succeed, and returns its stdout.
@@ -52,8 +42,7 @@ impl Cluster<'_> {
     }
 
     fn produce(&self, input: &str) {
-        let args = self.args("produce --topic @t --json");
-        run(SEEDLOG, &args.iter().map(String::as_str).collect::<Vec<_>>(), input);
+        run_client(self.bootstrap, &format!("produce --topic {}t --json", self.prefix), input);
     }
 
     /// Runs one of Kafka's tools, and returns the words of each line of output.
@@ -184,7 +173,7 @@ fn in_use(at: &Cluster<'_>, member: &ClientProgram) {
     let ours: Vec<_> = ours.map(|offset| keys.map(|key| text(&offset[key]))).collect();
     assert_eq!(theirs, ours);
     member.send_line("end");
-    assert!(member.process.wait().expect("the process should exit").success());
+    assert!(member.wait().success());
 }
 
 /// A transaction that its producer leaves open can be listed and aborted.
@@ -228,7 +217,7 @@ fn all_tools(bootstrap: &str) {
 
 #[test]
 fn the_tools_work_on_a_cluster_of_seedlogs() {
-    let (_cluster, bootstrap) = cluster_set(FAST_SETTINGS, Stdio::inherit());
+    let (_cluster, bootstrap) = fast_cluster();
     all_tools(&bootstrap);
 }
 
@@ -242,11 +231,6 @@ fn the_tools_work_on_apache_kafka() {
 
 #[test]
 fn usage_errors_and_timeouts_are_reported() {
-    let code = |line: &str| {
-        let output =
-            Command::new(SEEDLOG).args(line.split(' ')).output().expect("the process should start");
-        (output.status.code(), String::from_utf8(output.stderr).expect("valid UTF-8"))
-    };
     for (line, message) in [
         ("topic alter t", "--partitions"),
         ("topic create t --set a", "expected NAME=VALUE"),
@@ -254,14 +238,11 @@ fn usage_errors_and_timeouts_are_reported() {
         ("group reset-offsets g --all-topics --to-latest --shift-by 1", "cannot be used with"),
         ("txn abort --topic t", "--start-offset"),
     ] {
-        let (code, stderr) = code(line);
-        assert_eq!(code, Some(2), "{stderr}");
-        assert!(stderr.contains(message), "{stderr}");
+        assert_exits(seedlog().args(line.split(' ')), 2, message);
     }
     // A server that accepts connections but never responds.
     let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a port should be free");
     let address = silent.local_addr().expect("the socket should be bound");
-    let (code, stderr) = code(&format!("topic list --timeout 1 --bootstrap {address}"));
-    assert_eq!(code, Some(1));
-    assert!(stderr.contains(&format!("no response from {address} within 1 s")), "{stderr}");
+    let args = ["topic", "list", "--timeout", "1", "--bootstrap", &address.to_string()];
+    assert_exits(seedlog().args(args), 1, &format!("no response from {address} within 1 s"));
 }

@@ -1,14 +1,13 @@
 //! A transactional pipeline produces each output exactly once while its brokers and workers are
 //! stopped repeatedly.
 
-use std::process::Stdio;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
 use crate::peers::ClientProgram;
-use crate::support::{Brokers, FAST_SETTINGS, TestProcess, cluster_of_processes, cluster_set};
+use crate::support::{Brokers, TestProcess, cluster_of_processes, fast_cluster};
 
 /// Two worker processes, which are restarted when they exit.
 struct Workers<'a> {
@@ -87,7 +86,7 @@ pub fn each_output_once(
         drop(over);
     });
     assert!(kills >= 5, "only {kills} processes were killed");
-    assert!(watcher.process.wait().expect("the process should exit").success());
+    assert!(watcher.wait().success());
     assert_eq!(filler.next(), "filled");
 }
 
@@ -118,14 +117,10 @@ impl Drop for SetOnDrop<'_> {
 
 #[test]
 fn confluent_kafkas_pipeline_gives_each_output_once_while_all_of_it_stops_in_turn() {
-    while_brokers_stop(ClientProgram::confluent("pipeline.py"), || {
-        cluster_of_processes(FAST_SETTINGS)
-    });
+    while_brokers_stop(ClientProgram::confluent("pipeline.py"), cluster_of_processes);
 }
 
 #[test]
 fn the_java_clients_pipeline_gives_each_output_once_while_all_of_it_stops_in_turn() {
-    while_brokers_stop(ClientProgram::java("Pipeline"), || {
-        cluster_set(FAST_SETTINGS, Stdio::inherit())
-    });
+    while_brokers_stop(ClientProgram::java("Pipeline"), fast_cluster);
 }
