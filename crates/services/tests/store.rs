@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use proptest::prelude::*;
 use seedlog::message::store::{Apply, Change, Fence, StoreRequest, StoreResponse};
-use seedlog_runtime::{Memory, Redis};
+use seedlog_runtime::{Memory, Redis, Store};
 
 /// A `redis-server` process with persistence disabled.
 pub struct Server {
