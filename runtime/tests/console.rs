@@ -6,8 +6,8 @@ use std::process::{Command, Stdio};
 
 use crate::data::{Directory, seedlog};
 use crate::support::{
-    FAST_SETTINGS, TestProcess, capture, fast_cluster, free_ports, run_client, skipped_without,
-    start_cluster, succeeds, up_command,
+    FAST_SETTINGS, SEEDLOG, TestProcess, capture, fast_cluster, free_ports, run_client,
+    skipped_without, start_cluster, succeeds, up_command,
 };
 
 /// Runs `seedlog ctl`, and returns its exit code and output.
@@ -49,12 +49,8 @@ fn a_restarted_broker_keeps_its_records() {
     for more in [&[][..], &kept] {
         let (mut cluster, at) = single_broker(more, Stdio::null());
         run_client(&at, "produce --topic t", "one\ntwo\n");
-        for (words, response) in [("stop", "stopped"), ("start", "started")] {
-            assert_eq!(
-                cluster.request(&format!("broker {words} 1")),
-                format!("broker 1 {response}")
-            );
-        }
+        assert_eq!(cluster.request("broker stop 1"), "broker 1 stopped");
+        assert_eq!(cluster.request("broker start 1"), "broker 1 started");
         let read = run_client(&at, "consume --topic t --from-beginning --count 2", "");
         assert_eq!(read, "0\t0\tnull\tone\n0\t1\tnull\ttwo\n", "{more:?}");
     }

@@ -246,7 +246,7 @@ impl LogFiles {
     pub fn rewrite(&mut self, from: Offset, to: Offset, batches: &[Bytes]) -> io::Result<Change> {
         let at = self.segment_index(from);
         let old = &self.segments[at];
-        let part = (old.start()?, old.find(from, |batch| batch.base_offset >= from)?);
+        let (start, end) = (old.start()?, old.find(from, |batch| batch.base_offset >= from)?);
         // The active segment is kept even if it becomes empty.
         let is_over = at + 1 < self.segments.len()
             && old.find(to, |batch| batch.base_offset >= to)? == old.size();
@@ -261,7 +261,7 @@ impl LogFiles {
         };
         let (clean, rest) = self.segments.split_at_mut(at);
         let (clean, old) = (&mut clean[at - 1], &mut rest[0]);
-        clean.take(old, part.0, part.1, batches);
+        clean.take(old, start, end, batches);
         let rewrite = Rewrite {
             clean: Arc::clone(&clean.file),
             base: clean.base,
