@@ -77,7 +77,9 @@ pub async fn produce(args: ProduceArgs) -> Result<(), Error> {
         tokio::select! {
             line = lines.next_segment(), if open => match line.map_err(|error| error.to_string())? {
                 Some(line) => match args.read(&line, &topic) {
-                    Ok(record) => client.send(Op::Send(record)),
+                    Ok(record) => {
+                        client.send(Op::Send(record));
+                    }
                     Err(error) => {
                         parse_error = Some(format!("line {}: {error}", client.calls + 1));
                         client.send(Op::Flush);

@@ -86,14 +86,8 @@ impl Consumer {
             let outcome = match self.polled.take() {
                 Some(polled) => polled,
                 None => {
-                    let next = CallId(self.client.calls);
-                    let poll = *self.poll.get_or_insert(next);
-                    if poll == next {
-                        self.client.send(Op::Poll {
-                            max_records: MAX_POLL_RECORDS,
-                            timeout: POLL_TIMEOUT,
-                        });
-                    }
+                    let op = Op::Poll { max_records: MAX_POLL_RECORDS, timeout: POLL_TIMEOUT };
+                    let poll = *self.poll.get_or_insert_with(|| self.client.send(op));
                     self.outcome(poll).await
                 }
             };
@@ -128,8 +122,7 @@ impl Consumer {
             leader_epoch: LeaderEpoch::NONE,
             metadata: None,
         };
-        let call = CallId(self.client.calls);
-        self.client.send(Op::Commit(Some(next.into_iter().map(position).collect())));
+        let call = self.client.send(Op::Commit(Some(next.into_iter().map(position).collect())));
         match self.outcome(call).await {
             Outcome::Failed(error) | Outcome::Unknown(error) => Err(error),
             Outcome::Done
@@ -143,8 +136,7 @@ impl Consumer {
 
     /// Leaves the group, if any, so that its partitions are reassigned immediately.
     pub async fn close(mut self) {
-        let call = CallId(self.client.calls);
-        self.client.send(Op::Close);
+        let call = self.client.send(Op::Close);
         let _ = self.outcome(call).await;
     }
 

@@ -122,10 +122,11 @@ impl Client {
     }
 
     /// Sends a call without waiting for its outcome. Calls are numbered from 0.
-    pub fn send(&mut self, op: Op) {
+    pub fn send(&mut self, op: Op) -> CallId {
         let call = CallId(self.calls);
         self.calls += 1;
         let _ = self.mailbox.send(NodeMessage::Input(Input::Call { call, op: Arc::new(op) }));
+        call
     }
 
     pub async fn outcome(&mut self) -> (CallId, Outcome) {

@@ -95,13 +95,9 @@ async fn dispatch(
         tokio::select! {
             request = requests.recv(), if close_call.is_none() => match request {
                 Some((record, reply)) => {
-                    waiting.insert(CallId(client.calls), reply);
-                    client.send(Op::Send(record));
+                    waiting.insert(client.send(Op::Send(record)), reply);
                 }
-                None => {
-                    close_call = Some(CallId(client.calls));
-                    client.send(Op::Close);
-                }
+                None => close_call = Some(client.send(Op::Close)),
             },
             (call, outcome) = client.outcome() => {
                 if let Some(reply) = waiting.remove(&call) {

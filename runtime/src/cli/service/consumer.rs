@@ -113,8 +113,7 @@ impl ConsumerService {
     /// the group.
     fn poll(&mut self, client: &mut Client) {
         let max_records = MAX_BUFFERED.saturating_sub(self.buffer.len());
-        self.poll = CallId(client.calls);
-        client.send(Op::Poll { max_records, timeout: POLL_TIMEOUT });
+        self.poll = client.send(Op::Poll { max_records, timeout: POLL_TIMEOUT });
     }
 
     /// Delivers buffered records to pending requests, oldest first.

@@ -120,8 +120,7 @@ impl ServiceHost {
                 },
                 () = &mut deadline => return Ok(()),
                 _ = &mut server, if close_call.is_none() => {
-                    close_call = Some(CallId(client.calls));
-                    client.send(Op::Close);
+                    close_call = Some(client.send(Op::Close));
                 }
                 Some(message) = inbox.recv() => {
                     if let NodeMessage::Inspect(reply) = message {

@@ -75,8 +75,7 @@ impl Service for ProducerService {
     type Request = Request;
 
     fn on_request(&mut self, Request { record, reply }: Request, client: &mut Client) {
-        self.waiting.insert(CallId(client.calls), reply);
-        client.send(Op::Send(record));
+        self.waiting.insert(client.send(Op::Send(record)), reply);
     }
 
     fn on_outcome(&mut self, call: CallId, outcome: Outcome, _: &mut Client) -> Result<(), String> {
