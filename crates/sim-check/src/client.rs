@@ -11,6 +11,7 @@ use seedlog::ids::{ConnId, CorrelationId, NodeId, Offset, PartitionId, TopicId};
 
 use super::checks::{Check, CheckResults};
 use super::naming;
+use super::partition::Partition;
 use super::payload::RecordId;
 use super::shadow::{ShadowBatch, ShadowLog};
 use crate::subject::{Detail, Subject, detail};
@@ -63,7 +64,7 @@ pub struct Misplaced {
 }
 
 /// Counts one more misplaced record.
-fn count_misplaced(all: &mut BTreeMap<PartitionId, Misplaced>, (id, offset): LogPosition) {
+fn count_misplaced(all: &mut BTreeMap<PartitionId, Misplaced>, id: PartitionId, offset: Offset) {
     all.entry(id).or_insert(Misplaced { count: 0, first: offset }).count += 1;
 }
 
@@ -145,7 +146,7 @@ impl RecordHistory {
             position
         });
         if first != position {
-            count_misplaced(&mut self.duplicated, position);
+            count_misplaced(&mut self.duplicated, id, offset);
             self.has_unexempt_duplicates |= !self.is_exempt(record);
         }
         if first != position && !promises.no_duplicates {
@@ -167,7 +168,7 @@ impl RecordHistory {
             let (last, at) = self.order.entry((id, record.source)).or_default();
             let ordered = record.number > *last;
             if !ordered {
-                count_misplaced(&mut self.reordered, position);
+                count_misplaced(&mut self.reordered, id, offset);
             }
             if promises.ordered && is_first {
                 checks.expect(Check::ProducerOrder, ordered, || {
@@ -378,12 +379,14 @@ impl RecordHistory {
     pub fn polled(
         &mut self,
         consumer: u32,
-        (id, offset): LogPosition,
+        position: LogPosition,
         record: Option<RecordId>,
-        (committed, deleted): (&ShadowLog, Offset),
+        partition: &Partition,
         readable: &dyn Fn(&ShadowBatch) -> bool,
         checks: &mut CheckResults,
     ) {
+        let (id, offset) = position;
+        let (committed, deleted) = (&partition.committed, partition.deleted);
         if let Some(record) = record {
             let position = self.positions.get(&record).copied();
             if position.is_some() || !self.is_forgotten(id, offset) {

@@ -21,7 +21,7 @@ impl Checkers {
         for batch in fresh {
             let Ok(header) = BatchHeader::parse(&batch.bytes) else { continue };
             if kind == Some(CoordinatorKind::Transaction) {
-                self.decisions_committed(id.partition, (batch.base, batch.last), batch.epoch);
+                self.decisions_committed(id.partition, batch.base, batch.last, batch.epoch);
             } else {
                 let closed = self.batch_committed(id, batch, &header);
                 if kind == Some(CoordinatorKind::Group) {
@@ -57,8 +57,7 @@ impl Checkers {
             return None;
         }
         let from_birth = !reborn.contains_key(&id.topic) && !self.has_external_clients;
-        let sequences = (settings.sequence_max, from_birth);
-        partition.sessions.committed(id, batch, header, sequences, checks);
+        partition.sessions.committed(id, batch, header, settings.sequence_max, from_birth, checks);
         let named = image.topics.get(&id.topic).map(|topic| (topic.name.clone(), id.partition));
         let derived = named.as_ref().is_some_and(|(name, _)| applications.derives(name));
         let records: Vec<(RecordId, Offset)> =

@@ -76,7 +76,7 @@ struct Rules<'a> {
 
 impl Rules<'_> {
     /// Describes the violation, if any, in replacing the batches with `from <= base < to` by `new`.
-    fn broken(&self, (from, to): (Offset, Offset), new: &[ShadowBatch]) -> Option<Detail> {
+    fn broken(&self, from: Offset, to: Offset, new: &[ShadowBatch]) -> Option<Detail> {
         let mut replaced = BTreeMap::new();
         let mut left = new.iter().peekable();
         for old in self.log.between(from, to) {
@@ -184,7 +184,8 @@ impl Partition {
     fn take_compacted(
         &mut self,
         node: NodeId,
-        (from, to): (Offset, Offset),
+        from: Offset,
+        to: Offset,
         new: Vec<ShadowBatch>,
         horizon: Instant,
     ) {
@@ -214,7 +215,8 @@ impl Checkers {
         &mut self,
         node: NodeId,
         log: LogId,
-        range: (Offset, Offset),
+        from: Offset,
+        to: Offset,
         batches: &[Bytes],
     ) {
         let Some(ShadowName::Partition(id)) = self.name(node, log) else { return };
@@ -232,7 +234,7 @@ impl Checkers {
                 fate: &|batch| transactions.fate(id, batch),
                 expired: &expired,
             };
-            let broken = rules.broken(range, &new);
+            let broken = rules.broken(from, to, &new);
             checks.expect(Check::Compaction, broken.is_none(), || {
                 let Detail { text, subject } = broken.unwrap_or_default();
                 let text = format!("{id}: compaction on {} {text}", naming::server(node));
@@ -240,6 +242,6 @@ impl Checkers {
             });
         }
         let kept = image.topic_config(id.topic).map_or(Duration::ZERO, |it| it.delete_retention);
-        partition.take_compacted(node, range, new, now + kept);
+        partition.take_compacted(node, from, to, new, now + kept);
     }
 }

@@ -70,13 +70,12 @@ impl Checkers {
             for consumed in records {
                 let position = (id, consumed.offset);
                 if isolation == IsolationLevel::ReadCommitted {
-                    transactions.check_read(consumer, position, committed, checks);
+                    transactions.check_read(consumer, id, consumed.offset, committed, checks);
                 }
                 let value = consumed.value.as_ref().filter(|_| !is_derived);
                 let record = value.and_then(|value| RecordId::of(value));
                 let readable = |batch: &ShadowBatch| transactions.is_readable(id, batch, isolation);
-                let kept = (committed, partition.deleted);
-                history.polled(consumer, position, record, kept, &readable, checks);
+                history.polled(consumer, position, record, partition, &readable, checks);
             }
         }
     }

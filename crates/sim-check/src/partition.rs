@@ -214,7 +214,7 @@ impl Partition {
     /// Compares a replica's log with the committed, undeleted batches.
     fn verify(&mut self, node: NodeId, end: Offset) -> Result<Offset, Mismatch> {
         let replica = self.replicas.entry(node).or_default();
-        replica.verify(&self.committed, (self.deleted, end))
+        replica.verify(&self.committed, self.deleted, end)
     }
 
     /// Returns whether a replica has every committed, undeleted batch below `end`.
@@ -237,11 +237,11 @@ impl Partition {
     pub fn recover(
         &mut self,
         node: NodeId,
-        (survivor, begins): (RecoveredLog, Offset),
+        RecoveredLog { mut log, whole }: RecoveredLog,
+        begins: Offset,
         around: &PartitionContext<'_>,
         checks: &mut CheckResults,
     ) {
-        let RecoveredLog { mut log, whole } = survivor;
         if log.is_empty() || begins <= log.end() {
             log.begin_at(begins);
         }

@@ -101,7 +101,8 @@ impl Sessions {
         id: PartitionId,
         batch: &ShadowBatch,
         header: &BatchHeader,
-        (sequence_max, from_birth): (i32, bool),
+        sequence_max: i32,
+        from_birth: bool,
         checks: &mut CheckResults,
     ) {
         if header.producer_id == ProducerId::NONE {

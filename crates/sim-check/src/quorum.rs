@@ -227,7 +227,7 @@ impl Quorum {
         let before = self.watermarks.range(..epoch).map(|(_, hwm)| *hwm);
         let required = before.max().unwrap_or_default();
         let replica = self.replicas.entry(node).or_default();
-        match replica.verify(&self.committed, (replica.log.start(), required)) {
+        match replica.verify(&self.committed, replica.log.start(), required) {
             Ok(end) => checks.expect(Check::QuorumLeaderCompleteness, end >= required, || {
                 let end = replica.log.end();
                 detail!(
@@ -258,8 +258,8 @@ impl Quorum {
         checks: &mut CheckResults,
     ) -> Vec<ShadowBatch> {
         let replica = self.replicas.entry(node).or_default();
-        let agreed = (replica.log.start(), hwm.min(self.committed.end()));
-        let matches = replica.verify(&self.committed, agreed);
+        let agreed = hwm.min(self.committed.end());
+        let matches = replica.verify(&self.committed, replica.log.start(), agreed);
         checks.expect(Check::QuorumLogMatching, matches.is_ok(), || {
             let Err(mismatch) = matches else { return Detail::default() };
             detail!(

@@ -91,9 +91,9 @@ impl Checkers {
                             survivor.keep_uncut(old, &log.chunks);
                         }
                         let begins = disk_state.file(FileKey::LogStart(log.log));
-                        let begins = begins.and_then(|file| decode_offset(file));
-                        let kept = (survivor, begins.unwrap_or_default());
-                        partition.recover(node, kept, around, checks);
+                        let begins =
+                            begins.and_then(|file| decode_offset(file)).unwrap_or_default();
+                        partition.recover(node, survivor, begins, around, checks);
                     })
                 }
             }
@@ -193,7 +193,7 @@ impl Checkers {
                 }
             }
             Effect::Rewrite { log, from, to, batches } => {
-                self.compacted(node, *log, (*from, *to), batches);
+                self.compacted(node, *log, *from, *to, batches);
             }
             Effect::Flush { log, upto: end }
                 if self.name(node, *log) == Some(ShadowName::Metadata) =>
@@ -204,7 +204,7 @@ impl Checkers {
             Effect::Send { request, .. } => self.transactions.markers.sent(request),
             Effect::Note(event) => self.noted(node, event),
             Effect::Respond { to, correlation, response } => {
-                self.on_response(node, (*to, *correlation), response);
+                self.on_response(node, *to, *correlation, response);
             }
             Effect::Connect { .. }
             | Effect::Close { .. }
@@ -233,11 +233,17 @@ impl Checkers {
         self.transactions.trimmed(id, start);
     }
 
-    fn on_response(&mut self, node: NodeId, to: (ConnId, CorrelationId), response: &Response) {
+    fn on_response(
+        &mut self,
+        node: NodeId,
+        to: ConnId,
+        correlation: CorrelationId,
+        response: &Response,
+    ) {
         if let Response::Fetch(response) = response {
             self.on_fetch_response(node, response);
         } else if let Response::Produce(response) = response {
-            self.on_produce_response(node, to.0, to.1, response);
+            self.on_produce_response(node, to, correlation, response);
         } else if let Response::InitProducerId(response) = response
             && response.error.is_ok()
         {
@@ -246,7 +252,7 @@ impl Checkers {
         | Response::AddOffsetsToTxn(_)
         | Response::EndTxn(_) = response
         {
-            self.on_coordinator_response((node, to.0, to.1), response);
+            self.on_coordinator_response((node, to, correlation), response);
         } else if let Response::OffsetFetch(_)
         | Response::OffsetCommit(_)
         | Response::TxnOffsetCommit(_)
@@ -254,7 +260,7 @@ impl Checkers {
         | Response::JoinGroup(_)
         | Response::SyncGroup(_) = response
         {
-            self.on_group_response(node, to, response);
+            self.on_group_response(node, to, correlation, response);
         }
     }
 

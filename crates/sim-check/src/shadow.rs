@@ -346,7 +346,7 @@ impl fmt::Display for Mismatch {
 impl Replica {
     /// Returns whether the replica has every committed batch in a range.
     pub fn holds(&mut self, committed: &ShadowLog, range: (Offset, Offset)) -> bool {
-        self.verify(committed, range).is_ok_and(|end| end >= range.1)
+        self.verify(committed, range.0, range.1).is_ok_and(|end| end >= range.1)
     }
 
     /// Compares the log with the committed log from `from` to `end`, and returns the offset below
@@ -358,7 +358,8 @@ impl Replica {
     pub fn verify(
         &mut self,
         committed: &ShadowLog,
-        (from, end): (Offset, Offset),
+        from: Offset,
+        end: Offset,
     ) -> Result<Offset, Mismatch> {
         if self.verified >= end {
             return Ok(self.verified);

@@ -185,7 +185,8 @@ impl Subject {
         records.into_iter().take(listed).fold(self.offset(batch.base), Subject::record)
     }
 
-    pub(crate) fn position(self, (topic, partition, offset): &(TopicName, i32, Offset)) -> Self {
+    pub(crate) fn position(self, position: &(TopicName, i32, Offset)) -> Self {
+        let (topic, partition, offset) = position;
         self.at_topic(topic, *partition, *offset)
     }
 

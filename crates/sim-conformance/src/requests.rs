@@ -126,7 +126,7 @@ impl Requests {
             if let Effect::Respond { to, correlation, .. } | Effect::Served { to, correlation } =
                 effect
             {
-                self.on_response((*to, *correlation), effect, step, cx);
+                self.on_response(*to, *correlation, effect, step, cx);
             } else if let Effect::Send { conn, correlation, request } = effect {
                 self.sends((*conn, *correlation), request);
             } else if let Effect::Connect { conn, .. } = effect {
@@ -220,7 +220,8 @@ impl Requests {
 
     fn on_response<'a>(
         &mut self,
-        (conn, correlation): (ConnId, CorrelationId),
+        conn: ConnId,
+        correlation: CorrelationId,
         effect: &'a Effect,
         step: &mut Step<'a>,
         cx: &mut CheckContext<'_>,

@@ -60,7 +60,8 @@ pub struct ProcessingSpec {
 /// The topic, partition and offset of a record.
 type TopicPosition = (TopicName, i32, Offset);
 
-fn at((topic, partition, offset): &TopicPosition) -> String {
+fn at(position: &TopicPosition) -> String {
+    let (topic, partition, offset) = position;
     format!("{topic}-{partition} offset {offset}")
 }
 

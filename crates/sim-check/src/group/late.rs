@@ -41,7 +41,8 @@ impl Claim {
         is_known.then(|| Claim { group: group.clone(), member: member.clone(), number, owned })
     }
 
-    fn disowns(&self, (topic, partition): &Named, image: &Image) -> bool {
+    fn disowns(&self, key: &Named, image: &Image) -> bool {
+        let (topic, partition) = key;
         let Some(owned) = &self.owned else { return false };
         let id = image.names.get(topic);
         !owned.iter().any(|(of, partitions)| Some(of) == id && partitions.contains(partition))

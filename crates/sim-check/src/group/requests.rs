@@ -162,7 +162,8 @@ impl Checkers {
     pub(in super::super) fn on_group_response(
         &mut self,
         node: NodeId,
-        (to, correlation): (ConnId, CorrelationId),
+        to: ConnId,
+        correlation: CorrelationId,
         response: &Response,
     ) {
         let Some(pending) = self.groups.requests.take((node, to, correlation)) else { return };

@@ -1,5 +1,7 @@
 //! Tests R12, and that compaction and deletion do not count as loss.
 
+use std::ops::Range;
+
 use seedlog::machine::SurvivedLog;
 use seedlog::record::{RecordView, Records, rebuild};
 
@@ -25,8 +27,8 @@ fn left(batch: &Bytes, all: bool, horizon: Option<i64>) -> Bytes {
 }
 
 impl Script {
-    fn compacts(&mut self, node: NodeId, (from, to): (i64, i64), batches: &[Bytes]) {
-        let (from, to) = (Offset(from), Offset(to));
+    fn compacts(&mut self, node: NodeId, range: Range<i64>, batches: &[Bytes]) {
+        let (from, to) = (Offset(range.start), Offset(range.end));
         self.effect(node, Effect::Rewrite { log: DATA, from, to, batches: batches.into() });
     }
 
@@ -49,7 +51,7 @@ fn compaction_is_not_a_loss() {
     let batches = keyed(&OLD_AND_NEW);
     let mut t = Script::new();
     t.holds(&batches);
-    t.compacts(B1, (0, 3), &batches[1..3]);
+    t.compacts(B1, 0..3, &batches[1..3]);
     assert_eq!(t.checkers.count(Check::Compaction).checked, 1);
     // A joining replica copies the compacted log. The other replica compacts its own to the same
     // result.
@@ -58,11 +60,7 @@ fn compaction_is_not_a_loss() {
     }
     t.watermark(B3, 0, 4, false);
     t.change(isr(&[B1, B2, B3]));
-    t.compacts(
-        B2,
-        (0, 3),
-        &[left(&batches[0], false, None), batches[1].clone(), batches[2].clone()],
-    );
+    t.compacts(B2, 0..3, &[left(&batches[0], false, None), batches[1].clone(), batches[2].clone()]);
     t.change(PartitionChange { leader: Some(B3), ..isr(&[B3, B2]) });
     t.leads(B3, 1);
     let name = Arc::new(LogName::Partition { topic: "orders".into(), id: P0 });
@@ -82,7 +80,7 @@ fn r8_a_log_still_ends_in_a_gap_after_a_clean_shutdown_only() {
         let mut t = Script::new();
         t.holds(&batches);
         t.change(isr(&[B1]));
-        t.compacts(B2, (0, 3), &[batches[0].clone(), batches[2].clone()]);
+        t.compacts(B2, 0..3, &[batches[0].clone(), batches[2].clone()]);
         t.effect(B2, Effect::Truncate { log: DATA, to: Offset(2) });
         let name = Arc::new(LogName::Partition { topic: "orders".into(), id: P0 });
         let chunks = batches[..1].to_vec();
@@ -101,7 +99,7 @@ fn r8_high_watermark_may_be_in_the_leading_gap_but_not_below() {
         let batches = keyed(&[("b", Some("1")), ("a", Some("1")), ("a", Some("2"))]);
         let mut t = Script::new();
         t.holds(&batches);
-        t.compacts(B2, (0, 3), &[batches[0].clone(), batches[2].clone()]);
+        t.compacts(B2, 0..3, &[batches[0].clone(), batches[2].clone()]);
         t.begins(B2, 1);
         t.effect(B2, Effect::Trim { log: DATA, to: Offset(2) });
         t.watermark(B2, 0, watermark, false);
@@ -114,7 +112,7 @@ fn a_record_that_was_never_committed_is_not_compacted_away() {
     let batches = keyed(&OLD_AND_NEW);
     let mut t = Script::new();
     t.holds(&batches);
-    t.compacts(B1, (0, 3), &batches[1..3]);
+    t.compacts(B1, 0..3, &batches[1..3]);
     let gone = [0, 1, 2, 3, 4].map(|offset| t.checkers.is_compacted(P0, Offset(offset)));
     assert_eq!(gone, [true, false, false, false, false]);
 }
@@ -125,7 +123,7 @@ fn a_log_may_start_after_fully_compacted_batches() {
         let batches = keyed(&OLD_AND_NEW);
         let mut t = Script::new();
         t.holds(&batches);
-        t.compacts(B1, (0, 3), &batches[1..3]);
+        t.compacts(B1, 0..3, &batches[1..3]);
         t.begins_again(B3, start);
         t.watermark(B3, 0, start, false);
         assert_eq!(t.codes(), codes, "{start}");
@@ -137,7 +135,7 @@ fn uncompacted_records_are_still_required() {
     let batches = keyed(&OLD_AND_NEW);
     let mut t = Script::new();
     t.holds(&batches);
-    t.compacts(B1, (0, 3), &batches[1..3]);
+    t.compacts(B1, 0..3, &batches[1..3]);
     t.append(&[B3], 2, &batches[2]);
     t.append(&[B3], 3, &batches[3]);
     t.change(isr(&[B1, B2, B3]));
@@ -148,12 +146,12 @@ fn uncompacted_records_are_still_required() {
 fn r12_cleaner_removes_a_required_record() {
     let batches = keyed(&OLD_AND_NEW);
     let renamed = keyed(&[("z", Some("1"))]);
-    let table: [(&[Bytes], (i64, i64), &str); 5] = [
-        (&batches[..2], (0, 3), "newest record of key \"a\""),
-        (&batches[2..3], (0, 3), "newest record of key \"b\""),
-        (&[], (0, 4), "last batch"),
-        (&renamed, (0, 1), "changes offset 0"),
-        (&batches[..2], (0, 1), "was not there"),
+    let table: [(&[Bytes], Range<i64>, &str); 5] = [
+        (&batches[..2], 0..3, "newest record of key \"a\""),
+        (&batches[2..3], 0..3, "newest record of key \"b\""),
+        (&[], 0..4, "last batch"),
+        (&renamed, 0..1, "changes offset 0"),
+        (&batches[..2], 0..1, "was not there"),
     ];
     for (kept, range, message) in table {
         let mut t = Script::new();
@@ -173,7 +171,7 @@ fn r12_the_superseding_record_must_be_committed() {
     t.append(&[B1, B2, B3], 1, &batches[1]);
     t.append(&[B1], 2, &batches[2]);
     t.watermark(B1, 0, 2, true);
-    t.compacts(B1, (0, 2), &batches[1..2]);
+    t.compacts(B1, 0..2, &batches[1..2]);
     assert_eq!(t.codes(), ["R12"]);
 }
 
@@ -203,7 +201,7 @@ fn r12_transaction_deleted_from_all_replicas_may_have_been_aborted() {
         let logs = vec![SurvivedLog { log: DATA, name, headers: Bytes::new(), chunks }];
         t.checkers.stopped(B2);
         t.checkers.started(B2, &Survived { logs, ..Survived::default() });
-        t.compacts(B2, (0, 3), &batches[..2]);
+        t.compacts(B2, 0..3, &batches[..2]);
         assert_eq!(t.codes().contains(&"R12"), is_owed, "{deleted} {is_transactional}");
     }
 }
@@ -218,11 +216,11 @@ fn r12_tombstone_is_kept_until_it_expires() {
         let mut t = Script::new();
         t.holds(&batches);
         if watermarks {
-            t.compacts(B1, (0, 2), std::slice::from_ref(&marked));
+            t.compacts(B1, 0..2, std::slice::from_ref(&marked));
             t.expect_nothing();
         }
         t.checkers.at(Instant::ZERO + Duration::from_secs(wait), 9);
-        t.compacts(B1, (0, 2), &[]);
+        t.compacts(B1, 0..2, &[]);
         assert_eq!(t.codes(), codes, "{watermarks} {wait}");
     }
 }
@@ -311,7 +309,7 @@ fn a_second_copy_that_a_follower_has_compacted_away_can_be_read_from_the_leader(
             batch_of(1, 0, 1, 0, &[twice]),
             batch_of(2, 0, 1, 1, &[other]),
         ]);
-        t.compacts(B2, (0, 2), &[]);
+        t.compacts(B2, 0..2, &[]);
         t.poll(1, read);
         assert_eq!(t.codes(), expected);
     }

@@ -101,7 +101,8 @@ fn sent_to(record: RecordId, partition: Option<PartitionId>) -> String {
 }
 
 /// Adds a record, and the partition that acknowledged it, to a subject.
-fn add_sent(subject: Subject, (record, partition): (&RecordId, &Option<PartitionId>)) -> Subject {
+fn add_sent(subject: Subject, sent: (&RecordId, &Option<PartitionId>)) -> Subject {
+    let (record, partition) = sent;
     subject.record(*record).maybe(*partition, Subject::partition)
 }
 

@@ -149,7 +149,8 @@ impl CoordinatorLog {
     pub fn committed(
         &mut self,
         shard: i32,
-        (base, last): (Offset, Offset),
+        base: Offset,
+        last: Offset,
         epoch: LeaderEpoch,
         checks: &mut CheckResults,
     ) -> Vec<Committed> {

@@ -135,7 +135,8 @@ impl Transactions {
     pub fn check_read(
         &self,
         consumer: u32,
-        (id, offset): (PartitionId, Offset),
+        id: PartitionId,
+        offset: Offset,
         committed: &ShadowLog,
         checks: &mut CheckResults,
     ) {
@@ -215,7 +216,7 @@ fn has_exempt_shard(
     partitions.iter().any(|(id, log)| log.exempt && Some(&id.topic) == topic)
 }
 
-fn still_open((id, first, producer): (PartitionId, Offset, ProducerId)) -> String {
+fn still_open(id: PartitionId, first: Offset, producer: ProducerId) -> String {
     format!(
         "a transaction of producer id {producer} that began at {id} offset {first} is still open"
     )
@@ -283,7 +284,7 @@ impl Checkers {
     /// `None` if all have ended.
     #[must_use]
     pub fn open_transaction(&self) -> Option<String> {
-        self.first_open_transaction().map(still_open)
+        self.first_open_transaction().map(|(id, first, producer)| still_open(id, first, producer))
     }
 
     fn first_open_transaction(&self) -> Option<(PartitionId, Offset, ProducerId)> {
@@ -335,7 +336,7 @@ impl Checkers {
         let Checkers { transactions, partitions, image, checks, .. } = self;
         checks.expect(Check::NoHangingTransaction, open.is_none(), || {
             let Some((id, first, producer)) = open else { return Detail::default() };
-            detail!([at(id, first)], "{}", still_open((id, first, producer)))
+            detail!([at(id, first)], "{}", still_open(id, first, producer))
         });
         // If decisions were lost, a transaction that was reported as committed may be aborted.
         if !has_exempt_shard(image, partitions, CoordinatorKind::Transaction) {
@@ -371,8 +372,8 @@ impl Checkers {
             transactions.coordinators.appended(note, checks);
             // A log with one replica commits a record before its coordinator reports it.
             if transactions.coordinators.is_committed(note) {
-                let at = (note.offset, note.offset);
-                self.decisions_committed(note.shard, at, note.coordinator_epoch);
+                let at = note.offset;
+                self.decisions_committed(note.shard, at, at, note.coordinator_epoch);
             }
         }
     }
@@ -381,14 +382,15 @@ impl Checkers {
     pub(super) fn decisions_committed(
         &mut self,
         shard: i32,
-        at: (Offset, Offset),
+        base: Offset,
+        last: Offset,
         epoch: LeaderEpoch,
     ) {
         // Only user-defined invariants need consistent cuts.
         let watched = self.applications.watches_cuts();
         let coordinators = &mut self.transactions.coordinators;
         for Committed { note, completes } in
-            coordinators.committed(shard, at, epoch, &mut self.checks)
+            coordinators.committed(shard, base, last, epoch, &mut self.checks)
         {
             if let Some((producer, partitions)) = completes {
                 self.check_complete(&note, producer, &partitions);

@@ -283,11 +283,13 @@ impl Leaders {
         self.led(partition)?.reported.iter().map(|(epoch, _)| *epoch).max()
     }
 
-    fn led(&self, (topic, partition): &Partition) -> Option<&KnownLeaders> {
+    fn led(&self, key: &Partition) -> Option<&KnownLeaders> {
+        let (topic, partition) = key;
         self.topics.get(topic)?.partitions.get(usize::try_from(*partition).ok()?)
     }
 
-    fn led_mut(&mut self, (topic, partition): &Partition) -> Option<&mut KnownLeaders> {
+    fn led_mut(&mut self, key: &Partition) -> Option<&mut KnownLeaders> {
+        let (topic, partition) = key;
         let topic = self.topics.get_mut(topic).filter(|topic| !topic.is_missing)?;
         topic.partitions.get_mut(usize::try_from(*partition).ok()?)
     }

@@ -62,7 +62,8 @@ impl Links {
 
     pub fn sent(
         &mut self,
-        (conn, correlation): (ConnId, CorrelationId),
+        conn: ConnId,
+        correlation: CorrelationId,
         request: &Arc<Request>,
         turn: &mut ClientContext<'_, '_>,
     ) -> Option<InFlight> {

@@ -208,7 +208,7 @@ impl Clients {
         if let Effect::Send { conn, correlation, request } = effect {
             let turn = &mut at.turn(conn.space(), cx);
             let links = self.links(*conn);
-            let flight = links.and_then(|links| links.sent((*conn, *correlation), request, turn));
+            let flight = links.and_then(|links| links.sent(*conn, *correlation, request, turn));
             if let Some(flight) = flight {
                 self.dispatch(conn.space(), ClientEvent::Sent(&flight), at, cx);
             }

@@ -253,7 +253,8 @@ impl Model {
     /// snapshot.
     pub fn open(
         &mut self,
-        (start, end): (Offset, Offset),
+        start: Offset,
+        end: Offset,
         snapshot: Option<Offset>,
         has_producers: bool,
         topic: &TopicConfig,

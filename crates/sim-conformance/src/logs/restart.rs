@@ -247,7 +247,7 @@ pub fn open(
         model.reset(start, !log.producers().is_empty());
     } else {
         let saved_at = snapshot.as_ref().map(|(at, _)| at.offset);
-        model.open((start, last), saved_at, !log.producers().is_empty(), &old.config().topic);
+        model.open(start, last, saved_at, !log.producers().is_empty(), &old.config().topic);
     }
     if !has_epochs {
         let is_within = |it: &&LogPoint| it.offset == start || (start..last).contains(&it.offset);

@@ -80,7 +80,7 @@ impl ElectionState {
             .is_some_and(|(earliest, latest)| now >= latest || (has_acted && now >= earliest))
     }
 
-    fn wait(&mut self, (min, max): (Duration, Duration), at: StepView<'_>) {
+    fn wait(&mut self, min: Duration, max: Duration, at: StepView<'_>) {
         self.timeout = Some((at.now() + min, at.now() + max));
     }
 
@@ -95,7 +95,7 @@ impl ElectionState {
     pub fn on_leader_response(&mut self, at: StepView<'_>) {
         let timeout = at.step.scenario.quorum.fetch_timeout;
         self.has_leader_alive = true;
-        self.wait((timeout, timeout + timeout / 4), at);
+        self.wait(timeout, timeout + timeout / 4, at);
     }
 
     pub fn begin(&mut self, role: RaftRole, leader: Option<NodeId>, at: StepView<'_>) {
@@ -103,14 +103,14 @@ impl ElectionState {
         match role {
             RaftRole::Leader => self.resign_at((!is_alone).then_some(at.now()), at),
             RaftRole::Follower => self.on_leader_response(at),
-            RaftRole::Unattached if !at.raft.is_voter() => self.wait((election, election), at),
+            RaftRole::Unattached if !at.raft.is_voter() => self.wait(election, election, at),
             RaftRole::Unattached | RaftRole::Resigned if is_alone => {
-                self.wait((Duration::ZERO, Duration::ZERO), at);
+                self.wait(Duration::ZERO, Duration::ZERO, at);
             }
             RaftRole::Unattached
             | RaftRole::Resigned
             | RaftRole::Prospective
-            | RaftRole::Candidate => self.wait((election, 2 * election), at),
+            | RaftRole::Candidate => self.wait(election, 2 * election, at),
         }
         (self.role, self.leader, self.is_new) = (role, leader, true);
         (self.has_leader_alive, self.is_beaten) = (false, false);
@@ -175,7 +175,7 @@ impl ElectionState {
             self.begin(RaftRole::Leader, Some(at.raft.key().node), at);
         } else if self.role == RaftRole::Candidate && has_lost && !self.is_beaten {
             self.is_beaten = true;
-            self.wait((Duration::ZERO, at.step.scenario.quorum.election_backoff_max), at);
+            self.wait(Duration::ZERO, at.step.scenario.quorum.election_backoff_max, at);
         }
     }
 
@@ -242,7 +242,8 @@ impl ElectionState {
                 let soon =
                     (config.retry_backoff, config.election_backoff_max.max(config.retry_backoff));
                 let is_first = end.preferred.first() == Some(&at.raft.key());
-                self.wait(if is_first { (Duration::ZERO, Duration::ZERO) } else { soon }, at);
+                let (min, max) = if is_first { (Duration::ZERO, Duration::ZERO) } else { soon };
+                self.wait(min, max, at);
             }
         }
         let error = self.error(end.epoch, None, at);

@@ -35,7 +35,9 @@ pub fn probe_clone(node: &Node, at: StepView<'_>, cx: &mut CheckContext<'_>) {
     for _ in 0..INPUTS {
         let input = if let Some((conn, correlation)) = node.following.in_flight() {
             let response = Arc::new(match node.following.download() {
-                Some(download) => Response::FetchSnapshot(part(download, &node, rng)),
+                Some((snapshot, position)) => {
+                    Response::FetchSnapshot(part(snapshot, position, &node, rng))
+                }
                 None => Response::QuorumFetch(fetched(&raft, rng)),
             });
             Input::Response { conn, correlation, response }
@@ -90,11 +92,7 @@ fn fetched(raft: &Raft, rng: &mut Rng) -> QuorumFetchResponse {
 }
 
 /// Builds a part of a snapshot that never becomes complete and valid.
-fn part(
-    (snapshot, position): (LogPoint, u64),
-    node: &Node,
-    rng: &mut Rng,
-) -> FetchSnapshotResponse {
+fn part(snapshot: LogPoint, position: u64, node: &Node, rng: &mut Rng) -> FetchSnapshotResponse {
     let mut reply = FetchSnapshotResponse {
         error: ErrorCode::None,
         epoch: node.election.epoch,

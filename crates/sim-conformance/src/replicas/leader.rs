@@ -84,7 +84,8 @@ impl Leadership {
 
     pub fn fetched(
         &mut self,
-        (node, incarnation): (NodeId, BrokerEpoch),
+        node: NodeId,
+        incarnation: BrokerEpoch,
         end: Offset,
         replica: &Replica,
         step: &Step<'_>,

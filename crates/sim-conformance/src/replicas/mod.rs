@@ -130,7 +130,7 @@ impl Leaderships {
                 may,
                 "counted a fetch of {id} from a stale broker epoch of b{node}"
             );
-            leadership.fetched((node, incarnation), part.fetch_offset, replica, step);
+            leadership.fetched(node, incarnation, part.fetch_offset, replica, step);
             self.moved.push((id, Some(node)));
         }
     }

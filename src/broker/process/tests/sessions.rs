@@ -16,7 +16,8 @@ fn leader(fetch_session_slots: usize) -> Broker {
 /// Returns a request in a session that does not wait. It names the partition if it has an offset.
 fn in_session(
     replica: Option<(NodeId, BrokerEpoch)>,
-    (id, epoch): (i32, i32),
+    id: i32,
+    epoch: i32,
     offset: Option<i64>,
 ) -> FetchRequest {
     let Request::Fetch(mut request) = fetch(replica, offset.unwrap_or(0), 0) else {
@@ -46,7 +47,7 @@ fn call(broker: &mut Broker, conn: ConnId, request: FetchRequest) -> (ErrorCode,
 fn commit_record(broker: &mut Broker) -> Vec<Effect> {
     step(broker, now(), request(7, produce(Acks::Leader, "t")));
     let end = broker.replica(P0).expect("hosted").log().end_offset().0;
-    let confirmation = FetchRequest { session: None, ..in_session(FOLLOWER, (0, 0), Some(end)) };
+    let confirmation = FetchRequest { session: None, ..in_session(FOLLOWER, 0, 0, Some(end)) };
     step(broker, now(), request(8, Request::Fetch(confirmation)))
 }
 
@@ -55,26 +56,26 @@ const OK: ErrorCode = ErrorCode::None;
 #[test]
 fn an_incremental_response_has_only_the_partitions_with_news() {
     let broker = &mut leader(9);
-    assert_eq!(call(broker, CLIENT, in_session(None, (0, 0), Some(0))), (OK, 1, vec![0]));
-    assert_eq!(call(broker, CLIENT, in_session(None, (1, 1), None)), (OK, 1, vec![]));
+    assert_eq!(call(broker, CLIENT, in_session(None, 0, 0, Some(0))), (OK, 1, vec![0]));
+    assert_eq!(call(broker, CLIENT, in_session(None, 1, 1, None)), (OK, 1, vec![]));
     commit_record(broker);
-    assert_eq!(call(broker, CLIENT, in_session(None, (1, 2), None)), (OK, 1, vec![1]));
-    let again = call(broker, CLIENT, in_session(None, (1, 3), None));
+    assert_eq!(call(broker, CLIENT, in_session(None, 1, 2, None)), (OK, 1, vec![1]));
+    let again = call(broker, CLIENT, in_session(None, 1, 3, None));
     assert_eq!(again, (OK, 1, vec![1]), "the client has not moved past the record");
-    assert_eq!(call(broker, CLIENT, in_session(None, (1, 4), Some(1))), (OK, 1, vec![]));
+    assert_eq!(call(broker, CLIENT, in_session(None, 1, 4, Some(1))), (OK, 1, vec![]));
 
     let forgotten = vec![(TopicRef::Id(TOPIC), 0)];
     let session = Some(FetchSession { id: 1, epoch: 5, forgotten });
-    call(broker, CLIENT, FetchRequest { session, ..in_session(None, (1, 5), None) });
+    call(broker, CLIENT, FetchRequest { session, ..in_session(None, 1, 5, None) });
     commit_record(broker);
-    assert_eq!(call(broker, CLIENT, in_session(None, (1, 6), None)), (OK, 1, vec![]));
+    assert_eq!(call(broker, CLIENT, in_session(None, 1, 6, None)), (OK, 1, vec![]));
 }
 
 #[test]
 fn a_record_in_an_idle_partition_completes_the_waiting_request() {
     let broker = &mut leader(9);
-    call(broker, CLIENT, in_session(None, (0, 0), Some(0)));
-    let waits = FetchRequest { max_wait: Duration::from_secs(9), ..in_session(None, (1, 1), None) };
+    call(broker, CLIENT, in_session(None, 0, 0, Some(0)));
+    let waits = FetchRequest { max_wait: Duration::from_secs(9), ..in_session(None, 1, 1, None) };
     assert_eq!(step(broker, now(), on(CLIENT, 1, Request::Fetch(waits))), []);
     let mut effects = commit_record(broker);
     effects.retain(|effect| matches!(effect, Effect::Respond { to: CLIENT, .. }));
@@ -84,26 +85,27 @@ fn a_record_in_an_idle_partition_completes_the_waiting_request() {
 #[test]
 fn a_request_must_continue_a_session_of_the_same_connection() {
     let (broker, other) = (&mut leader(9), ConnId::inbound(5));
-    let error = |broker: &mut _, conn, at| call(broker, conn, in_session(None, at, None)).0;
-    call(broker, CLIENT, in_session(None, (0, 0), Some(0)));
-    assert_eq!(error(broker, CLIENT, (1, 2)), ErrorCode::InvalidFetchSessionEpoch);
-    assert_eq!(error(broker, CLIENT, (2, 1)), ErrorCode::FetchSessionIdNotFound);
-    assert_eq!(error(broker, other, (1, 1)), ErrorCode::FetchSessionIdNotFound);
-    assert_eq!(error(broker, CLIENT, (1, 1)), OK);
-    let close = in_session(None, (1, FetchSession::CLOSE), Some(0));
+    let error =
+        |broker: &mut _, conn, id, epoch| call(broker, conn, in_session(None, id, epoch, None)).0;
+    call(broker, CLIENT, in_session(None, 0, 0, Some(0)));
+    assert_eq!(error(broker, CLIENT, 1, 2), ErrorCode::InvalidFetchSessionEpoch);
+    assert_eq!(error(broker, CLIENT, 2, 1), ErrorCode::FetchSessionIdNotFound);
+    assert_eq!(error(broker, other, 1, 1), ErrorCode::FetchSessionIdNotFound);
+    assert_eq!(error(broker, CLIENT, 1, 1), OK);
+    let close = in_session(None, 1, FetchSession::CLOSE, Some(0));
     assert_eq!(call(broker, CLIENT, close), (OK, 0, vec![0]));
-    assert_eq!(error(broker, CLIENT, (1, 2)), ErrorCode::FetchSessionIdNotFound);
+    assert_eq!(error(broker, CLIENT, 1, 2), ErrorCode::FetchSessionIdNotFound);
 }
 
 #[test]
 fn a_full_cache_declines_consumers_and_evicts_them_for_followers() {
     let (broker, other) = (&mut leader(1), ConnId::inbound(5));
     let open =
-        |broker: &mut _, conn, replica| call(broker, conn, in_session(replica, (0, 0), Some(0))).1;
+        |broker: &mut _, conn, replica| call(broker, conn, in_session(replica, 0, 0, Some(0))).1;
     assert_eq!((open(broker, CLIENT, None), open(broker, other, None)), (1, 0));
     assert_eq!(open(broker, other, FOLLOWER), 2);
     assert_eq!(
-        call(broker, CLIENT, in_session(None, (1, 1), None)).0,
+        call(broker, CLIENT, in_session(None, 1, 1, None)).0,
         ErrorCode::FetchSessionIdNotFound
     );
     step(broker, now(), Input::Closed { conn: other });
@@ -115,11 +117,11 @@ fn a_full_cache_declines_consumers_and_evicts_them_for_followers() {
 fn a_follower_does_not_lag_because_its_session_skipped_the_partition() {
     for (last_fetch, is_removed) in [(59, false), (20, true)] {
         let (broker, at) = (&mut leader(9), |seconds| later(Duration::from_secs(seconds)));
-        call(broker, CLIENT, in_session(FOLLOWER, (0, 0), Some(0)));
+        call(broker, CLIENT, in_session(FOLLOWER, 0, 0, Some(0)));
         step(
             broker,
             at(last_fetch),
-            on(CLIENT, 1, Request::Fetch(in_session(FOLLOWER, (1, 1), None))),
+            on(CLIENT, 1, Request::Fetch(in_session(FOLLOWER, 1, 1, None))),
         );
         step(broker, at(60), request(7, produce(Acks::Leader, "t")));
         step(broker, at(60), Input::Wake);

@@ -18,7 +18,8 @@ fn partitions(text: &str) -> Vec<Partition> {
     text.split_whitespace().map(one).collect()
 }
 
-fn member((id, topics, owned, generation): Row<'_>) -> Member {
+fn member(row: Row<'_>) -> Member {
+    let (id, topics, owned, generation) = row;
     let instance = id.strip_prefix('!').map(Arc::from);
     let topics = topics.split_whitespace().map(TopicName::from).collect();
     Member { id: id.into(), instance, topics, owned: partitions(owned), generation }

@@ -227,7 +227,8 @@ impl Rig {
     }
 
     /// Returns whether a commit from this committer would be accepted now.
-    pub fn accepts(&self, by: &Committer, (topic, partition): &(TopicName, i32)) -> bool {
+    pub fn accepts(&self, by: &Committer, key: &(TopicName, i32)) -> bool {
+        let (topic, partition) = key;
         let found =
             || self.image.names.get(topic).map(|id| (*id, *partition)).into_iter().collect();
         self.coordinator.groups.check_commit(by, false, found).is_ok()

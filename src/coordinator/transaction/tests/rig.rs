@@ -199,7 +199,8 @@ pub fn init(given: Option<(i64, i16)>) -> Request {
     })
 }
 
-pub fn add((id, epoch): (i64, i16), verify_only: bool) -> Request {
+pub fn add(session: (i64, i16), verify_only: bool) -> Request {
+    let (id, epoch) = session;
     Request::AddPartitionsToTxn(AddPartitionsToTxnRequest {
         transactions: alloc::vec![AddedTransaction {
             transactional_id: "t".into(),
@@ -212,7 +213,8 @@ pub fn add((id, epoch): (i64, i16), verify_only: bool) -> Request {
     })
 }
 
-pub fn end((id, epoch): (i64, i16), commit: bool, version: TransactionVersion) -> Request {
+pub fn end(session: (i64, i16), commit: bool, version: TransactionVersion) -> Request {
+    let (id, epoch) = session;
     Request::EndTxn(EndTxnRequest {
         transactional_id: "t".into(),
         producer_id: ProducerId(id),

@@ -78,7 +78,8 @@ pub fn is_mixed(request: &Request) -> bool {
     produce.transactional_id.is_some() && sessions.len() > 1
 }
 
-fn is_open(broker: &Broker, id: PartitionId, (producer, epoch): Session) -> bool {
+fn is_open(broker: &Broker, id: PartitionId, session: Session) -> bool {
+    let (producer, epoch) = session;
     let known = broker.replica(id).and_then(|replica| replica.log().producers().get(producer));
     known.is_some_and(|it| it.epoch == epoch && it.transaction_start.is_some())
 }
@@ -140,7 +141,8 @@ impl TxnWrite {
 
     /// Returns whether a marker ends this transaction. In version 2, a marker with the same epoch
     /// belongs to the previous transaction (KAFKA-18575).
-    pub fn is_ended_by(&self, (producer, epoch): Session) -> bool {
+    pub fn is_ended_by(&self, session: Session) -> bool {
+        let (producer, epoch) = session;
         let is_v1 = self.version == TransactionVersion::V1;
         producer == self.session.0 && (epoch > self.session.1 || (is_v1 && epoch == self.session.1))
     }

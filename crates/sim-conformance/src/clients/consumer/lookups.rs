@@ -29,7 +29,8 @@ fn waits(reading: &FetchState) -> bool {
     reading.position == FetchPosition::Committed && reading.in_flight.is_none()
 }
 
-fn is_for(offset: &FetchedOffset, (topic, partition): &Partition) -> bool {
+fn is_for(offset: &FetchedOffset, key: &Partition) -> bool {
+    let (topic, partition) = key;
     offset.partition == *partition && matches!(&offset.topic, TopicRef::Name(it) if it == topic)
 }
 

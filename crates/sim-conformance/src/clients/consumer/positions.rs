@@ -158,9 +158,9 @@ impl Consumer {
                     hint =
                         part.current_leader.filter(|_| part.error != ErrorCode::OffsetOutOfRange);
                     let redirect = Some(part).filter(|part| part.partition == key.1);
-                    let when = (sent.epoch, turn.now);
-                    let error =
-                        redirect.and_then(|part| it.is_redirected(part, when, view, config));
+                    let error = redirect.and_then(|part| {
+                        it.is_redirected(part, sent.epoch, turn.now, view, config)
+                    });
                     Some(error.unwrap_or_else(|| it.is_sent(key, part, config)))
                 }
                 Response::ListOffsets(all) => {
@@ -214,7 +214,8 @@ impl FetchState {
     fn is_redirected(
         &mut self,
         it: &FetchedPartition,
-        (epoch, now): (LeaderEpoch, Instant),
+        epoch: LeaderEpoch,
+        now: Instant,
         view: &View,
         by: &ConsumerConfig,
     ) -> Option<ErrorCode> {

@@ -52,13 +52,15 @@ impl View {
     }
 
     /// Returns the partition's leader and topic id, if the leader has a known address.
-    pub fn leader(&self, (name, partition): &Partition) -> Option<(Leader, TopicId)> {
+    pub fn leader(&self, key: &Partition) -> Option<(Leader, TopicId)> {
+        let (name, partition) = key;
         let topic = self.topic(name)?;
         let leader = *topic.leaders.get(usize::try_from(*partition).ok()?)?;
         self.brokers.contains_key(&leader.0).then_some((leader, topic.id))
     }
 
-    fn leader_mut(&mut self, (name, partition): &Partition) -> Option<&mut Leader> {
+    fn leader_mut(&mut self, key: &Partition) -> Option<&mut Leader> {
+        let (name, partition) = key;
         let topic = self.topics.get_mut(name).filter(|topic| !topic.is_gone)?;
         topic.leaders.get_mut(usize::try_from(*partition).ok()?)
     }

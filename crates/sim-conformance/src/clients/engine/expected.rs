@@ -140,7 +140,8 @@ fn first_difference<'t, T: PartialEq>(a: &'t [T], b: &'t [T]) -> (Option<&'t T>,
 }
 
 /// Builds a position as the application passes it to its clients, which add the leader epoch.
-pub fn position((topic, partition): &Partition, offset: Offset) -> Position {
+pub fn position(key: &Partition, offset: Offset) -> Position {
+    let (topic, partition) = key;
     let (topic, leader_epoch) = (topic.clone(), LeaderEpoch::NONE);
     Position { topic, partition: *partition, offset, leader_epoch, metadata: None }
 }

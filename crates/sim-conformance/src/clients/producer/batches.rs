@@ -136,7 +136,8 @@ impl Sends {
         !self.flushes.is_empty() || self.sends.values().any(has_lingered) || may_be_full()
     }
 
-    fn batches_in_flight(&self, (topic, partition): &Partition) -> usize {
+    fn batches_in_flight(&self, key: &Partition) -> usize {
+        let (topic, partition) = key;
         let requests = self.sends.values().filter_map(|send| {
             let SendStage::InFlight(location) = send.stage else { return None };
             let is_there = send.first?.1 == *partition && send.record().topic == *topic;

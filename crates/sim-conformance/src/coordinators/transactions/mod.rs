@@ -8,12 +8,11 @@ use std::sync::Arc;
 
 use seedlog::broker::Broker;
 use seedlog::coordinator::transaction::{Entry, TransactionCoordinator};
-use seedlog::coordinator::{Coordinator as _, Requester, shard_of};
+use seedlog::coordinator::{Coordinator as _, shard_of};
 use seedlog::error::ErrorCode;
 use seedlog::event::{Event, TransactionNote, TransactionState};
 use seedlog::ids::{LeaderEpoch, ProducerEpoch, ProducerId};
 use seedlog::machine::Input;
-use seedlog::message::Request;
 use seedlog::message::coordinator::CoordinatorKind;
 use seedlog_sim_cluster::cluster::fuzz::{errors, subject};
 
@@ -104,13 +103,13 @@ impl TransactionShard {
                 "has {live:?} for {id} in memory, but {read:?} in its log"
             );
         }
-        if let Cause::Request(to, request) = turn.cause {
+        if let Cause::Request(_, request) = turn.cause {
             for id in turn.keys(CoordinatorKind::Transaction, request) {
                 let is_requested =
                     |it: &Written<'_>| it.note.transactional_id == *id && !it.completes();
                 let first = records.iter().position(is_requested);
                 let record = first.map(|first| records.remove(first));
-                self.serve(turn, (to, request, id), record, now, cx);
+                self.serve(turn, id, record, now, cx);
             }
         }
         if !matches!(turn.cause, Cause::Unknown) {
@@ -128,11 +127,12 @@ impl TransactionShard {
     fn serve(
         &self,
         turn: ShardStep<'_>,
-        (to, request, id): (Requester, &Request, &Arc<str>),
+        id: &Arc<str>,
         record: Option<Written<'_>>,
         now: &TransactionCoordinator,
         cx: &mut CheckContext<'_>,
     ) {
+        let Cause::Request(to, request) = turn.cause else { return };
         let at_once = response_to(turn.step, to);
         let written = record.as_ref().and_then(|record| record.new.as_ref());
         let is_whole = subject(request).is_some_and(|(_, keys)| keys.len() == 1);

@@ -38,7 +38,8 @@ fn session(entry: &Entry) -> Session {
     (entry.producer_id, entry.producer_epoch)
 }
 
-fn claim(entry: &Entry, (id, epoch): Session) -> Result<(), ErrorCode> {
+fn claim(entry: &Entry, session: Session) -> Result<(), ErrorCode> {
+    let (id, epoch) = session;
     require(id == entry.producer_id, ErrorCode::InvalidProducerIdMapping)?;
     require(epoch == entry.producer_epoch, ErrorCode::ProducerFenced)
 }

@@ -188,7 +188,7 @@ impl ModelTest {
         } else {
             self.recalls(&was, is_exact)?;
         }
-        self.model.open((start, last), saved_at, self.has_producers(), &self.topic());
+        self.model.open(start, last, saved_at, self.has_producers(), &self.topic());
         if !has_epochs {
             self.model.epochs = self.log.epochs().entries().to_vec();
         }

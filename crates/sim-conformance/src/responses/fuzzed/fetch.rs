@@ -118,8 +118,8 @@ impl Fuzzer {
     }
 
     fn draw_fetch(&mut self) -> FetchRequest {
-        let target = self.partition_ref(self.id);
-        let mut partitions = vec![self.draw_partition(target)];
+        let (topic, partition) = self.partition_ref(self.id);
+        let mut partitions = vec![self.draw_partition(topic, partition)];
         let mut replica = None;
         if !self.is_internal() && self.rng.chance(1, 2) {
             let nodes: Vec<NodeId> = self.broker.image().brokers.keys().copied().collect();
@@ -131,8 +131,8 @@ impl Fuzzer {
                 self.rng.pick(&[BrokerEpoch::NONE, BrokerEpoch::NONE, earlier, later]),
             ));
         } else if self.rng.chance(1, 2) {
-            let other = self.any_partition();
-            let other = self.draw_partition(other);
+            let (topic, partition) = self.any_partition();
+            let other = self.draw_partition(topic, partition);
             partitions.insert(self.rng.index(2), other);
         }
         let max_bytes = self.limit(partitions[0].fetch_offset);
@@ -149,7 +149,7 @@ impl Fuzzer {
         }
     }
 
-    fn draw_partition(&mut self, (topic, partition): (TopicRef, i32)) -> FetchPartition {
+    fn draw_partition(&mut self, topic: TopicRef, partition: i32) -> FetchPartition {
         let fetch_offset = self.offset();
         let last = self.replica().log().epoch_at(fetch_offset + -1).map_or(0, |epoch| epoch.0);
         let last = self.rng.pick(&[-1, -1, last, last, last - 1, last + 1]);
