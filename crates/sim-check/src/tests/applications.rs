@@ -1,7 +1,7 @@
 //! Tests A1-A3 and user-defined invariants.
 
 use seedlog::event::ApplicationNote;
-use seedlog::op::{ConsumedRecord, Outcome, SendRecord};
+use seedlog::op::{Outcome, SendRecord};
 
 use super::cluster::*;
 use super::*;
@@ -46,18 +46,8 @@ fn a1_committed_input_was_not_processed() {
             }];
         });
         plain(&mut t, P0, &[1, 2]);
-        let list: Vec<ConsumedRecord> = worked
-            .iter()
-            .map(|offset| ConsumedRecord {
-                topic: "orders".into(),
-                partition: 0,
-                offset: Offset(*offset),
-                timestamp: Timestamp(1),
-                key: None,
-                value: Some(ids(&[u64::try_from(offset + 1).unwrap()])[0].to_value(16)),
-                headers: Vec::new(),
-            })
-            .collect();
+        let list: Vec<_> =
+            worked.iter().zip(ids(&[1, 2])).map(|(offset, id)| consumed(*offset, id)).collect();
         t.checkers.worked("g", &list);
         t.offset(2, None);
         t.checkers.ended();
@@ -104,11 +94,7 @@ fn a2_output_has_wrong_content() {
         (None, &value, &["A2"]),
     ];
     for (key, value, codes) in table {
-        for guarantee in [
-            DeliveryGuarantee::AtLeastOnce,
-            DeliveryGuarantee::AtMostOnce,
-            DeliveryGuarantee::ExactlyOnce,
-        ] {
+        for guarantee in GUARANTEES {
             let mut t = pipeline(guarantee);
             plain(&mut t, P0, &[1]);
             let mut builder = Builder::new();
@@ -207,18 +193,14 @@ pub fn spec(guarantee: DeliveryGuarantee, makes: Option<ExpectedOutputs>) -> Clu
     })
 }
 
+fn output(key: Option<Bytes>, value: Option<Bytes>) -> SendRecord {
+    let topic = "".into();
+    SendRecord { topic, partition: None, key, value, headers: Vec::new(), timestamp: None }
+}
+
 /// Returns an output with the input's value and an empty topic, which means the first output topic.
 fn same() -> Option<ExpectedOutputs> {
-    Some(ExpectedOutputs::new(|input| {
-        vec![SendRecord {
-            topic: "".into(),
-            partition: None,
-            key: input.key.clone(),
-            value: input.value.clone(),
-            headers: Vec::new(),
-            timestamp: None,
-        }]
-    }))
+    Some(ExpectedOutputs::new(|input| vec![output(input.key.clone(), input.value.clone())]))
 }
 
 pub fn processed(t: &mut Cluster, offset: i64) {
@@ -289,15 +271,8 @@ fn a2_processor_emits_an_unexpected_output() {
 
 #[test]
 fn a2_equal_outputs_are_expected_once_per_input() {
-    let output = || SendRecord {
-        topic: "".into(),
-        partition: None,
-        key: Some("k".into()),
-        value: Some(ids(&[7])[0].to_value(16)),
-        headers: Vec::new(),
-        timestamp: None,
-    };
-    let one = || Some(ExpectedOutputs::new(move |_| vec![output()]));
+    let constant = || output(Some("k".into()), Some(ids(&[7])[0].to_value(16)));
+    let one = || Some(ExpectedOutputs::new(move |_| vec![constant()]));
     let mut t = spec(DeliveryGuarantee::ExactlyOnce, one());
     plain(&mut t, P0, &[1, 2]);
     plain(&mut t, COPIES, &[7, 7]);
@@ -356,8 +331,7 @@ fn u1_user_invariant_sees_read_committed_records() {
     t.begin(0);
     t.sent(1, &ids(&[1]));
     t.data(P0, 0, 0, &ids(&[1]));
-    t.decide(1, false);
-    t.marker(P0, 1, false);
+    t.finish(&[P0], 1, false);
     t.begin(1);
     t.sent(2, &ids(&[2, 3]));
     t.data(P0, 1, 0, &ids(&[2]));
@@ -420,8 +394,7 @@ fn half_visible(t: &mut Cluster) {
     t.begin(0);
     t.data(P0, 0, 0, &ids(&[1]));
     t.data(P1, 0, 0, &ids(&[2]));
-    t.decide(1, true);
-    t.marker(P0, 1, true);
+    t.finish(&[P0], 1, true);
 }
 
 #[test]
@@ -434,8 +407,7 @@ fn a_cut_has_no_partially_visible_transaction() {
     // An aborted transaction is not visible at all.
     t.begin(1);
     t.data(P0, 1, 0, &ids(&[3]));
-    t.decide(2, false);
-    t.marker(P0, 2, false);
+    t.finish(&[P0], 2, false);
     assert_eq!((cuts(&t), t.codes()), (1, vec![]));
 }
 
@@ -455,8 +427,6 @@ fn u1_invariant_fails_at_a_cut() {
     let mut t = both();
     t.begin(0);
     t.data(P0, 0, 0, &ids(&[1]));
-    t.decide(1, true);
-    t.marker(P0, 1, true);
-    t.marker(P1, 1, true);
+    t.finish(&[P0, P1], 1, true);
     assert_eq!(t.codes(), ["U1"]);
 }

@@ -212,6 +212,14 @@ impl Cluster {
         self.transit(epoch, if commit { PrepareCommit } else { PrepareAbort });
     }
 
+    /// Decides the transaction and writes its markers to these partitions.
+    pub fn finish(&mut self, partitions: &[PartitionId], epoch: i16, commit: bool) {
+        self.decide(epoch, commit);
+        for id in partitions {
+            self.marker(*id, epoch, commit);
+        }
+    }
+
     /// Completes the decided transaction.
     pub fn complete(&mut self, epoch: i16) {
         use TransactionState::{CompleteAbort, CompleteCommit, PrepareAbort, PrepareCommit};
@@ -312,6 +320,12 @@ impl Cluster {
             builder.append(Timestamp(1), Some(&key.finish()), value.as_deref());
         }
         self.put(OFFSETS, &builder.build());
+    }
+
+    /// Writes an offset commit of a member and generation, and makes the coordinator report it.
+    pub fn commit_offset(&mut self, offset: i64, by: (&str, i32)) {
+        let at = self.offset(offset, None);
+        self.counts(offset, at, by, None);
     }
 
     /// Makes the coordinator report the commit record at `at`.

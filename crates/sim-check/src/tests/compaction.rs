@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 
-use seedlog::machine::SurvivedLog;
 use seedlog::record::{RecordView, Records, rebuild};
 
 use super::*;
@@ -31,16 +30,6 @@ impl Script {
         let (from, to) = (Offset(range.start), Offset(range.end));
         self.effect(node, Effect::Rewrite { log: DATA, from, to, batches: batches.into() });
     }
-
-    /// Commits these batches on B1 and B2, which are in sync.
-    fn holds(&mut self, batches: &[Bytes]) {
-        for (base, batch) in (0..).zip(batches) {
-            self.append(&[B1, B2], base, batch);
-        }
-        self.change(isr(&[B1, B2]));
-        self.watermark(B1, 0, i64::try_from(batches.len()).unwrap(), true);
-        self.expect_nothing();
-    }
 }
 
 const OLD_AND_NEW: [(&str, Option<&str>); 4] =
@@ -49,8 +38,7 @@ const OLD_AND_NEW: [(&str, Option<&str>); 4] =
 #[test]
 fn compaction_is_not_a_loss() {
     let batches = keyed(&OLD_AND_NEW);
-    let mut t = Script::new();
-    t.holds(&batches);
+    let mut t = Script::holding(&batches);
     t.compacts(B1, 0..3, &batches[1..3]);
     assert_eq!(t.checkers.count(Check::Compaction).checked, 1);
     // A joining replica copies the compacted log. The other replica compacts its own to the same
@@ -63,11 +51,7 @@ fn compaction_is_not_a_loss() {
     t.compacts(B2, 0..3, &[left(&batches[0], false, None), batches[1].clone(), batches[2].clone()]);
     t.change(PartitionChange { leader: Some(B3), ..isr(&[B3, B2]) });
     t.leads(B3, 1);
-    let name = Arc::new(LogName::Partition { topic: "orders".into(), id: P0 });
-    let kept =
-        SurvivedLog { log: DATA, name, headers: Bytes::new(), chunks: batches[1..].to_vec() };
-    t.checkers.stopped(B1);
-    t.checkers.started(B1, &Survived { files: Vec::new(), logs: vec![kept] });
+    t.restarts(B1, &disk_with(&batches[1..]));
     t.note(B1, Event::Registered { epoch: epoch_of(B1) });
     t.change(isr(&[B1, B2, B3]));
     t.expect_nothing();
@@ -77,17 +61,13 @@ fn compaction_is_not_a_loss() {
 fn r8_a_log_still_ends_in_a_gap_after_a_clean_shutdown_only() {
     for is_clean in [true, false] {
         let batches = keyed(&[("b", Some("1")), ("a", Some("1")), ("a", Some("2"))]);
-        let mut t = Script::new();
-        t.holds(&batches);
+        let mut t = Script::holding(&batches);
         t.change(isr(&[B1]));
         t.compacts(B2, 0..3, &[batches[0].clone(), batches[2].clone()]);
         t.effect(B2, Effect::Truncate { log: DATA, to: Offset(2) });
-        let name = Arc::new(LogName::Partition { topic: "orders".into(), id: P0 });
-        let chunks = batches[..1].to_vec();
-        let logs = vec![SurvivedLog { log: DATA, name, headers: Bytes::new(), chunks }];
         let marker = is_clean.then(|| (FileKey::CleanShutdown, Bytes::new()));
-        t.checkers.stopped(B2);
-        t.checkers.started(B2, &Survived { files: marker.into_iter().collect(), logs });
+        let files = marker.into_iter().collect();
+        t.restarts(B2, &Survived { files, ..disk_with(&batches[..1]) });
         t.watermark(B2, 0, 2, false);
         assert_eq!(t.codes().contains(&"R8"), !is_clean);
     }
@@ -97,8 +77,7 @@ fn r8_a_log_still_ends_in_a_gap_after_a_clean_shutdown_only() {
 fn r8_high_watermark_may_be_in_the_leading_gap_but_not_below() {
     for (watermark, expected) in [(1, &[][..]), (0, &["R8"])] {
         let batches = keyed(&[("b", Some("1")), ("a", Some("1")), ("a", Some("2"))]);
-        let mut t = Script::new();
-        t.holds(&batches);
+        let mut t = Script::holding(&batches);
         t.compacts(B2, 0..3, &[batches[0].clone(), batches[2].clone()]);
         t.begins(B2, 1);
         t.effect(B2, Effect::Trim { log: DATA, to: Offset(2) });
@@ -110,8 +89,7 @@ fn r8_high_watermark_may_be_in_the_leading_gap_but_not_below() {
 #[test]
 fn a_record_that_was_never_committed_is_not_compacted_away() {
     let batches = keyed(&OLD_AND_NEW);
-    let mut t = Script::new();
-    t.holds(&batches);
+    let mut t = Script::holding(&batches);
     t.compacts(B1, 0..3, &batches[1..3]);
     let gone = [0, 1, 2, 3, 4].map(|offset| t.checkers.is_compacted(P0, Offset(offset)));
     assert_eq!(gone, [true, false, false, false, false]);
@@ -121,8 +99,7 @@ fn a_record_that_was_never_committed_is_not_compacted_away() {
 fn a_log_may_start_after_fully_compacted_batches() {
     for (start, codes) in [(1, &[][..]), (2, &["R8"])] {
         let batches = keyed(&OLD_AND_NEW);
-        let mut t = Script::new();
-        t.holds(&batches);
+        let mut t = Script::holding(&batches);
         t.compacts(B1, 0..3, &batches[1..3]);
         t.begins_again(B3, start);
         t.watermark(B3, 0, start, false);
@@ -133,8 +110,7 @@ fn a_log_may_start_after_fully_compacted_batches() {
 #[test]
 fn uncompacted_records_are_still_required() {
     let batches = keyed(&OLD_AND_NEW);
-    let mut t = Script::new();
-    t.holds(&batches);
+    let mut t = Script::holding(&batches);
     t.compacts(B1, 0..3, &batches[1..3]);
     t.append(&[B3], 2, &batches[2]);
     t.append(&[B3], 3, &batches[3]);
@@ -154,8 +130,7 @@ fn r12_cleaner_removes_a_required_record() {
         (&batches[..2], 0..1, "was not there"),
     ];
     for (kept, range, message) in table {
-        let mut t = Script::new();
-        t.holds(&batches);
+        let mut t = Script::holding(&batches);
         t.compacts(B1, range, kept);
         t.expect("R12");
         let detail = &t.checkers.violations()[0].detail;
@@ -181,8 +156,7 @@ fn r12_transaction_deleted_from_all_replicas_may_have_been_aborted() {
         [(2, true, true), (3, false, true), (3, true, false)]
     {
         let batches = keyed(&OLD_AND_NEW);
-        let mut t = Script::new();
-        t.holds(&batches);
+        let mut t = Script::holding(&batches);
         for (base, batch) in (0..).zip(&batches) {
             t.append(&[B3], base, batch);
         }
@@ -190,7 +164,6 @@ fn r12_transaction_deleted_from_all_replicas_may_have_been_aborted() {
             t.begins(node, deleted);
             t.effect(node, Effect::Trim { log: DATA, to: Offset(deleted) });
         }
-        let name = Arc::new(LogName::Partition { topic: "orders".into(), id: P0 });
         let mut chunks = batches.clone();
         if is_transactional {
             let builder = Builder::new().producer(ProducerId(9), ProducerEpoch(0), 2);
@@ -198,9 +171,7 @@ fn r12_transaction_deleted_from_all_replicas_may_have_been_aborted() {
             builder.append(Timestamp(1), Some(b"a"), Some(b"2"));
             chunks[2] = builder.build();
         }
-        let logs = vec![SurvivedLog { log: DATA, name, headers: Bytes::new(), chunks }];
-        t.checkers.stopped(B2);
-        t.checkers.started(B2, &Survived { logs, ..Survived::default() });
+        t.restarts(B2, &disk_with(&chunks));
         t.compacts(B2, 0..3, &batches[..2]);
         assert_eq!(t.codes().contains(&"R12"), is_owed, "{deleted} {is_transactional}");
     }
@@ -213,8 +184,7 @@ fn r12_tombstone_is_kept_until_it_expires() {
     for (watermarks, wait, codes) in
         [(true, 86_400, &[][..]), (true, 10, &["R12"]), (false, 86_400, &["R12"])]
     {
-        let mut t = Script::new();
-        t.holds(&batches);
+        let mut t = Script::holding(&batches);
         if watermarks {
             t.compacts(B1, 0..2, std::slice::from_ref(&marked));
             t.expect_nothing();
@@ -227,12 +197,7 @@ fn r12_tombstone_is_kept_until_it_expires() {
 
 #[test]
 fn a_replica_that_restarts_at_the_end_of_a_deleted_log_is_complete() {
-    let mut t = Script::new();
-    for (id, base) in records(1, 3).iter().zip(0..) {
-        t.append(&[B1, B2], base, &batch(base, 0, &[*id]));
-    }
-    t.change(isr(&[B1, B2]));
-    t.watermark(B1, 0, 3, true);
+    let mut t = Script::holding(&single_batches(3));
     t.begins(B1, 3);
     // The replica has nothing to truncate.
     t.begins(B3, 3);
@@ -264,12 +229,7 @@ fn a_partially_deleted_batch_is_present_or_reported_missing() {
 #[test]
 fn nothing_is_lost_where_everything_is_deleted() {
     for (deleted, codes) in [(3, &[][..]), (2, &["R11"])] {
-        let mut t = Script::new();
-        for (id, base) in records(1, 3).iter().zip(0..) {
-            t.append(&[B1, B2], base, &batch(base, 0, &[*id]));
-        }
-        t.change(isr(&[B1, B2]));
-        t.watermark(B1, 0, 3, true);
+        let mut t = Script::holding(&single_batches(3));
         for node in [B1, B2] {
             t.begins(node, deleted);
         }

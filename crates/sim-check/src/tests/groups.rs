@@ -171,20 +171,16 @@ fn g2_static_member_that_has_not_rejoined_is_exempt() {
 #[test]
 fn g3_another_member_lowers_an_offset() {
     let mut t = Cluster::new();
-    let first = t.offset(10, None);
-    t.counts(10, first, ("a", 1), None);
-    let second = t.offset(5, None);
-    t.counts(5, second, ("b", 2), None);
+    t.commit_offset(10, ("a", 1));
+    t.commit_offset(5, ("b", 2));
     assert_eq!(t.codes(), ["G3"]);
 }
 
 #[test]
 fn g3_commits_of_one_member_may_overtake_each_other() {
     let mut t = Cluster::new();
-    let first = t.offset(10, None);
-    t.counts(10, first, ("a", 1), None);
-    let second = t.offset(5, None);
-    t.counts(5, second, ("a", 1), None);
+    t.commit_offset(10, ("a", 1));
+    t.commit_offset(5, ("a", 1));
     t.expect_nothing();
 }
 
@@ -192,12 +188,10 @@ fn g3_commits_of_one_member_may_overtake_each_other() {
 fn g3_member_continues_from_an_unreported_commit() {
     for (next, codes) in [(7, &[][..]), (4, &["G3"])] {
         let mut t = Cluster::new();
-        let first = t.offset(10, None);
-        t.counts(10, first, ("a", 1), None);
+        t.commit_offset(10, ("a", 1));
         t.offset(5, None);
         t.term = LeaderEpoch(1);
-        let third = t.offset(next, None);
-        t.counts(next, third, ("b", 2), None);
+        t.commit_offset(next, ("b", 2));
         assert_eq!(t.codes(), codes, "{next}");
     }
 }
@@ -207,10 +201,8 @@ fn g3_marker_restores_an_older_offset() {
     let mut t = Cluster::new();
     t.begin(0);
     let staged = t.offset(5, Some((PRODUCER, 0)));
-    let plain = t.offset(6, None);
-    t.counts(6, plain, ("a", 1), None);
-    t.decide(1, true);
-    t.marker(OFFSETS, 1, true);
+    t.commit_offset(6, ("a", 1));
+    t.finish(&[OFFSETS], 1, true);
     t.expect_nothing();
     t.counts(5, staged, ("a", 1), Some(PRODUCER));
     t.expect("G3");
@@ -222,19 +214,16 @@ fn g3_marker_restores_an_older_offset() {
 fn g3_g4_paused_coordinator_reports_logged_commits_late() {
     let mut t = Cluster::new();
     t.group(1, &[("a", 1, &[0])]);
-    let first = t.offset(5, None);
-    t.counts(5, first, ("a", 1), None);
+    t.commit_offset(5, ("a", 1));
     let late = t.offset(6, None);
     t.term = LeaderEpoch(1);
     t.group(2, &[("b", 2, &[0])]);
-    let newer = t.offset(8, None);
-    t.counts(8, newer, ("b", 2), None);
+    t.commit_offset(8, ("b", 2));
     t.term = LeaderEpoch(0);
     t.counts(6, late, ("a", 1), None);
     t.group(1, &[("a", 1, &[0])]);
     t.term = LeaderEpoch(1);
-    let newest = t.offset(9, None);
-    t.counts(9, newest, ("b", 2), None);
+    t.commit_offset(9, ("b", 2));
     t.expect_nothing();
     let count = |check| t.checkers.count(check).checked;
     assert_eq!((count(Check::CommitFencing), count(Check::OffsetMonotone)), (4, 8));
@@ -306,20 +295,9 @@ fn j8_member_need_not_read_a_reassigned_partition() {
             let at = t.data(P0, 0, 0, &ids(&[number]));
             t.checkers.acknowledged(&"orders".into(), 0, ids(&[number])[0], Offset(at));
         }
-        t.decide(1, true);
-        t.marker(P0, 1, true);
+        t.finish(&[P0], 1, true);
         t.checkers.rebalanced(1, "g", &assigned("a", 1, &[0]));
-        let value = Some(ids(&[1])[0].to_value(16));
-        let record = ConsumedRecord {
-            topic: "orders".into(),
-            partition: 0,
-            offset: Offset(0),
-            timestamp: Timestamp(1),
-            key: None,
-            value,
-            headers: [].into(),
-        };
-        t.checkers.polled(1, &[record]);
+        t.poll(0, ids(&[1])[0]);
         t.group(2, &[(owner, 2, &[0])]);
         t.checkers.ended();
         let found: Vec<_> = t.codes().into_iter().filter(|code| *code == "J8").collect();
@@ -331,11 +309,9 @@ fn j8_member_need_not_read_a_reassigned_partition() {
 fn g4_an_offset_of_a_member_of_an_earlier_generation() {
     let mut t = Cluster::new();
     t.group(2, &[("b", 2, &[0])]);
-    let at = t.offset(5, None);
-    t.counts(5, at, ("b", 2), None);
+    t.commit_offset(5, ("b", 2));
     t.expect_nothing();
-    let at = t.offset(6, None);
-    t.counts(6, at, ("a", 1), None);
+    t.commit_offset(6, ("a", 1));
     assert_eq!(t.codes(), ["G4"]);
 }
 
@@ -352,8 +328,7 @@ fn g4_earlier_epoch_is_valid_for_partitions_owned_since_then() {
         t.group(1, &[("a", 1, &[0, 1])]);
         t.group(2, &[("a", 2, if kept { &[0] } else { &[] })]);
         t.group(3, &[("a", 3, &[0])]);
-        let at = t.offset(5, None);
-        t.counts(5, at, ("a", 1), None);
+        t.commit_offset(5, ("a", 1));
         commit_request(&mut t, "a", 1, ErrorCode::None);
         assert_eq!(t.codes(), codes, "{by_epochs} {kept}");
     }
@@ -364,8 +339,7 @@ fn g4_offset_from_an_unknown_member() {
     for by in [("c", 2), ("b", 3), ("b", 1), ("", 2), ("", -1)] {
         let mut t = Cluster::new();
         t.group(2, &[("b", 2, &[0])]);
-        let at = t.offset(5, None);
-        t.counts(5, at, by, None);
+        t.commit_offset(5, by);
         assert_eq!(t.codes(), ["G4"], "{by:?}");
     }
 }
@@ -381,8 +355,7 @@ fn g4_kip_848_member_may_commit_kept_partitions_with_an_old_epoch() {
         }
         t.group(1, &[("a", 1, had)]);
         t.group(3, &[("a", 3, &[0, 1])]);
-        let at = t.offset(5, None);
-        t.counts(5, at, ("a", 1), None);
+        t.commit_offset(5, ("a", 1));
         assert_eq!(t.codes(), codes, "{speaks_new} {had:?}");
     }
 }
@@ -407,8 +380,7 @@ fn g4_new_coordinator_accepts_offsets_from_an_unknown_member() {
         let mut t = Cluster::new();
         t.group(1, &[("a", 1, &[0])]);
         t.term = LeaderEpoch(1);
-        let at = t.offset(5, None);
-        t.counts(5, at, by, None);
+        t.commit_offset(5, by);
         assert_eq!(t.codes(), codes, "{by:?}");
     }
 }
@@ -430,8 +402,7 @@ fn g2_late_report_does_not_restore_a_removed_member() {
 fn g4_an_admin_moves_the_offsets_of_a_group_without_members() {
     let mut t = Cluster::new();
     t.group(2, &[]);
-    let at = t.offset(5, None);
-    t.counts(5, at, ("", -1), None);
+    t.commit_offset(5, ("", -1));
     t.expect_nothing();
 }
 
@@ -497,8 +468,7 @@ fn begins(policy: OffsetReset, to: OffsetReset, offset: i64) -> Vec<&'static str
             t.begin(0);
         }
     }
-    t.decide(1, true);
-    t.marker(P0, 1, true);
+    t.finish(&[P0], 1, true);
     t.effect(B1, Effect::Trim { log: DATA, to: Offset(4) });
     for offset in [Offset::NONE, Offset(offset)] {
         let note = ResetNote { topic: "orders".into(), partition: 0, to, offset };
@@ -546,8 +516,7 @@ fn g6_still_applies_after_many_commits() {
     for counted in [true, false] {
         let mut t = Cluster::new();
         for offset in 1..=200 {
-            let at = t.offset(offset, None);
-            t.counts(offset, at, ("a", 1), None);
+            t.commit_offset(offset, ("a", 1));
             t.checkers.committed(1, "g", slice::from_ref(&position(offset)), &Outcome::Done);
         }
         t.checkers.committed(1, "g", slice::from_ref(&position(3)), &Outcome::Done);
@@ -572,8 +541,7 @@ fn g6_coordinator_reports_an_uncommitted_offset() {
 fn g6_an_owned_partitions_offset_is_removed() {
     let mut t = Cluster::new();
     t.group(1, &[("a", 1, &[0])]);
-    let at = t.offset(-1, None);
-    t.counts(-1, at, ("", -1), None);
+    t.commit_offset(-1, ("", -1));
     assert_eq!(t.codes(), ["G6"]);
 }
 

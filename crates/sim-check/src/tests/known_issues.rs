@@ -28,11 +28,7 @@ impl Script {
     /// metadata.
     fn raise(&mut self, heard: bool) {
         self.hears(self.metadata_end + -1);
-        self.commit_metadata(&[MetadataRecord::Config {
-            resource: ConfigResource::Topic("orders".into()),
-            name: "min.insync.replicas".into(),
-            value: Some("3".into()),
-        }]);
+        self.commit_metadata(&[topic_config("min.insync.replicas", "3")]);
         if heard {
             self.hears(self.metadata_end + -1);
         }
@@ -123,11 +119,8 @@ fn replaced_leader_commits_with_too_few_replicas() {
 /// A batch is committed and deleted. B3 then becomes leader and accepts another batch with the same
 /// sequence number.
 fn forgotten(restart: bool, knows: bool, number: i32) -> Script {
-    let mut t = Script::new();
     let ids = records(1, 2);
-    t.append(&[B1, B2], 0, &batch_of(0, 0, 0, 0, &ids[..1]));
-    t.change(isr(&[B1, B2]));
-    t.watermark(B1, 0, 1, true);
+    let mut t = Script::holding(&[batch_of(0, 0, 0, 0, &ids[..1])]);
     t.begins(B1, 1);
     if restart {
         t.begins_again(B3, 1);
@@ -169,11 +162,8 @@ fn a_producer_that_a_follower_has_forgotten() {
 
 #[test]
 fn a_leader_that_has_forgotten_a_producer_is_removed_before_its_batch_is_committed() {
-    let mut t = Script::new();
     let ids = records(1, 1);
-    t.append(&[B1, B2], 0, &batch_of(0, 0, 0, 0, &ids));
-    t.change(isr(&[B1, B2]));
-    t.watermark(B1, 0, 1, true);
+    let mut t = Script::holding(&[batch_of(0, 0, 0, 0, &ids)]);
     t.begins(B1, 1);
     t.begins_again(B3, 1);
     t.change(PartitionChange { leader: Some(B3), ..isr(&[B3, B2]) });

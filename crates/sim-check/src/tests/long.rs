@@ -5,12 +5,7 @@ use super::*;
 #[test]
 fn an_empty_log_may_start_only_at_a_deleted_offset() {
     for (trimmed, codes) in [(true, &[][..]), (false, &["R8"])] {
-        let mut t = Script::new();
-        for (id, base) in records(1, 3).iter().zip(0..) {
-            t.append(&[B1, B2], base, &batch(base, 0, &[*id]));
-        }
-        t.change(isr(&[B1, B2]));
-        t.watermark(B1, 0, 3, true);
+        let mut t = Script::holding(&single_batches(3));
         if trimmed {
             t.effect(B1, Effect::Trim { log: DATA, to: Offset(2) });
         }

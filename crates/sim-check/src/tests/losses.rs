@@ -1,33 +1,13 @@
 //! Tests disk losses: which ones the protocol tolerates, and which replicas may be elected
 //! afterward.
 
-use seedlog::machine::SurvivedLog;
-
 use super::*;
-
-/// Returns the partition data that survived on a broker's disk.
-fn kept(batches: &[Bytes]) -> Survived {
-    let log = SurvivedLog {
-        log: DATA,
-        name: Arc::new(LogName::Partition { topic: "orders".into(), id: P0 }),
-        headers: Bytes::new(),
-        chunks: batches.to_vec(),
-    };
-    Survived { files: Vec::new(), logs: vec![log] }
-}
 
 /// Returns a batch with a flipped bit in its last record.
 fn rotten(batch: &Bytes) -> Bytes {
     let mut bytes = batch.to_vec();
     *bytes.last_mut().unwrap() ^= 1;
     bytes.into()
-}
-
-impl Script {
-    fn restarts(&mut self, node: NodeId, with: &Survived) {
-        self.checkers.stopped(node);
-        self.checkers.started(node, with);
-    }
 }
 
 #[test]
@@ -40,7 +20,7 @@ fn corruption_counts_as_a_loss() {
         t.watermark(B1, 0, 1, true);
         t.change(isr(&[B1]));
         for node in losers {
-            t.restarts(*node, &kept(&[rotten(&whole)]));
+            t.restarts(*node, &disk_with(&[rotten(&whole)]));
         }
         t.note(B2, Event::Registered { epoch: epoch_of(B2) });
         t.effect(B2, Effect::Truncate { log: DATA, to: Offset(0) });
@@ -54,13 +34,10 @@ fn corruption_counts_as_a_loss() {
 fn one_loss_is_too_many_only_if_a_reassignment_has_left_one_copy() {
     // B3 never has the record. B2 removes its log, validly or not, and B1 loses its disk.
     for (replicas, expected) in [([B1, B3], &[][..]), ([B1, B2], &["R11"])] {
-        let mut t = Script::new();
-        t.append(&[B1, B2], 0, &batch(0, 0, &records(1, 1)));
-        t.change(isr(&[B1, B2]));
-        t.watermark(B1, 0, 1, true);
+        let mut t = Script::holding(&single_batches(1));
         t.change(PartitionChange { replicas: Some(replicas.into()), ..isr(&[B1]) });
         t.effect(B2, Effect::Remove { log: DATA });
-        t.restarts(B1, &kept(&[]));
+        t.restarts(B1, &disk_with(&[]));
         assert_eq!(t.codes(), expected, "{replicas:?}");
     }
 }
@@ -69,10 +46,10 @@ fn one_loss_is_too_many_only_if_a_reassignment_has_left_one_copy() {
 fn loss_of_a_batch_that_is_committed_later_counts() {
     let mut t = Script::new();
     t.append(&[B1, B2, B3], 0, &batch(0, 0, &records(1, 1)));
-    t.restarts(B2, &kept(&[]));
-    t.restarts(B3, &kept(&[]));
+    t.restarts(B2, &disk_with(&[]));
+    t.restarts(B3, &disk_with(&[]));
     t.watermark(B1, 0, 1, true);
-    t.restarts(B1, &kept(&[]));
+    t.restarts(B1, &disk_with(&[]));
     t.expect_nothing();
 }
 
@@ -85,8 +62,8 @@ fn a_batch_is_lost_though_a_truncated_one_has_come_back_at_its_offset() {
     t.append(&[B1, B2], 0, &batch(0, 1, &records(2, 1)));
     t.change(isr(&[B1, B2]));
     t.watermark(B1, 1, 1, true);
-    t.restarts(B2, &kept(&[truncated]));
-    t.restarts(B1, &kept(&[]));
+    t.restarts(B2, &disk_with(&[truncated]));
+    t.restarts(B1, &disk_with(&[]));
     t.expect_nothing();
 }
 
@@ -95,30 +72,27 @@ fn loss_of_a_batch_that_is_never_committed_does_not_count() {
     let mut t = Script::new();
     let lost = batch(0, 0, &records(1, 1));
     t.append(&[B1, B2, B3], 0, &lost);
-    t.restarts(B2, &kept(&[]));
-    t.restarts(B3, &kept(&[]));
+    t.restarts(B2, &disk_with(&[]));
+    t.restarts(B3, &disk_with(&[]));
     t.effect(B1, Effect::Truncate { log: DATA, to: Offset(0) });
     t.append(&[B1], 0, &batch(0, 1, &records(2, 1)));
     t.watermark(B1, 1, 1, true);
-    t.restarts(B1, &kept(&[]));
+    t.restarts(B1, &disk_with(&[]));
     assert_eq!(t.codes(), ["R11"]);
 }
 
 #[test]
 fn rejoining_the_isr_clears_a_loss() {
-    let mut t = Script::new();
     let whole = batch(0, 0, &records(1, 1));
-    t.append(&[B1, B2], 0, &whole);
-    t.change(isr(&[B1, B2]));
-    t.watermark(B1, 0, 1, true);
-    t.restarts(B2, &kept(&[]));
+    let mut t = Script::holding(std::slice::from_ref(&whole));
+    t.restarts(B2, &disk_with(&[]));
     t.change(isr(&[B1]));
     t.append(&[B2], 0, &whole);
     t.note(B2, Event::Registered { epoch: epoch_of(B2) });
     t.change(isr(&[B1, B2]));
-    t.restarts(B1, &kept(&[]));
+    t.restarts(B1, &disk_with(&[]));
     t.expect_nothing();
-    t.restarts(B2, &kept(std::slice::from_ref(&whole)));
+    t.restarts(B2, &disk_with(std::slice::from_ref(&whole)));
     t.note(B1, Event::Registered { epoch: epoch_of(B1) });
     t.change(isr(&[B1]));
     t.expect("R4");
@@ -127,10 +101,7 @@ fn rejoining_the_isr_clears_a_loss() {
 #[test]
 fn r11_the_last_copy_is_cut_off_or_removed() {
     for effect in [Effect::Truncate { log: DATA, to: Offset(0) }, Effect::Remove { log: DATA }] {
-        let mut t = Script::new();
-        t.append(&[B1, B2], 0, &batch(0, 0, &records(1, 1)));
-        t.change(isr(&[B1, B2]));
-        t.watermark(B1, 0, 1, true);
+        let mut t = Script::holding(&single_batches(1));
         t.effect(B1, effect.clone());
         assert!(!t.codes().contains(&"R11"), "b2 holds it");
         t.effect(B2, effect);
@@ -142,10 +113,7 @@ fn r11_the_last_copy_is_cut_off_or_removed() {
 fn the_last_known_leader_may_be_elected_as_the_last_candidate_restarts() {
     let elected = PartitionChange { leader: Some(B3), elr: Some(Vec::new()), ..isr(&[B3]) };
     for (restarts, exempt) in [(B2, true), (B3, false)] {
-        let mut t = Script::new();
-        t.append(&[B1, B2], 0, &batch(0, 0, &records(1, 1)));
-        t.change(isr(&[B1, B2]));
-        t.watermark(B1, 0, 1, true);
+        let mut t = Script::holding(&single_batches(1));
         t.change(PartitionChange {
             leader: Some(NodeId::NONE),
             elr: Some(vec![B2]),
@@ -153,15 +121,7 @@ fn the_last_known_leader_may_be_elected_as_the_last_candidate_restarts() {
             ..isr(&[])
         });
         let epoch = BrokerEpoch(t.metadata_end.0);
-        let registers = MetadataRecord::RegisterBroker {
-            node: restarts,
-            epoch,
-            incarnation: Uuid([0, 0, 0, 9]),
-            directory: Uuid::ZERO,
-            endpoint: Endpoint { host: "b".into(), port: 1 },
-            listeners: Default::default(),
-            rack: None,
-        };
+        let registers = register_broker(restarts, epoch, Uuid([0, 0, 0, 9]));
         let elected = MetadataRecord::PartitionChange { id: P0, change: elected.clone() };
         t.expect_nothing();
         t.commit_metadata(&[registers, elected]);
@@ -196,15 +156,8 @@ fn more_lossy_crashes_than_the_protocol_survives_are_exempt() {
 
 #[test]
 fn losses_after_a_requested_unclean_election_are_allowed() {
-    let mut t = Script::new();
-    t.append(&[B1, B2], 0, &batch(0, 0, &records(1, 1)));
-    t.change(isr(&[B1, B2]));
-    t.watermark(B1, 0, 1, true);
-    t.commit_metadata(&[MetadataRecord::Config {
-        resource: ConfigResource::Topic("orders".into()),
-        name: "unclean.leader.election.enable".into(),
-        value: Some("true".into()),
-    }]);
+    let mut t = Script::holding(&single_batches(1));
+    t.commit_metadata(&[topic_config("unclean.leader.election.enable", "true")]);
     t.change(PartitionChange { leader: Some(B3), ..isr(&[B3]) });
     t.leads(B3, 1);
     t.expect_nothing();
@@ -213,10 +166,7 @@ fn losses_after_a_requested_unclean_election_are_allowed() {
 #[test]
 fn losses_after_an_unclean_election_by_an_operator_are_exempt() {
     for requested in [false, true] {
-        let mut t = Script::new();
-        t.append(&[B1, B2], 0, &batch(0, 0, &records(1, 1)));
-        t.change(isr(&[B1, B2]));
-        t.watermark(B1, 0, 1, true);
+        let mut t = Script::holding(&single_batches(1));
         t.change(PartitionChange { leader: Some(NodeId::NONE), ..isr(&[]) });
         if requested {
             t.checkers.allow_unclean(P0);
@@ -228,13 +178,10 @@ fn losses_after_an_unclean_election_by_an_operator_are_exempt() {
 
 #[test]
 fn an_unclean_election_of_a_complete_log_excuses_no_loss() {
-    let mut t = Script::new();
-    t.append(&[B1, B2], 0, &batch(0, 0, &records(1, 1)));
-    t.change(isr(&[B1, B2]));
-    t.watermark(B1, 0, 1, true);
-    let nobody =
+    let mut t = Script::holding(&single_batches(1));
+    let leaderless =
         PartitionChange { leader: Some(NodeId::NONE), last_known_elr: Some(vec![B2]), ..isr(&[]) };
-    t.change(nobody);
+    t.change(leaderless);
     t.change(PartitionChange { leader: Some(B2), ..isr(&[B2]) });
     t.leads(B2, 1);
     t.expect_nothing();

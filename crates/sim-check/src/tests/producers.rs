@@ -102,7 +102,7 @@ fn refused(held: &[Bytes], sent: Bytes, later: u64) -> Vec<&'static str> {
 #[test]
 fn p6_retry_of_a_logged_batch_is_rejected() {
     let one = |base: i64| batch(base, 0, &records(1 + base.unsigned_abs(), 1));
-    let held: Vec<Bytes> = (0..6).map(one).collect();
+    let held = single_batches(6);
     let none: Vec<&str> = Vec::new();
     assert_eq!(refused(&held, one(1), 0), ["P6"]);
     assert_eq!(refused(&held, one(0), 0), none, "the sixth most recent batch may be forgotten");
@@ -181,8 +181,7 @@ fn j5_consumer_may_skip_records_after_a_seek() {
 #[test]
 fn j5_only_deleted_records_may_be_skipped() {
     for (deleted, codes) in [(2, &[][..]), (1, &["J5"])] {
-        let batch_at = |(base, number)| batch(base, 0, &records(number, 1));
-        let mut t = committed(&[(0, 1), (1, 2), (2, 3)].map(batch_at));
+        let mut t = committed(&single_batches(3));
         t.poll(0, records(1, 1)[0]);
         t.effect(B1, Effect::Trim { log: DATA, to: Offset(deleted) });
         t.poll(2, records(3, 1)[0]);
@@ -194,8 +193,7 @@ fn j5_only_deleted_records_may_be_skipped() {
 fn j5_records_below_the_log_start_are_deleted_even_if_their_batch_remains() {
     let mut t = committed(&[batch(0, 0, &records(1, 3))]);
     t.poll(0, records(1, 1)[0]);
-    let (file, value) = (FileKey::LogStart(DATA), log::encode_offset(Offset(2)));
-    t.effect(B1, Effect::Save { file, value });
+    t.begins(B1, 2);
     t.poll(2, records(3, 1)[0]);
     t.expect_nothing();
 }

@@ -44,10 +44,7 @@ fn r2_different_records_at_one_epoch_and_offset() {
 
 #[test]
 fn r3_a_leader_without_a_committed_record() {
-    let mut t = Script::new();
-    t.append(&[B1, B2], 0, &batch(0, 0, &records(1, 1)));
-    t.change(isr(&[B1, B2]));
-    t.watermark(B1, 0, 1, true);
+    let mut t = Script::holding(&single_batches(1));
     t.expect_nothing();
     t.change(PartitionChange { leader: Some(B3), ..isr(&[B3, B2]) });
     t.leads(B3, 1);
@@ -208,15 +205,7 @@ fn r10_partition_epoch_decreases() {
 
 #[test]
 fn r10_one_incarnation_registered_twice() {
-    let again = |epoch: Offset| MetadataRecord::RegisterBroker {
-        node: B1,
-        epoch: BrokerEpoch(epoch.0),
-        incarnation: Uuid([1; 4]),
-        directory: Uuid::ZERO,
-        endpoint: Endpoint { host: "b".into(), port: 1 },
-        listeners: Default::default(),
-        rack: None,
-    };
+    let again = |epoch: Offset| register_broker(B1, BrokerEpoch(epoch.0), Uuid([1; 4]));
     let mut t = Script::new();
     t.commit_metadata(&[again(t.metadata_end)]);
     t.expect_nothing();

@@ -1,5 +1,7 @@
 //! A builder for test histories.
 
+use seedlog::machine::SurvivedLog;
+
 use super::*;
 
 pub const TOPIC: Uuid = Uuid([0, 0, 0, 1]);
@@ -75,15 +77,7 @@ impl Script {
         }
         let mut changes = Vec::new();
         for node in [B1, B2, B3] {
-            changes.push(MetadataRecord::RegisterBroker {
-                node,
-                epoch: epoch_of(node),
-                incarnation: Uuid::ZERO,
-                directory: Uuid::ZERO,
-                endpoint: Endpoint { host: "b".into(), port: 1 },
-                listeners: Default::default(),
-                rack: None,
-            });
+            changes.push(register_broker(node, epoch_of(node), Uuid::ZERO));
             changes.push(MetadataRecord::BrokerChange {
                 node,
                 epoch: epoch_of(node),
@@ -92,11 +86,7 @@ impl Script {
             });
         }
         changes.push(MetadataRecord::Topic { name: "orders".into(), id: TOPIC });
-        changes.push(MetadataRecord::Config {
-            resource: ConfigResource::Topic("orders".into()),
-            name: "min.insync.replicas".into(),
-            value: Some("2".into()),
-        });
+        changes.push(topic_config("min.insync.replicas", "2"));
         changes.push(MetadataRecord::Partition { id: P0, state: registration() });
         script.commit_metadata(&changes);
         for node in [B1, B2, B3] {
@@ -107,6 +97,28 @@ impl Script {
         script.leads(B1, 0);
         script.expect_nothing();
         script
+    }
+
+    /// Creates a history in which B1 and B2 have committed these single-record batches.
+    pub fn holding(batches: &[Bytes]) -> Self {
+        let mut script = Script::new();
+        script.holds(batches);
+        script
+    }
+
+    /// Commits these batches on B1 and B2, which are in sync.
+    pub fn holds(&mut self, batches: &[Bytes]) {
+        for (base, batch) in (0..).zip(batches) {
+            self.append(&[B1, B2], base, batch);
+        }
+        self.change(isr(&[B1, B2]));
+        self.watermark(B1, 0, i64::try_from(batches.len()).unwrap(), true);
+        self.expect_nothing();
+    }
+
+    pub fn restarts(&mut self, node: NodeId, disk: &Survived) {
+        self.checkers.stopped(node);
+        self.checkers.started(node, disk);
     }
 
     pub fn effect(&mut self, node: NodeId, effect: Effect) {
@@ -177,16 +189,7 @@ impl Script {
     }
 
     pub fn poll(&mut self, offset: i64, record: RecordId) {
-        let consumed = ConsumedRecord {
-            topic: "orders".into(),
-            partition: 0,
-            offset: Offset(offset),
-            timestamp: Timestamp(1),
-            key: None,
-            value: Some(record.to_value(16)),
-            headers: Vec::new(),
-        };
-        self.checkers.polled(1, &[consumed]);
+        self.checkers.polled(1, &[consumed(offset, record)]);
     }
 
     pub fn codes(&self) -> Vec<&'static str> {
@@ -205,6 +208,51 @@ impl Script {
     pub fn expect_nothing(&self) {
         assert_eq!(self.checkers.violations(), []);
     }
+}
+
+/// Returns the first `count` records, each in a batch of its own.
+pub fn single_batches(count: u64) -> Vec<Bytes> {
+    (0..).zip(records(1, count)).map(|(base, id)| batch(base, 0, &[id])).collect()
+}
+
+/// Returns the partition data that survived on a broker's disk.
+pub fn disk_with(batches: &[Bytes]) -> Survived {
+    let log = SurvivedLog {
+        log: DATA,
+        name: Arc::new(LogName::Partition { topic: "orders".into(), id: P0 }),
+        headers: Bytes::new(),
+        chunks: batches.to_vec(),
+    };
+    Survived { files: Vec::new(), logs: vec![log] }
+}
+
+pub fn consumed(offset: i64, record: RecordId) -> ConsumedRecord {
+    ConsumedRecord {
+        topic: "orders".into(),
+        partition: 0,
+        offset: Offset(offset),
+        timestamp: Timestamp(1),
+        key: None,
+        value: Some(record.to_value(16)),
+        headers: Vec::new(),
+    }
+}
+
+pub fn register_broker(node: NodeId, epoch: BrokerEpoch, incarnation: Uuid) -> MetadataRecord {
+    MetadataRecord::RegisterBroker {
+        node,
+        epoch,
+        incarnation,
+        directory: Uuid::ZERO,
+        endpoint: Endpoint { host: "b".into(), port: 1 },
+        listeners: Default::default(),
+        rack: None,
+    }
+}
+
+pub fn topic_config(name: &str, value: &str) -> MetadataRecord {
+    let resource = ConfigResource::Topic("orders".into());
+    MetadataRecord::Config { resource, name: name.into(), value: Some(value.into()) }
 }
 
 pub fn registration() -> PartitionImage {

@@ -13,38 +13,45 @@ use super::*;
 const COMMIT: Decision = Decision::Commit;
 const ABORT: Decision = Decision::Abort;
 
-/// Writes a record to each partition in a transaction that its coordinator decides to commit.
-fn decided(t: &mut Cluster) {
+/// Opens a transaction and writes record 1 to the first partition. The producer has reported the
+/// records in `sent`.
+fn ongoing(sent: &[u64]) -> Cluster {
+    let mut t = Cluster::new();
     t.begin(0);
-    t.sent(1, &ids(&[1, 2]));
+    t.sent(1, &ids(sent));
     t.data(P0, 0, 0, &ids(&[1]));
+    t
+}
+
+/// Writes a record to each partition in a transaction that its coordinator decides to commit.
+fn decided() -> Cluster {
+    let mut t = ongoing(&[1, 2]);
     t.data(P1, 0, 0, &ids(&[2]));
     t.checkers.transaction_ending(transaction(1), COMMIT);
     t.decide(1, true);
+    t
 }
 
 /// Commits and acknowledges that transaction.
-fn committed(t: &mut Cluster) {
-    decided(t);
+fn committed() -> Cluster {
+    let mut t = decided();
     t.checkers.transaction_ended(transaction(1), COMMIT, &Outcome::Done);
     t.marker(P0, 1, true);
     t.marker(P1, 1, true);
+    t
 }
 
 /// Writes a record to the first partition in a transaction that is aborted in epoch 0.
-fn aborted(t: &mut Cluster) {
-    t.begin(0);
-    t.sent(1, &ids(&[1]));
-    t.data(P0, 0, 0, &ids(&[1]));
+fn aborted() -> Cluster {
+    let mut t = ongoing(&[1]);
     t.checkers.transaction_ending(transaction(1), ABORT);
-    t.decide(1, false);
-    t.marker(P0, 1, false);
+    t.finish(&[P0], 1, false);
+    t
 }
 
 #[test]
 fn a_valid_history_passes_and_evaluates_every_check() {
-    let mut t = Cluster::new();
-    aborted(&mut t);
+    let mut t = aborted();
     t.checkers.transaction_ended(transaction(1), ABORT, &Outcome::Done);
     t.begin(1);
     t.sent(2, &ids(&[2, 3]));
@@ -106,8 +113,7 @@ fn t1_a_step_from_a_state_that_the_log_does_not_have() {
 
 #[test]
 fn t1_a_transaction_that_is_complete_before_its_last_marker() {
-    let mut t = Cluster::new();
-    decided(&mut t);
+    let mut t = decided();
     t.marker(P0, 1, true);
     t.expect_nothing();
     t.complete(1);
@@ -124,9 +130,7 @@ fn t1_aborting_an_empty_transaction_bumps_the_epoch() {
 
 #[test]
 fn t2_a_marker_of_the_other_type() {
-    let mut t = Cluster::new();
-    t.begin(0);
-    t.data(P0, 0, 0, &ids(&[1]));
+    let mut t = ongoing(&[]);
     t.decide(1, false);
     t.marker(P0, 1, true);
     assert_eq!(t.codes(), ["T2"]);
@@ -134,9 +138,7 @@ fn t2_a_marker_of_the_other_type() {
 
 #[test]
 fn t2_a_marker_before_anything_is_decided() {
-    let mut t = Cluster::new();
-    t.begin(0);
-    t.data(P0, 0, 0, &ids(&[1]));
+    let mut t = ongoing(&[]);
     t.write(1, TransactionState::PrepareCommit);
     t.marker(P0, 1, true);
     assert_eq!(t.codes(), ["T2"]);
@@ -144,8 +146,7 @@ fn t2_a_marker_before_anything_is_decided() {
 
 #[test]
 fn t2_late_marker_of_the_previous_transaction() {
-    let mut t = Cluster::new();
-    committed(&mut t);
+    let mut t = committed();
     t.begin(1);
     t.sent(2, &ids(&[3]));
     t.data(P0, 1, 0, &ids(&[3]));
@@ -157,12 +158,8 @@ fn t2_late_marker_of_the_previous_transaction() {
 
 #[test]
 fn t2_commit_was_not_requested() {
-    let mut t = Cluster::new();
-    t.begin(0);
-    t.sent(1, &ids(&[1]));
-    t.data(P0, 0, 0, &ids(&[1]));
-    t.decide(1, true);
-    t.marker(P0, 1, true);
+    let mut t = ongoing(&[1]);
+    t.finish(&[P0], 1, true);
     assert_eq!(t.codes(), ["T2"]);
 }
 
@@ -171,23 +168,20 @@ fn t2_partition_was_not_added_to_the_transaction() {
     let mut t = Cluster::new();
     t.begin(0);
     t.data(COPIES, 0, 0, &ids(&[1]));
-    t.decide(1, true);
-    t.marker(COPIES, 1, true);
+    t.finish(&[COPIES], 1, true);
     assert_eq!(t.codes(), ["T2"]);
 }
 
 #[test]
 fn t2_duplicate_marker_ends_no_transaction() {
-    let mut t = Cluster::new();
-    committed(&mut t);
+    let mut t = committed();
     t.marker(P0, 1, true);
     t.expect_nothing();
 }
 
 #[test]
 fn t3_transaction_is_committed_in_one_partition_and_aborted_in_another() {
-    let mut t = Cluster::new();
-    decided(&mut t);
+    let mut t = decided();
     t.marker(P0, 1, true);
     t.marker(P1, 1, false);
     t.expect("T3");
@@ -196,12 +190,9 @@ fn t3_transaction_is_committed_in_one_partition_and_aborted_in_another() {
 #[test]
 fn t4_read_committed_consumer_gets_an_undecided_or_aborted_record() {
     for decided in [false, true] {
-        let mut t = Cluster::new();
-        t.begin(0);
-        t.data(P0, 0, 0, &ids(&[1]));
+        let mut t = ongoing(&[]);
         if decided {
-            t.decide(1, false);
-            t.marker(P0, 1, false);
+            t.finish(&[P0], 1, false);
         }
         t.expect_nothing();
         t.poll(0, ids(&[1])[0]);
@@ -220,21 +211,18 @@ fn t4_read_uncommitted_consumer_may_get_any_record() {
 
 #[test]
 fn j5_j8_aborted_records_are_not_left_out() {
-    let mut t = Cluster::new();
-    committed(&mut t);
+    let mut t = committed();
     t.poll(0, ids(&[1])[0]);
     t.begin(1);
     t.data(P0, 1, 0, &ids(&[3]));
     t.acknowledged(ids(&[3])[0], 2);
-    t.decide(2, false);
-    t.marker(P0, 2, false);
+    t.finish(&[P0], 2, false);
     t.checkers.ended();
     t.expect_nothing();
     t.begin(2);
     t.data(P0, 2, 0, &ids(&[4]));
     t.acknowledged(ids(&[4])[0], 4);
-    t.decide(3, true);
-    t.marker(P0, 3, true);
+    t.finish(&[P0], 3, true);
     t.checkers.ended();
     assert_eq!(t.codes(), ["J8"]);
     t.poll(4, ids(&[4])[0]);
@@ -243,9 +231,7 @@ fn j5_j8_aborted_records_are_not_left_out() {
 
 #[test]
 fn t5_transaction_never_ends() {
-    let mut t = Cluster::new();
-    t.begin(0);
-    t.data(P0, 0, 0, &ids(&[1]));
+    let mut t = ongoing(&[]);
     assert!(t.checkers.open_transaction().is_some());
     t.checkers.ended();
     assert_eq!(t.codes(), ["T5"]);
@@ -258,9 +244,7 @@ fn t5_transaction_hangs_past_its_limit() {
         t.checkers.hanging_transaction().is_some()
     };
     for decided in [false, true] {
-        let mut t = Cluster::new();
-        t.begin(0);
-        t.data(P0, 0, 0, &ids(&[1]));
+        let mut t = ongoing(&[]);
         if decided {
             t.decide(1, true);
         }
@@ -270,12 +254,9 @@ fn t5_transaction_hangs_past_its_limit() {
         assert!(hangs(&mut t, limit + 1), "{decided}");
     }
     // One transaction is aborted in time, and another begins.
-    let mut t = Cluster::new();
-    t.begin(0);
-    t.data(P0, 0, 0, &ids(&[1]));
+    let mut t = ongoing(&[]);
     assert!(!hangs(&mut t, 35));
-    t.decide(1, false);
-    t.marker(P0, 1, false);
+    t.finish(&[P0], 1, false);
     t.begin(1);
     t.data(P0, 1, 0, &ids(&[1]));
     assert!(!hangs(&mut t, 75) && t.checkers.open_transaction().is_some());
@@ -304,9 +285,7 @@ fn stable_at(t: &mut Cluster, stable: i64) -> Vec<&'static str> {
 
 #[test]
 fn t6_a_last_stable_offset_above_an_open_transaction() {
-    let mut t = Cluster::new();
-    t.begin(0);
-    t.data(P0, 0, 0, &ids(&[1]));
+    let mut t = ongoing(&[]);
     assert!(stable_at(&mut t, 0).is_empty());
     assert_eq!(stable_at(&mut t, 1), ["T6"]);
 }
@@ -316,9 +295,7 @@ fn t6_a_last_stable_offset_above_an_open_transaction() {
 #[test]
 fn t6_deleted_records_do_not_limit_the_last_stable_offset() {
     for (is_local, codes) in [(false, &[][..]), (true, &["T6"])] {
-        let mut t = Cluster::new();
-        t.begin(0);
-        t.data(P0, 0, 0, &ids(&[1]));
+        let mut t = ongoing(&[]);
         if is_local {
             t.data(P0, 0, 1, &ids(&[2]));
         } else {
@@ -356,8 +333,7 @@ fn successor(t: &mut Cluster, epoch: i16) {
 
 #[test]
 fn t8_a_zombie_writes_after_its_successor_has_its_epoch() {
-    let mut t = Cluster::new();
-    committed(&mut t);
+    let mut t = committed();
     successor(&mut t, 2);
     t.data_of(ProducerId(71), P0, 0, 0, &[RecordId { source: 2, number: 1 }]);
     t.expect_nothing();
@@ -377,8 +353,7 @@ fn t8_a_zombies_transaction_is_decided() {
 
 #[test]
 fn t8_zombie_continues_after_its_transactional_id_gets_a_new_producer_id() {
-    let mut t = Cluster::new();
-    committed(&mut t);
+    let mut t = committed();
     t.producer = ProducerId(71);
     t.begin(0);
     t.data_of(ProducerId(71), P0, 0, 0, &[RecordId { source: 2, number: 1 }]);
@@ -410,10 +385,7 @@ fn t9_reported_outcome_differs_from_the_marker() {
         (COMMIT, &unknown, true, true),
         (COMMIT, &unknown, false, true),
     ] {
-        let mut t = Cluster::new();
-        t.begin(0);
-        t.sent(1, &ids(&[1]));
-        t.data(P0, 0, 0, &ids(&[1]));
+        let mut t = ongoing(&[1]);
         t.checkers.transaction_ending(transaction(1), requested);
         t.decide(1, commit);
         t.checkers.transaction_ended(transaction(1), requested, outcome);
@@ -425,10 +397,7 @@ fn t9_reported_outcome_differs_from_the_marker() {
 
 #[test]
 fn t9_a_committed_transaction_lacks_a_record() {
-    let mut t = Cluster::new();
-    t.begin(0);
-    t.sent(1, &ids(&[1, 2]));
-    t.data(P0, 0, 0, &ids(&[1]));
+    let mut t = ongoing(&[1, 2]);
     t.checkers.transaction_ending(transaction(1), COMMIT);
     t.checkers.transaction_ended(transaction(1), COMMIT, &Outcome::Done);
     assert_eq!(t.codes(), ["T9"]);
@@ -436,10 +405,7 @@ fn t9_a_committed_transaction_lacks_a_record() {
 
 #[test]
 fn t9_a_committed_transaction_that_never_becomes_visible() {
-    let mut t = Cluster::new();
-    t.begin(0);
-    t.sent(1, &ids(&[1]));
-    t.data(P0, 0, 0, &ids(&[1]));
+    let mut t = ongoing(&[1]);
     t.checkers.transaction_ending(transaction(1), COMMIT);
     t.checkers.transaction_ended(transaction(1), COMMIT, &Outcome::Done);
     t.expect_nothing();
@@ -453,8 +419,7 @@ fn lose(t: &mut Cluster, id: PartitionId, log: LogId, topic: &str) {
     let logs = vec![SurvivedLog { log, name, headers: Bytes::new(), chunks: Vec::new() }];
     let disk_state = Survived { files: Vec::new(), logs };
     for node in [B1, B2, B3] {
-        t.checkers.stopped(node);
-        t.checkers.started(node, &disk_state);
+        t.restarts(node, &disk_state);
         let name = Arc::new(LogName::Partition { topic: "orders".into(), id: P0 });
         t.effect(node, Effect::Create { log: DATA, name });
     }
@@ -530,8 +495,7 @@ fn t10_offsets_of_an_aborted_transaction_count() {
         let mut t = Cluster::new();
         t.begin(0);
         let at = t.offset(5, Some((PRODUCER, 0)));
-        t.decide(1, commit);
-        t.marker(OFFSETS, 1, commit);
+        t.finish(&[OFFSETS], 1, commit);
         t.expect_nothing();
         t.counts(5, at, ("m", 1), Some(PRODUCER));
         let expected: &[&str] = if commit { &[] } else { &["T10"] };
@@ -541,13 +505,9 @@ fn t10_offsets_of_an_aborted_transaction_count() {
 
 #[test]
 fn j9_a_transaction_that_becomes_visible_in_two_parts() {
-    let mut t = Cluster::new();
-    t.begin(0);
-    t.sent(1, &ids(&[1, 2]));
-    t.data(P0, 0, 0, &ids(&[1]));
+    let mut t = ongoing(&[1, 2]);
     t.checkers.transaction_ending(transaction(1), COMMIT);
-    t.decide(1, true);
-    t.marker(P0, 1, true);
+    t.finish(&[P0], 1, true);
     t.expect_nothing();
     t.data(P0, 1, 0, &ids(&[2]));
     t.marker(P0, 1, true);
@@ -556,13 +516,9 @@ fn j9_a_transaction_that_becomes_visible_in_two_parts() {
 
 #[test]
 fn j10_transaction_reads_a_record_that_it_wrote() {
-    let mut t = Cluster::new();
-    t.begin(0);
-    t.data(P0, 0, 0, &ids(&[1]));
+    let mut t = ongoing(&[]);
     t.offset(1, Some((PRODUCER, 0)));
-    t.decide(1, true);
-    t.marker(P0, 1, true);
-    t.marker(OFFSETS, 1, true);
+    t.finish(&[P0, OFFSETS], 1, true);
     t.checkers.ended();
     assert_eq!(t.codes(), ["J10"]);
 }
@@ -570,21 +526,15 @@ fn j10_transaction_reads_a_record_that_it_wrote() {
 #[test]
 fn j11_two_transactions_read_the_writes_of_each_other() {
     for circular in [false, true] {
-        let mut t = Cluster::new();
-        t.begin(0);
-        t.data(P0, 0, 0, &ids(&[1]));
+        let mut t = ongoing(&[]);
         if circular {
             t.offset_of(1, 1, Some((PRODUCER, 0)));
         }
-        t.decide(1, true);
-        t.marker(P0, 1, true);
-        t.marker(OFFSETS, 1, true);
+        t.finish(&[P0, OFFSETS], 1, true);
         t.begin(1);
         t.data(P1, 1, 0, &ids(&[2]));
         t.offset_of(0, 1, Some((PRODUCER, 1)));
-        t.decide(2, true);
-        t.marker(P1, 2, true);
-        t.marker(OFFSETS, 2, true);
+        t.finish(&[P1, OFFSETS], 2, true);
         t.checkers.ended();
         let expected: &[&str] = if circular { &["J11"] } else { &[] };
         assert_eq!(t.codes(), expected);
@@ -600,16 +550,13 @@ fn g0_concurrent_transactions_may_write_in_any_order() {
     t.data_of(other, P0, 0, 0, &[RecordId { source: 2, number: 1 }]);
     t.data_of(other, P1, 0, 0, &[RecordId { source: 2, number: 2 }]);
     t.data(P1, 0, 0, &ids(&[2]));
-    t.decide(1, true);
-    t.marker(P0, 1, true);
-    t.marker(P1, 1, true);
+    t.finish(&[P0, P1], 1, true);
     t.expect_nothing();
 }
 
 #[test]
 fn p1_p5_markers_and_coordinator_batches_have_epochs_but_no_sequences() {
-    let mut t = Cluster::new();
-    committed(&mut t);
+    let mut t = committed();
     t.begin(1);
     t.data(P0, 1, 0, &ids(&[3]));
     t.offset(1, Some((PRODUCER, 1)));
@@ -626,8 +573,7 @@ fn state_of_deleted_records_is_freed() {
         let epoch = i16::try_from(round).unwrap();
         t.begin(epoch);
         t.data(P0, epoch, 0, &ids(&[u64::try_from(round).unwrap() + 1]));
-        t.decide(epoch + 1, false);
-        t.marker(P0, epoch + 1, false);
+        t.finish(&[P0], epoch + 1, false);
     }
     t.expect_nothing();
     let (_, full) = t.checkers.size();
@@ -641,10 +587,7 @@ fn state_of_deleted_records_is_freed() {
 
 #[test]
 fn a_coordinator_whose_log_is_lost_may_end_a_transaction_in_any_way_or_never() {
-    let mut t = Cluster::new();
-    t.begin(0);
-    t.sent(1, &ids(&[1, 2]));
-    t.data(P0, 0, 0, &ids(&[1]));
+    let mut t = ongoing(&[1, 2]);
     t.data(P1, 0, 0, &ids(&[2]));
     assert!(t.checkers.open_transaction().is_some());
     lose(&mut t, DECISIONS, LogId(3), "__transaction_state");
