@@ -6,14 +6,16 @@ use alloc::vec::Vec;
 
 use crate::error::ErrorCode;
 use crate::ids::{
-    CallId, ConnId, CorrelationId, Endpoint, LeaderEpoch, NodeId, ProducerEpoch, ProducerId,
-    TopicId, TopicRef, Uuid,
+    CallId, ConnId, CorrelationId, Endpoint, LeaderEpoch, NodeId, Offset, ProducerEpoch,
+    ProducerId, TopicId, TopicRef, Uuid,
 };
 use crate::machine::{Effect, Effects, Input, Machine};
+use crate::message::coordinator::{FindCoordinatorResponse, FoundCoordinator};
 use crate::message::metadata::{BrokerInfo, MetadataResponse, PartitionInfo, TopicInfo};
+use crate::message::offsets::{ListOffsetsResponse, ListedOffset};
 use crate::message::produce::InitProducerIdResponse;
 use crate::message::{Request, Response};
-use crate::op::{Op, Outcome};
+use crate::op::{Op, Outcome, Position};
 use crate::time::{Duration, Instant, Now, Timestamp};
 
 pub fn endpoint(node: i32) -> Endpoint {
@@ -66,6 +68,36 @@ pub fn metadata(leaders: &[(i32, i32)]) -> MetadataResponse {
         }]
         .into(),
     }
+}
+
+/// Returns a FindCoordinator response that names this broker.
+pub fn coordinator(key: &str, node: i32) -> Response {
+    let found = FoundCoordinator {
+        key: key.into(),
+        error: ErrorCode::None,
+        node: NodeId(node),
+        endpoint: Some(endpoint(node)),
+    };
+    Response::FindCoordinator(FindCoordinatorResponse { coordinators: [found].into() })
+}
+
+/// Returns a ListOffsets response for partition 0.
+pub fn listed(topic: &str, offset: i64, epoch: i32) -> Response {
+    let listed = ListedOffset {
+        topic: TopicRef::Name(topic.into()),
+        partition: 0,
+        error: ErrorCode::None,
+        timestamp: Timestamp::NONE,
+        offset: Offset(offset),
+        leader_epoch: LeaderEpoch(epoch),
+    };
+    Response::ListOffsets(ListOffsetsResponse { partitions: [listed].into() })
+}
+
+/// Returns a position without a leader epoch.
+pub fn position(topic: &str, partition: i32, offset: i64) -> Position {
+    let (offset, leader_epoch) = (Offset(offset), LeaderEpoch::NONE);
+    Position { topic: topic.into(), partition, offset, leader_epoch, metadata: None }
 }
 
 /// Changes the topic id, as if the topic had been recreated.

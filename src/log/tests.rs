@@ -114,6 +114,15 @@ impl Disk {
         }
     }
 
+    /// Appends as the leader of epoch 0 and stores the result.
+    fn append(&mut self, log: &mut Log, batches: &[Bytes]) {
+        let mut out = Effects::new();
+        for batch in batches {
+            log.append_as_leader(now(0), LeaderEpoch(0), batch, &mut out).unwrap();
+        }
+        self.apply(&mut out);
+    }
+
     fn recover(&self, config: LogConfig, out: &mut Effects) -> Log {
         self.recover_as(LogName::Metadata, config, out)
     }

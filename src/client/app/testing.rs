@@ -12,6 +12,7 @@ use crate::client::app::processor::Processor;
 use crate::client::testing::endpoint;
 use crate::config::{AppConfig, ConsumerConfig, Delivery, ProducerConfig};
 use crate::defect::Defects;
+use crate::error::ErrorCode;
 use crate::event::ApplicationNote;
 use crate::ids::Offset;
 use crate::message::Response;
@@ -97,6 +98,16 @@ impl<P: Processor> Rig<P> {
         rig
     }
 
+    /// Creates an engine that has initialized its transactions, if any, and owns partition 0.
+    pub fn started(setup: AppSetup, processor: P) -> Self {
+        let mut rig = Rig::new(setup, processor);
+        if rig.engine.is_transactional() {
+            rig.done(&Purpose::Init);
+        }
+        rig.assigned(&[0]);
+        rig
+    }
+
     fn turn(&mut self, before: impl FnOnce(&mut Engine<P>, Now, &mut TurnOutput)) {
         let mut turn = TurnOutput::default();
         before(&mut self.engine, self.now, &mut turn);
@@ -136,6 +147,11 @@ impl<P: Processor> Rig<P> {
         self.complete(|purpose| matches!(purpose, Purpose::Send(..)), outcome);
     }
 
+    pub fn send_times_out(&mut self) {
+        let timed_out = Outcome::Failed(ErrorCode::RequestTimedOut);
+        self.complete(|purpose| matches!(purpose, Purpose::Send(..)), timed_out);
+    }
+
     /// Completes a claim, granting the token that follows `newest`.
     pub fn claims(&mut self, newest: i64) {
         let response = stored(StoreResponse::Tokens([newest].into()));
@@ -147,6 +163,10 @@ impl<P: Processor> Rig<P> {
 
     pub fn done(&mut self, purpose: &Purpose) {
         self.complete(|call| call == purpose, Outcome::Done);
+    }
+
+    pub fn fail(&mut self, purpose: &Purpose, error: ErrorCode) {
+        self.complete(|call| call == purpose, Outcome::Failed(error));
     }
 
     pub fn pass(&mut self, time: Duration) {

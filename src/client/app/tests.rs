@@ -10,11 +10,10 @@ use alloc::sync::Arc;
 use crate::client::app::copy::Copy;
 use crate::client::app::engine::Purpose;
 use crate::client::app::testing::{Rig, copy, generation, record, setup};
+use crate::client::testing::listed;
 use crate::config::Delivery;
 use crate::error::ErrorCode;
-use crate::ids::{LeaderEpoch, Offset, TopicRef};
-use crate::message::Response;
-use crate::message::offsets::{ListOffsetsResponse, ListedOffset};
+use crate::ids::Offset;
 use crate::op::{Outcome, Rebalance};
 use crate::time::{Duration, Timestamp};
 
@@ -22,8 +21,7 @@ const COMMIT: Duration = Duration::from_millis(100);
 
 #[test]
 fn at_least_once_commits_after_the_output_is_acknowledged() {
-    let mut rig = Rig::new(setup(Delivery::AtLeastOnce), copy());
-    rig.assigned(&[0]);
+    let mut rig = Rig::started(setup(Delivery::AtLeastOnce), copy());
     rig.polled([record(0, 5, "a", "1"), record(0, 6, "b", "2")].into());
     assert_eq!(rig.calls(), ["send out a=1", "send out b=2"]);
     rig.complete(
@@ -59,8 +57,7 @@ fn exactly_once_commits_outputs_and_positions_together() {
 
 #[test]
 fn revoked_partition_is_committed_and_then_released() {
-    let mut rig = Rig::new(setup(Delivery::AtLeastOnce), copy());
-    rig.assigned(&[0]);
+    let mut rig = Rig::started(setup(Delivery::AtLeastOnce), copy());
     rig.polled([record(0, 5, "a", "1")].into());
     rig.rebalanced(Rebalance::Revoked([("in".into(), 0)].into()));
     assert!(rig.commands.iter().all(|command| !alloc::format!("{command:?}").contains("Poll")));
@@ -76,8 +73,7 @@ fn revoked_partition_is_committed_and_then_released() {
 
 #[test]
 fn commit_on_revocation_does_not_skip_unstarted_records() {
-    let mut rig = Rig::new(setup(Delivery::AtLeastOnce), copy());
-    rig.assigned(&[0]);
+    let mut rig = Rig::started(setup(Delivery::AtLeastOnce), copy());
     rig.polled([record(0, 5, "a", "1"), record(0, 6, "a", "2"), record(0, 7, "b", "3")].into());
     assert_eq!(
         rig.calls(),
@@ -95,8 +91,7 @@ fn commit_on_revocation_does_not_skip_unstarted_records() {
 
 #[test]
 fn truncated_records_are_replaced_by_new_ones() {
-    let mut rig = Rig::new(setup(Delivery::AtLeastOnce), copy());
-    rig.assigned(&[0]);
+    let mut rig = Rig::started(setup(Delivery::AtLeastOnce), copy());
     rig.polled([record(0, 5, "a", "1"), record(0, 6, "b", "2")].into());
     rig.polled([record(0, 6, "c", "3")].into());
     assert_eq!(rig.calls(), ["send out a=1", "send out b=2", "send out c=3"]);
@@ -106,8 +101,7 @@ fn truncated_records_are_replaced_by_new_ones() {
 fn graceful_stop_finishes_started_records_only() {
     let mut setup = setup(Delivery::AtLeastOnce);
     setup.config.workers = 1;
-    let mut rig = Rig::new(setup, copy());
-    rig.assigned(&[0]);
+    let mut rig = Rig::started(setup, copy());
     rig.polled([record(0, 5, "a", "1"), record(0, 6, "b", "2")].into());
     rig.close();
     assert_eq!(rig.calls(), ["send out a=1"]);
@@ -119,8 +113,7 @@ fn graceful_stop_finishes_started_records_only() {
 
 #[test]
 fn graceful_stop_finishes_records_that_block_the_commit() {
-    let mut rig = Rig::new(setup(Delivery::AtLeastOnce), copy());
-    rig.assigned(&[0]);
+    let mut rig = Rig::started(setup(Delivery::AtLeastOnce), copy());
     // The second record waits for the first, and the fourth for the second. The third is free.
     let [first, second] = [record(0, 5, "a", "1"), record(0, 6, "a", "2")];
     rig.polled([first, second, record(0, 7, "b", "3"), record(0, 8, "a", "4")].into());
@@ -141,18 +134,8 @@ fn graceful_stop_finishes_records_that_block_the_commit() {
 fn failed_restore_poll_is_retried_after_a_backoff() {
     let mut setup = setup(Delivery::ExactlyOnce);
     setup.changelog = Some("log".into());
-    let mut rig = Rig::new(setup, copy());
-    rig.done(&Purpose::Init);
-    rig.assigned(&[0]);
-    let listed = ListedOffset {
-        topic: TopicRef::Name("log".into()),
-        partition: 0,
-        error: ErrorCode::None,
-        timestamp: Timestamp(-1),
-        offset: Offset(3),
-        leader_epoch: LeaderEpoch::NONE,
-    };
-    let response = Response::ListOffsets(ListOffsetsResponse { partitions: [listed].into() });
+    let mut rig = Rig::started(setup, copy());
+    let response = listed("log", 3, -1);
     rig.complete(|call| *call == Purpose::Epochs, Outcome::Committed([].into()));
     rig.complete(|call| *call == Purpose::Ends, Outcome::Answered(Arc::new(response)));
     rig.done(&Purpose::RestoreAssign);
@@ -162,8 +145,7 @@ fn failed_restore_poll_is_retried_after_a_backoff() {
         calls.iter().filter(|call| *call == "restorer: poll").count()
     };
     assert_eq!(polls(&rig), 1);
-    let failed = Outcome::Failed(ErrorCode::InvalidRequest);
-    rig.complete(|call| *call == Purpose::RestorePoll, failed);
+    rig.fail(&Purpose::RestorePoll, ErrorCode::InvalidRequest);
     assert_eq!(polls(&rig), 0);
     rig.pass(Duration::from_millis(100));
     assert_eq!(polls(&rig), 1);

@@ -13,19 +13,34 @@ use bytes::Bytes;
 
 use super::*;
 use crate::client::testing::{
-    PendingRequest as Sent, Script, endpoint, metadata, ms, secs, topic_ref, with_topic,
+    PendingRequest as Sent, Script, endpoint, listed, metadata, ms, secs, topic_ref, with_topic,
 };
 use crate::config::{IsolationLevel, OffsetReset};
 use crate::defect::Defect;
 use crate::ids::{LeaderEpoch, ProducerEpoch, ProducerId, TopicRef};
 use crate::message::fetch::{AbortedTransaction, FetchResponse, FetchedPartition};
-use crate::message::offsets::{
-    EpochEnd, ListOffsetsResponse, ListedOffset, OffsetForLeaderEpochResponse,
-};
+use crate::message::offsets::{EpochEnd, OffsetForLeaderEpochResponse};
 use crate::message::{Records, Request, Response};
 use crate::op::ConsumedRecord;
 use crate::record::{Builder, marker, stamp};
 use crate::time::{Duration, Timestamp};
+
+fn start(
+    config: ConsumerConfig,
+    group: Option<GroupSetup>,
+    defects: Defects,
+    leaders: &[(i32, i32)],
+) -> Script<Consumer> {
+    let setup = Arc::new(ConsumerSetup {
+        client_id: "k1".into(),
+        bootstrap: [endpoint(1)].into(),
+        config,
+        group,
+        defects,
+        space: crate::client::SPACE,
+    });
+    Script::new(|now, out| Consumer::start(&setup, [1; 32], now, out), leaders)
+}
 
 fn consumer(config: ConsumerConfig, leaders: &[(i32, i32)]) -> Script<Consumer> {
     consumer_with(config, Defects::NONE, leaders)
@@ -36,15 +51,7 @@ fn consumer_with(
     defects: Defects,
     leaders: &[(i32, i32)],
 ) -> Script<Consumer> {
-    let setup = Arc::new(ConsumerSetup {
-        client_id: "k1".into(),
-        bootstrap: [endpoint(1)].into(),
-        config,
-        group: None,
-        defects,
-        space: crate::client::SPACE,
-    });
-    let mut script = Script::new(|now, out| Consumer::start(&setup, [1; 32], now, out), leaders);
+    let mut script = start(config, None, defects, leaders);
     let partitions = (0..).take(leaders.len()).map(|partition| ("orders".into(), partition));
     script.call(0, Op::Assign(partitions.collect()));
     assert_eq!(script.take_returned(), [(0, Outcome::Done)]);
@@ -68,7 +75,7 @@ fn standing_with(
     epoch: i32,
 ) -> (Script<Consumer>, Sent) {
     let mut script = consumer_with(config, defects, &[(1, epoch)]);
-    script.respond_next(listed(offset, epoch));
+    script.respond_next(listed("orders", offset, epoch));
     let fetch = script.take_request();
     assert_eq!(fetched_from(&fetch), [(0, offset, epoch)]);
     (script, fetch)
@@ -76,18 +83,6 @@ fn standing_with(
 
 fn poll(call: u64, script: &mut Script<Consumer>, max_records: usize) {
     script.call(call, Op::Poll { max_records, timeout: secs(2) });
-}
-
-fn listed(offset: i64, epoch: i32) -> Response {
-    let listed = ListedOffset {
-        topic: TopicRef::Name("orders".into()),
-        partition: 0,
-        error: ErrorCode::None,
-        timestamp: Timestamp::NONE,
-        offset: Offset(offset),
-        leader_epoch: LeaderEpoch(epoch),
-    };
-    Response::ListOffsets(ListOffsetsResponse { partitions: vec![listed] })
 }
 
 /// Returns the partition, offset and leader epoch of each partition in a Fetch request.
@@ -225,8 +220,7 @@ fn committed_to(end: i64, batches: Vec<Bytes>) -> Response {
 #[test]
 fn truncation_applies_once_the_leader_commits_at_the_divergence() {
     let mut script = after_reported_truncation();
-    let fetch = script.take_request();
-    script.respond(&fetch, committed_to(9, vec![batch(8, 4, &["new"])]));
+    script.respond_next(committed_to(9, vec![batch(8, 4, &["new"])]));
     poll(5, &mut script, 9);
     assert_eq!(polled(&mut script), [(8, "new".into())]);
 }
@@ -234,8 +228,7 @@ fn truncation_applies_once_the_leader_commits_at_the_divergence() {
 #[test]
 fn stale_leader_does_not_rewind_the_consumer() {
     let mut script = after_reported_truncation();
-    let fetch = script.take_request();
-    script.respond(&fetch, committed_to(8, vec![]));
+    script.respond_next(committed_to(8, vec![]));
     assert_eq!(script.machine.polled_positions()[0].offset, Offset(10));
     let fetch = script.take_request();
     script.metadata = metadata(&[(1, 5)]);
@@ -251,10 +244,9 @@ fn missing_epoch_means_truncation_only_if_a_record_of_it_was_read() {
         let config = ConsumerConfig { auto_offset_reset: OffsetReset::None, ..earliest_first() };
         let mut script = consumer_with(config, Defects::NONE, &[(1, 3)]);
         script.call(1, Op::Seek { topic: "orders".into(), partition: 0, to: SeekTo::Latest });
-        script.respond_next(listed(if has_read { 9 } else { 10 }, 3));
+        script.respond_next(listed("orders", if has_read { 9 } else { 10 }, 3));
         if has_read {
-            let fetch = script.take_request();
-            script.respond(&fetch, committed_to(10, vec![batch(9, 3, &["lost"])]));
+            script.respond_next(committed_to(10, vec![batch(9, 3, &["lost"])]));
             poll(4, &mut script, 9);
         }
         let fetch = script.take_request();
@@ -262,8 +254,7 @@ fn missing_epoch_means_truncation_only_if_a_record_of_it_was_read() {
         script.respond(&fetch, fetched(ErrorCode::NotLeaderOrFollower, vec![]));
         script.pass(secs(1));
         script.respond_next(epoch_end(1, end));
-        let fetch = script.take_request();
-        script.respond(&fetch, committed_to(13, vec![]));
+        script.respond_next(committed_to(13, vec![]));
         let failure = script.machine.slots[0].failure();
         assert_eq!(failure, has_read.then_some(ErrorCode::OffsetOutOfRange), "{end}");
     }
@@ -316,7 +307,7 @@ fn a_seek_to_a_time_skips_older_records_of_the_same_batch() {
     script.call(1, Op::Seek { topic: "orders".into(), partition: 0, to });
     script.take_returned();
     let sent = script.take_request();
-    script.respond(&sent, listed(10, 3));
+    script.respond(&sent, listed("orders", 10, 3));
     script.pass(ms(1));
     // The old fetch is still in flight, so close its connection.
     script.hang_up(sent.conn);
@@ -409,17 +400,11 @@ fn position_is_kept_if_the_recreated_topic_has_its_epoch() {
     script.respond(&fetch, fetched(ErrorCode::UnknownTopicId, vec![]));
     script.pass(secs(1));
     let sent = script.take_request();
-    let end = |leader_epoch, end_offset| {
-        let (topic, error) = (TopicRef::Name("orders".into()), ErrorCode::None);
-        let (leader_epoch, end_offset) = (LeaderEpoch(leader_epoch), Offset(end_offset));
-        let end = EpochEnd { topic, partition: 0, error, leader_epoch, end_offset };
-        Response::OffsetForLeaderEpoch(OffsetForLeaderEpochResponse { partitions: vec![end] })
-    };
     let mut longer = script.clone();
-    script.respond(&sent, end(-1, -1));
+    script.respond(&sent, epoch_end(-1, -1));
     let reset = script.take_request();
     assert!(matches!(&*reset.request, Request::ListOffsets(_)), "{reset:?}");
-    longer.respond(&sent, end(3, 20));
+    longer.respond(&sent, epoch_end(3, 20));
     assert_eq!(fetched_from(&longer.take_request()), [(0, 10, 0)], "ten records are skipped");
 }
 

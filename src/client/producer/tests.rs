@@ -106,7 +106,11 @@ fn sent(offset: i64) -> Outcome {
 
 /// Sends one record in a batch of its own.
 fn send_alone(script: &mut Script<Producer>, call: u64) -> PendingRequest {
-    script.call(call, record("x"));
+    send_batch(script, call, record("x"))
+}
+
+fn send_batch(script: &mut Script<Producer>, call: u64, send: Op) -> PendingRequest {
+    script.call(call, send);
     script.pass(ms(5));
     script.machine.check();
     script.take_request()
@@ -161,9 +165,7 @@ fn batches_to_one_broker_share_a_request_once_one_is_ready() {
 
 #[test]
 fn full_batch_is_sent_immediately() {
-    let mut small = config();
-    small.batch_size = 200;
-    let mut script = producer(small, &[(1, 3)]);
+    let mut script = producer(ProducerConfig { batch_size: 200, ..config() }, &[(1, 3)]);
     for call in 0..9 {
         script.call(call, record("0123456789"));
     }
@@ -173,9 +175,7 @@ fn full_batch_is_sent_immediately() {
 
 #[test]
 fn small_sequence_range_limits_the_batch_size() {
-    let mut short = config();
-    short.sequence_max = 29;
-    let mut script = producer(short, &[(1, 3)]);
+    let mut script = producer(ProducerConfig { sequence_max: 29, ..config() }, &[(1, 3)]);
     for call in 0..7 {
         script.call(call, record("x"));
     }
@@ -216,9 +216,7 @@ fn first_batch_of_a_session_is_sent_alone() {
 // second batch before the retry of the first.
 #[test]
 fn in_flight_limit_holds_across_a_leader_change() {
-    let mut single = config();
-    single.max_in_flight = 1;
-    let mut script = known(single);
+    let mut script = known(ProducerConfig { max_in_flight: 1, ..config() });
     let second = send_alone(&mut script, 1);
     script.metadata = crate::client::testing::metadata(&[(2, 4)]);
     script.machine.network.request_refresh();
@@ -283,8 +281,7 @@ fn gap_fails_batches_that_may_have_been_appended() {
     let second = send_alone(&mut script, 2);
     script.hang_up(second.conn);
     script.pass(secs(1));
-    let again = script.take_request();
-    script.respond(&again, no(ErrorCode::OutOfOrderSequenceNumber));
+    script.respond_next(no(ErrorCode::OutOfOrderSequenceNumber));
     assert_eq!(
         script.returned,
         [(2, Outcome::Unknown(ErrorCode::OutOfOrderSequenceNumber))],
@@ -308,9 +305,7 @@ fn expired_in_flight_batch_bumps_the_epoch() {
 
 #[test]
 fn later_acknowledgment_proves_that_an_expired_batch_left_no_gap() {
-    let mut patient = config();
-    patient.request_timeout = secs(60);
-    let mut script = known(patient);
+    let mut script = known(ProducerConfig { request_timeout: secs(60), ..config() });
     send_alone(&mut script, 1);
     script.pass(secs(9));
     let second = send_alone(&mut script, 2);
@@ -408,14 +403,11 @@ fn gap_found_without_a_producer_id_is_resolved_by_the_next_id() {
 
 #[test]
 fn error_after_the_append_gives_an_unknown_outcome() {
-    let mut once = config();
-    once.retries = 1;
-    let mut script = producer(once, &[(1, 3)]);
+    let mut script = producer(ProducerConfig { retries: 1, ..config() }, &[(1, 3)]);
     let first = send_alone(&mut script, 1);
     script.respond(&first, no(ErrorCode::NotEnoughReplicasAfterAppend));
     script.pass(secs(1));
-    let again = script.take_request();
-    script.respond(&again, no(ErrorCode::NotEnoughReplicas));
+    script.respond_next(no(ErrorCode::NotEnoughReplicas));
     assert_eq!(script.returned, [(1, Outcome::Unknown(ErrorCode::NotEnoughReplicas))]);
 }
 
@@ -435,9 +427,7 @@ fn a_new_leader_is_followed_without_waiting() {
 
 #[test]
 fn acks_0_is_done_when_it_is_sent() {
-    let mut none = config();
-    none.acks = AcksSetting::None;
-    let mut script = producer(none, &[(1, 3)]);
+    let mut script = producer(ProducerConfig { acks: AcksSetting::None, ..config() }, &[(1, 3)]);
     send_alone(&mut script, 1);
     assert_eq!(script.returned, [(1, sent(-1))]);
     assert!(
@@ -447,9 +437,7 @@ fn acks_0_is_done_when_it_is_sent() {
 
 #[test]
 fn with_acks_0_a_closed_connection_refreshes_the_metadata() {
-    let mut none = config();
-    none.acks = AcksSetting::None;
-    let mut script = producer(none, &[(1, 3)]);
+    let mut script = producer(ProducerConfig { acks: AcksSetting::None, ..config() }, &[(1, 3)]);
     let first = send_alone(&mut script, 1);
     script.metadata = crate::client::testing::metadata(&[(2, 4)]);
     script.hang_up(first.conn);
@@ -459,9 +447,7 @@ fn with_acks_0_a_closed_connection_refreshes_the_metadata() {
 
 #[test]
 fn a_full_buffer_makes_sends_wait_and_then_fail() {
-    let mut tiny = config();
-    tiny.buffer_memory = 400;
-    let mut script = producer(tiny, &[(1, 3)]);
+    let mut script = producer(ProducerConfig { buffer_memory: 400, ..config() }, &[(1, 3)]);
     for call in 0..12 {
         script.call(call, record("0123456789"));
     }
@@ -477,9 +463,7 @@ fn a_full_buffer_makes_sends_wait_and_then_fail() {
 
 #[test]
 fn flush_skips_the_linger_and_returns_last() {
-    let mut lazy = config();
-    lazy.linger = secs(1);
-    let mut script = producer(lazy, &[(1, 3)]);
+    let mut script = producer(ProducerConfig { linger: secs(1), ..config() }, &[(1, 3)]);
     script.call(1, record("a"));
     script.call(2, Op::Flush);
     let request = script.take_request();
@@ -498,9 +482,7 @@ fn flush_skips_the_linger_and_returns_last() {
 
 #[test]
 fn sequence_numbers_wrap_to_zero() {
-    let mut short = config();
-    short.sequence_max = 2;
-    let mut script = known(short);
+    let mut script = known(ProducerConfig { sequence_max: 2, ..config() });
     let bases: Vec<i32> = (1..6).map(|call| batches(&send_alone(&mut script, call))[0].2).collect();
     assert_eq!(bases, [1, 2, 0, 1, 2]);
 }

@@ -7,6 +7,7 @@ const NOW: Instant = Instant::from_nanos(1_000_000_000_000);
 
 #[test]
 fn the_next_state_follows_from_the_heartbeat() {
+    use BrokerState::{ControlledShutdown, Fenced, ShutdownNow, Unfenced};
     let normal = TransitionInput {
         fence: false,
         shutdown: false,
@@ -16,36 +17,20 @@ fn the_next_state_follows_from_the_heartbeat() {
     };
     let leave = TransitionInput { shutdown: true, ..normal };
     let table = [
-        (BrokerState::Fenced, normal, BrokerState::Unfenced),
-        (BrokerState::Fenced, TransitionInput { caught_up: false, ..normal }, BrokerState::Fenced),
-        (BrokerState::Fenced, TransitionInput { fence: true, ..normal }, BrokerState::Fenced),
-        (BrokerState::Fenced, leave, BrokerState::ShutdownNow),
-        (BrokerState::Unfenced, normal, BrokerState::Unfenced),
-        (
-            BrokerState::Unfenced,
-            TransitionInput { caught_up: false, ..normal },
-            BrokerState::Unfenced,
-        ),
-        (BrokerState::Unfenced, TransitionInput { fence: true, ..normal }, BrokerState::Fenced),
-        (BrokerState::Unfenced, TransitionInput { fence: true, ..leave }, BrokerState::ShutdownNow),
-        (
-            BrokerState::Unfenced,
-            TransitionInput { leads: true, ..leave },
-            BrokerState::ControlledShutdown,
-        ),
-        (BrokerState::Unfenced, leave, BrokerState::ShutdownNow),
-        (BrokerState::ControlledShutdown, leave, BrokerState::ShutdownNow),
-        (
-            BrokerState::ControlledShutdown,
-            TransitionInput { leads: true, ..leave },
-            BrokerState::ControlledShutdown,
-        ),
-        (
-            BrokerState::ControlledShutdown,
-            TransitionInput { known: false, ..leave },
-            BrokerState::ControlledShutdown,
-        ),
-        (BrokerState::ControlledShutdown, normal, BrokerState::ShutdownNow),
+        (Fenced, normal, Unfenced),
+        (Fenced, TransitionInput { caught_up: false, ..normal }, Fenced),
+        (Fenced, TransitionInput { fence: true, ..normal }, Fenced),
+        (Fenced, leave, ShutdownNow),
+        (Unfenced, normal, Unfenced),
+        (Unfenced, TransitionInput { caught_up: false, ..normal }, Unfenced),
+        (Unfenced, TransitionInput { fence: true, ..normal }, Fenced),
+        (Unfenced, TransitionInput { fence: true, ..leave }, ShutdownNow),
+        (Unfenced, TransitionInput { leads: true, ..leave }, ControlledShutdown),
+        (Unfenced, leave, ShutdownNow),
+        (ControlledShutdown, leave, ShutdownNow),
+        (ControlledShutdown, TransitionInput { leads: true, ..leave }, ControlledShutdown),
+        (ControlledShutdown, TransitionInput { known: false, ..leave }, ControlledShutdown),
+        (ControlledShutdown, normal, ShutdownNow),
     ];
     for (state, input, expected) in table {
         assert_eq!(next_state(state, input), expected, "{state:?} {input:?}");
@@ -139,9 +124,9 @@ fn a_stopped_broker_stays_fenced_and_in_controlled_shutdown() {
     for node in [1, 3] {
         let (mut image, mut sessions, _) = cluster();
         for _ in 0..2 {
-            (1..=3).for_each(|node| {
+            for node in 1..=3 {
                 send_heartbeat(&mut image, &mut sessions, node, 200, false);
-            });
+            }
             send_heartbeat(&mut image, &mut sessions, node, 200, true);
         }
         let broker = &image.brokers[&NodeId(node)];

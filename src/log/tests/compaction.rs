@@ -17,12 +17,9 @@ fn filled(batches: &[Bytes]) -> (Log, Disk) {
 
 fn with_segments(records: &str, batches: &[Bytes]) -> (Log, Disk) {
     let set = [("cleanup.policy", "compact"), ("segment.records", records)];
-    let (mut disk, mut out) = (Disk::default(), Effects::new());
     let mut log = new(config(&[set[0], set[1], ("delete.retention.ms", "100")]));
-    for batch in batches {
-        log.append_as_leader(now(0), LeaderEpoch(0), batch, &mut out).unwrap();
-    }
-    disk.apply(&mut out);
+    let mut disk = Disk::default();
+    disk.append(&mut log, batches);
     (log, disk)
 }
 
@@ -102,15 +99,10 @@ fn a_compaction_steps_over_the_gaps_of_an_earlier_one() {
             batches.push(keyed(&[("hot", Some("x")), (["a", "b", "c"][round % 3], Some("y"))]));
         }
         let (mut log, mut disk) = filled(&batches);
-        let mut out = Effects::new();
         run(&mut log, &mut disk, 50, per_load);
         let offsets: Vec<_> = content(&disk).iter().map(|(offset, ..)| *offset).collect();
         assert_eq!(offsets, [15, 17, 18, 19, 20, 21, 22, 23], "loads of {per_load}");
-        for _ in 0..4 {
-            let batch = keyed(&[("hot", Some("z"))]);
-            log.append_as_leader(now(0), LeaderEpoch(0), &batch, &mut out).unwrap();
-        }
-        disk.apply(&mut out);
+        disk.append(&mut log, &vec![keyed(&[("hot", Some("z"))]); 4]);
         run(&mut log, &mut disk, 60, per_load);
         let offsets: Vec<_> = content(&disk).iter().map(|(offset, ..)| *offset).collect();
         assert_eq!(offsets, [19, 21, 22, 23, 24, 25, 26, 27], "loads of {per_load}");
@@ -144,11 +136,7 @@ fn a_tombstone_is_kept_until_its_delete_horizon() {
     for (wall, keeps) in [(149, true), (150, false)] {
         let more: [Bytes; 2] =
             [keyed(&[("d", Some("2"))]), keyed(&[("e", None), ("e", None), ("e", None)])];
-        let mut out = Effects::new();
-        for batch in &more {
-            log.append_as_leader(now(0), LeaderEpoch(0), batch, &mut out).unwrap();
-        }
-        disk.apply(&mut out);
+        disk.append(&mut log, &more);
         run(&mut log, &mut disk, wall, 9);
         assert_eq!(content(&disk).contains(&row(2, "a", None)), keeps, "at {wall}");
     }
@@ -219,12 +207,9 @@ fn compressed_batches_are_compacted_and_stay_compressed() {
         keyed(&[("a", Some("active"))]),
     ];
     let set = [("cleanup.policy", "compact"), ("segment.records", "3")];
-    let (mut disk, mut out) = (Disk::default(), Effects::new());
     let mut log = validate::log(&set);
-    for batch in &batches {
-        log.append_as_leader(now(0), LeaderEpoch(0), batch, &mut out).unwrap();
-    }
-    disk.apply(&mut out);
+    let mut disk = Disk::default();
+    disk.append(&mut log, &batches);
     run(&mut log, &mut disk, 50, 2);
     let kept = disk.batches.iter().map(|batch| {
         let header = verify(batch).unwrap();

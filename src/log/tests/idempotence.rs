@@ -135,13 +135,7 @@ fn a_producer_stays_fenced_after_a_restart_if_its_marker_was_trimmed() {
     let (mut disk, mut out) = (Disk::default(), Effects::new());
     let mut log = log_with(&[]);
     log.append_as_leader(now(0), LeaderEpoch(0), &transactional(0), &mut out).unwrap();
-    let marker = Marker {
-        version: TransactionVersion::V2,
-        producer_id: ProducerId(1),
-        producer_epoch: ProducerEpoch(4),
-        coordinator_epoch: 0,
-        commit: false,
-    };
+    let marker = Marker { version: TransactionVersion::V2, ..txn_marker(4, 0, false) };
     log.append_control(now(0), LeaderEpoch(0), marker, &mut out).unwrap();
     for _ in 0..3 {
         log.append_as_leader(now(0), LeaderEpoch(0), &data(1, 5), &mut out).unwrap();
@@ -162,15 +156,18 @@ fn transactional(sequence: i32) -> Bytes {
     builder.build()
 }
 
-fn end(log: &mut Log, coordinator_epoch: i32, commit: bool) -> Result<Appended, ErrorCode> {
-    let version = TransactionVersion::V1;
-    let marker = Marker {
-        version,
+fn txn_marker(producer_epoch: i16, coordinator_epoch: i32, commit: bool) -> Marker {
+    Marker {
+        version: TransactionVersion::V1,
         producer_id: ProducerId(1),
-        producer_epoch: ProducerEpoch(3),
+        producer_epoch: ProducerEpoch(producer_epoch),
         coordinator_epoch,
         commit,
-    };
+    }
+}
+
+fn end(log: &mut Log, coordinator_epoch: i32, commit: bool) -> Result<Appended, ErrorCode> {
+    let marker = txn_marker(3, coordinator_epoch, commit);
     let (appended, _) = log.append_control(now(9), LeaderEpoch(0), marker, &mut Effects::new())?;
     Ok(appended)
 }
@@ -192,13 +189,7 @@ fn transactions_hold_back_the_last_stable_offset() {
     assert_eq!(log.aborted(Offset(0), Offset(1)).count(), 0);
     assert_eq!(log.aborted(Offset(4), Offset(9)).count(), 0);
     assert_eq!(end(&mut log, 3, true), Err(ErrorCode::TransactionCoordinatorFenced));
-    let both = Marker {
-        version: TransactionVersion::V1,
-        producer_id: ProducerId(1),
-        producer_epoch: ProducerEpoch(2),
-        coordinator_epoch: 3,
-        commit: true,
-    };
+    let both = txn_marker(2, 3, true);
     let both = log.append_control(now(9), LeaderEpoch(0), both, &mut Effects::new());
     assert_eq!(
         both.err(),

@@ -22,6 +22,12 @@ fn sample(defects: Defects) -> (Log, Disk, Vec<Disk>) {
     (log, disk, older)
 }
 
+fn flip_bits(data: &mut Bytes, index: usize, mask: u8) {
+    let mut bytes = data.to_vec();
+    bytes[index] ^= mask;
+    *data = bytes.into();
+}
+
 fn assert_same(recovered: &Log, live: &Log) {
     assert_eq!(recovered.end_point(), live.end_point());
     assert_eq!(recovered.epochs(), live.epochs());
@@ -51,9 +57,7 @@ fn checkpoints_may_be_missing_old_or_damaged() {
     let damaged = (0..disk.files.len()).flat_map(|index| {
         [0, 1, 5, 9].map(|byte| {
             let mut disk = disk.clone();
-            let mut bytes = disk.files[index].1.to_vec();
-            bytes[byte] ^= 1;
-            disk.files[index].1 = bytes.into();
+            flip_bits(&mut disk.files[index].1, byte, 1);
             disk
         })
     });
@@ -123,9 +127,7 @@ fn a_flipped_bit_ends_the_log_before_it() {
     for byte in (0..12).chain(16..size) {
         for chunked in [false, true] {
             let mut disk = disk.clone();
-            let mut bytes = disk.batches[3].to_vec();
-            bytes[byte] ^= 0x10;
-            disk.batches[3] = bytes.into();
+            flip_bits(&mut disk.batches[3], byte, 0x10);
             let end = base(&disk.batches[2]).next();
             if chunked {
                 disk.batches = vec![disk.batches.concat().into()];
@@ -141,9 +143,7 @@ fn a_flipped_bit_ends_the_log_before_it() {
 #[test]
 fn a_first_batch_at_the_wrong_offset_does_not_move_the_log() {
     let (live, mut disk, _) = sample(Defects::NONE);
-    let mut bytes = disk.batches[0].to_vec();
-    bytes[2] ^= 1;
-    disk.batches[0] = bytes.into();
+    flip_bits(&mut disk.batches[0], 2, 1);
     let log = disk.recover(live.config().clone(), &mut Effects::new());
     assert_eq!((log.start_offset(), log.end_offset()), (Offset(4), Offset(4)));
 }
@@ -189,9 +189,7 @@ fn corruption_after_a_clean_shutdown_is_not_truncated() {
         for byte in 16..sent(0, 0, 2).len() {
             for clean in [false, true] {
                 let (live, mut disk) = shut_down(clean);
-                let mut bytes = disk.batches[rotten].to_vec();
-                bytes[byte] ^= 0x10;
-                disk.batches[rotten] = bytes.into();
+                flip_bits(&mut disk.batches[rotten], byte, 0x10);
                 let log = disk.recover_partition(live.config().clone(), &mut Effects::new());
                 let kept = if clean { 8 } else { i64::try_from(rotten).unwrap() * 2 };
                 assert_eq!(log.end_offset(), Offset(kept), "byte {byte} of batch {rotten}");
@@ -352,8 +350,7 @@ fn a_log_that_comes_back_without_a_batch_is_durable() {
 fn no_epoch_begins_within_a_batch_that_a_power_loss_has_brought_back() {
     let (mut disk, mut out) = (Disk::default(), Effects::new());
     let mut log = new(config(&[]));
-    log.append_as_leader(now(0), LeaderEpoch(0), &data(3, 5), &mut out).unwrap();
-    disk.apply(&mut out);
+    disk.append(&mut log, &[data(3, 5)]);
     let before = disk.batches.clone();
     log.truncate(Offset::ZERO, &mut out);
     log.append_as_leader(now(0), LeaderEpoch(0), &data(1, 5), &mut out).unwrap();
@@ -450,10 +447,7 @@ fn a_reset_is_done_again_if_an_old_batch_comes_back_that_reaches_over_the_start(
     let (mut leader, mut log) = (new(config(&[])), new(config(&[])));
     lead(&mut leader, 1, &sent(1, 0, 2)).unwrap();
     let (mut disk, mut out) = (Disk::default(), Effects::new());
-    for records in [1, 2] {
-        log.append_as_leader(now(0), LeaderEpoch(0), &data(records, 5), &mut out).unwrap();
-    }
-    disk.apply(&mut out);
+    disk.append(&mut log, &[data(1, 5), data(2, 5)]);
     let before = disk.batches.clone();
     log.reset_with(Offset(2), leader.producers().clone(), &mut out);
     disk.apply(&mut out);
@@ -466,10 +460,7 @@ fn a_reset_is_done_again_if_an_old_batch_comes_back_that_reaches_over_the_start(
 #[test]
 fn a_log_that_lost_all_batches_after_its_start_keeps_earlier_producers() {
     let (mut log, mut disk, mut out) = (new(config(&[])), Disk::default(), Effects::new());
-    for batch in [data(1, 5), sent(0, 0, 1), sent(0, 1, 1)] {
-        log.append_as_leader(now(0), LeaderEpoch(0), &batch, &mut out).unwrap();
-    }
-    disk.apply(&mut out);
+    disk.append(&mut log, &[data(1, 5), sent(0, 0, 1), sent(0, 1, 1)]);
     let flushed = disk.batches[..1].to_vec();
     log.trim(Offset(2), &mut out);
     disk.apply(&mut out);

@@ -105,7 +105,7 @@ pub(super) struct Node {
 enum Scheduled {
     Input { node: usize, incarnation: u64, input: Input },
     Saved { node: usize, incarnation: u64, file: FileKey, value: Bytes },
-    Flushed { node: usize, incarnation: u64, upto: LogPoint },
+    Flushed { node: usize, incarnation: u64, end: LogPoint },
 }
 
 /// Network fault rates per 1,000 messages, and the maximum delay in milliseconds.
@@ -308,7 +308,7 @@ impl Cluster {
                     self.input(node, &Input::Saved { file });
                 }
             }
-            Scheduled::Flushed { node, incarnation, upto: end } => {
+            Scheduled::Flushed { node, incarnation, end } => {
                 if self.alive(node, incarnation) {
                     let disk = &mut self.nodes[node].disk;
                     let below = |batch: &Bytes| {
@@ -402,7 +402,7 @@ impl Cluster {
             Effect::Append { base, batch, .. } => self.append(at, base, batch),
             Effect::Flush { upto: end, .. } => {
                 let after = self.delay();
-                self.schedule(after, Scheduled::Flushed { node: at, incarnation, upto: end });
+                self.schedule(after, Scheduled::Flushed { node: at, incarnation, end });
             }
             Effect::Truncate { to, .. } => {
                 let disk = &mut self.nodes[at].disk;

@@ -73,6 +73,14 @@ fn run_with_faults(voters: usize, seed: u64, defects: Defects) -> Cluster {
     cluster
 }
 
+/// Returns a cluster of three voters and its leader.
+fn elected(observers: usize, seed: u64, defects: Defects) -> (Cluster, usize) {
+    let mut cluster = Cluster::new(3, observers, seed, defects);
+    cluster.run(Duration::from_secs(5));
+    let leader = cluster.leader().expect("elected");
+    (cluster, leader)
+}
+
 fn converges(cluster: &mut Cluster) -> Result<(), String> {
     cluster.stabilize();
     cluster.run(Duration::from_secs(20));
@@ -140,9 +148,7 @@ fn an_idle_observer_costs_few_messages() {
 
 #[test]
 fn a_leader_that_receives_no_messages_resigns() {
-    let mut cluster = Cluster::new(3, 0, 3, Defects::NONE);
-    cluster.run(Duration::from_secs(5));
-    let isolated = cluster.leader().expect("elected");
+    let (mut cluster, isolated) = elected(0, 3, Defects::NONE);
     for other in 0..3 {
         cluster.cut[other][isolated] = true;
     }
@@ -156,9 +162,7 @@ fn a_leader_that_receives_no_messages_resigns() {
 #[cfg(feature = "defects")]
 #[test]
 fn without_check_quorum_an_isolated_leader_does_not_resign() {
-    let mut cluster = Cluster::new(3, 0, 3, Defects::NONE.with(Defect::KraftNoCheckQuorum));
-    cluster.run(Duration::from_secs(5));
-    let isolated = cluster.leader().expect("elected");
+    let (mut cluster, isolated) = elected(0, 3, Defects::NONE.with(Defect::KraftNoCheckQuorum));
     for other in 0..3 {
         cluster.cut[other][isolated] = true;
         cluster.cut[isolated][other] = true;
@@ -169,9 +173,7 @@ fn without_check_quorum_an_isolated_leader_does_not_resign() {
 
 #[test]
 fn a_node_that_was_cut_off_does_not_depose_the_leader() {
-    let mut cluster = Cluster::new(3, 0, 4, Defects::NONE);
-    cluster.run(Duration::from_secs(5));
-    let leader = cluster.leader().expect("elected");
+    let (mut cluster, leader) = elected(0, 4, Defects::NONE);
     let epoch = cluster.nodes[leader].raft.as_ref().map(Raft::epoch);
     let alone = (leader + 1) % 3;
     for other in 0..3 {
@@ -188,9 +190,7 @@ fn a_node_that_was_cut_off_does_not_depose_the_leader() {
 /// Commits records on the leader and one follower. Then the leader crashes and that follower loses
 /// its disk.
 fn amnesia(defects: Defects) -> Cluster {
-    let mut cluster = Cluster::new(3, 0, 5, defects);
-    cluster.run(Duration::from_secs(5));
-    let leader = cluster.leader().expect("elected");
+    let (mut cluster, leader) = elected(0, 5, defects);
     let [behind, wiped] = [(leader + 1) % 3, (leader + 2) % 3];
     cluster.crash(behind, false);
     for _ in 0..5 {
@@ -222,9 +222,7 @@ fn an_amnesiac_voter_elects_a_leader_that_lacks_committed_records() {
 
 #[test]
 fn a_node_that_lags_behind_the_snapshot_loads_it() {
-    let mut cluster = Cluster::new(3, 1, 6, Defects::NONE);
-    cluster.run(Duration::from_secs(5));
-    let leader = cluster.leader().expect("elected");
+    let (mut cluster, leader) = elected(1, 6, Defects::NONE);
     let late = [(leader + 1) % 3, 3];
     for at in late {
         cluster.crash(at, true);
@@ -246,9 +244,7 @@ fn a_node_that_lags_behind_the_snapshot_loads_it() {
 
 #[test]
 fn a_controlled_shutdown_hands_over_quickly() {
-    let mut cluster = Cluster::new(3, 0, 8, Defects::NONE);
-    cluster.run(Duration::from_secs(5));
-    let leader = cluster.leader().expect("elected");
+    let (mut cluster, leader) = elected(0, 8, Defects::NONE);
     cluster.call(leader, |raft, now, out| raft.resign(now, out));
     cluster.run(Duration::from_millis(300));
     assert!(cluster.leader().is_some_and(|new| new != leader));

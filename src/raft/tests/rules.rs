@@ -189,11 +189,7 @@ fn an_append_is_one_batch_and_one_flush_at_a_time() {
 
 /// Returns a leader of epoch 2 with a record of epoch 1 at offset 0, which node 1 has fetched.
 fn with_an_older_record(defects: Defects) -> Raft {
-    let (mut raft, mut out) = (voter(3, defects), Effects::new());
-    raft.become_prospective(now(), &mut out);
-    raft.become_candidate(now(), &mut out);
-    settle(&mut raft);
-    raft.become_leader(now(), &mut out);
+    let (mut raft, mut out) = (leading(3, defects), Effects::new());
     settle(&mut raft);
     raft.become_resigned(now(), Vec::new(), &mut out);
     raft.become_prospective(now(), &mut out);

@@ -172,9 +172,7 @@ fn a_stale_proposal_is_resolved_by_newer_metadata() {
         b3.catch_up(&world, &mut b1);
         assert_eq!(b1.proposal(&world), None, "{error}: no other proposal");
         assert_eq!(b1.isr().1, nodes(&[1, 2, 3]), "{error}: it may have been applied");
-        let mut image = partition(1, 1, &[1, 2]);
-        image.partition_epoch = PartitionEpoch(12);
-        b1.apply(&world, &image);
+        b1.apply(&world, &isr_change(12, &[1, 2]));
         assert_eq!(b1.isr().1, nodes(&[1, 2]));
     }
 }
@@ -206,9 +204,7 @@ fn other_errors_and_lost_responses_retry_after_a_backoff() {
 fn a_response_to_a_resolved_proposal_is_ignored() {
     let world = World::new(1);
     let (mut b1, _, sent) = joining(&world);
-    let mut image = partition(1, 1, &[1, 2]);
-    image.partition_epoch = PartitionEpoch(15);
-    b1.apply(&world, &image);
+    b1.apply(&world, &isr_change(15, &[1, 2]));
     b1.respond(&world, &sent, ErrorCode::None);
     assert_eq!(b1.isr(), (nodes(&[1, 2]), nodes(&[1, 2])));
     assert_eq!(b1.replica.partition_epoch(), PartitionEpoch(15));
@@ -228,9 +224,7 @@ fn metadata_for_an_earlier_response_leaves_the_next_proposal_pending() {
     let second = b1.proposal(&world).unwrap();
     assert_eq!(second.partition_epoch, PartitionEpoch(12));
     // The metadata reflects only the first response.
-    let mut image = partition(1, 1, &[1, 2, 3]);
-    image.partition_epoch = PartitionEpoch(12);
-    b1.apply(&world, &image);
+    b1.apply(&world, &isr_change(12, &[1, 2, 3]));
     b1.respond(&world, &second, ErrorCode::None);
     assert_eq!(b1.isr().0, nodes(&[1, 3]));
 }

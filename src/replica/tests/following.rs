@@ -54,18 +54,14 @@ fn a_follower_that_starts_after_deleted_records_can_fetch_their_producer_state()
         let mut world = World::new(1);
         world.config.replica_fetch_producer_state = known;
         let [mut b1, mut b2, _] = world.cluster();
-        let mut image = partition(1, 1, &[1]);
-        image.partition_epoch = PartitionEpoch(11);
-        b1.apply(&world, &image);
+        b1.apply(&world, &isr_change(11, &[1]));
         let mut sent = Builder::new().producer(ProducerId(1), ProducerEpoch(0), 0);
         sent.append(Timestamp(5), None, Some(b"a"));
         let sent = sent.build();
         let append = |host: &mut Host| {
-            let mut out = Effects::new();
-            let ctx = host.ctx(&world);
-            let appended = host.replica.append(&ctx, Acks::All, &sent, &mut out).unwrap();
-            host.settle(out);
-            (appended.base, appended.duplicate)
+            let appended =
+                host.step(&world, |replica, ctx, out| replica.append(ctx, Acks::All, &sent, out));
+            appended.map(|it| (it.base, it.duplicate)).unwrap()
         };
         assert_eq!(append(&mut b1), (Offset(0), false));
         let mut out = Effects::new();
@@ -123,11 +119,7 @@ fn a_stale_response_is_ignored() {
 #[test]
 fn a_duplicate_response_does_not_truncate_a_log_that_grew_back() {
     let world = World::new(1);
-    let [mut b1, mut b2, mut b3] = world.cluster();
-    b1.put(&world, "a");
-    b2.catch_up(&world, &mut b1);
-    b3.catch_up(&world, &mut b1);
-    b1.put(&world, "x");
+    let [mut b1, mut b2, mut b3] = half_committed(&world);
     b3.pull(&world, &mut b1);
     b2.apply(&world, &partition(2, 2, &[1, 2, 3]));
     b2.put(&world, "y");
@@ -164,18 +156,8 @@ fn a_former_leader_truncates_its_uncommitted_records() {
 
 #[test]
 fn an_epoch_that_the_leader_never_had_is_cut_epoch_by_epoch() {
-    // KIP-279: 1 leads e1, 2 leads e2, 1 leads e3 with a tail of e1 that 2 lacks.
     let world = World::new(1);
-    let [mut b1, mut b2, _] = world.cluster();
-    b1.put(&world, "a");
-    b2.catch_up(&world, &mut b1);
-    b1.put(&world, "x");
-    b2.apply(&world, &partition(2, 2, &[1, 2, 3]));
-    b2.put(&world, "y");
-    b1.apply(&world, &partition(1, 3, &[1, 2, 3]));
-    b1.put(&world, "z");
-    b2.apply(&world, &partition(1, 3, &[1, 2, 3]));
-    b2.catch_up(&world, &mut b1);
+    let [b1, b2] = after_alternating_leaders(&world);
     assert_eq!(b2.values(), b1.values());
     assert_eq!(b1.values(), [(1, "a".into()), (1, "x".into()), (3, "z".into())]);
 }
@@ -292,9 +274,7 @@ fn a_follower_left_behind_by_deletions_begins_again_at_the_leaders_start() {
         b1.put(&world, value);
     }
     b2.catch_up(&world, &mut b1);
-    let mut image = partition(1, 1, &[1, 2]);
-    image.partition_epoch = PartitionEpoch(11);
-    b1.apply(&world, &image);
+    b1.apply(&world, &isr_change(11, &[1, 2]));
     let mut out = Effects::new();
     assert_eq!(b1.replica.delete_records(Offset(2), &mut out), Ok(Offset(2)));
     assert_eq!(b3.pull(&world, &mut b1), Fetched::Truncated);

@@ -90,9 +90,7 @@ fn an_isr_that_shrank_after_the_commit_is_reported_at_completion() {
     b1.append(&world, Acks::All, "a").unwrap();
     b2.catch_up(&world, &mut b1);
     b3.catch_up(&world, &mut b1);
-    let mut image = partition(1, 1, &[1]);
-    image.partition_epoch = PartitionEpoch(11);
-    b1.apply(&world, &image);
+    b1.apply(&world, &isr_change(11, &[1]));
     assert_eq!(b1.acked(&world, 1), Some(Err(ErrorCode::NotEnoughReplicasAfterAppend)));
     assert_eq!(b1.acked(&world, 2), None);
 }
@@ -101,9 +99,7 @@ fn an_isr_that_shrank_after_the_commit_is_reported_at_completion() {
 fn a_follower_about_to_join_is_waited_for() {
     let world = World::new(1);
     let [mut b1, mut b2, mut b3] = world.cluster();
-    let mut image = partition(1, 1, &[1, 2]);
-    image.partition_epoch = PartitionEpoch(11);
-    b1.apply(&world, &image);
+    b1.apply(&world, &isr_change(11, &[1, 2]));
     b1.put(&world, "a");
     // Broker 3 has caught up. Its ISR expansion is rejected, but it may still join.
     b3.pull(&world, &mut b1);

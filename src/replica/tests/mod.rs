@@ -134,6 +134,11 @@ fn partition(leader: i32, epoch: i32, isr: &[i32]) -> PartitionImage {
     }
 }
 
+/// Returns a later partition image of broker 1's first leader epoch.
+fn isr_change(partition_epoch: i32, isr: &[i32]) -> PartitionImage {
+    PartitionImage { partition_epoch: PartitionEpoch(partition_epoch), ..partition(1, 1, isr) }
+}
+
 fn nodes(list: &[i32]) -> Vec<NodeId> {
     list.iter().copied().map(NodeId).collect()
 }
@@ -181,19 +186,24 @@ impl Host {
         self.replica.check();
     }
 
-    fn apply(&mut self, world: &World, image: &PartitionImage) {
-        let mut out = Effects::new();
-        let ctx = self.ctx(world);
-        self.replica.apply(&ctx, image, &mut out);
+    /// Calls the replica and executes its effects.
+    fn step<T>(
+        &mut self,
+        world: &World,
+        call: impl FnOnce(&mut Replica, &Context<'_>, &mut Effects) -> T,
+    ) -> T {
+        let (ctx, mut out) = (self.ctx(world), Effects::new());
+        let result = call(&mut self.replica, &ctx, &mut out);
         self.settle(out);
+        result
+    }
+
+    fn apply(&mut self, world: &World, image: &PartitionImage) {
+        self.step(world, |replica, ctx, out| replica.apply(ctx, image, out));
     }
 
     fn append(&mut self, world: &World, acks: Acks, value: &str) -> Result<Appended, ErrorCode> {
-        let mut out = Effects::new();
-        let ctx = self.ctx(world);
-        let appended = self.replica.append(&ctx, acks, &batch(value), &mut out);
-        self.settle(out);
-        appended
+        self.step(world, |replica, ctx, out| replica.append(ctx, acks, &batch(value), out))
     }
 
     /// Appends a record and returns its offset.
@@ -222,10 +232,8 @@ impl Host {
         reader: Reader,
         fetch: &FetchPartition,
     ) -> FetchedPartition {
-        let mut out = Effects::new();
-        let ctx = self.ctx(world);
-        let mut response = self.replica.fetch(&ctx, fetch, reader, BUDGET, &mut out);
-        self.settle(out);
+        let mut response =
+            self.step(world, |replica, ctx, out| replica.fetch(ctx, fetch, reader, BUDGET, out));
         if let Records::Stored(range) = response.records {
             let header = |batch: &&Bytes| BatchHeader::parse(batch).unwrap().base_offset;
             let within = |batch: &&Bytes| (range.from..range.to).contains(&header(batch));
@@ -241,11 +249,7 @@ impl Host {
         fetch: &FetchPartition,
         result: &FetchedPartition,
     ) -> Fetched {
-        let mut out = Effects::new();
-        let ctx = self.ctx(world);
-        let fetched = self.replica.fetched(&ctx, fetch, result, &mut out);
-        self.settle(out);
-        fetched
+        self.step(world, |replica, ctx, out| replica.fetched(ctx, fetch, result, out))
     }
 
     /// Performs one fetch round trip to `leader`.
@@ -267,10 +271,7 @@ impl Host {
     }
 
     fn tick(&mut self, world: &World) {
-        let mut out = Effects::new();
-        let ctx = self.ctx(world);
-        self.replica.tick(&ctx, &mut out);
-        self.settle(out);
+        self.step(world, |replica, ctx, out| replica.tick(ctx, out));
     }
 
     fn proposal(&mut self, world: &World) -> Option<AlterPartition> {
@@ -299,10 +300,7 @@ impl Host {
         sent: &AlterPartition,
         response: Result<&AlteredPartition, ErrorCode>,
     ) {
-        let mut out = Effects::new();
-        let ctx = self.ctx(world);
-        self.replica.isr_answer(&ctx, sent, response, &mut out);
-        self.settle(out);
+        self.step(world, |replica, ctx, out| replica.isr_answer(ctx, sent, response, out));
     }
 
     fn acked(&self, world: &World, required: i64) -> Option<Result<(), ErrorCode>> {
@@ -338,12 +336,36 @@ impl Host {
     }
 }
 
+/// A leader with two records of which one is committed.
+fn half_committed(world: &World) -> [Host; 3] {
+    let [mut b1, mut b2, mut b3] = world.cluster();
+    b1.put(world, "a");
+    b2.catch_up(world, &mut b1);
+    b3.catch_up(world, &mut b1);
+    b1.put(world, "b");
+    assert_eq!((b1.hw(), b1.leo()), (1, 2));
+    [b1, b2, b3]
+}
+
+/// KIP-279: 1 leads e1, 2 leads e2, 1 leads e3 with a tail of e1 that 2 lacks. Then 2 catches up.
+fn after_alternating_leaders(world: &World) -> [Host; 2] {
+    let [mut b1, mut b2, _] = world.cluster();
+    b1.put(world, "a");
+    b2.catch_up(world, &mut b1);
+    b1.put(world, "x");
+    b2.apply(world, &partition(2, 2, &[1, 2, 3]));
+    b2.put(world, "y");
+    b1.apply(world, &partition(1, 3, &[1, 2, 3]));
+    b1.put(world, "z");
+    b2.apply(world, &partition(1, 3, &[1, 2, 3]));
+    b2.catch_up(world, &mut b1);
+    [b1, b2]
+}
+
 /// Returns a cluster with leader 1, ISR 1 and 2, and one committed record. Broker 3 has no records.
 fn three_is_out(world: &World) -> [Host; 3] {
     let [mut b1, mut b2, b3] = world.cluster();
-    let mut image = partition(1, 1, &[1, 2]);
-    image.partition_epoch = PartitionEpoch(11);
-    b1.apply(world, &image);
+    b1.apply(world, &isr_change(11, &[1, 2]));
     b1.put(world, "a");
     b2.catch_up(world, &mut b1);
     [b1, b2, b3]

@@ -51,9 +51,7 @@ fn an_isr_change_keeps_the_leader_state() {
     b1.put(&world, "a");
     b2.catch_up(&world, &mut b1);
     assert_eq!(b1.hw(), 0, "3 has not fetched");
-    let mut image = partition(1, 1, &[1, 2]);
-    image.partition_epoch = PartitionEpoch(11);
-    b1.apply(&world, &image);
+    b1.apply(&world, &isr_change(11, &[1, 2]));
     assert_eq!(b1.hw(), 1, "3 left the ISR and 2 has the record");
     assert_eq!(b1.replica.epoch_start(), Some(Offset(0)));
 }
@@ -61,11 +59,7 @@ fn an_isr_change_keeps_the_leader_state() {
 #[test]
 fn a_new_epoch_resets_follower_state() {
     let world = World::new(1);
-    let [mut b1, mut b2, mut b3] = world.cluster();
-    b1.put(&world, "a");
-    b2.catch_up(&world, &mut b1);
-    b3.catch_up(&world, &mut b1);
-    b1.put(&world, "b");
+    let [mut b1, mut b2, _] = half_committed(&world);
     b1.apply(&world, &partition(1, 2, &[1, 2, 3]));
     assert_eq!(b1.replica.epoch_start(), Some(Offset(2)));
     assert_eq!(b1.hw(), 1);

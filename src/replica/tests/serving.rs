@@ -17,17 +17,6 @@ fn from(offset: i64) -> FetchPartition {
     }
 }
 
-/// A leader with two records of which one is committed.
-fn half_committed(world: &World) -> [Host; 3] {
-    let [mut b1, mut b2, mut b3] = world.cluster();
-    b1.put(world, "a");
-    b2.catch_up(world, &mut b1);
-    b3.catch_up(world, &mut b1);
-    b1.put(world, "b");
-    assert_eq!((b1.hw(), b1.leo()), (1, 2));
-    [b1, b2, b3]
-}
-
 #[test]
 fn a_consumer_reads_up_to_the_high_watermark() {
     let world = World::new(1);

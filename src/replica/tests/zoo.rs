@@ -19,16 +19,7 @@ fn truncate_to_hw() {
 fn truncate_single_epoch_lookup() {
     for on in [false, true] {
         let world = World::with(1, on, Defect::TruncateSingleEpochLookup);
-        let [mut b1, mut b2, _] = world.cluster();
-        b1.put(&world, "a");
-        b2.catch_up(&world, &mut b1);
-        b1.put(&world, "x");
-        b2.apply(&world, &partition(2, 2, &[1, 2, 3]));
-        b2.put(&world, "y");
-        b1.apply(&world, &partition(1, 3, &[1, 2, 3]));
-        b1.put(&world, "z");
-        b2.apply(&world, &partition(1, 3, &[1, 2, 3]));
-        b2.catch_up(&world, &mut b1);
+        let [b1, b2] = after_alternating_leaders(&world);
         assert_eq!(b2.leo(), 3);
         assert_eq!(b1.values() != b2.values(), on, "{:?} {:?}", b1.values(), b2.values());
     }

@@ -80,8 +80,7 @@ fn owner_claims_the_next_token_before_it_writes() {
 fn former_owner_claims_no_token() {
     let mut rig = calling();
     respond(&mut rig, &Purpose::Tokens, StoreResponse::Tokens([3].into()));
-    let refused = Outcome::Failed(ErrorCode::IllegalGeneration);
-    rig.complete(|purpose| *purpose == Purpose::CommitClaimed, refused);
+    rig.fail(&Purpose::CommitClaimed, ErrorCode::IllegalGeneration);
     assert_eq!(calls(&rig), [""; 0]);
     rig.pass(Duration::from_millis(100));
     assert_eq!(
@@ -123,9 +122,7 @@ fn fenced_record_is_retried_with_the_next_token() {
 fn claim_waits_until_the_state_is_restored() {
     let mut setup = setup(Delivery::ExactlyOnce);
     (setup.store, setup.changelog) = (Some(endpoint(9)), Some("log".into()));
-    let mut rig = Rig::new(setup, Caller);
-    rig.done(&Purpose::Init);
-    rig.assigned(&[0]);
+    let mut rig = Rig::started(setup, Caller);
     rig.polled([record(0, 5, "a", "1")].into());
     let claims = |rig: &Rig<Caller>| calls(rig).iter().any(|it| it.starts_with("newest"));
     assert!(!claims(&rig));
@@ -171,8 +168,7 @@ fn closing_zombie_abandons_its_started_records() {
     rig.close();
     assert_eq!(calls(&rig), ["newest [\"g/in-0\"]"], "a finished record follows an unfinished one");
     respond(&mut rig, &Purpose::Tokens, StoreResponse::Tokens([4].into()));
-    let refused = Outcome::Failed(ErrorCode::UnknownMemberId);
-    rig.complete(|purpose| *purpose == Purpose::CommitClaimed, refused);
+    rig.fail(&Purpose::CommitClaimed, ErrorCode::UnknownMemberId);
     assert_eq!(rig.calls(), ["close", "close"], "nothing is committed");
 }
 
@@ -210,8 +206,7 @@ fn exactly_once_claim_commits_in_a_separate_transaction() {
 #[test]
 fn exactly_once_zombie_is_rejected_and_claims_no_token() {
     let mut rig = claiming();
-    let refused = Outcome::Failed(ErrorCode::IllegalGeneration);
-    rig.complete(|purpose| *purpose == Purpose::Offsets, refused);
+    rig.fail(&Purpose::Offsets, ErrorCode::IllegalGeneration);
     rig.done(&Purpose::EndAbort);
     assert_eq!(rig.calls(), ["committed? 1"], "the engine rewinds to the committed offset");
 }

@@ -15,21 +15,10 @@ struct Duplicating;
 impl Processor for Duplicating {
     fn process(&mut self, record: &ConsumedRecord, context: &mut Context<'_>) {
         for _ in 0..2 {
-            context.emit(SendRecord {
-                topic: "out".into(),
-                partition: None,
-                key: record.key.clone(),
-                value: record.value.clone(),
-                headers: record.headers.clone(),
-                timestamp: None,
-            });
+            let output = SendRecord::new("out".into(), record.key.clone(), record.value.clone());
+            context.emit(SendRecord { headers: record.headers.clone(), ..output });
         }
     }
-}
-
-fn refuse<P: Processor>(rig: &mut Rig<P>) {
-    let timed_out = Outcome::Failed(ErrorCode::RequestTimedOut);
-    rig.complete(|purpose| matches!(purpose, Purpose::Send(..)), timed_out);
 }
 
 #[test]
@@ -42,7 +31,7 @@ fn published_counts_acknowledged_sends_even_of_lost_partitions() {
     rig.sent();
     rig.sent();
     assert_eq!(published(&rig), 2);
-    refuse(&mut rig);
+    rig.send_times_out();
     assert_eq!(published(&rig), 2);
     rig.rebalanced(Rebalance::Lost([("in".into(), 0)].into()));
     rig.sent();
@@ -67,8 +56,7 @@ fn received_counts_buffered_records() {
 
 #[test]
 fn at_least_once_counts_a_record_when_its_output_is_acknowledged() {
-    let mut rig = Rig::new(setup(Delivery::AtLeastOnce), copy());
-    rig.assigned(&[0]);
+    let mut rig = Rig::started(setup(Delivery::AtLeastOnce), copy());
     rig.polled([record(0, 5, "a", "1")].into());
     assert_eq!((rig.engine.counters.processed, rig.notes.len()), (0, 0));
     rig.sent();
@@ -78,16 +66,14 @@ fn at_least_once_counts_a_record_when_its_output_is_acknowledged() {
 #[test]
 fn exactly_once_counts_a_record_when_the_commit_starts() {
     let started = || {
-        let mut rig = Rig::new(setup(Delivery::ExactlyOnce), copy());
-        rig.done(&Purpose::Init);
-        rig.assigned(&[0]);
+        let mut rig = Rig::started(setup(Delivery::ExactlyOnce), copy());
         rig.polled([record(0, 5, "a", "1"), record(0, 6, "b", "2")].into());
         rig.done(&Purpose::Begin);
         rig.sent();
         rig
     };
     let mut aborted = started();
-    refuse(&mut aborted);
+    aborted.send_times_out();
     aborted.done(&Purpose::EndAbort);
     assert_eq!((aborted.engine.counters.processed, aborted.notes.len()), (0, 0));
     let mut committed = started();
@@ -109,8 +95,7 @@ fn poll_limit<P>(rig: &Rig<P>) -> Option<usize> {
 fn polls_fit_the_buffer_and_each_pause_counts_once() {
     let mut setup = setup(Delivery::AtLeastOnce);
     setup.config.buffered_records = 3;
-    let mut rig = Rig::new(setup, copy());
-    rig.assigned(&[0]);
+    let mut rig = Rig::started(setup, copy());
     assert_eq!(poll_limit(&rig), Some(3));
     rig.polled([record(0, 5, "a", "1"), record(0, 6, "b", "2")].into());
     assert_eq!(poll_limit(&rig), Some(1), "records in progress use buffer space");
@@ -128,8 +113,7 @@ fn polls_fit_the_buffer_and_each_pause_counts_once() {
 fn full_buffer_still_polls_and_detects_lost_partitions() {
     let mut setup = setup(Delivery::AtLeastOnce);
     setup.config.buffered_records = 1;
-    let mut rig = Rig::new(setup, copy());
-    rig.assigned(&[0]);
+    let mut rig = Rig::started(setup, copy());
     rig.polled([record(0, 5, "a", "1")].into());
     rig.pass(Duration::from_millis(499));
     assert_eq!(poll_limit(&rig), None);

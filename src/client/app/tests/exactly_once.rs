@@ -9,22 +9,19 @@ use crate::client::app::engine::{Command, Purpose};
 use crate::client::app::processor::{Context, Processor};
 use crate::client::app::testing::{Rig, copy, record, setup};
 use crate::client::metadata::ObservedEpoch;
+use crate::client::testing::{listed, position};
 use crate::config::Delivery;
 use crate::defect::{Defect, Defects};
 use crate::error::ErrorCode;
-use crate::ids::{LeaderEpoch, Offset, TopicRef, Uuid};
-use crate::message::Response;
-use crate::message::offsets::{ListOffsetsResponse, ListedOffset};
+use crate::ids::{LeaderEpoch, Offset, Uuid};
 use crate::op::{ConsumedRecord, Op, Outcome, Position, Rebalance, SendRecord};
-use crate::time::{Duration, Timestamp};
+use crate::time::Duration;
 
 const COMMIT: Duration = Duration::from_millis(100);
 
 /// Returns an engine with an open transaction that contains record 5.
 fn begun<P: Processor>(setup: AppSetup, processor: P) -> Rig<P> {
-    let mut rig = Rig::new(setup, processor);
-    rig.done(&Purpose::Init);
-    rig.assigned(&[0]);
+    let mut rig = Rig::started(setup, processor);
     rig.polled([record(0, 5, "a", "1")].into());
     rig.done(&Purpose::Begin);
     rig
@@ -40,27 +37,17 @@ fn add_offsets<P: Processor>(rig: &mut Rig<P>) {
 fn aborting(defects: Defects) -> Rig<crate::client::app::copy::Copy> {
     let mut setup = setup(Delivery::ExactlyOnce);
     setup.defects = defects;
-    let mut rig = Rig::new(setup, copy());
-    rig.done(&Purpose::Init);
-    rig.assigned(&[0]);
+    let mut rig = Rig::started(setup, copy());
     rig.polled([record(0, 5, "a", "1"), record(0, 6, "b", "2")].into());
     rig.done(&Purpose::Begin);
-    let timed_out = Outcome::Failed(ErrorCode::RequestTimedOut);
-    rig.complete(|purpose| matches!(purpose, Purpose::Send(..)), timed_out);
+    rig.send_times_out();
     assert_eq!(rig.calls(), ["send out b=2", "abort transaction"]);
     rig.done(&Purpose::EndAbort);
     rig
 }
 
 fn committed(offset: i64) -> Outcome {
-    let position = Position {
-        topic: "in".into(),
-        partition: 0,
-        offset: Offset(offset),
-        leader_epoch: LeaderEpoch::NONE,
-        metadata: None,
-    };
-    Outcome::Committed([position].into())
+    Outcome::Committed([position("in", 0, offset)].into())
 }
 
 #[test]
@@ -112,8 +99,7 @@ fn fenced_producer_is_replaced_before_offsets_are_fetched() {
     let mut rig = begun(setup(Delivery::ExactlyOnce), copy());
     rig.sent();
     add_offsets(&mut rig);
-    let fenced = Outcome::Failed(ErrorCode::ProducerFenced);
-    rig.complete(|purpose| *purpose == Purpose::EndCommit, fenced);
+    rig.fail(&Purpose::EndCommit, ErrorCode::ProducerFenced);
     assert_eq!(rig.calls(), ["new producer"]);
     rig.commands.retain(|command| *command != Command::RenewProducer);
     rig.pass(COMMIT);
@@ -200,30 +186,17 @@ impl Processor for Count {
 fn counting() -> Rig<Count> {
     let mut setup = setup(Delivery::ExactlyOnce);
     setup.changelog = Some("log".into());
-    let mut rig = Rig::new(setup, Count);
-    rig.done(&Purpose::Init);
-    rig.assigned(&[0]);
-    rig
+    Rig::started(setup, Count)
 }
 
 /// Returns a committed offset with this metadata.
 fn noted(metadata: &str) -> Outcome {
-    let Outcome::Committed(positions) = committed(0) else { panic!("expected committed offsets") };
-    let position = Position { metadata: Some(metadata.into()), ..positions[0].clone() };
+    let position = Position { metadata: Some(metadata.into()), ..position("in", 0, 0) };
     Outcome::Committed([position].into())
 }
 
 fn ends(offset: i64) -> Outcome {
-    let found = ListedOffset {
-        topic: TopicRef::Name("log".into()),
-        partition: 0,
-        error: ErrorCode::None,
-        timestamp: Timestamp::NONE,
-        offset: Offset(offset),
-        leader_epoch: LeaderEpoch(0),
-    };
-    let response = ListOffsetsResponse { partitions: [found].into() };
-    Outcome::Answered(Response::ListOffsets(response).into())
+    Outcome::Answered(listed("log", offset, 0).into())
 }
 
 #[test]
@@ -293,8 +266,7 @@ fn state_is_restored_again_after_an_abort() {
     rig.complete(|purpose| *purpose == Purpose::RestorePoll, Outcome::Polled([].into()));
     rig.pass(Duration::ZERO);
     rig.done(&Purpose::Begin);
-    let timed_out = Outcome::Failed(ErrorCode::RequestTimedOut);
-    rig.complete(|purpose| matches!(purpose, Purpose::Send(..)), timed_out);
+    rig.send_times_out();
     rig.done(&Purpose::EndAbort);
     let calls: alloc::vec::Vec<String> = rig.calls();
     assert_eq!(
@@ -313,10 +285,7 @@ impl Processor for First {
     fn process(&mut self, record: &ConsumedRecord, context: &mut Context<'_>) {
         let key = record.key.clone().expect("all records have a key");
         if context.get(&key).is_none() {
-            let (topic, value) = ("out".into(), record.value.clone());
-            let (partition, headers, timestamp) = (None, [].into(), None);
-            let key = Some(key.clone());
-            context.emit(SendRecord { topic, partition, key, value, headers, timestamp });
+            context.emit(SendRecord::new("out".into(), Some(key.clone()), record.value.clone()));
         }
         context.set(key.clone(), None);
         context.set(key, Some("seen".into()));
@@ -350,8 +319,7 @@ fn after(mut rig: Rig<First>, at: i64) -> (usize, alloc::vec::Vec<String>) {
 #[test]
 fn without_a_changelog_abort_undoes_only_the_aborted_changes() {
     let mut rig = seen();
-    let timed_out = Outcome::Failed(ErrorCode::RequestTimedOut);
-    rig.complete(|purpose| matches!(purpose, Purpose::Send(..)), timed_out);
+    rig.send_times_out();
     rig.done(&Purpose::EndAbort);
     assert_eq!(after(rig, 6), (1, ["send out b=2".into()].into()));
 }

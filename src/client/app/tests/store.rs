@@ -5,12 +5,12 @@ use alloc::sync::Arc;
 use crate::client::app::engine::{Command, Purpose};
 use crate::client::app::processor::{Context, Processor};
 use crate::client::app::testing::{Rig, copy, record, setup, stored};
+use crate::client::testing::position;
 use crate::config::Delivery;
 use crate::defect::{Defect, Defects};
 use crate::error::ErrorCode;
-use crate::ids::{LeaderEpoch, Offset};
 use crate::message::store::{Apply, StoreRequest, StoreResponse};
-use crate::op::{ConsumedRecord, Outcome, Position};
+use crate::op::{ConsumedRecord, Outcome};
 use crate::time::Duration;
 
 /// Calls the store once for each record.
@@ -34,8 +34,7 @@ fn calling(defects: Defects) -> Rig<Caller> {
     setup.defects = defects;
     setup.config.workers = 2;
     setup.config.ordered = false;
-    let mut rig = Rig::new(setup, Caller);
-    rig.assigned(&[0]);
+    let mut rig = Rig::started(setup, Caller);
     rig.polled((0..4).map(|offset| record(0, offset, "a", "1")).collect());
     rig
 }
@@ -79,8 +78,7 @@ fn at_most_once_and_the_defect_commit_before_processing() {
     let first = |delivery, defects| {
         let mut setup = setup(delivery);
         setup.defects = defects;
-        let mut rig = Rig::new(setup, copy());
-        rig.assigned(&[0]);
+        let mut rig = Rig::started(setup, copy());
         rig.polled([record(0, 5, "a", "1")].into());
         rig.calls().remove(0)
     };
@@ -93,8 +91,7 @@ fn at_most_once_and_the_defect_commit_before_processing() {
 
 #[test]
 fn at_most_once_does_not_process_uncommitted_records() {
-    let mut rig = Rig::new(setup(Delivery::AtMostOnce), copy());
-    rig.assigned(&[0]);
+    let mut rig = Rig::started(setup(Delivery::AtMostOnce), copy());
     rig.polled([record(0, 5, "a", "1")].into());
     let refused = Outcome::Failed(ErrorCode::IllegalGeneration);
     rig.complete(|purpose| matches!(purpose, Purpose::Commit(_)), refused);
@@ -110,14 +107,7 @@ fn at_most_once_keeps_started_records_if_an_unknown_commit_succeeded() {
     rig.complete(is_commit, Outcome::Done);
     rig.polled([record(0, 6, "a", "2")].into());
     rig.complete(is_commit, Outcome::Unknown(ErrorCode::RequestTimedOut));
-    let position = Position {
-        topic: "in".into(),
-        partition: 0,
-        offset: Offset(7),
-        leader_epoch: LeaderEpoch::NONE,
-        metadata: None,
-    };
-    let found = Outcome::Committed([position].into());
+    let found = Outcome::Committed([position("in", 0, 7)].into());
     rig.complete(|purpose| *purpose == Purpose::Committed, found);
     rig.complete(|purpose| *purpose == Purpose::Seek, Outcome::Done);
     assert_eq!(rig.calls(), ["send out a=1"]);

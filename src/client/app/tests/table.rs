@@ -8,12 +8,13 @@ use std::format;
 use crate::client::app::engine::Purpose;
 use crate::client::app::processor::{Context, Processor};
 use crate::client::app::testing::{Rig, record, setup};
+use crate::client::testing::position;
 use crate::config::Delivery;
 use crate::error::ErrorCode;
-use crate::ids::{LeaderEpoch, Offset};
+use crate::ids::Offset;
 use crate::message::Response;
 use crate::message::store::{StoreRequest, StoreResponse};
-use crate::op::{ConsumedRecord, Outcome, Position, Rebalance, SendRecord};
+use crate::op::{ConsumedRecord, Outcome, Rebalance, SendRecord};
 use crate::time::{Duration, Timestamp};
 
 /// A processor whose behavior is selected by the record's value.
@@ -53,12 +54,16 @@ fn complete(rig: &mut Rig<Scripted>, which: impl Fn(&Purpose) -> bool, outcome: 
     }
 }
 
-fn sent() -> Outcome {
-    Outcome::Sent { partition: 0, offset: Offset(0), timestamp: Timestamp(0) }
+fn succeeds(rig: &mut Rig<Scripted>, purpose: &Purpose) {
+    complete(rig, |call| call == purpose, Outcome::Done);
 }
 
-fn failed(error: ErrorCode) -> Outcome {
-    Outcome::Failed(error)
+fn fails(rig: &mut Rig<Scripted>, purpose: &Purpose, error: ErrorCode) {
+    complete(rig, |call| call == purpose, Outcome::Failed(error));
+}
+
+fn sent() -> Outcome {
+    Outcome::Sent { partition: 0, offset: Offset(0), timestamp: Timestamp(0) }
 }
 
 fn polls(rig: &mut Rig<Scripted>, value: &str) {
@@ -80,13 +85,7 @@ fn commits(rig: &mut Rig<Scripted>, outcome: Outcome) {
 }
 
 fn goes_back(rig: &mut Rig<Scripted>) {
-    let at = Position {
-        topic: "in".into(),
-        partition: 0,
-        offset: Offset(5),
-        leader_epoch: LeaderEpoch::NONE,
-        metadata: None,
-    };
+    let at = position("in", 0, 5);
     complete(rig, |purpose| *purpose == Purpose::Committed, Outcome::Committed([at].into()));
     complete(rig, |purpose| *purpose == Purpose::Seek, Outcome::Done);
 }
@@ -97,7 +96,7 @@ const COMMON: &[Named] = &[
     ("100 ms pass", |rig| rig.pass(Duration::from_millis(100))),
     ("a record is polled", |rig| polls(rig, "1")),
     ("a send is accepted", |rig| sends(rig, sent())),
-    ("a send fails", |rig| sends(rig, failed(ErrorCode::RequestTimedOut))),
+    ("a send fails", |rig| sends(rig, Outcome::Failed(ErrorCode::RequestTimedOut))),
     ("its partition is revoked", |rig| {
         rebalances(rig, Rebalance::Revoked([("in".into(), 0)].into()));
     }),
@@ -119,49 +118,25 @@ const PLAIN: &[Named] = &[
         complete(rig, |purpose| matches!(purpose, Purpose::Store(..)), outcome);
     }),
     ("a commit is accepted", |rig| commits(rig, Outcome::Done)),
-    ("a commit fails", |rig| commits(rig, failed(ErrorCode::RebalanceInProgress))),
+    ("a commit fails", |rig| commits(rig, Outcome::Failed(ErrorCode::RebalanceInProgress))),
 ];
 
 const TRANSACTION: &[Named] = &[
-    ("InitTransactions is done", |rig| {
-        complete(rig, |purpose| *purpose == Purpose::Init, Outcome::Done);
-    }),
-    ("InitTransactions fails", |rig| {
-        complete(rig, |purpose| *purpose == Purpose::Init, failed(ErrorCode::RequestTimedOut));
-    }),
-    ("the transaction begins", |rig| {
-        complete(rig, |purpose| *purpose == Purpose::Begin, Outcome::Done)
-    }),
-    ("a send is fenced", |rig| sends(rig, failed(ErrorCode::ProducerFenced))),
-    ("offsets are added", |rig| {
-        complete(rig, |purpose| *purpose == Purpose::Offsets, Outcome::Done);
-    }),
-    ("offsets are rejected", |rig| {
-        let refused = failed(ErrorCode::IllegalGeneration);
-        complete(rig, |purpose| *purpose == Purpose::Offsets, refused);
-    }),
-    ("offsets are fenced", |rig| {
-        let fenced = failed(ErrorCode::ProducerFenced);
-        complete(rig, |purpose| *purpose == Purpose::Offsets, fenced);
-    }),
-    ("the commit succeeds", |rig| {
-        complete(rig, |purpose| *purpose == Purpose::EndCommit, Outcome::Done)
-    }),
-    ("the commit is rejected", |rig| {
-        let refused = failed(ErrorCode::InvalidTxnState);
-        complete(rig, |purpose| *purpose == Purpose::EndCommit, refused);
-    }),
+    ("InitTransactions is done", |rig| succeeds(rig, &Purpose::Init)),
+    ("InitTransactions fails", |rig| fails(rig, &Purpose::Init, ErrorCode::RequestTimedOut)),
+    ("the transaction begins", |rig| succeeds(rig, &Purpose::Begin)),
+    ("a send is fenced", |rig| sends(rig, Outcome::Failed(ErrorCode::ProducerFenced))),
+    ("offsets are added", |rig| succeeds(rig, &Purpose::Offsets)),
+    ("offsets are rejected", |rig| fails(rig, &Purpose::Offsets, ErrorCode::IllegalGeneration)),
+    ("offsets are fenced", |rig| fails(rig, &Purpose::Offsets, ErrorCode::ProducerFenced)),
+    ("the commit succeeds", |rig| succeeds(rig, &Purpose::EndCommit)),
+    ("the commit is rejected", |rig| fails(rig, &Purpose::EndCommit, ErrorCode::InvalidTxnState)),
     ("the commit outcome is unknown", |rig| {
         let unknown = Outcome::Unknown(ErrorCode::RequestTimedOut);
         complete(rig, |purpose| *purpose == Purpose::EndCommit, unknown);
     }),
-    ("the abort succeeds", |rig| {
-        complete(rig, |purpose| *purpose == Purpose::EndAbort, Outcome::Done)
-    }),
-    ("the abort fails", |rig| {
-        let failed = failed(ErrorCode::RequestTimedOut);
-        complete(rig, |purpose| *purpose == Purpose::EndAbort, failed);
-    }),
+    ("the abort succeeds", |rig| succeeds(rig, &Purpose::EndAbort)),
+    ("the abort fails", |rig| fails(rig, &Purpose::EndAbort, ErrorCode::RequestTimedOut)),
     ("the rewind completes", goes_back),
 ];
 
@@ -248,14 +223,8 @@ fn the_transition_table_of_a_transaction_is_known() {
         ("Open, sent", |rig| sends(rig, sent())),
         ("SendingOffsets", |rig| rig.pass(Duration::from_millis(100))),
         ("Committing", |rig| rig.done(&Purpose::Offsets)),
-        ("Aborting", |rig| {
-            let refused = failed(ErrorCode::InvalidTxnState);
-            complete(rig, |purpose| *purpose == Purpose::EndCommit, refused);
-        }),
-        ("Fresh", |rig| {
-            let failed = failed(ErrorCode::RequestTimedOut);
-            complete(rig, |purpose| *purpose == Purpose::EndAbort, failed);
-        }),
+        ("Aborting", |rig| fails(rig, &Purpose::EndCommit, ErrorCode::InvalidTxnState)),
+        ("Fresh", |rig| fails(rig, &Purpose::EndAbort, ErrorCode::RequestTimedOut)),
     ];
     let new = Rig::new(setup(Delivery::ExactlyOnce), Scripted);
     let mut starts = [("Initialising", new)].to_vec();

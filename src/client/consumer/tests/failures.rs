@@ -17,8 +17,8 @@ fn max_poll_interval_applies_after_a_failed_poll() {
     script.pass(ms(150));
     let sent = script.take_matching(|request| matches!(request, Request::FindCoordinator(_)));
     let error = ErrorCode::GroupAuthorizationFailed;
-    let refusal = FoundCoordinator { key: "g".into(), error, node: NodeId::NONE, endpoint: None };
-    let coordinators = vec![refusal];
+    let denied = FoundCoordinator { key: "g".into(), error, node: NodeId::NONE, endpoint: None };
+    let coordinators = vec![denied];
     script.respond(&sent, Response::FindCoordinator(FindCoordinatorResponse { coordinators }));
     assert!(script.take_returned().contains(&(6, Outcome::Failed(error))));
     script.pass(secs(11));

@@ -4,13 +4,12 @@ use alloc::sync::Arc;
 
 use super::*;
 use crate::client::consumer::membership::embedded::{self, Subscription};
+use crate::client::testing::{coordinator, position};
 use crate::config::{AssignmentStrategy, GroupProtocol};
-use crate::ids::NodeId;
 use crate::message::commit::{
     FetchedGroup, FetchedOffset, OffsetCommitResponse, OffsetFetchResponse,
 };
 use crate::message::consumer_group::{ConsumerGroupHeartbeatResponse, TopicPartitions};
-use crate::message::coordinator::{FindCoordinatorResponse, FoundCoordinator};
 use crate::message::group::{
     HeartbeatResponse, JoinGroupResponse, JoinedMember, LeaveGroupResponse, SyncGroupResponse,
 };
@@ -31,29 +30,13 @@ pub(super) fn member_with(
 }
 
 fn member_of(group: GroupSetup, config: ConsumerConfig, defects: Defects) -> Script<Consumer> {
-    let setup = Arc::new(ConsumerSetup {
-        client_id: "k1".into(),
-        bootstrap: [endpoint(1)].into(),
-        config,
-        group: Some(group),
-        defects,
-        space: crate::client::SPACE,
-    });
-    let start = |now, out: &mut Effects| Consumer::start(&setup, [1; 32], now, out);
-    let mut script = Script::new(start, &[(1, 3), (1, 3)]);
+    let mut script = start(config, Some(group), defects, &[(1, 3), (1, 3)]);
     script.call(0, Op::Subscribe(vec!["orders".into()]));
     assert_eq!(script.take_returned(), [(0, Outcome::Done)]);
     script.pass(ms(150));
     let sent = script.take_request();
     assert!(matches!(&*sent.request, Request::FindCoordinator(_)), "{sent:?}");
-    let found = FoundCoordinator {
-        key: "g".into(),
-        error: ErrorCode::None,
-        node: NodeId(1),
-        endpoint: Some(endpoint(1)),
-    };
-    let coordinators = vec![found];
-    script.respond(&sent, Response::FindCoordinator(FindCoordinatorResponse { coordinators }));
+    script.respond(&sent, coordinator("g", 1));
     script
 }
 
@@ -347,14 +330,7 @@ fn unknown_member_rejoins_only_after_the_next_poll() {
     assert_eq!(notice(&mut script), Some(Rebalance::Revoked(orders(&[0]))));
     respond_to_heartbeat(&mut script, ErrorCode::UnknownMemberId);
     assert!(!script.is_pending(is_join), "the application is still processing");
-    let position = Position {
-        topic: "orders".into(),
-        partition: 0,
-        offset: Offset(5),
-        leader_epoch: LeaderEpoch::NONE,
-        metadata: None,
-    };
-    script.call(5, Op::Commit(Some(vec![position])));
+    script.call(5, Op::Commit(Some(vec![position("orders", 0, 5)])));
     assert_eq!(script.take_returned(), [(5, Outcome::Failed(ErrorCode::RebalanceInProgress))]);
     assert_eq!(notice(&mut script), None);
     script.take_matching(is_join);
@@ -362,8 +338,7 @@ fn unknown_member_rejoins_only_after_the_next_poll() {
 
 #[test]
 fn fenced_static_member_fails_and_does_not_rejoin() {
-    let script = member_with(settings(), Some("s"), Defects::NONE);
-    let mut script = script;
+    let mut script = member_with(settings(), Some("s"), Defects::NONE);
     round(&mut script, 1, "range", &[]);
     notice(&mut script);
     respond_to_heartbeat(&mut script, ErrorCode::FencedInstanceId);
@@ -385,8 +360,7 @@ fn commit_fails_on_illegal_generation_and_retries_on_not_coordinator() {
     assert_eq!(script.take_returned(), [(5, Outcome::Failed(ErrorCode::IllegalGeneration))]);
     assert_eq!(notice(&mut script), Some(Rebalance::Lost(orders(&[0]))));
     moved.call(5, Op::Commit(None));
-    let sent = moved.take_matching(is_commit);
-    moved.respond(&sent, committed(ErrorCode::NotCoordinator, &[0]));
+    moved.respond_to(is_commit, committed(ErrorCode::NotCoordinator, &[0]));
     moved.pass(ms(150));
     moved.take_matching(|request| matches!(request, Request::FindCoordinator(_)));
     assert_eq!(moved.take_returned(), []);
@@ -416,14 +390,7 @@ fn commit_retry_waits_for_the_rebalance() {
 #[test]
 fn application_may_commit_an_unassigned_partition() {
     let mut script = owning(member(AssignmentStrategy::Range), "range", &[0]);
-    let position = Position {
-        topic: "orders".into(),
-        partition: 1,
-        offset: Offset(9),
-        leader_epoch: LeaderEpoch::NONE,
-        metadata: None,
-    };
-    script.call(5, Op::Commit(Some(vec![position])));
+    script.call(5, Op::Commit(Some(vec![position("orders", 1, 9)])));
     let sent = script.take_matching(is_commit);
     let Request::OffsetCommit(request) = &*sent.request else { panic!("wrong API") };
     assert_eq!(request.partitions[0].partition, 1);
@@ -455,9 +422,10 @@ fn leader_older_than_the_committed_epoch_is_ignored() {
 #[test]
 fn an_offset_is_committed_with_the_newest_epoch_that_was_read() {
     let mut script = owning(member(AssignmentStrategy::Range), "range", &[0]);
-    let fetch = script.take_matching(is_fetch);
-    script
-        .respond(&fetch, fetched(ErrorCode::None, vec![batch(5, 2, &["a"]), batch(6, 3, &["b"])]));
+    script.respond_to(
+        is_fetch,
+        fetched(ErrorCode::None, vec![batch(5, 2, &["a"]), batch(6, 3, &["b"])]),
+    );
     poll(5, &mut script, 9);
     script.take_returned();
     assert_eq!(epochs_for(&script, [6, 7]), [3, 3]);
@@ -472,8 +440,7 @@ fn an_offset_is_committed_with_the_newest_epoch_that_was_read() {
 
 /// Returns a position in partition 0 without a leader epoch.
 fn bare(offset: i64) -> Position {
-    let (offset, leader_epoch) = (Offset(offset), LeaderEpoch::NONE);
-    Position { topic: "orders".into(), partition: 0, offset, leader_epoch, metadata: None }
+    position("orders", 0, offset)
 }
 
 /// Returns the leader epochs that these offsets would be committed with.
@@ -498,8 +465,7 @@ fn commit_uses_the_record_epoch_and_not_the_current_one() {
 #[test]
 fn an_offset_beyond_all_that_was_read_is_committed_without_an_epoch() {
     let mut script = owning(member(AssignmentStrategy::Range), "range", &[0]);
-    let fetch = script.take_matching(is_fetch);
-    script.respond(&fetch, fetched(ErrorCode::None, vec![batch(5, 3, &["a"])]));
+    script.respond_to(is_fetch, fetched(ErrorCode::None, vec![batch(5, 3, &["a"])]));
     poll(5, &mut script, 9);
     let to = SeekTo::Offset(Offset(12));
     script.call(6, Op::Seek { topic: "orders".into(), partition: 0, to });
@@ -529,14 +495,7 @@ fn coordinator_moves(script: &mut Script<Consumer>) {
     script.respond_to(is_commit, committed(ErrorCode::NotCoordinator, &[0]));
     script.pass(ms(150));
     let sent = script.take_matching(|request| matches!(request, Request::FindCoordinator(_)));
-    let found = FoundCoordinator {
-        key: "g".into(),
-        error: ErrorCode::None,
-        node: NodeId(2),
-        endpoint: Some(endpoint(2)),
-    };
-    let coordinators = vec![found];
-    script.respond(&sent, Response::FindCoordinator(FindCoordinatorResponse { coordinators }));
+    script.respond(&sent, coordinator("g", 2));
 }
 
 #[test]
@@ -596,8 +555,7 @@ fn auto_committed(defects: Defects) -> (Option<i64>, Option<i64>) {
     let script = member_with(settings(), None, defects);
     let mut script = owning(script, "range", &[0]);
     script.pass(ms(1_500));
-    let fetch = script.take_matching(is_fetch);
-    script.respond(&fetch, fetched(ErrorCode::None, vec![batch(5, 3, &["a", "b"])]));
+    script.respond_to(is_fetch, fetched(ErrorCode::None, vec![batch(5, 3, &["a", "b"])]));
     let offset = |script: &mut Script<Consumer>| {
         let at = script.pending.iter().position(|sent| is_commit(&sent.request))?;
         let sent = script.pending.remove(at).expect("wrong API");

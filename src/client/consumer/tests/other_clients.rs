@@ -7,8 +7,7 @@ use crate::op::Rebalance;
 /// Returns a member with this configuration that has polled records 5 and 6 of partition 0.
 fn at_work(config: ConsumerConfig) -> Script<Consumer> {
     let mut script = owning(member_with(config, None, Defects::NONE), "range", &[0]);
-    let fetch = script.take_matching(is_fetch);
-    script.respond(&fetch, fetched(ErrorCode::None, vec![batch(5, 3, &["a", "b"])]));
+    script.respond_to(is_fetch, fetched(ErrorCode::None, vec![batch(5, 3, &["a", "b"])]));
     poll(1, &mut script, 9);
     assert_eq!(polled(&mut script), is(&[(5, "a"), (6, "b")]));
     script
@@ -80,8 +79,7 @@ fn poll_driven_member_sends_no_heartbeats_between_polls() {
 fn poll_driven_member_heartbeats_on_a_poll_of_buffered_records() {
     let config = ConsumerConfig { heartbeat_while_working: false, ..settings() };
     let mut script = owning(member_with(config, None, Defects::NONE), "range", &[0]);
-    let fetch = script.take_matching(is_fetch);
-    script.respond(&fetch, fetched(ErrorCode::None, vec![batch(5, 3, &["a", "b"])]));
+    script.respond_to(is_fetch, fetched(ErrorCode::None, vec![batch(5, 3, &["a", "b"])]));
     for (call, record) in [(1, (5, "a")), (2, (6, "b"))] {
         poll(call, &mut script, 1);
         assert_eq!(polled(&mut script), is(&[record]));

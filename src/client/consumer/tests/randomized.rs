@@ -7,11 +7,12 @@ use alloc::sync::Arc;
 use std::collections::BTreeSet;
 
 use super::*;
+use crate::client::testing::coordinator;
 use crate::config::{AssignmentStrategy, GroupProtocol};
 use crate::coordinator::group::tests::rig::{Rig, topic_id};
 use crate::ids::{ConnId, CorrelationId, TopicId};
 use crate::message::commit::Committer;
-use crate::message::coordinator::{FindCoordinatorResponse, FoundCoordinator};
+use crate::message::offsets::{ListOffsetsResponse, ListedOffset};
 use crate::op::{GroupMetadata, Rebalance};
 use crate::rng::Rng;
 
@@ -306,16 +307,6 @@ fn metadata_here() -> crate::message::metadata::MetadataResponse {
     response
 }
 
-fn found() -> Response {
-    let found = FoundCoordinator {
-        key: "g".into(),
-        error: ErrorCode::None,
-        node: NodeId(1),
-        endpoint: Some(endpoint(1)),
-    };
-    Response::FindCoordinator(FindCoordinatorResponse { coordinators: [found].into() })
-}
-
 /// Returns whether two members ever owned a partition at the same time. If not, asserts that every
 /// member ends up with a partition.
 fn is_shared(setup: &ConsumerConfig, defects: Defects, seed: u64) -> bool {
@@ -389,7 +380,7 @@ fn broker_response(request: &Request) -> Option<Response> {
         return Some(Response::Metadata(metadata_here()));
     }
     if matches!(request, Request::FindCoordinator(_)) {
-        return Some(found());
+        return Some(coordinator("g", 1));
     }
     // All partitions are empty.
     if matches!(request, Request::Fetch(_)) {

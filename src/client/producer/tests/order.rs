@@ -14,13 +14,6 @@ fn values(sent: &PendingRequest) -> Vec<Bytes> {
     records.into_iter().filter_map(|record| record.value).collect()
 }
 
-fn send_value(script: &mut Script<Producer>, call: u64, value: &'static str) -> PendingRequest {
-    script.call(call, record(value));
-    script.pass(ms(5));
-    script.machine.check();
-    script.take_request()
-}
-
 #[test]
 fn with_one_in_flight_a_partition_waits_for_its_request() {
     let mut script = producer(plain(1), &[(1, 3)]);
@@ -36,8 +29,8 @@ fn with_one_in_flight_a_partition_waits_for_its_request() {
 #[test]
 fn with_several_in_flight_a_retry_is_overtaken() {
     let mut script = producer(plain(5), &[(1, 3)]);
-    let first = send_value(&mut script, 1, "first");
-    let second = send_value(&mut script, 2, "second");
+    let first = send_batch(&mut script, 1, record("first"));
+    let second = send_batch(&mut script, 2, record("second"));
     script.respond(&first, no(ErrorCode::NotEnoughReplicas));
     script.respond(&second, ok(0));
     assert_eq!(script.take_returned(), [(2, sent(0))]);
@@ -51,8 +44,8 @@ fn with_several_in_flight_a_retry_is_overtaken() {
 #[test]
 fn later_of_two_failed_batches_is_retried_first() {
     let mut script = producer(plain(5), &[(1, 3)]);
-    let first = send_value(&mut script, 1, "first");
-    send_value(&mut script, 2, "second");
+    let first = send_batch(&mut script, 1, record("first"));
+    send_batch(&mut script, 2, record("second"));
     script.hang_up(first.conn);
     script.pass(secs(1));
     assert_eq!(values(&script.take_request()), ["second"]);
@@ -64,9 +57,9 @@ fn later_of_two_failed_batches_is_retried_first() {
 #[test]
 fn a_batch_expires_in_time_behind_a_later_one() {
     let mut script = producer(ProducerConfig { request_timeout: secs(60), ..plain(5) }, &[(1, 3)]);
-    let first = send_value(&mut script, 1, "first");
+    let first = send_batch(&mut script, 1, record("first"));
     script.pass(secs(9));
-    let second = send_value(&mut script, 2, "second");
+    let second = send_batch(&mut script, 2, record("second"));
     script.respond(&first, no(ErrorCode::NotEnoughReplicas));
     script.respond(&second, no(ErrorCode::NotEnoughReplicas));
     script.pass(secs(1));

@@ -7,18 +7,12 @@ use crate::config::SequenceRestart;
 fn sent_again(sequence_restart: SequenceRestart) -> (i32, i16, i32, i32) {
     let config = ProducerConfig { sequence_restart, ..config() };
     let mut script = producer(config, &[(1, 3), (2, 3)]);
-    let send = |script: &mut Script<Producer>, call, partition| {
-        script.call(call, to_partition(partition, "x"));
-        script.pass(ms(5));
-        script.machine.check();
-        script.take_request()
-    };
     for (call, partition) in [(0, 0), (1, 1)] {
-        let sent = send(&mut script, call, partition);
+        let sent = send_batch(&mut script, call, to_partition(partition, "x"));
         script.respond(&sent, produced(partition, ErrorCode::None, 0));
     }
-    let lost = send(&mut script, 2, 1);
-    let refused = send(&mut script, 3, 0);
+    let lost = send_batch(&mut script, 2, to_partition(1, "x"));
+    let refused = send_batch(&mut script, 3, to_partition(0, "x"));
     script.hang_up(lost.conn);
     script.respond(&refused, no(ErrorCode::OutOfOrderSequenceNumber));
     script.machine.check();

@@ -44,9 +44,7 @@ fn starts() -> Vec<(&'static str, Script<Producer>, PendingRequest)> {
     again.hang_up(lost.conn);
     again.pass(secs(1));
     let sent_again = again.take_request();
-    let mut plain = config();
-    plain.enable_idempotence = false;
-    let mut without = producer(plain, &[(1, 3)]);
+    let mut without = producer(ProducerConfig { enable_idempotence: false, ..config() }, &[(1, 3)]);
     let sent_without = send_alone(&mut without, 1);
     vec![
         ("First batch of a session in flight", first, sent_first),

@@ -5,8 +5,8 @@ mod table;
 
 use super::*;
 use crate::client::producer::transaction::State;
+use crate::client::testing::coordinator;
 use crate::ids::{ProducerEpoch, ProducerId};
-use crate::message::coordinator::{FindCoordinatorResponse, FoundCoordinator};
 use crate::message::produce::InitProducerIdResponse;
 use crate::message::transaction::{AddPartitionsToTxnResponse, EndTxnResponse, TransactionVersion};
 
@@ -25,17 +25,6 @@ fn transactional(version: TransactionVersion, defects: Defects) -> Script<Produc
         space: crate::client::SPACE,
     });
     Script::new(|now, out| Producer::start(&setup, [1; 32], now, out), &[(1, 3), (2, 3)])
-}
-
-pub(super) fn found(key: &str) -> Response {
-    Response::FindCoordinator(FindCoordinatorResponse {
-        coordinators: vec![FoundCoordinator {
-            key: key.into(),
-            error: ErrorCode::None,
-            node: NodeId(2),
-            endpoint: Some(endpoint(2)),
-        }],
-    })
 }
 
 pub(super) fn identified(error: ErrorCode, epoch: i16) -> Response {
@@ -79,7 +68,7 @@ pub(super) fn name(sent: &PendingRequest) -> (i32, String) {
 pub(super) fn look_up(script: &mut Script<Producer>, key: &str) {
     let sent = script.take_request();
     assert_eq!(name(&sent).1, "FindCoordinator");
-    script.respond(&sent, found(key));
+    script.respond(&sent, coordinator(key, 2));
 }
 
 /// Removes the oldest pending request and asserts its broker and label.
@@ -89,13 +78,18 @@ pub(super) fn next(script: &mut Script<Producer>, expected: (i32, &str)) -> Pend
     sent
 }
 
+/// Asserts that the oldest pending request has this label and is for the coordinator, and responds.
+fn expect_and_respond(script: &mut Script<Producer>, label: &str, response: Response) {
+    let sent = next(script, (2, label));
+    script.respond(&sent, response);
+}
+
 /// Returns an initialized producer with epoch 0.
 pub(super) fn ready(version: TransactionVersion, defects: Defects) -> Script<Producer> {
     let mut script = transactional(version, defects);
     script.call(100, Op::InitTransactions);
     look_up(&mut script, "p1");
-    let init = next(&mut script, (2, "init -1"));
-    script.respond(&init, identified(ErrorCode::None, 0));
+    expect_and_respond(&mut script, "init -1", identified(ErrorCode::None, 0));
     assert_eq!(script.take_returned(), [(100, Outcome::Done)]);
     script
 }
@@ -109,8 +103,7 @@ pub(super) fn open(
     script.call(101, Op::BeginTransaction);
     script.call(1, record("a"));
     if version == TransactionVersion::V1 {
-        let add = next(&mut script, (2, "AddPartitionsToTxn"));
-        script.respond(&add, added(ErrorCode::None));
+        expect_and_respond(&mut script, "AddPartitionsToTxn", added(ErrorCode::None));
     }
     assert_eq!(script.take_returned(), [(101, Outcome::Done)]);
     let produce = next(&mut script, (1, "Produce"));
@@ -159,12 +152,10 @@ fn version_1_adds_partitions_before_it_sends_and_keeps_its_epoch() {
     let (mut script, produce) = open(V1, Defects::NONE);
     script.respond(&produce, ok(5));
     script.call(102, Op::CommitTransaction);
-    let end = next(&mut script, (2, "commit 0"));
-    script.respond(&end, ended(ErrorCode::None, -1));
+    expect_and_respond(&mut script, "commit 0", ended(ErrorCode::None, -1));
     script.call(103, Op::BeginTransaction);
     script.call(2, record("b"));
-    let add = next(&mut script, (2, "AddPartitionsToTxn"));
-    script.respond(&add, added(ErrorCode::None));
+    expect_and_respond(&mut script, "AddPartitionsToTxn", added(ErrorCode::None));
     let second = next(&mut script, (1, "Produce"));
     assert_eq!(batches(&second), [(0, 0, 1, 1)], "the same epoch and the next sequence");
 }
@@ -181,8 +172,7 @@ fn failed_add_partitions_is_retried_except_during_an_abort() {
         Response::AddPartitionsToTxn(AddPartitionsToTxnResponse { error, transactions })
     };
     let (other, unknown) = (ErrorCode::OperationNotAttempted, ErrorCode::UnknownTopicOrPartition);
-    let add = next(&mut script, (2, "AddPartitionsToTxn"));
-    script.respond(&add, refused([other, unknown]));
+    expect_and_respond(&mut script, "AddPartitionsToTxn", refused([other, unknown]));
     script.pass(secs(1));
     let add = next(&mut script, (2, "AddPartitionsToTxn"));
     script.call(102, Op::AbortTransaction);
@@ -211,8 +201,7 @@ fn an_abort_drops_unsent_records() {
     let dropped = Outcome::Failed(ErrorCode::TransactionAbortable);
     assert_eq!(script.take_returned(), [(2, dropped)]);
     script.respond(&produce, ok(5));
-    let end = next(&mut script, (2, "abort 0"));
-    script.respond(&end, ended(ErrorCode::None, 1));
+    expect_and_respond(&mut script, "abort 0", ended(ErrorCode::None, 1));
     assert_eq!(script.take_returned(), [(1, sent(5)), (102, Outcome::Done)]);
 }
 
@@ -236,16 +225,13 @@ fn version_1_bumps_the_epoch_after_an_unknown_send() {
     let (mut script, produce) = open(V1, Defects::NONE);
     script.respond(&produce, no(ErrorCode::UnknownServerError));
     script.call(102, Op::AbortTransaction);
-    let end = next(&mut script, (2, "abort 0"));
-    script.respond(&end, ended(ErrorCode::None, -1));
-    let init = next(&mut script, (2, "init 0"));
-    script.respond(&init, identified(ErrorCode::None, 1));
-    let doubt = Outcome::Unknown(ErrorCode::UnknownServerError);
-    assert_eq!(script.take_returned(), [(1, doubt), (102, Outcome::Done)]);
+    expect_and_respond(&mut script, "abort 0", ended(ErrorCode::None, -1));
+    expect_and_respond(&mut script, "init 0", identified(ErrorCode::None, 1));
+    let unknown = Outcome::Unknown(ErrorCode::UnknownServerError);
+    assert_eq!(script.take_returned(), [(1, unknown), (102, Outcome::Done)]);
     script.call(103, Op::BeginTransaction);
     script.call(2, record("b"));
-    let add = next(&mut script, (2, "AddPartitionsToTxn"));
-    script.respond(&add, added(ErrorCode::None));
+    expect_and_respond(&mut script, "AddPartitionsToTxn", added(ErrorCode::None));
     let second = next(&mut script, (1, "Produce"));
     assert_eq!(batches(&second), [(0, 1, 0, 1)]);
 }
@@ -257,12 +243,10 @@ fn with_seq_reuse_after_abort_the_number_in_doubt_is_used_again() {
     let (mut script, produce) = open(V1, on);
     script.respond(&produce, no(ErrorCode::UnknownServerError));
     script.call(102, Op::AbortTransaction);
-    let end = next(&mut script, (2, "abort 0"));
-    script.respond(&end, ended(ErrorCode::None, -1));
+    expect_and_respond(&mut script, "abort 0", ended(ErrorCode::None, -1));
     script.call(103, Op::BeginTransaction);
     script.call(2, record("b"));
-    let add = next(&mut script, (2, "AddPartitionsToTxn"));
-    script.respond(&add, added(ErrorCode::None));
+    expect_and_respond(&mut script, "AddPartitionsToTxn", added(ErrorCode::None));
     let second = next(&mut script, (1, "Produce"));
     assert_eq!(batches(&second), [(0, 0, 0, 1)], "the failed batch's sequence is reused");
 }
@@ -288,7 +272,7 @@ fn commit_without_a_response_is_retried_until_it_times_out() {
             continue;
         };
         let response = match &name(&sent) {
-            (_, label) if label == "FindCoordinator" => found("p1"),
+            (_, label) if label == "FindCoordinator" => coordinator("p1", 2),
             (_, label) => {
                 assert_eq!(label, "commit 0");
                 ended(ErrorCode::None, 1)
@@ -308,12 +292,11 @@ fn a_commit_in_doubt_that_is_fenced_then_stays_in_doubt() {
         let (mut script, produce) = open(V2, Defects::NONE);
         script.respond(&produce, ok(5));
         script.call(102, Op::CommitTransaction);
-        let end = next(&mut script, (2, "commit 0"));
-        script.respond(&end, ended(first, -1));
+        expect_and_respond(&mut script, "commit 0", ended(first, -1));
         script.pass(ms(500));
         let mut request = script.take_request();
         if name(&request).1 == "FindCoordinator" {
-            script.respond(&request, found("p1"));
+            script.respond(&request, coordinator("p1", 2));
             request = script.take_request();
         }
         script.respond(&request, ended(ErrorCode::ProducerFenced, -1));

@@ -105,6 +105,15 @@ pub fn state(rig: &mut Rig) -> Arc<str> {
     described(rig).state
 }
 
+/// Returns a group whose only member has joined and has not sent SyncGroup.
+pub fn awaiting_sync() -> (Rig, Arc<str>) {
+    let mut rig = Rig::new();
+    let sent = rig.send(join(""));
+    rig.pass(FIRST_ROUND);
+    let id = join_response(rig.response(sent)).member;
+    (rig, id)
+}
+
 /// Returns a stable group with `members` members in its first generation. The first member is the
 /// leader.
 pub fn stable(members: i32) -> (Rig, Vec<Arc<str>>) {

@@ -16,12 +16,12 @@ fn replay_restores_the_offsets() {
         for step in 0..5 {
             let offset = 10 + step;
             match rest % 5 {
-                0 => drop(rig.send(commit(nobody(), offset))),
-                1 => drop(rig.send(stage(nobody(), offset))),
+                0 => drop(rig.send(commit(non_member(), offset))),
+                1 => drop(rig.send(stage(non_member(), offset))),
                 2 => rig.marker(true),
                 3 => rig.marker(false),
                 _ => {
-                    let other = Committer { group: "other".into(), ..nobody() };
+                    let other = Committer { group: "other".into(), ..non_member() };
                     rig.send(stage(other, offset));
                 }
             }
@@ -37,8 +37,8 @@ fn replay_restores_the_offsets() {
 #[test]
 fn uncommitted_record_is_lost_on_failover() {
     let mut rig = Rig::new();
-    rig.settle(commit(nobody(), 5));
-    rig.send(commit(nobody(), 6));
+    rig.settle(commit(non_member(), 5));
+    rig.send(commit(non_member(), 6));
     rig.fail_over();
     assert_eq!(offset_of(&rig.call(fetch(true))), Ok(5));
 }
@@ -47,7 +47,7 @@ fn uncommitted_record_is_lost_on_failover() {
 fn unacknowledged_commit_is_served_after_failover() {
     let mut rig = Rig::new();
     let served = |rig: &Rig| rig.coordinator.committed("g", &"orders".into(), 0);
-    rig.send(commit(nobody(), 6));
+    rig.send(commit(non_member(), 6));
     assert_eq!(
         (served(&rig), rig.offset_notes().len()),
         (None, 0),
@@ -62,7 +62,7 @@ fn unacknowledged_commit_is_served_after_failover() {
 #[test]
 fn pending_offset_survives_failover() {
     let mut rig = Rig::new();
-    rig.settle(stage(nobody(), 9));
+    rig.settle(stage(non_member(), 9));
     rig.fail_over();
     assert_eq!(offset_of(&rig.call(fetch(true))), Err(ErrorCode::UnstableOffsetCommit));
     rig.marker(true);
@@ -73,7 +73,7 @@ fn pending_offset_survives_failover() {
 #[test]
 fn undecodable_records_are_skipped() {
     let mut rig = Rig::new();
-    rig.settle(commit(nobody(), 5));
+    rig.settle(commit(non_member(), 5));
     let mut builder = crate::record::Builder::new();
     builder.append(rig.now.wall, Some(&[0, 1, 0, 9]), Some(b"?"));
     builder.append(rig.now.wall, None, None);

@@ -24,7 +24,7 @@ use crate::time::Duration;
 const GROUP: &str = "g";
 
 /// Returns a committer that is not a group member.
-fn nobody() -> Committer {
+fn non_member() -> Committer {
     Committer { group: GROUP.into(), member: Arc::default(), instance: None, generation: -1 }
 }
 

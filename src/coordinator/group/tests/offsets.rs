@@ -6,7 +6,7 @@ use crate::time::Timestamp;
 #[test]
 fn commit_response_and_event_wait_for_the_high_watermark() {
     let mut rig = Rig::new();
-    let sent = rig.send(commit(nobody(), 5));
+    let sent = rig.send(commit(non_member(), 5));
     assert_eq!((rig.response(sent), rig.events.len()), (None, 0));
     rig.commit();
     assert_eq!(rig.response(sent).as_ref().map(error), Some(ErrorCode::None));
@@ -30,8 +30,8 @@ fn commit_response_and_event_wait_for_the_high_watermark() {
 #[test]
 fn fetch_waits_until_the_returned_offset_is_committed() {
     let mut rig = Rig::new();
-    rig.settle(commit(nobody(), 5));
-    rig.send(commit(nobody(), 6));
+    rig.settle(commit(non_member(), 5));
+    rig.send(commit(non_member(), 6));
     let sent = rig.send(fetch(false));
     assert_eq!(rig.response(sent), None);
     rig.commit();
@@ -58,10 +58,10 @@ fn rejected_append_changes_nothing() {
     ];
     for (refused, expected) in table {
         let mut rig = Rig::new();
-        rig.settle(commit(nobody(), 5));
+        rig.settle(commit(non_member(), 5));
         rig.log.refuses = Some(refused);
-        assert_eq!(error(&rig.call(commit(nobody(), 6))), expected);
-        assert_eq!(error(&rig.call(stage(nobody(), 7))), expected);
+        assert_eq!(error(&rig.call(commit(non_member(), 6))), expected);
+        assert_eq!(error(&rig.call(stage(non_member(), 7))), expected);
         assert_eq!(offset_of(&rig.call(fetch(true))), Ok(5));
     }
 }
@@ -69,7 +69,7 @@ fn rejected_append_changes_nothing() {
 #[test]
 fn commit_times_out_if_the_high_watermark_does_not_advance() {
     let mut rig = Rig::new();
-    let sent = rig.send(commit(nobody(), 5));
+    let sent = rig.send(commit(non_member(), 5));
     rig.pass(rig.config.offsets_commit_timeout - Duration::from_nanos(1));
     assert_eq!(rig.response(sent), None);
     rig.pass(Duration::from_nanos(1));
@@ -84,7 +84,7 @@ fn commit_times_out_if_the_high_watermark_does_not_advance() {
 #[test]
 fn resigning_coordinator_rejects_all_waiting_requests() {
     let mut rig = Rig::new();
-    let sent = [rig.send(commit(nobody(), 5)), rig.send(fetch(true))];
+    let sent = [rig.send(commit(non_member(), 5)), rig.send(fetch(true))];
     rig.fail_over();
     let responses = sent.map(|sent| rig.response(sent).expect("answered"));
     assert_eq!(error(&responses[0]), ErrorCode::NotCoordinator);
@@ -103,7 +103,7 @@ fn partitions_are_validated_individually() {
         long,
         at(TopicRef::Id(rig::topic_id(1)), 0),
     ];
-    let request = OffsetCommitRequest { committer: nobody(), partitions };
+    let request = OffsetCommitRequest { committer: non_member(), partitions };
     let response = rig.settle(Request::OffsetCommit(request));
     let Response::OffsetCommit(response) = response else { panic!("{response:?}") };
     let errors: Vec<_> = response.partitions.iter().map(|(_, _, error)| *error).collect();
@@ -122,9 +122,9 @@ fn partitions_are_validated_individually() {
 fn transactional_offsets_take_effect_at_the_marker() {
     for (commits, expected) in [(true, 9), (false, 5)] {
         let mut rig = Rig::new();
-        rig.settle(commit(nobody(), 5));
+        rig.settle(commit(non_member(), 5));
         rig.events.clear();
-        assert_eq!(error(&rig.settle(stage(nobody(), 9))), ErrorCode::None);
+        assert_eq!(error(&rig.settle(stage(non_member(), 9))), ErrorCode::None);
         assert_eq!(offset_of(&rig.call(fetch(true))), Err(ErrorCode::UnstableOffsetCommit));
         assert_eq!(offset_of(&rig.call(fetch(false))), Ok(5));
         rig.marker(commits);
@@ -143,8 +143,8 @@ fn transactional_offsets_take_effect_at_the_marker() {
 fn plain_commit_after_a_pending_offset_survives_the_marker() {
     for (defect, expected) in [(None, 6), (Some(Defect::TxnOffsetLastWins), 9)] {
         let mut rig = defect.map_or_else(Rig::new, Rig::broken);
-        rig.settle(stage(nobody(), 9));
-        rig.settle(commit(nobody(), 6));
+        rig.settle(stage(non_member(), 9));
+        rig.settle(commit(non_member(), 6));
         rig.marker(true);
         rig.commit();
         assert_eq!(offset_of(&rig.call(fetch(true))), Ok(expected));
@@ -154,19 +154,19 @@ fn plain_commit_after_a_pending_offset_survives_the_marker() {
 #[test]
 fn offset_fetch_unstable_defect_ignores_pending_offsets() {
     let mut rig = Rig::broken(Defect::OffsetFetchUnstable);
-    rig.settle(commit(nobody(), 5));
-    rig.settle(stage(nobody(), 9));
+    rig.settle(commit(non_member(), 5));
+    rig.settle(stage(non_member(), 9));
     assert_eq!(offset_of(&rig.call(fetch(true))), Ok(5));
 }
 
 #[test]
 fn empty_group_accepts_only_commits_without_a_generation() {
     let mut rig = Rig::new();
-    let stranger = Committer { generation: 3, ..nobody() };
+    let stranger = Committer { generation: 3, ..non_member() };
     assert_eq!(error(&rig.call(commit(stranger.clone(), 5))), ErrorCode::GroupIdNotFound);
     assert_eq!(error(&rig.call(stage(stranger, 5))), ErrorCode::IllegalGeneration);
-    let stranger = Committer { generation: 3, member: "x".into(), ..nobody() };
-    rig.settle(commit(nobody(), 5));
+    let stranger = Committer { generation: 3, member: "x".into(), ..non_member() };
+    rig.settle(commit(non_member(), 5));
     assert_eq!(error(&rig.call(commit(stranger, 6))), ErrorCode::UnknownMemberId);
 }
 
@@ -178,7 +178,7 @@ fn offsets_are_deleted_immediately_and_the_group_at_the_next_expiration_check() 
         Request::OffsetDelete(OffsetDeleteRequest { group: GROUP.into(), partitions })
     };
     assert_eq!(error(&rig.call(delete("orders".into()))), ErrorCode::GroupIdNotFound);
-    rig.settle(commit(nobody(), 5));
+    rig.settle(commit(non_member(), 5));
     assert_eq!(error(&rig.call(delete("payments".into()))), ErrorCode::None);
     assert_eq!(error(&rig.call(delete("nowhere".into()))), ErrorCode::UnknownTopicOrPartition);
     assert_eq!(error(&rig.settle(delete("orders".into()))), ErrorCode::None);
@@ -193,8 +193,8 @@ fn offsets_are_deleted_immediately_and_the_group_at_the_next_expiration_check() 
 fn old_offsets_expire_but_those_of_an_open_transaction_do_not() {
     let mut rig = Rig::new();
     rig.config.offsets_retention_minutes = 60;
-    rig.settle(commit(nobody(), 5));
-    rig.settle(stage(nobody(), 9));
+    rig.settle(commit(non_member(), 5));
+    rig.settle(stage(non_member(), 9));
     rig.live(Duration::from_secs(2 * 3_600));
     assert_eq!(offset_of(&rig.call(fetch(false))), Ok(5));
     rig.marker(false);
@@ -210,7 +210,7 @@ fn offsets_survive_an_abandoned_first_rebalance() {
     let mut rig = Rig::new();
     rig.now.wall = Timestamp(1_700_000_000_000);
     rig.config.offsets_retention_check_interval = Duration::from_secs(1);
-    rig.settle(commit(nobody(), 5));
+    rig.settle(commit(non_member(), 5));
     rig.live(Duration::from_secs(600));
     let join = JoinGroupRequest { knows_member_id_required: true, ..classic::join_request("") };
     let id = classic::join_response(Some(rig.call(Request::JoinGroup(join)))).member;
@@ -224,11 +224,11 @@ fn offsets_survive_an_abandoned_first_rebalance() {
 #[test]
 fn pending_offset_can_be_deleted() {
     let mut rig = Rig::new();
-    rig.settle(commit(nobody(), 5));
+    rig.settle(commit(non_member(), 5));
     let partitions = alloc::vec![("orders".into(), 0)];
     let delete = OffsetDeleteRequest { group: GROUP.into(), partitions };
     assert_eq!(error(&rig.settle(Request::OffsetDelete(delete.clone()))), ErrorCode::None);
-    rig.settle(stage(nobody(), 9));
+    rig.settle(stage(non_member(), 9));
     assert_eq!(error(&rig.settle(Request::OffsetDelete(delete))), ErrorCode::None);
     rig.marker(true);
     rig.commit();
@@ -253,10 +253,10 @@ fn plain_commit_renews_the_session_and_transactional_commit_does_not() {
 #[test]
 fn fetch_returns_the_committed_leader_epoch() {
     let mut rig = Rig::new();
-    rig.settle(commit(nobody(), 5));
+    rig.settle(commit(non_member(), 5));
     for staged in [false, true] {
         if staged {
-            rig.settle(stage(nobody(), 9));
+            rig.settle(stage(non_member(), 9));
             rig.marker(true);
             rig.commit();
         }
@@ -282,8 +282,8 @@ fn delete_orders(rig: &mut Rig, again: bool) {
 fn committed_and_pending_offsets_of_a_deleted_topic_are_removed() {
     for again in [false, true] {
         let mut rig = Rig::new();
-        rig.settle(commit(nobody(), 5));
-        rig.settle(stage(nobody(), 9));
+        rig.settle(commit(non_member(), 5));
+        rig.settle(stage(non_member(), 9));
         rig.events.clear();
         delete_orders(&mut rig, again);
         rig.topics_deleted();
@@ -293,7 +293,7 @@ fn committed_and_pending_offsets_of_a_deleted_topic_are_removed() {
         rig.marker(true);
         rig.commit();
         assert_eq!(offset_of(&rig.call(fetch(true))), Ok(-1));
-        let response = rig.settle(commit(nobody(), 3));
+        let response = rig.settle(commit(non_member(), 3));
         let unknown = ErrorCode::UnknownTopicOrPartition;
         assert_eq!(error(&response), if again { ErrorCode::None } else { unknown });
         assert_eq!(offset_of(&rig.call(fetch(true))), Ok(if again { 3 } else { -1 }));
@@ -307,7 +307,7 @@ fn committed_and_pending_offsets_of_a_deleted_topic_are_removed() {
 fn offsets_of_a_topic_deleted_during_failover_are_removed() {
     for again in [false, true] {
         let mut rig = Rig::new();
-        rig.settle(commit(nobody(), 5));
+        rig.settle(commit(non_member(), 5));
         delete_orders(&mut rig, again);
         rig.fail_over();
         rig.commit();
@@ -319,7 +319,7 @@ fn offsets_of_a_topic_deleted_during_failover_are_removed() {
 #[test]
 fn offsets_of_a_deleted_topic_are_hidden_even_if_the_tombstone_fails() {
     let mut rig = Rig::new();
-    rig.settle(commit(nobody(), 5));
+    rig.settle(commit(non_member(), 5));
     delete_orders(&mut rig, true);
     rig.log.refuses = Some(ErrorCode::NotEnoughReplicas);
     rig.topics_deleted();
@@ -366,7 +366,7 @@ fn commit_metadata_is_accepted_up_to_the_limit() {
     {
         let metadata = Some("x".repeat(length).into());
         let partitions = alloc::vec![CommittedPartition { metadata, ..orders(5) }];
-        let request = OffsetCommitRequest { committer: nobody(), partitions };
+        let request = OffsetCommitRequest { committer: non_member(), partitions };
         assert_eq!(error(&rig.settle(Request::OffsetCommit(request))), expected, "{length}");
     }
 }

@@ -150,7 +150,8 @@ impl Group {
     }
 
     fn commit(&mut self, by: Option<usize>, offset: i64) {
-        let (by, held) = by.map_or((nobody(), BTreeSet::from([0])), |at| self.clients[at].belief());
+        let (by, held) =
+            by.map_or((non_member(), BTreeSet::from([0])), |at| self.clients[at].belief());
         if held.contains(&0) && error(&self.rig.settle(commit(by, offset))).is_ok() {
             self.kept = Some(LastCommit { offset, at: self.rig.now.wall });
         }

@@ -61,7 +61,7 @@ const TRIGGERS: &[Trigger] = &[
         rig.send(leave(id, None));
     }),
     ("plain commit", |rig, _| {
-        rig.send(commit(nobody(), 5));
+        rig.send(commit(non_member(), 5));
     }),
     ("member commits", |rig, id| {
         rig.send(commit(member(id, generation(rig)), 5));

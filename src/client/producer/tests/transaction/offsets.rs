@@ -53,8 +53,7 @@ fn offsets_go_to_the_groups_coordinator_with_the_membership() {
         assert_eq!(request.version, version);
         script.call(103, Op::CommitTransaction);
         script.respond(&commit, committed(ErrorCode::None));
-        let end = next(&mut script, (2, "commit 0"));
-        script.respond(&end, ended(ErrorCode::None, 1));
+        expect_and_respond(&mut script, "commit 0", ended(ErrorCode::None, 1));
         assert_eq!(script.take_returned(), [(102, Outcome::Done), (103, Outcome::Done)]);
     }
 }
@@ -67,8 +66,7 @@ fn offsets_of_a_member_that_was_replaced_abort_the_transaction() {
     let fenced = Outcome::Failed(ErrorCode::IllegalGeneration);
     assert_eq!(script.take_returned(), [(102, fenced.clone()), (103, fenced)]);
     script.call(104, Op::AbortTransaction);
-    let end = next(&mut script, (2, "abort 0"));
-    script.respond(&end, ended(ErrorCode::None, 1));
+    expect_and_respond(&mut script, "abort 0", ended(ErrorCode::None, 1));
     assert_eq!(script.take_returned(), [(104, Outcome::Done)]);
 }
 

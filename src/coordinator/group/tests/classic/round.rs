@@ -127,7 +127,7 @@ fn commit_renews_the_session() {
 fn commits_are_fenced_by_member_and_generation() {
     let (mut rig, ids) = stable(1);
     let table = [
-        (nobody(), ErrorCode::UnknownMemberId, ErrorCode::None),
+        (non_member(), ErrorCode::UnknownMemberId, ErrorCode::None),
         (member(&"x".into(), 1), ErrorCode::UnknownMemberId, ErrorCode::UnknownMemberId),
         (member(&ids[0], 0), ErrorCode::IllegalGeneration, ErrorCode::IllegalGeneration),
         (member(&ids[0], 2), ErrorCode::IllegalGeneration, ErrorCode::IllegalGeneration),
@@ -171,10 +171,7 @@ fn failed_assignment_append_triggers_a_rebalance() {
 
 #[test]
 fn assignment_commit_timeout_triggers_a_rebalance() {
-    let mut rig = Rig::new();
-    let sent = rig.send(join(""));
-    rig.pass(FIRST_ROUND);
-    let id = join_response(rig.response(sent)).member;
+    let (mut rig, id) = awaiting_sync();
     let sent = rig.send(sync(&id, 1, &[(&id, &[0])]));
     rig.pass(rig.config.offsets_commit_timeout);
     assert_eq!(sync_response(rig.response(sent)).error, ErrorCode::CoordinatorNotAvailable);
@@ -184,10 +181,7 @@ fn assignment_commit_timeout_triggers_a_rebalance() {
 #[test]
 fn conflicting_assignments_in_one_generation_trigger_a_rebalance() {
     for (second, error) in [(0, ErrorCode::None), (1, ErrorCode::RebalanceInProgress)] {
-        let mut rig = Rig::new();
-        let sent = rig.send(join(""));
-        rig.pass(FIRST_ROUND);
-        let id = join_response(rig.response(sent)).member;
+        let (mut rig, id) = awaiting_sync();
         rig.send(sync(&id, 1, &[(&id, &[0])]));
         let again = rig.send(sync(&id, 1, &[(&id, &[second])]));
         rig.commit();
@@ -223,7 +217,7 @@ fn group_keeps_its_offsets_after_the_last_member_leaves() {
     rig.fail_over();
     assert_eq!(&*state(&mut rig), "Empty");
     assert_eq!(offset_of(&rig.call(fetch(true))), Ok(5));
-    assert_eq!(error(&rig.settle(commit(nobody(), 6))), ErrorCode::None);
+    assert_eq!(error(&rig.settle(commit(non_member(), 6))), ErrorCode::None);
 }
 
 #[test]

@@ -54,11 +54,11 @@ impl Cooperative {
     }
 
     fn heard(&mut self, error: ErrorCode) {
-        let is_nobody = matches!(error, ErrorCode::UnknownMemberId | ErrorCode::FencedInstanceId);
-        if is_nobody {
+        let has_lost_id = matches!(error, ErrorCode::UnknownMemberId | ErrorCode::FencedInstanceId);
+        if has_lost_id {
             self.id = Arc::default();
         }
-        self.is_out |= is_nobody || error == ErrorCode::IllegalGeneration;
+        self.is_out |= has_lost_id || error == ErrorCode::IllegalGeneration;
         self.is_settled &= error.is_ok();
     }
 

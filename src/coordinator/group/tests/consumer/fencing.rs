@@ -59,7 +59,7 @@ fn invalid_heartbeat_is_rejected() {
 fn commits_and_fetches_are_fenced_by_member_epoch() {
     let mut rig = two();
     let table = [
-        (nobody(), ErrorCode::UnknownMemberId, ErrorCode::None),
+        (non_member(), ErrorCode::UnknownMemberId, ErrorCode::None),
         (member(&"x".into(), 2), ErrorCode::UnknownMemberId, ErrorCode::UnknownMemberId),
         (member(&"a".into(), 0), ErrorCode::StaleMemberEpoch, ErrorCode::IllegalGeneration),
         // `a` has owned the partition since epoch 1.

@@ -39,10 +39,7 @@ fn classic_heartbeat(rig: &mut Rig, member: &Arc<str>, generation: i32) -> Error
 
 /// Returns a classic group in its first generation, with one member that owns all of `orders`.
 fn old() -> (Rig, Arc<str>) {
-    let mut rig = Rig::new();
-    let sent = rig.send(classic::join(""));
-    rig.pass(classic::FIRST_ROUND);
-    let id = classic::join_response(rig.response(sent)).member;
+    let (mut rig, id) = classic::awaiting_sync();
     rig.settle(classic::sync(&id, 1, &[(&id, &[0, 1, 2, 3])]));
     (rig, id)
 }
