@@ -52,8 +52,7 @@ fn matching(rig: &mut Rig, pattern: &str) -> (ErrorCode, usize) {
 
 #[test]
 fn list_transactions_applies_filters_and_reports_unknown_states() {
-    let mut rig = Rig::new();
-    rig.bring_to(TransactionState::Empty);
+    let mut rig = Rig::in_state(TransactionState::Empty);
     for (pattern, found) in [("", 1), ("[s-u]", 1), ("tt?", 1), ("x", 0)] {
         assert_eq!(matching(&mut rig, pattern), (ErrorCode::None, found), "{pattern}");
     }
@@ -63,8 +62,7 @@ fn list_transactions_applies_filters_and_reports_unknown_states() {
 #[test]
 fn start_time_is_reported_until_the_next_session() {
     let age = Duration::from_secs(10);
-    let mut rig = Rig::new();
-    rig.bring_to(TransactionState::Empty);
+    let mut rig = Rig::in_state(TransactionState::Empty);
     assert_eq!(
         seen(&mut rig, age),
         (Timestamp::NONE, true),
@@ -77,8 +75,7 @@ fn start_time_is_reported_until_the_next_session() {
     assert_eq!(seen(&mut rig, age), (began, true));
     rig.fail_over();
     assert_eq!(seen(&mut rig, age), (began, true));
-    rig.send(init(None));
-    rig.commit();
+    rig.settle(init(None));
     rig.responses();
     assert_eq!(seen(&mut rig, age), (Timestamp::NONE, true));
 }
@@ -93,8 +90,7 @@ fn responses_and_markers_wait_for_the_commit() {
     rig.commit();
     assert_eq!(rig.error(), Some(ErrorCode::None));
     assert_eq!(rig.session(), (1001, 0));
-    rig.send(add((1001, 0), false));
-    rig.commit();
+    rig.settle(add((1001, 0), false));
     rig.responses();
     rig.send(end((1001, 0), true, TransactionVersion::V2));
     assert_eq!((rig.error(), rig.coordinator.take_markers()), (None, Vec::new()));
@@ -131,8 +127,7 @@ fn transition_stays_pending_after_its_request_times_out() {
 
 #[test]
 fn failed_append_leaves_the_entry_unchanged() {
-    let mut rig = Rig::new();
-    rig.bring_to(TransactionState::Ongoing);
+    let mut rig = Rig::in_state(TransactionState::Ongoing);
     rig.log.refuses = Some(ErrorCode::NotEnoughReplicas);
     rig.send(end((1001, 0), true, TransactionVersion::V2));
     assert_eq!(rig.error(), Some(ErrorCode::CoordinatorNotAvailable));
@@ -140,8 +135,7 @@ fn failed_append_leaves_the_entry_unchanged() {
     rig.send(end((1001, 0), true, TransactionVersion::V2));
     assert_eq!(rig.error(), Some(ErrorCode::NotCoordinator));
     rig.log.refuses = None;
-    rig.send(end((1001, 0), true, TransactionVersion::V2));
-    rig.commit();
+    rig.settle(end((1001, 0), true, TransactionVersion::V2));
     assert_eq!(rig.error(), Some(ErrorCode::None));
 }
 
@@ -161,8 +155,7 @@ fn new_coordinator_delivers_the_markers_of_prepared_transactions() {
 
 #[test]
 fn pending_transition_does_not_block_verification() {
-    let mut rig = Rig::new();
-    rig.bring_to(TransactionState::Ongoing);
+    let mut rig = Rig::in_state(TransactionState::Ongoing);
     let session = rig.session();
     rig.send(end(session, true, TransactionVersion::V1));
     rig.send(add(session, true));
@@ -175,8 +168,7 @@ fn pending_transition_does_not_block_verification() {
 
 #[test]
 fn no_partition_is_added_if_one_is_unknown() {
-    let mut rig = Rig::new();
-    rig.bring_to(TransactionState::Empty);
+    let mut rig = Rig::in_state(TransactionState::Empty);
     let Request::AddPartitionsToTxn(mut request) = add(rig.session(), false) else { panic!() };
     let added = &mut request.transactions[0].partitions;
     added.extend([("orders".into(), 2), ("payments".into(), 0)]);
@@ -196,8 +188,7 @@ fn added_to(rig: &mut Rig) -> Vec<ErrorCode> {
 #[test]
 fn only_a_broker_can_add_an_internal_topic_to_a_transaction() {
     for by_client in [true, false] {
-        let mut rig = Rig::new();
-        rig.bring_to(TransactionState::Empty);
+        let mut rig = Rig::in_state(TransactionState::Empty);
         let Request::AddPartitionsToTxn(mut request) = add(rig.session(), false) else { panic!() };
         request.transactions[0].by_client = by_client;
         request.transactions[0].partitions.push(("__consumer_offsets".into(), 0));
@@ -249,8 +240,7 @@ fn the_transition_table() {
         TransactionState::CompleteAbort,
     ] {
         for (name, trigger) in triggers {
-            let mut rig = Rig::new();
-            rig.bring_to(state);
+            let mut rig = Rig::in_state(state);
             trigger(&mut rig);
             let mut path = String::new();
             for effect in rig.out.as_slice() {

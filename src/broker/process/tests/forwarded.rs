@@ -27,12 +27,9 @@ fn controller_connection(effect: &Effect) -> Option<ConnId> {
 }
 
 fn sent(effects: &[Effect]) -> Vec<(CorrelationId, &Request)> {
-    let send = |effect: &'_ Effect| matches!(effect, Effect::Send { .. });
-    let sent = effects.iter().filter(|effect| send(effect)).map(|effect| {
-        let Effect::Send { correlation, request, .. } = effect else {
-            panic!("expected a Send effect")
-        };
-        (*correlation, &**request)
+    let sent = effects.iter().filter_map(|effect| {
+        let Effect::Send { correlation, request, .. } = effect else { return None };
+        Some((*correlation, &**request))
     });
     sent.collect()
 }

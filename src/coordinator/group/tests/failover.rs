@@ -36,8 +36,7 @@ fn replay_restores_the_offsets() {
 
 #[test]
 fn uncommitted_record_is_lost_on_failover() {
-    let mut rig = Rig::new();
-    rig.settle(commit(non_member(), 5));
+    let mut rig = with_offset(5);
     rig.send(commit(non_member(), 6));
     rig.fail_over();
     assert_eq!(offset_of(&rig.call(fetch(true))), Ok(5));
@@ -72,8 +71,7 @@ fn pending_offset_survives_failover() {
 
 #[test]
 fn undecodable_records_are_skipped() {
-    let mut rig = Rig::new();
-    rig.settle(commit(non_member(), 5));
+    let mut rig = with_offset(5);
     let mut builder = crate::record::Builder::new();
     builder.append(rig.now.wall, Some(&[0, 1, 0, 9]), Some(b"?"));
     builder.append(rig.now.wall, None, None);

@@ -47,6 +47,13 @@ fn commit(committer: Committer, offset: i64) -> Request {
     Request::OffsetCommit(OffsetCommitRequest { committer, partitions })
 }
 
+/// Returns a group without members that has committed this offset.
+fn with_offset(offset: i64) -> Rig {
+    let mut rig = Rig::new();
+    rig.settle(commit(non_member(), offset));
+    rig
+}
+
 fn stage(committer: Committer, offset: i64) -> Request {
     Request::TxnOffsetCommit(TxnOffsetCommitRequest {
         transactional_id: "t".into(),
@@ -56,6 +63,11 @@ fn stage(committer: Committer, offset: i64) -> Request {
         partitions: alloc::vec![orders(offset)],
         version: TransactionVersion::V2,
     })
+}
+
+fn delete_offset(topic: &str) -> Request {
+    let partitions = alloc::vec![(TopicName::from(topic), 0)];
+    Request::OffsetDelete(OffsetDeleteRequest { group: GROUP.into(), partitions })
 }
 
 fn fetch(require_stable: bool) -> Request {

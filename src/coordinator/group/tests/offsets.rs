@@ -29,8 +29,7 @@ fn commit_response_and_event_wait_for_the_high_watermark() {
 
 #[test]
 fn fetch_waits_until_the_returned_offset_is_committed() {
-    let mut rig = Rig::new();
-    rig.settle(commit(non_member(), 5));
+    let mut rig = with_offset(5);
     rig.send(commit(non_member(), 6));
     let sent = rig.send(fetch(false));
     assert_eq!(rig.response(sent), None);
@@ -57,8 +56,7 @@ fn rejected_append_changes_nothing() {
         (ErrorCode::InvalidProducerEpoch, ErrorCode::InvalidProducerEpoch),
     ];
     for (refused, expected) in table {
-        let mut rig = Rig::new();
-        rig.settle(commit(non_member(), 5));
+        let mut rig = with_offset(5);
         rig.log.refuses = Some(refused);
         assert_eq!(error(&rig.call(commit(non_member(), 6))), expected);
         assert_eq!(error(&rig.call(stage(non_member(), 7))), expected);
@@ -121,8 +119,7 @@ fn partitions_are_validated_individually() {
 #[test]
 fn transactional_offsets_take_effect_at_the_marker() {
     for (commits, expected) in [(true, 9), (false, 5)] {
-        let mut rig = Rig::new();
-        rig.settle(commit(non_member(), 5));
+        let mut rig = with_offset(5);
         rig.events.clear();
         assert_eq!(error(&rig.settle(stage(non_member(), 9))), ErrorCode::None);
         assert_eq!(offset_of(&rig.call(fetch(true))), Err(ErrorCode::UnstableOffsetCommit));
@@ -173,20 +170,16 @@ fn empty_group_accepts_only_commits_without_a_generation() {
 #[test]
 fn offsets_are_deleted_immediately_and_the_group_at_the_next_expiration_check() {
     let mut rig = Rig::new();
-    let delete = |topic: TopicName| {
-        let partitions = alloc::vec![(topic, 0)];
-        Request::OffsetDelete(OffsetDeleteRequest { group: GROUP.into(), partitions })
-    };
-    assert_eq!(error(&rig.call(delete("orders".into()))), ErrorCode::GroupIdNotFound);
+    assert_eq!(error(&rig.call(delete_offset("orders"))), ErrorCode::GroupIdNotFound);
     rig.settle(commit(non_member(), 5));
-    assert_eq!(error(&rig.call(delete("payments".into()))), ErrorCode::None);
-    assert_eq!(error(&rig.call(delete("nowhere".into()))), ErrorCode::UnknownTopicOrPartition);
-    assert_eq!(error(&rig.settle(delete("orders".into()))), ErrorCode::None);
+    assert_eq!(error(&rig.call(delete_offset("payments"))), ErrorCode::None);
+    assert_eq!(error(&rig.call(delete_offset("nowhere"))), ErrorCode::UnknownTopicOrPartition);
+    assert_eq!(error(&rig.settle(delete_offset("orders"))), ErrorCode::None);
     assert_eq!(offset_of(&rig.call(fetch(true))), Ok(-1));
     assert_eq!(rig.offset_notes().last().map(|note| note.offset), Some(Offset::NONE));
-    assert_eq!(error(&rig.call(delete("orders".into()))), ErrorCode::None);
+    assert_eq!(error(&rig.call(delete_offset("orders"))), ErrorCode::None);
     rig.live(rig.config.offsets_retention_check_interval);
-    assert_eq!(error(&rig.call(delete("orders".into()))), ErrorCode::GroupIdNotFound);
+    assert_eq!(error(&rig.call(delete_offset("orders"))), ErrorCode::GroupIdNotFound);
 }
 
 #[test]
@@ -223,13 +216,10 @@ fn offsets_survive_an_abandoned_first_rebalance() {
 
 #[test]
 fn pending_offset_can_be_deleted() {
-    let mut rig = Rig::new();
-    rig.settle(commit(non_member(), 5));
-    let partitions = alloc::vec![("orders".into(), 0)];
-    let delete = OffsetDeleteRequest { group: GROUP.into(), partitions };
-    assert_eq!(error(&rig.settle(Request::OffsetDelete(delete.clone()))), ErrorCode::None);
+    let mut rig = with_offset(5);
+    assert_eq!(error(&rig.settle(delete_offset("orders"))), ErrorCode::None);
     rig.settle(stage(non_member(), 9));
-    assert_eq!(error(&rig.settle(Request::OffsetDelete(delete))), ErrorCode::None);
+    assert_eq!(error(&rig.settle(delete_offset("orders"))), ErrorCode::None);
     rig.marker(true);
     rig.commit();
     assert_eq!(offset_of(&rig.call(fetch(true))), Ok(-1));
@@ -252,8 +242,7 @@ fn plain_commit_renews_the_session_and_transactional_commit_does_not() {
 
 #[test]
 fn fetch_returns_the_committed_leader_epoch() {
-    let mut rig = Rig::new();
-    rig.settle(commit(non_member(), 5));
+    let mut rig = with_offset(5);
     for staged in [false, true] {
         if staged {
             rig.settle(stage(non_member(), 9));
@@ -281,8 +270,7 @@ fn delete_orders(rig: &mut Rig, again: bool) {
 #[test]
 fn committed_and_pending_offsets_of_a_deleted_topic_are_removed() {
     for again in [false, true] {
-        let mut rig = Rig::new();
-        rig.settle(commit(non_member(), 5));
+        let mut rig = with_offset(5);
         rig.settle(stage(non_member(), 9));
         rig.events.clear();
         delete_orders(&mut rig, again);
@@ -306,8 +294,7 @@ fn committed_and_pending_offsets_of_a_deleted_topic_are_removed() {
 #[test]
 fn offsets_of_a_topic_deleted_during_failover_are_removed() {
     for again in [false, true] {
-        let mut rig = Rig::new();
-        rig.settle(commit(non_member(), 5));
+        let mut rig = with_offset(5);
         delete_orders(&mut rig, again);
         rig.fail_over();
         rig.commit();
@@ -318,8 +305,7 @@ fn offsets_of_a_topic_deleted_during_failover_are_removed() {
 
 #[test]
 fn offsets_of_a_deleted_topic_are_hidden_even_if_the_tombstone_fails() {
-    let mut rig = Rig::new();
-    rig.settle(commit(non_member(), 5));
+    let mut rig = with_offset(5);
     delete_orders(&mut rig, true);
     rig.log.refuses = Some(ErrorCode::NotEnoughReplicas);
     rig.topics_deleted();

@@ -6,8 +6,7 @@ use crate::ids::ProducerId;
 
 #[test]
 fn timed_out_transaction_is_aborted_with_a_fencing_epoch() {
-    let mut rig = Rig::new();
-    rig.bring_to(TransactionState::Ongoing);
+    let mut rig = Rig::in_state(TransactionState::Ongoing);
     rig.pass(Duration::from_secs(10));
     rig.commit();
     assert_eq!(rig.state(), TransactionState::Ongoing);
@@ -38,15 +37,12 @@ fn timeout_abort_bumps_the_epoch_once_for_either_version() {
         let mut rig = Rig::new();
         rig.config.producer_epoch_max = 100;
         rig.bring_to(TransactionState::Ongoing);
-        rig.send(end(rig.session(), true, version));
-        rig.commit();
+        rig.settle(end(rig.session(), true, version));
         rig.deliver();
         rig.commit();
-        rig.send(init(None));
-        rig.commit();
+        rig.settle(init(None));
         let (id, epoch) = rig.session();
-        rig.send(add((id, epoch), false));
-        rig.commit();
+        rig.settle(add((id, epoch), false));
         rig.pass(TIMEOUT * 2);
         rig.commit();
         let markers = rig.coordinator.take_markers();
@@ -57,17 +53,14 @@ fn timeout_abort_bumps_the_epoch_once_for_either_version() {
 
 #[test]
 fn exhausted_session_gets_a_new_producer_id_and_a_retry_gets_the_same_one() {
-    let mut rig = Rig::new();
-    rig.bring_to(TransactionState::Empty);
+    let mut rig = Rig::in_state(TransactionState::Empty);
     let mut sessions = Vec::new();
     for _ in 0..12 {
         let session = rig.session();
-        rig.send(init(Some(session)));
-        rig.commit();
+        rig.settle(init(Some(session)));
         assert_eq!(rig.error(), Some(ErrorCode::None), "{session:?}");
         let next = rig.session();
-        rig.send(init(Some(session)));
-        rig.commit();
+        rig.settle(init(Some(session)));
         assert_eq!((rig.error(), rig.session()), (Some(ErrorCode::None), next));
         sessions.push(next);
     }
@@ -77,15 +70,12 @@ fn exhausted_session_gets_a_new_producer_id_and_a_retry_gets_the_same_one() {
 
 #[test]
 fn maximum_epoch_aborts_the_open_transaction_and_rotates_the_producer_id() {
-    let mut rig = Rig::new();
-    rig.bring_to(TransactionState::Empty);
+    let mut rig = Rig::in_state(TransactionState::Empty);
     for _ in 0..4 {
-        rig.send(init(None));
-        rig.commit();
+        rig.settle(init(None));
     }
     assert_eq!(rig.session(), (1001, 4));
-    rig.send(add((1001, 4), false));
-    rig.commit();
+    rig.settle(add((1001, 4), false));
     rig.pass(TIMEOUT * 2);
     rig.commit();
     assert_eq!((rig.state(), rig.session()), (TransactionState::PrepareAbort, (1001, 5)));
@@ -106,18 +96,14 @@ fn maximum_epoch_aborts_the_open_transaction_and_rotates_the_producer_id() {
 
 #[test]
 fn zombie_with_the_previous_producer_id_does_not_affect_its_successor() {
-    let mut rig = Rig::new();
-    rig.bring_to(TransactionState::Empty);
+    let mut rig = Rig::in_state(TransactionState::Empty);
     for _ in 0..4 {
-        rig.send(init(None));
-        rig.commit();
+        rig.settle(init(None));
     }
     let zombie = rig.session();
-    rig.send(init(None));
-    rig.commit();
+    rig.settle(init(None));
     assert_eq!((zombie, rig.session()), ((1001, 4), (1002, 0)));
-    rig.send(add((1002, 0), false));
-    rig.commit();
+    rig.settle(add((1002, 0), false));
     rig.responses();
     rig.send(init(Some(zombie)));
     assert_eq!(rig.error(), Some(ErrorCode::ProducerFenced));
@@ -127,29 +113,24 @@ fn zombie_with_the_previous_producer_id_does_not_affect_its_successor() {
 
 #[test]
 fn init_producer_id_aborts_the_open_transaction_and_then_bumps_the_epoch() {
-    let mut rig = Rig::new();
-    rig.bring_to(TransactionState::Ongoing);
+    let mut rig = Rig::in_state(TransactionState::Ongoing);
     rig.send(init(None));
     assert_eq!(rig.error(), Some(ErrorCode::ConcurrentTransactions));
     rig.commit();
     rig.deliver();
     rig.commit();
-    rig.send(init(None));
-    rig.commit();
+    rig.settle(init(None));
     assert_eq!(rig.error(), Some(ErrorCode::None));
     assert_eq!((rig.state(), rig.session()), (TransactionState::Empty, (1001, 2)));
 }
 
 #[test]
 fn producer_continues_with_a_new_id_when_epochs_run_out() {
-    let mut rig = Rig::new();
-    rig.bring_to(TransactionState::CompleteCommit);
+    let mut rig = Rig::in_state(TransactionState::CompleteCommit);
     for _ in 0..10 {
         let session = rig.session();
-        rig.send(add(session, false));
-        rig.commit();
-        rig.send(end(session, true, TransactionVersion::V2));
-        rig.commit();
+        rig.settle(add(session, false));
+        rig.settle(end(session, true, TransactionVersion::V2));
         rig.deliver();
         rig.commit();
         assert!(rig.session().1 < 5);
@@ -168,20 +149,15 @@ fn producer_continues_with_a_new_id_when_epochs_run_out() {
 fn delayed_end_txn_ends_the_next_transaction_only_in_version_1() {
     for version in [TransactionVersion::V1, TransactionVersion::V2] {
         let mut rig = Rig::new();
-        rig.send(init(None));
-        rig.commit();
+        rig.settle(init(None));
         let first = rig.session();
-        rig.send(add(first, false));
-        rig.commit();
-        rig.send(end(first, true, version));
-        rig.commit();
+        rig.settle(add(first, false));
+        rig.settle(end(first, true, version));
         rig.deliver();
         rig.commit();
-        rig.send(add(rig.session(), false));
-        rig.commit();
+        rig.settle(add(rig.session(), false));
         rig.responses();
-        rig.send(end(first, true, version));
-        rig.commit();
+        rig.settle(end(first, true, version));
         let ends = rig.state() == TransactionState::PrepareCommit;
         assert_eq!(ends, version == TransactionVersion::V1, "KAFKA-17754");
     }

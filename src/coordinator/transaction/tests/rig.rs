@@ -69,6 +69,12 @@ impl Rig {
         Rig::with(Defects::NONE)
     }
 
+    pub fn in_state(state: TransactionState) -> Self {
+        let mut rig = Rig::new();
+        rig.bring_to(state);
+        rig
+    }
+
     pub fn with(defects: Defects) -> Self {
         let mut rig = Rig {
             coordinator: TransactionCoordinator::new(3),
@@ -106,6 +112,12 @@ impl Rig {
             coordinator.request(ctx, log, CLIENT, &Arc::new(request), out);
         });
         self.coordinator.check();
+    }
+
+    /// Sends a request and commits its records.
+    pub fn settle(&mut self, request: Request) {
+        self.send(request);
+        self.commit();
     }
 
     /// Commits everything that has been appended.
@@ -169,16 +181,13 @@ impl Rig {
     /// Drives the transactional id to `state`, with producer id 1001.
     pub fn bring_to(&mut self, state: TransactionState) {
         use TransactionState::{CompleteAbort, CompleteCommit, Empty, Ongoing, PrepareCommit};
-        self.send(init(None));
-        self.commit();
+        self.settle(init(None));
         let commit = matches!(state, PrepareCommit | CompleteCommit);
         if state != Empty {
-            self.send(add(self.session(), false));
-            self.commit();
+            self.settle(add(self.session(), false));
         }
         if !matches!(state, Empty | Ongoing) {
-            self.send(end(self.session(), commit, TransactionVersion::V2));
-            self.commit();
+            self.settle(end(self.session(), commit, TransactionVersion::V2));
         }
         if matches!(state, CompleteCommit | CompleteAbort) {
             self.deliver();

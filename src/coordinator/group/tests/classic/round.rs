@@ -264,11 +264,7 @@ fn a_group_in_use_is_not_deleted() {
     };
     rig.settle(commit(member(&ids[0], 1), 5));
     assert_eq!(error(&rig.call(delete())), ErrorCode::NonEmptyGroup);
-    let offsets = |topic: TopicName| {
-        let partitions = alloc::vec![(topic, 0)];
-        Request::OffsetDelete(OffsetDeleteRequest { group: GROUP.into(), partitions })
-    };
-    let subscribed = error(&rig.call(offsets("orders".into())));
+    let subscribed = error(&rig.call(delete_offset("orders")));
     assert_eq!(subscribed, ErrorCode::GroupSubscribedToTopic);
     rig.call(leave(&ids[0], None));
     assert_eq!(error(&rig.settle(delete())), ErrorCode::None);
