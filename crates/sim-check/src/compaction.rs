@@ -224,7 +224,9 @@ impl Checkers {
         let Some(partition) = partitions.get_mut(&id) else { return };
         let new: Vec<ShadowBatch> = batches.iter().filter_map(ShadowBatch::read).collect();
         let now = checks.now();
-        if let Some(replica) = partition.replicas.get(&node).filter(|_| !partition.exempt) {
+        if let Some(replica) = partition.replicas.get(&node)
+            && !partition.exempt
+        {
             let horizons = &partition.compactions.horizons;
             let expired = |base| horizons.get(&base).is_some_and(|at| !*steady || *at <= now);
             let rules = Rules {

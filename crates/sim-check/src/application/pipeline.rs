@@ -238,7 +238,9 @@ impl WatchedPipeline {
         let is_other = expected.is_some_and(|expected| expected != content.digest());
         if once || expected.is_some() {
             checks.expect(Check::ExactlyOnce, !is_repeated && !is_other, || {
-                if let Some((partition, offset)) = before.filter(|_| once) {
+                if let Some((partition, offset)) = before
+                    && once
+                {
                     return detail!(
                         [
                             record(id),

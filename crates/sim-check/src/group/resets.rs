@@ -38,7 +38,10 @@ impl Checkers {
     /// its replacement may lack records of that epoch that were committed later. It then reports a
     /// truncation that did not happen, and the consumer rereads those records.
     pub(super) fn epochs_requested(&mut self, node: NodeId, request: &OffsetForLeaderEpochRequest) {
-        for part in request.partitions.iter().filter(|_| request.replica.is_none()) {
+        if request.replica.is_some() {
+            return;
+        }
+        for part in &request.partitions {
             let Some(topic) = self.image.resolve(&part.topic) else { continue };
             let id = PartitionId { topic, partition: part.partition };
             let newest = self.image.partition(id).map(|state| state.leader_epoch);

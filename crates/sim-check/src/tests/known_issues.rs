@@ -106,7 +106,9 @@ fn replaced_leader_commits_with_too_few_replicas() {
         t.append(&[B1, B2], 0, &local);
         t.raise(heard);
         t.change(PartitionChange { leader: Some(B3), ..isr(&[B3]) });
-        elected_has.into_iter().for_each(|batch| t.append(&[B3], 0, batch));
+        if let Some(batch) = elected_has {
+            t.append(&[B3], 0, batch);
+        }
         if elected_has == Some(&other) {
             t.watermark(B3, 1, 1, true);
         }

@@ -25,7 +25,9 @@ impl Fetchers {
         let applies_metadata = at.step.applies_metadata();
         for link in links.ended.iter().filter(|link| link.conn.space() == LEADERS) {
             self.0.insert(link.to.clone(), at.now() + ANY_BACKOFF.1);
-            link.in_flight.iter().filter(|_| !applies_metadata).for_each(|it| pauses(it, at, cx));
+            if !applies_metadata {
+                link.in_flight.iter().for_each(|it| pauses(it, at, cx));
+            }
         }
         if let Some(sent) = &links.completed
             && let Some((Request::Fetch(fetch), Response::Fetch(reply))) = at.step.received()

@@ -116,7 +116,9 @@ impl Forwards {
             );
         }
         self.waiting.retain(|it| requests.is_waiting(it.turn));
-        if let Some(count) = new_ids.filter(|_| step.begun.is_empty()) {
+        if let Some(count) = new_ids
+            && step.begun.is_empty()
+        {
             self.uses_block(needed.saturating_sub(count.try_into().unwrap_or(0)), step, cx);
         }
         step.effects.iter().for_each(|effect| self.sends(effect, now, cx));

@@ -151,7 +151,10 @@ impl Links {
                 rule!(cx, NoFlood, may, "closed a connection to {to} without a reason");
             }
         }
-        for link in self.all.iter().filter(|_| at.is_woken() || at.step.is_audit) {
+        if !at.is_woken() && !at.step.is_audit {
+            return;
+        }
+        for link in &self.all {
             let is_stale = match link.conn.space() {
                 LEADERS => has_left,
                 CONTROLLER => controller_at(&link.to) != controller,

@@ -125,7 +125,8 @@ impl Server {
         if has_left {
             return;
         }
-        if let Some(deadline) = self.controller_requests.next_report().filter(|_| at.step.is_audit)
+        if let Some(deadline) = self.controller_requests.next_report()
+            && at.step.is_audit
         {
             rule!(
                 cx,

@@ -172,7 +172,9 @@ impl Application {
         match (request, response) {
             (Request::OffsetCommit(_), _) if is_ok => {
                 self.is_confirmed = true;
-                self.commit.iter_mut().for_each(|(_, is_accepted)| *is_accepted = true);
+                if let Some((_, is_accepted)) = &mut self.commit {
+                    *is_accepted = true;
+                }
             }
             (Request::EndTxn(end), _) if is_ok => self.is_confirmed |= end.commit,
             (Request::OffsetFetch(_), _) => self.commit = None,

@@ -96,7 +96,9 @@ impl Leaders {
     fn refreshes(&mut self, request: &MetadataRequest, turn: &mut ClientContext<'_, '_>) {
         let topic_count = request.topics.as_ref().map_or(0, Vec::len);
         // A producer only adds topics, and it requests metadata for a new topic immediately.
-        if let Some((.., at)) = self.refreshed.take().filter(|_| turn.kind == Kind::Producer) {
+        if let Some((.., at)) = self.refreshed.take()
+            && turn.kind == Kind::Producer
+        {
             let pause = turn.settings.backoff.min(turn.settings.backoff_max);
             let may = topic_count > self.topic_count || turn.now.since(at) >= pause - pause / 5;
             must!(turn, may, "requested metadata again without backoff");

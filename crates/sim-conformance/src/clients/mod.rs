@@ -312,7 +312,9 @@ impl Client {
         match turn.kind {
             Kind::Producer if turn.shows_calls() => self.producer.settled(known, turn),
             Kind::Consumer => {
-                self.consumer.iter_mut().for_each(|it| it.settled(&known.links, turn))
+                if let Some(consumer) = &mut self.consumer {
+                    consumer.settled(&known.links, turn);
+                }
             }
             Kind::Admin if turn.shows_calls() => self.admin.settled(turn),
             Kind::Producer | Kind::Admin | Kind::Store => {}

@@ -92,7 +92,10 @@ impl Sessions {
                 "kept the session of b{node}, which is no longer registered"
             );
         }
-        for (node, broker) in brokers.iter().filter(|_| step.is_audit || !step.begun.is_empty()) {
+        if !step.is_audit && step.begun.is_empty() {
+            return;
+        }
+        for (node, broker) in brokers.iter() {
             let end = self.0.get(node).map(|session| session.end);
             let is_right = controller.session_end(*node) == end;
             rule!(cx, JustController, is_right, "has the wrong session deadline for b{node}");

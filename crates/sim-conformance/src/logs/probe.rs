@@ -106,7 +106,10 @@ impl Logs {
     /// Clones the followers for which a response does more than append batches, and occasionally
     /// the others.
     fn await_response(&mut self, reply: &FetchResponse, broker: &Broker, disk: &Disk) {
-        for reply in reply.partitions.iter().filter(|_| reply.error.is_ok()) {
+        if !reply.error.is_ok() {
+            return;
+        }
+        for reply in &reply.partitions {
             let Some(replica) = responses::find_replica(broker, &reply.topic, reply.partition)
             else {
                 continue;

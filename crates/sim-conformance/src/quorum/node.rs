@@ -190,7 +190,9 @@ impl Node {
         let response = response.map(|(_, response)| response.response);
         let reaches =
             serving::check_immediate_response(request, response, election, &self.storage, at, cx);
-        if let Some(leading) = self.leading.as_mut().filter(|_| epoch == election.epoch) {
+        if let Some(leading) = self.leading.as_mut()
+            && epoch == election.epoch
+        {
             leading.is_fetched(replica, reaches, &self.storage, at);
             election.resign_at(leading.majority_heard(at), at);
         }
@@ -234,7 +236,9 @@ impl Node {
         let effects = at.step.effects;
         let role_begins = effects.iter().rposition(is_role_change).unwrap_or(0);
         for (index, effect) in effects.iter().enumerate() {
-            if let Some(sent) = self.links.effect(effect).filter(|_| index >= role_begins) {
+            if let Some(sent) = self.links.effect(effect)
+                && index >= role_begins
+            {
                 self.sends(&sent, at, cx);
             }
         }

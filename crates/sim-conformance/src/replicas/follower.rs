@@ -36,7 +36,9 @@ impl Backoffs {
                 };
                 if part.current_leader_epoch != replica.leader_epoch() || !is_current {
                     ignores(replica, step, cx);
-                } else if let Some(leader) = reply.diverging.filter(|_| reply.error.is_ok()) {
+                } else if let Some(leader) = reply.diverging
+                    && reply.error.is_ok()
+                {
                     truncates(replica, leader, cx);
                 } else if reply.error.is_ok() {
                     copies(replica, part, reply, cx);

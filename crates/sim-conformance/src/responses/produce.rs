@@ -26,7 +26,10 @@ pub fn judge(
     // The result for one partition may have been decided long before the result for the last.
     let is_fresh = waited.is_none() || request.partitions.len() == 1;
     let is_plain = request.transactional_id.is_none();
-    for (part, reply) in request.partitions.iter().zip(&reply.partitions).filter(|_| is_fresh) {
+    if !is_fresh {
+        return;
+    }
+    for (part, reply) in request.partitions.iter().zip(&reply.partitions) {
         let Some(replica) = find_replica(broker, &part.topic, part.partition) else { continue };
         let isr =
             || replica.isr_view().map_or((0, 0), |isr| (isr.committed.len(), isr.maximal.len()));

@@ -222,7 +222,9 @@ impl Consumer {
         if let Request::OffsetFetch(_) = request {
             self.offsets_ended(reply, turn);
         } else if leave_request(request).is_some() {
-            self.leaving.iter_mut().filter(|it| it.has_left).for_each(|it| it.until = turn.now);
+            if let Some(leaving) = self.leaving.as_mut().filter(|it| it.has_left) {
+                leaving.until = turn.now;
+            }
         } else {
             let confirms = match self.member.is_classic() {
                 true => self.member.has_heard(reply, &self.view, turn),

@@ -176,7 +176,10 @@ impl View {
 
     pub fn settled(&self, turn: &mut ClientContext<'_, '_>) {
         let since = if self.is_fresh { self.expires } else { Some(Instant::ZERO) };
-        if let Some(since) = since.filter(|_| self.line.is_some() && !self.is_in_flight) {
+        if let Some(since) = since
+            && self.line.is_some()
+            && !self.is_in_flight
+        {
             turn.sends_by(since.max(self.pause.latest), "refresh its metadata");
         }
     }

@@ -199,7 +199,9 @@ impl Transactions {
         self.is_in_flight = false;
         let error =
             response.map_or(ErrorCode::NetworkException, |it| error_of(it).unwrap_or_default());
-        if let Some(response) = response.filter(|_| error.is_ok()) {
+        if let Some(response) = response
+            && error.is_ok()
+        {
             self.retry = Retry::default();
             return self.accepted(request, response);
         }

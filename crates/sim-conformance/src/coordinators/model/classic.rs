@@ -104,7 +104,9 @@ impl Model<'_> {
     fn add(&mut self, to: Requester, request: &JoinGroupRequest, id: Id) -> Outcome {
         self.set(self.session(&id), NEW_MEMBER_TIMEOUT);
         let group = &mut self.classic;
-        group.first_round.iter_mut().for_each(|first| first.grew = true);
+        if let Some(first) = &mut group.first_round {
+            first.grew = true;
+        }
         group.protocol_type = Some(request.protocol_type.clone());
         group.pending.remove(&id);
         group.statics.extend(request.instance.clone().map(|instance| (instance, id.clone())));

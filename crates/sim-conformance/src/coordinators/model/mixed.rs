@@ -63,7 +63,9 @@ impl Model<'_> {
         }
         let holder = request.instance.as_ref().and_then(|it| group.statics.get(it));
         let former = holder.filter(|_| is_new).cloned();
-        former.iter().for_each(|old| succeed(&mut group, old, &id));
+        if let Some(old) = &former {
+            succeed(&mut group, old, &id);
+        }
         let assigns =
             self.reconcile(&mut group, &id, member_value(request, subscription), Some(&owned))?;
         let generation = group.members[&id].current.epoch;

@@ -64,7 +64,9 @@ impl ModelTest {
     /// Ends an expired backoff, and returns whether there was one.
     pub fn wake(&mut self) -> bool {
         let is_over = self.rests_until().is_some_and(|at| at <= self.fixture.now());
-        if let Some(proposal) = self.proposal.as_mut().filter(|_| is_over) {
+        if let Some(proposal) = self.proposal.as_mut()
+            && is_over
+        {
             proposal.phase = Phase::Unsent;
         }
         is_over
