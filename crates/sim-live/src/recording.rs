@@ -101,7 +101,7 @@ pub fn is_recording(path: &Path) -> bool {
 pub struct Replayed {
     pub session: Session,
     /// The recorded event counts between which the replay diverged, if it did.
-    pub parted: Option<(u64, u64)>,
+    pub divergence: Option<(u64, u64)>,
     /// Whether the recording has its last entry. It does not if the server was killed.
     pub is_complete: bool,
 }
@@ -169,7 +169,7 @@ pub fn replay(path: &Path, narrates: bool) -> Result<Replayed, String> {
     let header: Header = serde_json::from_slice(&line()?).map_err(|_| damaged())?;
     let session = Session::boot(&header.setup, Timestamp(header.booted_ms), narrates)?;
     let (booted, mut last, mut matched) = (session.run.world.now(), Instant::ZERO, 0);
-    let mut replayed = Replayed { session, parted: None, is_complete: false };
+    let mut replayed = Replayed { session, divergence: None, is_complete: false };
     while let Some(entry) = read_entry(&mut file).map_err(unreadable)? {
         if entry.at < last || entry.at.since(last) > LONGEST_GAP {
             return Err(damaged());
@@ -180,7 +180,7 @@ pub fn replay(path: &Path, narrates: bool) -> Result<Replayed, String> {
         if entry.kind == CHECKPOINT || entry.kind == END {
             session.advance(now, &mut |_| {});
             if session.run.world.digest().to_string().as_bytes() != entry.payload {
-                replayed.parted.get_or_insert((matched, entry.number));
+                replayed.divergence.get_or_insert((matched, entry.number));
             }
             (matched, replayed.is_complete) = (entry.number, entry.kind == END);
         } else {

@@ -35,7 +35,7 @@ pub fn blind_spots(baseline: &Baseline, claims: &[Claim]) -> Vec<String> {
     all
 }
 
-/// Returns a doubt if an HTTP call has no effect without faults, which would look like a filter.
+/// Returns a reason if an HTTP call has no effect without faults, which would look like a filter.
 fn reused_idempotency_key(baseline: &Baseline) -> Option<String> {
     let route = (0..baseline.count()).find_map(|input| {
         let calls = baseline.history.calls_of(input);
@@ -74,7 +74,7 @@ pub fn unjudged_order(baseline: &Baseline, claims: &[Claim]) -> Option<String> {
     Some(format!("the claim reordered cannot be judged: {reason}"))
 }
 
-/// Returns a doubt if an HTTP service gets writes, and none can be counted.
+/// Returns a reason if an HTTP service gets writes, and none can be counted.
 fn service_without_tokens(baseline: &Baseline) -> Option<String> {
     let calls = baseline.history.calls_since_first_input();
     let mut writes = calls.filter(|it| it.operation.protocol == Protocol::Http && !it.is_read());

@@ -21,24 +21,24 @@ impl Kind {
 
     /// Returns the most inputs of this kind that the claims allow, if they limit it.
     pub fn bound(self, claims: &[Claim]) -> Option<u64> {
-        claims.iter().find(|claim| claim.kind == self).map(|claim| claim.most)
+        claims.iter().find(|claim| claim.kind == self).map(|claim| claim.max)
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Claim {
     pub kind: Kind,
-    pub most: u64,
+    pub max: u64,
 }
 
 impl Display for Claim {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "{} = {}", self.kind.key(), self.most)
+        write!(f, "{} = {}", self.kind.key(), self.max)
     }
 }
 
 /// Returns the highest number of inputs that any claim allows to go wrong.
 pub fn highest_bound(claims: &[Claim]) -> usize {
-    let highest = claims.iter().map(|claim| claim.most).max().unwrap_or(0);
+    let highest = claims.iter().map(|claim| claim.max).max().unwrap_or(0);
     highest.try_into().unwrap_or(usize::MAX)
 }

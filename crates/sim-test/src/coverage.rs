@@ -92,7 +92,7 @@ pub struct Occurrences {
     pub trials: u64,
     pub faults: u64,
     /// The most inputs that had it after one fault.
-    pub most: usize,
+    pub max: usize,
 }
 
 /// A round of a finished trial that the user may want to debug.
@@ -317,7 +317,7 @@ impl Coverage {
                 judgment.of(kind).filter(is_its).map(|it| it.input).collect();
             if let count @ 1.. = inputs.len() + judgment.keys(kind) {
                 let seen = self.occurrences.entry(kind).or_default();
-                (seen.faults, seen.most) = (seen.faults + 1, seen.most.max(count));
+                (seen.faults, seen.max) = (seen.faults + 1, seen.max.max(count));
                 allowed.push(format!("{count} {}", kind.key()));
             }
         }

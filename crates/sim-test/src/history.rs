@@ -114,7 +114,7 @@ pub struct Rows {
     /// When each was written, or else first seen.
     pub seen: Vec<Instant>,
     /// The most rows that were there at any time.
-    pub most: usize,
+    pub max: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -497,7 +497,7 @@ impl Trace {
 
     /// Returns whether a destination had a row with its token that is gone.
     pub fn has_vanished(&self, destination: &Destination) -> bool {
-        self.rows.get(destination).is_some_and(|rows| rows.most > rows.seen.len())
+        self.rows.get(destination).is_some_and(|rows| rows.max > rows.seen.len())
     }
 }
 
@@ -523,7 +523,7 @@ impl History {
             let at = writes.filter(|call| call.is_change()).filter_map(|call| call.committed).max();
             let rows = self.inputs[input].rows.entry(destination.clone()).or_default();
             rows.seen.resize(count, at.unwrap_or(now));
-            (rows.most, has_changed) = (rows.most.max(count), true);
+            (rows.max, has_changed) = (rows.max.max(count), true);
         }
         has_changed
     }

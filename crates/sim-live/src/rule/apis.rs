@@ -60,7 +60,7 @@ const OF_BATCHES: &[ErrorCode] = &[
     RequestTimedOut,
 ];
 /// A coordinator lost its partition or timed out while it waited for its write.
-const WRITE_IN_DOUBT: &[ErrorCode] = &[NotCoordinator, CoordinatorNotAvailable];
+const AMBIGUOUS_WRITE: &[ErrorCode] = &[NotCoordinator, CoordinatorNotAvailable];
 
 const fn row(
     api: Api,
@@ -109,11 +109,11 @@ const ROWS: &[ApiRow] = &[
             RebalanceInProgress, InconsistentGroupProtocol, InvalidSessionTimeout, InvalidGroupId,
             GroupMaxSizeReached,
         ]],
-        WRITE_IN_DOUBT,
+        AMBIGUOUS_WRITE,
     ),
-    row(Api::SyncGroup, GROUP, &[OF_COORDINATORS, OF_MEMBERS, OF_GENERATIONS], WRITE_IN_DOUBT),
+    row(Api::SyncGroup, GROUP, &[OF_COORDINATORS, OF_MEMBERS, OF_GENERATIONS], AMBIGUOUS_WRITE),
     row(Api::Heartbeat, GROUP, &[OF_COORDINATORS, OF_MEMBERS, OF_GENERATIONS], &[]),
-    row(Api::LeaveGroup, GROUP, &[OF_COORDINATORS, OF_MEMBERS], WRITE_IN_DOUBT),
+    row(Api::LeaveGroup, GROUP, &[OF_COORDINATORS, OF_MEMBERS], AMBIGUOUS_WRITE),
     row(
         Api::ConsumerGroupHeartbeat,
         GROUP,
@@ -121,7 +121,7 @@ const ROWS: &[ApiRow] = &[
             FencedMemberEpoch, UnsupportedAssignor, UnreleasedInstanceId, GroupMaxSizeReached,
             InvalidRegularExpression, TopicAuthorizationFailed, InvalidRequest,
         ]],
-        WRITE_IN_DOUBT,
+        AMBIGUOUS_WRITE,
     ),
     row(
         Api::OffsetCommit,
@@ -143,7 +143,7 @@ const ROWS: &[ApiRow] = &[
             InvalidTransactionTimeout, TransactionalIdAuthorizationFailed,
             ClusterAuthorizationFailed,
         ]],
-        WRITE_IN_DOUBT,
+        AMBIGUOUS_WRITE,
     ),
     row(
         Api::AddPartitionsToTxn,
@@ -151,13 +151,13 @@ const ROWS: &[ApiRow] = &[
         &[OF_COORDINATORS, OF_TRANSACTIONS, &[
             ProducerFenced, UnknownTopicOrPartition, TopicAuthorizationFailed,
         ]],
-        WRITE_IN_DOUBT,
+        AMBIGUOUS_WRITE,
     ),
     row(
         Api::AddOffsetsToTxn,
         &["transactional-id", "group"],
         &[OF_COORDINATORS, OF_TRANSACTIONS, &[ProducerFenced, GroupAuthorizationFailed]],
-        WRITE_IN_DOUBT,
+        AMBIGUOUS_WRITE,
     ),
     row(
         Api::TxnOffsetCommit,
@@ -169,7 +169,7 @@ const ROWS: &[ApiRow] = &[
         Api::EndTxn,
         TRANSACTION,
         &[OF_COORDINATORS, OF_TRANSACTIONS, &[ProducerFenced]],
-        WRITE_IN_DOUBT,
+        AMBIGUOUS_WRITE,
     ),
     row(
         Api::CreateTopics,

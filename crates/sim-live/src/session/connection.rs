@@ -156,7 +156,7 @@ impl Session {
             Body::Response(bytes) => (None, Some(Reply::Encoded(bytes))),
         };
         if let (Some(request), Some((client, _))) = (&request, &connection.client) {
-            self.traffic.requested(client, request);
+            self.traffic.on_request(client, request);
         }
         connection.exchanges.push_back(Exchange {
             correlation,
@@ -212,7 +212,7 @@ impl Session {
             let found = sent.find(|it| it.correlation == correlation && it.reply.is_none());
             let Some(exchange) = found else { return };
             if let Some(request) = &exchange.request {
-                self.traffic.answered(&self.run, request, &response);
+                self.traffic.on_response(&self.run, request, &response);
             }
             let response = match exchange.partial.take() {
                 Some(partial) => Arc::new(merge(partial.rejected, &response)),
@@ -220,7 +220,7 @@ impl Session {
             };
             exchange.reply = Some(Reply::Response(Arc::clone(&response)));
             let Some(connection) = self.connections.remove(&conn) else { return };
-            self.observe(conn, &connection, correlation, || Stage::Answered(response));
+            self.observe(conn, &connection, correlation, || Stage::Responded(response));
             self.connections.insert(conn, connection);
         } else if let Input::Opened { .. } = input {
             connection.is_open = true;
@@ -335,7 +335,7 @@ impl Session {
             Reply::Response(response) => response,
         };
         let request = (&*exchange.request?, &exchange.floors);
-        let (acked, fetched) = self.traffic.delivered(&self.run, client, request, &response);
+        let (acked, fetched) = self.traffic.on_delivery(&self.run, client, request, &response);
         if acked + fetched > 0 {
             let client = self.clients.named(client);
             (client.acked, client.fetched) = (client.acked + acked, client.fetched + fetched);

@@ -104,7 +104,7 @@ pub struct Observed {
 pub enum Stage {
     Sent,
     /// A broker responded. The client may never learn of it.
-    Answered(Arc<Response>),
+    Responded(Arc<Response>),
     /// The client received a response.
     Delivered(Arc<Response>),
     /// The rule with this name fired at the request or its response, which involves this broker.

@@ -72,7 +72,7 @@ fn log_end(run: &Run, id: PartitionId) -> Option<Offset> {
 
 impl Traffic {
     /// Observes a request that a client sent.
-    pub fn requested(&mut self, client: &Arc<str>, request: &Arc<Request>) {
+    pub fn on_request(&mut self, client: &Arc<str>, request: &Arc<Request>) {
         for id in Subject::transactional_ids(request) {
             self.transactions.insert(id, Arc::clone(client));
         }
@@ -96,7 +96,7 @@ impl Traffic {
     }
 
     /// Observes a broker's response, which the client may never receive.
-    pub fn answered(&mut self, run: &Run, request: &Arc<Request>, response: &Response) {
+    pub fn on_response(&mut self, run: &Run, request: &Arc<Request>, response: &Response) {
         if let (Request::InitProducerId(init), true) = (&**request, refused(response).is_none()) {
             if let Some(id) = &init.transactional_id {
                 self.staged.remove(id);
@@ -134,7 +134,7 @@ impl Traffic {
 
     /// Observes a response that a client received. Returns the number of records that it
     /// acknowledges, and the number that it carries.
-    pub fn delivered(
+    pub fn on_delivery(
         &mut self,
         run: &Run,
         client: &Arc<str>,

@@ -131,7 +131,7 @@ impl<'a> Recorder<'a> {
         match stage {
             _ if &*seen.client == CLIENT => {}
             Stage::Sent => self.sent(history, &seen, image),
-            Stage::Answered(response) => self.handled(history, &seen, &response, image),
+            Stage::Responded(response) => self.handled(history, &seen, &response, image),
             Stage::Delivered(response) => self.delivered(history, &seen, &response, image),
             Stage::Fired(rule, broker) => {
                 let Observed { client: instance, sent, at, .. } = seen;

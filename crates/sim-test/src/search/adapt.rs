@@ -1,7 +1,7 @@
 //! Finds the form of the inputs that the application needs: their framing, and their event times.
 
 use super::advice::{self, rejections};
-use super::{Doubt, Results, Search};
+use super::{Results, Search, Undecided};
 use crate::baseline::{Baseline, late_inputs};
 use crate::history::Destination;
 use crate::inputs::Inputs;
@@ -18,7 +18,8 @@ pub struct Attempt {
 
 impl Attempt {
     fn run(&self) -> Option<&Finished> {
-        let failed = self.results.doubts.first().and_then(|doubt| doubt.example.as_ref());
+        let failed =
+            self.results.undecided.first().and_then(|undecided| undecided.example.as_ref());
         failed.or(self.results.sample.as_ref()).map(|example| &example.trial)
     }
 
@@ -152,7 +153,7 @@ impl Search<'_> {
         if best.baseline.take().is_some() {
             let reason = "the outputs do not show whether the application expects a schema ID in \
                           its inputs; pass --framing registry or --framing plain";
-            best.results.doubts.push(Doubt::new(reason.into()));
+            best.results.undecided.push(Undecided::new(reason.into()));
             return Ok(best);
         }
         let other = self.choose_times(other)?;

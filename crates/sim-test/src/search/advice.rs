@@ -46,7 +46,7 @@ const SYMPTOMS: [(Symptom, &[&str]); 5] = [
 fn complaints(run: &Finished) -> Vec<(Symptom, &str)> {
     let Some(first) = run.history.inputs.first() else { return Vec::new() };
     let lines: Vec<&str> =
-        run.log.iter().filter(|it| it.at >= first.written).map(|it| &*it.what).collect();
+        run.log.iter().filter(|it| it.at >= first.written).map(|it| &*it.message).collect();
     let mut found = Vec::new();
     for (index, line) in lines.iter().enumerate() {
         let lower = format!(" {}", line.to_lowercase());

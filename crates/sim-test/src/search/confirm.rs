@@ -9,7 +9,7 @@ use seedlog::message::Api;
 
 use super::kafka::{PAUSE_CAVEAT, with_delayed_output};
 use super::scheduler::{self, Jobs, Work};
-use super::{Doubt, Finding, Reruns, Results, Search, lock};
+use super::{Finding, Reruns, Results, Search, Undecided, lock};
 use crate::baseline::Baseline;
 use crate::blind_spots::blind_spots;
 use crate::coverage::{Coverage, Example};
@@ -319,10 +319,12 @@ impl Search<'_> {
                 }
                 (End::Settled, None) => "one trial could not run all rounds of the file".into(),
             };
-            results.doubts.push(Doubt { example: Some(example(trial)), ..Doubt::new(reason) });
+            results
+                .undecided
+                .push(Undecided { example: Some(example(trial)), ..Undecided::new(reason) });
         }
-        results.doubts.extend(judgment_doubt(&results.coverage));
-        results.doubts.extend(blind_spots(baseline, claims).into_iter().map(Doubt::new));
+        results.undecided.extend(judgment_doubt(&results.coverage));
+        results.undecided.extend(blind_spots(baseline, claims).into_iter().map(Undecided::new));
     }
 }
 

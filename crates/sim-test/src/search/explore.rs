@@ -9,7 +9,7 @@ use strum::VariantArray as _;
 
 use super::confirm::Suspect;
 use super::scheduler::{self, Work};
-use super::{Doubt, Finding, Results, Search, lock};
+use super::{Finding, Results, Search, Undecided, lock};
 use crate::baseline::Baseline;
 use crate::blind_spots::{blind_spots, unjudged_order};
 use crate::cluster::session_timeout;
@@ -192,13 +192,13 @@ impl Search<'_> {
     pub(super) fn explore(&self, baseline: &Baseline, results: &mut Results) -> Result<(), String> {
         let test = self.context.test;
         if let (Some(reason), 1) = (unjudged_order(baseline, &test.claims), test.claims.len()) {
-            results.doubts.push(Doubt::new(reason));
+            results.undecided.push(Undecided::new(reason));
             return Ok(());
         }
-        let mut doubts = blind_spots(baseline, &test.claims);
+        let mut reasons = blind_spots(baseline, &test.claims);
         let has_consumer = test.processes.iter().any(|it| baseline.history.is_consumer(&it.name));
         if !baseline.can_coexist && has_consumer && !self.skipped.actions.contains(&Action::Pause) {
-            doubts.push(
+            reasons.push(
                 "a paused instance could not be replaced, because two instances cannot run at \
                  once; give each its own ports and files with {instance}, or pass --skip pause"
                     .into(),
@@ -206,14 +206,14 @@ impl Search<'_> {
         }
         let impossible: Vec<&str> = self.impossible_actions().iter().map(|it| it.name()).collect();
         if !impossible.is_empty() {
-            doubts.push(format!(
+            reasons.push(format!(
                 "a proxy in front of this cluster cannot cause the faults {}; pass --skip {} to \
                  test without them",
                 impossible.join(", "),
                 impossible.join(",")
             ));
         }
-        doubts.iter().for_each(|reason| (self.console.line)(&format!("warning: {reason}")));
+        reasons.iter().for_each(|reason| (self.console.line)(&format!("warning: {reason}")));
         let exploration = Exploration {
             context: self.context,
             baseline,
@@ -245,15 +245,15 @@ impl Search<'_> {
         results.coverage = std::mem::take(&mut lock(&exploration.coverage));
         let silent = silent_member(test, &baseline.history);
         let silent = silent.filter(|process| !results.coverage.keeps_offsets_elsewhere(process));
-        doubts.extend(silent.map(|process| {
+        reasons.extend(silent.map(|process| {
             format!(
                 "{process} is a member of a group but did not commit, so no fault could be placed \
                  at a commit; shorten its commit interval"
             )
         }));
-        results.doubts.extend(judgment_doubt(&results.coverage));
-        results.doubts.extend(coverage_doubt(&results.coverage));
-        results.doubts.extend(doubts.into_iter().map(Doubt::new));
+        results.undecided.extend(judgment_doubt(&results.coverage));
+        results.undecided.extend(coverage_doubt(&results.coverage));
+        results.undecided.extend(reasons.into_iter().map(Undecided::new));
         Ok(())
     }
 

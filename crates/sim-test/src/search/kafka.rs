@@ -5,7 +5,7 @@ use std::cell::Cell;
 use seedlog::message::Api;
 use seedlog_sim_run::delivery::counted;
 
-use super::{Console, Doubt, lock};
+use super::{Console, Undecided, lock};
 use crate::baseline::Baseline;
 use crate::cluster::Kafka;
 use crate::fault::{Action, Fault, When};
@@ -57,10 +57,10 @@ pub fn with_cluster(
 }
 
 /// Names the first fault of a replay that cannot be injected.
-pub fn impossible_fault(kafka: &Kafka, faults: &[Fault]) -> Option<Doubt> {
+pub fn impossible_fault(kafka: &Kafka, faults: &[Fault]) -> Option<Undecided> {
     faults.iter().find_map(|fault| {
         let (name, reason) = (fault.action.name(), kafka.unsupported_reason(fault.action)?);
-        Some(Doubt::new(format!(
+        Some(Undecided::new(format!(
             "the fault {name} ({fault}) cannot be replayed on Kafka, because {reason}; search with \
              --skip {name} for another fault that shows the failure"
         )))
@@ -79,11 +79,11 @@ pub fn with_delayed_output(baseline: &Baseline, faults: &[Fault]) -> Option<Vec<
 }
 
 /// Names the parts of the scenario that a real cluster ignores.
-pub fn ignored_tables(test: &Test) -> Option<Doubt> {
+pub fn ignored_tables(test: &Test) -> Option<Undecided> {
     let tables = test.simulator_tables().join(", ");
     let reason = format!(
         "these keys of the scenario or of --set apply only to a simulated cluster: {tables}; \
          remove them for --kafka"
     );
-    (!tables.is_empty()).then(|| Doubt::new(reason))
+    (!tables.is_empty()).then(|| Undecided::new(reason))
 }

@@ -62,7 +62,7 @@ pub struct Reruns {
 }
 
 /// Why a test can neither hold nor fail, with the trial that shows it.
-pub struct Doubt {
+pub struct Undecided {
     pub reason: String,
     pub example: Option<Example>,
     /// Without such a trial, the faults for the replay file.
@@ -71,9 +71,9 @@ pub struct Doubt {
     pub hints: Vec<String>,
 }
 
-impl Doubt {
-    pub const fn new(reason: String) -> Doubt {
-        Doubt { reason, example: None, faults: Vec::new(), hints: Vec::new() }
+impl Undecided {
+    pub const fn new(reason: String) -> Undecided {
+        Undecided { reason, example: None, faults: Vec::new(), hints: Vec::new() }
     }
 }
 
@@ -86,7 +86,7 @@ pub struct Results {
     pub coverage: Coverage,
     /// The confirmed ones come first.
     pub findings: Vec<Finding>,
-    pub doubts: Vec<Doubt>,
+    pub undecided: Vec<Undecided>,
     /// A trial to show if the test holds.
     pub sample: Option<Example>,
 }
@@ -164,9 +164,9 @@ pub fn search(
     let mode = Mode { skipped, replayed, kafka: None, records: narrates };
     let Some(options) = &test.kafka else { return run(test, mode, console) };
     kafka::with_cluster(options, console, |cluster, console| {
-        let doubt = kafka::impossible_fault(cluster, replayed.unwrap_or_default());
-        if let Some(doubt) = doubt.or_else(|| kafka::ignored_tables(test)) {
-            let results = Results { doubts: vec![doubt], ..Results::default() };
+        let undecided = kafka::impossible_fault(cluster, replayed.unwrap_or_default());
+        if let Some(undecided) = undecided.or_else(|| kafka::ignored_tables(test)) {
+            let results = Results { undecided: vec![undecided], ..Results::default() };
             return Outcome::new(test, results, replays, Duration::ZERO);
         }
         run(test, Mode { kafka: Some(cluster), records: false, ..mode }, console)
@@ -232,14 +232,14 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, St
                 search.replay(&baseline, &[], &mut results)?;
                 let reason =
                     "without faults, some accepted inputs have their output only sometimes";
-                results.doubts.insert(0, Doubt::new(reason.into()));
+                results.undecided.insert(0, Undecided::new(reason.into()));
             }
             None => search.explore(&baseline, &mut results)?,
         }
         results.baseline = Some(baseline);
     }
     if (console.is_interrupted)() {
-        results.doubts = vec![Doubt::new("the test was interrupted".into())];
+        results.undecided = vec![Undecided::new("the test was interrupted".into())];
         results.sample = None;
     }
     // A replay need not find the form of the inputs again.

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use super::adapt::shows_state;
 use super::advice::{self, rejections};
 use super::scheduler::{self, Jobs, Work};
-use super::{Doubt, Results, Search, lock};
+use super::{Results, Search, Undecided, lock};
 use crate::baseline::{Baseline, Unrepeatable};
 use crate::call::Call;
 use crate::coverage::Example;
@@ -139,16 +139,16 @@ impl Search<'_> {
         }
     }
 
-    fn compare(&self, runs: &[Finished]) -> Result<Baseline, Box<Doubt>> {
+    fn compare(&self, runs: &[Finished]) -> Result<Baseline, Box<Undecided>> {
         let (test, count) = (self.context.test, self.context.inputs.count());
         let shared = shared_files(runs).filter(|_| test.spec.reset.is_none()).map(|path| {
             format!("it writes to {path}, which all trials share; put its state in {{dir}}")
         });
-        let doubt = |reason: String, run: Option<&Finished>| {
+        let undecided = |reason: String, run: Option<&Finished>| {
             let example = run.map(|run| Example { trial: run.clone(), round: 0 });
             let mut hints = run.map(|run| advice::advice(test, run)).unwrap_or_default();
             hints.retain(|hint| !reason.ends_with(hint));
-            Err(Box::new(Doubt { example, hints, ..Doubt::new(reason) }))
+            Err(Box::new(Undecided { example, hints, ..Undecided::new(reason) }))
         };
         let advice = |usual: &str| shared.clone().unwrap_or(usual.into());
         for run in runs {
@@ -163,10 +163,13 @@ impl Search<'_> {
                     )
                 }
             };
-            return doubt(format!("without faults, {reason}"), Some(run));
+            return undecided(format!("without faults, {reason}"), Some(run));
         }
         let [one, other] = runs else {
-            return doubt("the time ran out before the first fault; raise --budget".into(), None);
+            return undecided(
+                "the time ran out before the first fault; raise --budget".into(),
+                None,
+            );
         };
         let reason = match Baseline::new([&one.history, &other.history], count, test.destinations())
         {
@@ -201,7 +204,7 @@ impl Search<'_> {
                     .into()
             }
         };
-        doubt(reason, Some(other))
+        undecided(reason, Some(other))
     }
 
     /// Returns what the application does without faults, or records why that is unclear.
@@ -263,8 +266,8 @@ impl Search<'_> {
                 results.sample = runs.pop().map(|trial| Example { trial, round: 0 });
                 Ok(Some(baseline))
             }
-            Err(doubt) => {
-                results.doubts.push(*doubt);
+            Err(undecided) => {
+                results.undecided.push(*undecided);
                 Ok(None)
             }
         }

@@ -43,11 +43,11 @@ pub fn combine(scenario: &[claims::Claim], changed: Option<u64>) -> Result<Vec<C
                 "sim test cannot judge the claim {claim}; use lost, duplicated, reordered or changed"
             ));
         };
-        all.push(Claim { kind, most: claim.most });
+        all.push(Claim { kind, max: claim.most });
     }
     if all.is_empty() {
-        all.push(Claim { kind: Kind::Lost, most: 0 });
+        all.push(Claim { kind: Kind::Lost, max: 0 });
     }
-    all.extend(changed.map(|max| Claim { kind: Kind::Changed, most: max }));
+    all.extend(changed.map(|max| Claim { kind: Kind::Changed, max }));
     Ok(all)
 }

@@ -244,7 +244,7 @@ fn writes_that_cannot_be_counted_keep_a_test_from_holding() {
     let run = normal_run(|it, inputs| _ = it.call("POST /charges", inputs, without_token));
     let baseline = Baseline::new([&run, &run], COUNT, [].into()).unwrap();
     assert!(blind_spots(&baseline, &[])[0].contains("cannot be counted"));
-    let (mut trial, claims) = (Builder::new(), [Claim { kind: Kind::Duplicated, most: 0 }]);
+    let (mut trial, claims) = (Builder::new(), [Claim { kind: Kind::Duplicated, max: 0 }]);
     let found =
         |trial: &Builder| blind_spots_of_trial(&caller(&["INSERT sums"]), &trial.history, &claims);
     assert!(found(trial.inputs(4).ok("INSERT sums", 0..4)).is_empty());
@@ -272,7 +272,7 @@ fn rows_without_tokens_are_compared_except_for_generated_keys() {
     assert_eq!(changes(&["value.id=1 value.sum=6"])[0].expected.as_deref(), Some("5"));
     assert_eq!(changes(&["value.id=1 value.sum=5", "value.id=2 value.sum=5"]).len(), 1);
     assert_eq!(changes(&[])[0].found, None);
-    let claims = [Claim { kind: Kind::Changed, most: 0 }];
+    let claims = [Claim { kind: Kind::Changed, max: 0 }];
     assert!(blind_spots(&baseline(&usual), &claims).is_empty());
     let racing = with_accounts(&["value.id=1 value.sum=4"]);
     assert!(blind_spots(&baseline(&racing), &claims)[0].contains("sum in table accounts differs"));

@@ -143,7 +143,7 @@ fn only_the_first_copy_of_an_output_has_an_order() {
 
 #[test]
 fn the_order_of_outputs_without_keys_is_not_judged() {
-    let claims = [Claim { kind: Kind::Reordered, most: 0 }];
+    let claims = [Claim { kind: Kind::Reordered, max: 0 }];
     let spread = baseline_of(|it, inputs| {
         (it.has_keys, it.partition) = (false, it.partition + 1);
         it.handle(inputs);

@@ -94,8 +94,8 @@ impl<'a> Context<'a> {
 pub struct Note {
     pub at: Instant,
     /// The instance that printed the line, or nothing for a line of the timeline itself.
-    pub who: Name,
-    pub what: String,
+    pub process: Name,
+    pub message: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

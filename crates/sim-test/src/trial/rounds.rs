@@ -565,8 +565,8 @@ impl Run<'_, '_> {
         Ok(())
     }
 
-    /// Waits until every input is decided, and the application has been idle for `least`.
-    fn drain(&mut self, least: Duration) -> Result<Judgment, Stop> {
+    /// Waits until every input is decided, and the application has been idle for `min_idle`.
+    fn drain(&mut self, min_idle: Duration) -> Result<Judgment, Stop> {
         // A fault can duplicate the inputs of the round before it.
         let first = self.finished.last().map_or(0, |round| round.inputs.start);
         loop {
@@ -580,7 +580,7 @@ impl Run<'_, '_> {
                 continue;
             }
             self.trial.read_sink()?;
-            let Some(idle) = self.trial.known_idle().filter(|idle| *idle >= least) else {
+            let Some(idle) = self.trial.known_idle().filter(|idle| *idle >= min_idle) else {
                 continue;
             };
             let written = self.trial.history.inputs.len();

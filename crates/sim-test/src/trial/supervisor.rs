@@ -453,7 +453,11 @@ impl<'a> Supervisor<'a> {
                 signature.logs_like_spring |= SPRING_PATTERNS.iter().any(|it| line.contains(it));
                 signature.logs_like_reactor |= line.contains("reactive-kafka-");
                 signature.logs_like_quix |= line.contains("[quixstreams]");
-                log.push(Note { at: cluster.time_of(at), who: instance.name.clone(), what: line });
+                log.push(Note {
+                    at: cluster.time_of(at),
+                    process: instance.name.clone(),
+                    message: line,
+                });
             }
         }
         log.sort_by_key(|line| line.at);

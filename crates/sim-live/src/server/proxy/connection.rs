@@ -252,7 +252,7 @@ impl Connection {
             Some(partial) => (Arc::new(apply::merge(partial.rejected, &response)), None),
             None => (Arc::new(response), Some(frame)),
         };
-        exchange.observe(proxy, Stage::Answered(Arc::clone(&response)));
+        exchange.observe(proxy, Stage::Responded(Arc::clone(&response)));
         exchange.reply = Some(Reply::Response { response, frame });
         Ok(())
     }
