@@ -2,7 +2,6 @@
 //! describes the language.
 
 mod apis;
-pub mod apply;
 mod control;
 mod filter;
 mod named;

@@ -9,7 +9,7 @@ use seedlog_sim_cluster::scenario::script::condition::condition;
 use seedlog_sim_cluster::scenario::script::{Action, Condition, Number};
 use seedlog_sim_run::delivery::counted;
 
-use super::connection::Gate;
+use super::exchange::Gate;
 use super::{Output, Session};
 use crate::rule::{self, Command, Job, Rule, RuleEffect};
 use crate::traffic::checkers;
@@ -120,10 +120,12 @@ impl Session {
                     && let Some(filter) = &self.rules[rule].filter
                     && let Some(subject) =
                         filter.select(client, request, None, checkers(&self.run).image())
-                    && self.reject(exchange, &subject, error) == Gate::Closing
                 {
-                    exchange.gate = Gate::Closing;
-                    self.wakeups.insert((self.run.world.now(), *conn));
+                    exchange.subject = subject;
+                    if self.reject(exchange, error) == Gate::Closing {
+                        exchange.gate = Gate::Closing;
+                        self.wakeups.insert((self.run.world.now(), *conn));
+                    }
                 }
             }
         }

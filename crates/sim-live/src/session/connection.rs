@@ -9,15 +9,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use seedlog::ids::{ConnId, CorrelationId};
 use seedlog::machine::{Effect, Input};
-use seedlog::message::{Request, Response};
+use seedlog::message::Response;
 use seedlog::time::Instant;
 use seedlog_sim_world::ProcessId;
-use seedlog_wire::{self as wire, Body, Head, Role, ServerContext};
+use seedlog_wire::{self as wire, Role, ServerContext};
 
 use super::clients::client_id;
+use super::exchange::{self, Gate, Reply, endpoints};
 use super::{Observed, Output, Session, Stage};
-pub use crate::rule::apply::Gate;
-use crate::rule::apply::{Partial, endpoints, merge};
 use crate::traffic::Floors;
 
 /// The ID space of client connections in the world. Procedures use the next one.
@@ -51,28 +50,14 @@ pub struct Connection {
     pub broken_at: Option<Instant>,
 }
 
-/// A request and its response.
-#[derive(Debug)]
-pub struct Exchange {
-    pub correlation: CorrelationId,
-    head: Head,
-    /// When the client sent the request.
-    since: Instant,
-    /// `None` if the codec has answered the request itself.
-    pub request: Option<Arc<Request>>,
-    /// The gate of the request until it is sent, and then that of the response.
-    pub gate: Gate,
-    pub partial: Option<Partial>,
-    pub reply: Option<Reply>,
+pub type Exchange = exchange::Exchange<Tracking>;
+
+/// What the traffic report needs to know about a request.
+#[derive(Debug, Default)]
+pub struct Tracking {
     floors: Floors,
     /// Whether the traffic report knows that the client gets no response.
     is_written_off: bool,
-}
-
-#[derive(Debug)]
-pub enum Reply {
-    Encoded(Bytes),
-    Response(Arc<Response>),
 }
 
 impl Connection {
@@ -91,7 +76,7 @@ impl Connection {
 
     /// Returns the floors of the requests whose response the client may still get.
     pub fn floors(&self) -> impl Iterator<Item = &Floors> {
-        self.exchanges.iter().filter(|it| !it.is_written_off).map(|exchange| &exchange.floors)
+        self.exchanges.iter().filter(|it| !it.context.is_written_off).map(|it| &it.context.floors)
     }
 }
 
@@ -151,46 +136,25 @@ impl Session {
         if let Some(id) = id {
             connection.client = Some(self.client(&id));
         }
-        let (request, reply) = match incoming.body {
-            Body::Request(request) => (Some(request), None),
-            Body::Response(bytes) => (None, Some(Reply::Encoded(bytes))),
-        };
-        if let (Some(request), Some((client, _))) = (&request, &connection.client) {
+        let now = self.run.world.now();
+        let mut exchange =
+            Exchange::new(correlation, incoming.head, incoming.body, now, Tracking::default());
+        if let (Some(request), Some((client, _))) = (&exchange.request, &connection.client) {
             self.traffic.on_request(client, request);
+            exchange.context.floors = Floors::of(&self.run, request);
+            self.observe(exchange.observed(conn, client, now), Stage::Sent);
         }
-        connection.exchanges.push_back(Exchange {
-            correlation,
-            head: incoming.head,
-            since: self.run.world.now(),
-            floors: request.as_ref().map(|it| Floors::of(&self.run, it)).unwrap_or_default(),
-            request,
-            gate: Gate::Unchecked,
-            partial: None,
-            reply,
-            is_written_off: false,
-        });
-        self.observe(conn, &connection, correlation, || Stage::Sent);
+        connection.exchanges.push_back(exchange);
         self.connections.insert(conn, connection);
         self.pump(conn);
     }
 
     /// Outputs a stage of a pending request, if the session is observed.
-    pub(super) fn observe(
-        &mut self,
-        conn: u32,
-        connection: &Connection,
-        correlation: CorrelationId,
-        stage: impl FnOnce() -> Stage,
-    ) {
+    pub(super) fn observe(&mut self, observed: Option<Observed>, stage: Stage) {
         if self.is_observed
-            && let Some(exchange) =
-                connection.exchanges.iter().find(|it| it.correlation == correlation)
-            && let (Some(request), Some((client, _))) =
-                (exchange.request.clone(), connection.client.clone())
+            && let Some(observed) = observed
         {
-            let (at, sent, id) = (self.run.world.now(), exchange.since, (conn, correlation));
-            self.outputs
-                .push(Output::Observed(Observed { at, sent, id, client, request }, stage()));
+            self.outputs.push(Output::Observed(observed, stage));
         }
     }
 
@@ -210,18 +174,13 @@ impl Session {
             let mut sent = connection.exchanges.iter_mut().take(connection.sent);
             // The network may duplicate a response.
             let found = sent.find(|it| it.correlation == correlation && it.reply.is_none());
-            let Some(exchange) = found else { return };
+            let (Some(exchange), Some((client, _))) = (found, &connection.client) else { return };
             if let Some(request) = &exchange.request {
                 self.traffic.on_response(&self.run, request, &response);
             }
-            let response = match exchange.partial.take() {
-                Some(partial) => Arc::new(merge(partial.rejected, &response)),
-                None => response,
-            };
-            exchange.reply = Some(Reply::Response(Arc::clone(&response)));
-            let Some(connection) = self.connections.remove(&conn) else { return };
-            self.observe(conn, &connection, correlation, || Stage::Responded(response));
-            self.connections.insert(conn, connection);
+            let response = exchange.on_response(response, None);
+            let observed = exchange.observed(conn, client, self.run.world.now());
+            self.observe(observed, Stage::Responded(response));
         } else if let Input::Opened { .. } = input {
             connection.is_open = true;
         } else {
@@ -262,10 +221,14 @@ impl Session {
         }
         while connection.is_open && connection.sent < connection.exchanges.len() {
             let index = connection.sent;
-            if !self.passes(conn, connection, index, false)? {
+            if !self.passes(conn, connection, index)? {
                 break;
             }
-            self.send(conn, &mut connection.exchanges[index], process);
+            let exchange = &mut connection.exchanges[index];
+            if let Some(request) = exchange.forward() {
+                let correlation = exchange.correlation;
+                self.run.emit(process, Effect::Send { conn: id_of(conn), correlation, request });
+            }
             connection.sent += 1;
         }
         if connection.is_abandoned {
@@ -273,32 +236,20 @@ impl Session {
         }
         while connection.sent > 0
             && connection.exchanges[0].reply.is_some()
-            && self.passes(conn, connection, 0, true)?
+            && self.passes(conn, connection, 0)?
         {
-            if let Exchange { correlation, reply: Some(Reply::Response(it)), .. } =
-                &connection.exchanges[0]
-            {
-                self.observe(conn, connection, *correlation, || Stage::Delivered(Arc::clone(it)));
-            }
             let exchange = connection.exchanges.pop_front()?;
             connection.sent -= 1;
-            let bytes = self.deliver(&connection.client.as_ref()?.0, exchange)?;
+            let bytes = self.deliver(conn, &connection.client.as_ref()?.0, exchange)?;
             self.outputs.push(Output::Reply { conn, bytes });
         }
         Some(())
     }
 
     /// Returns whether a message may pass its gate now, or `None` if the connection must close.
-    fn passes(
-        &mut self,
-        conn: u32,
-        connection: &mut Connection,
-        index: usize,
-        is_response: bool,
-    ) -> Option<bool> {
+    fn passes(&mut self, conn: u32, connection: &mut Connection, index: usize) -> Option<bool> {
         if connection.exchanges[index].gate == Gate::Unchecked {
-            connection.exchanges[index].gate =
-                self.apply_rules(conn, connection, index, is_response);
+            connection.exchanges[index].gate = self.apply_rules(conn, connection, index);
         }
         match connection.exchanges[index].gate {
             Gate::Open => Some(true),
@@ -312,30 +263,17 @@ impl Session {
         }
     }
 
-    /// Sends a request into the world, unless it has already been answered.
-    fn send(&mut self, conn: u32, exchange: &mut Exchange, process: ProcessId) {
-        let request = exchange.request.as_ref().filter(|_| exchange.reply.is_none());
-        let Some(request) = exchange.partial.as_ref().map(|partial| &partial.rest).or(request)
-        else {
-            exchange.gate = Gate::Open;
-            return;
-        };
-        exchange.gate = Gate::Unchecked;
-        if !wire::expects_response(request) {
-            (exchange.gate, exchange.reply) = (Gate::Open, Some(Reply::Encoded(Bytes::new())));
-        }
-        let (correlation, request) = (exchange.correlation, Arc::clone(request));
-        self.run.emit(process, Effect::Send { conn: id_of(conn), correlation, request });
-    }
-
     /// Encodes a response for its client, and counts its records.
-    fn deliver(&mut self, client: &Arc<str>, exchange: Exchange) -> Option<Bytes> {
+    fn deliver(&mut self, conn: u32, client: &Arc<str>, exchange: Exchange) -> Option<Bytes> {
+        let observed = exchange.observed(conn, client, self.run.world.now());
         let mut response = match exchange.reply? {
             Reply::Encoded(bytes) => return Some(bytes),
-            Reply::Response(response) => response,
+            Reply::Response(response, _) => response,
         };
-        let request = (&*exchange.request?, &exchange.floors);
-        let (acked, fetched) = self.traffic.on_delivery(&self.run, client, request, &response);
+        self.observe(observed, Stage::Delivered(Arc::clone(&response)));
+        let (request, floors) = (exchange.request?, &exchange.context.floors);
+        let (acked, fetched) =
+            self.traffic.on_delivery(&self.run, client, &request, floors, &response);
         if acked + fetched > 0 {
             let client = self.clients.named(client);
             (client.acked, client.fetched) = (client.acked + acked, client.fetched + fetched);
@@ -367,11 +305,13 @@ impl Session {
     /// Tells the traffic report that the client gets no response to its pending requests.
     pub(super) fn write_off(&mut self, connection: &mut Connection) {
         let Some((client, _)) = &connection.client else { return };
-        for exchange in connection.exchanges.iter_mut().filter(|it| !it.is_written_off) {
-            exchange.is_written_off = true;
-            if let Some(request) = &exchange.request {
-                self.traffic.produced.abandoned(&self.run, client, request, &exchange.floors);
+        for Exchange { request, context, .. } in &mut connection.exchanges {
+            if !context.is_written_off
+                && let Some(request) = request
+            {
+                self.traffic.produced.abandoned(&self.run, client, request, &context.floors);
             }
+            context.is_written_off = true;
         }
     }
 

@@ -1,6 +1,6 @@
 //! One served cluster: a run of the simulator, and the connections of its external clients.
 //!
-//! - `connection` relays requests and responses, and `rules` applies the rules to them.
+//! - `connection` relays each `exchange`, and `rules` applies the rules to it.
 //! - `command` executes commands. Those that take time are a `procedure`, and `plan` has the steps
 //!   of each named fault.
 //! - `report` and `state` only read.
@@ -8,6 +8,7 @@
 mod clients;
 mod command;
 mod connection;
+pub(crate) mod exchange;
 mod plan;
 mod procedure;
 mod report;

@@ -15,7 +15,8 @@ use seedlog_sim_cluster::scenario::script::Condition;
 use seedlog_sim_run::run::refused;
 use seedlog_sim_world::ProcessId;
 
-use super::connection::{Gate, SPACE};
+use super::connection::SPACE;
+use super::exchange::Gate;
 use super::{Output, Session};
 use crate::rule::{Job, Subject};
 
@@ -269,11 +270,11 @@ impl Session {
 
     /// Lets the triggering message pass if it is still waiting, or answers it with an error.
     fn open_gate(&mut self, trigger: Option<&Trigger>, error: Option<ErrorCode>) {
-        let Some(Trigger { message: (conn, correlation), subject, .. }) = trigger else { return };
+        let Some(Trigger { message: (conn, correlation), .. }) = trigger else { return };
         let Some(mut connection) = self.connections.remove(conn) else { return };
         let mut waiting = connection.exchanges.iter_mut().filter(|it| it.gate == Gate::Busy);
         if let Some(exchange) = waiting.find(|it| it.correlation == *correlation) {
-            exchange.gate = error.map_or(Gate::Open, |error| self.reject(exchange, subject, error));
+            exchange.gate = error.map_or(Gate::Open, |error| self.reject(exchange, error));
         }
         self.connections.insert(*conn, connection);
         self.wake(*conn, self.run.world.now());

@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use seedlog::error::ErrorCode;
 use seedlog::message::Response;
+use seedlog::message::metadata::{BrokerInfo, MetadataResponse};
 
-use super::connection::{Connection, Exchange, Reply};
+use super::connection::{Connection, Exchange};
+use super::exchange::{BROKEN_FOR, Gate, Reply};
 use super::procedure::Trigger;
 use super::{Output, Session, Stage};
-use crate::rule::apply::{self, BROKEN_FOR, Gate, Match, Rejection};
-use crate::rule::{RuleEffect, Subject};
+use crate::rule::RuleEffect;
 use crate::traffic::checkers;
 
 impl Session {
@@ -19,33 +20,26 @@ impl Session {
         conn: u32,
         connection: &mut Connection,
         index: usize,
-        is_response: bool,
     ) -> Gate {
-        let exchange = &connection.exchanges[index];
-        let (Some(request), Some((client, _))) = (&exchange.request, &connection.client) else {
+        let exchange = &mut connection.exchanges[index];
+        let (Some(request), Some((client, _))) = (exchange.request.clone(), &connection.client)
+        else {
             return Gate::Open;
         };
-        let response = match &exchange.reply {
-            Some(Reply::Response(response)) if is_response => Some(&**response),
-            Some(Reply::Response(_) | Reply::Encoded(_)) | None => None,
-        };
         let image = checkers(&self.run).image();
-        let Some(Match { rule: number, subject }) =
-            apply::next_rule(&mut self.rules, client, request, response, image)
-        else {
+        let Some(number) = exchange.next_rule(&mut self.rules, client, image) else {
             return Gate::Open;
         };
         let trigger = Trigger {
             message: (conn, exchange.correlation),
-            request: Arc::clone(request),
+            request,
             client: Arc::clone(client),
             broker: connection.broker,
-            subject,
+            subject: exchange.subject.clone(),
         };
-        self.note_fired(number, &trigger, is_response);
+        self.note_fired(number, &trigger, exchange.response().is_some());
         let fired = Stage::Fired(self.rules[number].name.clone(), trigger.broker);
-        self.observe(conn, connection, trigger.message.1, || fired);
-        let exchange = &mut connection.exchanges[index];
+        self.observe(exchange.observed(conn, client, self.run.world.now()), fired);
         let gate = match self.rules[number].effect.clone() {
             RuleEffect::Hold => Gate::Held(number),
             RuleEffect::Delay(by) => {
@@ -55,7 +49,7 @@ impl Session {
             }
             RuleEffect::Drop => Gate::Dropped,
             RuleEffect::Close => Gate::Closing,
-            RuleEffect::Error(error) => self.reject(exchange, &trigger.subject, error),
+            RuleEffect::Error(error) => self.reject(exchange, error),
             RuleEffect::Do(job) => {
                 self.begin(&job, Some(number), None, Some(trigger));
                 return Gate::Busy;
@@ -68,7 +62,6 @@ impl Session {
     /// Records that a rule fires at a message.
     fn note_fired(&mut self, number: usize, trigger: &Trigger, is_response: bool) {
         let rule = &mut self.rules[number];
-        rule.begun += 1;
         let (side, way) = if is_response { ("response", "to") } else { ("request", "from") };
         let (api, subject) = (trigger.request.api().name(), trigger.subject.describe());
         let subject = if subject.is_empty() { subject } else { format!(" for {subject}") };
@@ -82,41 +75,26 @@ impl Session {
         self.run.note_fault(&format!("{line}: {}", rule.text));
     }
 
-    /// Gives `subject` an error, and returns the gate of the message.
-    pub(super) fn reject(
-        &self,
-        exchange: &mut Exchange,
-        subject: &Subject,
-        error: ErrorCode,
-    ) -> Gate {
-        let Some(request) = &exchange.request else { return Gate::Open };
-        let real = match &exchange.reply {
-            Some(Reply::Response(real)) => Some(&**real),
-            Some(Reply::Encoded(_)) | None => None,
-        };
-        match apply::reject(request, real, subject, error, checkers(&self.run).image()) {
-            Rejection::Close => return Gate::Closing,
-            Rejection::Partial(partial) => exchange.partial = Some(partial),
-            Rejection::Whole(mut rejected) => {
-                if let Response::Metadata(metadata) = &mut rejected {
-                    self.fill_metadata(metadata);
-                }
-                exchange.reply = Some(Reply::Response(Arc::new(rejected)));
-            }
+    /// Gives the subject of an exchange an error, and returns the gate of the message.
+    pub(super) fn reject(&self, exchange: &mut Exchange, error: ErrorCode) -> Gate {
+        let gate = exchange.reject(error, checkers(&self.run).image());
+        if gate == Gate::Open
+            && let Some(Reply::Response(response, _)) = &mut exchange.reply
+            && let Response::Metadata(metadata) = Arc::make_mut(response)
+        {
+            self.fill_metadata(metadata);
         }
-        Gate::Open
+        gate
     }
 
     /// Adds the brokers to a Metadata response whose topics have an error.
-    fn fill_metadata(&self, metadata: &mut seedlog::message::metadata::MetadataResponse) {
+    fn fill_metadata(&self, metadata: &mut MetadataResponse) {
         let brokers = checkers(&self.run).image().brokers.iter();
-        metadata.brokers.extend(brokers.map(|(node, broker)| {
-            seedlog::message::metadata::BrokerInfo {
-                node: *node,
-                endpoint: broker.found_by(None).clone(),
-                rack: broker.rack.clone(),
-                fenced: broker.fenced,
-            }
+        metadata.brokers.extend(brokers.map(|(node, broker)| BrokerInfo {
+            node: *node,
+            endpoint: broker.found_by(None).clone(),
+            rack: broker.rack.clone(),
+            fenced: broker.fenced,
         }));
         metadata.cluster_id = seedlog_sim_cluster::cluster::Cluster::ID.into();
         let live = metadata.brokers.iter().find(|broker| !broker.fenced);

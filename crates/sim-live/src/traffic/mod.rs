@@ -138,7 +138,8 @@ impl Traffic {
         &mut self,
         run: &Run,
         client: &Arc<str>,
-        (request, floors): (&Request, &Floors),
+        request: &Request,
+        floors: &Floors,
         response: &Response,
     ) -> (u64, u64) {
         if let (Request::Produce(request), Response::Produce(response)) = (request, response) {

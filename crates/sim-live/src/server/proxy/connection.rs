@@ -13,13 +13,13 @@ use seedlog::message::{Request, Response};
 use seedlog::metadata::{Image, TopicImage};
 use seedlog::time::Instant;
 use seedlog_sim_world::ProcessId;
-use seedlog_wire::{self as wire, Body, CodecError, Head, Role, ServerContext, relay};
+use seedlog_wire::{self as wire, Body, CodecError, Role, ServerContext, relay};
 use tokio::sync::mpsc::UnboundedSender;
 
 use super::{Backend, Injected, Proxy, rewrite};
-use crate::rule::apply::{self, BROKEN_FOR, Gate, Match, Partial, Rejection};
-use crate::rule::{RuleEffect, Subject};
-use crate::session::{Observed, Stage};
+use crate::rule::RuleEffect;
+use crate::session::Stage;
+use crate::session::exchange::{self, BROKEN_FOR, Gate, Partial, Reply};
 
 pub struct Connection {
     id: u32,
@@ -37,102 +37,33 @@ pub struct Connection {
     broken_at: Option<Instant>,
 }
 
-struct Exchange {
-    head: Head,
-    frame: Bytes,
-    /// `None` for the requests that the codec handles, such as ApiVersions.
-    seen: Option<Observed>,
-    /// The gate of the request until it is sent, and then that of the response.
-    gate: Gate,
-    /// What the last rule matched.
-    subject: Subject,
-    partial: Option<Partial>,
-    reply: Option<Reply>,
-}
-
-enum Reply {
-    Encoded(Bytes),
-    /// `frame` is what the broker sent, unless a rule has changed the response.
-    Response {
-        response: Arc<Response>,
-        frame: Option<Bytes>,
-    },
-}
+/// Its context is the frame of the request.
+type Exchange = exchange::Exchange<Bytes>;
 
 fn codec_failure(error: CodecError) -> String {
     format!("the proxy cannot relay a message: {error}")
 }
 
-impl Exchange {
-    fn response(&self) -> Option<&Response> {
-        if let Some(Reply::Response { response, .. }) = &self.reply { Some(response) } else { None }
+/// Gives the subject of an exchange an error, and returns the gate of the message.
+fn reject(exchange: &mut Exchange, error: ErrorCode, image: &Image) -> Gate {
+    let is_request = exchange.reply.is_none();
+    let gate = exchange.reject(error, image);
+    // The list of brokers comes from the real response.
+    if is_request && let Some(rejected @ Response::Metadata(_)) = exchange.response().cloned() {
+        exchange.partial = exchange.request.clone().map(|rest| Partial { rest, rejected });
+        exchange.reply = None;
     }
+    gate
+}
 
-    fn observe(&self, proxy: &mut Proxy, stage: Stage) {
-        if let Some(seen) = &self.seen {
-            proxy.observed.push((Observed { at: proxy.now(), ..seen.clone() }, stage));
-        }
-    }
-
-    /// Gives the subject an error, and returns the gate of the message.
-    fn reject(&mut self, error: ErrorCode, image: &Image) -> Gate {
-        let Some(Observed { request, .. }) = &self.seen else { return Gate::Open };
-        match apply::reject(request, self.response(), &self.subject, error, image) {
-            Rejection::Close => return Gate::Closing,
-            Rejection::Partial(partial) => self.partial = Some(partial),
-            // The list of brokers comes from the real response.
-            Rejection::Whole(rejected @ Response::Metadata(_)) if self.reply.is_none() => {
-                self.partial = Some(Partial { rest: Arc::clone(request), rejected });
-            }
-            Rejection::Whole(response) => {
-                self.reply = Some(Reply::Response { response: Arc::new(response), frame: None });
-            }
-        }
-        Gate::Open
-    }
-
-    fn apply_rules(
-        &mut self,
-        proxy: &mut Proxy,
-        backend: &mut dyn Backend,
-    ) -> Result<Gate, String> {
-        let Some(Observed { client, request, .. }) = &self.seen else { return Ok(Gate::Open) };
-        let matched =
-            apply::next_rule(&mut proxy.rules, client, request, self.response(), &proxy.image);
-        let Some(Match { rule, subject }) = matched else { return Ok(Gate::Open) };
-        self.subject = subject;
-        proxy.rules[rule].begun += 1;
-        // No command can name a real broker.
-        self.observe(proxy, Stage::Fired(proxy.rules[rule].name.clone(), ProcessId(0)));
-        let gate = match proxy.rules[rule].effect {
-            RuleEffect::Hold => Gate::Held(rule),
-            RuleEffect::Delay(delay) => Gate::Until(proxy.now() + delay),
-            RuleEffect::Drop => Gate::Dropped,
-            RuleEffect::Close => Gate::Closing,
-            RuleEffect::Error(error) => self.reject(error, &proxy.image),
-            RuleEffect::Do(_) => match backend.inject(proxy.effects[rule], client, request)? {
-                Injected::Done => Gate::Open,
-                Injected::Rejected(error) => self.reject(error, &proxy.image),
-                Injected::NoEffect => return Ok(Gate::Open),
-            },
-        };
-        proxy.rules[rule].fired += 1;
-        Ok(gate)
-    }
-
-    /// Returns the frame for the broker, and opens the exchange for the response.
-    fn forward(&mut self, transactional_prefix: &str) -> wire::Result<Bytes> {
-        self.gate = Gate::Unchecked;
-        let Some(seen) = &self.seen else { return relay::with_length(&self.frame) };
-        if !wire::expects_response(&seen.request) {
-            (self.gate, self.reply) = (Gate::Open, Some(Reply::Encoded(Bytes::new())));
-        }
-        let rest = self.partial.as_ref().map(|partial| &*partial.rest);
-        let rewritten = rewrite::request(rest.unwrap_or(&seen.request), transactional_prefix);
-        match rewritten.as_ref().or(rest) {
-            Some(request) => relay::replace_request(self.frame.clone(), request),
-            None => relay::with_length(&self.frame),
-        }
+/// Returns the frame for the broker, and opens the exchange for the response.
+fn forward(exchange: &mut Exchange, transactional_prefix: &str) -> wire::Result<Bytes> {
+    let frame = exchange.context.clone();
+    let Some(request) = exchange.forward() else { return relay::with_length(&frame) };
+    match rewrite::request(&request, transactional_prefix) {
+        Some(rewritten) => relay::replace_request(frame, &rewritten),
+        None if exchange.partial.is_some() => relay::replace_request(frame, &request),
+        None => relay::with_length(&frame),
     }
 }
 
@@ -159,7 +90,7 @@ impl Connection {
 
     pub fn in_flight(&self) -> impl Iterator<Item = (&str, &Request)> {
         let waiting = self.exchanges.iter().take(self.sent).filter(|it| it.reply.is_none());
-        waiting.filter_map(|it| Some((&*self.client, &*it.seen.as_ref()?.request)))
+        waiting.filter_map(|it| Some((&*self.client, it.request.as_deref()?)))
     }
 
     pub fn is_finished(&self) -> bool {
@@ -181,7 +112,7 @@ impl Connection {
     /// Sets the gate of the messages that a rule holds, or gives them an error.
     pub fn release(&mut self, rule: usize, gate: Gate, error: Option<ErrorCode>, image: &Image) {
         for exchange in self.exchanges.iter_mut().filter(|it| it.gate == Gate::Held(rule)) {
-            exchange.gate = error.map_or(gate, |error| exchange.reject(error, image));
+            exchange.gate = error.map_or(gate, |error| reject(exchange, error, image));
         }
     }
 
@@ -206,27 +137,16 @@ impl Connection {
         };
         proxy.software.entry(Arc::clone(&self.client)).or_default().observe(&frame);
         self.received = self.received.wrapping_add(1);
-        let (mut seen, mut reply) = (None, None);
-        match incoming.body {
-            Body::Request(request) => {
-                backend.admit(&self.client, &request, &proxy.image)?;
-                let (now, client) = (proxy.now(), Arc::clone(&self.client));
-                let id = (self.id, CorrelationId(self.received));
-                seen = Some(Observed { at: now, sent: now, id, client, request });
-            }
-            Body::Response(_) if relay::is_versions_request(&frame) => {}
-            Body::Response(bytes) => reply = Some(Reply::Encoded(bytes)),
+        if let Body::Request(request) = &incoming.body {
+            backend.admit(&self.client, request, &proxy.image)?;
         }
-        let exchange = Exchange {
-            head: incoming.head,
-            frame,
-            seen,
-            gate: Gate::Unchecked,
-            subject: Subject::default(),
-            partial: None,
-            reply,
-        };
-        proxy.observed.extend(exchange.seen.clone().map(|seen| (seen, Stage::Sent)));
+        let (correlation, now) = (CorrelationId(self.received), proxy.now());
+        let mut exchange = Exchange::new(correlation, incoming.head, incoming.body, now, frame);
+        if relay::is_versions_request(&exchange.context) {
+            // The broker must say which versions it has.
+            exchange.reply = None;
+        }
+        proxy.observe(exchange.observed(self.id, &self.client, now), Stage::Sent);
         self.exchanges.push_back(exchange);
         Ok(())
     }
@@ -239,7 +159,7 @@ impl Connection {
     ) -> Result<(), String> {
         let exchange = self.exchanges.iter_mut().take(self.sent).find(|it| it.reply.is_none());
         let exchange = exchange.ok_or("a broker sent a response without a request")?;
-        let Some(Observed { request, .. }) = &exchange.seen else {
+        let Some(request) = &exchange.request else {
             let versions = relay::limit_versions(exchange.head, frame).map_err(codec_failure)?;
             exchange.reply = Some(Reply::Encoded(versions));
             return Ok(());
@@ -248,12 +168,8 @@ impl Connection {
             relay::decode_response(exchange.head, request, frame.clone()).map_err(codec_failure)?;
         backend.on_response(&self.client, request, &response);
         learn_topics(&mut proxy.image, &response);
-        let (response, frame) = match exchange.partial.take() {
-            Some(partial) => (Arc::new(apply::merge(partial.rejected, &response)), None),
-            None => (Arc::new(response), Some(frame)),
-        };
-        exchange.observe(proxy, Stage::Responded(Arc::clone(&response)));
-        exchange.reply = Some(Reply::Response { response, frame });
+        let stage = Stage::Responded(exchange.on_response(Arc::new(response), Some(frame)));
+        proxy.observe(exchange.observed(self.id, &self.client, proxy.now()), stage);
         Ok(())
     }
 
@@ -265,7 +181,8 @@ impl Connection {
         while self.sent < self.exchanges.len() && self.passes(self.sent, proxy, backend)? {
             let exchange = &mut self.exchanges[self.sent];
             if exchange.reply.is_none() {
-                let frame = exchange.forward(&proxy.transactional_prefix).map_err(codec_failure)?;
+                let frame =
+                    forward(exchange, &proxy.transactional_prefix).map_err(codec_failure)?;
                 let _ = self.to_broker.send(frame);
             }
             self.sent += 1;
@@ -289,11 +206,10 @@ impl Connection {
         proxy: &mut Proxy,
         backend: &mut dyn Backend,
     ) -> Result<bool, String> {
-        let exchange = &mut self.exchanges[index];
-        if exchange.gate == Gate::Unchecked {
-            exchange.gate = exchange.apply_rules(proxy, backend)?;
+        if self.exchanges[index].gate == Gate::Unchecked {
+            self.exchanges[index].gate = self.apply_rules(index, proxy, backend)?;
         }
-        match exchange.gate {
+        match self.exchanges[index].gate {
             Gate::Open => return Ok(true),
             Gate::Until(at) => return Ok(at <= proxy.now()),
             Gate::Dropped => self.broken_at = self.broken_at.or(Some(proxy.now() + BROKEN_FOR)),
@@ -303,14 +219,43 @@ impl Connection {
         Ok(false)
     }
 
+    fn apply_rules(
+        &mut self,
+        index: usize,
+        proxy: &mut Proxy,
+        backend: &mut dyn Backend,
+    ) -> Result<Gate, String> {
+        let (exchange, client) = (&mut self.exchanges[index], &self.client);
+        let rule = exchange.next_rule(&mut proxy.rules, client, &proxy.image);
+        let (Some(rule), Some(request)) = (rule, &exchange.request) else { return Ok(Gate::Open) };
+        // No command can name a real broker.
+        let fired = Stage::Fired(proxy.rules[rule].name.clone(), ProcessId(0));
+        proxy.observe(exchange.observed(self.id, client, proxy.now()), fired);
+        let gate = match proxy.rules[rule].effect {
+            RuleEffect::Hold => Gate::Held(rule),
+            RuleEffect::Delay(delay) => Gate::Until(proxy.now() + delay),
+            RuleEffect::Drop => Gate::Dropped,
+            RuleEffect::Close => Gate::Closing,
+            RuleEffect::Error(error) => reject(exchange, error, &proxy.image),
+            RuleEffect::Do(_) => match backend.inject(proxy.effects[rule], client, request)? {
+                Injected::Done => Gate::Open,
+                Injected::Rejected(error) => reject(exchange, error, &proxy.image),
+                Injected::NoEffect => return Ok(Gate::Open),
+            },
+        };
+        proxy.rules[rule].fired += 1;
+        Ok(gate)
+    }
+
     fn deliver(&self, proxy: &mut Proxy, exchange: &Exchange) -> Result<(), String> {
         let (Some(reply), Some(to_client)) = (&exchange.reply, &self.to_client) else {
             return Ok(());
         };
         let bytes = match reply {
             Reply::Encoded(bytes) => Ok(bytes.clone()),
-            Reply::Response { response, frame } => {
-                exchange.observe(proxy, Stage::Delivered(Arc::clone(response)));
+            Reply::Response(response, frame) => {
+                let stage = Stage::Delivered(Arc::clone(response));
+                proxy.observe(exchange.observed(self.id, &self.client, proxy.now()), stage);
                 let addresses = &proxy.listeners[&self.listener].addresses;
                 let rewritten = rewrite::response(response, &proxy.transactional_prefix, addresses)
                     .map_err(|node| format!("broker {node} joined the cluster during the test"))?;

@@ -23,8 +23,8 @@ use tokio::sync::watch;
 use self::connection::Connection;
 use self::upstream::Event;
 use super::socket::{self, Port, SocketEvent};
-use crate::rule::apply::Gate;
 use crate::rule::{ClientEffect, Control, Rule};
+use crate::session::exchange::Gate;
 use crate::session::{ClientSoftware, Observed, Stage};
 
 /// The most events that one turn handles.
@@ -230,6 +230,10 @@ impl Proxy {
             self.pump_all(backend)?;
         }
         Ok(())
+    }
+
+    fn observe(&mut self, observed: Option<Observed>, stage: Stage) {
+        self.observed.extend(observed.map(|observed| (observed, stage)));
     }
 
     fn pump_all(&mut self, backend: &mut dyn Backend) -> Result<(), String> {

@@ -7,7 +7,7 @@ use seedlog::ids::{Endpoint, NodeId};
 use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::message::{Request, Response};
 
-use crate::rule::apply::endpoints;
+use crate::session::exchange::endpoints;
 
 /// Returns the request for the broker, if it differs. Transactional IDs get a prefix.
 #[expect(clippy::wildcard_enum_match_arm, reason = "other requests are not changed")]
