@@ -34,8 +34,6 @@ pub struct Secret {
     /// What it is, such as `PGPASSWORD` or `the password in a URL`.
     pub label: String,
     pub value: String,
-    /// The text that replaced it.
-    pub replacement: String,
 }
 
 /// The place of a secret in an argument.
@@ -227,7 +225,7 @@ pub fn replace(
                 }
                 *copied = source.end;
             }
-            replaced.secrets.push(Secret { label, value, replacement });
+            replaced.secrets.push(Secret { label, value });
         }
     }
     for (index, word) in replaced.words.iter_mut().enumerate() {

@@ -6,6 +6,7 @@ use seedlog::message::Api;
 use seedlog_sim_cluster::cluster::as_configured;
 use seedlog_sim_cluster::scenario::script::action::{action, has_unknown_verb};
 use seedlog_sim_cluster::scenario::script::condition::condition;
+use seedlog_sim_cluster::scenario::script::lex::{Token, tokens};
 use seedlog_sim_cluster::scenario::script::{Action, Condition, Number};
 use seedlog_sim_run::delivery::counted;
 
@@ -19,18 +20,48 @@ const MAX_RULES: usize = 10_000;
 /// The prefix that turns `held(NAME)` into `fired(NAME)` for the parser of the scenario language.
 const FIRED: &str = "fired:";
 
-/// Replaces each `client(ID)` in a line with the name that `process_of` returns.
+/// Replaces each `client(ID)` in a line with the name that `process_of` returns. An ID can have
+/// characters that no token has, so this comes before the line is split into tokens.
 fn replace_clients(
     line: &str,
     mut process_of: impl FnMut(&str) -> Result<String, String>,
 ) -> Result<String, String> {
-    let mut parts = line.split("client(");
-    let mut replaced = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let (id, rest) = part.split_once(')').ok_or("expected \")\" after the client ID")?;
-        replaced += &(process_of(id.trim().trim_matches('"'))? + rest);
+    let (mut replaced, mut rest) = (String::new(), line);
+    while let Some((before, after)) = rest.split_once('(') {
+        let function = tokens(before).ok().and_then(|mut all| all.pop());
+        if function == Some(Token::Word("client".into()))
+            && let Some(kept) = before.strip_suffix("client")
+        {
+            let (id, tail) = after.split_once(')').ok_or("expected \")\" after the client ID")?;
+            let process = process_of(id.trim().trim_matches('"'))?;
+            replaced.extend([kept, process.as_str()]);
+            rest = tail;
+        } else {
+            replaced.extend([before, "("]);
+            rest = after;
+        }
     }
-    Ok(replaced)
+    Ok(replaced + rest)
+}
+
+/// Replaces each `fired(NAME)` in a line with `held(fired:NAME)`.
+fn replace_fired(line: &str) -> Result<String, String> {
+    let mut tokens = tokens(line)?;
+    for at in 0..tokens.len() {
+        if let [Token::Word(function), Token::Sign("("), rest @ ..] = &mut tokens[at..]
+            && function.as_str() == "fired"
+        {
+            *function = "held".into();
+            if let Some(Token::Word(name)) = rest.first_mut() {
+                name.insert_str(0, FIRED);
+            }
+        }
+    }
+    let words = tokens.iter().map(|token| match token {
+        Token::Word(word) => word.as_str(),
+        Token::Sign(sign) => *sign,
+    });
+    Ok(words.collect::<Vec<&str>>().join(" "))
 }
 
 impl Session {
@@ -213,10 +244,9 @@ impl Session {
             Some(client) => Ok(self.run.world.name(client.process).to_string()),
             None => Err(format!("no client with the ID {id:?} has connected yet")),
         })?;
-        let line = line.replace("fired(", &format!("held({FIRED}"));
-        let mut parsed = condition(&self.run.cluster.names(), &line)?;
+        let mut parsed = condition(&self.run.cluster.names(), &replace_fired(&line)?)?;
         let mut unknown = None;
-        for_each_held(&mut parsed, &mut |number| {
+        for_each_number(&mut parsed, &mut |number| {
             let Number::Held(name) = number else { return };
             let rule = name.strip_prefix(FIRED).unwrap_or(name);
             if !self.has_rule(rule)
@@ -233,7 +263,7 @@ impl Session {
     #[must_use]
     pub fn is_true(&self, condition: &Condition) -> bool {
         let mut condition = condition.clone();
-        for_each_held(&mut condition, &mut |number| {
+        for_each_number(&mut condition, &mut |number| {
             let Number::Held(name) = number else { return };
             let count = match name.strip_prefix(FIRED) {
                 Some(name) => self.times_fired(name),
@@ -247,10 +277,10 @@ impl Session {
 }
 
 /// Calls `visit` with each number that a condition compares.
-fn for_each_held(condition: &mut Condition, visit: &mut dyn FnMut(&mut Number)) {
+fn for_each_number(condition: &mut Condition, visit: &mut dyn FnMut(&mut Number)) {
     match condition {
-        Condition::Not(inner) => for_each_held(inner, visit),
-        Condition::Any(all) => all.iter_mut().for_each(|inner| for_each_held(inner, visit)),
+        Condition::Not(inner) => for_each_number(inner, visit),
+        Condition::Any(all) => all.iter_mut().for_each(|inner| for_each_number(inner, visit)),
         Condition::Compare(left, _, right) => {
             for mut number in [left, right] {
                 while let Number::Plus(inner, _) = number {

@@ -126,6 +126,7 @@ fn a_held_request_stops_later_ones_until_it_is_released() {
     let seen = ["a", "b", "c"].map(|value| client.write(&[value]));
     assert_eq!(seen, [vec![written(0)], vec![], vec![]]);
     assert!(client.is_true("held(slow) == 1") && client.is_true("leo(orders-0, b1) == 1"));
+    assert!(client.is_true("fired(slow) == 1") && client.is_true("acked(client(app)) == 1"));
     assert_eq!(client.command("release slow"), [written(1), written(2)]);
 }
 

@@ -26,15 +26,16 @@ fn failure(call: &Call) -> Option<String> {
     })
 }
 
-/// Says what a statement did. `subject` is the row that it is about.
-fn statement(call: &Call, subject: &str) -> String {
+/// Says what a statement did to some row, or with `None` to that of the input.
+fn statement(call: &Call, row: Option<&str>) -> String {
+    let subject = row.unwrap_or("it");
     let table = &call.operation.object;
     let is_empty = call.rows == Some(0) && call.failure.is_none();
     let is_tried = call.executed.is_none() || call.rows == Some(0);
     match call.operation.access {
         Access::Read if is_empty => format!("did not find {subject} in {table}"),
         Access::Read if call.failure.is_some() => format!("sent {}", call.operation),
-        Access::Read if call.returned.is_empty() && subject == "it" => {
+        Access::Read if call.returned.is_empty() && row.is_none() => {
             format!("looked it up in {table}")
         }
         Access::Read => format!("read {subject} from {table}"),
@@ -55,7 +56,7 @@ fn statement(call: &Call, subject: &str) -> String {
 fn transaction(calls: &[&Call]) -> Fact {
     let mut parts: Vec<String> = Vec::new();
     for call in calls {
-        let part = statement(call, if call.has_tokens() { "it" } else { "a row" });
+        let part = statement(call, if call.has_tokens() { None } else { Some("a row") });
         if !parts.contains(&part) {
             parts.push(part);
         }
@@ -123,15 +124,15 @@ pub fn of(history: &History, input: Option<usize>) -> Vec<Fact> {
 
 pub fn of_race(&Race { read, other, write }: &Race<'_>) -> Vec<Fact> {
     let is_same = write.operation.has_same_object(&read.operation);
-    let last = statement(write, if is_same { "that row" } else { "a row" });
+    let last = statement(write, Some(if is_same { "that row" } else { "a row" }));
     let last = format!("{last} and committed, without reading {} again", read.operation.object);
     let committed = |call: &Call, text: &str| Fact {
         at: call.committed.unwrap_or(call.at),
         ..fact(call, text)
     };
     vec![
-        fact(read, &statement(read, "a row")),
-        committed(other, &format!("{} and committed", statement(other, "that row"))),
+        fact(read, &statement(read, Some("a row"))),
+        committed(other, &format!("{} and committed", statement(other, Some("that row")))),
         Fact { is_problem: true, ..committed(write, &last) },
     ]
 }

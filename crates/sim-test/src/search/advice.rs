@@ -128,12 +128,14 @@ pub fn unused_dependency(test: &Test, run: &Finished) -> Option<String> {
     ))
 }
 
-/// Returns what was seen, each with an option.
-pub fn advice(test: &Test, run: &Finished) -> Vec<String> {
-    let mut all: Vec<String> =
-        log_hint(test, run).into_iter().chain(topic_hint(test, run)).collect();
-    all.splice(..0, run.observations.problems.iter().cloned());
-    all.extend(unused_dependency(test, run).filter(|_| run.observations.problems.is_empty()));
+/// Returns what was seen, each with an option. `unused` describes an unused dependency.
+pub fn advice(test: &Test, run: &Finished, unused: Option<String>) -> Vec<String> {
+    let mut all = Vec::from_iter(run.observations.problems.iter().cloned());
+    all.extend(log_hint(test, run));
+    all.extend(topic_hint(test, run));
+    if run.observations.problems.is_empty() {
+        all.extend(unused);
+    }
     if let Some(path) = &run.observations.missing_schema {
         all.push(format!(
             "the schema registry did not have {path}; register a schema with --schema TOPIC=FILE"

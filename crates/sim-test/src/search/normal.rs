@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use super::adapt::shows_state;
-use super::advice::{self, rejections};
+use super::advice::{self, rejections, unused_dependency};
 use super::scheduler::{self, Jobs, Work};
 use super::{Results, Search, Undecided, lock};
 use crate::baseline::{Baseline, Unrepeatable};
@@ -68,9 +68,7 @@ fn shared_files(runs: &[Finished]) -> Option<String> {
 fn untestable_reason(test: &Test, baseline: &Baseline, run: &Finished) -> Option<String> {
     let has_table = baseline.judged.iter().any(|destination| destination.table().is_some());
     let mut calls = run.history.calls_since_first_input();
-    let reason = if let Some(reason) = advice::unused_dependency(test, run) {
-        return Some(reason);
-    } else if has_table && test.spec.send_command.is_none() && !calls.any(Call::has_effect) {
+    let reason = if has_table && test.spec.send_command.is_none() && !calls.any(Call::has_effect) {
         "tables get tokens, but no statement that writes them was recognized"
     } else if !baseline.is_check_only()
         || test.spec.check.is_some()
@@ -144,10 +142,9 @@ impl Search<'_> {
         let shared = shared_files(runs).filter(|_| test.spec.reset.is_none()).map(|path| {
             format!("it writes to {path}, which all trials share; put its state in {{dir}}")
         });
-        let undecided = |reason: String, run: Option<&Finished>| {
-            let example = run.map(|run| Example { trial: run.clone(), round: 0 });
-            let mut hints = run.map(|run| advice::advice(test, run)).unwrap_or_default();
-            hints.retain(|hint| !reason.ends_with(hint));
+        let undecided = |reason: String, run: &Finished, unused: Option<String>| {
+            let example = Some(Example { trial: run.clone(), round: 0 });
+            let hints = advice::advice(test, run, unused);
             Err(Box::new(Undecided { example, hints, ..Undecided::new(reason) }))
         };
         let advice = |usual: &str| shared.clone().unwrap_or(usual.into());
@@ -163,16 +160,21 @@ impl Search<'_> {
                     )
                 }
             };
-            return undecided(format!("without faults, {reason}"), Some(run));
+            return undecided(
+                format!("without faults, {reason}"),
+                run,
+                unused_dependency(test, run),
+            );
         }
         let [one, other] = runs else {
-            return undecided(
-                "the time ran out before the first fault; raise --budget".into(),
-                None,
-            );
+            let reason = "the time ran out before the first fault; raise --budget";
+            return Err(Box::new(Undecided::new(reason.into())));
         };
         let reason = match Baseline::new([&one.history, &other.history], count, test.destinations())
         {
+            Ok(_) if let Some(reason) = unused_dependency(test, other) => {
+                return undecided(format!("without faults, {reason}"), other, None);
+            }
             Ok(baseline) if let Some(reason) = untestable_reason(test, &baseline, other) => {
                 format!("without faults, {reason}")
             }
@@ -204,7 +206,7 @@ impl Search<'_> {
                     .into()
             }
         };
-        undecided(reason, Some(other))
+        undecided(reason, other, unused_dependency(test, other))
     }
 
     /// Returns what the application does without faults, or records why that is unclear.

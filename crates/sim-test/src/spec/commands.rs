@@ -1,6 +1,6 @@
 //! Shows and saves the commands of a test without their secrets.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::Path;
 
@@ -130,21 +130,18 @@ fn refer_to_secrets(commands: Vec<Command<'_>>) -> String {
         taken.extend(secrets::variables(command.words).into_iter().map(str::to_owned));
     }
     let names = (1..).map(|number| format!("SEEDLOG_SECRET_{number}"));
-    let names = names.filter(|name| !taken.contains(name));
-    let mut values: Vec<String> = Vec::new();
+    let mut names = names.filter(|name| !taken.contains(name));
+    let mut variables: BTreeMap<String, String> = BTreeMap::new();
     let mut notes = String::new();
     let mut noted = BTreeSet::new();
     for command in commands {
         let replaced = secrets::replace(command.words, command.is_script, |value| {
-            let index = values.iter().position(|it| it == value).unwrap_or(values.len());
-            if index == values.len() {
-                values.push(value.into());
-            }
-            format!("{{env:{}}}", names.clone().nth(index).unwrap_or_default())
+            let next = || names.next().unwrap_or_default();
+            format!("{{env:{}}}", variables.entry(value.into()).or_insert_with(next))
         });
         command.words.clone_from_slice(&replaced.words);
         for secret in replaced.secrets {
-            let name = secrets::variables(std::slice::from_ref(&secret.replacement)).concat();
+            let name = &variables[&secret.value];
             if noted.insert(name.clone()) {
                 let (secret_name, label) = (printable(&secret.label), &command.label);
                 let _ = writeln!(
