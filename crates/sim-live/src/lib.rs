@@ -18,7 +18,7 @@ mod traffic;
 
 pub use rule::{ClientEffect, ClientRule, Control, Subject, for_each_record, requests};
 pub use session::{ClientSoftware, Input, Observed, Output, Session, SessionReport, Stage};
-pub use setup::Setup;
+pub use setup::{Setup, server_settings};
 pub use traffic::checkers;
 
 /// The reference of rules and named faults, as `sim do --list` prints it.

@@ -96,11 +96,15 @@ fn without_compression(scenario: &Scenario) -> Vec<String> {
     apps.chain(["producer".into()]).map(|table| format!("{table}.compression.type=none")).collect()
 }
 
+/// Returns the names of the settings that a scenario gives to brokers and controllers.
+pub fn server_settings(text: &Text) -> Vec<String> {
+    let tables = ["broker", "controller"].map(|name| Table::root(text).table(name).ok().flatten());
+    tables.into_iter().flatten().flat_map(Table::settings).map(|(_, name, _)| name).collect()
+}
+
 /// Sets what suits tests with real clients, unless the scenario sets it. `commands.md` lists these.
 fn apply_defaults(scenario: &mut Scenario, text: &Text) {
-    let tables = ["broker", "controller"].map(|name| Table::root(text).table(name).ok().flatten());
-    let given: Vec<String> =
-        tables.into_iter().flatten().flat_map(Table::settings).map(|(_, name, _)| name).collect();
+    let given = server_settings(text);
     let is_open = |name: &str| !given.iter().any(|given| given == name);
     let Scenario { broker, controller, cluster, phases, topics, .. } = scenario;
     broker.auto_create_topics |= is_open("auto.create.topics.enable");

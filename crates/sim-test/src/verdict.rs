@@ -25,7 +25,8 @@ pub enum Fate {
 }
 
 /// Why an input is not judged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Reason {
     /// It has no output without faults either.
     Filtered,
@@ -46,23 +47,13 @@ pub enum Reason {
     /// An output is missing, but the input still waits in a table, such as an outbox.
     Queued,
     /// An output is missing, but the application was not idle when the history ended.
+    #[strum(serialize = "stopped")]
     StillRunning,
 }
 
 impl Reason {
-    pub const fn key(self) -> &'static str {
-        match self {
-            Reason::Filtered => "filtered",
-            Reason::NoToken => "no-token",
-            Reason::Buffered => "buffered",
-            Reason::OpenWindow => "open-window",
-            Reason::NotAccepted => "not-accepted",
-            Reason::Consumed => "consumed",
-            Reason::Uncommitted => "uncommitted",
-            Reason::Unreadable => "unreadable",
-            Reason::Queued => "queued",
-            Reason::StillRunning => "stopped",
-        }
+    pub fn key(self) -> &'static str {
+        self.into()
     }
 
     /// Completes a sentence such as "12 inputs ...".
@@ -252,7 +243,7 @@ impl Judge<'_> {
                 true => (input, Stability::Stateful),
                 false => (input % baseline.count(), Stability::Constant),
             };
-            if let Some(change) = content.of_input((usual, &normal[usual]), (input, trace), max) {
+            if let Some(change) = content.of_input(usual, &normal[usual], input, trace, max) {
                 judgment.add_change(change);
             }
         }
@@ -274,7 +265,9 @@ impl Judge<'_> {
         } else {
             return changes.into_iter().for_each(|change| judgment.add_change(change));
         };
-        judgment.fates.last_mut().into_iter().for_each(|fate| *fate = Fate::NotJudged(reason));
+        if let Some(fate) = judgment.fates.last_mut() {
+            *fate = Fate::NotJudged(reason);
+        }
     }
 
     /// Returns whether the application has left an input behind. Without commits, it must have

@@ -222,27 +222,23 @@ impl ApiRow {
     /// Returns an error by its name or number, and whether it replaces the response to a request
     /// that took effect. `is_response` is whether the rule asks for that.
     pub fn error(&self, word: &str, is_response: bool) -> Result<(ErrorCode, bool), String> {
-        let rejected = self.rejected.iter().copied().flatten().chain(&[UnknownServerError]);
-        let ambiguous = self.ambiguous.iter().chain(&[UnknownServerError]);
-        let is_it =
-            |it: &&ErrorCode| it.name().eq_ignore_ascii_case(word) || it.code().to_string() == word;
         // An API without ambiguous errors changes nothing, so any error can replace its response.
-        let before =
-            rejected.clone().find(is_it).filter(|_| !is_response || self.ambiguous.is_empty());
-        let found = before.map(|error| (*error, is_response));
-        found.or_else(|| ambiguous.clone().find(is_it).map(|error| (*error, true))).ok_or_else(
-            || {
-                let (api, is_after) = (self.api.name(), is_response && !self.ambiguous.is_empty());
-                let rejected = rejected.filter(|_| !is_after);
-                let mut known: Vec<&str> = rejected.chain(ambiguous).map(|it| it.name()).collect();
-                known.sort_unstable();
-                known.dedup();
-                let when = if is_after { " after it took effect" } else { "" };
-                format!(
-                    "Kafka does not answer {api} with {word}{when}; one of: {}",
-                    known.join(", ")
-                )
-            },
-        )
+        let is_after = is_response && !self.ambiguous.is_empty();
+        let mut errors: Vec<(ErrorCode, bool)> = Vec::new();
+        if !is_after {
+            errors.extend(self.rejected.iter().copied().flatten().map(|it| (*it, is_response)));
+        }
+        errors.push((UnknownServerError, is_response));
+        errors.extend(self.ambiguous.iter().map(|it| (*it, true)));
+        let is_named =
+            |it: ErrorCode| it.name().eq_ignore_ascii_case(word) || it.code().to_string() == word;
+        errors.iter().copied().find(|(error, _)| is_named(*error)).ok_or_else(|| {
+            let mut known: Vec<&str> = errors.iter().map(|(error, _)| error.name()).collect();
+            known.sort_unstable();
+            known.dedup();
+            let (api, known) = (self.api.name(), known.join(", "));
+            let when = if is_after { " after it took effect" } else { "" };
+            format!("Kafka does not answer {api} with {word}{when}; one of: {known}")
+        })
     }
 }

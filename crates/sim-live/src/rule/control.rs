@@ -102,17 +102,11 @@ impl ClientRule {
     }
 
     pub(crate) fn to_rule(&self) -> Rule {
-        let apis = match self.effect {
+        let apis = if self.effect == ClientEffect::Rebalance {
             // The language has this fault only for both kinds of commit together.
-            ClientEffect::Rebalance => row_of(FaultKind::RebalanceDuringCommit).apis.to_vec(),
-            ClientEffect::Hold
-            | ClientEffect::Delay(_)
-            | ClientEffect::Close
-            | ClientEffect::Error(_)
-            | ClientEffect::MoveLeader
-            | ClientEffect::MoveCoordinator
-            | ClientEffect::ExpireMember
-            | ClientEffect::FenceProducer => vec![self.api],
+            row_of(FaultKind::RebalanceDuringCommit).apis.to_vec()
+        } else {
+            vec![self.api]
         };
         let filter = Filter {
             apis,

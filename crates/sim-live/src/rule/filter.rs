@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use seedlog::ids::{TopicName, TopicRef};
-use seedlog::message::commit::CommittedPartition;
 use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::message::{Api, Request, Response};
 use seedlog::metadata::Image;
@@ -119,16 +118,13 @@ fn partitions(request: &Request) -> Vec<(TopicRef, Option<i32>)> {
             $request.partitions.iter().map(|it| (it.topic.clone(), Some(it.partition))).collect()
         };
     }
-    let committed = |all: &[CommittedPartition]| {
-        all.iter().map(|it| (it.topic.clone(), Some(it.partition))).collect()
-    };
     match request {
         Request::Produce(it) => each!(it),
         Request::Fetch(it) => each!(it),
         Request::ListOffsets(it) => each!(it),
         Request::OffsetForLeaderEpoch(it) => each!(it),
-        Request::OffsetCommit(it) => committed(&it.partitions),
-        Request::TxnOffsetCommit(it) => committed(&it.partitions),
+        Request::OffsetCommit(it) => each!(it),
+        Request::TxnOffsetCommit(it) => each!(it),
         Request::OffsetFetch(it) => {
             let all = it.groups.iter().flat_map(|group| group.partitions.iter().flatten());
             all.map(|(topic, index)| (topic.clone(), Some(*index))).collect()

@@ -12,6 +12,14 @@ use seedlog::time::Duration;
 /// The member that joins and leaves a group to start a rebalance.
 const TEMPORARY_MEMBER: &str = "sim-rebalance";
 
+/// The errors after which a request to a coordinator is sent again.
+pub const COORDINATOR_NOT_READY: [ErrorCode; 4] = [
+    ErrorCode::NotCoordinator,
+    ErrorCode::CoordinatorNotAvailable,
+    ErrorCode::CoordinatorLoadInProgress,
+    ErrorCode::ConcurrentTransactions,
+];
+
 /// Removes a member from a group.
 #[must_use]
 pub fn leave(group: &Arc<str>, member: &str, instance: Option<&str>) -> Request {

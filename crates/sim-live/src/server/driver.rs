@@ -17,7 +17,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-use super::socket::{self, Port, PortId, SocketEvent};
+use super::socket::{self, Port, SocketEvent};
 use crate::recording::Recorder;
 use crate::rule::Control;
 use crate::session::{Input, Output, Session, SessionReport};
@@ -101,6 +101,10 @@ pub struct Driver {
     notices: BTreeSet<String>,
 }
 
+pub fn wall_clock() -> Timestamp {
+    Timestamp(millis(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()))
+}
+
 impl Driver {
     /// Boots a cluster that any client can use, and returns it with its bootstrap servers.
     pub(super) fn public(setup: &Setup, placement: Placement) -> Result<(Driver, String), String> {
@@ -122,8 +126,7 @@ impl Driver {
     }
 
     fn boot(setup: &Setup, placement: Placement) -> Result<Driver, String> {
-        let wall = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        let (wall, began) = (Timestamp(millis(wall)), std::time::Instant::now());
+        let (wall, began) = (wall_clock(), std::time::Instant::now());
         let session = Session::boot(setup, wall, false)?;
         let now = session.run.world.now();
         Ok(Driver {
@@ -174,7 +177,7 @@ impl Driver {
         (listener.client, listener.first) = (client, first);
         if listener.ports.is_empty() {
             for broker in 1..=self.session.run.scenario.cluster.brokers {
-                self.open_port((index, broker), first)?;
+                self.open_port(index, broker, first)?;
             }
         }
         self.publish(index);
@@ -195,7 +198,7 @@ impl Driver {
         }
     }
 
-    fn open_port(&mut self, id @ (index, broker): PortId, first: u16) -> Result<(), String> {
+    fn open_port(&mut self, index: usize, broker: u32, first: u16) -> Result<(), String> {
         let port = if first == 0 { Ok(0) } else { u16::try_from(u32::from(first) + broker - 1) };
         let port = port.map_err(|_| {
             format!("port {first} leaves no room for b{broker}; choose a lower one")
@@ -204,6 +207,7 @@ impl Driver {
         let failed = |error| socket::bind_error(address, &error, "--port (0 picks free ports)");
         let socket = socket::listen(address).map_err(failed)?;
         let address = socket.local_addr().map_err(failed)?;
+        let id = (index, broker);
         let (sender, is_up) = watch::channel(true);
         let (mailbox, count) = (self.mailbox(), Arc::clone(&self.connections));
         let task = tokio::spawn(Port { id, address, is_up, mailbox, count }.serve(socket));
@@ -236,7 +240,7 @@ impl Driver {
     /// Waits up to `longest` for a message or an event, and handles it.
     pub fn turn(&mut self, longest: Duration) {
         let is_awaited = !self.session.is_idle() || !self.waiters.is_empty();
-        let next = self.session.next_event().filter(|_| is_awaited);
+        let next = if is_awaited { self.session.next_event() } else { None };
         let next = next.into_iter().chain(self.waiters.iter().map(|waiter| waiter.deadline)).min();
         let now = self.time_of(std::time::Instant::now());
         let sleep = next.map_or(longest, |at| at.since(now).max(MIN_SLEEP).min(longest));
@@ -300,13 +304,14 @@ impl Driver {
                 if let Some((port, _)) = listener.ports.get(&broker) {
                     port.send_if_modified(|old| std::mem::replace(old, is_up) != is_up);
                 } else if is_up {
-                    added.push(((*index, broker), listener.first));
+                    added.push((*index, broker, listener.first));
                 }
             }
         }
-        for (id, first) in added {
-            match self.open_port(id, first).or_else(|_| self.open_port(id, 0)) {
-                Ok(()) => self.publish(id.0),
+        for (index, broker, first) in added {
+            match self.open_port(index, broker, first).or_else(|_| self.open_port(index, broker, 0))
+            {
+                Ok(()) => self.publish(index),
                 Err(reason) => self.notice(reason),
             }
         }
@@ -332,8 +337,9 @@ impl Driver {
                 }
             }
             Message::Command(text, response) => {
-                let id = self.command(text);
-                self.commands.insert(id, response);
+                self.next_command = self.next_command.wrapping_add(1);
+                self.input(Input::Command { id: self.next_command, text });
+                self.commands.insert(self.next_command, response);
             }
             Message::Wait(text, timeout, response) => match self.session.parse_condition(&text) {
                 Ok(condition) => {
@@ -351,13 +357,6 @@ impl Driver {
                 self.is_stopped = true;
             }
         }
-    }
-
-    /// Starts a command, and returns the ID of its result.
-    pub fn command(&mut self, text: String) -> u32 {
-        self.next_command = self.next_command.wrapping_add(1);
-        self.input(Input::Command { id: self.next_command, text });
-        self.next_command
     }
 
     /// Starts a typed command, and returns the ID of its result.

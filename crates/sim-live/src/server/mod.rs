@@ -25,7 +25,7 @@ use tokio::net::TcpListener;
 
 use crate::setup::Setup;
 use control::Control;
-pub use driver::Driver;
+pub use driver::{Driver, wall_clock};
 pub use proxy::{Backend, Injected, Proxy};
 pub use registry::{RegistryServer, RegistryTraffic};
 

@@ -70,9 +70,7 @@ impl Session {
             Command::Reject(name, error) => self.reject_held(&name, error).map(Some),
             Command::Rule(rule) => self.add_rule(id, *rule),
             Command::Remove(name) => self.remove(&name, Gate::Open).map(Some),
-            Command::Action(line) => {
-                self.parse_action(&line).and_then(|it| self.act(id, &it, line))
-            }
+            Command::Action(line) => self.act(id, line),
         });
         // A command without a result yet has become a procedure, which reports it.
         self.outputs.extend(result.transpose().map(|result| Output::Done { id, result }));
@@ -182,8 +180,9 @@ impl Session {
         })
     }
 
-    fn act(&mut self, id: u32, action: &Action, line: String) -> Result<Option<String>, String> {
-        if let Some(result) = self.act_on_rule(action) {
+    fn act(&mut self, id: u32, line: String) -> Result<Option<String>, String> {
+        let action = self.parse_action(&line)?;
+        if let Some(result) = self.act_on_rule(&action) {
             return result.map(Some);
         }
         self.begin(&Job::Action(line), None, Some(id), None);

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use seedlog::coordinator::shard_of;
 use seedlog::ids::NodeId;
 use seedlog::message::admin::ConfigResource;
 use seedlog::message::commit::OffsetDeleteRequest;
@@ -75,9 +76,9 @@ impl Session {
                 return self.lose_write(&self.partitions(fault, trigger)?[0]);
             }
             FaultKind::CoordinatorMove => {
-                let to = match id.filter(|_| fault.group.is_none()) {
-                    Some(id) => (CoordinatorKind::Transaction, id),
-                    None => (CoordinatorKind::Group, group()?),
+                let to = match id {
+                    Some(id) if fault.group.is_none() => (CoordinatorKind::Transaction, id),
+                    Some(_) | None => (CoordinatorKind::Group, group()?),
                 };
                 let part = self.shard(to.0, &to.1)?;
                 // The new coordinator loads its state once its whole log is committed.
@@ -100,11 +101,10 @@ impl Session {
                 let group = group()?;
                 self.shard(CoordinatorKind::Group, &group)?;
                 // The group stays, because its deletion is fatal to a member with KIP-848.
-                let used =
-                    self.traffic.partitions_of(&group).map(|(topic, index)| (topic.clone(), index));
+                let used = self.traffic.consumed.partitions_of(&group);
                 let delete = Request::OffsetDelete(OffsetDeleteRequest {
                     group: group.clone(),
-                    partitions: used.collect(),
+                    partitions: used.map(|(topic, index)| (topic.clone(), index)).collect(),
                 });
                 vec![JobStep::Expel(Arc::clone(&group), None), group_call(&group, delete)]
             }
@@ -160,7 +160,7 @@ impl Session {
     /// Returns the name of the broker that a fault names, that leads its partition, or that its
     /// trigger was sent to.
     fn broker(&self, fault: &NamedFault, trigger: Option<&Trigger>) -> Result<String, String> {
-        let process = match (&fault.broker, trigger.filter(|_| fault.topic.is_none())) {
+        let process = match (&fault.broker, trigger) {
             (Some(text), _) => {
                 let node = self.run.cluster.names().node(&mut Cursor::new(text)?)?;
                 let process = self.run.evaluator().node(&node);
@@ -171,8 +171,8 @@ impl Session {
                     .filter(is_broker)
                     .ok_or_else(|| format!("{text} is not a running broker"))?
             }
-            (None, Some(trigger)) => trigger.broker,
-            (None, None) => {
+            (None, Some(trigger)) if fault.topic.is_none() => trigger.broker,
+            (None, _) => {
                 let (view, part) = (self.run.view(), &self.partitions(fault, trigger)?[0]);
                 let leader = view.partition(part).and_then(|state| view.process(state.leader));
                 leader.ok_or_else(|| format!("{part} has no leader"))?
@@ -194,12 +194,10 @@ impl Session {
                 (coordinators.transaction(key).is_some(), "transactional ID")
             }
         };
-        let shard =
-            seedlog::coordinator::shard_of(self.run.view().image, kind, key).filter(|_| is_known);
-        let part = shard.map(|id| Part { topic: kind.topic().into(), partition: id.partition });
-        part.ok_or_else(|| {
-            format!("no client has used the {noun} {key:?} yet; add nth=1 to wait for it")
-        })
+        if is_known && let Some(id) = shard_of(self.run.view().image, kind, key) {
+            return Ok(Part { topic: kind.topic().into(), partition: id.partition });
+        }
+        Err(format!("no client has used the {noun} {key:?} yet; add nth=1 to wait for it"))
     }
 
     /// Makes a follower the preferred replica of each partition, and elects it.
@@ -295,7 +293,7 @@ impl Session {
         group: Arc<str>,
         client: Option<Arc<str>>,
     ) -> Result<Vec<JobStep>, String> {
-        if self.leave_calls(&group, client.as_deref()).next().is_none() {
+        if self.leave_calls(&group, client.as_deref()).is_empty() {
             let of = client.map(|id| format!(" with the client ID {id:?}")).unwrap_or_default();
             return Err(format!("group {group:?} has no member{of}"));
         }
@@ -303,11 +301,7 @@ impl Session {
     }
 
     /// Returns the calls that remove the members of a group, or those of one client.
-    pub(super) fn leave_calls(
-        &self,
-        group: &Arc<str>,
-        client: Option<&str>,
-    ) -> impl Iterator<Item = JobStep> + use<> {
+    pub(super) fn leave_calls(&self, group: &Arc<str>, client: Option<&str>) -> Vec<JobStep> {
         let mut members = Vec::new();
         if let Some(client) = client {
             // The coordinator does not report a member until it has finished joining.
@@ -317,8 +311,7 @@ impl Session {
         } else if let Some(seen) = self.run.watch.coordinators.group(group) {
             members = seen.members;
         }
-        let calls = members.iter().map(|member| group_call(group, leave(group, member, None)));
-        calls.collect::<Vec<JobStep>>().into_iter()
+        members.iter().map(|member| group_call(group, leave(group, member, None))).collect()
     }
 
     /// Returns the controls that end the group memberships of a client at once, as their session
@@ -326,7 +319,7 @@ impl Session {
     #[must_use]
     pub fn member_expiries(&self, client: &str) -> Vec<Control> {
         let groups = self.traffic.groups.keys();
-        let groups = groups.filter(|group| self.leave_calls(group, Some(client)).next().is_some());
+        let groups = groups.filter(|group| !self.leave_calls(group, Some(client)).is_empty());
         let expire = |group: &Arc<str>| Control::ExpireMember {
             group: group.to_string(),
             client: client.into(),
@@ -338,15 +331,6 @@ impl Session {
     pub fn transactional_ids(&self, client: &str) -> impl Iterator<Item = &Arc<str>> {
         let ids = self.traffic.transactions.iter().filter(move |(_, user)| ***user == *client);
         ids.map(|(id, _)| id)
-    }
-
-    /// Returns the commands that end the group memberships and the transactions of a client.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn expiry_commands(&self, client: &str) -> Vec<String> {
-        let fences =
-            self.transactional_ids(client).map(|id| Control::FenceProducer(id.to_string()));
-        fences.chain(self.member_expiries(client)).map(|it| it.to_string()).collect()
     }
 
     /// Initializes a transactional ID, as a second instance of its producer would.

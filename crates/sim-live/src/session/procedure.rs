@@ -7,7 +7,6 @@ use seedlog::error::ErrorCode;
 use seedlog::ids::{CallId, ConnId, CorrelationId};
 use seedlog::machine::{Effect, Input};
 use seedlog::message::coordinator::CoordinatorKind;
-use seedlog::message::error_response::error_of;
 use seedlog::message::{Request, Response};
 use seedlog::op::Outcome;
 use seedlog::time::{Duration, Instant};
@@ -18,6 +17,7 @@ use seedlog_sim_world::ProcessId;
 use super::connection::SPACE;
 use super::exchange::Gate;
 use super::{Output, Session};
+use crate::rule::requests::COORDINATOR_NOT_READY;
 use crate::rule::{Job, Subject};
 
 /// The time in which a job must take effect.
@@ -225,8 +225,9 @@ impl Session {
             }
             JobStep::Call(call) => self.dial(procedure, call),
             JobStep::Expel(group, client) => {
-                self.leave_calls(&group, client.as_deref())
-                    .for_each(|it| procedure.steps.push_front(it));
+                for call in self.leave_calls(&group, client.as_deref()) {
+                    procedure.steps.push_front(call);
+                }
                 Waiting::Nothing
             }
             JobStep::Pass => {
@@ -254,9 +255,9 @@ impl Session {
             // The caller of a failed command has the error, and nothing is left to report.
             rule.is_removed |= failure.is_some() && procedure.command.is_some();
             result = Ok(format!("{} has taken effect", rule.name));
-            let failure = failure.as_ref().filter(|_| procedure.command.is_none());
-            self.outputs
-                .extend(failure.map(|reason| Output::Notice(format!("{}: {reason}", rule.name))));
+            if let (Some(reason), None) = (&failure, procedure.command) {
+                self.outputs.push(Output::Notice(format!("{}: {reason}", rule.name)));
+            }
         }
         if failure.is_none() && !undo.is_empty() {
             let at = self.run.world.now() + lasts;
@@ -320,25 +321,14 @@ impl Session {
         } else if let Input::Response { response, .. } = &input {
             first_error(response)
         } else {
-            Some(NotCoordinator)
+            Some(ErrorCode::NotCoordinator)
         };
         let procedure = &mut self.procedures[index];
         procedure.loose.push(conn);
         procedure.waiting = Waiting::Nothing;
-        use ErrorCode::{
-            ConcurrentTransactions, CoordinatorLoadInProgress, CoordinatorNotAvailable,
-            NotCoordinator,
-        };
         match error {
             None | Some(ErrorCode::UnknownMemberId) => {}
-            Some(
-                NotCoordinator
-                | CoordinatorNotAvailable
-                | CoordinatorLoadInProgress
-                | ConcurrentTransactions,
-            ) => {
-                procedure.retry(call);
-            }
+            Some(error) if COORDINATOR_NOT_READY.contains(&error) => procedure.retry(call),
             // A member has joined again.
             Some(ErrorCode::NonEmptyGroup | ErrorCode::GroupSubscribedToTopic) => {
                 let group = Arc::clone(&call.to.1);
@@ -397,7 +387,7 @@ fn first_error(response: &Response) -> Option<ErrorCode> {
     } else if let Response::LeaveGroup(it) = response {
         it.members.iter().map(|(_, error)| *error).chain([it.error]).collect()
     } else {
-        vec![error_of(response)]
+        Vec::new()
     };
     refused(response).or_else(|| nested.into_iter().find(|error| !error.is_ok()))
 }

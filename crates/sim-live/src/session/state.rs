@@ -89,7 +89,7 @@ impl Session {
         let view = self.run.view();
         let seen = view.coordinators.group(name);
         let members: Vec<&str> = seen.iter().flat_map(|it| &it.members).map(|it| &**it).collect();
-        let offsets = self.traffic.partitions_of(name).filter_map(|(topic, index)| {
+        let offsets = self.traffic.consumed.partitions_of(name).filter_map(|(topic, index)| {
             Some((
                 format!("{topic}-{index}"),
                 view.coordinators.offset(name, topic, index)?.0.into(),

@@ -139,7 +139,7 @@ impl Progress {
 }
 
 impl Consumed {
-    fn partition(&mut self, (id, topic): (PartitionId, TopicName)) -> &mut Partition {
+    fn partition(&mut self, id: PartitionId, topic: TopicName) -> &mut Partition {
         if !self.0.contains_key(&id) {
             // The groups of a deleted topic must read its successor from the beginning.
             let old = self
@@ -158,8 +158,11 @@ impl Consumed {
     pub fn offsets_fetched(&mut self, run: &Run, response: &OffsetFetchResponse) {
         for group in response.groups.iter().filter(|group| group.error.is_ok()) {
             for fetched in group.partitions.iter().filter(|fetched| fetched.error.is_ok()) {
-                let Some(tp) = locate(run, &fetched.topic, fetched.partition) else { continue };
-                let progress = self.partition(tp).groups.entry(group.group.clone()).or_default();
+                let Some((id, topic)) = locate(run, &fetched.topic, fetched.partition) else {
+                    continue;
+                };
+                let progress =
+                    self.partition(id, topic).groups.entry(group.group.clone()).or_default();
                 progress.is_resetting = fetched.offset < Offset::ZERO;
                 if !progress.is_resetting {
                     progress.position.get_or_insert(fetched.offset);
@@ -179,15 +182,17 @@ impl Consumed {
     ) -> u64 {
         let mut total = 0;
         for (fetch, result) in request.partitions.iter().zip(&response.partitions) {
-            let tp = locate(run, &fetch.topic, fetch.partition).filter(|_| result.error.is_ok());
-            let Some(tp) = tp else { continue };
-            let (id, from, mut to) = (tp.0, fetch.fetch_offset, fetch.fetch_offset);
+            if !result.error.is_ok() {
+                continue;
+            }
+            let Some((id, topic)) = locate(run, &fetch.topic, fetch.partition) else { continue };
+            let (from, mut to) = (fetch.fetch_offset, fetch.fetch_offset);
             for (header, _) in result.records.chunks().iter().flat_map(record::batches).flatten() {
                 to = to.max(header.last_offset().next());
                 let count = i64::from(header.record_count).min(to - from);
                 total += if header.is_control() { 0 } else { u64::try_from(count).unwrap_or(0) };
             }
-            let Partition { clients, groups: progress, .. } = self.partition(tp);
+            let Partition { clients, groups: progress, .. } = self.partition(id, topic);
             let fetched = clients.entry(Arc::clone(client)).or_default();
             fetched.offsets.insert(from.0..to.0);
             fetched.reached = fetched.reached.max(to);
@@ -218,18 +223,18 @@ impl Consumed {
         run: &Run,
         groups: &Groups,
         group: &Arc<str>,
-        tp: (PartitionId, TopicName),
+        id: PartitionId,
+        topic: TopicName,
         offset: Offset,
     ) {
-        let id = tp.0;
         let Some(end) = log_end(run, id).filter(|_| offset >= Offset::ZERO) else { return };
-        let partition = self.partition(tp);
+        let partition = self.partition(id, topic);
         let readers = readers(&partition.clients, groups, group);
         let progress = partition.groups.entry(Arc::clone(group)).or_default();
         let reached = readers.iter().map(|reader| reader.reached).max();
         progress.position = progress.position.or(reached.map(|reached| reached.min(offset)));
         // A commit without any fetch sets the initial position, as a reset tool does.
-        if let Some(reached) = reached.max(progress.position.filter(|_| reached.is_some()))
+        if let Some(reached) = reached.map(|it| it.max(progress.position.unwrap_or(it)))
             && offset > reached
             && (offset > end || readable(run, id, reached.0..offset.0).count() > 0)
         {
@@ -240,6 +245,7 @@ impl Consumed {
         progress.move_to(run, id, &readers, offset.min(end), Cause::Commit(offset));
     }
 
+    /// Returns the partitions that a group has used.
     pub fn partitions_of<'a>(
         &'a self,
         group: &'a str,

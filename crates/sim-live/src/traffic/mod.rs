@@ -26,7 +26,7 @@ pub use produced::{Floors, Produced};
 #[derive(Debug, Default)]
 pub struct Traffic {
     pub produced: Produced,
-    consumed: Consumed,
+    pub consumed: Consumed,
     pub groups: BTreeMap<Arc<str>, Group>,
     /// The client that last used each transactional ID.
     pub transactions: BTreeMap<Arc<str>, Arc<str>>,
@@ -107,8 +107,12 @@ impl Traffic {
             let staged = self.staged.entry(Arc::clone(&commit.transactional_id)).or_default();
             staged.push(Arc::clone(request));
         } else if let (Request::EndTxn(end), None) = (&**request, refused(response)) {
-            let staged = self.staged.remove(&end.transactional_id).filter(|_| end.commit);
-            staged.iter().flatten().for_each(|commit| self.committed(run, commit, None));
+            let staged = self.staged.remove(&end.transactional_id).unwrap_or_default();
+            if end.commit {
+                for commit in &staged {
+                    self.committed(run, commit, None);
+                }
+            }
         }
     }
 
@@ -126,8 +130,8 @@ impl Traffic {
             {
                 continue;
             }
-            if let Some(partition) = locate(run, &commit.topic, commit.partition) {
-                self.consumed.committed(run, &self.groups, &by.group, partition, commit.offset);
+            if let Some((id, topic)) = locate(run, &commit.topic, commit.partition) {
+                self.consumed.committed(run, &self.groups, &by.group, id, topic, commit.offset);
             }
         }
     }
@@ -163,14 +167,6 @@ impl Traffic {
                 run.watch.coordinators.group(name).map(|it| it.members).unwrap_or_default();
             group.members.retain(|member, _| current.contains(member));
         }
-    }
-
-    /// Returns the partitions that a group has used.
-    pub fn partitions_of<'a>(
-        &'a self,
-        group: &'a str,
-    ) -> impl Iterator<Item = (&'a TopicName, i32)> {
-        self.consumed.partitions_of(group)
     }
 
     /// Returns the findings as of the last [`Self::tidy`]. `is_connected` tells whether a client

@@ -217,8 +217,8 @@ impl Partition {
             self.acked.append(&mut self.lost.split_off(&(deleted, 0)));
             self.unchecked = self.acked.keys().copied().collect();
         }
-        for key in std::mem::take(&mut self.unchecked) {
-            if self.acked.contains_key(&key) && !is_in_log(run, id, key) {
+        for key @ (base, hash) in std::mem::take(&mut self.unchecked) {
+            if self.acked.contains_key(&key) && !is_in_log(run, id, base, hash) {
                 self.lost.extend(self.acked.remove_entry(&key));
             }
         }
@@ -296,7 +296,7 @@ impl Partition {
 }
 
 /// Returns whether the leader has a batch, or had it until compaction removed records from it.
-fn is_in_log(run: &Run, id: PartitionId, (base, hash): BatchKey) -> bool {
+fn is_in_log(run: &Run, id: PartitionId, base: Offset, hash: u64) -> bool {
     let Some((end, mut batches)) = checkers(run).leader_log(id, base) else { return true };
     let Some(batch) = batches.next().filter(|batch| batch.base <= base) else { return base < end };
     let found = hashes(std::slice::from_ref(batch.bytes));

@@ -108,7 +108,9 @@ impl Retries {
     pub fn acknowledged(&mut self, sent: &Sent<'_>, base: Offset) {
         if !self.open.is_empty() {
             for (offset, hash) in (base.0..).zip(sent.hashes) {
-                self.take(sent, *hash).into_iter().for_each(|id| self.add_copy(id, Offset(offset)));
+                if let Some(id) = self.take(sent, *hash) {
+                    self.add_copy(id, Offset(offset));
+                }
             }
         }
     }
@@ -116,8 +118,9 @@ impl Retries {
     /// A broker answers the retry of an idempotent producer with the offset of the first write,
     /// which then counts once.
     fn add_copy(&mut self, id: u64, offset: Offset) {
-        let record = self.records.get_mut(&id).filter(|record| !record.copies.contains(&offset));
-        record.into_iter().for_each(|record| record.copies.push(offset));
+        if let Some(record) = self.records.get_mut(&id).filter(|it| !it.copies.contains(&offset)) {
+            record.copies.push(offset);
+        }
     }
 
     /// Forgets what will not be retried, and returns the offset from which to search the log.

@@ -112,7 +112,9 @@ fn outputs<'a>(trace: &'a Trace, topic: &'a str) -> Vec<&'a Fields> {
 fn names_window(path: &str) -> bool {
     let mut spaced = String::new();
     for (before, letter) in " ".chars().chain(path.chars()).zip(path.chars()) {
-        spaced.extend((letter.is_uppercase() && before.is_lowercase()).then_some(' '));
+        if letter.is_uppercase() && before.is_lowercase() {
+            spaced.push(' ');
+        }
         spaced.push(letter.to_ascii_lowercase());
     }
     spaced.split([' ', '.', '_', '-']).any(|word| WINDOW_WORDS.contains(&word))
@@ -362,8 +364,10 @@ impl Content {
     /// Compares the outputs of an input with those of the input `usual` in a run without faults.
     pub fn of_input(
         &self,
-        (usual, normal): (usize, &Trace),
-        (input, trace): (usize, &Trace),
+        usual: usize,
+        normal: &Trace,
+        input: usize,
+        trace: &Trace,
         limit: Stability,
     ) -> Option<Change> {
         trace.outputs().find_map(|record| {

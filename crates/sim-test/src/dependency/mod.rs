@@ -23,7 +23,7 @@ use seedlog_proxy::{Address, Proxy, Upstream};
 
 pub use self::database::{TableReader, start_server};
 use self::request::Classifier;
-pub use self::rules::Ending;
+pub use self::rules::Treatment;
 use self::session::{Endpoint, Traffic};
 use crate::call::{POSTGRES, Protocol};
 use crate::cluster::Firing;
@@ -151,7 +151,7 @@ impl<'a> Proxies<'a> {
     }
 
     /// Ends a rule, and returns whether it exists.
-    pub fn end_rule(&self, name: &str, ending: Ending) -> bool {
+    pub fn end_rule(&self, name: &str, ending: Treatment) -> bool {
         self.traffic.rules.end(Some(name), ending)
     }
 
@@ -214,7 +214,7 @@ impl<'a> Proxies<'a> {
 
 impl Drop for Proxies<'_> {
     fn drop(&mut self) {
-        self.traffic.rules.end(None, Ending::Drop);
+        self.traffic.rules.end(None, Treatment::Discard);
     }
 }
 

@@ -1,6 +1,5 @@
 //! Finds the operation and the tokens of a request, and the response of a stub.
 
-use std::collections::BTreeSet;
 use std::hash::BuildHasher as _;
 use std::sync::Arc;
 
@@ -23,7 +22,7 @@ const MAX_KEYS: usize = 32;
 pub struct Classifier {
     pub name: Name,
     pub protocol: Protocol,
-    finder: Finder,
+    pub finder: Finder,
     routes: Vec<Route>,
     idempotency_header: String,
 }
@@ -67,13 +66,10 @@ impl Classifier {
         })
     }
 
-    pub fn tokens<'a>(&self, values: impl IntoIterator<Item = &'a Vec<u8>>) -> Vec<usize> {
-        self.finder.in_values(values)
-    }
-
     fn http_tokens(&self, target: &str, headers: &[Header], body: &Vec<u8>) -> Vec<usize> {
         let decoded = [target.as_bytes(), body].map(|it| percent_decode(it).collect());
-        self.tokens(decoded.iter().chain([body]).chain(headers.iter().map(|it| &it.value)))
+        self.finder
+            .in_values(decoded.iter().chain([body]).chain(headers.iter().map(|it| &it.value)))
     }
 
     fn route(&self, method: &str, target: &str) -> Option<&Route> {
@@ -99,7 +95,7 @@ impl Classifier {
                     };
                     let keys = if *verb == Verb::Insert { values } else { filter };
                     let keys = keys.iter().take(MAX_KEYS).map(|it| FxBuildHasher.hash_one(it));
-                    let (inputs, overwrites) = (self.tokens(values), *overwrites);
+                    let (inputs, overwrites) = (self.finder.in_values(values), *overwrites);
                     Call { inputs, keys: keys.collect(), overwrites, ..call }
                 };
                 statements.iter().map(call).collect()
@@ -123,12 +119,12 @@ impl Classifier {
                 vec![Call { inputs, idempotency_key, ..call }]
             }
             Request::Tcp(bytes) => {
-                let (inputs, commands) = (self.tokens([bytes]), redis_commands(bytes));
-                let reads: BTreeSet<bool> =
-                    commands.iter().map(|name| REDIS_READS.contains(&name.as_str())).collect();
-                let access = if reads == [true].into() { Access::Read } else { Access::Write };
+                let (inputs, commands) = (self.finder.in_values([bytes]), redis_commands(bytes));
+                let is_read =
+                    !commands.is_empty() && commands.iter().all(|it| REDIS_READS.contains(&&**it));
+                let access = if is_read { Access::Read } else { Access::Write };
                 let call = new(access, commands.first().map_or("request", String::as_str), "");
-                Vec::from_iter((!inputs.is_empty()).then_some(Call { inputs, ..call }))
+                if inputs.is_empty() { Vec::new() } else { vec![Call { inputs, ..call }] }
             }
         }
     }

@@ -11,13 +11,6 @@ use crate::fault::{Action, CallEffect, Fault, Target, When};
 use crate::history::{Name, process_of};
 use crate::process::lock;
 
-/// What becomes of the messages that a rule holds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ending {
-    Release,
-    Drop,
-}
-
 /// What a proxy does with a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Treatment {
@@ -42,7 +35,8 @@ pub struct Message<'a> {
 struct Rule {
     fault: Fault,
     has_fired: bool,
-    ending: Option<Ending>,
+    /// What becomes of the held messages, once the rule has ended.
+    ending: Option<Treatment>,
 }
 
 impl Rule {
@@ -86,7 +80,7 @@ impl Rules {
     }
 
     /// Ends one rule or all, and returns whether there was any.
-    pub fn end(&self, name: Option<&str>, ending: Ending) -> bool {
+    pub fn end(&self, name: Option<&str>, ending: Treatment) -> bool {
         let mut is_found = false;
         for (other, rule) in lock(&self.rules).iter_mut() {
             if name.is_none_or(|name| name == other) {
@@ -123,10 +117,8 @@ impl Rules {
             Some(CallEffect::Close) => Treatment::Close,
             Some(CallEffect::Hold) | None => {
                 let rules = self.ended.wait_while(rules, |rules| rules[&name].ending.is_none());
-                match rules.unwrap_or_else(PoisonError::into_inner)[&name].ending {
-                    Some(Ending::Release) => Treatment::Deliver,
-                    Some(Ending::Drop) | None => Treatment::Discard,
-                }
+                let rules = rules.unwrap_or_else(PoisonError::into_inner);
+                rules[&name].ending.unwrap_or(Treatment::Discard)
             }
         }
     }

@@ -159,7 +159,7 @@ impl Connection {
             {
                 // What a routine returns says nothing about what it has changed.
                 call.rows = result.rows.filter(|_| call.operation.access != Access::Write);
-                call.returned = classifier.tokens(&result.values);
+                call.returned = classifier.finder.in_values(&result.values);
                 if call.operation.access == Access::Insert && call.inputs.is_empty() {
                     call.inputs = std::mem::take(&mut call.returned);
                 }

@@ -9,12 +9,12 @@ use crate::fault::{Action, CallPoint, Target, When};
 use crate::history::{Partition, Trace};
 use crate::process::Workspace;
 use crate::spec::Spec;
-use crate::spec::tests::spec;
+use crate::spec::tests::{spec, test_of};
 
 fn setup() -> (Test, Inputs) {
     let route = "request = 'POST /pay/*'\nstatus = 201\nbody = 'paid {token}'";
     let (http, route) = (vec!["api".into()], vec![toml::from_str(route).unwrap()]);
-    let test = Test::new(None, Spec { http, route, ..spec() }).unwrap();
+    let test = test_of(Spec { http, route, ..spec() }).unwrap();
     let inputs = crate::inputs::build(&test, &Workspace::new(|| false).unwrap()).unwrap();
     (test, inputs)
 }

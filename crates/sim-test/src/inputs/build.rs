@@ -6,15 +6,14 @@ use std::time::Duration;
 use seedlog::ids::TopicName;
 use seedlog::time::millis;
 use seedlog_schemas::Registry;
+use seedlog_sim_live::server::wall_clock;
 use seedlog_sim_world::value::parse_duration;
 
 use super::codec::Codecs;
 use super::pattern::{Builder, Pattern};
 use super::template::{Template, Values, unknown_placeholder};
 use super::tokens::{Finder, MAX_TOKENS};
-use super::{
-    DAY, Input, Inputs, JUMP, MAX_COUNT, MAX_SIZE, Stream, now, signed, source, too_large,
-};
+use super::{DAY, Input, Inputs, JUMP, MAX_COUNT, MAX_SIZE, Stream, signed, source, too_large};
 use crate::process::Workspace;
 use crate::spec::{Preload, Test, Topic, Transport};
 
@@ -126,7 +125,7 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, String> {
         preloads.map(|it| preload(test, it, codecs.get(&it.topic.name).unwrap_or(&none)));
     let time_step = time_step(test)?;
     // Brokers reject timestamps in the future, and outputs must show which times are from a clock.
-    let first_day = (now() - signed(MAX_TOKENS) * time_step - JUMP - DAY) / DAY;
+    let first_day = (wall_clock().0 - signed(MAX_TOKENS) * time_step - JUMP - DAY) / DAY;
     let mut patterns = streams.iter().flat_map(|stream| &stream.patterns);
     let mut inputs = Inputs {
         has_times: patterns

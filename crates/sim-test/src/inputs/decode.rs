@@ -8,6 +8,7 @@ use rustc_hash::FxBuildHasher;
 use seedlog::record::{RecordView, varint};
 use seedlog::time::{Timestamp, millis};
 use seedlog_schemas::decode_protobuf;
+use seedlog_sim_live::server::wall_clock;
 use serde_json::Value;
 
 use super::Inputs;
@@ -90,12 +91,7 @@ pub fn column_path(column: &str) -> String {
 }
 
 pub fn add_column(fields: &mut Fields, column: &str, value: Option<&[u8]>) {
-    flatten(
-        column_path(column),
-        &value.map_or(Value::Null, guess),
-        Timestamp(super::now()),
-        fields,
-    );
+    flatten(column_path(column), &value.map_or(Value::Null, guess), wall_clock(), fields);
 }
 
 /// Decodes bytes without a schema.

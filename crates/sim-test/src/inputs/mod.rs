@@ -18,12 +18,11 @@ mod tokens;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use seedlog::client::producer::partitioner::partition_of_key;
 use seedlog::ids::TopicName;
-use seedlog::time::millis;
 use seedlog_schemas::{Format, Registry};
+use seedlog_sim_live::server::wall_clock;
 
 pub use self::build::build;
 use self::codec::{Codec, Codecs};
@@ -91,10 +90,6 @@ pub struct Inputs {
     pub warnings: Vec<String>,
 }
 
-fn now() -> i64 {
-    millis(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default())
-}
-
 fn signed(number: usize) -> i64 {
     number.try_into().unwrap_or(i64::MAX)
 }
@@ -140,7 +135,7 @@ impl Inputs {
             first_number: number - number % self.topics(),
             index: number % self.count / self.topics(),
             time: self.first_time + signed(number / self.topics()) * self.time_step + jump,
-            now: now(),
+            now: wall_clock().0,
         }
     }
 
@@ -198,6 +193,11 @@ impl Inputs {
         let values = self.values(number);
         let value = self.stream(number).pattern(&values).value.as_ref();
         value.map(|template| template.render(&values)).unwrap_or_default()
+    }
+
+    /// Returns the values of some inputs, one per line.
+    pub fn lines(&self, numbers: impl IntoIterator<Item = usize>) -> Vec<u8> {
+        numbers.into_iter().flat_map(|it| self.text(it).into_iter().chain(*b"\n")).collect()
     }
 
     /// Returns the path of the HTTP request for an input.

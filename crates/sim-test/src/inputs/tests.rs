@@ -5,11 +5,11 @@ use seedlog::time::Timestamp;
 
 use super::{Decoder, Inputs, json, sample, token};
 use crate::process::Workspace;
-use crate::spec::tests::spec;
-use crate::spec::{Framing, Spec, Test};
+use crate::spec::tests::{spec, test_of};
+use crate::spec::{Framing, Spec};
 
 fn build(spec: Spec) -> Result<Inputs, String> {
-    super::build(&Test::new(None, spec)?, &Workspace::new(|| false)?)
+    super::build(&test_of(spec)?, &Workspace::new(|| false)?)
 }
 
 fn command(text: &str) -> Spec {

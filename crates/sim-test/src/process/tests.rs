@@ -5,7 +5,7 @@ use nix::sys::signal::Signal;
 use super::{Group, Log, Parameters, Workspace, describe};
 use crate::secrets::Secrets;
 use crate::spec::Test;
-use crate::spec::tests::spec;
+use crate::spec::tests::{spec, test_of};
 
 struct Fixture {
     workspace: Workspace,
@@ -24,7 +24,7 @@ impl Fixture {
             instance: Some(2),
             ..Parameters::default()
         };
-        Fixture { workspace, test: Test::new(None, spec()).unwrap(), parameters }
+        Fixture { workspace, test: test_of(spec()).unwrap(), parameters }
     }
 
     fn run(&self, script: &str) -> Result<String, String> {

@@ -31,19 +31,12 @@ fn check_placeholders(spec: &Spec, line: &str) -> Result<(), String> {
         if let Some(variable) = name.strip_prefix("env:") {
             std::env::var(variable)
                 .map_err(|_| format!("the environment variable {variable} is not set; set it"))?;
-        } else if name.starts_with("postgres")
-            && spec.postgres.is_some()
-            && !PLACEHOLDERS.contains(&name)
-            && !spec.defines(name)
-        {
-            return Err(format!(
-                "{{{name}}} is not a placeholder; {}",
-                suggestion(name, &PLACEHOLDERS)
-            ));
-        } else if !PLACEHOLDERS.contains(&name)
-            && !spec.defines(name)
-            && is_misspelled(&name.to_lowercase(), &long)
-        {
+        } else if PLACEHOLDERS.contains(&name) || spec.defines(name) {
+            continue;
+        } else if name.starts_with("postgres") && spec.postgres.is_some() {
+            let hint = suggestion(name, &PLACEHOLDERS);
+            return Err(format!("{{{name}}} is not a placeholder; {hint}"));
+        } else if is_misspelled(&name.to_lowercase(), &long) {
             let hint = suggestion(&name.to_lowercase(), &PLACEHOLDERS);
             return Err(format!("{{{name}}} is not a placeholder; {hint}"));
         }

@@ -17,10 +17,9 @@ use std::time::Duration;
 
 use seedlog::config::suggestion;
 use seedlog::ids::TopicName;
-use seedlog_sim_cluster::scenario::read::Table;
 use seedlog_sim_cluster::scenario::starter::read_scenario;
 use seedlog_sim_cluster::scenario::text::Text;
-use seedlog_sim_live::Setup;
+use seedlog_sim_live::{Setup, server_settings};
 use seedlog_sim_world::value::parse_duration;
 
 pub use self::dependency::{Backend, Effect, Route, Service, is_url, resolve};
@@ -255,13 +254,7 @@ fn parse(setup: &Setup, overrides: &[String]) -> Result<Text, String> {
 
 /// Adds the default settings of a test that neither the scenario nor `--set` has.
 fn add_defaults(setup: &mut Setup, is_replicated: bool) -> Result<(), String> {
-    let text = parse(setup, &setup.overrides)?;
-    let mut given = Vec::new();
-    for table in ["broker", "controller"] {
-        if let Ok(Some(table)) = Table::root(&text).table(table) {
-            given.extend(table.settings().into_iter().map(|(_, name, _)| name));
-        }
-    }
+    let given = server_settings(&parse(setup, &setup.overrides)?);
     let defaults =
         QUICK_FAILOVER.into_iter().chain([NO_RETENTION]).chain(is_replicated.then_some(MIN_ISR));
     for DefaultSetting { table, name, value, depends_on } in defaults {
@@ -273,14 +266,6 @@ fn add_defaults(setup: &mut Setup, is_replicated: bool) -> Result<(), String> {
 }
 
 impl Test {
-    /// Combines the options with a scenario file.
-    ///
-    /// # Errors
-    /// Returns a one-line message that names the place and the fix.
-    pub fn new(path: Option<&Path>, spec: Spec) -> Result<Test, String> {
-        Test::with_options(path, spec, SearchOptions::default())
-    }
-
     /// Combines the options with a scenario file. The names in `skip` add to those of the file.
     ///
     /// # Errors

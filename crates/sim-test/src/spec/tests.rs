@@ -8,11 +8,15 @@ pub fn spec() -> Spec {
     Spec { command: vec!["true".into()], input, output, ..Spec::default() }
 }
 
+pub fn test_of(spec: Spec) -> Result<Test, String> {
+    Test::with_options(None, spec, SearchOptions::default())
+}
+
 fn read(text: &str, spec: Spec) -> Result<Test, String> {
     let workspace = Workspace::new(|| false)?;
     let path = workspace.directory.join("a.toml");
     std::fs::write(&path, text).unwrap();
-    Test::new(Some(&path), spec)
+    Test::with_options(Some(&path), spec, SearchOptions::default())
 }
 
 #[test]
@@ -33,7 +37,7 @@ fn mistakes_name_the_option_and_the_fix() {
             "SEEDLOG_UNSET is not set",
         ),
     ] {
-        let error = Test::new(None, spec).expect_err(expected);
+        let error = test_of(spec).expect_err(expected);
         assert!(error.contains(expected), "{error}");
     }
 }
@@ -108,7 +112,7 @@ fn a_command_that_replaces_that_of_a_replay_file_runs_in_the_current_directory()
 fn secrets_stay_out_of_the_replay_file_and_the_printed_commands() {
     let command = vec!["app".into(), "--db=postgres://app:made-up-1@db".into()];
     let reset = Some("PGPASSWORD='made-up-1' psql \r --token made-up-2".into());
-    let test = Test::new(None, Spec { command, reset, ..spec() }).unwrap();
+    let test = test_of(Spec { command, reset, ..spec() }).unwrap();
     let expected = [
         "command: app '--db=postgres://app:***@db'",
         r"reset: PGPASSWORD='***' psql \r --token ***",
@@ -144,14 +148,14 @@ fn secrets_in_variables_and_headers_stay_out_of_the_replay_file() {
         "token={token}".into(),
     ];
     let spec = Spec { header, env: vec!["DB_PASSWORD=made-up-2".into()], ..spec() };
-    let file = Test::new(None, spec).unwrap().replay_file(&[]);
+    let file = test_of(spec).unwrap().replay_file(&[]);
     assert!(!file.contains("made-up") && file.contains("token={token}"), "{file}");
 }
 
 #[test]
 fn the_password_of_a_database_is_not_shown_or_saved() {
     for url in ["postgres://app:made-up@localhost/shop", "postgres:///shop?password=made-up"] {
-        let test = Test::new(None, Spec { postgres: Some(url.into()), ..spec() }).unwrap();
+        let test = test_of(Spec { postgres: Some(url.into()), ..spec() }).unwrap();
         let text = test.replay_file(&[]) + &test.commands().concat() + &test.redact(url);
         assert!(text.contains("{env:SEEDLOG_SECRET_1}") && !text.contains("made-up"), "{text}");
     }

@@ -23,7 +23,7 @@ use seedlog_sim_live::server::RegistryServer;
 
 use crate::baseline::Baseline;
 use crate::cluster::{Cluster, Firing, Kafka, KafkaCluster, SimulatedCluster};
-use crate::dependency::{Ending, Proxies, TableReader};
+use crate::dependency::{Proxies, TableReader, Treatment};
 use crate::history::{Check, Destination, History, Name, Partition, Submission, Trace, process_of};
 use crate::inputs::Inputs;
 use crate::pace::IdleOption;
@@ -331,8 +331,8 @@ impl<'a> Trial<'a> {
     /// Applies a step of a fault to the proxies if they have its rule, and else to the cluster.
     fn apply(&mut self, control: &Control) {
         let end = |rule, ending| self.proxies.end_rule(rule, ending);
-        let is_done = matches!(control, Control::Release(rule) if end(rule, Ending::Release))
-            || matches!(control, Control::Drop(rule) if end(rule, Ending::Drop));
+        let is_done = matches!(control, Control::Release(rule) if end(rule, Treatment::Deliver))
+            || matches!(control, Control::Drop(rule) if end(rule, Treatment::Discard));
         if !is_done {
             self.cluster.apply(control);
         }

@@ -11,6 +11,7 @@ use seedlog::ids::{NodeId, TopicRef};
 use seedlog::message::coordinator::{CoordinatorKind, FindCoordinatorRequest};
 use seedlog::message::metadata::{MetadataRequest, TopicInfo};
 use seedlog::message::{Api, Request, Response};
+use seedlog_sim_live::requests::COORDINATOR_NOT_READY;
 use seedlog_sim_run::run::refused;
 use seedlog_wire::{self as wire, Versions};
 
@@ -118,7 +119,6 @@ impl Connection {
 #[expect(clippy::wildcard_enum_match_arm, reason = "`refused` covers the other responses")]
 pub fn error_in(response: &Response) -> Option<ErrorCode> {
     let errors: Vec<ErrorCode> = match response {
-        Response::InitProducerId(body) => vec![body.error],
         Response::ListGroups(body) => vec![body.error],
         Response::LeaveGroup(body) => {
             [body.error].into_iter().chain(body.members.iter().map(|(_, error)| *error)).collect()
@@ -286,23 +286,12 @@ impl Client {
         key: &Name,
         request: &Request,
     ) -> Result<Response, String> {
-        use ErrorCode::{
-            ConcurrentTransactions, CoordinatorLoadInProgress, CoordinatorNotAvailable,
-            NotCoordinator,
-        };
         let backoff = self.backoff();
         loop {
             let node = self.coordinator(kind, key)?;
             let response = self.call(node, request)?;
-            let Some(
-                error @ (NotCoordinator
-                | CoordinatorNotAvailable
-                | CoordinatorLoadInProgress
-                | ConcurrentTransactions),
-            ) = error_in(&response)
-            else {
-                return Ok(response);
-            };
+            let error = error_in(&response).filter(|it| COORDINATOR_NOT_READY.contains(it));
+            let Some(error) = error else { return Ok(response) };
             self.coordinators.remove(&(kind, key.clone()));
             backoff.wait(|| format!("{} for {key:?} fails with {error}", request.api().name()))?;
         }

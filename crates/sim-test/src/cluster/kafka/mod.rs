@@ -12,16 +12,16 @@ mod sessions;
 mod target;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use seedlog::error::ErrorCode;
 use seedlog::ids::{NodeId, Offset, TopicName, TopicRef};
 use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::message::{Api, Request};
-use seedlog::time::{Instant, Timestamp, millis};
+use seedlog::time::Instant;
 use seedlog_sim_cluster::scenario::Scenario;
 use seedlog_sim_live::requests::init_producer;
-use seedlog_sim_live::server::{Proxy, RegistryServer};
+use seedlog_sim_live::server::{Proxy, RegistryServer, wall_clock};
 use seedlog_sim_live::{Control, Subject};
 
 use self::client::{body, error_in, metadata_request, succeeded};
@@ -68,10 +68,6 @@ pub struct KafkaCluster<'a> {
     next_read: Instant,
     next_poll: Instant,
     failure: Option<String>,
-}
-
-fn wall_clock() -> Timestamp {
-    Timestamp(millis(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()))
 }
 
 impl<'a> KafkaCluster<'a> {
@@ -162,25 +158,21 @@ impl<'a> KafkaCluster<'a> {
     }
 
     fn produce(&mut self, partition: &Partition, request: &Request) -> Result<(), String> {
-        use ErrorCode::{
-            LeaderNotAvailable, NotEnoughReplicas, NotLeaderOrFollower, RequestTimedOut,
-            UnknownTopicOrPartition,
-        };
         self.produced.insert(partition.topic.clone());
         let backoff = self.resources.client.backoff();
         loop {
             let error = match self.leaders.get(partition).filter(|it| **it != NodeId::NONE) {
                 Some(leader) => error_in(&self.resources.client.call(*leader, request)?),
-                None => Some(LeaderNotAvailable),
+                None => Some(ErrorCode::LeaderNotAvailable),
             };
             let Some(error) = error else { return Ok(()) };
             let message = || format!("cannot write an input to {partition}: {error}");
             let retriable = [
-                LeaderNotAvailable,
-                NotLeaderOrFollower,
-                NotEnoughReplicas,
-                RequestTimedOut,
-                UnknownTopicOrPartition,
+                ErrorCode::LeaderNotAvailable,
+                ErrorCode::NotLeaderOrFollower,
+                ErrorCode::NotEnoughReplicas,
+                ErrorCode::RequestTimedOut,
+                ErrorCode::UnknownTopicOrPartition,
             ];
             if !retriable.contains(&error) {
                 return Err(message());
