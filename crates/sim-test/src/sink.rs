@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use crate::inputs::Inputs;
-use crate::process::{COMMAND_TIMEOUT, Group, Parameters, Workspace, describe};
-use crate::spec::Test;
+use crate::process::{COMMAND_TIMEOUT, Group, Parameters, Script, describe, replace_file};
 
 /// The content of a sink at one moment.
 pub struct Snapshot {
@@ -15,22 +14,10 @@ pub struct Snapshot {
     pub failure: Option<String>,
 }
 
-/// Reading takes time, during which the trial goes on.
-pub trait Sink {
-    /// Begins to read. `written` has the numbers of the inputs so far.
-    fn begin_read(&mut self, written: Vec<usize>) -> Result<(), String>;
-
-    /// Returns the content once the read has ended.
-    fn poll(&mut self) -> Result<Option<Snapshot>, String>;
-}
-
-/// Reads a sink with the command of `--check`.
-pub struct CommandSink<'a> {
-    pub test: &'a Test,
-    pub workspace: &'a Workspace,
+/// Reads a sink with the command of `--check`. That takes time, during which the trial goes on.
+pub struct Sink<'a> {
+    pub script: Script<'a>,
     pub inputs: &'a Inputs,
-    pub command: &'a str,
-    pub parameters: Parameters,
     pub running: Option<(Instant, Group<'a>)>,
 }
 
@@ -40,26 +27,21 @@ pub fn write_inputs(
     numbers: impl IntoIterator<Item = usize>,
     parameters: &Parameters,
 ) -> Result<(), String> {
-    let values: Vec<u8> = numbers
-        .into_iter()
-        .flat_map(|number| inputs.text(number).into_iter().chain(*b"\n"))
-        .collect();
-    let draft = parameters.inputs.with_extension("new");
-    let written = std::fs::write(&draft, values);
-    written
-        .and_then(|()| std::fs::rename(&draft, &parameters.inputs))
-        .map_err(|error| format!("cannot write {}: {error}", parameters.inputs.display()))
+    let path = &parameters.inputs;
+    replace_file(path, &path.with_extension("new"), &inputs.lines(numbers))
 }
 
-impl Sink for CommandSink<'_> {
-    fn begin_read(&mut self, written: Vec<usize>) -> Result<(), String> {
-        write_inputs(self.inputs, written, &self.parameters)?;
-        let group = self.workspace.start_script(self.command, self.test, &self.parameters)?;
+impl Sink<'_> {
+    /// Begins to read. `written` has the numbers of the inputs so far.
+    pub fn begin_read(&mut self, written: Vec<usize>) -> Result<(), String> {
+        write_inputs(self.inputs, written, &self.script.parameters)?;
+        let group = self.script.start()?;
         self.running = Some((Instant::now(), group));
         Ok(())
     }
 
-    fn poll(&mut self) -> Result<Option<Snapshot>, String> {
+    /// Returns the content once the read has ended.
+    pub fn poll(&mut self) -> Result<Option<Snapshot>, String> {
         let Some((started, group)) = &mut self.running else { return Ok(None) };
         let Some((status, stdout)) = group.output() else {
             if started.elapsed() > COMMAND_TIMEOUT {
@@ -71,7 +53,7 @@ impl Sink for CommandSink<'_> {
         if !status.success() {
             let printed = String::from_utf8_lossy(&stdout);
             let logged = group.log.lines().pop().map(|(_, line)| line);
-            let last = logged.or(printed.lines().last().map(|line| self.test.redact(line)));
+            let last = logged.or(printed.lines().last().map(|line| self.script.test.redact(line)));
             let last = last.iter().flat_map(|line| ": ".chars().chain(line.chars()));
             let last: String = last.filter(|it| !it.is_control()).take(200).collect();
             failure = Some(format!("{}{last}", describe(status)));

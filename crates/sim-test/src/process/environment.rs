@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::Command;
 
-use super::shell;
+use super::{replace_file, shell};
 use crate::spec::{Test, Transport};
 
 /// The variables that get the address of the cluster. A more specific Spring property overrides a
@@ -120,9 +120,7 @@ impl Parameters {
     pub fn render_templates(&self, test: &Test) -> Result<(), String> {
         for template in &test.templates {
             let (draft, path) = (self.temporary.join("draft"), self.directory.join(&template.name));
-            std::fs::write(&draft, self.fill(&template.text))
-                .and_then(|()| std::fs::rename(&draft, &path))
-                .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+            replace_file(&path, &draft, self.fill(&template.text).as_bytes())?;
         }
         Ok(())
     }

@@ -79,6 +79,11 @@ impl Log {
         }
     }
 
+    /// Returns the last line as the end of an error message.
+    pub fn error_suffix(&self) -> String {
+        self.lines().pop().map(|(_, line)| format!(": {line}")).unwrap_or_default()
+    }
+
     pub fn lines(&self) -> Vec<(Instant, String)> {
         let lines = lock(&self.0);
         let mut all = lines.first.clone();

@@ -75,6 +75,24 @@ struct Launch<'a> {
     parameters: Option<&'a Parameters>,
 }
 
+/// A shell command of a trial, other than the application.
+pub struct Script<'a> {
+    pub test: &'a Test,
+    pub workspace: &'a Workspace,
+    pub command: &'a str,
+    pub parameters: Parameters,
+}
+
+impl<'a> Script<'a> {
+    /// Starts the command. [`Group::output`] returns its stdout.
+    pub fn start(&self) -> Result<Group<'a>, String> {
+        let mut group =
+            self.workspace.start_shell(self.command, self.test, Some(&self.parameters))?;
+        group.capture(MAX_STDOUT);
+        Ok(group)
+    }
+}
+
 /// What a function has read from the stdout of a command.
 pub struct Reading<T> {
     pub value: T,
@@ -125,18 +143,6 @@ impl Workspace {
         let is_script = shell::is_script(words, directory);
         let parameters = Some(parameters);
         self.start(&Launch { words, is_script, captures: false, directory, parameters }, test)
-    }
-
-    /// Starts a shell command. [`Group::output`] returns its stdout.
-    pub fn start_script(
-        &self,
-        command: &str,
-        test: &Test,
-        parameters: &Parameters,
-    ) -> Result<Group<'_>, String> {
-        let mut group = self.start_shell(command, test, Some(parameters))?;
-        group.capture(MAX_STDOUT);
-        Ok(group)
     }
 
     fn start_shell(
@@ -233,8 +239,7 @@ impl Workspace {
                 None => thread::sleep(POLL_INTERVAL),
             }
         };
-        let last = group.log.lines().pop().map(|(_, line)| format!(": {line}"));
-        Err(format!("{name}: the command {reason}{}", last.unwrap_or_default()))
+        Err(format!("{name}: the command {reason}{}", group.log.error_suffix()))
     }
 }
 
@@ -242,6 +247,12 @@ impl Drop for Workspace {
     fn drop(&mut self) {
         let _ = lock(&self.cleaner).child.wait();
     }
+}
+
+/// Writes a draft and renames it, so that no command reads a part of the file.
+pub fn replace_file(path: &Path, draft: &Path, bytes: &[u8]) -> Result<(), String> {
+    let written = std::fs::write(draft, bytes).and_then(|()| std::fs::rename(draft, path));
+    written.map_err(|error| format!("cannot write {}: {error}", path.display()))
 }
 
 /// Raises the soft limit of open files, because every trial has its own listeners and connections.

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
-use super::{Group, Log, Parameters, Workspace, describe};
+use super::{Group, Log, Parameters, Script, Workspace, describe};
 use crate::secrets::Secrets;
 use crate::spec::Test;
 use crate::spec::tests::{spec, test_of};
@@ -27,8 +27,10 @@ impl Fixture {
         Fixture { workspace, test: test_of(spec()).unwrap(), parameters }
     }
 
-    fn run(&self, script: &str) -> Result<String, String> {
-        let mut group = self.workspace.start_script(script, &self.test, &self.parameters)?;
+    fn run(&self, command: &str) -> Result<String, String> {
+        let Fixture { test, workspace, parameters } = self;
+        let mut group =
+            Script { test, workspace, command, parameters: parameters.clone() }.start()?;
         let stdout = self.workspace.wait("check", &mut group, |group| {
             let (status, stdout) = group.output()?;
             Some(if status.success() { Ok(stdout) } else { Err(status) })

@@ -2,13 +2,13 @@
 
 use std::collections::VecDeque;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use seedlog::message::Api;
 
 use super::kafka::{PAUSE_CAVEAT, with_delayed_output};
-use super::scheduler::{self, Jobs, Work};
+use super::scheduler::{self, Jobs, Repetition};
 use super::{Finding, Reruns, Results, Search, Undecided, lock};
 use crate::baseline::Baseline;
 use crate::blind_spots::blind_spots;
@@ -17,7 +17,7 @@ use crate::diagnosis::{Cause, Diagnosis};
 use crate::fault::{Action, Fault, describe_all};
 use crate::plan::{Case, Position};
 use crate::report::{describe_rounds, judgment_doubt};
-use crate::trial::{Context, End, Finished, Job, Schedule, State, run_with_faults};
+use crate::trial::{End, Finished, Job, Schedule, State, run_with_faults};
 use crate::verdict::{Violation, judge};
 
 const RERUNS: usize = 3;
@@ -67,58 +67,23 @@ fn has_result(trial: &Finished, rounds: usize) -> bool {
         && trial.rounds.iter().all(|it| it.is_complete && it.miss.is_none())
 }
 
-/// Trials with the same faults.
-struct Repetition<'a> {
-    context: &'a Context<'a>,
-    baseline: &'a Baseline,
-    faults: &'a [Fault],
-    left: AtomicUsize,
-    is_cancelled: AtomicBool,
-}
-
-struct Script<'a> {
-    repetition: &'a Repetition<'a>,
+/// The remaining rounds of a rerun.
+struct Rerun<'a> {
+    is_aborted: &'a dyn Fn() -> bool,
     rounds: Mutex<VecDeque<Job>>,
 }
 
-impl Repetition<'_> {
-    fn is_over(&self) -> bool {
-        self.is_cancelled.load(Ordering::Relaxed) || (self.context.workspace.is_interrupted)()
-    }
-}
-
-impl Schedule for Script<'_> {
+impl Schedule for Rerun<'_> {
     fn next(&self, _: State) -> Option<Job> {
         lock(&self.rounds).pop_front()
     }
 
     fn is_aborted(&self, _: &Job) -> bool {
-        self.repetition.is_over()
+        (self.is_aborted)()
     }
 
     fn is_rerun(&self) -> bool {
         true
-    }
-}
-
-impl Work for Repetition<'_> {
-    type Task = ();
-
-    fn next(&self) -> Option<()> {
-        let left =
-            self.left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |it| it.checked_sub(1));
-        (left.is_ok() && !self.is_over()).then_some(())
-    }
-
-    fn run(&self, (): ()) -> Result<Finished, String> {
-        let mut rounds = rounds_of(self.faults);
-        let first = rounds.pop_front().expect("there is a round");
-        let script = Script { repetition: self, rounds: Mutex::new(rounds) };
-        run_with_faults(self.context, self.baseline, first, &script)
-    }
-
-    fn cancel(&self) {
-        self.is_cancelled.store(true, Ordering::Relaxed);
     }
 }
 
@@ -131,6 +96,10 @@ struct Attempt {
 }
 
 impl Search<'_> {
+    pub(super) fn is_skipped(&self, suspect: &Suspect) -> bool {
+        self.skipped.causes.contains(&suspect.diagnosis.cause)
+    }
+
     fn repeat(
         &self,
         baseline: &Baseline,
@@ -138,15 +107,20 @@ impl Search<'_> {
         times: usize,
         activity: &str,
     ) -> Result<Vec<Finished>, String> {
-        let (left, is_cancelled) = (AtomicUsize::new(times), AtomicBool::new(false));
-        let work = Repetition { context: self.context, baseline, faults, left, is_cancelled };
+        let context = self.context;
+        let rerun = |is_aborted: &dyn Fn() -> bool| {
+            let mut rounds = rounds_of(faults);
+            let first = rounds.pop_front().expect("there is a round");
+            run_with_faults(context, baseline, first, &Rerun { is_aborted, rounds: rounds.into() })
+        };
+        let work = Repetition::new(times, &context.workspace.is_interrupted, &rerun);
         // All reruns start at once unless the user has limited the trials.
         let jobs = Jobs { min: self.jobs.max.min(times), ..self.jobs };
         let mut trials = Vec::new();
         let mut keep = |trial: Finished| {
-            describe_rounds(&trial, &Coverage::default())
-                .iter()
-                .for_each(|it| (self.console.detail)(it));
+            for line in describe_rounds(&trial, &Coverage::default()) {
+                (self.console.detail)(&line);
+            }
             trials.push(trial);
         };
         let show_progress = || match jobs.max {
@@ -172,11 +146,7 @@ impl Search<'_> {
             (Reruns { count: trials.len(), ..Reruns::default() }, Vec::new());
         for trial in trials {
             let mut suspects = self.suspects_in(baseline, trial).into_iter();
-            let failure = suspects.find(|it| {
-                it.diagnosis.violation == violation
-                    && !self.skipped.causes.contains(&it.diagnosis.cause)
-            });
-            match failure {
+            match suspects.find(|it| it.diagnosis.violation == violation && !self.is_skipped(it)) {
                 Some(failure) => failures.push(failure),
                 None => {
                     reruns.without_result +=
@@ -285,16 +255,12 @@ impl Search<'_> {
     ) {
         let claims = &self.context.test.claims;
         for trial in trials {
-            results.coverage.add(
-                baseline,
-                claims,
-                trial,
-                &judge(baseline, &trial.history, 0, trial.settled),
-            );
+            let judgment = judge(baseline, &trial.history, 0, trial.settled);
+            results.coverage.add(baseline, claims, trial, &judgment);
         }
         let suspects = trials.iter().flat_map(|trial| self.suspects_in(baseline, trial));
         let (skipped, found): (Vec<Suspect>, Vec<Suspect>) =
-            suspects.partition(|it| self.skipped.causes.contains(&it.diagnosis.cause));
+            suspects.partition(|it| self.is_skipped(it));
         if let Some(suspect) = skipped.first() {
             let cause = suspect.diagnosis.cause.id();
             results

@@ -228,7 +228,7 @@ impl Search<'_> {
         let mut suspects = Vec::new();
         if let Some(normal) = &results.sample {
             suspects = self.suspects_in(baseline, &normal.trial);
-            suspects.retain(|it| !self.skipped.causes.contains(&it.diagnosis.cause));
+            suspects.retain(|it| !self.is_skipped(it));
         }
         loop {
             self.confirm_all(&exploration, suspects, &mut results.findings)?;
@@ -276,10 +276,8 @@ impl Search<'_> {
         *lock(&exploration.failure) = None;
         let mut done = |trial: Finished| {
             let judgment = judge(baseline, &trial.history, 0, trial.settled);
-            let (skipped, found): (Vec<Suspect>, Vec<Suspect>) = self
-                .suspects_in(baseline, &trial)
-                .into_iter()
-                .partition(|it| self.skipped.causes.contains(&it.diagnosis.cause));
+            let (skipped, found): (Vec<Suspect>, Vec<Suspect>) =
+                self.suspects_in(baseline, &trial).into_iter().partition(|it| self.is_skipped(it));
             let mut coverage = lock(&exploration.coverage);
             coverage.add(baseline, &test.claims, &trial, &judgment);
             if let Some(suspect) = skipped.first().filter(|_| found.is_empty()) {

@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use super::adapt::shows_state;
 use super::advice::{self, rejections, unused_dependency};
-use super::scheduler::{self, Jobs, Work};
+use super::scheduler::{self, Jobs, Repetition, Work as _};
 use super::{Results, Search, Undecided, lock};
 use crate::baseline::{Baseline, Unrepeatable};
 use crate::call::Call;
@@ -18,42 +17,6 @@ use crate::trial::{Context, End, Finished, Hint, run_without_faults};
 
 /// The least time by which one of two simultaneous runs may end after the other.
 const MAX_LAG: Duration = Duration::from_secs(20);
-
-struct NormalRuns<'a> {
-    context: &'a Context<'a>,
-    deadline: Instant,
-    started: AtomicUsize,
-    is_cancelled: AtomicBool,
-    hint: Mutex<Option<Hint>>,
-    /// When a run is so far behind the other that they must disturb each other.
-    too_late: Mutex<Option<Instant>>,
-}
-
-impl NormalRuns<'_> {
-    fn is_over(&self) -> bool {
-        self.is_cancelled.load(Ordering::Relaxed)
-            || (self.context.workspace.is_interrupted)()
-            || Instant::now() >= self.deadline
-            || lock(&self.too_late).is_some_and(|at| Instant::now() >= at)
-    }
-}
-
-impl Work for NormalRuns<'_> {
-    type Task = ();
-
-    fn next(&self) -> Option<()> {
-        (!self.is_over() && self.started.fetch_add(1, Ordering::Relaxed) < 2).then_some(())
-    }
-
-    fn run(&self, (): ()) -> Result<Finished, String> {
-        let hint = |hint| *lock(&self.hint) = Some(hint);
-        run_without_faults(self.context, &|| self.is_over(), &hint)
-    }
-
-    fn cancel(&self) {
-        self.is_cancelled.store(true, Ordering::Relaxed);
-    }
-}
 
 /// Names the files that the application wrote outside its trial, or the directory that has them.
 fn shared_files(runs: &[Finished]) -> Option<String> {
@@ -86,26 +49,29 @@ fn untestable_reason(test: &Test, baseline: &Baseline, run: &Finished) -> Option
 impl Search<'_> {
     /// Runs the application twice. One at a time, it stops after a failure.
     fn run_twice(&self) -> Result<Vec<Finished>, String> {
-        let work = NormalRuns {
-            context: self.context,
-            deadline: self.deadline,
-            started: AtomicUsize::new(0),
-            is_cancelled: AtomicBool::new(false),
-            hint: Mutex::new(None),
-            too_late: Mutex::new(None),
+        let (context, deadline) = (self.context, self.deadline);
+        let latest_hint: Mutex<Option<Hint>> = Mutex::new(None);
+        // When a run is so far behind the other that they must disturb each other.
+        let too_late = Mutex::new(deadline);
+        let is_over = || {
+            (context.workspace.is_interrupted)() || Instant::now() >= deadline.min(*lock(&too_late))
         };
+        let trial = |is_aborted: &dyn Fn() -> bool| {
+            run_without_faults(context, is_aborted, &|hint| *lock(&latest_hint) = Some(hint))
+        };
+        let work = Repetition::new(2, &is_over, &trial);
         let (mut runs, printed, began) = (Vec::new(), Mutex::new(Vec::new()), Instant::now());
         let mut keep = |run: Finished| {
             if self.jobs.min == 1 && run.end != End::Settled {
                 work.cancel();
             } else if self.jobs.min > 1 && run.end == End::Settled {
-                *lock(&work.too_late) = Some(Instant::now() + began.elapsed().max(MAX_LAG));
+                *lock(&too_late) = Instant::now() + began.elapsed().max(MAX_LAG);
             }
             runs.push(run);
         };
         let tick = || {
             (self.console.progress)("running the application without faults");
-            let Some(hint) = lock(&work.hint).take() else { return };
+            let Some(hint) = lock(&latest_hint).take() else { return };
             let mut printed = lock(&printed);
             if !printed.contains(&std::mem::discriminant(&hint)) {
                 printed.push(std::mem::discriminant(&hint));

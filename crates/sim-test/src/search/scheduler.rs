@@ -1,5 +1,6 @@
 //! Runs trials in parallel, as far as the CPU allows.
 
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
@@ -52,6 +53,50 @@ pub trait Work: Sync {
 
     /// Aborts the running trials, and starts no more.
     fn cancel(&self);
+}
+
+/// Runs one trial. Its argument tells whether the trial must be aborted.
+type RunTrial<'a> = dyn Fn(&dyn Fn() -> bool) -> Result<Finished, String> + Sync + 'a;
+
+/// The same trial several times.
+pub struct Repetition<'a> {
+    /// The number of trials that have not started.
+    pub left: AtomicUsize,
+    is_cancelled: AtomicBool,
+    is_over: &'a (dyn Fn() -> bool + Sync),
+    trial: &'a RunTrial<'a>,
+}
+
+impl<'a> Repetition<'a> {
+    pub fn new(
+        times: usize,
+        is_over: &'a (dyn Fn() -> bool + Sync),
+        trial: &'a RunTrial<'a>,
+    ) -> Self {
+        Repetition { left: times.into(), is_cancelled: false.into(), is_over, trial }
+    }
+
+    fn is_aborted(&self) -> bool {
+        self.is_cancelled.load(Ordering::Relaxed) || (self.is_over)()
+    }
+}
+
+impl Work for Repetition<'_> {
+    type Task = ();
+
+    fn next(&self) -> Option<()> {
+        let left =
+            self.left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |it| it.checked_sub(1));
+        (left.is_ok() && !self.is_aborted()).then_some(())
+    }
+
+    fn run(&self, (): ()) -> Result<Finished, String> {
+        (self.trial)(&|| self.is_aborted())
+    }
+
+    fn cancel(&self) {
+        self.is_cancelled.store(true, Ordering::Relaxed);
+    }
 }
 
 /// Runs trials until none is running and none can start. Passes each to `done`, and calls `tick`

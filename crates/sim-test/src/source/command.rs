@@ -7,8 +7,7 @@ use super::{Server, Source};
 use crate::cluster::Cluster;
 use crate::history::{History, Submission};
 use crate::inputs::{Input, Inputs};
-use crate::process::{COMMAND_TIMEOUT, Group, Parameters, Workspace, describe};
-use crate::spec::Test;
+use crate::process::{COMMAND_TIMEOUT, Group, Script, describe};
 
 struct Running<'a> {
     group: Group<'a>,
@@ -17,45 +16,23 @@ struct Running<'a> {
 }
 
 pub struct CommandSource<'a> {
-    test: &'a Test,
-    workspace: &'a Workspace,
+    script: Script<'a>,
     inputs: &'a Inputs,
-    command: &'a str,
-    parameters: Parameters,
     bursts: VecDeque<Vec<Input>>,
     running: Option<Running<'a>>,
 }
 
 impl<'a> CommandSource<'a> {
-    pub const fn new(
-        test: &'a Test,
-        workspace: &'a Workspace,
-        inputs: &'a Inputs,
-        command: &'a str,
-        parameters: Parameters,
-    ) -> CommandSource<'a> {
-        CommandSource {
-            test,
-            workspace,
-            inputs,
-            command,
-            parameters,
-            bursts: VecDeque::new(),
-            running: None,
-        }
+    pub const fn new(script: Script<'a>, inputs: &'a Inputs) -> CommandSource<'a> {
+        CommandSource { script, inputs, bursts: VecDeque::new(), running: None }
     }
 
-    fn start(&self, inputs: Vec<Input>) -> Result<Running<'a>, String> {
-        let lines = inputs
-            .iter()
-            .flat_map(|it| it.number)
-            .flat_map(|it| self.inputs.text(it).into_iter().chain(*b"\n"));
-        let path = self.parameters.temporary.join("burst");
-        std::fs::write(&path, lines.collect::<Vec<u8>>())
+    fn start(&mut self, inputs: Vec<Input>) -> Result<Running<'a>, String> {
+        let path = self.script.parameters.temporary.join("burst");
+        std::fs::write(&path, self.inputs.lines(inputs.iter().filter_map(|it| it.number)))
             .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
-        let parameters = Parameters { stdin: Some(path), ..self.parameters.clone() };
-        let group = self.workspace.start_script(self.command, self.test, &parameters)?;
-        Ok(Running { group, started: Instant::now(), inputs })
+        self.script.parameters.stdin = Some(path);
+        Ok(Running { group: self.script.start()?, started: Instant::now(), inputs })
     }
 }
 
@@ -77,8 +54,7 @@ impl Source for CommandSource<'_> {
                     Submission::Accepted { at: cluster.now(), by: None }
                 }
                 Some((status, _)) => {
-                    let last = group.log.lines().pop().map(|(_, line)| format!(": {line}"));
-                    Submission::Failed(describe(status) + &last.unwrap_or_default())
+                    Submission::Failed(describe(status) + &group.log.error_suffix())
                 }
                 None if started.elapsed() < COMMAND_TIMEOUT => return Ok(()),
                 None => Submission::Failed("did not end within 30 s".into()),
@@ -88,8 +64,8 @@ impl Source for CommandSource<'_> {
             }
             self.running = None;
         }
-        self.parameters.http_port = servers.first().map(|server| server.address.port());
-        if (!servers.is_empty() || !self.test.transport.needs_server())
+        self.script.parameters.http_port = servers.first().map(|server| server.address.port());
+        if (!servers.is_empty() || !self.script.test.transport.needs_server())
             && let Some(inputs) = self.bursts.pop_front()
         {
             self.running = Some(self.start(inputs)?);

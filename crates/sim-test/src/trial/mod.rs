@@ -27,8 +27,8 @@ use crate::dependency::{Proxies, TableReader, Treatment};
 use crate::history::{Check, Destination, History, Name, Partition, Submission, Trace, process_of};
 use crate::inputs::Inputs;
 use crate::pace::IdleOption;
-use crate::process::{COMMAND_TIMEOUT, Parameters, Workspace, describe};
-use crate::sink::{CommandSink, Sink, write_inputs};
+use crate::process::{COMMAND_TIMEOUT, Parameters, Script, Workspace, describe};
+use crate::sink::{Sink, write_inputs};
 use crate::source::{CommandSource, HttpSource, Source, TopicSource};
 use crate::spec::{Test, Transport};
 use clock::Clock;
@@ -147,7 +147,7 @@ struct Trial<'a> {
     source: Box<dyn Source + 'a>,
     /// When the application could first have received an input.
     first_ready: Option<Instant>,
-    sink: Option<Box<dyn Sink + 'a>>,
+    sink: Option<Sink<'a>>,
     /// The read of the sink that is in progress.
     check: Option<Check>,
     supervisor: Supervisor<'a>,
@@ -211,17 +211,15 @@ impl<'a> Trial<'a> {
         create_directory(&parameters.temporary)?;
         write_inputs(inputs, 0..inputs.count(), &parameters)?;
         parameters.render_templates(test)?;
+        let script =
+            |command: &'a str| Script { test, workspace, command, parameters: parameters.clone() };
         let source: Box<dyn Source> = match &test.transport {
             Transport::Kafka => Box::new(TopicSource),
             Transport::Http { method, .. } => Box::new(HttpSource::new(inputs, method)),
-            Transport::Command(command) => {
-                Box::new(CommandSource::new(test, workspace, inputs, command, parameters.clone()))
-            }
+            Transport::Command(command) => Box::new(CommandSource::new(script(command), inputs)),
         };
-        let sink = test.spec.check.as_deref().map(|command| -> Box<dyn Sink> {
-            let parameters = parameters.clone();
-            Box::new(CommandSink { test, workspace, inputs, command, parameters, running: None })
-        });
+        let check = test.spec.check.as_deref().map(script);
+        let sink = check.map(|script| Sink { script, inputs, running: None });
         Ok(Trial {
             context,
             number,
@@ -265,8 +263,9 @@ impl<'a> Trial<'a> {
             self.cluster.poll(&mut self.history, TICK);
         }
         let Some(reset) = &test.spec.reset else { return Ok(()) };
-        let (mut group, began) =
-            (workspace.start_script(reset, test, &self.parameters)?, self.now());
+        let script =
+            Script { test, workspace, command: reset, parameters: self.parameters.clone() };
+        let (mut group, began) = (script.start()?, self.now());
         let reason = loop {
             self.cluster.check()?;
             match group.output() {
@@ -279,8 +278,7 @@ impl<'a> Trial<'a> {
                 None => drop(self.cluster.poll(&mut self.history, TICK)),
             }
         };
-        let last = group.log.lines().pop().map(|(_, line)| format!(": {line}"));
-        Err(Stop::Error(format!("reset: the command {reason}{}", last.unwrap_or_default())))
+        Err(Stop::Error(format!("reset: the command {reason}{}", group.log.error_suffix())))
     }
 
     /// Lets the application run for a moment, or until a rule fires.
@@ -374,7 +372,9 @@ impl<'a> Trial<'a> {
     fn read_sink(&mut self) -> Result<(), String> {
         let (now, inputs) = (self.now(), self.history.inputs.len());
         let pause = CHECK_INTERVAL.max(self.clock.idle() / 8);
-        self.tables.iter_mut().for_each(|tables| tables.begin_read(now, pause));
+        if let Some(tables) = &mut self.tables {
+            tables.begin_read(now, pause);
+        }
         if let (Some(sink), None) = (&mut self.sink, &self.check)
             && self.history.checks.last().is_none_or(|last| now >= last.ended + pause)
         {

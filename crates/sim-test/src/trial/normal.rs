@@ -1,6 +1,5 @@
 //! A run without faults, which has nothing to be compared with.
 
-use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
 use seedlog::message::Api;
@@ -10,6 +9,7 @@ use crate::baseline::{Timing, longest_gap, second_pass};
 use crate::call::Call;
 use crate::history::{EventKind, History, Name, Trace, process_of};
 use crate::pace::{Limits, Pace};
+use crate::process::lock;
 use crate::roles;
 use crate::spec::Test;
 use crate::verdict::is_dead_letter_name;
@@ -155,8 +155,7 @@ impl Run<'_, '_> {
     }
 
     fn may_write_first(&self) -> bool {
-        let mut last =
-            self.trial.context.first_write.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = lock(self.trial.context.first_write);
         let is_ready = last.is_none_or(|at| at.elapsed() >= STAGGER);
         if is_ready {
             *last = Some(Instant::now());
@@ -196,7 +195,9 @@ impl Run<'_, '_> {
     fn write(&mut self, count: usize) -> Result<(), Stop> {
         let pace = Pace::initial(self.trial.context.inputs.count());
         let first = self.trial.history.inputs.len();
-        self.trial.history.passes.extend((first > 0).then_some(first));
+        if first > 0 {
+            self.trial.history.passes.push(first);
+        }
         while let left @ 1.. = self.trial.left_until(first + count) {
             self.trial.write(pace.burst.min(left))?;
             let next = self.trial.now() + pace.interval;
