@@ -180,7 +180,7 @@ impl Baseline {
         let mut loses_without_faults = false;
         let [one, other]: [Vec<&Trace>; 2] = runs.map(|run| {
             let traces = run.inputs[..count].iter().enumerate().map(|(input, trace)| {
-                let delivered = delivered(input).filter(|_| is_dropped(trace));
+                let delivered = if is_dropped(trace) { delivered(input) } else { None };
                 loses_without_faults |= delivered.is_some();
                 delivered.unwrap_or(trace)
             });

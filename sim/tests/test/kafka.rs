@@ -4,7 +4,7 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Child, Command, Stdio};
 
-use super::{becomes_true, directory, finish, start};
+use super::{becomes_true, directory, finish, start, stop};
 
 const CONSUMER: &str = "exec kcat -q -b {bootstrap} -X auto.offset.reset=earliest -G billing";
 
@@ -49,12 +49,6 @@ impl Cluster {
     }
 }
 
-fn interrupt(sim: Child) -> (Option<i32>, String) {
-    let kill = format!("kill -INT {}", sim.id());
-    assert!(Command::new("sh").args(["-c", &kill]).status().is_ok_and(|it| it.success()));
-    finish(sim)
-}
-
 #[test]
 fn existing_topics_and_groups_are_refused_and_stay_unchanged() {
     let Some(cluster) = Cluster::start() else { return };
@@ -82,7 +76,7 @@ fn ctrl_c_cleans_up_and_a_lost_cluster_is_reported() {
     );
     let sim = cluster.test("kafka-interrupted", &["--", &command]);
     assert!(becomes_true(|| cluster.has_topic("audit")));
-    let (code, output) = interrupt(sim);
+    let (code, output) = stop(sim, "-INT");
     assert!(code == Some(130) && output.contains("deleted the topics and groups"), "{output}");
     assert!(!cluster.has_topic("audit") && cluster.has_topic("customers"));
 
@@ -105,7 +99,7 @@ fn a_group_that_another_client_has_used_meanwhile_is_kept() {
     let sim = cluster.test("kafka-shared", &["--", command]);
     assert!(becomes_true(|| cluster.has_topic("__audit")));
     cluster.kcat("-X auto.offset.reset=earliest -G billing -c 1 customers");
-    let (_, output) = interrupt(sim);
+    let (_, output) = stop(sim, "-INT");
     assert!(output.contains("left on Kafka: group \"billing\" (another client"), "{output}");
     assert!(!cluster.has_topic("__audit"));
 }

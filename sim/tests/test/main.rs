@@ -32,6 +32,12 @@ fn finish(sim: Child) -> (Option<i32>, String) {
     (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into())
 }
 
+fn stop(sim: Child, signal: &str) -> (Option<i32>, String) {
+    let kill = format!("kill {signal} {}", sim.id());
+    assert!(Command::new("sh").args(["-c", &kill]).status().is_ok_and(|it| it.success()));
+    finish(sim)
+}
+
 #[expect(clippy::disallowed_methods, reason = "the test waits for real processes")]
 fn becomes_true(is_true: impl Fn() -> bool) -> bool {
     (0..3_000).any(|_| {
@@ -78,9 +84,7 @@ fn nothing_is_left_after_a_signal() {
         let directory = directory(signal);
         let sim = start(&directory, &["--", FORKS]);
         assert!(becomes_true(|| pids(&directory).len() == 4) && !is_clean(&directory));
-        let kill = format!("kill {signal} {}", sim.id());
-        assert!(Command::new("sh").args(["-c", &kill]).status().is_ok_and(|it| it.success()));
-        assert_eq!(finish(sim).0, code);
+        assert_eq!(stop(sim, signal).0, code);
         assert!(becomes_true(|| is_clean(&directory)), "{signal}");
     }
 }

@@ -160,7 +160,7 @@ impl Pairs {
     /// Builds a filter from the keys that apply to all of `apis`.
     fn filter(&self, apis: Vec<Api>, is_response: bool) -> Result<Filter, String> {
         let applies = |key: &str| apis.iter().all(|api| apis::of(*api).keys.contains(&key));
-        let text = |key| self.text(key).filter(|_| applies(key));
+        let text = |key| if applies(key) { self.text(key) } else { None };
         Ok(Filter {
             client: self.text("client"),
             topic: text("topic"),

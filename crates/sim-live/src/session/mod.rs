@@ -239,7 +239,7 @@ impl Session {
     /// Returns the time of the next event, unless the session has ended in a panic.
     #[must_use]
     pub fn next_event(&self) -> Option<Instant> {
-        self.run.world.next_at().filter(|_| self.panic.is_none())
+        if self.panic.is_none() { self.run.world.next_at() } else { None }
     }
 
     /// Returns whether no client or command is waiting and no broker is starting, so that events

@@ -80,10 +80,9 @@ impl Feeder {
         for call in
             self.calls.iter_mut().filter(|it| busy.insert(it.to.clone()) && it.next_attempt <= now)
         {
-            call.attempt
-                .take()
-                .into_iter()
-                .for_each(|(conn, _)| driver.input(Command::Close { conn }));
+            if let Some((conn, _)) = call.attempt.take() {
+                driver.input(Command::Close { conn });
+            }
             let view = driver.session.run.view();
             let broker = match &call.to {
                 Target::Any => Some(1),

@@ -91,7 +91,7 @@ impl<'a> LogReader<'a> {
         for batch in batches.iter().flatten() {
             let bytes = std::slice::from_ref(&batch.bytes);
             is_blocked |= batch.state.is_none();
-            if let Some(state) = batch.state.filter(|_| !is_blocked) {
+            if !is_blocked && let Some(state) = batch.state {
                 self.next_offsets.insert(partition.clone(), batch.last.next());
                 let copies = history.logged.entry(Fingerprint::of(partition, bytes).id);
                 copies.or_default().insert(batch.base.0, state);

@@ -33,7 +33,7 @@ struct Cell<'a> {
 
 impl TableShape {
     fn input_of(&self, row: &Row) -> Option<usize> {
-        row.inputs.last().copied().filter(|_| self.is_sink)
+        if self.is_sink { row.inputs.last().copied() } else { None }
     }
 
     fn columns<'a>(&self, table: Option<&'a Table>) -> BTreeMap<String, Vec<Cell<'a>>> {

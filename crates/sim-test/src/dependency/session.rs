@@ -158,7 +158,7 @@ impl Connection {
                 && let Some(result) = results.get(position)
             {
                 // What a routine returns says nothing about what it has changed.
-                call.rows = result.rows.filter(|_| call.operation.access != Access::Write);
+                call.rows = if call.operation.access != Access::Write { result.rows } else { None };
                 call.returned = classifier.finder.in_values(&result.values);
                 if call.operation.access == Access::Insert && call.inputs.is_empty() {
                     call.inputs = std::mem::take(&mut call.returned);

@@ -103,7 +103,9 @@ pub fn of(history: &History, input: Option<usize>) -> Vec<Fact> {
     let transactions = Vec::from_iter(calls.iter().chain(&removal).map(|call| call.transaction));
     let mut latest = BTreeMap::new();
     calls.extend(history.calls_since_first_input().filter(|call| {
-        latest.extend(call.has_tokens().then_some((&call.by, &call.inputs)));
+        if call.has_tokens() {
+            latest.insert(&call.by, &call.inputs);
+        }
         let follows = latest.get(&call.by).zip(input).is_some_and(|(it, input)| **it == [input]);
         let is_related = call.is_change() && (follows || transactions.contains(&call.transaction));
         !call.has_tokens() && (is_related || call.failure.is_some())

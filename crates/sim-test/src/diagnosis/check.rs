@@ -50,7 +50,7 @@ impl Evidence<'_> {
         // The check passed after the first instance had stopped, until its inputs were repeated.
         let stopped = self.stopped(&first.by)?;
         let is_intact = self.checks(stopped, again.at).any(|check| check.failure.is_none());
-        Cause::NonIdempotentWrite.by(&again.by).filter(|_| is_intact)
+        if is_intact { Cause::NonIdempotentWrite.by(&again.by) } else { None }
     }
 
     /// Returns whether both deliveries of an input were followed by writes outside a transaction,
@@ -83,6 +83,6 @@ impl Evidence<'_> {
         let writes_topics = history.batches.iter().any(|batch| batch.by == *by);
         let cause =
             if writes_topics { Cause::CommitBeforeAck } else { Cause::CommitBeforeProcessing };
-        cause.by(by).filter(|_| is_committed)
+        if is_committed { cause.by(by) } else { None }
     }
 }

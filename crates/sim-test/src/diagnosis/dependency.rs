@@ -107,7 +107,7 @@ impl<'a> Evidence<'a> {
             let cause = if is_dual { Cause::DualWrite } else { Cause::MarkerInSeparateTransaction };
             return cause.by(&marker.by);
         }
-        let failed = self.last_failure(input, &done).filter(|_| sent.is_none());
+        let failed = if sent.is_none() { self.last_failure(input, &done) } else { None };
         let failed_at = failed.and_then(|call| call.failure.as_ref()).map(|failure| failure.at);
         // A client that closes may commit what it has fetched, although the error was not ignored.
         let has_continued = self.stopped(done.by).is_none()
@@ -147,7 +147,9 @@ impl<'a> Evidence<'a> {
 
     /// Returns the call for other inputs whose idempotency key made a call have no effect.
     fn reused_key(&self, call: &Call, input: usize) -> Option<&'a Call> {
-        call.idempotency_key.filter(|_| call.rows == Some(0))?;
+        if call.idempotency_key.is_none() || call.rows != Some(0) {
+            return None;
+        }
         self.history.calls.iter().find(|other| {
             (other.idempotency_key, &other.operation) == (call.idempotency_key, &call.operation)
                 && other.has_effect()
@@ -182,7 +184,7 @@ impl<'a> Evidence<'a> {
         let is_final = attempted
             .is_none_or(|at| at < check.at || (at == check.at && !check.is_change()))
             && !self.was_interrupted(done.by);
-        marker.copied().filter(|_| has_result && is_repeated && is_final)
+        if has_result && is_repeated && is_final { marker.copied() } else { None }
     }
 
     /// Returns the failed call that ended the last attempt to process an input.
@@ -341,7 +343,7 @@ impl<'a> Evidence<'a> {
         let is_write = |call: &&Call| call.has_effect() && table.is_written_by(call);
         let is_unfinished = self.history.calls_of(input).filter(is_write).count()
             < self.usual_calls(input).filter(is_write).count();
-        self.explain_loss_by_calls(input, table).filter(|_| is_unfinished)
+        if is_unfinished { self.explain_loss_by_calls(input, table) } else { None }
     }
 
     /// Returns the inputs for which a transaction failed or was repeated, the latest first.
@@ -376,12 +378,11 @@ impl<'a> Evidence<'a> {
         let mut calls = history.calls.iter().filter(|call| destination.is_written_by(call));
         let unfinished = calls.find(|call| call.committed.is_none())?;
         if !self.was_interrupted(&unfinished.by) {
-            return Cause::SwallowedError
-                .by(&unfinished.by)
-                .filter(|_| unfinished.failure.is_some());
+            let has_failed = unfinished.failure.is_some();
+            return if has_failed { Cause::SwallowedError.by(&unfinished.by) } else { None };
         }
         let mut commits = history.commits.iter().filter(|commit| commit.by == unfinished.by);
         let is_passed = commits.any(|commit| commit.at > unfinished.at);
-        Cause::CommitBeforeProcessing.by(&unfinished.by).filter(|_| is_passed)
+        if is_passed { Cause::CommitBeforeProcessing.by(&unfinished.by) } else { None }
     }
 }

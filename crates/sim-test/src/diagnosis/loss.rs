@@ -109,16 +109,14 @@ impl<'a> Evidence<'a> {
             let usual = self.usual_batch(problem.input);
             let commits = usual.is_some_and(|it| self.baseline.commits(process_of(&it.by)));
             let is_first_step = trace.submission.is_some() && trace.records.is_empty();
-            return self
-                .explain_loss_without_commit(problem.input, usual)
-                .filter(|_| !commits || is_first_step);
+            let explanation = self.explain_loss_without_commit(problem.input, usual);
+            return if !commits || is_first_step { explanation } else { None };
         };
         let by = &loss.commit.by;
         let Some(fetched) = loss.fetches.iter().rfind(|fetch| fetch.by == *by).map(|it| it.at)
         else {
-            return Cause::Skipped
-                .by(by)
-                .filter(|_| self.stopped(by).is_none() || loss.fetches.is_empty());
+            let is_skipped = self.stopped(by).is_none() || loss.fetches.is_empty();
+            return if is_skipped { Cause::Skipped.by(by) } else { None };
         };
         let is_opaque = problem.destination == Destination::Sink && loss.attempts.is_empty();
         if is_opaque && let Some(batch) = self.opaque_failure(&loss, fetched) {

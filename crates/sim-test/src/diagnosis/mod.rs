@@ -116,7 +116,7 @@ pub fn diagnose(
     let input = input.or_else(|| evidence.input_for_check().filter(|_| follows_input));
     let table = change.and_then(|change| change.destination.table());
     let race = (cause == Cause::LostUpdate).then(|| evidence.race(table)).flatten();
-    let input = input.filter(|_| race.is_none());
+    let input = if race.is_none() { input } else { None };
     let calls = race.as_ref().map_or_else(|| calls::of(history, input), calls::of_race);
     let mut timeline = timeline::of(history, Instant::ZERO..Instant::FAR, input, problem, calls);
     timeline::add_client_behavior(&mut timeline, cause);

@@ -43,7 +43,7 @@ impl Evidence<'_> {
             }
             // The process may also have lost it on its way to a database.
             let is_direct = usual.is_some() || fetch.is_some();
-            return too_early.by(by).filter(|_| is_interrupted && is_direct);
+            return if is_interrupted && is_direct { too_early.by(by) } else { None };
         };
         let is_discarded =
             attempt.acknowledged().is_some() && history.logged(attempt) == Logged::Absent;
@@ -73,6 +73,6 @@ impl Evidence<'_> {
             (start.offset > record.offset).then_some((name, start))
         });
         let (name, start) = later.min_by_key(|(_, start)| start.at)?;
-        Cause::StartAtEnd.by(name).filter(|_| start.is_at_end)
+        if start.is_at_end { Cause::StartAtEnd.by(name) } else { None }
     }
 }

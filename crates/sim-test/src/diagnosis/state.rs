@@ -35,7 +35,11 @@ impl<'a> Evidence<'a> {
         };
         if is_ahead {
             let again = self.history.inputs.iter().find_map(|trace| deliveries(trace).nth(1))?;
-            return Cause::StateUpdatedTwice.by(&again.by).filter(|_| again.at <= change.at);
+            return if again.at <= change.at {
+                Cause::StateUpdatedTwice.by(&again.by)
+            } else {
+                None
+            };
         }
         let successor = self.successor(0, None).filter(|it| it.at <= change.at)?;
         // A final result that was never written says nothing about the state.
@@ -45,7 +49,7 @@ impl<'a> Evidence<'a> {
                 && self.history.logged(batch) == Logged::Readable
         });
         let is_explained = has_written && self.unread_table(successor).is_none();
-        Cause::StateLost.by(&successor.by).filter(|_| is_explained)
+        if is_explained { Cause::StateLost.by(&successor.by) } else { None }
     }
 
     /// Returns the first delivery, from some input on, to another instance of the process that had

@@ -53,7 +53,9 @@ impl Fault {
     /// Returns `None` unless the fault applies to its kind of call.
     pub fn call_effect(&self) -> Option<CallEffect> {
         use Action::*;
-        self.call.as_ref().filter(|_| Target::CALLS.contains(&self.request))?;
+        if self.call.is_none() || !Target::CALLS.contains(&self.request) {
+            return None;
+        }
         let is_sql = matches!(self.request, Target::SqlCommit | Target::SqlStatement);
         Some(match (self.action, self.when, self.status) {
             (HttpError | Outage, When::Before, Some(400..600)) if self.request == Target::Http => {

@@ -147,7 +147,9 @@ impl Finder {
                 let varint = bytes.iter().rfold(0, |sum, byte| sum << 7 | u64::from(byte & 0x7f));
                 numbers.push(varint);
                 // Avro doubles a positive number.
-                numbers.extend(varint.is_multiple_of(2).then_some(varint / 2));
+                if varint.is_multiple_of(2) {
+                    numbers.push(varint / 2);
+                }
             }
         }
         let input = |number| usize::try_from(number).ok()?.checked_sub(FIRST_TOKEN);

@@ -425,13 +425,13 @@ impl Planner<'_> {
                         essentials.iter().position(|it| *it == (action, when, kind.api));
                     // A broker accepts any sequence number in the first batch of a producer. After
                     // the last batch, no other can fail and thereby hide an ignored error.
-                    let essential = essential.filter(|_| {
-                        position == Position::Middle
-                            || matches!(
-                                (action, position),
-                                (Overtake, Position::First) | (ServerError, Position::Last)
-                            )
-                    });
+                    let is_key_position = matches!(
+                        (action, position),
+                        (_, Position::Middle)
+                            | (Overtake, Position::First)
+                            | (ServerError, Position::Last)
+                    );
+                    let essential = if is_key_position { essential } else { None };
                     let tier = match essential {
                         Some(_) => Tier::Essential,
                         None if api_order < DATA_APIS.len() => Tier::Data,

@@ -289,7 +289,7 @@ impl Search<'_> {
                     .rounds
                     .iter()
                     .any(|it| it.was_restarted || it.miss.is_some() || !it.is_complete);
-            if let Some(recording) = trial.recording.as_ref().filter(|_| !is_kept) {
+            if !is_kept && let Some(recording) = &trial.recording {
                 let _ = std::fs::remove_file(recording);
             }
             for suspect in found {

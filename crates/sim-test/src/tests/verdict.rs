@@ -101,16 +101,12 @@ fn a_duplicate_does_not_hide_the_loss_of_another_output() {
 
 #[test]
 fn a_retry_topic_is_not_a_dead_letter_topic() {
-    let act = |commit| {
-        move |it: &mut Builder| {
-            it.send_to("retry", 0..2, Written).commit(2).fetch_from("retry", 0..2);
-            it.send(0..1, Written).commit_in("retry", commit);
-        }
-    };
     for (commit, expected) in [(1, ".c"), (2, ".L")] {
-        let mut builder = Builder::new();
-        act(commit)(builder.inputs(2).fetch(0..2));
-        assert_eq!(letters(&builder.judge(&copier()).fates), expected);
+        let found = fates(&copier(), 2, |it| {
+            it.send_to("retry", 0..2, Written).commit(2).fetch_from("retry", 0..2);
+            it.send(0..1, Written).commit_in("retry", commit)
+        });
+        assert_eq!(found, expected);
     }
 }
 
@@ -180,17 +176,11 @@ fn the_copy_of_a_retry_is_not_that_of_the_first_attempt() {
 fn a_topic_that_the_application_reads_without_output_is_not_judged_unless_it_has_dead_letters() {
     for (topic, commit, expected) in [("again", 1, "r"), ("again", 0, "c"), ("orders.DLT", 1, "V")]
     {
-        let mut builder = Builder::new();
-        builder
-            .inputs(1)
-            .fetch(0..1)
-            .send_to(topic, 0..1, Written)
-            .commit(1)
-            .fetch_from(topic, 0..1);
-        if commit > 0 {
-            builder.commit_in(topic, commit);
-        }
-        assert_eq!(letters(&builder.judge(&copier()).fates), expected);
+        let found = fates(&copier(), 1, |it| {
+            it.send_to(topic, 0..1, Written).commit(1).fetch_from(topic, 0..1);
+            if commit > 0 { it.commit_in(topic, commit) } else { it }
+        });
+        assert_eq!(found, expected);
     }
 }
 

@@ -173,8 +173,9 @@ impl Injection {
             Step::Signal(signal) => self.signal(trial, instance, signal),
             Step::RecoverRegistry => trial.registry.recover(),
             Step::Disconnect => {
-                let Fault { process, call, .. } = &self.fault;
-                call.iter().for_each(|call| trial.proxies.disconnect(process, &call.dependency));
+                if let Some(call) = &self.fault.call {
+                    trial.proxies.disconnect(&self.fault.process, &call.dependency);
+                }
             }
             Step::Sleep(time) => return Ok(real >= time),
             Step::Exit => return Ok(!is_alive),

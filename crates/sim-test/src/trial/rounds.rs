@@ -321,9 +321,10 @@ impl Run<'_, '_> {
         let needs_warm_up = fault.after_inputs > 1 && fault.request == Api::Produce && !fault.last;
         let is_ready = written >= fault.after_inputs
             && (!needs_warm_up || history.inputs.first().is_some_and(is_warm));
-        if is_ready || written >= self.allowance() {
-            let next = self.injections.iter_mut().find(|it| it.victim.is_none());
-            next.into_iter().for_each(|it| it.arm(self.trial));
+        if (is_ready || written >= self.allowance())
+            && let Some(next) = self.injections.iter_mut().find(|it| it.victim.is_none())
+        {
+            next.arm(self.trial);
         }
     }
 
@@ -420,7 +421,7 @@ impl Run<'_, '_> {
         }
         let has_failed = fault.request == Target::Registry
             && self.trial.registry.traffic().failed > injection.registry_failures;
-        self.trial.history.events.last().filter(|_| has_failed).map(|it| it.instance.clone())
+        if has_failed { Some(self.trial.history.events.last()?.instance.clone()) } else { None }
     }
 
     /// Reads the sink between the end of an instance and the restart. That tells which of the two

@@ -56,8 +56,8 @@ impl Trial<'_> {
             format!(
                 "the application did not listen on the port in PORT, SERVER_PORT and {{http-port}}{others}"
             )
-        } else if let Some(reason) =
-            rejected.min().filter(|_| !history.inputs.iter().any(Trace::is_accepted))
+        } else if !history.inputs.iter().any(Trace::is_accepted)
+            && let Some(reason) = rejected.min()
         {
             let origin = list(test.origins());
             format!(
@@ -66,12 +66,8 @@ impl Trial<'_> {
         } else if history.clients.is_empty() {
             self.explain_no_connection()
         } else if history.inputs.is_empty() && !test.inputs.is_empty() {
-            let others = list(
-                history
-                    .requests
-                    .keys()
-                    .filter_map(|kind| kind.topic.as_ref().filter(|_| kind.api == Api::Fetch)),
-            );
+            let fetches = history.requests.keys().filter(|kind| kind.api == Api::Fetch);
+            let others = list(fetches.filter_map(|kind| kind.topic.as_ref()));
             let reason = match self.unsupported_protocol() {
                 Some(reason) => format!(": {reason}"),
                 None if others.is_empty() => String::new(),

@@ -348,8 +348,9 @@ impl<'a> Supervisor<'a> {
             cluster.expire(history, &instance, expiry);
         }
         let is_clear = self.expiring.is_empty() && !cluster.is_expiring() && !self.is_held;
-        while let Some(process) =
-            self.missing_process().filter(|_| is_clear && now >= self.restart_at)
+        while is_clear
+            && now >= self.restart_at
+            && let Some(process) = self.missing_process()
         {
             // Each instance must read its addresses from the files before they are written again.
             if !self.context.test.templates.is_empty() && !self.have_running_started(history) {

@@ -126,7 +126,7 @@ impl Backend for Resources<'_> {
             || matches!(request, Request::ConsumerGroupHeartbeat(it) if it.member_epoch == 0);
         for name in &subject.groups {
             self.claim_group(name)?;
-            if let Some(group) = self.groups.get_mut(name).filter(|_| is_join) {
+            if is_join && let Some(group) = self.groups.get_mut(name) {
                 group.join = Some(request.clone());
             }
         }
