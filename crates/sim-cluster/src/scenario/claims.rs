@@ -50,6 +50,14 @@ impl ClaimKind {
         alias::claim_key(self.name())
     }
 
+    /// Returns the kind of a claim in scenario syntax, such as `groups.g.skipped = 0`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_claim(claim: &str) -> Option<ClaimKind> {
+        let key = claim.rsplit_once(" = ")?.0.rsplit('.').next()?;
+        ClaimKind::ALL.iter().copied().find(|kind| kind.key() == key)
+    }
+
     /// Combines counts. Waits can overlap, so `Blocked` takes the maximum. Other kinds take the
     /// sum.
     pub fn total(self, counts: impl Iterator<Item = u64>) -> u64 {

@@ -35,7 +35,7 @@ impl AbsenceCause {
     }
 
     /// Returns the verb phrase that follows the process name.
-    const fn words(self) -> &'static str {
+    pub(super) const fn words(self) -> &'static str {
         match self {
             AbsenceCause::Crashed => "crashed",
             AbsenceCause::PowerLost => "lost power",

@@ -19,6 +19,7 @@ use super::latency::Period;
 use super::losses::unclean_election;
 use super::readers::{Group, LateStart, OwnerChange, Poison, ReprocessCause};
 use super::reason::Change;
+use super::statement::group_label;
 use super::written::Acked;
 use super::{DeliveryReport, EndOfRun, Reason, Statement, TopicPartition, counted, length};
 
@@ -59,7 +60,8 @@ impl DeliveryReport {
                 topics.insert(&tp.0);
             }
             statements.extend(causes.into_iter().map(|(missed, (count, topics, tp))| {
-                let summary = format!("group {name} skipped {}", of_topics(count, &topics));
+                let summary =
+                    format!("{} skipped {}", group_label(name), of_topics(count, &topics));
                 let reason = self.explain_skip(end, group, missed, tp);
                 let statement = reason.statement(ClaimKind::Skipped, count, summary);
                 Statement { topic: only(&topics), group: Some(name.to_string()), ..statement }
@@ -227,7 +229,7 @@ impl DeliveryReport {
             Some(change) => self.explain_reprocessing(end, group, change),
             None => self.explain_truncation(end, group).unwrap_or_else(|| rewound(end, group)),
         });
-        let summary = format!("group {name} reprocessed {}", of_topics(count, &topics));
+        let summary = format!("{} reprocessed {}", group_label(name), of_topics(count, &topics));
         Some(Statement {
             topic: only(&topics),
             group: Some(name.into()),

@@ -16,6 +16,7 @@ use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use super::end::Logs;
 use super::reason::Change;
 use super::records::retried;
+use super::statement::group_label;
 use super::{DeliveryReport, EndOfRun, Reason, Statement, TopicPartition, counted, length};
 
 /// The records that a reader has processed in one partition.
@@ -170,7 +171,7 @@ impl Reader<'_> {
 impl DeliveryReport {
     pub(super) fn readers(&self) -> impl Iterator<Item = Reader<'_>> {
         let groups = self.groups.iter().map(|(name, group)| Reader {
-            name: format!("group {name}"),
+            name: group_label(name),
             group: Some(name),
             order: &group.order,
             parts: group.parts.iter().map(|(tp, reader)| (tp, &reader.done)).collect(),

@@ -19,6 +19,7 @@ use super::latency::Period;
 use super::readers::{Group, GroupPosition, ReprocessCause};
 use super::reason::Change;
 use super::standalone::StandaloneConsumer;
+use super::statement::group_label;
 use super::{DeliveryReport, EndOfRun, Reason, Statement, TopicPartition, at, ms, seconds};
 
 /// Shorter waits are not reported, unless a `blocked` claim sets a lower limit.
@@ -129,7 +130,7 @@ impl DeliveryReport {
             Waiter::Group(group, tp) => {
                 let is_poisoned = group.parts.get(*tp).is_some_and(|it| it.poison.is_some());
                 let verb = if is_poisoned { "made no progress in" } else { "read nothing from" };
-                let summary = format!("group {} {verb} {}-{}", group.name, tp.0, tp.1);
+                let summary = format!("{} {verb} {}-{}", group_label(&group.name), tp.0, tp.1);
                 let reason = self.explain_unread(end, group, tp, wait);
                 (summary, Some(*tp), Some(group.name.to_string()), reason)
             }

@@ -87,7 +87,7 @@ impl Finding {
     /// Returns whether the finding violates a claim of this kind.
     #[doc(hidden)]
     pub fn violates(&self, kind: ClaimKind) -> bool {
-        self.is_of_claims() && self.claim.contains(&format!("{} = ", kind.key()))
+        self.is_of_claims() && self.scenario_claim().and_then(ClaimKind::of_claim) == Some(kind)
     }
 
     /// Returns whether a conformance check reports the finding, which need not break any guarantee.

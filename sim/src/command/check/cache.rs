@@ -34,9 +34,8 @@ impl Cache {
 
 /// Returns a report for another group, unless more than its delivery report would be shown.
 fn renamed(mut report: Report, old: &str, new: &str) -> Option<Report> {
-    for it in report.account.iter_mut().filter(|it| it.group.as_deref() == Some(old)) {
-        it.group = Some(new.into());
-        it.what = it.what.replacen(&format!("group {old} "), &format!("group {new} "), 1);
+    for statement in &mut report.account {
+        statement.rename_group(old, new);
     }
     (old == new || super::results::doubt(&report).is_none()).then_some(report)
 }

@@ -120,7 +120,7 @@ impl Trials<'_> {
     /// Makes the storage the cause of a problem that the failure lacks with persistent storage.
     fn attribute_to_storage(&self, statement: &mut Statement, persistent: &Row) -> Option<()> {
         let kind = statement.harm;
-        statement.why = statement.why.replace("lost its disk", "lost its ephemeral storage");
+        statement.describe_wipe_as("lost its ephemeral storage");
         if kind != ClaimKind::Blocked
             && self.run_one(persistent, &[], self.all_seeds())?.worst(kind) == 0
         {
