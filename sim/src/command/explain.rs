@@ -84,7 +84,7 @@ pub fn page_of_test(name: &str, outcome: &mut Outcome) -> String {
     let cluster = outcome.session.take().map(|session| {
         let summary = Vec::from_iter(clients(&session.state()));
         let mut run = RunData::new(session.run, outcome.verdict, None, Some(&[]), None);
-        run.extend_timeline(outcome.story.iter().map(|it| (it.at, &*it.who, &*it.what)));
+        run.extend_timeline(outcome.steps.iter().map(|it| (it.at, &*it.process, &*it.message)));
         page_of_run(name, "", outcome.verdict, "sim test ... --html FILE", &summary, run)
     });
     page_of_application(&outcome.page_data(name, cluster.as_deref()))

@@ -131,11 +131,11 @@ pub fn replay(path: &Path, html: Option<&Path>, json: bool) -> Result<u8, String
     if html.is_some_and(|html| html.canonicalize().ok() == path.canonicalize().ok()) {
         return Err("--html: would overwrite the recording; choose a different file".into());
     }
-    let recording::Replayed { mut session, parted: diverged, is_complete } =
+    let recording::Replayed { mut session, divergence, is_complete } =
         recording::replay(path, html.is_some())?;
     let mut result = session.report("");
     let report = &result.report;
-    let note = match diverged {
+    let note = match divergence {
         Some((before, after)) => format!(
             "the replay diverged from the recording between events {before} and {after}: the code \
              has changed since it was recorded, so the recorded requests may no longer fit"

@@ -72,10 +72,10 @@ fn save(test: &Test, outcome: &mut Outcome, replayed: Option<&Path>) -> std::io:
         File::create_new(&replay)?.write_all(scenario.as_bytes())?;
     }
     let mut text = String::new();
-    for Note { at, who: process, what: line } in outcome.timeline() {
+    for Note { at, process, message } in outcome.timeline() {
         let at = print::seconds(seedlog::time::millis(at.since(seedlog::time::Instant::ZERO)));
         let process = if process.is_empty() { "sim" } else { process };
-        let _ = writeln!(text, "{at:>9} {process} | {line}");
+        let _ = writeln!(text, "{at:>9} {process} | {message}");
     }
     log_file.write_all(text.as_bytes())?;
     outcome.set_files(&replay, Some(&format!("{stem}.log")));
@@ -120,7 +120,7 @@ fn run(test: &Test, args: &TestArgs) -> Result<Outcome, String> {
         detail: if args.verbose { &line } else { &|_| {} },
         is_interrupted: progress::is_interrupted,
     };
-    let outcome = search(test, (args.replay.is_some(), args.html.is_some()), &console);
+    let outcome = search(test, args.replay.is_some(), args.html.is_some(), &console);
     bar.finish_and_clear();
     outcome
 }

@@ -238,7 +238,7 @@ impl ApiRow {
             known.dedup();
             let (api, known) = (self.api.name(), known.join(", "));
             let when = if is_after { " after it took effect" } else { "" };
-            format!("Kafka does not answer {api} with {word}{when}; one of: {known}")
+            format!("Kafka does not respond to {api} with {word}{when}; one of: {known}")
         })
     }
 }

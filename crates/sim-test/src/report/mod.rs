@@ -21,7 +21,7 @@ use crate::search::{Finding, Reruns, Results};
 use crate::spec::{KafkaOptions, Test};
 use crate::trial::{End, Finished, Note};
 use crate::verdict::Violation;
-pub use rows::{coverage_doubt, describe_baseline, describe_rounds, judgment_doubt};
+pub use rows::{describe_baseline, describe_rounds, undecided_by_coverage, undecided_by_judgment};
 
 /// The number of log lines in the text of an undecided test.
 const LAST_LINES: usize = 10;
@@ -45,12 +45,13 @@ pub struct Outcome {
     pub verdict: Verdict,
     /// What held or was violated, or why that is undecided.
     pub summary: String,
-    pub story: Vec<Note>,
+    /// The steps that led to the result.
+    pub steps: Vec<Note>,
     /// The cause, the fix and the files, followed by the coverage.
     pub rows: Vec<(&'static str, String)>,
     /// The output of the application in the trial that is shown.
     pub log: Vec<Note>,
-    /// The cluster of that trial, if it was asked for.
+    /// The cluster of that trial, if it was requested.
     pub session: Option<Session>,
     /// The scenario that repeats that trial, if it needs debugging.
     pub replay: Option<String>,
@@ -60,6 +61,8 @@ pub struct Outcome {
     label: &'static str,
     /// The number of rows that are about the trial.
     trial_rows: usize,
+    /// The number of those that come before its files.
+    advice_rows: usize,
     /// Whether the log and the replay file are those of a trial that shows a problem.
     shows_trial: bool,
     facts: Vec<Fact>,
@@ -84,7 +87,7 @@ impl Outcome {
         Outcome {
             verdict,
             summary: test.redact(&summary),
-            story: Vec::new(),
+            steps: Vec::new(),
             rows: Vec::new(),
             log: Vec::new(),
             session: None,
@@ -92,6 +95,7 @@ impl Outcome {
             further: Vec::new(),
             label: verdict.name(),
             trial_rows: 0,
+            advice_rows: 0,
             shows_trial: false,
             facts: Vec::new(),
             finding: None,
@@ -115,8 +119,8 @@ impl Outcome {
         mut facts: Vec<Fact>,
     ) -> Outcome {
         facts.iter_mut().for_each(|fact| fact.text = test.redact(&fact.text));
-        let note = |fact: &Fact| Note { at: fact.at, who: "".into(), what: fact.line() };
-        self.story = facts.iter().map(note).collect();
+        let note = |fact: &Fact| Note { at: fact.at, process: "".into(), message: fact.line() };
+        self.steps = facts.iter().map(note).collect();
         (self.facts, self.log) = (facts, trial.log.clone());
         (self.replay, self.shows_trial) =
             (Some(test.replay_file(faults)), self.verdict != Verdict::Held);
@@ -161,6 +165,7 @@ impl Outcome {
             outcome.rows.push(("known", issue.text()));
         }
         outcome.rows.push(("fix", cause.fix(*software).into()));
+        outcome.advice_rows = outcome.rows.len();
         if matches!(violation, Violation::Check | Violation::Claim(Kind::Lost)) {
             let text = format!(
                 "the application was then idle for {} s; if it can deliver later than that, \
@@ -230,18 +235,19 @@ impl Outcome {
         is_replay: bool,
         time: Duration,
     ) -> Result<Outcome, String> {
-        let Results { coverage, findings, doubts, sample, .. } = &results;
-        let (mut outcome, trial) = match (findings.first(), doubts.first()) {
+        let Results { coverage, findings, undecided, sample, .. } = &results;
+        let (mut outcome, trial) = match (findings.first(), undecided.first()) {
             (Some(finding), _) => (Outcome::of_finding(test, finding), Some(&finding.trial)),
-            (None, Some(doubt)) => {
-                let mut outcome = Outcome::plain(test, Verdict::Undecided, doubt.reason.clone());
-                outcome.rows.extend(doubt.hints.iter().map(|hint| ("hint", test.redact(hint))));
+            (None, Some(first)) => {
+                let mut outcome = Outcome::plain(test, Verdict::Undecided, first.reason.clone());
+                outcome.rows.extend(first.hints.iter().map(|hint| ("hint", test.redact(hint))));
                 outcome.trial_rows = outcome.rows.len();
-                match &doubt.example {
+                outcome.advice_rows = outcome.rows.len();
+                match &first.example {
                     Some(example) => (outcome.showing_round(test, example), Some(&example.trial)),
                     None => {
                         let trial = sample.as_ref().map(|it| &it.trial);
-                        outcome.replay = trial.map(|_| test.replay_file(&doubt.faults));
+                        outcome.replay = trial.map(|_| test.replay_file(&first.faults));
                         outcome.log = trial.map(|it| it.log.clone()).unwrap_or_default();
                         (outcome, trial)
                     }
@@ -253,12 +259,12 @@ impl Outcome {
         };
         outcome.rows.extend(rows::overview(test, &results));
         if findings.is_empty() || test.options.keep_going {
-            let others = doubts.iter().skip(usize::from(findings.is_empty()));
-            outcome.rows.extend(others.map(|doubt| ("missed", doubt.reason.clone())));
+            let others = undecided.iter().skip(usize::from(findings.is_empty()));
+            outcome.rows.extend(others.map(|it| ("missed", it.reason.clone())));
             outcome.rows.extend(rows::caveats(test, coverage));
             outcome.further.extend(findings.iter().skip(1).map(|it| Outcome::of_finding(test, it)));
             let is_shown =
-                findings.is_empty() && doubts.first().is_some_and(|it| it.example.is_some());
+                findings.is_empty() && undecided.first().is_some_and(|it| it.example.is_some());
             if !is_replay || !is_shown {
                 outcome.further.extend(Outcome::side_notes(test, coverage, !is_shown));
             }
@@ -269,8 +275,8 @@ impl Outcome {
         outcome.totals = Totals { json: totals(coverage, time), grid: page::grid(coverage) };
         let outputs = results.baseline.iter().flat_map(|it| &it.judged).map(ToString::to_string);
         outcome.totals.json.insert("outputs".into(), outputs.collect());
-        let doubts = doubts.iter().map(|doubt| test.redact(&doubt.reason));
-        outcome.totals.json.insert("doubts".into(), doubts.collect());
+        let undecided = undecided.iter().map(|it| test.redact(&it.reason));
+        outcome.totals.json.insert("doubts".into(), undecided.collect());
         let kafka = test.kafka.as_ref().map(|it| it.bootstrap.clone());
         outcome.totals.json.insert("kafka".into(), kafka.into());
         Ok(outcome)
@@ -281,19 +287,15 @@ impl Outcome {
         let rerun = format!("sim test --replay {}{}", shell_word(replay), self.rerun_options);
         let mut rows = vec![("rerun", rerun)];
         rows.extend(log.map(|path| ("log", path.into())));
-        let at = self.rows[..self.trial_rows]
-            .iter()
-            .rposition(|(label, _)| ["fix", "hint"].contains(label));
-        let at = at.map_or(0, |fix| fix + 1);
         self.trial_rows += rows.len();
-        self.rows.splice(at..at, rows);
+        self.rows.splice(self.advice_rows..self.advice_rows, rows);
         (self.replay_path, self.log_path) = (Some(replay.into()), log.map(Into::into));
     }
 
     /// Returns the timeline and the application's output, in the order of their times.
     #[must_use]
     pub fn timeline(&self) -> Vec<&Note> {
-        let mut all: Vec<&Note> = self.story.iter().chain(&self.log).collect();
+        let mut all: Vec<&Note> = self.steps.iter().chain(&self.log).collect();
         all.sort_by_key(|note| note.at);
         all
     }
@@ -301,8 +303,8 @@ impl Outcome {
     /// Returns the verdict, the timeline and the rows of its trial.
     fn trial_text(&self) -> String {
         let mut text = format!("{}: {}\n", self.label, self.summary);
-        for (number, note) in (1..).zip(&self.story).filter(|_| self.verdict != Verdict::Held) {
-            let _ = writeln!(text, "  {number}. {}", note.what);
+        for (number, note) in (1..).zip(&self.steps).filter(|_| self.verdict != Verdict::Held) {
+            let _ = writeln!(text, "  {number}. {}", note.message);
         }
         text + &rows_text(&self.rows[..self.trial_rows])
     }
@@ -324,7 +326,7 @@ impl Outcome {
         if self.shows_trial && self.finding.is_none() && !self.log.is_empty() {
             text += "the application's last output:\n";
             for line in &self.log[self.log.len().saturating_sub(LAST_LINES)..] {
-                let _ = writeln!(text, "  {} | {}", line.who, line.what);
+                let _ = writeln!(text, "  {} | {}", line.process, line.message);
             }
         }
         text
@@ -332,7 +334,7 @@ impl Outcome {
 
     /// Returns the keys about its trial.
     fn trial_json(&self) -> Map<String, Value> {
-        let timeline: Vec<&str> = self.story.iter().map(|note| &*note.what).collect();
+        let timeline: Vec<&str> = self.steps.iter().map(|note| &*note.message).collect();
         let mut json = object(json!({
             "verdict": self.label, "summary": self.summary, "story": timeline, "cause": null,
         }));

@@ -55,7 +55,8 @@ impl Outcome {
             self.inputs.iter().map(|name| json!({ "name": name, "kind": "input" })).collect();
         let mut instances: Vec<_> =
             self.facts.iter().filter_map(|it| it.instance.as_ref()).collect();
-        instances.extend(self.log.first().map(|line| &line.who).filter(|_| self.facts.is_empty()));
+        instances
+            .extend(self.log.first().map(|line| &line.process).filter(|_| self.facts.is_empty()));
         instances.sort_by_key(|name| (name.len(), *name));
         let instances =
             instances.iter().map(|name| json!({ "name": name.to_string(), "kind": "instance" }));
@@ -83,8 +84,9 @@ impl Outcome {
         let first =
             around.saturating_sub(LOG_LINES / 2).min(self.log.len().saturating_sub(LOG_LINES));
         let log = self.log.iter().skip(first).take(LOG_LINES);
-        let log =
-            log.map(|it| json!({ "at_ms": time(it.at), "instance": &*it.who, "text": it.what }));
+        let log = log.map(
+            |it| json!({ "at_ms": time(it.at), "instance": &*it.process, "text": it.message }),
+        );
         let input = self.finding.as_ref().and_then(|finding| finding.diagnosis.input);
         json!({
             "title": self.summary, "rows": rows(&self.rows[..self.trial_rows]),

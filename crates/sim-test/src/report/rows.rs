@@ -14,7 +14,7 @@ use crate::coverage::{Coverage, DeadEnd, Entry, Status};
 use crate::fault::describe_all;
 use crate::history::Destination;
 use crate::roles::Role;
-use crate::search::{Doubt, Results};
+use crate::search::{Results, Undecided};
 use crate::spec::Test;
 use crate::trial::{End, Finished};
 
@@ -113,7 +113,7 @@ pub fn describe_rounds(trial: &Finished, coverage: &Coverage) -> Vec<String> {
 }
 
 /// Returns why a search without a failure shows too little, if it does.
-pub fn coverage_doubt(coverage: &Coverage) -> Option<Doubt> {
+pub fn undecided_by_coverage(coverage: &Coverage) -> Option<Undecided> {
     let covered = number(coverage.entries.iter().filter(|it| it.status.is_covered()).count());
     let essential = coverage.entries.iter().filter(|it| it.case.is_essential);
     let missing: Vec<&Entry> = essential.filter(|it| !it.status.is_covered()).collect();
@@ -128,7 +128,7 @@ pub fn coverage_doubt(coverage: &Coverage) -> Option<Doubt> {
         let stalled = counted(coverage.stalled_trials, "trial");
         let reason =
             format!("{stalled} stalled; after {}, {reason}", describe_all(example.faults()));
-        return Some(Doubt { example: Some(example.clone()), ..Doubt::new(reason) });
+        return Some(Undecided { example: Some(example.clone()), ..Undecided::new(reason) });
     }
     let reason = match missing
         .iter()
@@ -154,13 +154,13 @@ pub fn coverage_doubt(coverage: &Coverage) -> Option<Doubt> {
     let example =
         coverage.missed.clone().filter(|_| missing.iter().any(|it| it.status != Status::Waiting));
     let faults = missing.first().map(|entry| entry.case.faults.clone()).unwrap_or_default();
-    Some(Doubt { example, faults, ..Doubt::new(reason) })
+    Some(Undecided { example, faults, ..Undecided::new(reason) })
 }
 
-/// Returns a doubt if inputs ended in a topic whose purpose is unknown, or a table hides a result.
-pub fn judgment_doubt(coverage: &Coverage) -> Option<Doubt> {
+/// Returns a reason if inputs ended in a topic whose purpose is unknown, or a table hides a result.
+pub fn undecided_by_judgment(coverage: &Coverage) -> Option<Undecided> {
     if let Some(reason) = coverage.blind_spots.first() {
-        return Some(Doubt::new(reason.clone()));
+        return Some(Undecided::new(reason.clone()));
     }
     let DeadEnd { topic, example } = coverage.dead_end.as_ref()?;
     let reason = format!(
@@ -169,7 +169,7 @@ pub fn judgment_doubt(coverage: &Coverage) -> Option<Doubt> {
          --output",
         describe_all(example.faults())
     );
-    Some(Doubt { example: Some(example.clone()), ..Doubt::new(reason) })
+    Some(Undecided { example: Some(example.clone()), ..Undecided::new(reason) })
 }
 
 /// The number of planned faults for one kind of request, and of those that are covered.
@@ -319,7 +319,7 @@ pub fn caveats(test: &Test, coverage: &Coverage) -> Vec<Row> {
     }
     for (kind, seen) in coverage.occurrences.iter().filter(|(_, seen)| seen.faults > 0) {
         let unit = if *kind == Kind::Changed { "output" } else { "input" };
-        let (kind, max) = (kind.key(), counted(number(seen.most), unit));
+        let (kind, max) = (kind.key(), counted(number(seen.max), unit));
         let faults = counted(seen.faults, "fault");
         rows.push((
             "allowed",

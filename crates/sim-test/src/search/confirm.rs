@@ -16,7 +16,7 @@ use crate::coverage::{Coverage, Example};
 use crate::diagnosis::{Cause, Diagnosis};
 use crate::fault::{Action, Fault, describe_all};
 use crate::plan::{Case, Position};
-use crate::report::{describe_rounds, judgment_doubt};
+use crate::report::{describe_rounds, undecided_by_judgment};
 use crate::trial::{End, Finished, Job, Schedule, State, run_with_faults};
 use crate::verdict::{Violation, judge};
 
@@ -289,7 +289,7 @@ impl Search<'_> {
                 .undecided
                 .push(Undecided { example: Some(example(trial)), ..Undecided::new(reason) });
         }
-        results.undecided.extend(judgment_doubt(&results.coverage));
+        results.undecided.extend(undecided_by_judgment(&results.coverage));
         results.undecided.extend(blind_spots(baseline, claims).into_iter().map(Undecided::new));
     }
 }

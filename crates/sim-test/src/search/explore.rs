@@ -17,7 +17,7 @@ use crate::coverage::{Coverage, Example, Status, round_of};
 use crate::diagnosis::{Cause, Diagnosis, diagnose};
 use crate::fault::{Action, Fault};
 use crate::plan::{Plan, SLOW_START, Scope};
-use crate::report::{coverage_doubt, describe_rounds, judgment_doubt, number};
+use crate::report::{describe_rounds, number, undecided_by_coverage, undecided_by_judgment};
 use crate::trial::{Context, Finished, Job, Schedule, State, run_with_faults, silent_member};
 use crate::verdict::{Violation, judge};
 
@@ -251,8 +251,8 @@ impl Search<'_> {
                  at a commit; shorten its commit interval"
             )
         }));
-        results.undecided.extend(judgment_doubt(&results.coverage));
-        results.undecided.extend(coverage_doubt(&results.coverage));
+        results.undecided.extend(undecided_by_judgment(&results.coverage));
+        results.undecided.extend(undecided_by_coverage(&results.coverage));
         results.undecided.extend(reasons.into_iter().map(Undecided::new));
         Ok(())
     }

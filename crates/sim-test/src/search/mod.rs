@@ -149,25 +149,26 @@ fn start_dependencies(
         .map_err(|reason| test.redact(&reason))
 }
 
-/// Tests an application. With `replays`, it runs only the faults of its scenario. With `narrates`,
+/// Tests an application. A replay runs only the faults of its scenario. With `keeps_cluster`,
 /// the outcome has the cluster of one trial.
 ///
 /// # Errors
 /// Returns a one-line message if a command or an input is invalid.
 pub fn search(
     test: &Test,
-    (replays, narrates): (bool, bool),
+    is_replay: bool,
+    keeps_cluster: bool,
     console: &Console<'_>,
 ) -> Result<Outcome, String> {
     let skipped = &Skipped::parse(&test.options.skip)?;
-    let replayed = replays.then(|| replayed_faults(test)).transpose()?;
-    let mode = Mode { skipped, replayed, kafka: None, records: narrates };
+    let replayed = is_replay.then(|| replayed_faults(test)).transpose()?;
+    let mode = Mode { skipped, replayed, kafka: None, records: keeps_cluster };
     let Some(options) = &test.kafka else { return run(test, mode, console) };
     kafka::with_cluster(options, console, |cluster, console| {
         let undecided = kafka::impossible_fault(cluster, replayed.unwrap_or_default());
         if let Some(undecided) = undecided.or_else(|| kafka::ignored_tables(test)) {
             let results = Results { undecided: vec![undecided], ..Results::default() };
-            return Outcome::new(test, results, replays, Duration::ZERO);
+            return Outcome::new(test, results, is_replay, Duration::ZERO);
         }
         run(test, Mode { kafka: Some(cluster), records: false, ..mode }, console)
     })

@@ -10,7 +10,7 @@ use super::builder::*;
 use super::plan::scope;
 use crate::coverage::{Coverage, Status};
 use crate::plan::Plan;
-use crate::report::coverage_doubt;
+use crate::report::undecided_by_coverage;
 use crate::trial::{End, Finished, Job, Miss, Observations, Round, State};
 
 /// Counts a trial with one round.
@@ -61,13 +61,13 @@ fn run_essential(coverage: &mut Coverage, misses: u32) -> u32 {
 #[test]
 fn an_essential_fault_without_an_effect_is_tried_again_and_then_named() {
     let mut coverage = Coverage::new(Plan::new(&copier(), &scope()));
-    assert!(coverage_doubt(&coverage).is_some());
+    assert!(undecided_by_coverage(&coverage).is_some());
     assert_eq!(run_essential(&mut coverage, 2), 3);
-    assert!(coverage_doubt(&coverage).is_none());
+    assert!(undecided_by_coverage(&coverage).is_none());
 
     let mut coverage = Coverage::new(Plan::new(&copier(), &scope()));
     assert_eq!(run_essential(&mut coverage, 3), 3);
-    let reason = coverage_doubt(&coverage).unwrap().reason;
+    let reason = undecided_by_coverage(&coverage).unwrap().reason;
     assert!(
         reason.contains("1 essential fault") && reason.contains("reached no process"),
         "{reason}"

@@ -37,7 +37,7 @@ fn renamed(mut report: Report, old: &str, new: &str) -> Option<Report> {
     for statement in &mut report.account {
         statement.rename_group(old, new);
     }
-    (old == new || super::results::doubt(&report).is_none()).then_some(report)
+    (old == new || super::results::incomplete_reason(&report).is_none()).then_some(report)
 }
 
 #[cfg(test)]

@@ -100,7 +100,7 @@ fn failure(row: &Row) -> Value {
     let mut object = json!({
         "name": row.failure.name,
         "longest_stall_ms": row.longest_stall_ms(),
-        "incomplete": row.doubt().map(|(_, reason)| reason),
+        "incomplete": row.incomplete_reason().map(|(_, reason)| reason),
     });
     for kind in ClaimKind::ALL.iter().filter(|kind| **kind != ClaimKind::Blocked) {
         object[kind.key()] = row.worst(*kind).into();

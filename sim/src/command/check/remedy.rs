@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::cache::Cache;
 use super::clients::Clients;
 use super::failures::Needs;
-use super::results::{Remedy, Risk, Row, SEVERITY, doubt};
+use super::results::{Remedy, Risk, Row, SEVERITY, incomplete_reason};
 use crate::command::parallel;
 use crate::command::verify::{Experiment, Verified, combined, key};
 use crate::delivery::{Fix, Statement, seconds, thousands};
@@ -167,8 +167,8 @@ impl Trials<'_> {
         let mut verified = Verified { fix, seeds: 0, without: 0 };
         for (index, _) in &risk.seen {
             let run = |rows: &[Row]| self.run_one(&rows[*index], &[], self.fresh_seeds(risk));
-            let with =
-                run(&self.persistent).filter(|it| it.worst(kind) == 0 && it.doubt().is_none())?;
+            let with = run(&self.persistent)
+                .filter(|it| it.worst(kind) == 0 && it.incomplete_reason().is_none())?;
             verified.seeds += with.reports.len();
             verified.without += worse_runs(&run(&self.rows)?, &with, kind);
         }
@@ -181,7 +181,9 @@ impl Trials<'_> {
         let mut effects = SideEffects::default();
         for (with, without) in self.run(rows, set, 1..2)?.iter().zip(&self.rows) {
             let name = with.failure.name;
-            if let (Some((_, reason)), None) = (with.doubt(), without.doubt()) {
+            if let (Some((_, reason)), None) =
+                (with.incomplete_reason(), without.incomplete_reason())
+            {
                 effects.texts.push(format!("{name}: the run is incomplete: {reason}"));
             }
             if SEVERITY.iter().all(|kind| worse_runs(with, without, *kind) == 0) {
@@ -242,7 +244,7 @@ impl Trials<'_> {
             };
             let fails = |report: &Report| {
                 report.account.iter().any(|it| counts(&it))
-                    || doubt(report).is_some() && doubt(first).is_none()
+                    || incomplete_reason(report).is_some() && incomplete_reason(first).is_none()
             };
             let so_far = all.last().map(|verified| &verified.fix).or(start).cloned();
             let candidates = |report: &Report| -> Vec<Fix> {

@@ -63,8 +63,8 @@ impl Row {
     }
 
     /// Returns the first run whose results are incomplete, and why.
-    pub fn doubt(&self) -> Option<(u64, String)> {
-        self.reports.iter().find_map(|report| Some((report.seed, doubt(report)?)))
+    pub fn incomplete_reason(&self) -> Option<(u64, String)> {
+        self.reports.iter().find_map(|report| Some((report.seed, incomplete_reason(report)?)))
     }
 
     /// Returns whether a statement is worth a fix. Every failure causes some stall.
@@ -80,7 +80,7 @@ impl Row {
 }
 
 /// Returns why a run did not get to its end, or could not check a claim.
-pub fn doubt(report: &Report) -> Option<String> {
+pub fn incomplete_reason(report: &Report) -> Option<String> {
     let stopped = report.findings.iter().find(|finding| finding.code != "S2");
     match stopped {
         Some(finding) => Some(report.cause().unwrap_or_else(|| finding.detail.clone())),

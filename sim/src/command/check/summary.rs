@@ -187,7 +187,7 @@ impl<'a> Summary<'a> {
         for row in &analysis.rows {
             let name = row.failure.name;
             rows.extend(
-                row.doubt()
+                row.incomplete_reason()
                     .map(|(seed, reason)| ("incomplete", format!("{name}, seed {seed}: {reason}"))),
             );
         }
@@ -271,7 +271,7 @@ impl<'a> Summary<'a> {
             (Verdict::Undecided, "no file configures a consumer".into())
         } else if let Some(reason) = reasons.reduce(|all, next| format!("{all}; {next}")) {
             (Verdict::Undecided, reason)
-        } else if let Some((seed, reason)) = row.doubt() {
+        } else if let Some((seed, reason)) = row.incomplete_reason() {
             (Verdict::Undecided, format!("seed {seed}: {reason}"))
         } else {
             (Verdict::Held, String::new())
@@ -424,7 +424,7 @@ pub fn table(analysis: &Analysis) -> Vec<Vec<Cell>> {
             let found = kinds.iter().filter(|kind| row.worst(**kind) > 0);
             let found = found.map(|kind| format!("{} {}", thousands(row.worst(*kind)), kind.key()));
             match found.reduce(|all, next| format!("{all}, {next}")) {
-                None if row.doubt().is_none() => Cell::plain("-"),
+                None if row.incomplete_reason().is_none() => Cell::plain("-"),
                 text => Cell { text: text.unwrap_or_else(|| "?".into()), is_problem: true },
             }
         };
