@@ -9,6 +9,7 @@ use std::sync::Arc;
 pub use seedlog_sim_run::execute::*;
 
 use super::cli::{RunArgs, RunSelector};
+use super::output::{Output, Report};
 use super::print;
 use super::progress::finish_with_bar;
 use crate::run::Run;
@@ -116,15 +117,17 @@ pub fn command(args: &RunArgs) -> Result<u8, String> {
         }
         None => finish_with_bar(Run::new(&scenario, seed, !args.no_checks)),
     };
-    if args.json {
-        print::out(&format!("{}\n", report.json()));
+    let again = || Run::new(&scenario, seed, true);
+    let text = if args.json {
+        // The text of a violation needs a second run.
+        String::new()
+    } else if args.trace {
+        print::in_full(&report, &events_before(again(), &report))
+    } else if args.verbose {
+        print::in_full(&report, &around(again(), &report))
     } else {
-        let again = Run::new(&scenario, seed, true);
-        print::out(&match (args.trace, args.verbose) {
-            (true, _) => print::in_full(&report, &events_before(again, &report)),
-            (false, true) => print::in_full(&report, &around(again, &report)),
-            (false, false) => print::report(&report, &around(again, &report)),
-        });
-    }
-    Ok(report.verdict.exit_code())
+        print::report(&report, &around(again(), &report))
+    };
+    let output = Output { json: args.json, ..Output::default() };
+    output.write(Report::new(report.verdict, text, report.json()))
 }

@@ -4,9 +4,10 @@ use seedlog_sim_live::SessionReport;
 use seedlog_sim_test::Outcome;
 
 use super::cli::{ExplainArgs, Seeds};
+use super::output::{Output, Report};
+use super::print;
 use super::progress::{INTERRUPTED, catch_ctrl_c, is_interrupted};
 use super::shrink::{self, word};
-use super::{execute, print};
 use crate::analysis::explain::{
     LINES, Options, Row, RunData, explain, page, page_of_application, page_of_run, violations,
 };
@@ -28,11 +29,8 @@ pub fn command(args: &ExplainArgs) -> Result<u8, String> {
         ));
     }
     let whole = shrink::whole(&args.which)?;
-    args.html.as_deref().map(execute::may_write).transpose()?;
-    let target = args.html.as_ref().and_then(|path| path.canonicalize().ok());
-    if target.is_some() && target == args.which.scenario.canonicalize().ok() {
-        return Err("--html: would overwrite the scenario; choose a different file".into());
-    }
+    let output = Output { html: args.html.as_deref(), ..Output::default() };
+    output.check(&[&args.which.scenario])?;
     catch_ctrl_c();
     let explained = explain(
         &whole,
@@ -45,15 +43,11 @@ pub fn command(args: &ExplainArgs) -> Result<u8, String> {
             budget_option: "--budget",
         },
     )?;
-    if let Some(path) = &args.html {
-        let command = format!("{} --html {}", command_of(args), word(path));
-        execute::write(path, &page(&explained, &command))?;
-    }
-    print::out(&explained.print());
-    if let Some(path) = &args.html {
-        eprintln!("open {} in a browser", path.display());
-    }
-    Ok(if is_interrupted() { INTERRUPTED } else { explained.report.verdict.exit_code() })
+    let command = |path| format!("{} --html {}", command_of(args), word(path));
+    let page = output.html.map(|path| page(&explained, &command(path)));
+    let report = Report::new(explained.report.verdict, explained.print(), serde_json::Value::Null);
+    let exit_code = output.write(Report { page, ..report })?;
+    Ok(if is_interrupted() { INTERRUPTED } else { exit_code })
 }
 
 /// Returns the command that reproduces this explanation.

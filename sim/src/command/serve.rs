@@ -9,7 +9,8 @@ use seedlog_sim_live::server::{Options, serve};
 use seedlog_sim_live::{Setup, recording};
 
 use super::cli::{duration, number};
-use super::{execute, explain, print};
+use super::explain;
+use super::output::{Output, Report};
 use crate::run::{Verdict, shell_word};
 use crate::scenario::starter::read_scenario;
 
@@ -127,10 +128,8 @@ pub fn command(args: &ServeArgs) -> Result<u8, String> {
 /// # Errors
 /// Returns a one-line message for the user.
 pub fn replay(path: &Path, html: Option<&Path>, json: bool) -> Result<u8, String> {
-    html.map(execute::may_write).transpose()?;
-    if html.is_some_and(|html| html.canonicalize().ok() == path.canonicalize().ok()) {
-        return Err("--html: would overwrite the recording; choose a different file".into());
-    }
+    let output = Output { json, junit: None, html };
+    output.check(&[path])?;
     let recording::Replayed { mut session, divergence, is_complete } =
         recording::replay(path, html.is_some())?;
     let mut result = session.report("");
@@ -147,18 +146,15 @@ pub fn replay(path: &Path, html: Option<&Path>, json: bool) -> Result<u8, String
             "as recorded, but the recording has no end: its server is running or was killed".into()
         }
     };
-    if let Some(html) = html {
-        let command = [path, html].map(|path| shell_word(&path.display().to_string()));
-        let command = format!("sim replay {} --html {}", command[0], command[1]);
-        execute::write(html, &explain::page_of_served(session.run, &result, &command))?;
-        eprintln!("open {} in a browser", html.display());
-    }
-    if json {
-        result.json["parted"] = diverged.map(|(_, after)| after).into();
-        print::out(&format!("{}\n", result.json));
-    } else {
-        print::out(&format!("{}{note}\n", result.text));
-    }
-    let is_doubtful = diverged.is_some() && report.verdict == Verdict::Held;
-    Ok(if is_doubtful { Verdict::Undecided } else { report.verdict }.exit_code())
+    let page = html.map(|html| {
+        let [path, html] = [path, html].map(|path| shell_word(&path.display().to_string()));
+        explain::page_of_served(session.run, &result, &format!("sim replay {path} --html {html}"))
+    });
+    let verdict =
+        if divergence.is_some() { report.verdict.max(Verdict::Undecided) } else { report.verdict };
+    result.json["parted"] = divergence.map(|(_, after)| after).into();
+    output.write(Report {
+        page,
+        ..Report::new(verdict, format!("{}{note}\n", result.text), result.json)
+    })
 }

@@ -20,7 +20,7 @@ pub struct Report {
     pub verdict: Option<Verdict>,
     pub blocks: Vec<Block>,
     pub suites: Vec<Suite>,
-    /// `Null` if the command has printed an object for each run instead.
+    /// `Null` if the command has no JSON, or prints an object for each run.
     pub json: Value,
     /// An interactive page, which replaces the HTML of the blocks.
     pub page: Option<String>,
