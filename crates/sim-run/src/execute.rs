@@ -8,6 +8,7 @@ use std::sync::{Arc, Once};
 use seedlog_sim_check::panics::take_panic_source;
 use seedlog_sim_cluster::scenario::Scenario;
 
+use crate::cause::Cause;
 use crate::delivery::Reason;
 use crate::run::{Finding, Format, Line, Recording, Report, Run, Trace, Verdict};
 
@@ -89,7 +90,7 @@ pub fn panicked(run: &Run, payload: &(dyn Any + Send)) -> Report {
             format!("{source}, panicked: {message}"),
         ),
     };
-    report.diagnosis = Some(("panic".into(), Reason::new("panic", detail.clone())));
+    report.diagnosis = Some(("panic".into(), Reason::new(Cause::Panic, detail.clone())));
     let finding = Finding {
         code: "panic".into(),
         name: name.into(),

@@ -7,6 +7,7 @@ use seedlog_sim_check::Check;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_world::Fault;
 
+use crate::cause::Cause;
 use crate::delivery::{self, Note, Percentiles, Statement, counted, thousands};
 pub use crate::rows::{list_row, row, unwrapped_row};
 use crate::run::{Finding, Report, Verdict, known_issues};
@@ -117,7 +118,10 @@ fn cause(report: &Report) -> String {
     let is_invariant = report.findings.first().is_some_and(|it| !it.is_of_claims());
     let Some((_, reason)) = &report.diagnosis else { return String::new() };
     // A known issue has its own row.
-    if !is_invariant || report.verdict != Verdict::Violated || reason.cause == "known-issue" {
+    if !is_invariant
+        || report.verdict != Verdict::Violated
+        || reason.cause == Cause::KnownIssue.id()
+    {
         return String::new();
     }
     let fix = Some(reason.cure()).filter(|fix| !fix.is_empty());

@@ -14,6 +14,7 @@ use seedlog::record;
 use seedlog::time::Instant;
 use seedlog_sim_check::TransactionOutcome;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
+use seedlog_sim_run::cause::Cause;
 use seedlog_sim_run::delivery::{Note, Reason, Statement, counted};
 use seedlog_sim_run::run::Run;
 
@@ -52,7 +53,7 @@ struct Progress {
     is_resetting: bool,
     skipped: Ranges,
     /// When and why the first record was skipped.
-    cause: Option<(Instant, Cause)>,
+    cause: Option<(Instant, Skip)>,
     past_fetch: Option<CommitsPastFetch>,
 }
 
@@ -65,7 +66,7 @@ struct CommitsPastFetch {
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Cause {
+enum Skip {
     Commit(Offset),
     Reset(Offset),
     Deleted,
@@ -119,7 +120,7 @@ impl Progress {
         id: PartitionId,
         readers: &[&Fetched],
         to: Offset,
-        cause: Cause,
+        cause: Skip,
     ) {
         let from = self.position.replace(to).unwrap_or(to);
         self.skipped.remove(to.0..i64::MAX);
@@ -131,7 +132,7 @@ impl Progress {
             if self.skipped.count() == 0 {
                 let is_deleted = range.start < checkers(run).deleted(id).0;
                 self.cause =
-                    Some((run.world.now(), if is_deleted { Cause::Deleted } else { cause }));
+                    Some((run.world.now(), if is_deleted { Skip::Deleted } else { cause }));
             }
             self.skipped.insert(range);
         }
@@ -209,7 +210,7 @@ impl Consumed {
                 }
                 if std::mem::take(&mut progress.is_resetting) {
                     let readers = readers(clients, groups, name);
-                    progress.move_to(run, id, &readers, from, Cause::Reset(from));
+                    progress.move_to(run, id, &readers, from, Skip::Reset(from));
                 }
                 progress.skipped.remove(from.0..to.0);
             }
@@ -242,7 +243,7 @@ impl Consumed {
             progress.past_fetch.get_or_insert(first).count += 1;
         }
         progress.is_resetting = false;
-        progress.move_to(run, id, &readers, offset.min(end), Cause::Commit(offset));
+        progress.move_to(run, id, &readers, offset.min(end), Skip::Commit(offset));
     }
 
     /// Returns the partitions that a group has used.
@@ -271,21 +272,17 @@ impl Consumed {
                  first at offset {first}"
             );
             let reason = match cause {
-                Cause::Commit(offset) => {
+                Skip::Commit(offset) => {
                     let text = format!("it committed offset {offset}");
-                    Reason::new("commit-past-fetch", text)
-                        .advise("commit only the offset after the last processed record")
+                    Reason::new(Cause::CommitPastFetch, text)
+                        .advise(Cause::CommitPastFetch.general_fix())
                 }
-                Cause::Reset(offset) => {
+                Skip::Reset(offset) => {
                     let text =
                         format!("it had no committed offset, and started at offset {offset}");
-                    Reason::new("offset-reset", text).advise("set auto.offset.reset=earliest")
+                    Reason::new(Cause::OffsetReset, text).advise(Cause::OffsetReset.general_fix())
                 }
-                Cause::Deleted => {
-                    let text = "the records were deleted before it reached them";
-                    Reason::new("deleted", text)
-                        .advise("raise the retention of the topic, or consume faster")
-                }
+                Skip::Deleted => Reason::from(Cause::Deleted),
             };
             let (topic, group) = (Some(topic.to_string()), Some(group.to_string()));
             let statement = reason.statement(ClaimKind::Skipped, count, summary);

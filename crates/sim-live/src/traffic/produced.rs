@@ -13,6 +13,7 @@ use seedlog::message::produce::{Acks, ProducePartition, ProduceRequest, ProduceR
 use seedlog::record::BatchHeader;
 use seedlog::time::Instant;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
+use seedlog_sim_run::cause::Cause;
 use seedlog_sim_run::delivery::{Reason, Statement, counted, seconds};
 use seedlog_sim_run::run::Run;
 
@@ -254,15 +255,11 @@ impl Partition {
             first.client
         );
         let reason = if first.acks == Acks::Leader {
-            let text = "with acks=1, the leader acknowledged them before any follower had them";
-            Reason::new("acks-1", text).advise("use acks=all with min.insync.replicas=2")
+            Reason::from(Cause::Acks1)
         } else if checkers(run).had_unclean_election(id) {
-            let text = "an unclean election chose a replica that did not have them";
-            Reason::new("unclean-election", text)
-                .advise("set min.insync.replicas=2, and avoid unclean elections")
+            Reason::from(Cause::UncleanElection)
         } else {
-            let text = "every replica that had them lost its copy";
-            Reason::new("copies-lost", text).advise("use three replicas with min.insync.replicas=2")
+            Reason::from(Cause::CopiesLost)
         };
         let (topic, at) = (Some(self.topic.to_string()), Some(first.at));
         Some(Statement { topic, at, ..reason.statement(ClaimKind::Lost, count, summary) })
@@ -289,7 +286,7 @@ impl Partition {
             false => "set enable.idempotence=true",
             true => "let the client retry instead of sending the record again, or deduplicate",
         };
-        let reason = Reason::new("retry", text).advise(fix);
+        let reason = Reason::new(Cause::Retry, text).advise(fix);
         let (topic, at) = (Some(self.topic.to_string()), Some(first.at));
         Some(Statement { topic, at, ..reason.statement(ClaimKind::Doubled, count, summary) })
     }

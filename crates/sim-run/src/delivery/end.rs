@@ -17,6 +17,7 @@ use seedlog_sim_world::ProcessId;
 
 use super::reason::Change;
 use super::{DeliveryReport, Note, Reason, Statement, TopicPartition};
+use crate::cause::Cause;
 
 /// An ID such as `group.instance.id` that several clients share, so that they fence each other.
 pub struct Shared {
@@ -171,7 +172,7 @@ fn fencing_statement(shared: &Shared) -> Statement {
     };
     let unique = Change::new(set.iter().map(ToString::to_string), "");
     let summary = format!("{} fenced each other {times} times", clients.join(" and "));
-    Reason::new("shared-id", text)
+    Reason::new(Cause::SharedId, text)
         .fix_as(&format!("give each client a unique {setting}"), unique)
         .statement(ClaimKind::Fenced, *times, summary)
 }

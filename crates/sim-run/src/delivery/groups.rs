@@ -22,6 +22,7 @@ use super::reason::Change;
 use super::statement::group_label;
 use super::written::Acked;
 use super::{DeliveryReport, EndOfRun, Reason, Statement, TopicPartition, counted, length};
+use crate::cause::Cause;
 
 /// A partition counts as new if it is first assigned more than this long after the group started.
 const SOON: Duration = Duration::from_secs(10);
@@ -123,7 +124,7 @@ impl DeliveryReport {
                     })
                     .fix(end.earliest()),
                 None => latest(
-                    "offset-out-of-range",
+                    Cause::OffsetOutOfRange,
                     "its position was deleted or truncated from the log, and \
                      auto.offset.reset=latest skips to the end",
                 ),
@@ -137,7 +138,7 @@ impl DeliveryReport {
                 );
                 let longer = minutes.saturating_mul(2).max(10_080);
                 let longer = format!("broker.offsets.retention.minutes={longer}");
-                Reason::new("offsets-expired", text)
+                Reason::new(Cause::OffsetsExpired, text)
                     .fix(Change::when(true, longer, ""))
                     .fix(end.earliest())
             }
@@ -147,7 +148,7 @@ impl DeliveryReport {
                     "members discover new partitions only every metadata.max.age.ms={time}, and \
                      auto.offset.reset=latest skips the records written until then"
                 );
-                latest("new-partition", &text)
+                latest(Cause::NewPartition, &text)
             }
             Missed::Deleted => self.explain_deletion(end, name, tp),
             Missed::OffsetReused => {
@@ -159,14 +160,14 @@ impl DeliveryReport {
                         unclean_election(end, id)
                             .reworded(|_| format!("after an unclean election, {text}"))
                     }
-                    Some(_) | None => Reason::new("offsets-reused", text).fix(end.two_copies()),
+                    Some(_) | None => Reason::new(Cause::OffsetsReused, text).fix(end.two_copies()),
                 }
             }
             Missed::CommittedFirst => committed_first(end, name, group),
             Missed::Poison => {
                 let keep = Change::when(true, "group.on-poison=dead-letter", "");
                 Reason::new(
-                    "poison-skipped",
+                    Cause::PoisonSkipped,
                     "the application always fails on them, and skips them",
                 )
                 .fix_as("write such records to a dead-letter topic", keep)
@@ -178,7 +179,7 @@ impl DeliveryReport {
     fn explain_deletion(&self, end: &EndOfRun<'_>, name: &str, tp: &TopicPartition) -> Reason {
         if end.trimmed {
             let text = "a DeleteRecords request deleted them before the group read them";
-            return Reason::new("delete-records", text)
+            return Reason::new(Cause::DeleteRecords, text)
                 .advise("check the group's lag (kafka-consumer-groups) before deleting records");
         }
         let config = end.config(&tp.0);
@@ -188,12 +189,12 @@ impl DeliveryReport {
         let by_time = config.retention.filter(|time| *time <= ages.high() + skew);
         let by_size = config.retention_bytes.filter(|_| by_time.is_none_or(|it| ages.low() < it));
         let (cause, limit) = match (by_time.map(|time| time.as_millis()), by_size) {
-            (None, Some(bytes)) => ("retention-bytes", format!("retention.bytes={bytes}")),
-            (Some(ms), None) => ("retention-ms", format!("retention.ms={ms}")),
+            (None, Some(bytes)) => (Cause::RetentionBytes, format!("retention.bytes={bytes}")),
+            (Some(ms), None) => (Cause::RetentionMs, format!("retention.ms={ms}")),
             (Some(ms), Some(bytes)) => {
-                ("retention", format!("retention.ms={ms} or retention.bytes={bytes}"))
+                (Cause::Retention, format!("retention.ms={ms} or retention.bytes={bytes}"))
             }
-            (None, None) => ("retention", "a temporary retention setting".into()),
+            (None, None) => (Cause::Retention, "a temporary retention setting".into()),
         };
         let is_it = |topic: &Topic, _: &TopicConfig| topic.name == tp.0;
         let raise = |key, value| end.topic_setting(key, value, is_it, "uses more disk space");
@@ -250,7 +251,7 @@ impl DeliveryReport {
              offsets again{}",
             self.data_losses_of_leaders(id)
         );
-        Some(Reason::new("log-truncated", text).fix(end.two_copies()).advise(IDEMPOTENT))
+        Some(Reason::new(Cause::LogTruncated, text).fix(end.two_copies()).advise(IDEMPOTENT))
     }
 
     /// Explains why the next owner of a partition started before the last processed record.
@@ -268,7 +269,7 @@ impl DeliveryReport {
             reason.fix_as(words, end.sync_commits(name)).fix(exact()).advise(IDEMPOTENT)
         };
         if end.work_of(name).is_some_and(|work| work.automatic && work.commit == CommitMode::None) {
-            return commit(Reason::new("no-commit", "its members never commit offsets"));
+            return commit(Reason::new(Cause::NoCommit, "its members never commit offsets"));
         }
         match change.how {
             ReprocessCause::Poison => poison_fixes(format!(
@@ -282,7 +283,7 @@ impl DeliveryReport {
                         format!("{member} crashed at {when} and had been unable to commit: {text}")
                     }),
                     None => commit(Reason::new(
-                        "crash-before-commit",
+                        Cause::CrashBeforeCommit,
                         format!(
                             "{member} crashed at {when} before committing the records it had \
                              processed"
@@ -297,7 +298,7 @@ impl DeliveryReport {
                     "{member} was fenced at {when}: another member has the same group.instance.id"
                 );
                 let unique = ["group.instances=[]", "group.static=true"].map(String::from);
-                Reason::new("shared-id", text)
+                Reason::new(Cause::SharedId, text)
                     .fix_as("give each member a unique group.instance.id", Change::new(unique, ""))
             }
             ReprocessCause::Timeout => self
@@ -311,7 +312,7 @@ impl DeliveryReport {
                 let set = format!("{}=true", end.member_key(name, "commit.before.rejoin"));
                 let on_revoke = Change::when(!end.consumer_of(name).commit_before_rejoin, set, "");
                 let words = "commit when partitions are revoked (onPartitionsRevoked)";
-                commit(Reason::new("rebalance-before-commit", text).fix_as(words, on_revoke))
+                commit(Reason::new(Cause::RebalanceBeforeCommit, text).fix_as(words, on_revoke))
             }
             ReprocessCause::Return => rewound(end, group),
         }
@@ -335,7 +336,7 @@ impl DeliveryReport {
         {
             let silence = outage.within(Period::new(outage.from, end.now));
             let text = format!("{silent}, because {}", outage.describe());
-            return Reason::new("session-timeout", text)
+            return Reason::new(Cause::SessionTimeout, text)
                 .fix(end.longer_session(name, silence))
                 .advise(IDEMPOTENT);
         }
@@ -352,9 +353,9 @@ impl DeliveryReport {
             Some(outage) => uncoordinated(end, &outage.describe()).advise(IDEMPOTENT),
             // No session can time out this early.
             None if change.at < Instant::ZERO + session => {
-                Reason::new("group-recreated", "the group was recreated").advise(IDEMPOTENT)
+                Reason::from(Cause::GroupRecreated).advise(IDEMPOTENT)
             }
-            None => Reason::new("session-timeout", silent + &former().unwrap_or_default())
+            None => Reason::new(Cause::SessionTimeout, silent + &former().unwrap_or_default())
                 .fix(end.longer_session(name, session))
                 .advise(IDEMPOTENT),
         }
@@ -405,7 +406,7 @@ fn without_offset(end: &EndOfRun<'_>, removal: Option<Reason>) -> Reason {
         Some(reason) => reason.reworded(|text| {
             format!("{text}, so a member was removed before the first commit, and {skips}")
         }),
-        None => Reason::new("reset-latest", format!("it had no committed offset, and {skips}")),
+        None => Reason::new(Cause::ResetLatest, format!("it had no committed offset, and {skips}")),
     };
     reason.fix(end.earliest())
 }
@@ -424,17 +425,17 @@ fn committed_first(end: &EndOfRun<'_>, name: &str, group: &Group) -> Reason {
     let early = "their offsets were committed before they were processed";
     let reason = match position {
         Some(CommitPosition::Highest) => Reason::new(
-            "commit-highest",
+            Cause::CommitHighest,
             "members process records concurrently and commit the highest finished offset, even \
              if earlier records are unfinished",
         )
         .fix_as(done.0, done.1),
         Some(CommitPosition::Taken) if !in_background => {
-            Reason::new("commit-queued", format!("{early}, when they were queued for workers"))
+            Reason::new(Cause::CommitQueued, format!("{early}, when they were queued for workers"))
                 .fix_as(done.0, done.1)
         }
         _ if in_background => Reason::new(
-            "background-commit",
+            Cause::BackgroundCommit,
             "enable.auto.commit=true commits records once they are delivered to the application, \
              even if they are unfinished",
         )
@@ -450,7 +451,7 @@ fn committed_first(end: &EndOfRun<'_>, name: &str, group: &Group) -> Reason {
             let is_first = work.is_some_and(|work| work.delivery == MemberDelivery::AtMostOnce);
             let after = Change::when(is_first, "group.delivery=at-least-once", cost)
                 .or_else(|| end.delivery(name, Delivery::AtLeastOnce, cost));
-            Reason::new("commit-before-processing", early)
+            Reason::new(Cause::CommitBeforeProcessing, early)
                 .advise_with("commit after processing", after)
         }
     };
@@ -474,7 +475,7 @@ fn lost_offsets(end: &EndOfRun<'_>, name: &str) -> Option<Reason> {
             "its committed offsets were lost from the offsets topic \
              (offsets.topic.replication.factor={factor})"
         );
-        Reason::new("offsets-lost", text).fix(end.replicated_offsets())
+        Reason::new(Cause::OffsetsLost, text).fix(end.replicated_offsets())
     })
 }
 
@@ -485,24 +486,24 @@ fn rewound(end: &EndOfRun<'_>, group: &Group) -> Reason {
     }
     let text = "its committed offset moved backward: a commit was rejected, or was lost from the \
                offsets topic";
-    Reason::new("offset-rewound", text).advise(IDEMPOTENT)
+    Reason::new(Cause::OffsetRewound, text).advise(IDEMPOTENT)
 }
 
 /// Explains why a consumer read a partition again from its start.
 pub(super) fn truncated(end: &EndOfRun<'_>) -> Reason {
     let text = "its position was truncated from the log, and auto.offset.reset=earliest reads the \
                partition again";
-    Reason::new("offset-out-of-range", text).fix(end.two_copies()).advise(IDEMPOTENT)
+    Reason::new(Cause::OffsetOutOfRange, text).fix(end.two_copies()).advise(IDEMPOTENT)
 }
 
 /// Explains a problem by the outage of a group's coordinator.
 pub(super) fn uncoordinated(end: &EndOfRun<'_>, outage: &str) -> Reason {
     let text = format!("the group's coordinator {outage}");
     match end.replicated_offsets() {
-        None => Reason::new("coordinator-down", text).fix(end.faster_fencing()),
+        None => Reason::new(Cause::CoordinatorDown, text).fix(end.faster_fencing()),
         replicated => {
             let alone = "with offsets.topic.replication.factor=1 no other broker can take over";
-            Reason::new("unreplicated-offsets", format!("{text}, and {alone}")).fix(replicated)
+            Reason::new(Cause::UnreplicatedOffsets, format!("{text}, and {alone}")).fix(replicated)
         }
     }
 }
@@ -521,7 +522,7 @@ pub(super) fn poisoned(tp: &TopicPartition, poison: Option<&Poison>) -> Option<R
 
 fn poison_fixes(text: String) -> Reason {
     let set = |action: &str, cost| Change::when(true, format!("group.on-poison={action}"), cost);
-    Reason::new("poison-record", text)
+    Reason::new(Cause::PoisonRecord, text)
         .fix_as(
             "catch the error and write the record to a dead-letter topic",
             set("dead-letter", ""),
@@ -548,14 +549,14 @@ fn too_slow(end: &EndOfRun<'_>, name: &str) -> Option<Reason> {
             session.as_millis()
         );
         let heartbeats = Change::when(true, "consumer.heartbeat.while.working=true", "");
-        let reason = Reason::new("no-heartbeat-while-working", text)
+        let reason = Reason::new(Cause::NoHeartbeatWhileWorking, text)
             .fix(end.longer_session(name, busy))
             .fix_as("send heartbeats while processing", heartbeats);
         return Some(fewer(reason));
     }
     let limits = [
-        ("max-poll-interval", "max.poll.interval.ms", consumer.max_poll_interval),
-        ("rebalance-timeout", "rebalance.timeout.ms", consumer.rebalance_timeout()),
+        (Cause::MaxPollInterval, "max.poll.interval.ms", consumer.max_poll_interval),
+        (Cause::RebalanceTimeout, "rebalance.timeout.ms", consumer.rebalance_timeout()),
     ];
     let (cause, setting, time) = limits.into_iter().find(|(_, _, time)| busy >= *time)?;
     let mut text = format!("processing took longer than {setting}={}", time.as_millis());

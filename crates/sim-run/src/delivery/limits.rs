@@ -11,6 +11,7 @@ use seedlog_sim_world::ProcessId;
 
 use super::reason::{Change, list};
 use super::{DeliveryReport, EndOfRun, Note, Period, Reason, at, ms, recent, seconds, thousands};
+use crate::cause::Cause;
 
 /// How many throttle periods of a client are remembered.
 const REMEMBERED: usize = 1 << 10;
@@ -90,7 +91,7 @@ impl Limits {
             let higher = limit.saturating_mul(RAISE).min(i64::MAX.unsigned_abs());
             format!("quota.{}={higher}", quota.name())
         });
-        let reason = Reason::new("quota", describe(end, quota, client, throttle))
+        let reason = Reason::new(Cause::Quota, describe(end, quota, client, throttle))
             .fix(Change::new(higher, "the client may use more of each broker's bandwidth"));
         Some(reason.advise("compress the records, or spread them over more brokers"))
     }
@@ -133,7 +134,7 @@ impl Limits {
         let [run, filling] = [end.now, first].map(|it| ms(it.since(Instant::ZERO)).max(1));
         let larger = format!("disk.capacity={}", capacity.saturating_mul(run / filling * 2 + 2));
         Some(
-            Reason::new("disk-full", text)
+            Reason::new(Cause::DiskFull, text)
                 .fix(retention_within(end, capacity))
                 .fix_as("use larger disks", Change::when(true, larger, "")),
         )

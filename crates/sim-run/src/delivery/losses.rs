@@ -15,6 +15,7 @@ use super::end::Logs;
 use super::reason::Change;
 use super::written::Acked;
 use super::{DeliveryReport, EndOfRun, Reason, Statement, TopicPartition, counted, length, were};
+use crate::cause::Cause;
 
 /// The lost records of one partition.
 struct LostRecords<'a> {
@@ -91,7 +92,7 @@ impl DeliveryReport {
             describe_all(&outages)
         );
         let count = u32::try_from(nodes.len() + 1).expect("the replica count fits u32");
-        let reason = Reason::new("replicas-removed", text)
+        let reason = Reason::new(Cause::ReplicasRemoved, text)
             .advise(MOVE_FIRST)
             .fix(end.more_replicas(count).filter(|_| count <= end.scenario.cluster.brokers));
         Some((reason, outages.iter().map(|absence| absence.from).max()))
@@ -110,15 +111,16 @@ impl DeliveryReport {
         let acks = end.scenario.producer.acks;
         let min = end.config(&loss.tp.0).min_insync_replicas;
         let allowed = match acks {
-            AcksSetting::None => {
-                Some(("acks-0", "with acks=0, the producer does not wait for an acknowledgment"))
-            }
+            AcksSetting::None => Some((
+                Cause::Acks0,
+                "with acks=0, the producer does not wait for an acknowledgment",
+            )),
             AcksSetting::Leader => Some((
-                "acks-1",
+                Cause::Acks1,
                 "with acks=1, the leader acknowledges a record before it is replicated",
             )),
             AcksSetting::All => (min <= 1 && was_alone).then_some((
-                "min-isr-1",
+                Cause::MinIsr1,
                 "with acks=all and min.insync.replicas=1, the leader can acknowledge a record \
                  that no other replica has",
             )),
@@ -129,7 +131,7 @@ impl DeliveryReport {
         };
         let disks = damaged.first().map(|first| (describe_all(&damaged), first.from));
         if replicas.len() == 1 && (acks != AcksSetting::None || disks.is_some()) {
-            let reason = Reason::new("single-replica", "the topic has only one replica");
+            let reason = Reason::from(Cause::SingleReplica);
             let event = disks.or_else(|| self.leader_event(end, loss));
             return with_event(reason.fix(end.two_copies()), event);
         }
@@ -141,7 +143,7 @@ impl DeliveryReport {
         if let Some(wiped) = only_copy {
             let allowed = allowed.map(|(_, text)| format!("; {text}")).unwrap_or_default();
             let text = format!("{} as the only in-sync replica{allowed}", wiped.describe());
-            return (Reason::new("lost-disk", text).fix(end.two_copies()), Some(wiped.from));
+            return (Reason::new(Cause::LostDisk, text).fix(end.two_copies()), Some(wiped.from));
         }
         // If the eligible replicas have lost their disks, an operator has to elect another one.
         let is_last_resort = !end.config(&loss.tp.0).unclean_leader_election
@@ -206,9 +208,9 @@ impl DeliveryReport {
             let reason = if lingers * 2 >= missing.len() && !linger.is_zero() {
                 let time = linger.as_millis();
                 let text = format!("{event}, while they waited in its buffer for linger.ms={time}");
-                Reason::new("linger", text).fix(end.no_linger())
+                Reason::new(Cause::Linger, text).fix(end.no_linger())
             } else {
-                Reason::new("unsent", format!("{event}, before a broker had received them"))
+                Reason::new(Cause::Unsent, format!("{event}, before a broker had received them"))
             };
             let faults = end.scenario.faults.iter().enumerate().filter(|(_, fault)| {
                 fault.target == Target::Producer
@@ -236,12 +238,12 @@ pub(super) fn unclean_election(end: &EndOfRun<'_>, id: PartitionId) -> Reason {
     let allows = |id| image.topic_config(id).is_some_and(|it| it.unclean_leader_election);
     if !allows(id.topic) {
         let text = "an operator requested an unclean election of a replica without them";
-        return Reason::new("unclean-election", text)
+        return Reason::new(Cause::UncleanElection, text)
             .advise("wait for an in-sync replica to return");
     }
     let text =
         "unclean.leader.election.enable=true allowed a replica without them to become leader";
-    Reason::new("unclean-election", text).fix(end.topic_setting(
+    Reason::new(Cause::UncleanElection, text).fix(end.topic_setting(
         "unclean.leader.election.enable",
         "false",
         |topic, _| image.names.get(&topic.name).is_some_and(|id| allows(*id)),
@@ -255,11 +257,10 @@ fn all_copies_lost(end: &EndOfRun<'_>, damaged: &[&Absence], replicas: usize) ->
         let text =
             "the next leader had lost them in a power failure before they were flushed to disk";
         let is_lazy = |_: &Topic, config: &TopicConfig| config.flush_messages > 1;
-        return Reason::new("power-loss", text)
+        return Reason::new(Cause::PowerLoss, text)
             .advise("put brokers on independent power supplies")
             .fix(end.topic_setting("flush.messages", "1", is_lazy, "slow"));
     }
     let count = u32::try_from(replicas + 1).expect("the replica count fits u32");
-    Reason::new("all-copies-lost", "every replica that could be elected had lost its copy")
-        .fix(end.more_replicas(count))
+    Reason::from(Cause::AllCopiesLost).fix(end.more_replicas(count))
 }

@@ -8,6 +8,7 @@ use seedlog_sim_world::value::print_duration;
 
 use super::readers::Group;
 use super::{DeliveryReport, EndOfRun, Period, Statement, counted, length, ms, seconds};
+use crate::cause::Cause;
 
 /// A line of the delivery report that no claim limits.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,10 +54,10 @@ impl DeliveryReport {
                 notes.push(Note { kind: "dead-letter", text });
             }
         }
-        if statements.iter().all(|statement| statement.cause != "below-min-isr") {
+        if statements.iter().all(|statement| statement.cause != Cause::BelowMinIsr.id()) {
             notes.extend(self.min_isr_note(end));
         }
-        if statements.iter().all(|statement| statement.cause != "quota") {
+        if statements.iter().all(|statement| statement.cause != Cause::Quota.id()) {
             notes.extend(self.limits.notes(end));
         }
         notes.extend(self.unguaranteed(end));

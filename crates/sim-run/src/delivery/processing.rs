@@ -18,6 +18,7 @@ use super::reason::Change;
 use super::records::retried;
 use super::statement::group_label;
 use super::{DeliveryReport, EndOfRun, Reason, Statement, TopicPartition, counted, length};
+use crate::cause::Cause;
 
 /// The records that a reader has processed in one partition.
 #[derive(Clone, Debug, Default)]
@@ -205,7 +206,7 @@ impl DeliveryReport {
                            records of aborted transactions";
                 let records = counted(count, "aborted record");
                 let summary = format!("{} processed {records} of {topic}", reader.name);
-                let statement = Reason::new("read-uncommitted", text)
+                let statement = Reason::new(Cause::ReadUncommitted, text)
                     .fix(Change::when(true, format!("{key}=read_committed"), cost))
                     .statement(ClaimKind::Aborted, count, summary);
                 statements.push(reader.scoped(topic, statement));
@@ -226,7 +227,7 @@ impl DeliveryReport {
                         retried(end, ClaimKind::Reordered, false)
                     }
                     Disorder::Log => Reason::new(
-                        "application-output",
+                        Cause::ApplicationOutput,
                         "the application that writes the topic wrote them again or out of order",
                     ),
                 };
@@ -253,19 +254,20 @@ fn concurrent(end: &EndOfRun<'_>, group: &str) -> Reason {
     if let Some((index, _)) = end.app_of(group).filter(|(_, app)| !app.config.ordered) {
         let text = "with ordered=false, records with the same key are processed concurrently";
         let ordered = Change::when(true, format!("app.{index}.ordered=true"), "lower throughput");
-        return Reason::new("concurrent-workers", text).fix(ordered);
+        return Reason::new(Cause::ConcurrentWorkers, text).fix(ordered);
     }
     match end.work_of(group).and_then(|work| work.workers).filter(|it| it.count > 1) {
         Some(workers) => {
             let text = format!("{} workers take records regardless of their keys", workers.count);
-            Reason::new("concurrent-workers", text)
+            Reason::new(Cause::ConcurrentWorkers, text)
                 .advise("give all records of a key to the same worker")
                 .fix_as("use one worker", Change::when(true, "group.workers=1", "lower throughput"))
         }
         None => {
             let text = "the partition was read again from an earlier offset, or its previous owner \
                        was still processing";
-            Reason::new("owner-changed", text).advise("ignore records older than the stored state")
+            Reason::new(Cause::OwnerChanged, text)
+                .advise("ignore records older than the stored state")
         }
     }
 }
@@ -278,8 +280,7 @@ fn moved(end: &EndOfRun<'_>, topic: &TopicName) -> Reason {
     let Some((index, declared)) = grown else {
         let is_other = end.scenario.producer.partitioner != Partitioner::Murmur2;
         let by_key = Change::when(is_other, "producer.partitioner=murmur2", "");
-        return Reason::new("partitioner", "the producer does not choose the partition by key")
-            .advise_with("partition by key", by_key);
+        return Reason::from(Cause::Partitioner).advise_with("partition by key", by_key);
     };
     let text = format!(
         "the topic grew from {} to {now} partitions, so keys moved to other partitions while \
@@ -287,7 +288,7 @@ fn moved(end: &EndOfRun<'_>, topic: &TopicName) -> Reason {
         declared.partitions
     );
     let set = format!("topics.{index}.partitions={now}");
-    Reason::new("partitions-added", text)
+    Reason::new(Cause::PartitionsAdded, text)
         .advise("stop the producers and let consumers catch up before adding partitions")
         .fix_as(
             &format!("create the topic with {now} partitions"),

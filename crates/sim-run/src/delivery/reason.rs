@@ -3,6 +3,7 @@
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 
 use super::{Fix, Statement};
+use crate::cause::Cause;
 
 /// A change to the scenario. It yields both a [`Fix`] and the text that suggests it.
 #[derive(Clone, Debug)]
@@ -77,8 +78,8 @@ pub struct Reason {
 
 impl Reason {
     #[doc(hidden)]
-    pub fn new(cause: &'static str, text: impl Into<String>) -> Reason {
-        Reason { cause, why: text.into(), fixes: Vec::new(), mitigations: Vec::new() }
+    pub fn new(cause: impl Into<&'static str>, text: impl Into<String>) -> Reason {
+        Reason { cause: cause.into(), why: text.into(), fixes: Vec::new(), mitigations: Vec::new() }
     }
 
     /// Adds a change, if it applies to the scenario.
@@ -132,6 +133,15 @@ impl Reason {
             why: self.why,
             cause: self.cause,
             fixes: self.fixes,
+        }
+    }
+}
+
+impl From<Cause> for Reason {
+    fn from(cause: Cause) -> Reason {
+        match (Reason::new(cause, cause.text()), cause.general_fix()) {
+            (reason, "") => reason,
+            (reason, fix) => reason.advise(fix),
         }
     }
 }

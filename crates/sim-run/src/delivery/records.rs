@@ -16,6 +16,7 @@ use super::end::Logs;
 use super::reason::Change;
 use super::written::{Failure, Records};
 use super::{DeliveryReport, EndOfRun, Period, Reason, Statement, counted, length, were};
+use crate::cause::Cause;
 
 /// A `retries` value of at least this counts as unlimited.
 pub(super) const SOME_RETRIES: u32 = 1_000;
@@ -65,7 +66,7 @@ impl DeliveryReport {
             let longer = Change::when(twice(time) > time.as_millis(), longer, "sends wait longer");
             match limited.or_else(|| self.without_replicas(end, failure.at)) {
                 Some(reason) => reason.reworded(|text| format!("{text}; {expired}")).fix(longer),
-                None => Reason::new("send-timeout", expired).fix(longer).advise(RESEND),
+                None => Reason::new(Cause::SendTimeout, expired).fix(longer).advise(RESEND),
             }
         });
         let mut ids = self.written.parts.keys().filter_map(|tp| self.id(tp));
@@ -127,7 +128,7 @@ impl DeliveryReport {
                 let feeds = feeds.filter(|(_, feed)| feed.repeat.numerator > 0);
                 let once = Change::new(feeds.map(|(at, _)| format!("feed.{at}.repeat=0/1")), "");
                 let text = format!("the application sent acknowledged records again; {uncovered}");
-                let reason = Reason::new("application-resend", text)
+                let reason = Reason::new(Cause::ApplicationResend, text)
                     .advise(advice)
                     .fix_as("never resend an acknowledged record", once);
                 statements.push(written(reason, ClaimKind::Doubled, topic, records));
@@ -139,7 +140,7 @@ impl DeliveryReport {
                 let text = format!(
                     "the application sent records again whose outcome was unknown; {uncovered}"
                 );
-                Reason::new("application-retry", text).advise(advice)
+                Reason::new(Cause::ApplicationRetry, text).advise(advice)
             } else {
                 continue;
             };
@@ -214,7 +215,7 @@ pub(super) fn retried(end: &EndOfRun<'_>, kind: ClaimKind, has_lost: bool) -> Re
                 "the producer retried sends that got no response, and with {setting} brokers \
                  cannot detect the duplicates"
             );
-            return Reason::new("no-idempotence", text).fix(end.idempotence());
+            return Reason::new(Cause::NoIdempotence, text).fix(end.idempotence());
         }
         let (name, many) = ("max.in.flight.requests.per.connection", producer.max_in_flight > 1);
         let text = match many {
@@ -226,30 +227,30 @@ pub(super) fn retried(end: &EndOfRun<'_>, kind: ClaimKind, has_lost: bool) -> Re
             false => format!("with {setting}, brokers accept a request that arrives late"),
         };
         let one = Change::when(many, format!("producer.{name}=1"), "lower throughput");
-        return Reason::new("no-idempotence", text).fix(end.idempotence()).fix(one);
+        return Reason::new(Cause::NoIdempotence, text).fix(end.idempotence()).fix(one);
     }
     if has_lost {
         let text = "the partition lost committed records, and with them the sequence numbers that \
                    brokers check retries against";
-        Reason::new("producer-state-lost", text).fix(end.two_copies())
+        Reason::new(Cause::ProducerStateLost, text).fix(end.two_copies())
     } else if producer.sequence_restart == SequenceRestart::All {
         let text = "after an error in one partition, this client (librdkafka; here \
                    producer.sequence.restart=all) resends records of other partitions with new \
                    sequence numbers, so brokers cannot detect the duplicates";
         let java = Change::when(true, "producer.producer.sequence.restart=partition", "");
-        Reason::new("sequence-restart", text)
+        Reason::new(Cause::SequenceRestart, text)
             .advise("deduplicate by ID in consumers")
             .fix_as("use the Java client", java)
     } else if kind == ClaimKind::Doubled && end.checkers.are_doubles_excused() {
         let text = "the network delivered a request twice (network.duplicate, which TCP never \
                    does), and the producer received only the response that rejected the copy";
-        Reason::new("network-duplicate", text).fix(Change::when(
+        Reason::new(Cause::NetworkDuplicate, text).fix(Change::when(
             true,
             "network.duplicate=0/1",
             "as on a real network",
         ))
     } else {
-        Reason::new("unknown", "this happened even though the producer is idempotent")
+        Reason::new(Cause::Unknown, "this happened even though the producer is idempotent")
     }
 }
 
@@ -277,13 +278,13 @@ fn failed_early(end: &EndOfRun<'_>, Failure { error, after, .. }: Failure) -> Op
     } else if is_early && error != ErrorCode::RequestTimedOut {
         let after = super::seconds(super::ms(after));
         let text = format!("the client cannot retry the error; last error, after {after}: {error}");
-        return Some(Reason::new("fatal-error", text).advise(RESEND));
+        return Some(Reason::new(Cause::FatalError, text).advise(RESEND));
     } else {
         return None;
     };
     let cost = "sends wait longer";
     let more = Change::when(config.acks != AcksSetting::None, "producer.retries=2147483647", cost);
-    Some(Reason::new("retries-exhausted", text).fix(more).advise(RESEND))
+    Some(Reason::new(Cause::ProducerRetriesExhausted, text).fix(more).advise(RESEND))
 }
 
 fn too_large(end: &EndOfRun<'_>) -> Reason {
@@ -300,5 +301,5 @@ fn too_large(end: &EndOfRun<'_>) -> Reason {
         end.topic_setting("max.message.bytes", &batch.to_string(), is_small, ""),
     ]);
     let text = format!("the records exceed a size limit ({})", ErrorCode::MessageTooLarge);
-    Reason::new("record-too-large", text).fix(larger).advise("send smaller records")
+    Reason::new(Cause::RecordTooLarge, text).fix(larger).advise("send smaller records")
 }

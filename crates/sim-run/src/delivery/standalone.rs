@@ -19,6 +19,7 @@ use super::written::Written;
 use super::{
     ByPartition, DeliveryReport, EndOfRun, Reason, Statement, TopicPartition, counted, length,
 };
+use crate::cause::Cause;
 
 #[derive(Clone, Debug)]
 pub struct StandaloneConsumer {
@@ -176,7 +177,7 @@ impl DeliveryReport {
                 let text = "it has no group and no committed offset, and auto.offset.reset=latest \
                            skips existing records";
                 let summary = format!("{name} skipped {}", counted(skipped, "record"));
-                let reason = Reason::new("reset-latest", text).fix(end.earliest());
+                let reason = Reason::new(Cause::ResetLatest, text).fix(end.earliest());
                 statements.push(reason.statement(ClaimKind::Skipped, skipped, summary));
             }
             let mut again = |count, reason: Reason| {
@@ -188,7 +189,7 @@ impl DeliveryReport {
                     "it has no group and no committed offset, so it started over after each crash";
                 let members = format!("group.members={}", end.scenario.workload.consumers);
                 let group = Change::new([members, "group.commit=sync".into()], "");
-                let reason = Reason::new("no-group", text);
+                let reason = Reason::new(Cause::NoGroup, text);
                 again(consumer.repeated, reason.fix_as("set a group.id and commit offsets", group));
             }
             if consumer.rewound > 0 {

@@ -21,6 +21,7 @@ use super::reason::Change;
 use super::standalone::StandaloneConsumer;
 use super::statement::group_label;
 use super::{DeliveryReport, EndOfRun, Reason, Statement, TopicPartition, at, ms, seconds};
+use crate::cause::Cause;
 
 /// Shorter waits are not reported, unless a `blocked` claim sets a lower limit.
 const LONG: Duration = Duration::from_secs(10);
@@ -117,8 +118,9 @@ impl DeliveryReport {
             Waiter::Sender(name) => {
                 let reason = self.without_replicas(end, wait.from + wait.length() / 2);
                 let outage = || self.absences.of(name, wait).map(Absence::describe);
-                let reason =
-                    reason.or_else(|| Some(Reason::new("client-down", outage()?))).or_else(|| {
+                let reason = reason
+                    .or_else(|| Some(Reason::new(Cause::ClientDown, outage()?)))
+                    .or_else(|| {
                         partitions(end).find_map(|tp| {
                             let reason = self.explain_unwritten(end, &tp, wait)?;
                             Some(reason.reworded(|text| format!("{}-{}: {text}", tp.0, tp.1)))
@@ -138,7 +140,7 @@ impl DeliveryReport {
                 let outage = self.absences.of(&consumer.name, wait);
                 let reason = self
                     .explain_uncommitted(end, "", tp, wait)
-                    .or_else(|| Some(Reason::new("client-down", outage?.describe())))
+                    .or_else(|| Some(Reason::new(Cause::ClientDown, outage?.describe())))
                     .or_else(|| self.explain_unserved(end, tp, wait, wait.length() / 8))
                     .unwrap_or_else(|| self.absent(end, wait));
                 let summary = format!("{} read nothing from {}-{}", consumer.name, tp.0, tp.1);
@@ -150,7 +152,7 @@ impl DeliveryReport {
         let reason = stall.unwrap_or(reason);
         // If the last sends fail, the wait continues after its cause has ended.
         let start = Period { from: wait.from, to: wait.to.min(wait.from + LONG) };
-        let period = if reason.cause == "unknown" { start } else { wait };
+        let period = if reason.cause == Cause::Unknown.id() { start } else { wait };
         let limited = |wait| self.explain_limit(end, waiter, tp, wait);
         let reason = limited(wait).or_else(|| limited(period)).unwrap_or(reason);
         let count = ms(wait.length());
@@ -173,7 +175,7 @@ impl DeliveryReport {
                    transaction.state.log.min.isr=2";
         let set = ["broker.transaction.state.log.replication.factor=3", "cluster.brokers=3"];
         let more = Change::new(set.map(String::from), "an existing topic needs a reassignment");
-        is_cause.then(|| Reason::new("transaction-log-min-isr", text).fix(more))
+        is_cause.then(|| Reason::new(Cause::TransactionLogMinIsr, text).fix(more))
     }
 
     /// Explains a wait by full disks or by a quota.
@@ -207,16 +209,16 @@ impl DeliveryReport {
         let outages = self.absences.all_during(wait, end.is_server);
         let linger = end.scenario.producer.linger;
         if !outages.is_empty() {
-            Reason::new("server-down", describe_all(&outages))
+            Reason::new(Cause::ServerDown, describe_all(&outages))
         } else if linger * 2 >= wait.length() {
             let text = format!("the producer waits linger.ms={} for a batch", linger.as_millis());
-            Reason::new("linger", text).fix(end.no_linger())
+            Reason::new(Cause::Linger, text).fix(end.no_linger())
         } else if end.network {
-            Reason::new("network", "the network lost or delayed messages")
+            Reason::from(Cause::Network)
         } else {
             let text =
                 "no server was down and the network lost no messages; check the timeout settings";
-            Reason::new("unknown", text)
+            Reason::new(Cause::Unknown, text)
         }
     }
 }
@@ -248,7 +250,7 @@ impl DeliveryReport {
             let text = format!("{topic}-{partition} had no available replica: {outages}");
             let count = u32::try_from(replicas.len() + 1).ok()?.max(USUAL_REPLICAS);
             let nodes = replicas.iter().filter_map(|it| end.view.cluster.node(*it));
-            let reason = Reason::new("no-replica", text);
+            let reason = Reason::new(Cause::NoReplica, text);
             return Some(match nodes.filter(|node| end.gone.contains(node)).count() {
                 0 if replicas.len() == 1 => reason.fix(end.more_replicas(count)),
                 0 => reason.advise(ONE_AT_A_TIME).fix(end.more_replicas(count)),
@@ -292,7 +294,8 @@ impl DeliveryReport {
     ) -> Option<Reason> {
         let id = self.id(tp)?;
         let middle = wait.from + wait.length() / 2;
-        let offline = self.too_few_replicas(end, tp, middle).filter(|it| it.cause == "no-replica");
+        let offline =
+            self.too_few_replicas(end, tp, middle).filter(|it| it.cause == Cause::NoReplica.id());
         let waits_for_all = end.scenario.producer.acks == AcksSetting::All;
         let below = || if waits_for_all { self.explain_min_isr(end, id, wait) } else { None };
         if let Some(reason) = offline.or_else(below) {
@@ -309,7 +312,7 @@ impl DeliveryReport {
                 let lag = end.scenario.broker.replica_lag_time_max;
                 let cost = "slow replicas leave the ISR sooner";
                 let sooner = end.shorter("broker.replica.lag.time.max.ms", lag, cost);
-                let reason = Reason::new("follower-down", text);
+                let reason = Reason::new(Cause::FollowerDown, text);
                 // The controller also removes a replica from the ISR when it fences its broker.
                 if wait.length() >= lag {
                     reason.fix(sooner)
@@ -323,7 +326,9 @@ impl DeliveryReport {
             }
             ref several => {
                 let text = format!("several of its replicas failed: {}", describe_all(several));
-                Reason::new("replicas-down", text).advise(ONE_AT_A_TIME).fix(end.faster_fencing())
+                Reason::new(Cause::ReplicasDown, text)
+                    .advise(ONE_AT_A_TIME)
+                    .fix(end.faster_fencing())
             }
         })
     }
@@ -354,7 +359,7 @@ impl DeliveryReport {
             Some(since) if is_silent && since + (timeout + CONNECT_TIMEOUT) * 2 < wait.to => {
                 let rest = "the cause of the rest of the wait is unknown";
                 Reason::new(
-                    "unknown",
+                    Cause::Unknown,
                     format!("{text}; a new leader was elected at {}; {rest}", at(since)),
                 )
             }
@@ -366,13 +371,13 @@ impl DeliveryReport {
                     timeout.as_millis()
                 );
                 let sooner = end.shorter(key, timeout, "causes more retries to slow brokers");
-                Reason::new("request-timeout", text).fix(sooner)
+                Reason::new(Cause::RequestTimeout, text).fix(sooner)
             }
             None if gone.from + session * 2 < wait.to || (end.replicas)(id).len() == 1 => {
                 let text = format!("{text}, and no other replica could be elected");
-                Reason::new("no-leader", text).fix(end.more_replicas(USUAL_REPLICAS))
+                Reason::new(Cause::NoLeader, text).fix(end.more_replicas(USUAL_REPLICAS))
             }
-            Some(_) | None => Reason::new("leader-down", text).fix(end.faster_fencing()),
+            Some(_) | None => Reason::new(Cause::LeaderDown, text).fix(end.faster_fencing()),
         }
     }
 }
@@ -396,7 +401,7 @@ fn below_minimum(
     replicas: usize,
     down: usize,
 ) -> Reason {
-    let reason = Reason::new("below-min-isr", text);
+    let reason = Reason::new(Cause::BelowMinIsr, text);
     let down = down.max(replicas + 1 - min.min(replicas));
     let more = u32::try_from(min + down).ok().and_then(|count| end.more_replicas(count));
     if min < replicas {
@@ -439,7 +444,9 @@ impl DeliveryReport {
             timeout,
             "longer transactions are aborted",
         );
-        Some(Reason::new("open-transaction", text).advise("keep transactions short").fix(sooner))
+        Some(
+            Reason::new(Cause::OpenTransaction, text).advise("keep transactions short").fix(sooner),
+        )
     }
 
     /// Explains a wait of consumers by the state of the partition, if it lasted at least `least`.
@@ -481,7 +488,7 @@ impl DeliveryReport {
             let coordinator = coordinator.map(|it| uncoordinated(end, &it.describe()));
             // A group keeps reading while its coordinator fails over.
             match coordinator {
-                Some(reason) if reason.cause == "unreplicated-offsets" => Some(reason),
+                Some(reason) if reason.cause == Cause::UnreplicatedOffsets.id() => Some(reason),
                 coordinator => unserved.or(coordinator),
             }
         };
@@ -540,7 +547,7 @@ impl DeliveryReport {
                 None => vec![format!("workload.consumers={consumers}"), "group.members=2".into()],
             };
             return Some(
-                Reason::new("only-member", text)
+                Reason::new(Cause::OnlyMember, text)
                     .fix_as("add a second member", Change::new(set, "")),
             );
         }
@@ -553,7 +560,7 @@ impl DeliveryReport {
             "{member} crashed at {when}, and its partitions are reassigned only after {name} \
              ({time})"
         );
-        Some(Reason::new("member-crash", text).fix(end.shorter_session(group)))
+        Some(Reason::new(Cause::MemberCrash, text).fix(end.shorter_session(group)))
     }
 
     /// Explains a wait by several stopped members, each of which cost a session timeout.
@@ -566,7 +573,7 @@ impl DeliveryReport {
              reassigned only after {name} \
              ({time})"
         );
-        (times > 1).then(|| Reason::new("member-crash", text).fix(end.shorter_session(group)))
+        (times > 1).then(|| Reason::new(Cause::MemberCrash, text).fix(end.shorter_session(group)))
     }
 
     /// Explains a wait by any outage of the group's members.
@@ -576,7 +583,7 @@ impl DeliveryReport {
         let is_abrupt = outages.iter().any(|absence| absence.how != AbsenceCause::Stopped);
         let sooner = if is_abrupt { end.shorter_session(group) } else { None };
         (!outages.is_empty())
-            .then(|| Reason::new("member-down", describe_all(&outages)).fix(sooner))
+            .then(|| Reason::new(Cause::MemberDown, describe_all(&outages)).fix(sooner))
     }
 
     /// Explains a wait by a rebalance that ended with the session of a member that failed earlier.
@@ -593,7 +600,7 @@ impl DeliveryReport {
             absence.describe()
         );
         (absence.how != AbsenceCause::Stopped)
-            .then(|| Reason::new("member-crash", text).fix(end.shorter_session(group)))
+            .then(|| Reason::new(Cause::MemberCrash, text).fix(end.shorter_session(group)))
     }
 
     /// Explains a wait by members that were repeatedly removed, so that others restarted at the
@@ -633,7 +640,7 @@ fn explain_undiscovered(
             time.as_millis()
         );
         let key = end.member_key(&group.name, "metadata.max.age.ms");
-        Reason::new("new-partition", text).fix(end.shorter(&key, time, "more requests"))
+        Reason::new(Cause::NewPartition, text).fix(end.shorter(&key, time, "more requests"))
     })
 }
 
@@ -645,7 +652,7 @@ fn explain_slow(end: &EndOfRun<'_>, name: &str) -> Option<Reason> {
     let text = format!(
         "its members were still processing earlier records, which takes up to {time} {each}"
     );
-    let reason = Reason::new("slow-processing", text).advise("speed up processing");
+    let reason = Reason::new(Cause::SlowProcessing, text).advise("speed up processing");
     Some(reason.fix_as("run one member for each partition", end.more_members(name)))
 }
 
@@ -658,6 +665,6 @@ fn explain_joining(end: &EndOfRun<'_>, group: &Group, wait: Period) -> Option<Re
     is_first.then(|| {
         let text = format!("a new group waits {setting}={} for more members", delay.as_millis());
         let none = Change::when(!delay.is_zero(), format!("broker.{setting}=0"), "more rebalances");
-        Reason::new("initial-rebalance", text).fix(none)
+        Reason::new(Cause::InitialRebalance, text).fix(none)
     })
 }

@@ -8,6 +8,7 @@ use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_world::Fault;
 
 use super::{Finding, Report};
+use crate::cause::Cause;
 use crate::delivery::{Reason, Statement};
 
 /// Returns whether a finding says that clients did not finish their work.
@@ -27,26 +28,29 @@ pub(super) fn of_invariant(
     if let [defect] = defects[..] {
         let (id, rule) = (defect.id(), rule(*defect));
         let text = format!("the scenario turns on the bug {id}, which breaks this rule: {rule}");
-        return Reason::new("defect", text);
+        return Reason::new(Cause::Defect, text);
     }
     if !defects.is_empty() {
         let ids: Vec<&str> = defects.iter().map(|defect| defect.id()).collect();
-        return Reason::new("defect", format!("the scenario turns on the bugs {}", ids.join(", ")));
+        return Reason::new(
+            Cause::Defect,
+            format!("the scenario turns on the bugs {}", ids.join(", ")),
+        );
     }
     if let Some((issue, _)) = report.holes.first().filter(|_| !scenario.violates.is_empty()) {
         return Reason::new(
-            "known-issue",
+            Cause::KnownIssue,
             format!("Apache Kafka has this issue: {}", issue.steps()),
         );
     }
     if finding.is_deviation() {
         let text = "a process deviates from the reference model, but no guarantee is broken so \
                     far; use --set conformance=false to see whether one follows";
-        return Reason::new("seedlog-bug", text);
+        return Reason::new(Cause::SeedlogBug, text);
     }
     if finding.code == "S1" {
         let text = "the cluster was not in the state that the script asserts";
-        return Reason::new("assertion", text);
+        return Reason::new(Cause::Assertion, text);
     }
     if is_liveness(finding) {
         return group_stall.cloned().unwrap_or_else(|| no_progress(scenario, report));
@@ -57,7 +61,7 @@ pub(super) fn of_invariant(
         return match statements.max_by_key(|statement| statement.count) {
             Some(statement) => after(statement, "the likely trigger is that"),
             None => Reason::new(
-                "application",
+                Cause::Application,
                 "no guarantee of Kafka was violated, so the error is likely in the application",
             ),
         };
@@ -65,7 +69,7 @@ pub(super) fn of_invariant(
     if report.count(&format!("fault.{}", Fault::Duplicate.name())) > 0 {
         let text = "the network delivered messages twice (network.duplicate, which TCP never \
                    does), and some guarantees rely on the order of a connection";
-        return Reason::new("network-duplicate", text);
+        return Reason::new(Cause::NetworkDuplicate, text);
     }
     let check = Check::ALL.iter().find(|check| check.code() == finding.code);
     let text = format!(
@@ -73,7 +77,7 @@ pub(super) fn of_invariant(
          is a bug in seedlog or in the check, not in your configuration",
         check.map_or("correctness", |check| check.group())
     );
-    Reason::new("seedlog-bug", text)
+    Reason::new(Cause::SeedlogBug, text)
 }
 
 /// Explains unfinished work by a wait that lasted until the end of the run.
@@ -86,10 +90,10 @@ fn no_progress(scenario: &Scenario, report: &Report) -> Reason {
     match report.account.iter().filter(lasts).max_by_key(|wait| wait.count) {
         Some(statement) => after(statement, "clients did not finish in time:"),
         None if scenario.phases.liveness < scenario.recovery_time() => Reason::new(
-            "short-liveness",
+            Cause::ShortLiveness,
             "phases.liveness is shorter than the timeouts that recovery may have to wait for",
         ),
-        None => Reason::new("unfinished", "work was still unfinished after all faults had ended"),
+        None => Reason::from(Cause::Unfinished),
     }
 }
 

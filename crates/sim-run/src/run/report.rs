@@ -11,6 +11,7 @@ use seedlog_sim_cluster::scenario::{Limit, Requirement, Scenario};
 use seedlog_sim_world::Fault;
 
 use super::{Ending, RunView, Stop, cause};
+use crate::cause::Cause;
 use crate::delivery::{self, DeliveryReport, Fix, Note, Percentiles, Reason, Statement, Summary};
 
 /// The start of [`Finding::claim`] for a claim or limit of the scenario.
@@ -305,7 +306,7 @@ impl RunView<'_> {
         let mut claims = scenario.claims.iter();
         Some(match claims.find_map(|it| delivery::worst(it, &scenario.claims, &report.account)) {
             Some(statement) => (statement.harm.key().into(), statement.into()),
-            None => (finding.code.clone(), Reason::new("limit", finding.detail.clone())),
+            None => (finding.code.clone(), Reason::new(Cause::Limit, finding.detail.clone())),
         })
     }
 

@@ -2,7 +2,7 @@
 
 use seedlog::time::Instant;
 
-use super::{Cause, Evidence, Explanation};
+use super::{Cause, Evidence, Explanation, explained};
 use crate::history::{Check, EventKind, Fetch, Logged, Name, Trace};
 
 /// Returns the first and the last delivery of an input from its topic, if there were several.
@@ -41,16 +41,16 @@ impl Evidence<'_> {
                 && check.failure.is_none()
                 && self.faults(Some(&fetch.by)).any(|(at, _)| at <= check.started)
             {
-                return Cause::Zombie.by(&fetch.by);
+                return explained(Cause::Zombie, &fetch.by);
             }
         }
         if self.has_written_both_times(first, again) {
-            return Cause::Reprocessing.by(&again.by);
+            return explained(Cause::Reprocessing, &again.by);
         }
         // The check passed after the first instance had stopped, until its inputs were repeated.
         let stopped = self.stopped(&first.by)?;
         let is_intact = self.checks(stopped, again.at).any(|check| check.failure.is_none());
-        if is_intact { Cause::NonIdempotentWrite.by(&again.by) } else { None }
+        if is_intact { explained(Cause::NonIdempotentWrite, &again.by) } else { None }
     }
 
     /// Returns whether both deliveries of an input were followed by writes outside a transaction,
@@ -83,6 +83,6 @@ impl Evidence<'_> {
         let writes_topics = history.batches.iter().any(|batch| batch.by == *by);
         let cause =
             if writes_topics { Cause::CommitBeforeAck } else { Cause::CommitBeforeProcessing };
-        if is_committed { cause.by(by) } else { None }
+        if is_committed { explained(cause, by) } else { None }
     }
 }

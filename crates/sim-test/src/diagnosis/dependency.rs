@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 
-use super::{Cause, Evidence, Explanation};
+use super::{Cause, Evidence, Explanation, explained};
 use crate::call::{Access, Call, Operation, Protocol};
 use crate::history::{Destination, History, Name, Submission, process_of};
 use crate::verdict::Problem;
@@ -72,14 +72,14 @@ impl<'a> Evidence<'a> {
         }) {
             return None;
         } else if let Some(write) = write.filter(|it| self.reused_key(it, input).is_some()) {
-            return Cause::IdempotencyKeyReused.by(&write.by);
+            return explained(Cause::IdempotencyKeyReused, &write.by);
         } else if let Some(removal) = outbox_removal(history, input)
             && self.is_relayed(input, destination)
         {
             return match destination {
-                Destination::Table(_) => Cause::MarkerInSeparateTransaction.by(&removal.by),
+                Destination::Table(_) => explained(Cause::MarkerInSeparateTransaction, &removal.by),
                 Destination::Topic(_) | Destination::Route(_) | Destination::Sink => {
-                    Cause::OutboxRemovedBeforeAck.by(&removal.by)
+                    explained(Cause::OutboxRemovedBeforeAck, &removal.by)
                 }
             };
         }
@@ -97,7 +97,7 @@ impl<'a> Evidence<'a> {
                 && trace.records.is_empty()
                 && calls.iter().all(|call| call.operation.protocol == Protocol::Postgres);
             let cause = if is_in_database { Cause::SplitTransaction } else { Cause::DualWrite };
-            return cause.by(&calls.first()?.by);
+            return explained(cause, &calls.first()?.by);
         }
         let done = self.completion(input, writer)?;
         let attempted = sent.map(|batch| batch.at).or(write.map(|call| call.at));
@@ -105,7 +105,7 @@ impl<'a> Evidence<'a> {
             let is_dual = marker.operation.protocol == Protocol::Postgres
                 && matches!(destination, Destination::Topic(_) | Destination::Route(_));
             let cause = if is_dual { Cause::DualWrite } else { Cause::MarkerInSeparateTransaction };
-            return cause.by(&marker.by);
+            return explained(cause, &marker.by);
         }
         let failed = if sent.is_none() { self.last_failure(input, &done) } else { None };
         let failed_at = failed.and_then(|call| call.failure.as_ref()).map(|failure| failure.at);
@@ -134,7 +134,7 @@ impl<'a> Evidence<'a> {
             Some(_) => Cause::CommitBeforeProcessing,
             None => return None,
         };
-        cause.by(done.by)
+        explained(cause, done.by)
     }
 
     /// Returns whether an output follows a poll of its input without faults.
@@ -237,7 +237,7 @@ impl<'a> Evidence<'a> {
             Destination::Route(_) => Cause::RetryWithoutIdempotencyKey,
             Destination::Table(_) | Destination::Sink => self.kind_of_repetition(*input, last),
         };
-        cause.by(&last.by)
+        explained(cause, &last.by)
     }
 
     /// Explains why the work for an input was done again with a call.
@@ -309,7 +309,7 @@ impl<'a> Evidence<'a> {
     /// Explains wrong rows in a table, or a failed check, where no token shows the affected input.
     pub(super) fn explain_table(&self, table: Option<&Name>) -> Option<Explanation> {
         if let Some(race) = self.race(table) {
-            return Cause::LostUpdate.by(&race.write.by);
+            return explained(Cause::LostUpdate, &race.write.by);
         }
         let (history, usual) = (self.history, &self.baseline.history);
         let operations: BTreeSet<&Operation> = usual.calls.iter().map(|it| &it.operation).collect();
@@ -359,12 +359,12 @@ impl<'a> Evidence<'a> {
         let history = self.history;
         if let Some(input) = self.interrupted_inputs().next() {
             let last = history.calls_of(input).next_back()?;
-            let explanation = self.kind_of_repetition(input, last).by(&last.by)?;
+            let explanation = explained(self.kind_of_repetition(input, last), &last.by)?;
             return Some(Explanation { input: Some(input), ..explanation });
         }
         let retried = history.calls.iter().find(|it| it.has_effect() && it.failure.is_some());
         let again = history.inputs.iter().find_map(|trace| trace.fetches.get(1));
-        Cause::NonIdempotentWrite.by(retried.map(|it| &it.by).or(again.map(|it| &it.by))?)
+        explained(Cause::NonIdempotentWrite, retried.map(|it| &it.by).or(again.map(|it| &it.by))?)
     }
 
     fn explain_missing_write(&self, destination: &Destination) -> Option<Explanation> {
@@ -379,10 +379,14 @@ impl<'a> Evidence<'a> {
         let unfinished = calls.find(|call| call.committed.is_none())?;
         if !self.was_interrupted(&unfinished.by) {
             let has_failed = unfinished.failure.is_some();
-            return if has_failed { Cause::SwallowedError.by(&unfinished.by) } else { None };
+            return if has_failed {
+                explained(Cause::SwallowedError, &unfinished.by)
+            } else {
+                None
+            };
         }
         let mut commits = history.commits.iter().filter(|commit| commit.by == unfinished.by);
         let is_passed = commits.any(|commit| commit.at > unfinished.at);
-        if is_passed { Cause::CommitBeforeProcessing.by(&unfinished.by) } else { None }
+        if is_passed { explained(Cause::CommitBeforeProcessing, &unfinished.by) } else { None }
     }
 }

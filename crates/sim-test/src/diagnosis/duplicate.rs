@@ -5,7 +5,7 @@ use std::time::Duration;
 use seedlog::message::Api;
 use seedlog::time::Instant;
 
-use super::{Cause, Evidence, Explanation};
+use super::{Cause, Evidence, Explanation, explained};
 use crate::call::Access;
 use crate::history::{Batch, Destination, EventKind, Fetch, Logged, Trace, process_of};
 use crate::verdict::{Problem, excess};
@@ -53,7 +53,7 @@ impl<'a> Evidence<'a> {
         } else {
             Cause::Reprocessing
         };
-        cause.by(&last.by)
+        explained(cause, &last.by)
     }
 
     /// Explains two writes for one delivery of an input.
@@ -152,9 +152,9 @@ impl<'a> Evidence<'a> {
         });
         let is_opaque = self.history.batches.iter().any(|it| it.by == last.by && !it.has_tokens);
         match zombie {
-            Some(fetch) => Cause::Zombie.by(&fetch.by),
-            None if is_opaque => Cause::Reprocessing.by(&last.by),
-            None => Cause::NonIdempotentWrite.by(&last.by),
+            Some(fetch) => explained(Cause::Zombie, &fetch.by),
+            None if is_opaque => explained(Cause::Reprocessing, &last.by),
+            None => explained(Cause::NonIdempotentWrite, &last.by),
         }
     }
 }

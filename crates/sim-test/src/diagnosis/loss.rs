@@ -8,7 +8,7 @@ use seedlog::ids::TopicName;
 use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 
-use super::{Cause, Evidence, Explanation};
+use super::{Cause, Evidence, Explanation, explained};
 use crate::claim::Kind;
 use crate::fault::Action;
 use crate::history::{Batch, Commit, Destination, EventKind, Fetch, History, Logged, process_of};
@@ -116,7 +116,7 @@ impl<'a> Evidence<'a> {
         let Some(fetched) = loss.fetches.iter().rfind(|fetch| fetch.by == *by).map(|it| it.at)
         else {
             let is_skipped = self.stopped(by).is_none() || loss.fetches.is_empty();
-            return if is_skipped { Cause::Skipped.by(by) } else { None };
+            return if is_skipped { explained(Cause::Skipped, by) } else { None };
         };
         let is_opaque = problem.destination == Destination::Sink && loss.attempts.is_empty();
         if is_opaque && let Some(batch) = self.opaque_failure(&loss, fetched) {
@@ -125,11 +125,11 @@ impl<'a> Evidence<'a> {
         if loss.attempts.is_empty()
             && let Some(cause) = self.missing_dependency(&loss)
         {
-            return cause.by(by);
+            return explained(cause, by);
         }
         let was_tried_since = loss.attempts.last().is_some_and(|last| last.at >= fetched);
         if !was_tried_since && loss.fetches.len() > 1 && self.ignores_redeliveries(&loss, fetched) {
-            return Cause::IgnoredRedelivery.by(by);
+            return explained(Cause::IgnoredRedelivery, by);
         }
         match loss.attempts.last() {
             Some(last) if last.by == *by => self.explain_failed_write(&loss, last),
@@ -222,7 +222,7 @@ impl<'a> Evidence<'a> {
         } else {
             self.kind_of_early_commit(loss)
         };
-        cause.by(&commit.by)
+        explained(cause, &commit.by)
     }
 
     /// Returns whether an idempotent producer dropped a batch after an error that it must retry,
@@ -250,7 +250,7 @@ impl<'a> Evidence<'a> {
     fn explain_unsent(&self, loss: &Loss<'a>) -> Option<Explanation> {
         let commit = loss.commit;
         if self.is_skipped_after_fencing(loss) {
-            return Cause::AbortWithoutRewind.by(&commit.by);
+            return explained(Cause::AbortWithoutRewind, &commit.by);
         }
         // An instance that lives on has dropped the record for a reason that the traffic hides.
         self.stopped(&commit.by)?;
@@ -265,7 +265,7 @@ impl<'a> Evidence<'a> {
             Some(batch) if !batch.has_tokens => Cause::CommitBeforeAck,
             Some(_) | None => Cause::CommitBeforeProcessing,
         };
-        cause.by(&commit.by)
+        explained(cause, &commit.by)
     }
 
     /// Returns whether the committer was fenced after its only fetch of the input, and passed the

@@ -1,11 +1,10 @@
 //! Explains a violation from the history alone.
 //!
 //! `loss`, `producer`, `duplicate`, `order`, `state` and `dependency` have the conditions of each
-//! `cause`, and `check` has those for a check without tokens. If none is met, the cause is unknown.
+//! cause, and `check` has those for a check without tokens. If none is met, the cause is unknown.
 //! `timeline` and `calls` list the facts about one affected input.
 
 mod calls;
-mod cause;
 mod check;
 mod dependency;
 mod duplicate;
@@ -21,6 +20,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use seedlog::time::Instant;
+pub use seedlog_sim_run::cause::{Cause, Culprit, Software};
 use seedlog_sim_run::delivery::counted;
 
 use crate::baseline::Baseline;
@@ -28,9 +28,8 @@ use crate::claim::Kind;
 use crate::fault::Fault;
 use crate::history::{Batch, EventKind, History, Name, process_of};
 use crate::verdict::{Judgment, Problem, Violation};
-pub use cause::{Cause, Culprit};
 pub use known_issue::KnownIssue;
-pub use software::Software;
+pub use software::recognize;
 pub use timeline::{Fact, FactKind};
 
 /// The number of affected inputs that are examined.
@@ -59,10 +58,9 @@ struct Explanation {
     input: Option<usize>,
 }
 
-impl Cause {
-    fn by(self, instance: &Name) -> Option<Explanation> {
-        Some(Explanation { cause: self, instance: instance.clone(), input: None })
-    }
+/// Explains a violation with a cause that an instance shows.
+fn explained(cause: Cause, instance: &Name) -> Option<Explanation> {
+    Some(Explanation { cause, instance: instance.clone(), input: None })
 }
 
 /// Everything that a cause can rest on.
@@ -106,7 +104,7 @@ pub fn diagnose(
     }
     let process = explanation.as_ref().map(|it| process_of(&it.instance));
     let signature = process.and_then(|it| history.signatures.get(it)).cloned().unwrap_or_default();
-    let software = Software::of(&signature);
+    let software = recognize(&signature);
     let cause = explanation.as_ref().map_or(Cause::Unknown, |it| it.cause);
     // A repeated input would mislead if a total is wrong for another reason.
     let follows_input =
@@ -135,7 +133,7 @@ pub fn diagnose(
         timeline,
         cause,
         software,
-        library: software.library(&signature),
+        library: software::library(software, &signature),
     }
 }
 

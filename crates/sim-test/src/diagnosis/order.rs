@@ -1,7 +1,7 @@
 //! The conditions of the causes of a wrong order.
 
 use super::loss::is_retriable;
-use super::{Cause, Evidence, Explanation};
+use super::{Cause, Evidence, Explanation, explained};
 use crate::history::{Batch, Destination, Logged};
 use crate::verdict::Problem;
 
@@ -44,6 +44,6 @@ impl Evidence<'_> {
         } else {
             (early.at <= late.at).then_some(Cause::OutOfOrderProcessing)?
         };
-        cause.by(&late.by)
+        explained(cause, &late.by)
     }
 }

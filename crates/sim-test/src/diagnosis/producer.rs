@@ -3,7 +3,7 @@
 
 use seedlog::message::produce::Acks;
 
-use super::{Cause, Evidence, Explanation};
+use super::{Cause, Evidence, Explanation, explained};
 use crate::history::{Batch, Logged, Submission, process_of};
 
 impl Evidence<'_> {
@@ -39,11 +39,11 @@ impl Evidence<'_> {
         let by = by?;
         let Some(attempt) = attempt else {
             if self.met_registry_outage(input) {
-                return Cause::RegistryErrorSkipped.by(by);
+                return explained(Cause::RegistryErrorSkipped, by);
             }
             // The process may also have lost it on its way to a database.
             let is_direct = usual.is_some() || fetch.is_some();
-            return if is_interrupted && is_direct { too_early.by(by) } else { None };
+            return if is_interrupted && is_direct { explained(too_early, by) } else { None };
         };
         let is_discarded =
             attempt.acknowledged().is_some() && history.logged(attempt) == Logged::Absent;
@@ -61,7 +61,7 @@ impl Evidence<'_> {
         } else {
             is_interrupted.then_some(too_early)?
         };
-        cause.by(by)
+        explained(cause, by)
     }
 
     /// Explains an input that a new instance passed by looking up the end of its partition.
@@ -73,6 +73,6 @@ impl Evidence<'_> {
             (start.offset > record.offset).then_some((name, start))
         });
         let (name, start) = later.min_by_key(|(_, start)| start.at)?;
-        if start.is_at_end { Cause::StartAtEnd.by(name) } else { None }
+        if start.is_at_end { explained(Cause::StartAtEnd, name) } else { None }
     }
 }

@@ -1,103 +1,70 @@
 //! Recognizes the framework or the client of a process. This shapes the wording, never the verdict.
 
+use super::Software;
 use crate::history::Signature;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Software {
-    Streams,
-    Connect,
-    Spring,
-    Reactor,
-    Watermill,
-    Faust,
-    Quix,
-    Bytewax,
-    Librdkafka,
-    KafkaGo,
-    Sarama,
-    FranzGo,
-    KafkaJs,
-    Aiokafka,
-    Other,
+/// Returns the framework of a process, or else its client.
+pub fn recognize(signature: &Signature) -> Software {
+    let is = |name: &str| signature.names.contains(name);
+    let has = |part: &str| signature.names.iter().any(|name| name.contains(part));
+    let uses = |library: &str| signature.libraries.contains_key(library);
+    let is_java = uses("apache-kafka-java");
+    let is_librdkafka = signature
+        .libraries
+        .keys()
+        .any(|name| name.contains("rdkafka") || name.starts_with("confluent-kafka-"));
+    if is_java && (is("stream") || has("-StreamThread-")) {
+        Software::Streams
+    } else if is_java && has("connector-consumer-") {
+        Software::Connect
+    } else if is_java && signature.logs_like_spring {
+        Software::Spring
+    } else if is_java && signature.logs_like_reactor {
+        Software::Reactor
+    } else if is("watermill") {
+        Software::Watermill
+    } else if is("faust") || has("faust-") {
+        Software::Faust
+    } else if signature.logs_like_quix {
+        Software::Quix
+    } else if is_librdkafka && signature.runs_bytewax {
+        Software::Bytewax
+    } else if is_librdkafka {
+        Software::Librdkafka
+    } else if has("github.com/segmentio/kafka-go") {
+        Software::KafkaGo
+    } else if uses("sarama") || is("sarama") {
+        Software::Sarama
+    } else if uses("kgo") {
+        Software::FranzGo
+    } else if is("kafkajs") || is("RoundRobinAssigner") {
+        Software::KafkaJs
+    } else if uses("aiokafka") || has("aiokafka-") {
+        Software::Aiokafka
+    } else {
+        Software::Other
+    }
 }
 
-impl Software {
-    /// Returns the framework of a process, or else its client.
-    pub fn of(signature: &Signature) -> Software {
-        let is = |name: &str| signature.names.contains(name);
-        let has = |part: &str| signature.names.iter().any(|name| name.contains(part));
-        let uses = |library: &str| signature.libraries.contains_key(library);
-        let is_java = uses("apache-kafka-java");
-        let is_librdkafka = signature
-            .libraries
-            .keys()
-            .any(|name| name.contains("rdkafka") || name.starts_with("confluent-kafka-"));
-        if is_java && (is("stream") || has("-StreamThread-")) {
-            Software::Streams
-        } else if is_java && has("connector-consumer-") {
-            Software::Connect
-        } else if is_java && signature.logs_like_spring {
-            Software::Spring
-        } else if is_java && signature.logs_like_reactor {
-            Software::Reactor
-        } else if is("watermill") {
-            Software::Watermill
-        } else if is("faust") || has("faust-") {
-            Software::Faust
-        } else if signature.logs_like_quix {
-            Software::Quix
-        } else if is_librdkafka && signature.runs_bytewax {
-            Software::Bytewax
-        } else if is_librdkafka {
-            Software::Librdkafka
-        } else if has("github.com/segmentio/kafka-go") {
-            Software::KafkaGo
-        } else if uses("sarama") || is("sarama") {
-            Software::Sarama
-        } else if uses("kgo") {
-            Software::FranzGo
-        } else if is("kafkajs") || is("RoundRobinAssigner") {
-            Software::KafkaJs
-        } else if uses("aiokafka") || has("aiokafka-") {
-            Software::Aiokafka
-        } else {
-            Software::Other
-        }
+/// Returns the name of the client library, with its version if the client has sent it.
+pub fn library(software: Software, signature: &Signature) -> Option<String> {
+    if let [(name, version)] = signature.libraries.iter().collect::<Vec<_>>()[..] {
+        return Some(format!("{name} {version}"));
     }
-
-    /// Returns the client below a framework, or the software itself.
-    pub fn client(self) -> Software {
-        if matches!(self, Software::Quix | Software::Bytewax) {
-            Software::Librdkafka
-        } else if self == Software::Watermill {
-            Software::Sarama
-        } else if self == Software::Faust {
-            Software::Aiokafka
-        } else {
-            self
-        }
-    }
-
-    /// Returns the name of the client library, with its version if the client has sent it.
-    pub fn library(self, signature: &Signature) -> Option<String> {
-        if let [(name, version)] = signature.libraries.iter().collect::<Vec<_>>()[..] {
-            return Some(format!("{name} {version}"));
-        }
-        let name = match self {
-            Software::KafkaGo => "kafka-go",
-            Software::Sarama | Software::Watermill => "Sarama",
-            Software::KafkaJs => "KafkaJS",
-            Software::Aiokafka | Software::Faust => "aiokafka",
-            Software::Streams
-            | Software::Connect
-            | Software::Spring
-            | Software::Reactor
-            | Software::Quix
-            | Software::Bytewax
-            | Software::Librdkafka
-            | Software::FranzGo
-            | Software::Other => return None,
-        };
-        Some(name.into())
-    }
+    let name = match software {
+        Software::KafkaGo => "kafka-go",
+        Software::Sarama | Software::Watermill => "Sarama",
+        Software::KafkaJs => "KafkaJS",
+        Software::Aiokafka | Software::Faust => "aiokafka",
+        Software::Streams
+        | Software::Connect
+        | Software::Spring
+        | Software::Reactor
+        | Software::Quix
+        | Software::Bytewax
+        | Software::Librdkafka
+        | Software::FranzGo
+        | Software::Other => return None,
+    };
+    Some(name.into())
 }

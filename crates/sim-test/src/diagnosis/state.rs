@@ -1,6 +1,6 @@
 //! The conditions of the causes that lie in the state of an application: tables, windows, totals.
 
-use super::{Cause, Evidence, Explanation};
+use super::{Cause, Evidence, Explanation, explained};
 use crate::content::{Change, Stability, number};
 use crate::history::{Fetch, Logged, Name, Partition, Trace, process_of};
 
@@ -18,7 +18,7 @@ impl<'a> Evidence<'a> {
         if let (Some(input), Stability::Constant) = (change.input, change.stability) {
             let mut fetches = deliveries(&self.history.inputs[input]);
             let fetch = fetches.rfind(|fetch| fetch.at <= change.at)?;
-            return self.unread_table(fetch).and(Cause::TableNotLoaded.by(&fetch.by));
+            return self.unread_table(fetch).and(explained(Cause::TableNotLoaded, &fetch.by));
         }
         // Only a number that moves in one direction shows whether it is ahead or behind.
         let series = self.baseline.content.series(&self.baseline.history, change);
@@ -36,7 +36,7 @@ impl<'a> Evidence<'a> {
         if is_ahead {
             let again = self.history.inputs.iter().find_map(|trace| deliveries(trace).nth(1))?;
             return if again.at <= change.at {
-                Cause::StateUpdatedTwice.by(&again.by)
+                explained(Cause::StateUpdatedTwice, &again.by)
             } else {
                 None
             };
@@ -49,7 +49,7 @@ impl<'a> Evidence<'a> {
                 && self.history.logged(batch) == Logged::Readable
         });
         let is_explained = has_written && self.unread_table(successor).is_none();
-        if is_explained { Cause::StateLost.by(&successor.by) } else { None }
+        if is_explained { explained(Cause::StateLost, &successor.by) } else { None }
     }
 
     /// Returns the first delivery, from some input on, to another instance of the process that had

@@ -100,7 +100,7 @@ struct Skipped {
 
 impl Skipped {
     fn parse(names: &[String]) -> Result<Skipped, String> {
-        let causes = || Cause::VARIANTS.iter().copied().filter(|it| *it != Cause::Unknown);
+        let causes = || Cause::OF_APPLICATIONS.iter().copied().filter(|it| *it != Cause::Unknown);
         let mut skipped = Skipped::default();
         for name in names {
             if let Some(action) = Action::VARIANTS.iter().find(|it| it.name() == name) {

@@ -10,7 +10,7 @@ use super::calls;
 use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::diagnosis::Cause::{self, *};
-use crate::diagnosis::{Culprit, Diagnosis, Software, diagnose};
+use crate::diagnosis::{Culprit, Diagnosis, diagnose, recognize};
 use crate::fault::Action::{BrokerCrash, Hold, Kill, Pause, RegistryOutage};
 use crate::history::{Destination, EventKind, Signature, Start};
 use crate::verdict::Violation;
@@ -304,7 +304,7 @@ fn each_cause_needs_its_evidence() {
             assert_eq!(diagnosis(row, violation).cause, row.cause, "{violation:?}, row {number}");
         }
     }
-    for cause in Cause::VARIANTS {
+    for cause in Cause::OF_APPLICATIONS {
         assert!(
             tables.iter().any(|(_, rows)| rows.iter().any(|it| it.cause == *cause)),
             "{cause:?}"
@@ -343,7 +343,7 @@ fn a_fix_uses_the_terms_of_the_software() {
         let libraries = [(library.to_owned(), "1".to_owned())].into();
         let signature =
             Signature { libraries, names: [name.into()].into(), ..Signature::default() };
-        assert!(cause.fix(Software::of(&signature)).contains(expected), "{name}");
+        assert!(cause.fix(recognize(&signature)).contains(expected), "{name}");
     }
     assert_eq!(SequenceReused.culprit(Software::Other), Some(Culprit::ClientLibrary));
     assert_eq!(Unknown.culprit(Software::Streams), None);

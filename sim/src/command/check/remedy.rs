@@ -4,6 +4,8 @@ use std::ops::Range;
 use std::slice;
 use std::sync::Arc;
 
+use seedlog_sim_run::cause::Cause;
+
 use super::cache::Cache;
 use super::clients::Clients;
 use super::failures::Needs;
@@ -18,9 +20,6 @@ use crate::scenario::deployment::Deployment;
 
 /// The name of the generated scenarios.
 pub const FILE: &str = "check.toml";
-
-/// The cause of a problem that does not occur with persistent storage.
-const EPHEMERAL: &str = "ephemeral-storage";
 
 /// The seeds with which a difference between two configurations is confirmed.
 const CONFIRMING: Range<u64> = 1..5;
@@ -124,7 +123,7 @@ impl Trials<'_> {
         if kind != ClaimKind::Blocked
             && self.run_one(persistent, &[], self.all_seeds())?.worst(kind) == 0
         {
-            statement.cause = EPHEMERAL;
+            statement.cause = Cause::EphemeralStorage.id();
             statement.why.insert_str(0, "a replaced broker pod starts with an empty disk; ");
         }
         Some(())
@@ -162,7 +161,10 @@ impl Trials<'_> {
     /// Verifies persistent storage as the fix, if the storage is the cause.
     fn persistent_storage(&self, risk: &Risk) -> Option<Remedy> {
         let Statement { harm: kind, cause, .. } = risk.statement;
-        let change = self.deployment.ephemeral_storage().filter(|_| cause == EPHEMERAL)?;
+        let change = self
+            .deployment
+            .ephemeral_storage()
+            .filter(|_| cause == Cause::EphemeralStorage.id())?;
         let fix = Fix { set: Vec::new(), cost: "each broker needs a persistent volume".into() };
         let mut verified = Verified { fix, seeds: 0, without: 0 };
         for (index, _) in &risk.seen {

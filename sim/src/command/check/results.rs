@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use seedlog::time::Duration;
+use seedlog_sim_run::cause::Cause;
 
 use super::failures::Failure;
 use crate::command::verify::Verified;
@@ -71,7 +72,7 @@ impl Row {
     pub fn is_risk(&self, statement: &Statement, claims: &[Claim]) -> bool {
         let limits = claims.iter().filter(|claim| claim.harm == ClaimKind::Blocked);
         let limit = limits.map(|claim| Duration::from_millis(claim.most)).min();
-        let lacks_coordinator = statement.cause == "unreplicated-offsets";
+        let lacks_coordinator = statement.cause == Cause::UnreplicatedOffsets.id();
         let usual = |stall| if lacks_coordinator { WITHOUT_COORDINATOR } else { stall };
         let limit = limit.or(self.failure.usual_stall.map(usual));
         statement.harm != ClaimKind::Blocked

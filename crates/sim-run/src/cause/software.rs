@@ -1,0 +1,188 @@
+//! The culprits and fixes that depend on the application's framework or client.
+
+use self::Software::*;
+use super::Cause;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Software {
+    Streams,
+    Connect,
+    Spring,
+    Reactor,
+    Watermill,
+    Faust,
+    Quix,
+    Bytewax,
+    Librdkafka,
+    KafkaGo,
+    Sarama,
+    FranzGo,
+    KafkaJs,
+    Aiokafka,
+    Other,
+}
+
+impl Software {
+    /// Returns the client below a framework, or the software itself.
+    pub fn client(self) -> Software {
+        if matches!(self, Software::Quix | Software::Bytewax) {
+            Software::Librdkafka
+        } else if self == Software::Watermill {
+            Software::Sarama
+        } else if self == Software::Faust {
+            Software::Aiokafka
+        } else {
+            self
+        }
+    }
+}
+
+/// What has to change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Culprit {
+    /// Its own code, or the framework that calls the client.
+    Application,
+    Settings,
+    ClientLibrary,
+    /// The traffic cannot show whether the client reported a failure.
+    ApplicationOrClient,
+}
+
+impl Culprit {
+    pub const fn key(self) -> &'static str {
+        match self {
+            Culprit::Application => "application",
+            Culprit::Settings => "settings",
+            Culprit::ClientLibrary => "client-library",
+            Culprit::ApplicationOrClient => "application-or-client-library",
+        }
+    }
+}
+
+impl Cause {
+    pub const fn culprit(self, software: Software) -> Option<Culprit> {
+        use Cause::*;
+        Some(match (self, software) {
+            (Unknown, _) => return None,
+            (SequenceReused | BatchNotRetried, _)
+            | (UnfencedCommit, KafkaJs | Aiokafka | Faust) => Culprit::ClientLibrary,
+            (CommitAfterFailedSend | UnfencedCommit | Skipped | DroppedInFailover, _) => {
+                Culprit::ApplicationOrClient
+            }
+            (Acks | RetryWithoutIdempotence, _)
+            | (Reprocessing | Zombie | StateUpdatedTwice, Streams | Quix)
+            | (RetriesExhausted, Spring) => Culprit::Settings,
+            _ => Culprit::Application,
+        })
+    }
+
+    /// Returns the fix, in the terms of some software if they differ from Kafka's.
+    pub fn fix(self, software: Software) -> &'static str {
+        let software = if software == Watermill { software.client() } else { software };
+        let mut rows = SPECIFIC_FIXES.iter();
+        let found = rows.find(|row| row.software == software && row.causes.contains(&self));
+        found.map_or(self.general_fix(), |row| row.fix)
+    }
+}
+
+struct SpecificFix {
+    software: Software,
+    causes: &'static [Cause],
+    fix: &'static str,
+}
+
+const fn row(software: Software, causes: &'static [Cause], fix: &'static str) -> SpecificFix {
+    SpecificFix { software, causes, fix }
+}
+
+#[rustfmt::skip]
+const SPECIFIC_FIXES: &[SpecificFix] = {
+    use Cause::*;
+    const EARLY: &[Cause] = &[CommitBeforeProcessing, CommitBeforeAck, HighestOffset];
+    &[
+        row(
+            Streams, &[Reprocessing, Zombie, Resend, StateUpdatedTwice],
+            "set processing.guarantee=exactly_once_v2",
+        ),
+        row(
+            Streams, &[IgnoredSendError, RetriesExhausted],
+            "let the production exception handler return FAIL, also for retriable errors",
+        ),
+        row(Streams, &[Acks], "set producer.acks=all"),
+        row(Streams, EARLY, "finish the work for a record before process() returns"),
+        row(
+            Connect, EARLY,
+            "implement flush() in the SinkTask so that it returns only when all records are \
+             written, or return only written offsets from preCommit()",
+        ),
+        row(
+            Spring, &[CommitBeforeAck, IgnoredSendError],
+            "wait for each send in the listener, as in template.send(...).get(), or set \
+             spring.kafka.producer.transaction-id-prefix",
+        ),
+        row(
+            Spring, &[RetriesExhausted],
+            "give the DefaultErrorHandler, or with transactions the DefaultAfterRollbackProcessor, \
+             a BackOff without a limit or a DeadLetterPublishingRecoverer",
+        ),
+        row(
+            Spring, &[AbortWithoutRewind],
+            "the container skips the rest of a poll when its producer is fenced; call \
+             setStopContainerWhenFenced(true), and start the container again when it has stopped",
+        ),
+        row(
+            Spring, &[SwallowedError],
+            "let the exception leave the listener, and give the DefaultErrorHandler a BackOff \
+             without a limit or a DeadLetterPublishingRecoverer",
+        ),
+        row(Spring, &[Acks], "set spring.kafka.producer.acks=all"),
+        row(
+            Spring, &[Reprocessing],
+            "set spring.kafka.producer.transaction-id-prefix, or let the readers deduplicate",
+        ),
+        row(
+            Spring, &[RetryWithoutIdempotence],
+            "set spring.kafka.producer.properties.enable.idempotence=true, with acks=all",
+        ),
+        row(KafkaGo, &[Acks], "set RequiredAcks: kafka.RequireAll in the Writer"),
+        row(
+            KafkaGo, EARLY,
+            "use FetchMessage instead of ReadMessage, and call CommitMessages only when the output \
+             of all earlier messages is written",
+        ),
+        row(
+            KafkaGo, &[RetryWithoutIdempotence],
+            "kafka-go has no idempotent producer; let the readers deduplicate, or use another client",
+        ),
+        row(Sarama, &[Acks], "set Producer.RequiredAcks = sarama.WaitForAll"),
+        row(
+            Sarama, &[RetryWithoutIdempotence],
+            "set Producer.Idempotent = true and Net.MaxOpenRequests = 1",
+        ),
+        row(FranzGo, &[Acks], "use kgo.RequiredAcks(kgo.AllISRAcks())"),
+        row(FranzGo, &[RetryWithoutIdempotence], "remove kgo.DisableIdempotentWrite()"),
+        row(
+            FranzGo, &[CommitAfterFailedSend],
+            "check the error of every Produce, as kgo.AbortingFirstErrPromise does, and end with \
+             kgo.TryAbort if one failed",
+        ),
+        row(KafkaJs, &[Acks], "send with acks: -1"),
+        row(
+            KafkaJs, &[RetryWithoutIdempotence],
+            "create the producer with idempotent: true, and await each send before the next",
+        ),
+        row(
+            KafkaJs, &[SequenceReused],
+            "await each send before the next, or pass all messages to one send",
+        ),
+        row(Aiokafka, &[Acks], "create the producer with acks=\"all\""),
+        row(
+            Aiokafka, &[RetryWithoutIdempotence],
+            "create the producer with enable_idempotence=True",
+        ),
+        row(
+            Quix, &[Reprocessing, Zombie, StateUpdatedTwice],
+            "set processing_guarantee=\"exactly-once\"",
+        ),
+    ]
+};
