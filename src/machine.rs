@@ -236,9 +236,9 @@ impl Effects {
         &mut self.list[first..]
     }
 
-    /// Removes and returns the effects that match `is_meant`, in order.
-    pub fn extract(&mut self, is_meant: impl Fn(&Effect) -> bool) -> Vec<Effect> {
-        self.list.extract_if(.., |effect| is_meant(effect)).collect()
+    /// Removes and returns the effects that match `predicate`, in order.
+    pub fn extract(&mut self, predicate: impl Fn(&Effect) -> bool) -> Vec<Effect> {
+        self.list.extract_if(.., |effect| predicate(effect)).collect()
     }
 
     /// Removes and returns all effects in order, keeping the allocation.

@@ -94,8 +94,9 @@ impl Acl {
     fn binds(&self, peer: &Peer) -> bool {
         let name = self.principal.strip_prefix(Principal::TYPE);
         let name = name.and_then(|rest| rest.strip_prefix(':'));
-        let is_meant = name.is_some_and(|name| name == WILDCARD || *name == *peer.principal.name);
-        is_meant && (*self.host == *WILDCARD || self.host == peer.host)
+        let is_principal =
+            name.is_some_and(|name| name == WILDCARD || *name == *peer.principal.name);
+        is_principal && (*self.host == *WILDCARD || self.host == peer.host)
     }
 
     /// Returns whether this ACL applies to the operation. Allowing Read, Write, Delete or Alter

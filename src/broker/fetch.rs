@@ -45,10 +45,10 @@ impl FetchResult {
     fn is_urgent(&self) -> bool {
         // An unknown partition does not end the wait, because the other partitions may still
         // receive records.
-        let goes_on =
+        let non_fatal =
             [ErrorCode::None, ErrorCode::UnknownTopicId, ErrorCode::UnknownTopicOrPartition];
         self.partitions.iter().any(|it| {
-            !goes_on.contains(&it.error)
+            !non_fatal.contains(&it.error)
                 || it.diverging.is_some()
                 || it.preferred_read_replica.is_some()
         })
@@ -142,7 +142,7 @@ pub(super) fn moved(
     role: bool,
     out: &mut Effects,
 ) {
-    let done = fetches.happened(id, |request, ()| {
+    let done = fetches.check_and_complete(id, |request, ()| {
         if role || is_satisfied(replicas, id, as_fetch(request)) {
             WaitResult::Enough
         } else {
@@ -171,7 +171,8 @@ fn is_satisfied(replicas: &Replicas<'_>, id: PartitionId, request: &FetchRequest
     let Some(fetch) = found else { return true };
     // Most changes give a fetch nothing to read, such as a new high watermark for a follower.
     let reader = Reader::of_request(request);
-    let is_idle = |it: &Replica| it.is_idle(it.look(&replicas.ctx(), fetch, reader), fetch, reader);
+    let is_idle =
+        |it: &Replica| it.is_idle(it.validate_fetch(&replicas.ctx(), fetch, reader), fetch, reader);
     if replicas.partitions.get(id).is_some_and(is_idle) {
         return false;
     }
@@ -197,7 +198,7 @@ fn send_response(replicas: &Replicas<'_>, client: Requester, request: &Request, 
     let mut result = FetchResult::of(request, request.partitions.iter(), |fetch, budget, to| {
         match replicas.named(&fetch.topic, fetch.partition) {
             Ok(replica) => {
-                let arrival = replica.look(&ctx, fetch, reader);
+                let arrival = replica.validate_fetch(&ctx, fetch, reader);
                 replica.fill_response(&ctx, arrival, fetch, reader, budget, to)
             }
             Err(error) => *to = refused(replicas, fetch, error),
@@ -251,8 +252,8 @@ fn is_full(replicas: &Replicas<'_>, request: &FetchRequest) -> bool {
 
 #[cold]
 fn refused(replicas: &Replicas<'_>, fetch: &FetchPartition, error: ErrorCode) -> FetchedPartition {
-    let elsewhere = error == ErrorCode::NotLeaderOrFollower;
-    let known = elsewhere.then(|| replicas.node.leader_of(&fetch.topic, fetch.partition));
+    let is_not_leader = error == ErrorCode::NotLeaderOrFollower;
+    let known = is_not_leader.then(|| replicas.node.leader_of(&fetch.topic, fetch.partition));
     let current_leader = known.flatten();
     FetchedPartition { current_leader, ..FetchedPartition::refused(fetch, error) }
 }

@@ -38,7 +38,7 @@ pub(super) struct Fetchers {
     leaders: BTreeMap<NodeId, Fetcher>,
     /// Leaders for which a fetch may be ready, because of a response, a timer, or a change to a
     /// connection or partition.
-    awake: BTreeSet<NodeId>,
+    runnable: BTreeSet<NodeId>,
     /// The time at which the reconnect backoff for each leader ends.
     dial_at: BTreeMap<NodeId, Instant>,
     /// Fetches that failed with their connection and have not been reported to the replicas yet.
@@ -103,7 +103,7 @@ impl Fetchers {
             channels: Channels::new(SPACE, RECONNECT),
             followed: BTreeMap::new(),
             leaders: BTreeMap::new(),
-            awake: BTreeSet::new(),
+            runnable: BTreeSet::new(),
             dial_at: BTreeMap::new(),
             failed: Vec::new(),
         }
@@ -113,7 +113,7 @@ impl Fetchers {
     pub(super) fn follow(&mut self, id: PartitionId, leader: Option<NodeId>, out: &mut Effects) {
         let old = self.followed.get(&id).copied();
         if let Some(leader) = leader {
-            self.awake.insert(leader);
+            self.runnable.insert(leader);
             self.leaders.entry(leader).or_default().mark_changed(id);
         }
         if old == leader {
@@ -126,7 +126,7 @@ impl Fetchers {
             others.mark_changed(id);
             if others.partitions.is_empty() {
                 self.leaders.remove(&old);
-                self.awake.remove(&old);
+                self.runnable.remove(&old);
                 self.dial_at.remove(&old);
                 // An in-flight fetch can be dropped, because the replica would ignore its response.
                 self.channels.close(&old, out);
@@ -146,7 +146,7 @@ impl Fetchers {
 
     /// Marks the fetcher for `leader` as having a partition that is ready to fetch.
     pub(super) fn wake(&mut self, leader: NodeId, id: PartitionId) {
-        self.awake.insert(leader);
+        self.runnable.insert(leader);
         if let Some(fetcher) = self.leaders.get_mut(&leader) {
             fetcher.mark_changed(id);
         }
@@ -162,14 +162,14 @@ impl Fetchers {
 
     /// Handles the end of a connection, which also ends its session.
     fn disconnected(&mut self, leader: NodeId, lost: impl IntoIterator<Item = Arc<Request>>) {
-        self.awake.insert(leader);
+        self.runnable.insert(leader);
         let Some(fetcher) = self.leaders.get_mut(&leader) else { return };
         self.failed.extend(lost.into_iter().flat_map(|sent| fetcher.abandon(&sent)));
         fetcher.session.reset();
     }
 
     pub(super) fn opened(&mut self, conn: ConnId) {
-        self.awake.extend(self.channels.opened(conn));
+        self.runnable.extend(self.channels.opened(conn));
     }
 
     pub(super) fn closed(&mut self, now: Instant, conn: ConnId, rng: &mut Rng) {
@@ -183,10 +183,10 @@ impl Fetchers {
         for (leader, lost) in self.channels.expire(now, rng, out) {
             self.disconnected(leader, lost);
         }
-        let Fetchers { dial_at, awake, .. } = self;
+        let Fetchers { dial_at, runnable, .. } = self;
         dial_at.retain(|leader, at| {
             if *at <= now {
-                awake.insert(*leader);
+                runnable.insert(*leader);
             }
             *at > now
         });
@@ -197,7 +197,7 @@ impl Fetchers {
         self.channels.close_all(out);
         self.followed.clear();
         self.leaders.clear();
-        self.awake.clear();
+        self.runnable.clear();
         self.dial_at.clear();
     }
 }
@@ -210,7 +210,7 @@ impl Component for Fetchers {
 
     fn check(&self) {
         assert!(
-            self.awake.is_empty() && self.failed.is_empty(),
+            self.runnable.is_empty() && self.failed.is_empty(),
             "no fetcher work remains after a step"
         );
         let is_followed = |leader| self.leaders.contains_key(leader);
@@ -247,7 +247,7 @@ impl Fetchers {
 
     /// Sends the fetches that are ready.
     pub(super) fn run(&mut self, replicas: &Replicas<'_>, out: &mut Effects) {
-        while let Some(leader) = self.awake.pop_first() {
+        while let Some(leader) = self.runnable.pop_first() {
             self.fetch_from(replicas, leader, out);
         }
     }
@@ -300,7 +300,7 @@ impl Fetchers {
         out: &mut Effects,
     ) {
         let Some((leader, sent)) = self.channels.answered(conn, correlation) else { return };
-        self.awake.insert(leader);
+        self.runnable.insert(leader);
         let Some(fetcher) = self.leaders.get_mut(&leader) else { return };
         let (request, ctx) = (fetch_of(&sent), replicas.ctx());
         let Response::Fetch(response) = response else {

@@ -97,15 +97,16 @@ pub(super) fn loaded(
     let first =
         first.and_then(Result::ok).filter(|(it, _)| log.is_some_and(|log| log.still_has(it)));
     let batch = first.map(|(_, batch)| batch).unwrap_or_default();
-    let done =
-        lookups.happened(at, |lookup, search| match lookup.look_into(replicas, search, &batch) {
+    let done = lookups.check_and_complete(at, |lookup, search| {
+        match lookup.search_batch(replicas, search, &batch) {
             None => WaitResult::Over,
             Some(next) => {
                 out.push(load(next));
                 search.batch = next;
                 WaitResult::Instead((next.log, next.from))
             }
-        });
+        }
+    });
     for parked in done {
         send_response(parked.client, parked.request, out);
     }
@@ -129,7 +130,7 @@ fn send_response(client: Requester, lookup: Lookup, out: &mut Effects) {
 impl Lookup {
     /// Searches a batch and updates the result. Returns the next batch to search if the record is
     /// not in this one.
-    fn look_into(
+    fn search_batch(
         &mut self,
         replicas: &Replicas<'_>,
         search: &BatchSearch,

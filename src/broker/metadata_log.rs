@@ -43,8 +43,8 @@ pub(super) struct Changes {
 }
 
 impl Metadata {
-    pub(super) fn new(home: LocalNode) -> Self {
-        let image = Image::default().at(&Arc::new(home));
+    pub(super) fn new(local_node: LocalNode) -> Self {
+        let image = Image::default().at(&Arc::new(local_node));
         Metadata {
             digest: image.digest(),
             image: Arc::new(image),

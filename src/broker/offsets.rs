@@ -98,7 +98,7 @@ pub(super) fn moved(
     id: PartitionId,
     out: &mut Effects,
 ) {
-    let done = deletions.happened(id, |results, (index, before)| {
+    let done = deletions.check_and_complete(id, |results, (index, before)| {
         let is_done = follows(replicas, id, *before, &mut results[*index]);
         if is_done { WaitResult::Over } else { WaitResult::Waits }
     });

@@ -73,8 +73,8 @@ fn topic_partitions(
     let mut names = request.topics.clone();
     names.sort_unstable();
     names.dedup();
-    let elsewhere = from.is_some_and(|from| !names.is_empty() && !names.contains(from));
-    let Some(first) = first.ok().filter(|_| !elsewhere) else {
+    let is_bad_cursor = from.is_some_and(|from| !names.is_empty() && !names.contains(from));
+    let Some(first) = first.ok().filter(|_| !is_bad_cursor) else {
         let refused = names.iter().map(|name| PagedTopic::refused(name, ErrorCode::InvalidRequest));
         return DescribeTopicPartitionsResponse { topics: refused.collect(), next: None };
     };

@@ -260,7 +260,7 @@ pub(super) fn moved(
     out: &mut Effects,
 ) {
     let (ctx, Some(replica)) = (replicas.ctx(), replicas.partitions.get(id)) else { return };
-    let done = produces.happened(id, |results, (index, required)| {
+    let done = produces.check_and_complete(id, |results, (index, required)| {
         let Some(result) = replica.acked(&ctx, *required) else { return WaitResult::AllWait };
         let produced = &mut results[*index];
         produced.error = result.err().unwrap_or_default();

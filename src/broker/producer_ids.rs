@@ -86,7 +86,7 @@ impl ProducerIds {
         self.needs_block = false;
         let next = block.first.0;
         self.block = Block { next, end: next.saturating_add(i64::from(block.count)) };
-        let served = self.waiting.happened((), |id, ()| {
+        let served = self.waiting.check_and_complete((), |id, ()| {
             *id = self.block.draw();
             if id.is_some() { WaitResult::Over } else { WaitResult::AllWait }
         });

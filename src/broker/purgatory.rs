@@ -146,12 +146,12 @@ impl<K: Copy + Eq + Hash, T, W> Purgatory<K, T, W> {
         watchers.push_back(ticket);
     }
 
-    /// Handles a change of `key` by calling `look` for each wait on it. Returns the completed
+    /// Handles a change of `key` by calling `check` for each wait on it. Returns the completed
     /// requests.
-    pub(super) fn happened(
+    pub(super) fn check_and_complete(
         &mut self,
         key: K,
-        mut look: impl FnMut(&mut T, &mut W) -> WaitResult<K>,
+        mut check: impl FnMut(&mut T, &mut W) -> WaitResult<K>,
     ) -> Vec<Parked<K, T, W>> {
         let (mut done, mut index) = (Vec::new(), 0);
         let Some(list) = self.watchers.get_index_of(&key) else { return done };
@@ -161,19 +161,19 @@ impl<K: Copy + Eq + Hash, T, W> Purgatory<K, T, W> {
                 self.unwatch(list, index);
                 continue;
             };
-            let (mut all_wait, mut enough, mut elsewhere) = (false, false, Vec::new());
+            let (mut all_wait, mut enough, mut new_keys) = (false, false, Vec::new());
             parked.waits.retain_mut(|(at, wait)| {
                 if *at != key || all_wait || enough {
                     return true;
                 }
-                match look(&mut parked.request, wait) {
+                match check(&mut parked.request, wait) {
                     WaitResult::Waits => {}
                     WaitResult::AllWait => all_wait = true,
                     WaitResult::Over => return false,
                     WaitResult::Enough => enough = true,
                     WaitResult::Instead(other) => {
                         *at = other;
-                        elsewhere.push(other);
+                        new_keys.push(other);
                     }
                 }
                 true
@@ -185,7 +185,7 @@ impl<K: Copy + Eq + Hash, T, W> Purgatory<K, T, W> {
             } else {
                 self.unwatch(list, index);
             }
-            for other in elsewhere {
+            for other in new_keys {
                 self.watch(other, ticket);
             }
             if all_wait {
@@ -282,9 +282,9 @@ mod tests {
     fn request_completes_when_its_last_wait_is_satisfied() {
         let mut waiting = Waiting::default();
         waiting.park(client(1), at(30), vec![], vec![(b'a', 8), (b'b', 8), (b'b', 9)]);
-        assert!(waiting.happened(b'b', reaches(8)).is_empty());
-        assert!(waiting.happened(b'a', reaches(8)).is_empty());
-        let done = waiting.happened(b'b', reaches(9));
+        assert!(waiting.check_and_complete(b'b', reaches(8)).is_empty());
+        assert!(waiting.check_and_complete(b'a', reaches(8)).is_empty());
+        let done = waiting.check_and_complete(b'b', reaches(9));
         assert_eq!(done[0].request, [8, 8, 9]);
         assert_eq!(waiting.deadline(), None);
         waiting.check();
@@ -297,7 +297,7 @@ mod tests {
             waiting.park(client(1), at(30), vec![], vec![(b'a', needed)]);
         }
         let mut looks = 0;
-        let done = waiting.happened(b'a', |seen, needed| {
+        let done = waiting.check_and_complete(b'a', |seen, needed| {
             looks += 1;
             reaches(3)(seen, needed)
         });
@@ -310,13 +310,17 @@ mod tests {
         let mut waiting = Waiting::default();
         waiting.park(client(1), at(30), vec![1], vec![(b'a', 0), (b'b', 0)]);
         waiting.park(client(2), at(30), vec![2], vec![(b'a', 0)]);
-        let done = waiting.happened(b'a', |request, _| match request[..] {
+        let done = waiting.check_and_complete(b'a', |request, _| match request[..] {
             [1] => WaitResult::Enough,
             _ => WaitResult::Instead(b'c'),
         });
         assert_eq!(done.len(), 1);
-        assert!(waiting.happened(b'b', |_, _| panic!("no request waits for this key")).is_empty());
-        assert_eq!(waiting.happened(b'c', |_, _| WaitResult::Over)[0].request, [2]);
+        assert!(
+            waiting
+                .check_and_complete(b'b', |_, _| panic!("no request waits for this key"))
+                .is_empty()
+        );
+        assert_eq!(waiting.check_and_complete(b'c', |_, _| WaitResult::Over)[0].request, [2]);
         waiting.check();
     }
 
@@ -325,10 +329,10 @@ mod tests {
         let mut waiting = Waiting::default();
         waiting.park(client(1), at(30), vec![1], vec![(b'a', 0), (b'b', 0)]);
         waiting.park(client(2), at(30), vec![2], vec![(b'b', 0)]);
-        assert!(waiting.happened(b'a', |_, _| WaitResult::Instead(b'b')).is_empty());
+        assert!(waiting.check_and_complete(b'a', |_, _| WaitResult::Instead(b'b')).is_empty());
         assert_eq!(waiting.watchers[&b'b'].len(), 2);
         waiting.check();
-        assert_eq!(waiting.happened(b'b', |_, _| WaitResult::Over).len(), 2);
+        assert_eq!(waiting.check_and_complete(b'b', |_, _| WaitResult::Over).len(), 2);
         waiting.check();
     }
 
@@ -337,7 +341,7 @@ mod tests {
         let mut waiting = Waiting::default();
         waiting.park(client(1), at(30), vec![], vec![(b'a', 8), (b'b', 8)]);
         waiting.park(client(2), at(40), vec![], vec![(b'a', 8)]);
-        waiting.happened(b'a', reaches(8));
+        waiting.check_and_complete(b'a', reaches(8));
         assert!(waiting.expire(at(29)).is_none());
         let late = waiting.expire(at(30)).expect("the deadline has passed");
         assert_eq!((late.request, late.waits), (vec![8], vec![(b'b', 8)]));
@@ -352,10 +356,10 @@ mod tests {
         let mut waiting = Waiting::default();
         waiting.park(client(1), at(30), vec![1], vec![(b'a', 0), (b'b', 0)]);
         waiting.park(client(2), at(30), vec![2], vec![(b'b', 0)]);
-        waiting.happened(b'a', |_, _| WaitResult::Enough);
+        waiting.check_and_complete(b'a', |_, _| WaitResult::Enough);
         waiting.park(client(3), at(30), vec![3], vec![(b'b', 0)]);
         assert_eq!(waiting.clone().expire(at(30)).expect("the deadline has passed").request, [2]);
-        let done = waiting.happened(b'b', |_, _| WaitResult::Over);
+        let done = waiting.check_and_complete(b'b', |_, _| WaitResult::Over);
         assert_eq!(done.iter().map(|it| it.request[0]).collect::<Vec<_>>(), [2, 3]);
     }
 
@@ -365,10 +369,10 @@ mod tests {
         waiting.park(client(1), at(30), vec![1], vec![(0, 0)]);
         for key in 1..=u8::MAX {
             waiting.park(client(2), at(30), vec![2], vec![(0, 0), (key, 0)]);
-            assert_eq!(waiting.happened(key, |_, _| WaitResult::Enough).len(), 1);
+            assert_eq!(waiting.check_and_complete(key, |_, _| WaitResult::Enough).len(), 1);
         }
         assert!(waiting.watchers[&0_u8].len() <= 8 && waiting.watchers.len() < 2 * SPARE_LISTS);
         assert_eq!(waiting.parked.len(), 2);
-        assert_eq!(waiting.happened(0, |_, _| WaitResult::Over)[0].request, [1]);
+        assert_eq!(waiting.check_and_complete(0, |_, _| WaitResult::Over)[0].request, [1]);
     }
 }

@@ -60,9 +60,9 @@ impl RecoveredLogs {
         self.logs.remove(name)
     }
 
-    /// Returns the name of the oldest log whose name satisfies `is_meant`.
-    pub(super) fn find(&self, is_meant: impl Fn(&LogName) -> bool) -> Option<Arc<LogName>> {
-        let found = self.logs.values().filter(|log| is_meant(&log.name));
+    /// Returns the name of the oldest log whose name satisfies `predicate`.
+    pub(super) fn find(&self, predicate: impl Fn(&LogName) -> bool) -> Option<Arc<LogName>> {
+        let found = self.logs.values().filter(|log| predicate(&log.name));
         found.min_by_key(|log| log.log).map(|log| Arc::clone(&log.name))
     }
 

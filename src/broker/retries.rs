@@ -9,7 +9,7 @@ use crate::time::{Duration, Instant};
 /// A request without a final response.
 #[derive(Clone, Debug)]
 struct Pending<T> {
-    question: T,
+    request: T,
     /// When to send or retry the request. `None` while it is in flight.
     send_at: Option<Instant>,
     /// When the request expires, if it has a deadline.
@@ -32,8 +32,8 @@ impl<T> Retries<T> {
         Retries { next: 0, pending: BTreeMap::new(), rest, send_at: None }
     }
 
-    pub(super) fn add(&mut self, now: Instant, deadline: Option<Instant>, question: T) {
-        self.pending.insert(self.next, Pending { question, send_at: Some(now), deadline });
+    pub(super) fn add(&mut self, now: Instant, deadline: Option<Instant>, request: T) {
+        self.pending.insert(self.next, Pending { request, send_at: Some(now), deadline });
         self.next += 1;
         self.send_at = Some(now);
     }
@@ -56,7 +56,7 @@ impl<T> Retries<T> {
 
     /// Returns the request with this number, or `None` if it has completed or expired.
     pub(super) fn get(&self, number: u64) -> Option<&T> {
-        self.pending.get(&number).map(|pending| &pending.question)
+        self.pending.get(&number).map(|pending| &pending.request)
     }
 
     /// Returns when the request expires.
@@ -65,7 +65,7 @@ impl<T> Retries<T> {
     }
 
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
-        self.pending.values_mut().map(|pending| &mut pending.question)
+        self.pending.values_mut().map(|pending| &mut pending.request)
     }
 
     /// Schedules a retry of a request that could not be sent or received no final response.
@@ -78,9 +78,9 @@ impl<T> Retries<T> {
     }
 
     /// Makes all requests that wait for a retry due immediately. Called when a connection opens.
-    pub(super) fn look_again(&mut self) {
-        let resting = self.pending.values_mut().filter_map(|pending| pending.send_at.as_mut());
-        for send_at in resting {
+    pub(super) fn retry_now(&mut self) {
+        let backing_off = self.pending.values_mut().filter_map(|pending| pending.send_at.as_mut());
+        for send_at in backing_off {
             *send_at = Instant::ZERO;
             self.send_at = Some(Instant::ZERO);
         }
@@ -95,19 +95,19 @@ impl<T> Retries<T> {
 
     /// Removes a completed request. Returns `None` if it was already removed.
     pub(super) fn take(&mut self, number: u64) -> Option<T> {
-        self.pending.remove(&number).map(|pending| pending.question)
+        self.pending.remove(&number).map(|pending| pending.request)
     }
 
     /// Removes and returns the requests that are past their deadline.
     pub(super) fn expire(&mut self, now: Instant) -> Vec<T> {
         let is_late = |pending: &mut Pending<T>| pending.deadline.is_some_and(|at| at <= now);
         let late = self.pending.extract_if(.., |_, pending| is_late(pending));
-        late.map(|(_, pending)| pending.question).collect()
+        late.map(|(_, pending)| pending.request).collect()
     }
 
     /// Keeps only the requests that satisfy `keep`.
     pub(super) fn retain(&mut self, keep: impl Fn(&T) -> bool) {
-        self.pending.retain(|_, pending| keep(&pending.question));
+        self.pending.retain(|_, pending| keep(&pending.request));
     }
 
     /// Returns when the next request is due.
@@ -156,7 +156,7 @@ mod tests {
         retries.add(now, None, 'b');
         retries.take_ready(now);
         retries.again(now, 1);
-        retries.look_again();
+        retries.retry_now();
         assert_eq!(retries.take_ready(now), [1], "the other request is in flight");
         retries.give_up(now, 0);
         assert_eq!((retries.deadline(), retries.expire(now)), (Some(now), ['a'].into()));

@@ -32,7 +32,7 @@ impl Shutdown {
         Shutdown(Some((call, ShutdownState::Leaving)))
     }
 
-    pub(super) fn is_under_way(self) -> bool {
+    pub(super) fn is_in_progress(self) -> bool {
         self.0.is_some()
     }
 
@@ -43,7 +43,7 @@ impl Shutdown {
 
     /// Returns whether the final flush has started. Nothing is appended after that.
     pub(super) fn is_leaving(self) -> bool {
-        self.is_under_way() && !self.waits_for_controller()
+        self.is_in_progress() && !self.waits_for_controller()
     }
 
     /// Flushes all logs.

@@ -29,19 +29,19 @@ use crate::time::{Duration, Instant};
 #[derive(Clone, Debug)]
 pub(super) struct Throttles {
     window: Window,
-    rates: BTreeMap<Sharers, Rate>,
+    rates: BTreeMap<QuotaKey, Rate>,
     /// The request in progress on each connection, if a quota applies to it.
     metered: BTreeMap<ConnId, Metered>,
 }
 
 /// The clients that share a quota: those with this user and this client id. `None` matches any.
-type Sharers = (ByteRate, Option<Arc<str>>, Option<Arc<str>>);
+type QuotaKey = (ByteRate, Option<Arc<str>>, Option<Arc<str>>);
 
 #[derive(Clone, Debug)]
 struct Metered {
     correlation: CorrelationId,
     client_id: Arc<str>,
-    sharers: Sharers,
+    quota_key: QuotaKey,
     /// The quota in bytes per second.
     limit: u64,
     /// The size of the request's records.
@@ -110,7 +110,7 @@ fn quota_of(
     quota: ByteRate,
     user: &Arc<str>,
     client_id: &Arc<str>,
-) -> Option<(Sharers, u64)> {
+) -> Option<(QuotaKey, u64)> {
     // In order of precedence: the client's own name, the default entity, and no entity of that
     // type.
     let choices = |name: &Arc<str>| [Some(Some(Arc::clone(name))), Some(None), None];
@@ -155,8 +155,8 @@ impl Throttles {
             return None;
         };
         let user = principal.cloned().unwrap_or_else(Principal::anonymous).name;
-        let (sharers, limit) = quota_of(node.image(), quota, &user, &client_id)?;
-        self.metered.insert(conn, Metered { correlation, client_id, sharers, limit, bytes });
+        let (quota_key, limit) = quota_of(node.image(), quota, &user, &client_id)?;
+        self.metered.insert(conn, Metered { correlation, client_id, quota_key, limit, bytes });
         let Request::Fetch(fetch) = request else { return None };
         let max = u32::try_from(limit.saturating_mul(self.window.shortest().as_secs())).ok();
         let max_bytes = max.filter(|max| *max < fetch.max_bytes)?;
@@ -191,7 +191,7 @@ impl Throttles {
             let time = self.count(now, &metered, response);
             if !time.is_zero() {
                 queues.mute(conn, now + time);
-                let Metered { client_id, sharers: (quota, ..), .. } = metered;
+                let Metered { client_id, quota_key: (quota, ..), .. } = metered;
                 notes.push(Event::Throttled { request, client_id, quota, time });
                 notes.push(Event::Sometimes(match quota {
                     ByteRate::Producer => CoveragePoint::ProduceThrottled,
@@ -219,11 +219,11 @@ impl Throttles {
         if bytes == 0 {
             return Duration::ZERO;
         }
-        if !self.rates.contains_key(&metered.sharers) {
+        if !self.rates.contains_key(&metered.quota_key) {
             self.rates
                 .retain(|_, rate| rate.0.back().is_some_and(|it| !window.has_expired(it, now)));
         }
-        let rate = self.rates.entry(metered.sharers.clone()).or_default();
+        let rate = self.rates.entry(metered.quota_key.clone()).or_default();
         let time = rate.throttle_time(now, window, bytes, metered.limit);
         match response {
             Some(Response::Fetch(fetch)) if !time.is_zero() => {
@@ -290,9 +290,9 @@ mod tests {
             let quotas = [(quota.name().into(), limit.to_string().into())];
             image.quotas.insert(entity.collect(), quotas.into());
             let has = |kind| parts.iter().any(|(it, _)| *it == kind);
-            let sharers =
+            let quota_key =
                 (quota, has(USER).then(|| ann.clone()), has(CLIENT_ID).then(|| app.clone()));
-            assert_eq!(quota_of(&image, quota, &ann, &app), Some((sharers, limit)));
+            assert_eq!(quota_of(&image, quota, &ann, &app), Some((quota_key, limit)));
         }
         assert_eq!(quota_of(&image, ByteRate::Consumer, &ann, &app), None);
     }

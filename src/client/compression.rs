@@ -72,12 +72,12 @@ pub fn open_fetched(response: &mut Arc<Response>, codecs: Codecs) -> Option<Unre
         return None;
     }
     let Response::Fetch(fetch) = Arc::make_mut(response) else { return None };
-    let mut trouble = None;
+    let mut failure = None;
     for partition in &mut fetch.partitions {
         let mut opened = Vec::with_capacity(partition.records.chunks().len());
         for chunk in partition.records.chunks() {
             let failed = open_chunk(chunk, codecs, &mut opened);
-            trouble = trouble.or_else(|| {
+            failure = failure.or_else(|| {
                 let (header, reason) = failed?;
                 let (offset, compression) = (header.base_offset, header.compression());
                 let partition = partition.partition;
@@ -86,7 +86,7 @@ pub fn open_fetched(response: &mut Arc<Response>, codecs: Codecs) -> Option<Unre
         }
         partition.records = Records::Inline(opened);
     }
-    trouble
+    failure
 }
 
 /// Appends the decompressed batches of `chunk` to `opened`. At the first batch that cannot be

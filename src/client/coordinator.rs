@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 
 use crate::channel::Backoff;
 use crate::client::errors::is_retriable;
-use crate::client::network::{Network, apart};
+use crate::client::network::{Network, dedicated};
 use crate::error::ErrorCode;
 use crate::ids::NodeId;
 use crate::machine::Effects;
@@ -22,7 +22,7 @@ pub(crate) struct Coordinator {
     key: Arc<str>,
     retry: Backoff,
     /// Whether the client uses a dedicated connection for the coordinator.
-    apart: bool,
+    dedicated: bool,
     state: State,
     /// The number of consecutive failed lookups.
     failures: u32,
@@ -53,13 +53,13 @@ pub(crate) enum Reach {
 impl Coordinator {
     pub fn new(kind: CoordinatorKind, key: Arc<str>, retry: Backoff) -> Self {
         let state = State::Unknown { not_before: Instant::ZERO };
-        Coordinator { kind, key, retry, apart: false, state, failures: 0, former: None }
+        Coordinator { kind, key, retry, dedicated: false, state, failures: 0, former: None }
     }
 
     /// Uses a dedicated connection, so that a group member's fetches and rebalances do not block
     /// each other.
-    pub fn apart(self) -> Self {
-        Coordinator { apart: true, ..self }
+    pub fn dedicated(self) -> Self {
+        Coordinator { dedicated: true, ..self }
     }
 
     /// Returns whether a request can be sent to the coordinator. If not, looks up the coordinator
@@ -132,7 +132,8 @@ impl Coordinator {
                 if let Some(endpoint) = &found.endpoint {
                     network.metadata.add_broker(found.node, endpoint);
                 }
-                self.state = State::Known(if self.apart { apart(found.node) } else { found.node });
+                self.state =
+                    State::Known(if self.dedicated { dedicated(found.node) } else { found.node });
                 self.failures = 0;
                 Ok(())
             }
@@ -163,7 +164,7 @@ impl Coordinator {
     /// coordinator. Does nothing if a different coordinator has been found since.
     pub fn forget(&mut self, node: NodeId) {
         if self.state == State::Known(node) {
-            self.former = Some(if self.apart { apart(node) } else { node });
+            self.former = Some(if self.dedicated { dedicated(node) } else { node });
             self.state = State::Unknown { not_before: Instant::ZERO };
         }
     }
@@ -171,7 +172,7 @@ impl Coordinator {
     /// Switches to `node`, which accepted a write for the group. It is therefore the coordinator,
     /// or was more recently than the cached one.
     pub fn use_coordinator(&mut self, node: NodeId) {
-        self.state = State::Known(if self.apart { apart(node) } else { node });
+        self.state = State::Known(if self.dedicated { dedicated(node) } else { node });
     }
 
     /// Returns the group id or transactional id.
@@ -190,7 +191,7 @@ impl Coordinator {
 
 /// Returns whether the error means that the coordinator has moved or is unavailable.
 #[must_use]
-pub(crate) const fn is_elsewhere(error: ErrorCode) -> bool {
+pub(crate) const fn is_coordinator_error(error: ErrorCode) -> bool {
     matches!(error, ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable)
 }
 

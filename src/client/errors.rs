@@ -86,7 +86,7 @@ pub(crate) const fn refuses(error: ErrorCode, acks: Acks) -> bool {
             | ErrorCode::OperationNotAttempted
             | ErrorCode::TransactionAbortable
     );
-    let not_here = matches!(
+    let is_misrouted = matches!(
         error,
         ErrorCode::UnknownTopicOrPartition
             | ErrorCode::NotLeaderOrFollower
@@ -94,7 +94,7 @@ pub(crate) const fn refuses(error: ErrorCode, acks: Acks) -> bool {
             | ErrorCode::InconsistentTopicId
             | ErrorCode::FencedLeaderEpoch
     );
-    before_append || (not_here && !matches!(acks, Acks::All))
+    before_append || (is_misrouted && !matches!(acks, Acks::All))
 }
 
 #[cfg(test)]

@@ -44,7 +44,7 @@ pub struct Metadata {
     /// be lagging.
     gone: BTreeMap<TopicName, TopicMetadata>,
     /// Observed leader epochs of partitions that are not in the metadata yet.
-    heard: BTreeMap<(TopicName, i32), ObservedEpoch>,
+    observed: BTreeMap<(TopicName, i32), ObservedEpoch>,
     /// Topics with a permanent error: an invalid name or an authorization failure.
     refused: BTreeMap<TopicName, ErrorCode>,
     version: Version,
@@ -138,7 +138,7 @@ impl Default for Metadata {
             brokers: BTreeMap::new(),
             topics: BTreeMap::new(),
             gone: BTreeMap::new(),
-            heard: BTreeMap::new(),
+            observed: BTreeMap::new(),
             refused: BTreeMap::new(),
             version: Version(1),
         }
@@ -197,9 +197,9 @@ impl Metadata {
         let index = usize::try_from(partition).ok();
         let known = self.topics.get(topic).or_else(|| self.gone.get(topic));
         let known = known.and_then(|topic| Some((topic.id, topic.partitions.get(index?)?.epoch)));
-        let heard = || self.heard.get(&(topic.clone(), partition)).copied();
+        let observed = || self.observed.get(&(topic.clone(), partition)).copied();
         let known = known.map(|(topic, epoch)| ObservedEpoch { topic, epoch });
-        known.or_else(heard).unwrap_or(LeaderEpoch::NONE.into())
+        known.or_else(observed).unwrap_or(LeaderEpoch::NONE.into())
     }
 
     /// Merges a Metadata response. Returns whether anything changed.
@@ -214,7 +214,7 @@ impl Metadata {
         }
         core::mem::swap(&mut next.topics, &mut self.topics);
         core::mem::swap(&mut next.gone, &mut self.gone);
-        core::mem::swap(&mut next.heard, &mut self.heard);
+        core::mem::swap(&mut next.observed, &mut self.observed);
         core::mem::swap(&mut next.refused, &mut self.refused);
         let mut changed = self.brokers != next.brokers || self.controller != next.controller;
         for info in &response.topics {
@@ -254,13 +254,13 @@ impl Metadata {
             if index >= partitions.len() {
                 partitions.resize(index + 1, Leader::NONE);
             }
-            let heard = self.heard.remove(&(name.clone(), partition.partition));
-            let heard = heard.filter(|heard| match heard.topic {
+            let observed = self.observed.remove(&(name.clone(), partition.partition));
+            let observed = observed.filter(|observed| match observed.topic {
                 TopicId::ZERO => !is_other,
                 id => id == info.id,
             });
-            let heard = heard.map(|heard| Leader::unknown(heard.epoch));
-            let old = known.and_then(|known| known.partitions.get(index).copied()).or(heard);
+            let observed = observed.map(|observed| Leader::unknown(observed.epoch));
+            let old = known.and_then(|known| known.partitions.get(index).copied()).or(observed);
             partitions[index] = newer(old, partition);
         }
         let topic = TopicMetadata { id: info.id, partitions };
@@ -298,12 +298,12 @@ impl Metadata {
             None if new.epoch == LeaderEpoch::NONE => false,
             None => {
                 let none = LeaderEpoch::NONE.into();
-                let heard = self.heard.entry((topic.clone(), partition)).or_insert(none);
-                let is_news = heard.topic != new.topic || heard.epoch < new.epoch;
-                if is_news {
-                    *heard = new;
+                let observed = self.observed.entry((topic.clone(), partition)).or_insert(none);
+                let is_newer = observed.topic != new.topic || observed.epoch < new.epoch;
+                if is_newer {
+                    *observed = new;
                 }
-                is_news
+                is_newer
             }
         }
     }

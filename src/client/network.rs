@@ -27,13 +27,13 @@ pub(crate) struct NetworkConfig {
 /// Returns the synthetic node id of a second connection to the same broker. The Java consumer
 /// numbers its coordinator connection the same way. It is needed because a broker handles one
 /// request per connection at a time, and a fetch can wait for a long time.
-pub(crate) const fn apart(node: NodeId) -> NodeId {
+pub(crate) const fn dedicated(node: NodeId) -> NodeId {
     NodeId(i32::MAX - node.0)
 }
 
 /// Returns the address of a broker. Also accepts the synthetic node id of a second connection.
 fn endpoint_of(metadata: &Metadata, node: NodeId) -> Option<&Endpoint> {
-    metadata.brokers.get(&node).or_else(|| metadata.brokers.get(&apart(node)))
+    metadata.brokers.get(&node).or_else(|| metadata.brokers.get(&dedicated(node)))
 }
 
 /// Connections to brokers. The client tags each request with a `T`, which is returned with the
@@ -65,7 +65,7 @@ struct Refresh {
     in_flight: bool,
     not_before: Instant,
     /// The number of consecutive responses that changed nothing.
-    fruitless: u32,
+    attempts: u32,
     /// When the metadata expires (`metadata.max.age.ms`).
     expires: Instant,
     /// The broker to which a connection is being opened for a metadata request.
@@ -105,7 +105,7 @@ impl<T> Network<T> {
                 needed: true,
                 in_flight: false,
                 not_before: Instant::ZERO,
-                fruitless: 0,
+                attempts: 0,
                 expires: Instant::FAR,
                 dialled: None,
                 stale: None,
@@ -121,7 +121,7 @@ impl<T> Network<T> {
             self.wants.0 += 1;
             self.refresh.needed = true;
             self.refresh.not_before = Instant::ZERO;
-            self.refresh.fruitless = 0;
+            self.refresh.attempts = 0;
         }
     }
 
@@ -143,8 +143,8 @@ impl<T> Network<T> {
 
     /// Records a leader epoch that came with an offset ([`Metadata::note_epoch`]), and requests a
     /// metadata refresh if the epoch is new.
-    pub fn note_epoch(&mut self, topic: &TopicName, partition: i32, heard: ObservedEpoch) {
-        if self.metadata.note_epoch(topic, partition, heard) {
+    pub fn note_epoch(&mut self, topic: &TopicName, partition: i32, seen: ObservedEpoch) {
+        if self.metadata.note_epoch(topic, partition, seen) {
             self.request_refresh();
         }
     }
@@ -356,8 +356,8 @@ impl<T> Network<T> {
     }
 
     fn back_off(&mut self, now: Instant, rng: &mut Rng) {
-        self.refresh.not_before = now + self.config.retry.after(self.refresh.fruitless, rng);
-        self.refresh.fruitless = self.refresh.fruitless.saturating_add(1);
+        self.refresh.not_before = now + self.config.retry.after(self.refresh.attempts, rng);
+        self.refresh.attempts = self.refresh.attempts.saturating_add(1);
     }
 
     fn on_response(
@@ -384,9 +384,9 @@ impl<T> Network<T> {
                 if let Response::Metadata(metadata) = &*response
                     && self.metadata.update(metadata)
                 {
-                    self.refresh.fruitless = 0;
+                    self.refresh.attempts = 0;
                     self.refresh.stale = None;
-                } else if self.refresh.fruitless > 1 {
+                } else if self.refresh.attempts > 1 {
                     self.refresh.stale = Some(node);
                 }
                 // Back off even if the metadata changed: other brokers may not have the change yet.

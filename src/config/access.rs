@@ -56,8 +56,8 @@ impl Setting for SuperUsers {
     }
 }
 
-fn authorizer(class: AuthorizerClass, users: &SuperUsers, everyone: bool) -> Option<Authorizer> {
-    (class == AuthorizerClass::Standard).then(|| Authorizer::new(Arc::clone(&users.0), everyone))
+fn authorizer(class: AuthorizerClass, users: &SuperUsers, if_no_acl: bool) -> Option<Authorizer> {
+    (class == AuthorizerClass::Standard).then(|| Authorizer::new(Arc::clone(&users.0), if_no_acl))
 }
 
 impl BrokerConfig {

@@ -299,14 +299,14 @@ pub fn suggestion(unknown: &str, known: &[&str]) -> String {
         return format!("did you mean {name:?}?");
     }
     let contains = |name: &&str| unknown.len() > 2 && name.contains(unknown);
-    let mut alike: Vec<&str> = known.iter().copied().filter(contains).collect();
-    if alike.is_empty() {
-        alike = known.to_vec();
-        alike.sort_unstable();
+    let mut similar: Vec<&str> = known.iter().copied().filter(contains).collect();
+    if similar.is_empty() {
+        similar = known.to_vec();
+        similar.sort_unstable();
     }
-    match alike.len() {
+    match similar.len() {
         0 => "remove it".into(),
-        1..=MAX_SUGGESTIONS => format!("one of: {}", alike.join(", ")),
+        1..=MAX_SUGGESTIONS => format!("one of: {}", similar.join(", ")),
         many => format!("none of the {many} known names is similar"),
     }
 }
@@ -321,12 +321,12 @@ pub fn is_misspelled(name: &str, known: &[&str]) -> bool {
 fn distance(a: &str, b: &str) -> usize {
     let mut row: Vec<usize> = (0..=b.len()).collect();
     for (i, x) in a.bytes().enumerate() {
-        let mut corner = row[0];
+        let mut diagonal = row[0];
         row[0] = i + 1;
         for (j, y) in b.bytes().enumerate() {
-            let cost = corner + usize::from(x != y);
-            corner = row[j + 1];
-            row[j + 1] = cost.min(corner + 1).min(row[j] + 1);
+            let cost = diagonal + usize::from(x != y);
+            diagonal = row[j + 1];
+            row[j + 1] = cost.min(diagonal + 1).min(row[j] + 1);
         }
     }
     row[b.len()]

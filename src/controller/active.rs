@@ -33,7 +33,7 @@ use crate::rng::Rng;
 use crate::time::{Instant, Now};
 
 /// This controller is no longer the leader, or could not append.
-struct Deposed;
+struct NotLeader;
 
 impl Controller {
     /// Becomes active. All records of earlier leaders are already applied.
@@ -98,7 +98,7 @@ impl Controller {
                     out,
                 );
             }
-            Ok(None) | Err(Deposed) => refuse(from, correlation, &request, out),
+            Ok(None) | Err(NotLeader) => refuse(from, correlation, &request, out),
         }
     }
 
@@ -153,7 +153,7 @@ impl Controller {
         now: Now,
         out: &mut Effects,
         decide: impl FnOnce(Context<'_>, &mut Draft<'_>) -> T,
-    ) -> Result<T, Deposed> {
+    ) -> Result<T, NotLeader> {
         let base = self.raft.end_offset();
         let ctx = Context {
             setup: &self.setup,
@@ -161,7 +161,7 @@ impl Controller {
             sessions: &mut self.sessions,
             rng: &mut self.rng,
         };
-        let Some(mut draft) = self.timeline.draft(base) else { return Err(Deposed) };
+        let Some(mut draft) = self.timeline.draft(base) else { return Err(NotLeader) };
         let decided = decide(ctx, &mut draft);
         let end = draft.next();
         let records = draft.finish();
@@ -174,7 +174,7 @@ impl Controller {
         let values: Vec<Bytes> = records.iter().map(MetadataRecord::encode).collect();
         let Some(last) = self.raft.append(now, &values, out) else {
             self.resign(out);
-            return Err(Deposed);
+            return Err(NotLeader);
         };
         assert_eq!(last.next(), end, "records were appended at an unexpected offset");
         self.timeline.appended(last);

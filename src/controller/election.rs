@@ -48,7 +48,7 @@ enum Elected {
     Clean(NodeId),
     /// The new leader may lack committed records.
     Unclean(NodeId),
-    Nobody,
+    NoLeader,
 }
 
 impl Proposal {
@@ -182,7 +182,7 @@ impl Proposal {
                 self.recovery = LeaderRecovery::Recovering;
                 node
             }
-            Elected::Nobody => NodeId::NONE,
+            Elected::NoLeader => NodeId::NONE,
         };
         if self.isr.len() >= min_isr {
             elr.clear();
@@ -232,7 +232,7 @@ impl Proposal {
         {
             return Elected::Unclean(node);
         }
-        Elected::Nobody
+        Elected::NoLeader
     }
 
     /// Returns the last known leader of a leaderless partition. A broker with a new disk is

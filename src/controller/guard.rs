@@ -41,7 +41,7 @@ impl Guard {
         {
             let client: Requester = (*from, *correlation);
             match error_response::controlled(request, ErrorCode::ClusterAuthorizationFailed) {
-                Some(refusal) => respond(client, refusal, out),
+                Some(denial) => respond(client, denial, out),
                 None => {
                     out.push(Effect::Close { conn: *from });
                     self.peers.remove(from);

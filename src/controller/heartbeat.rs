@@ -36,19 +36,19 @@ pub(super) struct TransitionInput {
 }
 
 /// Returns the state after a heartbeat (Kafka's `calculateNextBrokerState`).
-pub(super) fn next_state(state: BrokerState, wish: TransitionInput) -> BrokerState {
+pub(super) fn next_state(state: BrokerState, input: TransitionInput) -> BrokerState {
     match state {
-        BrokerState::Fenced if wish.shutdown => BrokerState::ShutdownNow,
-        BrokerState::Fenced if !wish.fence && wish.caught_up => BrokerState::Unfenced,
+        BrokerState::Fenced if input.shutdown => BrokerState::ShutdownNow,
+        BrokerState::Fenced if !input.fence && input.caught_up => BrokerState::Unfenced,
         BrokerState::Fenced => BrokerState::Fenced,
-        BrokerState::Unfenced => match (wish.fence, wish.shutdown) {
+        BrokerState::Unfenced => match (input.fence, input.shutdown) {
             (true, true) => BrokerState::ShutdownNow,
             (true, false) => BrokerState::Fenced,
-            (false, true) if wish.leads => BrokerState::ControlledShutdown,
+            (false, true) if input.leads => BrokerState::ControlledShutdown,
             (false, true) => BrokerState::ShutdownNow,
             (false, false) => BrokerState::Unfenced,
         },
-        BrokerState::ControlledShutdown if !wish.leads && wish.known => BrokerState::ShutdownNow,
+        BrokerState::ControlledShutdown if !input.leads && input.known => BrokerState::ShutdownNow,
         BrokerState::ControlledShutdown => BrokerState::ControlledShutdown,
         BrokerState::ShutdownNow => BrokerState::ShutdownNow,
     }
@@ -88,21 +88,21 @@ pub(super) fn heartbeat(
     sessions.touch(node, epoch, metadata_offset, now + rules.config.broker_session_timeout);
     sessions.report_logs(node, &request.logs);
     exclude_incomplete(draft, rules, request);
-    let wish = TransitionInput {
+    let input = TransitionInput {
         fence: want_fence,
         shutdown: want_shutdown,
         caught_up: metadata_offset >= Offset(epoch.0),
         leads: want_shutdown && draft.state().partitions().any(|(_, p)| p.leader == node),
         known: want_shutdown && is_known(draft, sessions, node),
     };
-    let next = next_state(state, wish);
+    let next = next_state(state, input);
     if next != state {
         transition(draft, rules, sessions, node, epoch, next);
     }
     elect_longest_logs(draft, rules, sessions, request);
     BrokerHeartbeatResponse {
         error: ErrorCode::None,
-        caught_up: wish.caught_up,
+        caught_up: input.caught_up,
         fenced: matches!(next, BrokerState::Fenced | BrokerState::ShutdownNow),
         should_shutdown: next == BrokerState::ShutdownNow,
     }

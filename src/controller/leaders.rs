@@ -16,7 +16,7 @@ pub(super) fn elect_leaders(
     rules: Rules<'_>,
     request: &ElectLeadersRequest,
 ) -> ElectLeadersResponse {
-    let everywhere = request.partitions.is_none();
+    let is_for_all = request.partitions.is_none();
     let body = request.partitions.clone().unwrap_or_else(|| all_partitions(draft.state()));
     let mut partitions = Vec::new();
     for (topic, partition) in body {
@@ -26,7 +26,7 @@ pub(super) fn elect_leaders(
         };
         // As in Kafka, the response to a request for all partitions omits those that need no
         // election.
-        if !(everywhere && error == ErrorCode::ElectionNotNeeded) {
+        if !(is_for_all && error == ErrorCode::ElectionNotNeeded) {
             partitions.push((topic, partition, error));
         }
     }

@@ -130,8 +130,8 @@ impl Controller {
         let raft = Raft::start(&server, key, raft_rng, now, &disk, log, out);
         let oldest =
             if setup.with_brokers { BrokerEpoch(raft.end_offset().0) } else { BrokerEpoch::NONE };
-        let home = LocalNode { node: server.node, given: setup.controller.others.clone() };
-        let image = Image::default().at(&Arc::new(home));
+        let local_node = LocalNode { node: server.node, given: setup.controller.others.clone() };
+        let image = Image::default().at(&Arc::new(local_node));
         let mut controller = Controller {
             setup: Arc::clone(setup),
             turns: RequestQueues::default(),

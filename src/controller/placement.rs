@@ -78,11 +78,11 @@ impl Load {
     /// the order, and inactive brokers come last.
     fn pick(&self, taken: &[NodeId], has_choice: bool, rng: &mut Rng) -> NodeId {
         let rank = |broker: &BrokerLoad| {
-            let beside =
+            let in_same_rack =
                 |node: &NodeId| broker.rack.is_some() && self.brokers[node].rack == broker.rack;
-            let crowd = taken.iter().filter(|node| beside(node)).count();
+            let rack_load = taken.iter().filter(|node| in_same_rack(node)).count();
             let leads = if taken.is_empty() { broker.leads } else { 0 };
-            (has_choice.then_some(crowd), !broker.active, crowd, leads, broker.replicas)
+            (has_choice.then_some(rack_load), !broker.active, rack_load, leads, broker.replicas)
         };
         let free = self.brokers.iter().filter(|(node, _)| !taken.contains(node));
         let best = free.clone().map(|(_, broker)| rank(broker)).min();

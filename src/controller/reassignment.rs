@@ -164,8 +164,8 @@ mod tests {
         let mut image = fixture::image(&[1, 2, 3, 4]);
         let id = fixture::topic(&mut image, "t", &[&[1, 2]]);
         assert_eq!(reassign(&mut image, Some(&[3, 2])), ErrorCode::None);
-        let under_way = [nodes(&[3, 2, 1]), nodes(&[1, 2]), nodes(&[3]), nodes(&[1])];
-        assert_eq!(show(&image, id), under_way);
+        let in_progress = [nodes(&[3, 2, 1]), nodes(&[1, 2]), nodes(&[3]), nodes(&[1])];
+        assert_eq!(show(&image, id), in_progress);
         let listed = list_reassignments(&image, &ListReassignmentsRequest { partitions: None });
         assert_eq!(listed.partitions.len(), 1);
 

@@ -25,7 +25,7 @@ const MAX_PARTITIONS: usize = 10_000;
 /// An error code with a message for the user.
 type ApiError = (ErrorCode, String);
 
-fn refusal(error: ErrorCode, message: &str) -> ApiError {
+fn api_error(error: ErrorCode, message: &str) -> ApiError {
     (error, message.to_string())
 }
 
@@ -60,7 +60,7 @@ pub(super) fn create_topics(
         let created = if let Err(error) = &total {
             Err(error.clone())
         } else if twice(&topic.name) {
-            Err(refusal(ErrorCode::InvalidRequest, "the request names the topic twice"))
+            Err(api_error(ErrorCode::InvalidRequest, "the request names the topic twice"))
         } else {
             create_topic(draft, rules, rng, topic, request.validate_only)
         };
@@ -135,11 +135,11 @@ fn fresh_id(image: &Image, rng: &mut Rng) -> TopicId {
 
 fn check_name(image: &Image, name: &Arc<str>) -> Result<(), ApiError> {
     if let Some(fault) = topic_name_fault(name) {
-        return Err(refusal(ErrorCode::InvalidTopicException, fault));
+        return Err(api_error(ErrorCode::InvalidTopicException, fault));
     }
     if &**name == "__cluster_metadata" {
         let message = "__cluster_metadata is the name of the metadata log";
-        return Err(refusal(ErrorCode::InvalidRequest, message));
+        return Err(api_error(ErrorCode::InvalidRequest, message));
     }
     if image.names.contains_key(name) {
         let message = format!("Topic '{name}' already exists.");
@@ -164,7 +164,7 @@ fn assign(
     topic: &CreatableTopic,
 ) -> Result<Vec<Vec<NodeId>>, ApiError> {
     if !topic.assignments.is_empty() {
-        return assigned_by_hand(image, topic);
+        return manual_assignment(image, topic);
     }
     let default = |value, default| if value == -1 { default } else { value };
     let count = default(topic.num_partitions, rules.config.num_partitions);
@@ -191,24 +191,24 @@ fn assign_replicas(
     (0..count).map(|_| load.assign(factor, rng).map_err(refuse)).collect()
 }
 
-fn assigned_by_hand(image: &Image, topic: &CreatableTopic) -> Result<Vec<Vec<NodeId>>, ApiError> {
+fn manual_assignment(image: &Image, topic: &CreatableTopic) -> Result<Vec<Vec<NodeId>>, ApiError> {
     if topic.num_partitions != -1 || topic.replication_factor != -1 {
         let message = "assignments stand for the numbers of partitions and replicas";
-        return Err(refusal(ErrorCode::InvalidRequest, message));
+        return Err(api_error(ErrorCode::InvalidRequest, message));
     }
     let mut assignments = topic.assignments.clone();
     assignments.sort_by_key(|(index, _)| *index);
     let gapless = (0..).zip(&assignments).all(|(expected, (index, _))| expected == *index);
     if !gapless || assignments.len() > MAX_PARTITIONS {
         let message = "assigned partitions count from zero without gaps";
-        return Err(refusal(ErrorCode::InvalidReplicaAssignment, message));
+        return Err(api_error(ErrorCode::InvalidReplicaAssignment, message));
     }
     let factor = assignments[0].1.len();
     for (_, replicas) in &assignments {
         check_replicas(image, replicas)?;
         if replicas.len() != factor {
             let message = "all partitions have as many replicas";
-            return Err(refusal(ErrorCode::InvalidReplicaAssignment, message));
+            return Err(api_error(ErrorCode::InvalidReplicaAssignment, message));
         }
     }
     Ok(assignments.into_iter().map(|(_, replicas)| replicas).collect())
@@ -216,7 +216,7 @@ fn assigned_by_hand(image: &Image, topic: &CreatableTopic) -> Result<Vec<Vec<Nod
 
 /// Validates a user-specified replica list.
 pub(super) fn check_replicas(image: &Image, replicas: &[NodeId]) -> Result<(), ApiError> {
-    let refuse = |message| Err(refusal(ErrorCode::InvalidReplicaAssignment, message));
+    let refuse = |message| Err(api_error(ErrorCode::InvalidReplicaAssignment, message));
     if replicas.is_empty() {
         return refuse("a partition has at least one replica");
     }
@@ -240,7 +240,7 @@ fn new_partitions(
         let isr: Vec<NodeId> = active.collect();
         let Some(leader) = isr.first().copied() else {
             let message = "all replicas are fenced or shutting down";
-            return Err(refusal(ErrorCode::InvalidReplicaAssignment, message));
+            return Err(api_error(ErrorCode::InvalidReplicaAssignment, message));
         };
         Ok(PartitionImage::new(replicas, &isr, leader))
     };
@@ -297,7 +297,7 @@ pub(super) fn create_partitions(
         let grown = if let Err(error) = &total {
             Err(error.clone())
         } else if twice(&topic.name) {
-            Err(refusal(ErrorCode::InvalidRequest, "the request names the topic twice"))
+            Err(api_error(ErrorCode::InvalidRequest, "the request names the topic twice"))
         } else {
             grow(draft, rng, topic, request.validate_only)
         };
@@ -317,7 +317,7 @@ fn grow(
 ) -> Result<(), ApiError> {
     let image = draft.state();
     let Some(id) = image.names.get(&topic.name).copied() else {
-        return Err(refusal(ErrorCode::UnknownTopicOrPartition, "no such topic"));
+        return Err(api_error(ErrorCode::UnknownTopicOrPartition, "no such topic"));
     };
     let old = &image.topics[&id].partitions;
     let more = usize::try_from(topic.count).ok().and_then(|count| count.checked_sub(old.len()));

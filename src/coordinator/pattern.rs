@@ -14,8 +14,8 @@ use crate::error::ErrorCode;
 pub fn compile(pattern: &str) -> Result<Regex, ErrorCode> {
     let pattern = unquoted(pattern);
     // Validate the pattern on its own first, or an unbalanced `)` could close the wrapping group.
-    let alone = Regex::new(&pattern);
-    alone
+    let unanchored = Regex::new(&pattern);
+    unanchored
         .and_then(|_| Regex::new(&format!("^(?:{pattern})$")))
         .map_err(|_| ErrorCode::InvalidRegularExpression)
 }

@@ -174,7 +174,7 @@ impl Log {
             for split in record::batches(chunk) {
                 let (_, batch) = split?;
                 let header = verify(&batch)?;
-                self.meet(&header, out)?;
+                self.ensure_next(&header, out)?;
                 let one = self.append(&header, batch, Origin::Copy, out);
                 if first {
                     appended.base = one.base;
@@ -188,7 +188,7 @@ impl Log {
     }
 
     /// Checks that a leader's batch continues this log.
-    fn meet(&mut self, header: &BatchHeader, out: &mut Effects) -> Result<(), BatchError> {
+    fn ensure_next(&mut self, header: &BatchHeader, out: &mut Effects) -> Result<(), BatchError> {
         if header.leader_epoch.0 < 0 {
             return Err(BatchError::Invalid);
         }

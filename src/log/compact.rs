@@ -245,14 +245,15 @@ impl Log {
         // (KAFKA-17076), so that every gap ends with a committed batch and no truncation leaves the
         // log end inside a gap.
         let next = self.index.iter_from(self.index.batch_at(meta.last.next())).next();
-        let is_outmost = meta.base == self.index.get(self.index.first()).base
+        let is_first_or_last = meta.base == self.index.get(self.index.first()).base
             || next.is_none_or(|next| next.base >= compaction.end);
         // Keep the first batch of a leader epoch, because a replica derives the end of the previous
         // epoch from it. With a later batch, that replica could as leader let a follower keep
         // records that were never committed (KIP-101).
         let begins_epoch = self.epoch_at(meta.base + -1) != Some(meta.epoch);
-        let needed =
-            is_outmost || begins_epoch || newest.is_some_and(|newest| newest.base == meta.base);
+        let needed = is_first_or_last
+            || begins_epoch
+            || newest.is_some_and(|newest| newest.base == meta.base);
         if kept.is_empty() && !needed {
             return Ok(None);
         }
@@ -296,8 +297,8 @@ impl Log {
         let mut sealed = Paged::default();
         let at = |index: &Paged<BatchMeta>, base: Offset| {
             let number = index.partition_point(|batch| batch.base < base);
-            let there = number < index.end();
-            (number, if there { index.get(number).position } else { index.position_end() })
+            let exists = number < index.end();
+            (number, if exists { index.get(number).position } else { index.position_end() })
         };
         let mut begun: Option<(usize, Segment)> = None;
         for segment in self.segments() {

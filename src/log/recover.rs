@@ -91,8 +91,8 @@ impl Log {
         let is_complete = Log::keeps_clean_end(stored, files);
         let clean_end = if is_complete { clean_end(stored, files) } else { Offset::ZERO };
         let is_whole = log.scan(stored, clean_end);
-        let has_fallen = log.cut_before_fall(start, clean_end);
-        if !is_whole || has_fallen {
+        let has_epoch_drop = log.cut_at_epoch_drop(start, clean_end);
+        if !is_whole || has_epoch_drop {
             out.push(Effect::Truncate { log: id, to: log.end });
             out.note(Event::Sometimes(CoveragePoint::TornTailCut));
         }
@@ -103,7 +103,7 @@ impl Log {
         }
         log.start = start;
         let snapshot = files.file(FileKey::Producers(id)).and_then(|file| Producers::decode(file));
-        let is_undone = snapshot.as_ref().is_some_and(|(at, _)| log.has_outlived_reset(*at));
+        let is_undone = snapshot.as_ref().is_some_and(|(at, _)| log.predates_reset(*at));
         let held = log.index.iter_from(log.index.batch_at(start)).next();
         if start > log.end || (is_undone && held.is_none_or(|batch| batch.base < start)) {
             // No batch remains after the log start, and the earlier ones are useless. So is a batch
@@ -150,7 +150,7 @@ impl Log {
         for chunk in &stored.chunks {
             let mut rest = &chunk[..];
             while next < clean_end && !rest.is_empty() {
-                match BatchHeader::parse_rotten(rest) {
+                match BatchHeader::parse_corrupt(rest) {
                     Some(header) if header.base_offset >= next => {
                         next = header.base_offset.next();
                         rest = &rest[header.size()..];
@@ -201,7 +201,7 @@ impl Log {
             let mut rest = &chunk[..];
             while !rest.is_empty() {
                 let header = self.scan_batch(rest, next).ok();
-                let Some(header) = header.or_else(|| self.rotten(rest, clean_end)) else {
+                let Some(header) = header.or_else(|| self.corrupt_header(rest, clean_end)) else {
                     return false;
                 };
                 let size = header.size().min(rest.len());
@@ -223,10 +223,11 @@ impl Log {
     /// Either a crash undid the deletion of the first batch, or one of the epochs is corrupt (the
     /// CRC does not cover them). The cases are indistinguishable, so both batches are removed and
     /// all earlier records are kept.
-    fn cut_before_fall(&mut self, start: Offset, clean_end: Offset) -> bool {
+    fn cut_at_epoch_drop(&mut self, start: Offset, clean_end: Offset) -> bool {
         let first = self.index.batch_at(start.max(clean_end));
-        let falls = |next: &usize| self.index.get(next - 1).epoch > self.index.get(*next).epoch;
-        let Some(next) = (first + 1..self.index.end()).find(falls) else { return false };
+        let epoch_drops =
+            |next: &usize| self.index.get(next - 1).epoch > self.index.get(*next).epoch;
+        let Some(next) = (first + 1..self.index.end()).find(epoch_drops) else { return false };
         let number = next - 1;
         let before = (number > self.index.first()).then(|| self.index.get(number - 1));
         self.cut_index(number, before.map_or(Offset::ZERO, |batch| batch.last.next()));
@@ -276,8 +277,8 @@ impl Log {
 
     /// Returns the header of a batch that was corrupted after a clean shutdown. It stays in the
     /// log.
-    fn rotten(&self, bytes: &[u8], clean_end: Offset) -> Option<BatchHeader> {
-        let header = BatchHeader::parse_rotten(bytes)?;
+    fn corrupt_header(&self, bytes: &[u8], clean_end: Offset) -> Option<BatchHeader> {
+        let header = BatchHeader::parse_corrupt(bytes)?;
         let follows = self.index.is_empty() || header.base_offset >= self.end;
         (follows && header.base_offset < clean_end).then_some(header)
     }
@@ -295,13 +296,13 @@ impl Log {
             return;
         }
         let mut starts: BTreeMap<LeaderEpoch, Offset> = BTreeMap::new();
-        let (mut last, mut fall) = (LeaderEpoch::NONE, None);
+        let (mut last, mut epoch_drop) = (LeaderEpoch::NONE, None);
         for batch in self.index.iter() {
             // A log keeps its last batch when all records are deleted. After an unclean election,
             // the following batches may have a lower epoch.
             if batch.epoch < last {
                 starts.clear();
-                fall = Some((batch.epoch, batch.base));
+                epoch_drop = Some((batch.epoch, batch.base));
             }
             if batch.epoch != last {
                 starts.entry(batch.epoch).or_insert(batch.base);
@@ -310,7 +311,7 @@ impl Log {
         }
         for entry in saved.iter().flat_map(Epochs::entries) {
             // An old checkpoint may still have the epoch of that deleted batch.
-            let is_gone = fall.is_some_and(|(to, at)| entry.epoch > to && entry.offset <= at);
+            let is_gone = epoch_drop.is_some_and(|(to, at)| entry.epoch > to && entry.offset <= at);
             if !is_gone && self.agrees(entry.epoch, entry.offset) {
                 let start = starts.entry(entry.epoch).or_insert(entry.offset);
                 *start = (*start).min(entry.offset);
@@ -340,7 +341,7 @@ impl Log {
     /// producer snapshot. A snapshot without an epoch was saved by an empty log. A crash may keep
     /// the files written by a reset but undo its truncation, and the restored batches may diverge
     /// from the leader's.
-    fn has_outlived_reset(&self, snapshot: LogPoint) -> bool {
+    fn predates_reset(&self, snapshot: LogPoint) -> bool {
         snapshot == LogPoint { epoch: LeaderEpoch::NONE, offset: self.start }
             && self.index.iter().next().is_some_and(|first| first.last < self.start)
     }

@@ -36,22 +36,26 @@ impl Log {
         let Some(limit) = self.config().topic.retention_bytes else { return self.start };
         let mut excess = self.size().saturating_sub(limit);
         self.kept(high_watermark, |_, size| {
-            let goes = size > 0 && size <= excess;
+            let expired = size > 0 && size <= excess;
             excess = excess.saturating_sub(size);
-            goes
+            expired
         })
     }
 
     /// Returns the end of the longest prefix of segments that may be deleted according to
-    /// `goes(segment, size)`.
-    fn kept(&self, high_watermark: Offset, mut goes: impl FnMut(&Segment, u64) -> bool) -> Offset {
+    /// `expired(segment, size)`.
+    fn kept(
+        &self,
+        high_watermark: Offset,
+        mut expired: impl FnMut(&Segment, u64) -> bool,
+    ) -> Offset {
         let origin = self.index.iter().next().map_or(0, |batch| batch.position);
         let ends = self.segments().skip(1).map(|next| (next.base, next.position));
         let ends = ends.chain([(self.end, self.index.position_end())]);
         let mut kept = self.start;
         for (segment, (end, position_end)) in self.segments().zip(ends) {
             let size = position_end.saturating_sub(segment.position.max(origin));
-            if segment.is_empty() || end > high_watermark || !goes(segment, size) {
+            if segment.is_empty() || end > high_watermark || !expired(segment, size) {
                 break;
             }
             kept = kept.max(end);

@@ -29,7 +29,7 @@ impl Log {
         let topic = &self.config().topic;
         let claimed = check_header(batch, topic)?;
         let records = open(&claimed, batch, self.config().codecs)?;
-        let found = survey(&claimed, &records, &self.demands(now))?;
+        let found = survey(&claimed, &records, &self.requirements(now))?;
         let by_broker = topic.message_timestamp_type == TimestampType::LogAppendTime;
         let max_timestamp = if by_broker { now.wall } else { found.max_timestamp };
         let header = BatchHeader { base_offset: self.end, leader_epoch: epoch, ..claimed };
@@ -50,7 +50,7 @@ impl Log {
         Ok((header, stored))
     }
 
-    fn demands(&self, now: Now) -> RecordRequirements {
+    fn requirements(&self, now: Now) -> RecordRequirements {
         let topic = &self.config().topic;
         let timestamps = match topic.message_timestamp_type {
             TimestampType::LogAppendTime => None,
@@ -85,7 +85,7 @@ impl Log {
 
 /// Parses the header and checks that a client may send it.
 fn check_header(batch: &[u8], topic: &TopicConfig) -> Result<BatchHeader, ErrorCode> {
-    if !is_one_of_today(batch) {
+    if !is_single_v2_batch(batch) {
         return Err(ErrorCode::InvalidRecord);
     }
     check_size(batch, topic.max_message_bytes, ErrorCode::MessageTooLarge)?;
@@ -103,7 +103,7 @@ fn check_header(batch: &[u8], topic: &TopicConfig) -> Result<BatchHeader, ErrorC
 
 /// Returns `false` for an older message format or for multiple batches. These get a non-retriable
 /// error, because a retry would fail again.
-fn is_one_of_today(batch: &[u8]) -> bool {
+fn is_single_v2_batch(batch: &[u8]) -> bool {
     let is_old = batch.get(MAGIC_AT).is_some_and(|magic| *magic < 2);
     let first = BatchHeader::parse(batch);
     let second = first.map(|first| BatchHeader::parse(&batch[first.size()..]));

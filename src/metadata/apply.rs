@@ -159,9 +159,9 @@ impl Image {
             }
             MetadataRecord::Shards { id, count } => {
                 let topic = self.topics.get(id);
-                let there = usize::try_from(*count).ok().zip(topic);
-                let there = there.is_some_and(|(count, topic)| count <= topic.partitions.len());
-                rule(there && *count > 0, "keys belong to existing partitions")
+                let found = usize::try_from(*count).ok().zip(topic);
+                let exists = found.is_some_and(|(count, topic)| count <= topic.partitions.len());
+                rule(exists && *count > 0, "keys belong to existing partitions")
             }
             MetadataRecord::PartitionChange { id, .. } => {
                 rule(self.partition(*id).is_some(), "only a known partition changes")

@@ -19,12 +19,12 @@ pub(super) struct Candidate {
 impl Raft {
     pub(super) fn become_candidate(&mut self, now: Now, out: &mut Effects) {
         let me = self.me.expect("only voters stand for election");
-        let was = self.known();
+        let previous = self.known();
         let epoch = self.epoch().next();
         self.known_leader = None;
         self.ballot.set(Election { epoch, voted: Some(self.key), leads: false }, out);
         let tally = Tally::new(self.server.voters.len(), me);
-        self.begin(Role::Candidate(Candidate { tally, backing_off: false }), was, out);
+        self.begin(Role::Candidate(Candidate { tally, backing_off: false }), previous, out);
         self.start_election_timer(now);
         self.count_votes(now, out);
     }

@@ -60,7 +60,7 @@ impl Raft {
             Self::respond(from, correlation, Response::QuorumFetch(response), out);
             return;
         }
-        self.heard_from(now, replica);
+        self.note_contact(now, replica);
         if let Err(response) = self.validate(request) {
             Self::respond(from, correlation, Response::QuorumFetch(*response), out);
             return;

@@ -84,11 +84,11 @@ impl Leader {
 
     /// Returns the latest time since which a majority, including this node, has fetched. Returns
     /// `None` if this is the only voter.
-    fn majority_heard(&self, me: usize) -> Option<Instant> {
+    fn majority_fetched_at(&self, me: usize) -> Option<Instant> {
         let others = self.voters.len() / 2;
-        let heard = |at: usize| self.voters[at].fetched.unwrap_or(self.since);
+        let fetched_at = |at: usize| self.voters[at].fetched.unwrap_or(self.since);
         let mut times: Vec<Instant> =
-            (0..self.voters.len()).filter(|at| *at != me).map(heard).collect();
+            (0..self.voters.len()).filter(|at| *at != me).map(fetched_at).collect();
         times.sort_unstable();
         times.iter().rev().nth(others.checked_sub(1)?).copied()
     }
@@ -104,7 +104,7 @@ impl Leader {
 impl Raft {
     pub(super) fn become_leader(&mut self, now: Now, out: &mut Effects) {
         let me = self.me.expect("a leader is a voter");
-        let was = self.known();
+        let previous = self.known();
         let granting = match &self.role {
             Role::Candidate(candidate) => {
                 candidate.tally.granting().map(|at| self.server.voters[at].key).collect()
@@ -121,7 +121,7 @@ impl Raft {
         let voters = self.server.voters.len();
         let mut leader = Leader::new(self.log.end(), now.mono, voters);
         leader.voters[me].announce = None;
-        self.begin(Role::Leader(leader), was, out);
+        self.begin(Role::Leader(leader), previous, out);
         let voters = self.server.voters.iter().map(|voter| voter.key).collect();
         let change = LeaderChange { leader: self.key.node, voters, granting };
         let epoch = LeaderEpoch(self.epoch().0);
@@ -203,7 +203,7 @@ impl Raft {
     }
 
     /// Records that a replica has fetched in this epoch.
-    pub(super) fn heard_from(&mut self, now: Now, replica: ReplicaKey) {
+    pub(super) fn note_contact(&mut self, now: Now, replica: ReplicaKey) {
         let at = self.voter_at(replica);
         let announce = now.mono + self.server.quorum.fetch_timeout / 2;
         let timeout = self.server.quorum.fetch_timeout;
@@ -293,10 +293,11 @@ impl Raft {
             return;
         }
         let Role::Leader(leader) = &self.role else { return };
-        let Some(heard) = leader.majority_heard(self.me.expect("a leader is a voter")) else {
+        let Some(fetched_at) = leader.majority_fetched_at(self.me.expect("a leader is a voter"))
+        else {
             return;
         };
-        let until = heard + self.server.quorum.fetch_timeout * 3 / 2;
+        let until = fetched_at + self.server.quorum.fetch_timeout * 3 / 2;
         self.timers.set(Timer::CheckQuorum, until.max(now.mono));
     }
 

@@ -16,9 +16,9 @@ impl Raft {
     /// Starts a pre-vote. The epoch, the vote and the known leader are unchanged.
     pub(super) fn become_prospective(&mut self, now: Now, out: &mut Effects) {
         let me = self.me.expect("only voters stand for election");
-        let was = self.known();
+        let previous = self.known();
         let tally = Tally::new(self.server.voters.len(), me);
-        self.begin(Role::Prospective(Prospective { tally }), was, out);
+        self.begin(Role::Prospective(Prospective { tally }), previous, out);
         self.start_election_timer(now);
         self.count_votes(now, out);
     }

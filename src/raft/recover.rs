@@ -30,7 +30,7 @@ enum End {
     /// With an incomplete batch from the last write, which was never acknowledged.
     Torn,
     /// With corruption that an interrupted write cannot cause. Acknowledged records may be lost.
-    Rotten,
+    Corrupt,
 }
 
 fn scan(stored: &SurvivedLog) -> Scan {
@@ -55,7 +55,7 @@ fn scan(stored: &SurvivedLog) -> Scan {
                 }
                 Err(error) => {
                     let cut = error == BatchError::Truncated || is_blank(&chunk[read..]);
-                    let end = if cut && at == last { End::Torn } else { End::Rotten };
+                    let end = if cut && at == last { End::Torn } else { End::Corrupt };
                     return Scan { entries, end };
                 }
             }
@@ -87,7 +87,7 @@ pub(super) fn recover_log(
     let base = entries.first().map_or(point.offset, |entry| entry.base);
     let end = entries.last().map_or(point.offset, |entry| entry.last.next());
     let has_gap = base > point.offset;
-    if voter && (tail == End::Rotten || has_gap) {
+    if voter && (tail == End::Corrupt || has_gap) {
         return Err(Damaged("metadata log"));
     }
     let first = entries.iter().position(|entry| entry.base >= point.offset);

@@ -16,13 +16,13 @@ pub(super) struct Resigned {
     /// The preferred successors, the most caught up first.
     preferred: Vec<ReplicaKey>,
     /// Whether EndQuorumEpoch still has to be sent to each voter, by voter index.
-    untold: Vec<bool>,
+    unnotified: Vec<bool>,
 }
 
 impl Resigned {
     pub(super) fn new(preferred: Vec<ReplicaKey>, voters: usize, me: usize) -> Self {
-        let untold = (0..voters).map(|at| at != me).collect();
-        Resigned { preferred, untold }
+        let unnotified = (0..voters).map(|at| at != me).collect();
+        Resigned { preferred, unnotified }
     }
 }
 
@@ -34,10 +34,10 @@ impl Raft {
         out: &mut Effects,
     ) {
         let me = self.me.expect("a former leader is a voter");
-        let was = self.known();
+        let previous = self.known();
         self.known_leader = None;
         let resigned = Resigned::new(preferred, self.server.voters.len(), me);
-        self.begin(Role::Resigned(resigned), was, out);
+        self.begin(Role::Resigned(resigned), previous, out);
         self.start_election_timer(now);
     }
 
@@ -46,21 +46,21 @@ impl Raft {
         let (epoch, leader) = (self.epoch(), self.key.node);
         for at in 0..self.server.voters.len() {
             let Role::Resigned(resigned) = &self.role else { return };
-            if !resigned.untold[at] {
+            if !resigned.unnotified[at] {
                 continue;
             }
             let preferred = resigned.preferred.clone();
             let request =
                 move || Request::EndQuorumEpoch(EndQuorumEpochRequest { epoch, leader, preferred });
             if self.send(now, at, Sent::End { epoch }, request, out) {
-                self.set_untold(at, false);
+                self.set_unnotified(at, false);
             }
         }
     }
 
-    pub(super) fn set_untold(&mut self, at: usize, untold: bool) {
+    pub(super) fn set_unnotified(&mut self, at: usize, unnotified: bool) {
         if let Role::Resigned(resigned) = &mut self.role {
-            resigned.untold[at] = untold;
+            resigned.unnotified[at] = unnotified;
         }
     }
 
@@ -75,8 +75,8 @@ impl Raft {
         let error = self.stale_epoch(request.epoch);
         if error.is_ok() {
             self.learn(now, request.epoch, Some(request.leader), out);
-            let heir = request.preferred.iter().position(|key| *key == self.key);
-            self.leader_ended(now, heir);
+            let successor_rank = request.preferred.iter().position(|key| *key == self.key);
+            self.leader_ended(now, successor_rank);
         }
         let (epoch, leader) = (self.epoch(), self.leader());
         let response = EndQuorumEpochResponse { error, epoch, leader };
@@ -85,14 +85,14 @@ impl Raft {
 
     /// Shortens the fetch timeout after the leader has resigned. The first preferred successor
     /// starts an election immediately.
-    fn leader_ended(&mut self, now: Now, heir: Option<usize>) {
+    fn leader_ended(&mut self, now: Now, successor_rank: Option<usize>) {
         let Role::Follower(follower) = &mut self.role else { return };
         follower.fetched = false;
         if self.me.is_none() {
             return;
         }
         let quorum = &self.server.quorum;
-        let wait = match heir {
+        let wait = match successor_rank {
             Some(0) => Duration::ZERO,
             Some(_) | None => {
                 let base = quorum.retry_backoff;

@@ -40,7 +40,7 @@ impl Role {
 
 impl Raft {
     /// Changes to `role`. The caller has set the epoch, the vote and the known leader.
-    pub(super) fn begin(&mut self, role: Role, was: Known, out: &mut Effects) {
+    pub(super) fn begin(&mut self, role: Role, previous: Known, out: &mut Effects) {
         for timer in [Timer::Election, Timer::Fetch, Timer::CheckQuorum] {
             self.timers.cancel(&timer);
         }
@@ -53,12 +53,12 @@ impl Raft {
             leader: leader.unwrap_or(NodeId::NONE),
         });
         if matches!(old, Role::Leader(_)) {
-            self.events.push_back(RaftEvent::Resigned { epoch: was.epoch });
+            self.events.push_back(RaftEvent::Resigned { epoch: previous.epoch });
             self.reject_parked(out);
             self.trim(true, out);
         }
         let leads = matches!(self.role, Role::Leader(_));
-        if !leads && (was != self.known()) {
+        if !leads && (previous != self.known()) {
             self.events.push_back(RaftEvent::Following { epoch, leader });
         }
     }
@@ -77,19 +77,19 @@ impl Raft {
     }
 
     pub(super) fn become_unattached(&mut self, now: Now, epoch: QuorumEpoch, out: &mut Effects) {
-        let was = self.known();
+        let previous = self.known();
         self.enter(epoch, out);
         self.known_leader = None;
-        self.begin(Role::Unattached, was, out);
+        self.begin(Role::Unattached, previous, out);
         self.start_election_timer(now);
     }
 
     /// Votes for a candidate. The response is held until the vote is durable.
     pub(super) fn become_voted(&mut self, now: Now, candidate: ReplicaKey, out: &mut Effects) {
-        let was = self.known();
+        let previous = self.known();
         let epoch = self.epoch();
         self.ballot.set(Election { epoch, voted: Some(candidate), leads: false }, out);
-        self.begin(Role::Unattached, was, out);
+        self.begin(Role::Unattached, previous, out);
         self.start_election_timer(now);
     }
 
@@ -101,11 +101,11 @@ impl Raft {
         out: &mut Effects,
     ) {
         assert!(leader != self.key.node || self.me.is_none(), "a voter cannot follow itself");
-        let was = self.known();
+        let previous = self.known();
         self.enter(epoch, out);
         assert!(self.known_leader.is_none_or(|known| known == leader), "two leaders in one epoch");
         self.known_leader = Some(leader);
-        self.begin(Role::Follower(Follower::new(leader)), was, out);
+        self.begin(Role::Follower(Follower::new(leader)), previous, out);
         self.start_fetch_timer(now);
     }
 
@@ -118,9 +118,9 @@ impl Raft {
             return;
         }
         // A sole voter does not need to wait.
-        let alone = self.server.voters.len() == 1;
+        let is_only_voter = self.server.voters.len() == 1;
         let wait = match self.role {
-            Role::Unattached | Role::Resigned(_) if alone => Duration::ZERO,
+            Role::Unattached | Role::Resigned(_) if is_only_voter => Duration::ZERO,
             Role::Unattached
             | Role::Resigned(_)
             | Role::Prospective(_)

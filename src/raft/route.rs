@@ -127,7 +127,7 @@ impl Raft {
                     let pause = self.server.quorum.fetch_timeout / 2;
                     self.announce_at(at, Some(now.mono + pause));
                 }
-                Sent::End { epoch } if epoch == self.epoch() => self.set_untold(at, true),
+                Sent::End { epoch } if epoch == self.epoch() => self.set_unnotified(at, true),
                 Sent::Fetch { number } => self.fetch_failed(now, number, out),
                 Sent::Vote { .. } | Sent::Begin { .. } | Sent::End { .. } => {}
             }

@@ -189,12 +189,12 @@ impl Raft {
         out.note(Event::Sometimes(CoveragePoint::SnapshotLoaded));
     }
 
-    /// Drops the log below the newest snapshot. Unless `anyway` is set, a leader waits for replicas
+    /// Drops the log below the newest snapshot. Unless `force` is set, a leader waits for replicas
     /// that still read there, because a few batches are cheaper to send than a snapshot.
-    pub(super) fn trim(&mut self, anyway: bool, out: &mut Effects) {
+    pub(super) fn trim(&mut self, force: bool, out: &mut Effects) {
         let Some(to) = self.trim_to else { return };
         if let Role::Leader(leader) = &self.role
-            && !anyway
+            && !force
             && !leader.all_past(to.offset)
         {
             return;
@@ -216,7 +216,7 @@ impl Raft {
     ) {
         let mut error = self.leader_only(request.epoch);
         if error.is_ok() {
-            self.heard_from(now, request.replica);
+            self.note_contact(now, request.replica);
         }
         let (mut size, mut bytes) = (0, Bytes::new());
         match &self.snapshot {

@@ -58,8 +58,8 @@ pub(super) fn up_to_date(theirs: LogPoint, ours: LogPoint, defects: Defects) -> 
 
 /// The status of one voter's vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Slip {
-    Unasked,
+enum VoteState {
+    Unsent,
     Requested,
     Granted,
     Rejected,
@@ -67,18 +67,18 @@ enum Slip {
 
 /// The state of each voter's vote, by voter index.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Tally(Vec<Slip>);
+pub(super) struct Tally(Vec<VoteState>);
 
 impl Tally {
     /// Creates a tally that contains the candidate's own vote.
     pub(super) fn new(voters: usize, me: usize) -> Self {
-        let mut slips = alloc::vec![Slip::Unasked; voters];
-        slips[me] = Slip::Granted;
-        Tally(slips)
+        let mut votes = alloc::vec![VoteState::Unsent; voters];
+        votes[me] = VoteState::Granted;
+        Tally(votes)
     }
 
-    fn count(&self, slip: Slip) -> usize {
-        self.0.iter().filter(|counted| **counted == slip).count()
+    fn count(&self, vote: VoteState) -> usize {
+        self.0.iter().filter(|counted| **counted == vote).count()
     }
 
     pub(super) fn majority(&self) -> usize {
@@ -86,15 +86,15 @@ impl Tally {
     }
 
     pub(super) fn won(&self) -> bool {
-        self.count(Slip::Granted) >= self.majority()
+        self.count(VoteState::Granted) >= self.majority()
     }
 
     pub(super) fn lost(&self) -> bool {
-        self.0.len() - self.count(Slip::Rejected) < self.majority()
+        self.0.len() - self.count(VoteState::Rejected) < self.majority()
     }
 
     pub(super) fn granting(&self) -> impl Iterator<Item = usize> {
-        self.0.iter().enumerate().filter(|(_, slip)| **slip == Slip::Granted).map(|(at, _)| at)
+        self.0.iter().enumerate().filter(|(_, vote)| **vote == VoteState::Granted).map(|(at, _)| at)
     }
 }
 
@@ -123,7 +123,7 @@ impl Raft {
         request: &VoteRequest,
         out: &mut Effects,
     ) {
-        let (error, granted) = self.judge(now, request, out);
+        let (error, granted) = self.decide(now, request, out);
         let (epoch, leader) = (self.epoch(), self.leader());
         let response = Response::Vote(VoteResponse { error, epoch, leader, granted });
         if self.vote_counts() {
@@ -133,7 +133,7 @@ impl Raft {
         }
     }
 
-    fn judge(&mut self, now: Now, request: &VoteRequest, out: &mut Effects) -> (ErrorCode, bool) {
+    fn decide(&mut self, now: Now, request: &VoteRequest, out: &mut Effects) -> (ErrorCode, bool) {
         if request.epoch < self.epoch() {
             return (ErrorCode::FencedLeaderEpoch, false);
         }
@@ -141,15 +141,15 @@ impl Raft {
             self.become_unattached(now, request.epoch, out);
         }
         // KIP-853: a node with a different disk is not the same voter.
-        let meant = self.me.is_some() && self.same_replica(request.voter, self.key);
-        if !meant {
+        let is_recipient = self.me.is_some() && self.same_replica(request.voter, self.key);
+        if !is_recipient {
             return (ErrorCode::InvalidVoterKey, false);
         }
         let known = self.server.voters.iter();
         if !known.clone().any(|voter| self.same_replica(voter.key, request.candidate)) {
             return (ErrorCode::InconsistentVoterSet, false);
         }
-        let question = VoteContext {
+        let context = VoteContext {
             role: self.role.kind(),
             pre_vote: request.pre_vote,
             voted: self.ballot.current().voted,
@@ -158,8 +158,8 @@ impl Raft {
             candidate: request.candidate,
             up_to_date: up_to_date(request.last, self.log.last(), self.defects()),
         };
-        let granted = question.granted();
-        if granted && !request.pre_vote && question.voted.is_none() {
+        let granted = context.granted();
+        if granted && !request.pre_vote && context.voted.is_none() {
             self.become_voted(now, request.candidate, out);
         }
         if request.pre_vote && !granted {
@@ -175,7 +175,7 @@ impl Raft {
         }
         let (epoch, candidate, last) = (self.epoch(), self.key, self.log.last());
         for at in 0..self.server.voters.len() {
-            if self.tally().is_none_or(|tally| tally.0[at] != Slip::Unasked) {
+            if self.tally().is_none_or(|tally| tally.0[at] != VoteState::Unsent) {
                 continue;
             }
             let voter = self.server.voters[at].key;
@@ -183,7 +183,7 @@ impl Raft {
             let request = || Request::Vote(VoteRequest { epoch, candidate, voter, last, pre_vote });
             if self.send(now, at, sent, request, out) {
                 let tally = self.tally().expect("the role has a tally");
-                tally.0[at] = Slip::Requested;
+                tally.0[at] = VoteState::Requested;
             }
         }
     }
@@ -206,16 +206,16 @@ impl Raft {
         };
         let Some(tally) = self.tally().filter(|_| is_campaigning) else { return };
         let granted = response.granted && response.error.is_ok();
-        tally.0[at] = if granted { Slip::Granted } else { Slip::Rejected };
+        tally.0[at] = if granted { VoteState::Granted } else { VoteState::Rejected };
         self.count_votes(now, out);
     }
 
     /// Marks a lost Vote request for retry.
     pub(super) fn vote_lost(&mut self, at: usize) {
         if let Some(tally) = self.tally()
-            && tally.0[at] == Slip::Requested
+            && tally.0[at] == VoteState::Requested
         {
-            tally.0[at] = Slip::Unasked;
+            tally.0[at] = VoteState::Unsent;
         }
     }
 

@@ -113,7 +113,7 @@ impl BatchHeader {
         if bytes.len() < header.size() {
             return Err(BatchError::Truncated);
         }
-        header.sane()
+        header.validated()
     }
 
     /// Parses a header without requiring the rest of the batch. Validates only the magic byte and
@@ -153,7 +153,7 @@ impl BatchHeader {
 
     /// Reads only the base offset, length and leader epoch of a corrupt batch. Returns `None` if
     /// the batch is incomplete or these fields are out of range.
-    pub(crate) fn parse_rotten(bytes: &[u8]) -> Option<BatchHeader> {
+    pub(crate) fn parse_corrupt(bytes: &[u8]) -> Option<BatchHeader> {
         let fixed = bytes.first_chunk::<HEADER_BYTES>()?;
         let header = BatchHeader {
             base_offset: Offset(i64_at(fixed, 0)),
@@ -170,11 +170,11 @@ impl BatchHeader {
             record_count: 0,
         };
         let whole = (HEADER_BYTES..=bytes.len()).contains(&header.size());
-        header.sane().ok().filter(|header| whole && header.leader_epoch.0 >= 0)
+        header.validated().ok().filter(|header| whole && header.leader_epoch.0 >= 0)
     }
 
     /// Returns the header if its offsets and counts are in range.
-    pub(crate) fn sane(self) -> Result<BatchHeader, BatchError> {
+    pub(crate) fn validated(self) -> Result<BatchHeader, BatchError> {
         // Limit offsets to half the range, so that later arithmetic cannot overflow.
         let offsets = self.base_offset.0 >= 0 && self.base_offset.0 < i64::MAX >> 1;
         if offsets && self.last_offset_delta >= 0 && self.record_count >= 0 {
@@ -261,8 +261,8 @@ impl BatchHeader {
     #[must_use]
     pub fn producer_fields_agree(&self) -> bool {
         let numbered = self.base_sequence >= 0 && self.producer_epoch.0 >= 0;
-        let alone = !self.has_producer() && !self.is_transactional();
-        alone || (self.has_producer() && (numbered || self.is_control()))
+        let is_plain = !self.has_producer() && !self.is_transactional();
+        is_plain || (self.has_producer() && (numbered || self.is_control()))
     }
 
     /// Returns the last record's sequence number, or -1 without idempotence. Sequences wrap after
@@ -304,7 +304,7 @@ pub fn verify(batch: &[u8]) -> Result<BatchHeader, BatchError> {
     if crc32c(&batch[CRC_COVERS..]) != header.crc {
         return Err(BatchError::Crc);
     }
-    let header = header.sane()?;
+    let header = header.validated()?;
     // Compaction leaves fewer records than offsets, never more.
     if i64::from(header.record_count) > i64::from(header.last_offset_delta) + 1 {
         return Err(BatchError::Invalid);

@@ -34,7 +34,7 @@ pub struct RecordSummary {
 pub fn survey(
     header: &BatchHeader,
     records: &[u8],
-    demands: &RecordRequirements,
+    requirements: &RecordRequirements,
 ) -> Result<RecordSummary, ErrorCode> {
     let (mut max_timestamp, mut next, mut is_numbered) = (Timestamp::NONE, Offset::ZERO, true);
     let (mut out_of_range, mut unkeyed) = (false, false);
@@ -43,8 +43,8 @@ pub fn survey(
         max_timestamp = max_timestamp.max(record.timestamp);
         is_numbered &= record.offset == next;
         next = next.next();
-        unkeyed |= demands.keyed && record.key.is_none();
-        let taken = demands.timestamps.as_ref();
+        unkeyed |= requirements.keyed && record.key.is_none();
+        let taken = requirements.timestamps.as_ref();
         out_of_range |= record.timestamp != Timestamp::NONE
             && taken.is_some_and(|taken| !taken.contains(&record.timestamp.0));
     }

@@ -43,7 +43,7 @@ fn plain(offset: i64, timestamp: i64) -> kafka::Record {
 fn encode(records: &[kafka::Record], compression: kafka::Compression) -> Bytes {
     let mut out = BytesMut::new();
     let options = kafka::RecordEncodeOptions { version: 2, compression };
-    let squeeze = |raw: &mut BytesMut, out: &mut BytesMut, _: kafka::Compression| {
+    let compress = |raw: &mut BytesMut, out: &mut BytesMut, _: kafka::Compression| {
         // A fake compressor: the code under test must not decode this.
         out.extend_from_slice(b"squeezed");
         out.extend_from_slice(&raw[..raw.len().min(3)]);
@@ -56,7 +56,7 @@ fn encode(records: &[kafka::Record], compression: kafka::Compression) -> Bytes {
             &mut out,
             records,
             &options,
-            Some(squeeze),
+            Some(compress),
         )
         .unwrap();
     }

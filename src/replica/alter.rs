@@ -31,7 +31,7 @@ impl Replica {
         out: &mut Effects,
     ) {
         let Role::Leader(leader) = &mut self.role else { return };
-        if !leader.isr().stands(sent) {
+        if !leader.isr().is_pending_proposal(sent) {
             return;
         }
         let now = ctx.now.mono;
@@ -47,7 +47,7 @@ impl Replica {
             }
         };
         match Verdict::of(altered.error) {
-            Verdict::Applied => self.altered(ctx, altered, out),
+            Verdict::Applied => self.on_isr_altered(ctx, altered, out),
             Verdict::RollBack => {
                 let joins = leader.isr().pending().is_some_and(|pending| pending.joins.is_some());
                 if leader.isr_mut().roll_back() {
@@ -66,7 +66,7 @@ impl Replica {
     }
 
     /// Applies the ISR from the controller's response to an accepted proposal.
-    fn altered(&mut self, ctx: &Context<'_>, altered: &AlteredPartition, out: &mut Effects) {
+    fn on_isr_altered(&mut self, ctx: &Context<'_>, altered: &AlteredPartition, out: &mut Effects) {
         let Role::Leader(leader) = &mut self.role else { return };
         let current = altered.leader_epoch == self.leader_epoch
             && altered.partition_epoch >= self.partition_epoch;
@@ -102,12 +102,12 @@ impl Replica {
         if leader.isr().pending().is_some() {
             return;
         }
-        let laggards = leader.laggards(ctx, self.log.end_offset());
-        if laggards.is_empty() {
+        let out_of_sync = leader.out_of_sync(ctx, self.log.end_offset());
+        if out_of_sync.is_empty() {
             return;
         }
         let mut members = leader.isr().committed().to_vec();
-        members.retain(|node| !laggards.contains(node));
+        members.retain(|node| !out_of_sync.contains(node));
         self.propose(ctx, &members, None, out);
     }
 

@@ -176,7 +176,7 @@ impl Isr {
     }
 
     /// Returns whether this proposal is still pending.
-    pub fn stands(&self, sent: &AlterPartition) -> bool {
+    pub fn is_pending_proposal(&self, sent: &AlterPartition) -> bool {
         self.pending.as_ref().is_some_and(|pending| pending.proposal == *sent)
     }
 
@@ -321,8 +321,8 @@ mod tests {
         assert_eq!(isr.rests_until(), None);
         assert_eq!(isr.take_ready(at(1), TIMEOUT), Some(proposal(&[1])));
         assert_eq!(isr.take_ready(at(9), TIMEOUT), None);
-        assert!(isr.stands(&proposal(&[1])));
-        assert!(!isr.stands(&proposal(&[2])));
+        assert!(isr.is_pending_proposal(&proposal(&[1])));
+        assert!(!isr.is_pending_proposal(&proposal(&[2])));
         isr.retry(at(10));
         assert_eq!(isr.take_ready(at(10), TIMEOUT), None);
         assert_eq!(isr.take_ready(at(10) + RETRY_BACKOFF, TIMEOUT), Some(proposal(&[1])));

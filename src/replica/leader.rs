@@ -131,7 +131,7 @@ impl Leader {
     }
 
     /// Returns the lagging members of the ISR.
-    pub fn laggards(&self, ctx: &Context<'_>, end: Offset) -> Vec<NodeId> {
+    pub fn out_of_sync(&self, ctx: &Context<'_>, end: Offset) -> Vec<NodeId> {
         let max_lag = ctx.config.replica_lag_time_max;
         let behind = |remote: &&Remote| {
             self.isr.committed().contains(&remote.node)
@@ -279,8 +279,8 @@ impl Replica {
         // The controller computes the eligible leader replicas from its own `min.insync.replicas`.
         // Metadata arrives in order, so a leader that got this ISR from the metadata has the same
         // value. An AlterPartition response may arrive before that metadata.
-        let heard = ctx.image.partition(self.id).map(|image| image.partition_epoch);
-        if ctx.config.replica_commit_awaits_metadata && heard < Some(self.partition_epoch) {
+        let image_epoch = ctx.image.partition(self.id).map(|image| image.partition_epoch);
+        if ctx.config.replica_commit_awaits_metadata && image_epoch < Some(self.partition_epoch) {
             return;
         }
         let replicated = leader.replicated(ctx, self.log.end_offset());

@@ -84,7 +84,7 @@ impl Replica {
         reader: Reader,
         out: &mut Effects,
     ) -> Arrival {
-        let mut arrival = self.look(ctx, fetch, reader);
+        let mut arrival = self.validate_fetch(ctx, fetch, reader);
         if let (Reader::Replica(node, epoch), Ok(position)) = (reader, arrival.position)
             && counts(ctx, position)
             && let Err(error) = self.record_fetch(ctx, node, epoch, fetch, out)
@@ -95,7 +95,7 @@ impl Replica {
     }
 
     /// Validates a fetch against the current state, without recording it.
-    pub(crate) fn look(
+    pub(crate) fn validate_fetch(
         &self,
         ctx: &Context<'_>,
         fetch: &FetchPartition,
@@ -160,7 +160,7 @@ impl Replica {
             }
         }
         watermarks == (self.high_watermark, self.last_stable_offset(), self.log.start_offset())
-            && self.is_idle(self.look(ctx, fetch, reader), fetch, reader)
+            && self.is_idle(self.validate_fetch(ctx, fetch, reader), fetch, reader)
     }
 
     /// Builds the response to a delayed fetch. The follower's position was recorded on arrival.
@@ -173,7 +173,7 @@ impl Replica {
         budget: Budget,
     ) -> FetchedPartition {
         let mut response = FetchedPartition::blank(fetch);
-        let arrival = self.look(ctx, fetch, reader);
+        let arrival = self.validate_fetch(ctx, fetch, reader);
         self.fill_response(ctx, arrival, fetch, reader, budget, &mut response);
         response
     }
@@ -258,9 +258,9 @@ impl Replica {
         response: &mut FetchedPartition,
     ) {
         response.error = error;
-        let elsewhere =
+        let is_not_leader =
             matches!(error, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch);
-        if elsewhere {
+        if is_not_leader {
             response.current_leader = self.current_leader();
         }
         if error == ErrorCode::OffsetOutOfRange {
@@ -294,7 +294,7 @@ impl Replica {
         } else {
             fetch.current_leader_epoch
         };
-        let parting = self.parting(ctx, current, fetch)?;
+        let divergence = self.divergence(ctx, current, fetch)?;
         let looked_up = follows && is_lookup(ctx, fetch);
         if !looked_up {
             self.fence(current)?;
@@ -318,7 +318,7 @@ impl Replica {
                 ErrorCode::UnknownLeaderEpoch
             });
         }
-        if fetch.fetch_offset < start || (parting.is_none() && fetch.fetch_offset > end) {
+        if fetch.fetch_offset < start || (divergence.is_none() && fetch.fetch_offset > end) {
             return Err(ErrorCode::OffsetOutOfRange);
         }
         // An ISR member is exempt: it has all committed records, and only committed records are
@@ -329,7 +329,7 @@ impl Replica {
         {
             return Err(ErrorCode::OffsetOutOfRange);
         }
-        Ok(match parting {
+        Ok(match divergence {
             Some(point) => Position::PartsAt(point),
             None if looked_up => Position::LookedUp,
             None => Position::Within,
@@ -348,7 +348,7 @@ impl Replica {
     }
 
     /// Returns the point at which the fetcher's log diverges from this one, if it does (KIP-595).
-    fn parting(
+    fn divergence(
         &self,
         ctx: &Context<'_>,
         current: LeaderEpoch,

@@ -74,8 +74,8 @@ impl Caller<'_> {
 
     /// Returns the resource type of the first request-level permission that the principal lacks.
     fn lacks(&self, request: &Request, needs: &Requirements<'_>) -> Option<ResourceType> {
-        let lacked = needs.whole.iter().flatten().find(|(right, name)| !self.may(*right, name));
-        let ((kind, _), _) = lacked?;
+        let missing = needs.whole.iter().flatten().find(|(right, name)| !self.may(*right, name));
+        let ((kind, _), _) = missing?;
         // KIP-679: write permission on any topic also allows requesting a producer id.
         let (acls, write) = (&self.image.acls, Operation::Write);
         let may_write =
@@ -109,21 +109,21 @@ impl Caller<'_> {
             is_empty &= !stays;
             stays
         });
-        let refusal = if let Request::OffsetDelete(request) = &refused {
-            parts::undeleted(request, error)
+        let denial = if let Request::OffsetDelete(request) = &refused {
+            parts::offset_delete_error(request, error)
         } else {
             refuse(&refused, error).expect("every multi-resource request has an error response")
         };
-        Some((refusal, is_empty))
+        Some((denial, is_empty))
     }
 }
 
 /// Builds the error response for any request. Returns `None` for inter-node requests that have no
 /// error response.
 fn refuse(request: &Request, error: ErrorCode) -> Option<Response> {
-    let refusal = error_response::served(request, error)
+    let denial = error_response::served(request, error)
         .or_else(|| error_response::coordinated(request, error));
-    refusal.or_else(|| error_response::controlled(request, error))
+    denial.or_else(|| error_response::controlled(request, error))
 }
 
 const fn error_of(kind: ResourceType) -> ErrorCode {
@@ -186,17 +186,17 @@ impl Access {
             divided.extend(uncreated(&caller, node, request, &mut part));
         }
         let is_empty = divided.last().is_some_and(|(_, is_empty)| *is_empty);
-        let refusals: Vec<Response> = divided.into_iter().map(|(refusal, _)| refusal).collect();
-        let is_whole = refusals.is_empty();
+        let denials: Vec<Response> = divided.into_iter().map(|(denial, _)| denial).collect();
+        let is_whole = denials.is_empty();
         if !is_whole && is_done_whole(request) {
-            return refused(request, undone(&part, refusals));
+            return refused(request, undone(&part, denials));
         }
         // A Metadata response also lists the brokers, so it is served even with no topics left.
         if is_empty && !matches!(**request, Request::Metadata(_)) {
-            return refused(request, refusals.into_iter().reduce(parts::joined));
+            return refused(request, denials.into_iter().reduce(parts::joined));
         }
-        if !is_whole || parts::tells_more(request) {
-            let pending = Partial { client, request: Arc::clone(request), refused: refusals };
+        if !is_whole || parts::needs_redaction(request) {
+            let pending = Partial { client, request: Arc::clone(request), refused: denials };
             partial.insert(client.0, pending);
         }
         if is_whole { Verdict::Serve } else { Verdict::ServePart(part) }
@@ -222,8 +222,8 @@ impl Access {
                 let mut reply = Response::clone(response);
                 if let Some(peer) = self.peers.get(to) {
                     let caller = Caller { authorizer, image, peer };
-                    let sees = |kind, name: &str| caller.may((kind, Operation::Describe), name);
-                    parts::conceal(&mut reply, &partial.request, image, sees);
+                    let visible = |kind, name: &str| caller.may((kind, Operation::Describe), name);
+                    parts::redact(&mut reply, &partial.request, image, visible);
                 }
                 *response = Arc::new(partial.refused.into_iter().fold(reply, parts::joined));
             } else if let Effect::Served { to, correlation } = effect {
@@ -245,10 +245,10 @@ fn take(partial: &mut BTreeMap<ConnId, Partial>, client: Requester) -> Option<Pa
     if is_its { partial.remove(&client.0) } else { None }
 }
 
-fn refused(request: &Request, refusal: Option<Response>) -> Verdict {
+fn refused(request: &Request, denial: Option<Response>) -> Verdict {
     let expects_response =
         !matches!(request, Request::Produce(produce) if produce.acks == Acks::None);
-    refusal.filter(|_| expects_response).map_or(Verdict::HangUp, Verdict::Refuse)
+    denial.filter(|_| expects_response).map_or(Verdict::HangUp, Verdict::Refuse)
 }
 
 /// Removes the topics that a Metadata request would auto-create but its principal may not create.
@@ -273,9 +273,9 @@ const fn is_done_whole(request: &Request) -> bool {
 }
 
 /// Builds the response to a request that fails as a whole because a part of it was denied.
-fn undone(rest: &Request, refusals: Vec<Response>) -> Option<Response> {
-    let mut refusals = refusals.into_iter();
-    let mut response = refusals.next()?;
+fn undone(rest: &Request, denials: Vec<Response>) -> Option<Response> {
+    let mut denials = denials.into_iter();
+    let mut response = denials.next()?;
     if let Response::AddPartitionsToTxn(refused) = &mut response {
         // Each partition reports either its own error or OPERATION_NOT_ATTEMPTED.
         refused.error = ErrorCode::None;

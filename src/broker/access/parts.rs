@@ -112,7 +112,7 @@ fn settings(resource: &ConfigResource, keep: Keep<'_>) -> bool {
 
 /// Builds an OffsetDelete response with an error for each partition. The generic error response for
 /// this API lists no partitions.
-pub(super) fn undeleted(request: &OffsetDeleteRequest, error: ErrorCode) -> Response {
+pub(super) fn offset_delete_error(request: &OffsetDeleteRequest, error: ErrorCode) -> Response {
     let partitions = request.partitions.iter().map(|(topic, at)| (topic.clone(), *at, error));
     let (error, partitions) = (ErrorCode::None, partitions.collect());
     Response::OffsetDelete(OffsetDeleteResponse { error, partitions })
@@ -159,7 +159,7 @@ pub(super) fn joined(response: Response, refused: Response) -> Response {
 }
 
 /// Returns whether the response may contain resources that the request does not name.
-pub(super) const fn tells_more(request: &Request) -> bool {
+pub(super) const fn needs_redaction(request: &Request) -> bool {
     matches!(
         request,
         Request::Metadata(_)
@@ -173,13 +173,13 @@ pub(super) const fn tells_more(request: &Request) -> bool {
 }
 
 /// Removes the resources that the principal may not describe from a response.
-pub(super) fn conceal(
+pub(super) fn redact(
     response: &mut Response,
     request: &Request,
     image: &Image,
-    sees: impl Fn(ResourceType, &str) -> bool,
+    visible: impl Fn(ResourceType, &str) -> bool,
 ) {
-    let topic = |name: &str| sees(ResourceType::Topic, name);
+    let topic = |name: &str| visible(ResourceType::Topic, name);
     if let (Response::OffsetFetch(response), Request::OffsetFetch(fetch)) =
         (&mut *response, request)
     {
@@ -187,7 +187,7 @@ pub(super) fn conceal(
             let named = |entry: &&OffsetFetchGroup| entry.group == group.group;
             let requested =
                 fetch.groups.iter().find(named).and_then(|requested| requested.partitions.as_ref());
-            conceal_offsets(group, requested.is_some(), |topic_ref| {
+            redact_offsets(group, requested.is_some(), |topic_ref| {
                 name(topic_ref, image).is_none_or(topic)
             });
         }
@@ -197,9 +197,9 @@ pub(super) fn conceal(
     } else if let Response::DescribeTopicPartitions(response) = response {
         response.topics.retain(|each| topic(&each.name));
     } else if let Response::ListGroups(response) = response {
-        response.groups.retain(|each| sees(ResourceType::Group, &each.group));
+        response.groups.retain(|each| visible(ResourceType::Group, &each.group));
     } else if let Response::ListTransactions(response) = response {
-        response.transactions.retain(|each| sees(ResourceType::TransactionalId, &each.0));
+        response.transactions.retain(|each| visible(ResourceType::TransactionalId, &each.0));
     } else if let Response::DescribeTransactions(response) = response {
         let all = response.transactions.iter_mut();
         all.for_each(|each| each.partitions.retain(|(name, _)| topic(name)));
@@ -219,11 +219,11 @@ pub(super) fn conceal(
 
 /// Hides the offsets of unauthorized topics. Partitions that the request named get an error, and
 /// others are omitted.
-fn conceal_offsets(group: &mut FetchedGroup, are_named: bool, sees: impl Fn(&TopicRef) -> bool) {
+fn redact_offsets(group: &mut FetchedGroup, are_named: bool, visible: impl Fn(&TopicRef) -> bool) {
     if !are_named {
-        return group.partitions.retain(|fetched| sees(&fetched.topic));
+        return group.partitions.retain(|fetched| visible(&fetched.topic));
     }
-    for fetched in group.partitions.iter_mut().filter(|fetched| !sees(&fetched.topic)) {
+    for fetched in group.partitions.iter_mut().filter(|fetched| !visible(&fetched.topic)) {
         *fetched = FetchedOffset {
             topic: fetched.topic.clone(),
             partition: fetched.partition,

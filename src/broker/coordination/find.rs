@@ -17,8 +17,8 @@ pub(in crate::broker) fn missing_topic(
     node: &Node,
     kind: CoordinatorKind,
 ) -> Option<CreatableTopic> {
-    let is_there = node.image().names.contains_key(kind.topic());
-    (!is_there).then(|| creatable(kind, &node.setup.broker))
+    let exists = node.image().names.contains_key(kind.topic());
+    (!exists).then(|| creatable(kind, &node.setup.broker))
 }
 
 pub(in crate::broker) fn find(

@@ -159,7 +159,7 @@ impl Coordinators {
         (kind, key, request): (CoordinatorKind, &str, &Arc<Request>),
         out: &mut Effects,
     ) {
-        if let Some(error) = key.is_empty().then(|| nameless(kind, request)).flatten() {
+        if let Some(error) = key.is_empty().then(|| empty_key_error(kind, request)).flatten() {
             return refuse(client, request, error, out);
         }
         match shard_of(resources.replicas.node.image(), kind, key) {
@@ -380,7 +380,7 @@ fn transaction_of(
 /// Returns the error for a request with an empty group id or transactional id, or `None` if the
 /// request allows it. The group with the empty id cannot have members. It can have offsets, because
 /// old clients commit them, and it can be described and deleted.
-fn nameless(kind: CoordinatorKind, request: &Request) -> Option<ErrorCode> {
+fn empty_key_error(kind: CoordinatorKind, request: &Request) -> Option<ErrorCode> {
     let transactional = kind == CoordinatorKind::Transaction;
     if transactional || matches!(request, Request::ConsumerGroupHeartbeat(_)) {
         return Some(ErrorCode::InvalidRequest);

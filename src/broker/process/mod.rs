@@ -133,13 +133,13 @@ impl Broker {
         timers.set(Timer::Checkpoint, now.mono + every);
         let every = setup.broker.log_retention_check_interval;
         timers.set(Timer::Retention, now.mono + every);
-        let home = LocalNode { node: server.node, given: setup.broker.others.clone() };
+        let local_node = LocalNode { node: server.node, given: setup.broker.others.clone() };
         let node = Node {
             setup: Arc::clone(setup),
             codecs: None,
             rng,
             lifecycle: Lifecycle::new(incarnation, directory, previous_epoch, now.mono),
-            metadata: Metadata::new(home),
+            metadata: Metadata::new(local_node),
         };
         let mut broker = Broker {
             turns: RequestQueues::default(),
@@ -254,7 +254,7 @@ impl Broker {
     /// leaderships, leaves its ISRs and then stops.
     #[must_use]
     pub fn is_shutting_down(&self) -> bool {
-        self.shutdown.is_under_way()
+        self.shutdown.is_in_progress()
     }
 
     /// Checks internal invariants. The simulator calls this after every step.
@@ -326,7 +326,7 @@ impl Broker {
 
     /// Starts a controlled shutdown. The call returns when the shutdown is complete.
     fn shut_down(&mut self, now: Now, call: CallId, out: &mut Effects) {
-        if self.shutdown.is_under_way() {
+        if self.shutdown.is_in_progress() {
             // Only the first call waits for the end of the shutdown.
             out.push(Effect::Return { call, outcome: Outcome::Done });
             return;
@@ -402,11 +402,11 @@ impl Broker {
     /// memory, and a replica that kept serving them would wrongly count as in sync.
     fn disk_failed(&mut self, log: Option<LogId>, out: &mut Effects) {
         let lost = log.and_then(|log| self.partitions.by_log(log));
-        let goes_on = lost.is_some_and(|replica| {
+        let is_tolerated = lost.is_some_and(|replica| {
             replica.log_mut().lost();
             !replica.log().is_lost()
         });
-        if !goes_on {
+        if !is_tolerated {
             self.invalidate_sessions();
             out.push(Effect::Halt);
         }

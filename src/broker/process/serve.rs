@@ -47,7 +47,7 @@ impl Broker {
         let request = match self.access.check(&self.node, client, request) {
             Verdict::Serve => request,
             Verdict::ServePart(served) => part.insert(served),
-            Verdict::Refuse(refusal) => return respond(client, refusal, out),
+            Verdict::Refuse(denial) => return respond(client, denial, out),
             Verdict::HangUp => {
                 out.push(Effect::Close { conn: client.0 });
                 return self.hang_up(client.0);
@@ -93,8 +93,8 @@ impl Broker {
             Request::CreateAcls(_) | Request::DeleteAcls(_)
                 if node.setup.broker.authorizer().is_none() =>
             {
-                let refusal = error_response::controlled(request, ErrorCode::SecurityDisabled);
-                respond(client, refusal.expect("the API has an error response"), out);
+                let denial = error_response::controlled(request, ErrorCode::SecurityDisabled);
+                respond(client, denial.expect("the API has an error response"), out);
             }
             Request::CreateAcls(_)
             | Request::DeleteAcls(_)

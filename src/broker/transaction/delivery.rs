@@ -19,7 +19,7 @@ use crate::time::Instant;
 enum Target {
     Leader(NodeId),
     /// The partition currently has no leader.
-    Nobody,
+    NoLeader,
     /// The partition was deleted, together with its transactions.
     Gone,
 }
@@ -31,7 +31,7 @@ fn target(image: &Image, marker: &PendingMarker) -> Target {
     if image.brokers.contains_key(&partition.leader) {
         Target::Leader(partition.leader)
     } else {
-        Target::Nobody
+        Target::NoLeader
     }
 }
 
@@ -85,7 +85,7 @@ impl Transactions {
             let Some(marker) = self.deliveries.get(number) else { continue };
             match target(node.image(), marker) {
                 Target::Leader(leader) => by_leader.entry(leader).or_default().push(number),
-                Target::Nobody => self.deliveries.again(now, number),
+                Target::NoLeader => self.deliveries.again(now, number),
                 Target::Gone => gone.extend(self.deliveries.take(number)),
             }
         }

@@ -85,7 +85,7 @@ pub(in crate::broker) fn moved(
     id: PartitionId,
     out: &mut Effects,
 ) {
-    let done = written.happened(id, |markers, (number, index, required)| {
+    let done = written.check_and_complete(id, |markers, (number, index, required)| {
         let Some(result) = acked(replicas, id, *required) else { return WaitResult::AllWait };
         markers[*number].partitions[*index].2 = result.err().unwrap_or_default();
         WaitResult::Over

@@ -99,8 +99,8 @@ impl Transactions {
 
     pub(super) fn opened(&mut self, conn: ConnId) {
         self.channels.opened(conn);
-        self.deliveries.look_again();
-        self.verifications.look_again();
+        self.deliveries.retry_now();
+        self.verifications.retry_now();
     }
 
     pub(super) fn closed(&mut self, now: Instant, conn: ConnId, rng: &mut Rng) {

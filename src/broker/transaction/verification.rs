@@ -78,8 +78,8 @@ impl Verifications {
         self.0.next_send()
     }
 
-    pub(super) fn look_again(&mut self) {
-        self.0.look_again();
+    pub(super) fn retry_now(&mut self) {
+        self.0.retry_now();
     }
 
     pub(super) fn hang_up(&mut self, conn: ConnId) {
@@ -201,7 +201,7 @@ impl Verifications {
             if error.is_ok() && pending.newly_led.contains(id) {
                 return ErrorCode::NotEnoughReplicas;
             }
-            refusal(error, pending.version)
+            producer_error(error, pending.version)
         };
         let verdicts = pending.partitions.iter().map(|id| (*id, verdict(id))).collect();
         Some(VerificationResult { client: pending.client, request: pending.request, verdicts })
@@ -271,7 +271,7 @@ impl Transactions {
 }
 
 /// Maps a coordinator error to the error for the producer.
-fn refusal(error: ErrorCode, version: TransactionVersion) -> ErrorCode {
+fn producer_error(error: ErrorCode, version: TransactionVersion) -> ErrorCode {
     match (error, version) {
         // Produce uses a different error code for a fenced producer.
         (ErrorCode::ProducerFenced, _) => ErrorCode::InvalidProducerEpoch,

@@ -17,7 +17,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::channel::Backoff;
-use crate::client::coordinator::{Coordinator, Reach, is_elsewhere};
+use crate::client::coordinator::{Coordinator, Reach, is_coordinator_error};
 use crate::client::errors::is_stale_metadata;
 use crate::client::metadata::{Metadata, ObservedEpoch};
 use crate::client::network::{Network, NetworkConfig, NetworkEvent};
@@ -63,7 +63,7 @@ struct Task {
     not_before: Instant,
     failures: u32,
     /// Whether an attempt received no response and so may have taken effect.
-    doubt: bool,
+    in_doubt: bool,
     in_flight: u32,
     /// The parts of a request that goes to several brokers, each with its destination and response.
     parts: Vec<Part>,
@@ -136,7 +136,7 @@ impl Admin {
         }
     }
 
-    fn called(&mut self, now: Now, call: CallId, op: &Arc<Op>, out: &mut Effects) {
+    fn on_call(&mut self, now: Now, call: CallId, op: &Arc<Op>, out: &mut Effects) {
         if matches!(**op, Op::Close) {
             for task in core::mem::take(&mut self.tasks).into_values() {
                 give_up(&task, ErrorCode::NetworkException, out);
@@ -165,7 +165,7 @@ impl Admin {
             until: now.mono + self.setup.config.api_timeout,
             not_before: now.mono,
             failures: 0,
-            doubt: false,
+            in_doubt: false,
             in_flight: 0,
             parts: parts.collect(),
             coordinator,
@@ -281,7 +281,7 @@ impl Admin {
     }
 
     /// Handles a FindCoordinator response. Returns its error if it is not retriable.
-    fn looked_up(&mut self, now: Instant, task: u64, response: &Response) -> Option<ErrorCode> {
+    fn on_lookup(&mut self, now: Instant, task: u64, response: &Response) -> Option<ErrorCode> {
         let Admin { tasks, network, rng, .. } = self;
         let coordinator = tasks.get_mut(&task)?.coordinator.as_mut()?;
         coordinator.found(now, response, network, rng).err()
@@ -303,10 +303,10 @@ impl Admin {
         if task.parts.is_empty() {
             let errors = route::errors(response);
             if let Some(coordinator) = &mut task.coordinator
-                && errors.iter().any(|error| is_elsewhere(*error))
+                && errors.iter().any(|error| is_coordinator_error(*error))
             {
                 coordinator.forget(node);
-            } else if !errors.iter().any(|error| try_elsewhere(*error)) {
+            } else if !errors.iter().any(|error| can_retry(*error)) {
                 return Some(Done { task: sent.task, response: Arc::clone(response) });
             }
             self.failed(now, sent.task);
@@ -350,7 +350,7 @@ impl Admin {
                 continue;
             }
             task.in_flight -= 1;
-            task.doubt = true;
+            task.in_doubt = true;
             for index in sent.parts {
                 task.parts[index].in_flight = false;
             }
@@ -375,20 +375,20 @@ impl Admin {
 
     /// Records a leader epoch that another client observed. Leaders with an older epoch are ignored
     /// from then on.
-    pub(crate) fn note_epoch(&mut self, topic: &TopicName, partition: i32, heard: ObservedEpoch) {
-        self.network.note_epoch(topic, partition, heard);
+    pub(crate) fn note_epoch(&mut self, topic: &TopicName, partition: i32, seen: ObservedEpoch) {
+        self.network.note_epoch(topic, partition, seen);
     }
 
     /// Copies a partition's leader from another client's metadata, if it is newer. This avoids a
     /// Metadata request, which might go to the old leader and time out.
     pub(crate) fn follow(&mut self, other: &Metadata, topic: &TopicName, partition: i32) {
-        let (metadata, heard) = (&mut self.network.metadata, other.epoch(topic, partition));
+        let (metadata, seen) = (&mut self.network.metadata, other.epoch(topic, partition));
         if let Some(leader) = other.leader(topic, partition)
-            && metadata.epoch(topic, partition).topic == heard.topic
+            && metadata.epoch(topic, partition).topic == seen.topic
         {
             metadata.hint(topic, partition, leader.node, leader.epoch);
         }
-        self.note_epoch(topic, partition, heard);
+        self.note_epoch(topic, partition, seen);
     }
 
     /// Requests a metadata refresh in the next step, because a leader may have changed.
@@ -425,15 +425,15 @@ struct Done {
 /// Returns whether a retry may succeed after this error.
 fn is_temporary(error: ErrorCode) -> bool {
     is_stale_metadata(error)
-        || is_elsewhere(error)
-        || try_elsewhere(error)
+        || is_coordinator_error(error)
+        || can_retry(error)
         // A new leader returns this until its high watermark catches up with the previous leader's
         // (KIP-207).
         || error == ErrorCode::OffsetNotAvailable
 }
 
 /// Returns whether the request may succeed on another broker, or later on the same one.
-fn try_elsewhere(error: ErrorCode) -> bool {
+fn can_retry(error: ErrorCode) -> bool {
     matches!(
         error,
         ErrorCode::NotController
@@ -459,8 +459,8 @@ fn target_broker(request: &Request) -> Option<NodeId> {
 }
 
 fn give_up(task: &Task, error: ErrorCode, out: &mut Effects) {
-    let doubt = task.doubt || task.in_flight > 0;
-    let outcome = if doubt { Outcome::Unknown(error) } else { Outcome::Failed(error) };
+    let in_doubt = task.in_doubt || task.in_flight > 0;
+    let outcome = if in_doubt { Outcome::Unknown(error) } else { Outcome::Failed(error) };
     out.push(Effect::Return { call: task.call, outcome });
 }
 
@@ -471,13 +471,13 @@ impl Machine for Admin {
                 let outcome = Outcome::Failed(ErrorCode::InvalidRequest);
                 return out.push(Effect::Return { call, outcome });
             }
-            self.called(now, call, &op, out);
+            self.on_call(now, call, &op, out);
         } else {
             match self.network.take(now.mono, input, &mut self.rng, out) {
                 NetworkEvent::Nothing => {}
                 NetworkEvent::Failed(requests) => self.on_no_response(now.mono, requests),
                 NetworkEvent::Response(_, sent, response) if sent.lookup => {
-                    if let Some(error) = self.looked_up(now.mono, sent.task, &response) {
+                    if let Some(error) = self.on_lookup(now.mono, sent.task, &response) {
                         let task = self
                             .tasks
                             .remove(&sent.task)

@@ -83,13 +83,13 @@ mod tests {
         let whole = [(1, 33, 3), (0, 8, 0)];
         let epochs = vec![(0, LeaderEpoch(0)), (1, LeaderEpoch(3))];
         assert_eq!(written.epochs(&ends(ErrorCode::None, &whole)), Ok(epochs));
-        for lacking in [
+        for missing in [
             ends(ErrorCode::None, &[(0, 8, 0), (1, 32, 2)]),
             ends(ErrorCode::None, &[(1, 33, 3)]),
             ends(ErrorCode::TopicAuthorizationFailed, &whole),
             Outcome::Failed(ErrorCode::RequestTimedOut),
         ] {
-            assert_eq!(written.epochs(&lacking), Err(ErrorCode::OffsetNotAvailable));
+            assert_eq!(written.epochs(&missing), Err(ErrorCode::OffsetNotAvailable));
         }
     }
 

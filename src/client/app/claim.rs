@@ -25,7 +25,7 @@ use alloc::vec::Vec;
 use core::mem::take;
 
 use crate::client::app::AppSetup;
-use crate::client::app::commit::{Reached, carried};
+use crate::client::app::commit::{Reached, to_positions};
 use crate::client::app::engine::{Command, Engine, Partition, Purpose, TurnOutput};
 use crate::client::app::partition_state::{PartitionState, Work, WriteAccess};
 use crate::client::app::processor::Processor;
@@ -186,7 +186,7 @@ impl<P: Processor> Engine<P> {
     /// the partitions.
     pub(super) fn claimed_positions(&mut self, now: Instant) -> Vec<Reached> {
         let (first, partitions) = (self.commits_first(), &self.partitions);
-        let stands = |state: &PartitionState| {
+        let position_of = |state: &PartitionState| {
             let reached: Option<Offset> = if first { state.committed } else { state.done };
             reached.or(state.start)
         };
@@ -194,7 +194,7 @@ impl<P: Processor> Engine<P> {
         self.claims.targets.retain(|target| {
             let state = partitions.get(&target.partition);
             let state = state.filter(|state| state.ownership == target.ownership);
-            let at = state.and_then(stands);
+            let at = state.and_then(position_of);
             positions.extend(at.map(|offset| (target.partition.clone(), target.ownership, offset)));
             at.is_some()
         });
@@ -211,7 +211,7 @@ impl<P: Processor> Engine<P> {
         if positions.is_empty() {
             return;
         }
-        let op = Op::Commit(Some(carried(&positions)));
+        let op = Op::Commit(Some(to_positions(&positions)));
         // No other commit may be in flight at the same time, or the two could be reordered.
         self.commit.in_flight = Some(positions);
         turn.commands.push(Command::Consumer(Purpose::CommitClaimed, op));

@@ -69,7 +69,7 @@ pub(super) fn position(partition: &Partition, offset: Offset) -> Position {
 }
 
 /// Builds the [`Position`]s to commit for these offsets.
-pub(super) fn carried(reached: &[Reached]) -> Vec<Position> {
+pub(super) fn to_positions(reached: &[Reached]) -> Vec<Position> {
     reached.iter().map(|(partition, _, offset)| position(partition, *offset)).collect()
 }
 
@@ -84,8 +84,8 @@ impl<P: Processor> Engine<P> {
         if positions.is_empty() {
             return;
         }
-        let hurries = self.commits_first() || self.closing == Closing::Draining;
-        if !hurries && self.commit.not_before > now {
+        let is_urgent = self.commits_first() || self.closing == Closing::Draining;
+        if !is_urgent && self.commit.not_before > now {
             return self.wake_at(self.commit.not_before);
         }
         self.send_commit(now, positions, turn);
@@ -112,7 +112,7 @@ impl<P: Processor> Engine<P> {
     }
 
     fn send_commit(&mut self, now: Instant, positions: Vec<Reached>, turn: &mut TurnOutput) {
-        let op = Op::Commit(Some(carried(&positions)));
+        let op = Op::Commit(Some(to_positions(&positions)));
         self.commit.in_flight = Some(positions.clone());
         self.commit.not_before = now + self.setup.config.commit_interval;
         turn.commands.push(Command::Consumer(Purpose::Commit(positions), op));

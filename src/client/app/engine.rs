@@ -195,7 +195,7 @@ impl<P: Processor> Engine<P> {
             Purpose::Committed => self.committed(now.mono, outcome, turn),
             Purpose::Seek => self.rewind_epochs(now.mono, outcome),
             Purpose::Send(task, record) => self.sent(now.mono, task, record, outcome, turn),
-            Purpose::Init => self.initialised(now.mono, outcome, turn),
+            Purpose::Init => self.on_init(now.mono, outcome, turn),
             Purpose::Begin => self.begun(now.mono, outcome, turn),
             Purpose::Offsets => self.offsets_sent(now.mono, outcome, turn),
             Purpose::EndCommit => self.transaction_committed(now.mono, outcome, turn),
@@ -209,7 +209,7 @@ impl<P: Processor> Engine<P> {
             Purpose::Epochs => self.epochs_received(now.mono, outcome, turn),
             Purpose::Ends => self.ends_received(now.mono, outcome, turn),
             Purpose::RestoreAssign | Purpose::Reread => {}
-            Purpose::RestoreSeek => self.restore_sought(),
+            Purpose::RestoreSeek => self.on_restore_seek(),
             Purpose::RestorePoll => self.restore_polled(now.mono, outcome, turn),
             Purpose::CloseConsumer | Purpose::CloseProducer => {
                 if let Closing::Clients { open } = self.closing {

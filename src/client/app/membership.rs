@@ -24,7 +24,7 @@ pub(super) struct Membership {
     paused: bool,
     poll_not_before: Instant,
     /// When the last poll returned.
-    heard: Instant,
+    polled_at: Instant,
     /// Partitions to give up before the next poll.
     revoked: Option<Vec<Partition>>,
 }
@@ -71,18 +71,18 @@ impl<P: Processor> Engine<P> {
 
     /// Polls for as many records as fit in the buffer. Does not poll while a revocation is pending.
     pub(super) fn poll(&mut self, now: Instant, turn: &mut TurnOutput) {
-        let Membership { subscription, polling, poll_not_before, heard, ref revoked, .. } =
+        let Membership { subscription, polling, poll_not_before, polled_at, ref revoked, .. } =
             self.membership;
         let may = subscription == Subscription::Done && !polling && revoked.is_none();
         if !may || self.closing != Closing::No {
             return;
         }
         let held: usize = self.partitions.values().map(|state| state.entries.len()).sum();
-        let room = self.setup.config.buffered_records.saturating_sub(held);
-        let was_paused = replace(&mut self.membership.paused, room == 0);
-        let (not_before, timeout) = if room == 0 {
+        let capacity = self.setup.config.buffered_records.saturating_sub(held);
+        let was_paused = replace(&mut self.membership.paused, capacity == 0);
+        let (not_before, timeout) = if capacity == 0 {
             self.counters.paused += u64::from(!was_paused);
-            (poll_not_before.max(heard + APP_POLL_TIMEOUT), Duration::ZERO)
+            (poll_not_before.max(polled_at + APP_POLL_TIMEOUT), Duration::ZERO)
         } else {
             (poll_not_before, APP_POLL_TIMEOUT)
         };
@@ -90,14 +90,14 @@ impl<P: Processor> Engine<P> {
             return self.wake_at(not_before);
         }
         self.membership.polling = true;
-        let max_records = self.setup.config.max_poll_records.min(room);
+        let max_records = self.setup.config.max_poll_records.min(capacity);
         let poll = Op::Poll { max_records, timeout };
         turn.commands.push(Command::Consumer(Purpose::Poll, poll));
     }
 
     pub(super) fn polled(&mut self, now: Instant, outcome: &Outcome, turn: &mut TurnOutput) {
         self.membership.polling = false;
-        self.membership.heard = now;
+        self.membership.polled_at = now;
         match outcome {
             Outcome::Polled(records) => self.take_records(now, records),
             Outcome::Rebalanced(change) => {

@@ -183,7 +183,7 @@ impl<P: Processor> App<P> {
         self.engine.check();
     }
 
-    fn called(&mut self, call: CallId, op: &Op, out: &mut Effects) {
+    fn on_call(&mut self, call: CallId, op: &Op, out: &mut Effects) {
         if *op != Op::Close || self.closing.is_some() || self.closed {
             let outcome = Outcome::Failed(ErrorCode::InvalidRequest);
             return out.push(Effect::Return { call, outcome });
@@ -247,7 +247,7 @@ impl<P: Processor> Machine for App<P> {
         self.journal.entries.iter_mut().for_each(Vec::clear);
         let mut inbox = Inbox::new();
         if let Input::Call { call, op } = input {
-            self.called(call, &op, out);
+            self.on_call(call, &op, out);
         } else if !self.closed {
             self.clients.step(now, input, &mut self.rng, &mut inbox, out);
         }

@@ -158,14 +158,14 @@ impl PartitionState {
         self.entries.iter().rev().find(is_begun).map(|entry| entry.record.offset.next())
     }
 
-    /// Returns the offsets of up to `room` records that can be processed now, and the time at which
-    /// the next delayed record becomes ready.
+    /// Returns the offsets of up to `capacity` records that can be processed now, and the time at
+    /// which the next delayed record becomes ready.
     pub fn startable(
         &self,
         now: Instant,
         order: Order,
         below: Offset,
-        room: usize,
+        capacity: usize,
     ) -> (Vec<Offset>, Option<Instant>) {
         let mut found = Vec::new();
         let mut later = None;
@@ -175,7 +175,7 @@ impl PartitionState {
             return (found, later);
         }
         for entry in &self.entries {
-            if entry.record.offset >= below || found.len() == room {
+            if entry.record.offset >= below || found.len() == capacity {
                 break;
             }
             let key = entry.record.key.as_ref().filter(|_| order == Order::Key);

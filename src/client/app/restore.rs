@@ -69,8 +69,8 @@ impl Default for Restore {
 /// it.
 const METADATA_PREFIX: &str = "changelog=";
 
-pub(super) fn note(heard: ObservedEpoch) -> Option<Arc<str>> {
-    let ObservedEpoch { topic, epoch } = heard;
+pub(super) fn note(seen: ObservedEpoch) -> Option<Arc<str>> {
+    let ObservedEpoch { topic, epoch } = seen;
     (epoch != LeaderEpoch::NONE).then(|| format!("{METADATA_PREFIX}{topic}/{}", epoch.0).into())
 }
 
@@ -124,8 +124,8 @@ impl<P: Processor> Engine<P> {
                 self.fetch_epochs(turn);
             }
             RestoreStage::Reading => {
-                let is_there = |target: &Target| target.reached >= Some(target.end);
-                if self.restore.targets.iter().all(is_there) {
+                let is_restored = |target: &Target| target.reached >= Some(target.end);
+                if self.restore.targets.iter().all(is_restored) {
                     return self.restored(now, turn);
                 }
                 if self.restore.poll_not_before > now {
@@ -173,12 +173,8 @@ impl<P: Processor> Engine<P> {
             return;
         };
         for position in positions.iter() {
-            if let Some(heard) = noted(position) {
-                turn.commands.push(Command::NoteEpoch(
-                    changelog.clone(),
-                    position.partition,
-                    heard,
-                ));
+            if let Some(seen) = noted(position) {
+                turn.commands.push(Command::NoteEpoch(changelog.clone(), position.partition, seen));
             }
         }
         self.restore.stage = RestoreStage::FetchingEnds;
@@ -192,8 +188,8 @@ impl<P: Processor> Engine<P> {
             let targets = &mut self.restore.targets;
             if let Some(target) = targets.iter_mut().find(|of| of.partition.1 == found.partition) {
                 target.end = found.offset;
-                let heard = found.leader_epoch.into();
-                turn.commands.push(Command::NoteEpoch(changelog.clone(), found.partition, heard));
+                let seen = found.leader_epoch.into();
+                turn.commands.push(Command::NoteEpoch(changelog.clone(), found.partition, seen));
             }
         }
         if self.restore.targets.iter().any(|target| target.end == Offset::MAX) {
@@ -211,7 +207,7 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    pub(super) fn restore_sought(&mut self) {
+    pub(super) fn on_restore_seek(&mut self) {
         if let RestoreStage::Seeking { pending } = self.restore.stage {
             self.restore.stage = match pending - 1 {
                 0 => RestoreStage::Reading,

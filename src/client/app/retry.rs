@@ -294,8 +294,8 @@ mod tests {
             [0, 1, 2, 3, 4, 5, 6, 7, 60].map(|attempt| schedule.backoff(attempt).as_millis())
         };
         let schedule = Schedule::default();
-        let usual = [100, 200, 400, 800, 1_600, 3_200, 5_000, 5_000, 5_000];
-        assert_eq!((schedule.retries, millis(schedule)), (3, usual));
+        let defaults = [100, 200, 400, 800, 1_600, 3_200, 5_000, 5_000, 5_000];
+        assert_eq!((schedule.retries, millis(schedule)), (3, defaults));
         let (first, longest) = (Duration::from_secs(2), Duration::from_secs(3));
         let short = [2_000, 3_000, 3_000, 3_000, 3_000, 3_000, 3_000, 3_000, 3_000];
         assert_eq!(millis(Schedule { first, longest, ..schedule }), short);

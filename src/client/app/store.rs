@@ -243,9 +243,9 @@ mod tests {
     fn id_is_applied_once_unless_it_expires_too_early() {
         let requests = [(0, apply("x", &[("a", 5)], None)), (60, apply("x", &[("a", 5)], None))];
         assert_eq!(responses(Defects::NONE, &requests)[1], Duplicate);
-        let forgetful = responses(Defects::NONE.with(Defect::DedupeKeyExpiry), &requests);
+        let expiring = responses(Defects::NONE.with(Defect::DedupeKeyExpiry), &requests);
         let forgets = cfg!(feature = "defects");
-        assert_eq!(forgetful[1] == Applied([10].into()), forgets);
+        assert_eq!(expiring[1] == Applied([10].into()), forgets);
     }
 
     #[test]

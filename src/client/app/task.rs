@@ -53,13 +53,13 @@ impl<P: Processor> Engine<P> {
                 continue;
             }
             // A transaction has its own record limit.
-            let room = match order {
-                Order::Transaction => self.room_in_transaction(),
+            let capacity = match order {
+                Order::Transaction => self.transaction_capacity(),
                 Order::Key | Order::Free => self.setup.config.workers.saturating_sub(busy),
             };
             let below = self.startable_below(&partition);
             let ownership = state.ownership;
-            let (offsets, later) = state.startable(now.mono, order, below, room);
+            let (offsets, later) = state.startable(now.mono, order, below, capacity);
             later.into_iter().for_each(|at| self.wake_at(at));
             if offsets.is_empty() {
                 continue;
@@ -285,7 +285,7 @@ impl<P: Processor> Engine<P> {
                 return self.resend.push(Resend { at, task, command });
             }
             Delivery::ExactlyOnce if !accepted => {
-                return self.transaction_broke(now, outcome, turn);
+                return self.on_transaction_error(now, outcome, turn);
             }
             // With at-most-once delivery, a failed send is not retried.
             Delivery::AtMostOnce | Delivery::AtLeastOnce | Delivery::ExactlyOnce => {}

@@ -4,7 +4,7 @@
 use alloc::vec::Vec;
 use core::mem::take;
 
-use crate::client::app::commit::{carried, position};
+use crate::client::app::commit::{position, to_positions};
 use crate::client::app::engine::{Closing, Command, Engine, Partition, Purpose, TurnOutput};
 use crate::client::app::partition_state::{PartitionState, Work};
 use crate::client::app::processor::Processor;
@@ -40,7 +40,7 @@ enum TxnStage {
     Broken,
     SendingOffsets,
     /// Offsets are being sent, but the transaction must be aborted whatever the result.
-    OffsetsInVain,
+    OffsetsThenAbort,
     Committing,
     Aborting,
 }
@@ -80,7 +80,7 @@ impl Transaction {
         if matches!(self.stage, TxnStage::Open { .. }) {
             self.stage = TxnStage::Broken;
         } else if self.stage == TxnStage::SendingOffsets {
-            self.stage = TxnStage::OffsetsInVain;
+            self.stage = TxnStage::OffsetsThenAbort;
         }
     }
 }
@@ -107,7 +107,7 @@ fn reached(state: &PartitionState) -> Option<Offset> {
 impl<P: Processor> Engine<P> {
     /// Returns how many more records fit in the transaction. Processed records stay in the buffer
     /// until the commit, so the buffer size is the limit.
-    pub(super) fn room_in_transaction(&self) -> usize {
+    pub(super) fn transaction_capacity(&self) -> usize {
         self.setup.config.buffered_records.saturating_sub(self.transaction.records)
     }
 
@@ -128,11 +128,11 @@ impl<P: Processor> Engine<P> {
                 }
             }
             TxnStage::Open { until } => {
-                let hurries = self.closing != Closing::No || self.membership.is_revoking();
+                let is_urgent = self.closing != Closing::No || self.membership.is_revoking();
                 // With an interval of 0, a transaction contains only the records that can start
                 // immediately.
                 let is_over = until <= now.mono && self.transaction.records > 0;
-                let ends = hurries || is_over || self.room_in_transaction() == 0;
+                let ends = is_urgent || is_over || self.transaction_capacity() == 0;
                 if !ends {
                     if until > now.mono {
                         self.wake_at(until);
@@ -147,7 +147,7 @@ impl<P: Processor> Engine<P> {
             TxnStage::Initialising
             | TxnStage::Beginning
             | TxnStage::SendingOffsets
-            | TxnStage::OffsetsInVain
+            | TxnStage::OffsetsThenAbort
             | TxnStage::Committing
             | TxnStage::Aborting => {}
         }
@@ -171,7 +171,7 @@ impl<P: Processor> Engine<P> {
         any
     }
 
-    pub(super) fn initialised(&mut self, now: Instant, outcome: &Outcome, turn: &mut TurnOutput) {
+    pub(super) fn on_init(&mut self, now: Instant, outcome: &Outcome, turn: &mut TurnOutput) {
         if *outcome == Outcome::Done {
             self.transaction.stage = TxnStage::Between;
         } else {
@@ -187,14 +187,14 @@ impl<P: Processor> Engine<P> {
         self.transaction =
             Transaction { stage: TxnStage::Open { until }, ..Transaction::default() };
         if self.claims.is_seen() {
-            let positions = carried(&self.claimed_positions(now));
+            let positions = to_positions(&self.claimed_positions(now));
             self.add_offsets(positions, turn);
         }
     }
 
     /// Handles a failed send in the transaction. Aborts the transaction, or starts a new producer
     /// if this one is fenced.
-    pub(super) fn transaction_broke(
+    pub(super) fn on_transaction_error(
         &mut self,
         now: Instant,
         outcome: &Outcome,

@@ -6,7 +6,7 @@ use crate::time::Instant;
 
 /// A point at which the consumer may auto-commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Moment {
+pub(crate) enum CommitTrigger {
     /// The application calls poll, which means that it has processed all earlier records.
     Poll,
     /// Records are being returned to the application.
@@ -21,20 +21,20 @@ impl Consumer {
     }
 
     /// Commits if `auto.commit.interval.ms` has passed.
-    pub(super) fn auto_commit(&mut self, now: Instant, moment: Moment) {
+    pub(super) fn auto_commit(&mut self, now: Instant, trigger: CommitTrigger) {
         // Records count as processed when the application polls again. If they were committed
         // earlier, a crash in between would skip them (found by Jepsen).
         let right = if self.setup.config.auto_commit_in_background {
-            Moment::Timer
+            CommitTrigger::Timer
         } else if self.setup.defects.has(Defect::AutocommitLatestPoll) {
-            Moment::Delivery
+            CommitTrigger::Delivery
         } else {
-            Moment::Poll
+            CommitTrigger::Poll
         };
         let interval = self.setup.config.auto_commit_interval;
         let Some(group) = &mut self.group else { return };
         let busy = !group.commits.is_empty() || group.is_leaving();
-        if moment != right || group.auto_at > now || busy {
+        if trigger != right || group.auto_at > now || busy {
             return;
         }
         group.auto_at = now + interval;

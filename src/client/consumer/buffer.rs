@@ -67,9 +67,9 @@ impl Buffer {
         position: Offset,
         chunks: &[Bytes],
         aborted: &[AbortedTransaction],
-        how: ReadOptions,
+        options: ReadOptions,
     ) {
-        self.bad = self.take(position, chunks, aborted, how).err();
+        self.bad = self.take(position, chunks, aborted, options).err();
     }
 
     fn take(
@@ -77,12 +77,12 @@ impl Buffer {
         position: Offset,
         chunks: &[Bytes],
         aborted: &[AbortedTransaction],
-        how: ReadOptions,
+        options: ReadOptions,
     ) -> Result<(), BatchError> {
         if chunks.is_empty() {
             return Ok(());
         }
-        let mut filter = Filter::new(aborted, how);
+        let mut filter = Filter::new(aborted, options);
         for chunk in chunks {
             for batch in batches(chunk) {
                 let (header, bytes) = match batch {
@@ -94,7 +94,7 @@ impl Buffer {
                 if header.last_offset() < last {
                     continue;
                 }
-                if how.check_crcs {
+                if options.check_crcs {
                     verify(&bytes)?;
                 }
                 let hidden = filter.hides(&header, &bytes);
@@ -173,14 +173,14 @@ struct Filter {
 }
 
 impl Filter {
-    fn new(aborted: &[AbortedTransaction], how: ReadOptions) -> Self {
-        let mut pending: Vec<AbortedTransaction> = match how.isolation {
+    fn new(aborted: &[AbortedTransaction], options: ReadOptions) -> Self {
+        let mut pending: Vec<AbortedTransaction> = match options.isolation {
             Isolation::ReadCommitted => aborted.to_vec(),
             Isolation::ReadUncommitted => Vec::new(),
         };
         pending.sort_by_key(|transaction| transaction.first_offset);
         let (pending, active) = (pending.into(), BTreeSet::new());
-        Filter { pending, active, defects: how.defects }
+        Filter { pending, active, defects: options.defects }
     }
 
     fn hides(&mut self, header: &BatchHeader, bytes: &[u8]) -> bool {

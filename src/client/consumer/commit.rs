@@ -31,7 +31,7 @@ pub(crate) struct Commit {
     until: Instant,
     in_flight: bool,
     /// Whether an earlier attempt may have taken effect.
-    doubt: bool,
+    in_doubt: bool,
     /// The group metadata sent with the last attempt.
     by: Option<GroupMetadata>,
     not_before: Instant,
@@ -83,7 +83,7 @@ impl Consumer {
         self.add_epochs(&mut positions);
         // As with Kafka's consumer, the application may commit any partition, even one that it has
         // lost.
-        self.standing(now)?;
+        self.commit_identity(now)?;
         let group = self.group.as_mut().ok_or(ErrorCode::InvalidGroupId)?;
         let losses = group.ownership.losses();
         group.commits.push_back(Commit {
@@ -92,7 +92,7 @@ impl Consumer {
             losses,
             until,
             in_flight: false,
-            doubt: false,
+            in_doubt: false,
             by: None,
             not_before: now,
             failures: 0,
@@ -105,17 +105,20 @@ impl Consumer {
     ///
     /// # Errors
     /// Returns the reason why the member cannot commit now.
-    pub(super) fn standing(&mut self, now: Instant) -> Result<Option<GroupMetadata>, ErrorCode> {
+    pub(super) fn commit_identity(
+        &mut self,
+        now: Instant,
+    ) -> Result<Option<GroupMetadata>, ErrorCode> {
         let Some((ctx, group)) = self.context(now) else { return Err(ErrorCode::InvalidGroupId) };
         let membership = group.membership.as_ref();
-        membership.map(|membership| membership.standing(&ctx)).transpose()
+        membership.map(|membership| membership.commit_identity(&ctx)).transpose()
     }
 
     /// Returns whether the first queued commit can be sent. Fails commits that can no longer
     /// succeed.
     pub(super) fn next_commit(&mut self, now: Instant, out: &mut Effects) -> bool {
         while self.group.as_ref().is_some_and(|group| !group.commits.is_empty()) {
-            let standing = self.standing(now);
+            let identity = self.commit_identity(now);
             let Some(group) = &mut self.group else { return false };
             let Some(first) = group.commits.front() else { return false };
             if first.in_flight {
@@ -128,7 +131,7 @@ impl Consumer {
             } else if first.losses != group.ownership.losses() {
                 ErrorCode::IllegalGeneration
             } else {
-                return standing.is_ok() && first.not_before <= now;
+                return identity.is_ok() && first.not_before <= now;
             };
             group.end_commit(error, out);
         }
@@ -136,18 +139,18 @@ impl Consumer {
     }
 
     pub(super) fn send_commit(&mut self, now: Instant, node: NodeId, out: &mut Effects) {
-        let by = self.standing(now).expect("the caller checked that the member can commit");
+        let by = self.commit_identity(now).expect("the caller checked that the member can commit");
         let group = self.group.as_mut().expect("a commit requires a group");
         let first = group.commits.front_mut().expect("the caller checked that a commit is queued");
         first.in_flight = true;
         first.by.clone_from(&by);
-        let nobody = || Committer {
+        let non_member = || Committer {
             group: group.id.clone(),
             member: Arc::default(),
             instance: None,
             generation: -1,
         };
-        let committer = by.map_or_else(nobody, |by| Committer {
+        let committer = by.map_or_else(non_member, |by| Committer {
             group: by.group,
             member: by.member,
             instance: by.instance,
@@ -196,7 +199,7 @@ impl Consumer {
     }
 
     fn commit_refused(&mut self, now: Instant, node: NodeId, error: ErrorCode, out: &mut Effects) {
-        let standing = self.standing(now).ok().flatten();
+        let identity = self.commit_identity(now).ok().flatten();
         let Some(group) = &mut self.group else { return };
         let Some(first) = group.commits.front_mut() else { return };
         if is_retriable(error) {
@@ -206,14 +209,14 @@ impl Consumer {
                 error,
                 ErrorCode::CoordinatorLoadInProgress | ErrorCode::UnknownTopicOrPartition
             );
-            first.doubt |= !refused;
+            first.in_doubt |= !refused;
             if !refused {
                 group.coordinator.forget(node);
             }
             return self.commit_later(now);
         }
         let by = first.by.clone();
-        if error == ErrorCode::StaleMemberEpoch && standing.is_some() && standing != by {
+        if error == ErrorCode::StaleMemberEpoch && identity.is_some() && identity != by {
             // The member already has a newer epoch (KIP-848), so retry with it.
             first.not_before = now;
             return;
@@ -229,7 +232,7 @@ impl Consumer {
         let Some(group) = &mut self.group else { return };
         let Some(first) = group.commits.front_mut().filter(|first| first.in_flight) else { return };
         first.in_flight = false;
-        first.doubt = true;
+        first.in_doubt = true;
         self.commit_later(now);
     }
 
@@ -248,7 +251,7 @@ impl Group {
         let first = self.commits.pop_front().expect("a commit is queued");
         let outcome = if error.is_ok() {
             Outcome::Done
-        } else if first.doubt {
+        } else if first.in_doubt {
             Outcome::Unknown(error)
         } else {
             Outcome::Failed(error)
@@ -261,7 +264,7 @@ impl Group {
     /// Fails all queued commits. An in-flight commit may still take effect.
     pub(super) fn abandon_commits(&mut self, error: ErrorCode, out: &mut Effects) {
         while let Some(first) = self.commits.front_mut() {
-            first.doubt |= first.in_flight;
+            first.in_doubt |= first.in_flight;
             self.end_commit(error, out);
         }
     }

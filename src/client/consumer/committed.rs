@@ -183,7 +183,7 @@ impl Consumer {
     }
 
     /// Handles the OffsetFetch response for an application's call.
-    pub(super) fn looked_up(
+    pub(super) fn on_lookup(
         &mut self,
         now: Instant,
         call: CallId,

@@ -76,8 +76,8 @@ impl NodeRequests {
         self.epoch_ends.clear();
     }
 
-    fn add(&mut self, index: usize, question: LeaderRequest, epoch: LeaderEpoch) {
-        match question {
+    fn add(&mut self, index: usize, request: LeaderRequest, epoch: LeaderEpoch) {
+        match request {
             LeaderRequest::Records(position) => {
                 self.needs_fetch = true;
                 self.records.push((index, position, epoch));
@@ -92,24 +92,24 @@ impl Consumer {
     /// Sends the requests that the partitions need. Returns when the next one is due, unless a
     /// response arrives first.
     pub(super) fn send_requests(&mut self, now: Instant, out: &mut Effects) -> Option<Instant> {
-        let mut next = self.gather_questions(now);
-        let mut nodes = core::mem::take(&mut self.questions);
-        for questions in nodes.iter_mut().filter(|it| !it.is_empty()) {
-            let node = questions.node;
+        let mut next = self.gather_requests(now);
+        let mut nodes = core::mem::take(&mut self.node_requests);
+        for node_requests in nodes.iter_mut().filter(|it| !it.is_empty()) {
+            let node = node_requests.node;
             if self.network.ready(now, node, out) {
-                self.send_to_node(now, node, questions, out);
+                self.send_to_node(now, node, node_requests, out);
             } else {
                 next = earliest([next, self.network.ready_at(now, node)]);
             }
-            questions.clear();
+            node_requests.clear();
         }
-        self.questions = nodes;
+        self.node_requests = nodes;
         next
     }
 
     /// Collects the requests that are due for each broker. Returns when the next partition backoff
     /// ends.
-    fn gather_questions(&mut self, now: Instant) -> Option<Instant> {
+    fn gather_requests(&mut self, now: Instant) -> Option<Instant> {
         let (mut next, mut lacks_leader) = (None, false);
         let version = self.network.metadata.version();
         if core::mem::replace(&mut self.metadata_version, version) != version {
@@ -117,7 +117,7 @@ impl Consumer {
         }
         for (node, session) in &self.sessions {
             if session.has_idle() && !self.fetching.contains(node) {
-                NodeRequests::to(*node, &mut self.questions).needs_fetch = true;
+                NodeRequests::to(*node, &mut self.node_requests).needs_fetch = true;
             }
         }
         let metadata = &self.network.metadata;
@@ -131,14 +131,14 @@ impl Consumer {
                 lacks_leader = true;
                 continue;
             };
-            let Some(question) = slot.question(leader, topic) else { continue };
-            let is_fetch = matches!(question, LeaderRequest::Records(_));
+            let Some(request) = slot.next_request(leader, topic) else { continue };
+            let is_fetch = matches!(request, LeaderRequest::Records(_));
             let node =
                 if is_fetch { slot.fetch_target(now, leader, metadata) } else { leader.node };
             if slot.not_before > now {
                 next = earliest([next, Some(slot.not_before)]);
             } else if !(is_fetch && self.fetching.contains(&node)) {
-                NodeRequests::to(node, &mut self.questions).add(index, question, leader.epoch);
+                NodeRequests::to(node, &mut self.node_requests).add(index, request, leader.epoch);
             }
         }
         if lacks_leader {
@@ -151,17 +151,17 @@ impl Consumer {
         &mut self,
         now: Instant,
         node: NodeId,
-        questions: &NodeRequests,
+        node_requests: &NodeRequests,
         out: &mut Effects,
     ) {
-        if !questions.offsets.is_empty() {
-            self.send_list_offsets(now, node, &questions.offsets, out);
+        if !node_requests.offsets.is_empty() {
+            self.send_list_offsets(now, node, &node_requests.offsets, out);
         }
-        if !questions.epoch_ends.is_empty() {
-            self.fetch_epoch_ends(now, node, &questions.epoch_ends, out);
+        if !node_requests.epoch_ends.is_empty() {
+            self.fetch_epoch_ends(now, node, &node_requests.epoch_ends, out);
         }
-        if questions.needs_fetch {
-            self.send_fetch(now, node, &questions.records, out);
+        if node_requests.needs_fetch {
+            self.send_fetch(now, node, &node_requests.records, out);
         }
     }
 
@@ -184,14 +184,14 @@ impl Consumer {
         &mut self,
         now: Instant,
         node: NodeId,
-        questions: &[(usize, Position, LeaderEpoch)],
+        node_requests: &[(usize, Position, LeaderEpoch)],
         out: &mut Effects,
     ) {
-        let mut partitions = Vec::with_capacity(questions.len());
-        let mut of = Vec::with_capacity(questions.len());
+        let mut partitions = Vec::with_capacity(node_requests.len());
+        let mut of = Vec::with_capacity(node_requests.len());
         let max_bytes = self.setup.config.max_partition_fetch_bytes;
         // Rotate the order, because a size limit may leave the last partitions without records.
-        let (last, first) = questions.split_at(self.turn % questions.len().max(1));
+        let (last, first) = node_requests.split_at(self.turn % node_requests.len().max(1));
         for &(index, position, epoch) in first.iter().chain(last) {
             let slot = &mut self.slots[index];
             slot.in_flight = true;
@@ -238,11 +238,11 @@ impl Consumer {
         &mut self,
         now: Instant,
         node: NodeId,
-        questions: &[(usize, OffsetSpec, LeaderEpoch)],
+        node_requests: &[(usize, OffsetSpec, LeaderEpoch)],
         out: &mut Effects,
     ) {
         let (mut partitions, mut of) = (Vec::new(), Vec::new());
-        for &(index, spec, current_leader_epoch) in questions {
+        for &(index, spec, current_leader_epoch) in node_requests {
             let (topic, partition, fence) = self.start_request(index);
             of.push(fence);
             self.note_reset(index, spec, Offset::NONE, out);
@@ -258,11 +258,11 @@ impl Consumer {
         &mut self,
         now: Instant,
         node: NodeId,
-        questions: &[(usize, Position, LeaderEpoch)],
+        node_requests: &[(usize, Position, LeaderEpoch)],
         out: &mut Effects,
     ) {
         let (mut partitions, mut of) = (Vec::new(), Vec::new());
-        for &(index, position, current_leader_epoch) in questions {
+        for &(index, position, current_leader_epoch) in node_requests {
             let (topic, partition, fence) = self.start_request(index);
             of.push((fence, Position { validated: current_leader_epoch, ..position }));
             let leader_epoch = position.epoch;
@@ -296,7 +296,7 @@ impl Consumer {
         let of = tag.fences();
         if let (RequestTag::Offsets(of), Response::ListOffsets(response)) = (&tag, response) {
             for (fence, result) in of.iter().zip(&response.partitions) {
-                self.listed(now, *fence, result, out);
+                self.on_offsets(now, *fence, result, out);
             }
         } else if let (RequestTag::EpochEnds(of), Response::OffsetForLeaderEpoch(response)) =
             (&tag, response)
@@ -397,7 +397,7 @@ impl Consumer {
             return self.reset(index, ErrorCode::OffsetOutOfRange);
         }
         if !result.error.is_ok() {
-            return self.redirected(now, index, result);
+            return self.on_fetch_error(now, index, result);
         }
         if let Some(node) = result.preferred_read_replica {
             if !self.network.metadata.brokers.contains_key(&node) {
@@ -436,7 +436,7 @@ impl Consumer {
     }
 
     /// Handles a partition error in a Fetch response, which may name the new leader (KIP-951).
-    fn redirected(&mut self, now: Instant, index: usize, result: &FetchedPartition) {
+    fn on_fetch_error(&mut self, now: Instant, index: usize, result: &FetchedPartition) {
         let Slot { topic, partition, .. } = &self.slots[index];
         let news = result.current_leader.is_some_and(|(node, epoch)| {
             self.network.metadata.hint(topic, *partition, node, epoch)
@@ -447,7 +447,7 @@ impl Consumer {
         }
     }
 
-    fn listed(&mut self, now: Instant, fence: u64, result: &ListedOffset, out: &mut Effects) {
+    fn on_offsets(&mut self, now: Instant, fence: u64, result: &ListedOffset, out: &mut Effects) {
         let Some(index) = self.release_slot(fence) else { return };
         if !result.error.is_ok() {
             return self.failed(now, index, result.error);

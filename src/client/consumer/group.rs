@@ -11,7 +11,7 @@ use crate::client::consumer::fetcher::RequestTag;
 use crate::client::consumer::membership::ownership::Ownership;
 use crate::client::consumer::membership::{Context, Membership, error_of};
 use crate::client::consumer::{Consumer, GroupSetup};
-use crate::client::coordinator::{Coordinator, Reach, is_elsewhere};
+use crate::client::coordinator::{Coordinator, Reach, is_coordinator_error};
 use crate::error::ErrorCode;
 use crate::ids::{CallId, NodeId, TopicName};
 use crate::machine::{Effect, Effects};
@@ -30,7 +30,7 @@ pub(super) struct Group {
     /// The number of subscribe calls so far.
     subscriptions: u64,
     /// The coordinator that last confirmed this member's assignment
-    /// ([`Membership::shall_confirm`]).
+    /// ([`Membership::should_confirm`]).
     confirmed: Option<NodeId>,
     pub ownership: Ownership,
     pub commits: VecDeque<Commit>,
@@ -56,7 +56,8 @@ impl Group {
     pub fn new(setup: &GroupSetup, retry: Backoff) -> Self {
         Group {
             id: setup.id.clone(),
-            coordinator: Coordinator::new(CoordinatorKind::Group, setup.id.clone(), retry).apart(),
+            coordinator: Coordinator::new(CoordinatorKind::Group, setup.id.clone(), retry)
+                .dedicated(),
             membership: None,
             subscriptions: 0,
             confirmed: None,
@@ -281,7 +282,7 @@ impl Consumer {
             && let Some(membership) = group.membership.as_mut().filter(|_| !leaving)
         {
             membership.moved(heartbeat.then_some(now));
-            if committed && membership.shall_confirm(now) {
+            if committed && membership.should_confirm(now) {
                 committed = false;
                 blocked = Blocked::Until(None);
                 heartbeat = membership.wants(now, &group.ownership);
@@ -331,7 +332,7 @@ impl Consumer {
         } else {
             error_of(response)
         };
-        if is_elsewhere(error) {
+        if is_coordinator_error(error) {
             group.coordinator.forget(node);
         }
         match tag {
@@ -355,7 +356,7 @@ impl Consumer {
             }
             RequestTag::Commit => self.committed(now, node, response, out),
             RequestTag::Committed(of) => self.found_committed(now, of, response),
-            RequestTag::Lookup(call) => self.looked_up(now, *call, response, out),
+            RequestTag::Lookup(call) => self.on_lookup(now, *call, response, out),
             RequestTag::Leave => self.on_leave_response(now),
             RequestTag::Records { .. } | RequestTag::Offsets(_) | RequestTag::EpochEnds(_) => {
                 panic!("leader responses are handled by the fetcher")

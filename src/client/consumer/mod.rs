@@ -33,7 +33,7 @@ use alloc::vec::Vec;
 
 use crate::channel::Backoff;
 use crate::client::consumer::assignor::CustomAssignor;
-use crate::client::consumer::autocommit::Moment;
+use crate::client::consumer::autocommit::CommitTrigger;
 use crate::client::consumer::fetcher::{NodeRequests, RequestTag};
 use crate::client::consumer::group::Group;
 use crate::client::consumer::membership::ownership::Partitions;
@@ -96,7 +96,7 @@ pub struct Consumer {
     /// The version of the metadata for which slots are idle.
     metadata_version: u64,
     /// This field and the next are scratch buffers. They are empty between steps.
-    questions: Vec<NodeRequests>,
+    node_requests: Vec<NodeRequests>,
     taken: Vec<ConsumedRecord>,
     /// Rotates the partition order, so that each partition is first in some fetch and some poll.
     turn: usize,
@@ -104,7 +104,7 @@ pub struct Consumer {
     group: Option<Group>,
     /// The highest offset and newest leader epoch delivered from each partition. The application
     /// may commit them after it has lost the partition.
-    handed: BTreeMap<(TopicName, i32), Position>,
+    returned: BTreeMap<(TopicName, i32), Position>,
     /// The number of memberships that this consumer has started.
     rounds: u64,
     /// See [`membership::Context::member`].
@@ -141,12 +141,12 @@ impl Consumer {
             sessions: BTreeMap::new(),
             active: Vec::new(),
             metadata_version: 0,
-            questions: Vec::new(),
+            node_requests: Vec::new(),
             taken: Vec::new(),
             turn: 0,
             poll: None,
             group,
-            handed: BTreeMap::new(),
+            returned: BTreeMap::new(),
             rounds: 0,
             member: None,
             closed: false,
@@ -173,7 +173,7 @@ impl Consumer {
         self.fences
     }
 
-    fn called(&mut self, now: Instant, call: CallId, op: &Op, out: &mut Effects) {
+    fn on_call(&mut self, now: Instant, call: CallId, op: &Op, out: &mut Effects) {
         let result = match op {
             _ if self.closed || self.group.as_ref().is_some_and(Group::is_closing) => {
                 Err(ErrorCode::InvalidRequest)
@@ -317,7 +317,7 @@ impl Consumer {
             return;
         }
         self.deliver(now, out);
-        self.auto_commit(now, Moment::Timer);
+        self.auto_commit(now, CommitTrigger::Timer);
         let group = earliest([self.drive_group(now, out), self.auto_commit_deadline()]);
         let next = self.send_requests(now, out);
         self.network.pump(now, &mut self.rng, out);
@@ -341,8 +341,8 @@ impl Consumer {
 
     /// Records a leader epoch that another client observed. Leaders with an older epoch are ignored
     /// from then on.
-    pub(crate) fn note_epoch(&mut self, topic: &TopicName, partition: i32, heard: ObservedEpoch) {
-        self.network.note_epoch(topic, partition, heard);
+    pub(crate) fn note_epoch(&mut self, topic: &TopicName, partition: i32, seen: ObservedEpoch) {
+        self.network.note_epoch(topic, partition, seen);
     }
 
     /// Uses `node` as the coordinator, because it accepted offsets for the consumer's group.
@@ -362,7 +362,7 @@ impl Consumer {
             let partition = (position.topic.clone(), position.partition);
             let is_it = |slot: &&Slot| slot.topic == partition.0 && slot.partition == partition.1;
             let present = self.slots.iter().find(is_it).and_then(Slot::position);
-            let mut known = self.handed.get(&partition).copied().into_iter().chain(present);
+            let mut known = self.returned.get(&partition).copied().into_iter().chain(present);
             if let Some(at) = known.find(|at| position.offset <= at.offset) {
                 position.leader_epoch = at.epoch;
             }
@@ -389,7 +389,7 @@ impl Consumer {
 impl Machine for Consumer {
     fn step(&mut self, now: Now, input: Input, out: &mut Effects) {
         if let Input::Call { call, op } = input {
-            self.called(now.mono, call, &op, out);
+            self.on_call(now.mono, call, &op, out);
         } else {
             match self.network.take(now.mono, input, &mut self.rng, out) {
                 NetworkEvent::Nothing => {}

@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::client::consumer::Consumer;
-use crate::client::consumer::autocommit::Moment;
+use crate::client::consumer::autocommit::CommitTrigger;
 use crate::client::consumer::position::Slot;
 use crate::error::ErrorCode;
 use crate::ids::{CallId, LeaderEpoch, Offset, TopicName};
@@ -34,7 +34,7 @@ impl Consumer {
             return Err(ErrorCode::InvalidRequest);
         }
         self.poll = Some(Poll { call, max_records, until: now + timeout });
-        self.auto_commit(now, Moment::Poll);
+        self.auto_commit(now, CommitTrigger::Poll);
         if let Some((mut ctx, group)) = self.context(now) {
             group.ownership.polled();
             if let Some(membership) = &mut group.membership {
@@ -69,7 +69,7 @@ impl Consumer {
     fn rebalanced(&mut self, now: Instant) -> Option<Outcome> {
         let group = self.group.as_ref()?;
         group.membership.as_ref()?;
-        if group.ownership.shall_revoke() && self.setup.config.commit_before_rejoin {
+        if group.ownership.should_revoke() && self.setup.config.commit_before_rejoin {
             self.commit_for_itself(now, now + self.setup.config.api_timeout);
         }
         let group = self.group.as_mut()?;
@@ -104,7 +104,7 @@ impl Consumer {
             take(slot, poll.max_records, taken);
             let at = slot.position().filter(|at| at.epoch != LeaderEpoch::NONE);
             if let Some(at) = at.filter(|_| taken.len() > before) {
-                let known = self.handed.entry((slot.topic.clone(), slot.partition)).or_insert(at);
+                let known = self.returned.entry((slot.topic.clone(), slot.partition)).or_insert(at);
                 if known.topic != at.topic {
                     *known = at;
                 }
@@ -116,7 +116,7 @@ impl Consumer {
             return self.active_slots().find_map(Slot::failure).map(Outcome::Failed);
         }
         self.turn = self.turn.wrapping_add(1);
-        self.auto_commit(now, Moment::Delivery);
+        self.auto_commit(now, CommitTrigger::Delivery);
         Some(Outcome::Polled(self.taken.drain(..).collect()))
     }
 

@@ -150,7 +150,7 @@ impl Slot {
     }
 
     /// Returns the next request to send to the leader, or `None` if none is needed now.
-    pub fn question(&mut self, leader: Leader, topic: TopicId) -> Option<LeaderRequest> {
+    pub fn next_request(&mut self, leader: Leader, topic: TopicId) -> Option<LeaderRequest> {
         if self.in_flight || self.paused || !self.buffer.is_empty() {
             return None;
         }

@@ -64,11 +64,11 @@ fn earliest_first() -> ConsumerConfig {
 }
 
 /// Returns a consumer at this offset and epoch of partition 0, and its in-flight fetch.
-fn standing(config: ConsumerConfig, offset: i64, epoch: i32) -> (Script<Consumer>, Sent) {
-    standing_with(config, Defects::NONE, offset, epoch)
+fn positioned(config: ConsumerConfig, offset: i64, epoch: i32) -> (Script<Consumer>, Sent) {
+    positioned_with(config, Defects::NONE, offset, epoch)
 }
 
-fn standing_with(
+fn positioned_with(
     config: ConsumerConfig,
     defects: Defects,
     offset: i64,
@@ -134,7 +134,7 @@ fn is(expected: &[(i64, &str)]) -> Vec<(i64, alloc::string::String)> {
 
 #[test]
 fn batch_is_delivered_across_polls_without_duplicates() {
-    let (mut script, fetch) = standing(earliest_first(), 11, 3);
+    let (mut script, fetch) = positioned(earliest_first(), 11, 3);
     poll(1, &mut script, 2);
     script.respond(&fetch, fetched(ErrorCode::None, vec![batch(10, 3, &["a", "b", "c", "d"])]));
     assert_eq!(polled(&mut script), is(&[(11, "b"), (12, "c")]));
@@ -149,7 +149,7 @@ fn batch_is_delivered_across_polls_without_duplicates() {
 
 #[test]
 fn empty_poll_times_out_while_the_fetch_continues() {
-    let (mut script, _fetch) = standing(earliest_first(), 0, 3);
+    let (mut script, _fetch) = positioned(earliest_first(), 0, 3);
     poll(1, &mut script, 2);
     script.pass(secs(2));
     assert_eq!(polled(&mut script), []);
@@ -158,7 +158,7 @@ fn empty_poll_times_out_while_the_fetch_continues() {
 
 #[test]
 fn old_response_is_ignored_after_a_seek() {
-    let (mut script, fetch) = standing(earliest_first(), 0, 3);
+    let (mut script, fetch) = positioned(earliest_first(), 0, 3);
     script
         .call(1, Op::Seek { topic: "orders".into(), partition: 0, to: SeekTo::Offset(Offset(5)) });
     poll(2, &mut script, 9);
@@ -171,7 +171,7 @@ fn old_response_is_ignored_after_a_seek() {
 
 #[test]
 fn position_is_validated_with_a_new_leader() {
-    let (mut script, fetch) = standing(earliest_first(), 10, 3);
+    let (mut script, fetch) = positioned(earliest_first(), 10, 3);
     script.metadata = metadata(&[(2, 4)]);
     script.respond(&fetch, fetched(ErrorCode::NotLeaderOrFollower, vec![]));
     script.pass(secs(1));
@@ -194,7 +194,7 @@ fn position_is_validated_with_a_new_leader() {
 /// Returns a consumer at offset 10 in epoch 3. The leader of epoch 4 has reported that epoch 3 ends
 /// at offset 8.
 fn after_reported_truncation() -> Script<Consumer> {
-    let (mut script, fetch) = standing(earliest_first(), 10, 3);
+    let (mut script, fetch) = positioned(earliest_first(), 10, 3);
     script.metadata = metadata(&[(2, 4)]);
     script.respond(&fetch, fetched(ErrorCode::NotLeaderOrFollower, vec![]));
     script.pass(secs(1));
@@ -262,7 +262,7 @@ fn missing_epoch_means_truncation_only_if_a_record_of_it_was_read() {
 
 #[test]
 fn an_offset_out_of_range_resets_by_the_policy() {
-    let (mut script, fetch) = standing(earliest_first(), 10, 3);
+    let (mut script, fetch) = positioned(earliest_first(), 10, 3);
     script.respond(&fetch, fetched(ErrorCode::OffsetOutOfRange, vec![]));
     let sent = script.take_request();
     let Request::ListOffsets(request) = &*sent.request else { panic!("{sent:?}") };
@@ -279,7 +279,7 @@ fn without_a_policy_the_poll_fails() {
 
 #[test]
 fn a_batch_that_cannot_be_read_fails_every_poll_until_a_seek() {
-    let (mut script, fetch) = standing(earliest_first(), 0, 3);
+    let (mut script, fetch) = positioned(earliest_first(), 0, 3);
     poll(1, &mut script, 9);
     let mut bad = batch(1, 3, &["b"]).to_vec();
     *bad.last_mut().expect("the batch is not empty") ^= 1;
@@ -302,7 +302,7 @@ fn a_batch_that_cannot_be_read_fails_every_poll_until_a_seek() {
 
 #[test]
 fn a_seek_to_a_time_skips_older_records_of_the_same_batch() {
-    let (mut script, _fetch) = standing(earliest_first(), 0, 3);
+    let (mut script, _fetch) = positioned(earliest_first(), 0, 3);
     let to = SeekTo::Time(Timestamp(12));
     script.call(1, Op::Seek { topic: "orders".into(), partition: 0, to });
     script.take_returned();
@@ -323,7 +323,7 @@ fn a_seek_to_a_time_skips_older_records_of_the_same_batch() {
 fn read_after_an_abort(defects: Defects) -> Vec<(i64, alloc::string::String)> {
     let committed =
         ConsumerConfig { isolation_level: IsolationLevel::ReadCommitted, ..earliest_first() };
-    let (mut script, fetch) = standing_with(committed, defects, 0, 3);
+    let (mut script, fetch) = positioned_with(committed, defects, 0, 3);
     let transactional = |base: i64, value: &str| {
         let mut builder =
             Builder::new().producer(ProducerId(7), ProducerEpoch(0), 0).transactional();
@@ -365,7 +365,7 @@ fn former_leader_receives_no_requests() {
     let positions =
         [SeekTo::Earliest, SeekTo::Latest, SeekTo::Time(Timestamp(5)), SeekTo::Offset(Offset(3))];
     for to in positions {
-        let (mut script, _) = standing(earliest_first(), 0, 3);
+        let (mut script, _) = positioned(earliest_first(), 0, 3);
         script.pending.clear();
         let topic: TopicName = "orders".into();
         script.machine.note_epoch(&topic, 0, LeaderEpoch(4).into());
@@ -380,7 +380,7 @@ fn former_leader_receives_no_requests() {
 
 #[test]
 fn a_paused_partition_is_neither_fetched_nor_delivered() {
-    let (mut script, fetch) = standing(earliest_first(), 0, 3);
+    let (mut script, fetch) = positioned(earliest_first(), 0, 3);
     script.call(1, Op::Pause { topic: "orders".into(), partition: 0 });
     script.take_returned();
     script.respond(&fetch, fetched(ErrorCode::None, vec![batch(0, 3, &["a"])]));
@@ -395,7 +395,7 @@ fn a_paused_partition_is_neither_fetched_nor_delivered() {
 
 #[test]
 fn position_is_kept_if_the_recreated_topic_has_its_epoch() {
-    let (mut script, fetch) = standing(earliest_first(), 10, 3);
+    let (mut script, fetch) = positioned(earliest_first(), 10, 3);
     script.metadata = with_topic(metadata(&[(1, 0)]), 9);
     script.respond(&fetch, fetched(ErrorCode::UnknownTopicId, vec![]));
     script.pass(secs(1));

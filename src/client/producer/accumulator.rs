@@ -156,7 +156,7 @@ impl Accumulator {
         let queue = &mut self.queues[queue];
         let new_batch =
             !queue.batches.back().is_some_and(|batch| batch.has_room(placed.size, limit));
-        let crowded = new_batch && !queue.batches.is_empty();
+        let has_full_batch = new_batch && !queue.batches.is_empty();
         if new_batch {
             let batch = Batch::new(self.next_record, placed.ticket, now, self.transactional);
             self.used += batch.size;
@@ -167,7 +167,7 @@ impl Accumulator {
         batch.append(call, ticket, record, timestamp, size);
         self.next_record += 1;
         self.used += size;
-        Appended { new_batch, full: crowded || batch.is_full(limit) }
+        Appended { new_batch, full: has_full_batch || batch.is_full(limit) }
     }
 
     /// Removes the empty queues from [`Self::busy`].

@@ -26,7 +26,7 @@ pub(crate) struct Batch {
     /// The number of times the batch was sent.
     pub attempts: u32,
     /// Whether a broker may have appended the batch, because a response was missing or ambiguous.
-    pub doubt: bool,
+    pub in_doubt: bool,
     /// The sequence number, once an idempotent producer has sent the batch.
     pub number: Option<Number>,
     /// The bytes of `buffer.memory` that the batch uses.
@@ -103,7 +103,7 @@ impl Batch {
             created: now,
             state: State::Waiting { not_before: Instant::ZERO },
             attempts: 0,
-            doubt: false,
+            in_doubt: false,
             number: None,
             size: HEADER_BYTES,
             sent_to: LeaderEpoch::NONE,
@@ -173,7 +173,7 @@ impl Batch {
     /// Marks a batch that fails while in flight, because a broker may still append it.
     #[must_use]
     pub fn in_doubt_if_sent(mut self) -> Self {
-        self.doubt |= self.is_in_flight();
+        self.in_doubt |= self.is_in_flight();
         self
     }
 

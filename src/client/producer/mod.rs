@@ -187,7 +187,7 @@ impl Producer {
         Limit::new(self.setup.config.batch_size, self.setup.config.sequence_max)
     }
 
-    fn called(&mut self, now: Now, call: CallId, op: &Arc<Op>, out: &mut Effects) {
+    fn on_call(&mut self, now: Now, call: CallId, op: &Arc<Op>, out: &mut Effects) {
         if self.closing.is_some() || self.closed {
             return fail(call, ErrorCode::InvalidRequest, out);
         }
@@ -310,8 +310,8 @@ impl Producer {
         }
         let partition = custom.unwrap_or_else(|| {
             let spread = &mut self.accumulator.topic_mut(index).spread;
-            let (key, how) = (record.key.as_deref(), config.partitioner);
-            spread.pick(how, key, size32, config.batch_size, topic, &mut self.rng)
+            let (key, strategy) = (record.key.as_deref(), config.partitioner);
+            spread.pick(strategy, key, size32, config.batch_size, topic, &mut self.rng)
         });
         let timestamp = record.timestamp.unwrap_or(now.wall);
         let placed = PartitionedRecord { call, ticket, record, timestamp, size, partition };
@@ -402,8 +402,8 @@ impl Producer {
 
     /// Records a leader epoch that another client observed. Leaders with an older epoch are ignored
     /// from then on.
-    pub(crate) fn note_epoch(&mut self, topic: &TopicName, partition: i32, heard: ObservedEpoch) {
-        self.network.note_epoch(topic, partition, heard);
+    pub(crate) fn note_epoch(&mut self, topic: &TopicName, partition: i32, seen: ObservedEpoch) {
+        self.network.note_epoch(topic, partition, seen);
     }
 
     /// Returns the producer's cached metadata.
@@ -436,7 +436,7 @@ fn fail(call: CallId, error: ErrorCode, out: &mut Effects) {
 impl Machine for Producer {
     fn step(&mut self, now: Now, input: Input, out: &mut Effects) {
         if let Input::Call { call, op } = input {
-            return self.called(now, call, &op, out);
+            return self.on_call(now, call, &op, out);
         }
         if self.closed {
             return;

@@ -53,7 +53,7 @@ impl PartitionerState {
     /// Picks a partition for a record of `size` bytes.
     pub fn pick(
         &mut self,
-        how: Partitioner,
+        strategy: Partitioner,
         key: Option<&[u8]>,
         size: u32,
         batch_size: u32,
@@ -62,7 +62,7 @@ impl PartitionerState {
     ) -> i32 {
         let count =
             i32::try_from(topic.partitions.len()).expect("the partition count fits in an integer");
-        match (how, key) {
+        match (strategy, key) {
             (Partitioner::Murmur2, Some(key)) => partition_of_key(key, count),
             (Partitioner::Murmur2, None) | (Partitioner::Sticky, _) => {
                 self.stick(size, batch_size, topic, rng)

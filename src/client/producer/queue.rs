@@ -108,8 +108,8 @@ impl Queue {
             State::InFlight => return None,
             State::Retry { not_before } => (not_before, not_before),
             State::Waiting { not_before } => {
-                let alone = index + 1 == self.batches.len() && !batch.is_full(readiness.limit);
-                let lingers = alone && batch.ticket >= readiness.tickets_below;
+                let is_filling = index + 1 == self.batches.len() && !batch.is_full(readiness.limit);
+                let lingers = is_filling && batch.ticket >= readiness.tickets_below;
                 let ready = if lingers { batch.created + readiness.linger } else { Instant::ZERO };
                 (not_before, ready.max(not_before))
             }
@@ -156,7 +156,7 @@ impl Queue {
     }
 
     /// Moves a failed batch to the front and returns its new index.
-    pub fn bring_forward(&mut self, index: usize) -> usize {
+    pub fn move_to_front(&mut self, index: usize) -> usize {
         let batch = self.batches.remove(index).expect("the caller passes a valid index");
         self.batches.push_front(batch);
         0
@@ -212,7 +212,7 @@ impl Queue {
             && self.session == Some(number.session)
         {
             let last = self.batches.get(index).is_none_or(|next| next.number.is_none());
-            if last && !batch.doubt && batch.transactional {
+            if last && !batch.in_doubt && batch.transactional {
                 // No gap remains, and aborting the transaction ends the session.
                 self.next = number.base;
             } else {
@@ -266,11 +266,11 @@ impl Queue {
     /// Resets the sequence numbers. Removes and returns the batches that may be in the log under
     /// their old number. The others are renumbered. With [`SequenceRestart::All`], no batch is
     /// removed.
-    pub fn start_over(&mut self, how: SequenceRestart) -> Vec<Batch> {
+    pub fn start_over(&mut self, policy: SequenceRestart) -> Vec<Batch> {
         assert!(!self.is_busy(), "a reset requires that nothing is in flight");
         let mut given_up = Vec::new();
         for mut batch in core::mem::take(&mut self.batches) {
-            if batch.number.is_some() && batch.doubt && how == SequenceRestart::Partition {
+            if batch.number.is_some() && batch.in_doubt && policy == SequenceRestart::Partition {
                 given_up.push(batch);
                 continue;
             }
@@ -297,7 +297,7 @@ impl Queue {
     }
 
     /// Resets the sequence state for a new session.
-    pub fn begin_anew(&mut self) {
+    pub fn reset_sequences(&mut self) {
         self.session = None;
         self.next = 0;
         self.last_acked = None;

@@ -16,8 +16,8 @@ impl Producer {
     /// concurrently, so a later one may arrive first and hit a gap. Always `false` for a
     /// transactional producer, which aborts after a gap.
     pub(super) fn restarts_all(&self) -> bool {
-        let how = self.setup.config.sequence_restart;
-        how == SequenceRestart::All && self.transaction.is_none()
+        let policy = self.setup.config.sequence_restart;
+        policy == SequenceRestart::All && self.transaction.is_none()
     }
 
     /// Resets a partition's sequence numbers if a gap remains.
@@ -56,7 +56,7 @@ impl Producer {
         for queue in &mut self.accumulator.queues {
             let given_up = queue.start_over(SequenceRestart::All);
             assert!(given_up.is_empty(), "a full reset retries every batch");
-            queue.begin_anew();
+            queue.reset_sequences();
         }
     }
 

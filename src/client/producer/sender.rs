@@ -294,7 +294,7 @@ impl Producer {
         if let (Sent::InitProducerId, Response::InitProducerId(response)) = (&sent, response) {
             self.on_producer_id(now, response, out);
         } else if let (Sent::Produce(batches), Response::Produce(response)) = (&sent, response) {
-            self.produced(now, batches, response, out);
+            self.on_produce_response(now, batches, response, out);
         } else if let Sent::Transaction(api) = sent {
             self.on_txn_response(now, api, response, out);
         } else {
@@ -322,7 +322,7 @@ impl Producer {
         }
     }
 
-    fn produced(
+    fn on_produce_response(
         &mut self,
         now: Instant,
         batches: &[(usize, u64)],
@@ -365,11 +365,11 @@ impl Producer {
             let (topic, partition) = (self.accumulator.topic_of(queue).clone(), queue.partition);
             self.network.metadata.hint(&topic, partition, node, epoch);
         }
-        let doubt = !refuses(error, self.acks());
-        self.on_batch_error(now, queue, id, error, doubt, out);
+        let in_doubt = !refuses(error, self.acks());
+        self.on_batch_error(now, queue, id, error, in_doubt, out);
     }
 
-    /// Handles a failed attempt to send a batch. `doubt` means that the broker may have appended
+    /// Handles a failed attempt to send a batch. `in_doubt` means that the broker may have appended
     /// it.
     fn on_batch_error(
         &mut self,
@@ -377,7 +377,7 @@ impl Producer {
         queue_index: usize,
         id: u64,
         error: ErrorCode,
-        doubt: bool,
+        in_doubt: bool,
         out: &mut Effects,
     ) {
         if is_stale_metadata(error) {
@@ -389,9 +389,9 @@ impl Producer {
         let queue = &mut self.accumulator.queues[queue_index];
         // The batch had already failed before this response arrived.
         let Some(index) = queue.position(id) else { return self.settle(queue_index, out) };
-        let index = if unordered { queue.bring_forward(index) } else { index };
+        let index = if unordered { queue.move_to_front(index) } else { index };
         let batch = &mut queue.batches[index];
-        batch.doubt |= doubt;
+        batch.in_doubt |= in_doubt;
         if error == ErrorCode::MessageTooLarge && batch.count() > 1 {
             queue.halve(index, self.setup.config.sequence_max, self.setup.defects);
             out.note(Event::Sometimes(CoveragePoint::BatchSplit));
@@ -441,7 +441,7 @@ impl Producer {
                 let late = queue.oldest(order).filter(|(_, batch)| batch.created + timeout <= now);
                 let Some((oldest, _)) = late else { break };
                 let batch = &mut queue.batches[oldest];
-                batch.doubt |= batch.is_in_flight();
+                batch.in_doubt |= batch.is_in_flight();
                 let batch = queue.given_up(oldest);
                 self.give_up(&batch, ErrorCode::RequestTimedOut, out);
                 expired = true;
@@ -470,7 +470,7 @@ impl Producer {
         }
         for (call, _) in &batch.calls {
             let outcome =
-                if batch.doubt { Outcome::Unknown(error) } else { Outcome::Failed(error) };
+                if batch.in_doubt { Outcome::Unknown(error) } else { Outcome::Failed(error) };
             out.push(Effect::Return { call: *call, outcome });
         }
     }

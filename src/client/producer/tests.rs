@@ -144,8 +144,8 @@ fn idle_producer_sleeps_until_its_metadata_expires() {
     let mut script = producer(config(), &[(1, 3)]);
     let sent = send_alone(&mut script, 1);
     script.respond(&sent, ok(0));
-    let sleeps = script.machine.deadline().expect("the metadata expires").since(script.now.mono);
-    assert!(sleeps > secs(290), "{sleeps:?}");
+    let idle_time = script.machine.deadline().expect("the metadata expires").since(script.now.mono);
+    assert!(idle_time > secs(290), "{idle_time:?}");
 }
 
 #[test]

@@ -202,10 +202,10 @@ impl Known {
             Kind::Double => decimal(value).map(|_| ()).ok_or_else(|| "a number".to_owned()),
             Kind::String | Kind::List | Kind::Class | Kind::Password => Ok(()),
         };
-        typed.and_then(|()| self.obeys(value))
+        typed.and_then(|()| self.validate_value(value))
     }
 
-    fn obeys(&self, value: &str) -> Result<(), String> {
+    fn validate_value(&self, value: &str) -> Result<(), String> {
         let whole = || decimal(value).unwrap_or((0, false));
         match self.rule {
             Rule::Any => Ok(()),

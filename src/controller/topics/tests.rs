@@ -17,7 +17,7 @@ fn topic(name: &str, num_partitions: i32, replication_factor: i16) -> CreatableT
     }
 }
 
-fn by_hand(name: &str, assignments: &[(i32, &[i32])]) -> CreatableTopic {
+fn manual(name: &str, assignments: &[(i32, &[i32])]) -> CreatableTopic {
     let assignments = assignments.iter().map(|(index, replicas)| (*index, nodes(replicas)));
     CreatableTopic { assignments: assignments.collect(), ..topic(name, -1, -1) }
 }
@@ -41,9 +41,9 @@ fn a_topic_is_made_with_ids_replicas_leaders_and_configs() {
     new_topic.configs.push(("min.insync.replicas".into(), Some("2".into())));
     let created = create(&mut image, [new_topic].into(), false);
     assert_eq!((created[0].error, created[0].num_partitions), (ErrorCode::None, 6));
-    let made = &image.topics[&created[0].id];
-    assert_eq!((made.partitions.len(), made.config.min_insync_replicas), (6, 2));
-    for partition in &made.partitions {
+    let stored = &image.topics[&created[0].id];
+    assert_eq!((stored.partitions.len(), stored.config.min_insync_replicas), (6, 2));
+    for partition in &stored.partitions {
         assert_eq!(
             (&partition.isr, partition.leader),
             (&partition.replicas, partition.replicas[0])
@@ -65,11 +65,11 @@ fn invalid_topics_are_rejected_and_valid_ones_created() {
         (topic("none", 0, 1), ErrorCode::InvalidPartitions),
         (topic("wide", 1, 3), ErrorCode::InvalidReplicationFactor),
         (topic("negative", 1, -5), ErrorCode::InvalidReplicationFactor),
-        (by_hand("hand", &[(1, &[2]), (0, &[1])]), ErrorCode::None),
-        (by_hand("gap", &[(0, &[1]), (2, &[2])]), ErrorCode::InvalidReplicaAssignment),
-        (by_hand("uneven", &[(0, &[1]), (1, &[2, 1])]), ErrorCode::InvalidReplicaAssignment),
-        (by_hand("twice", &[(0, &[1, 1])]), ErrorCode::InvalidReplicaAssignment),
-        (by_hand("stranger", &[(0, &[7])]), ErrorCode::InvalidReplicaAssignment),
+        (manual("hand", &[(1, &[2]), (0, &[1])]), ErrorCode::None),
+        (manual("gap", &[(0, &[1]), (2, &[2])]), ErrorCode::InvalidReplicaAssignment),
+        (manual("uneven", &[(0, &[1]), (1, &[2, 1])]), ErrorCode::InvalidReplicaAssignment),
+        (manual("twice", &[(0, &[1, 1])]), ErrorCode::InvalidReplicaAssignment),
+        (manual("stranger", &[(0, &[7])]), ErrorCode::InvalidReplicaAssignment),
     ];
     for (new_topic, error) in table {
         let created = create(&mut image, [new_topic.clone()].into(), false);
@@ -96,7 +96,7 @@ fn validation_alone_changes_nothing() {
 fn a_fenced_replica_starts_outside_the_isr() {
     let mut image = fixture::image(&[1, 2]);
     fixture::fence(&mut image, 1);
-    let created = create(&mut image, [by_hand("t", &[(0, &[1, 2])])].into(), false);
+    let created = create(&mut image, [manual("t", &[(0, &[1, 2])])].into(), false);
     let partition = &image.topics[&created[0].id].partitions[0];
     assert_eq!((partition.leader, &*partition.isr), (NodeId(2), &nodes(&[2])[..]));
 }

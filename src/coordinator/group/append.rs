@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::groups::{Groups, Kind};
 use super::record::Record;
-use super::response::{Producer, refusal_of_log};
+use super::response::{Producer, append_error};
 use super::{Author, Step};
 use crate::error::ErrorCode;
 use crate::event::{Event, GroupNote, OffsetNote};
@@ -34,7 +34,7 @@ impl Groups {
             let (key, value) = record.encode();
             builder.append(step.ctx.now.wall, Some(&key), value.as_deref());
         }
-        let last = step.journal.append(&builder.build(), step.out).map_err(refusal_of_log)?;
+        let last = step.journal.append(&builder.build(), step.out).map_err(append_error)?;
         let count = i64::try_from(records.len()).expect("the record count fits in i64");
         let base = last + (1 - count);
         step.log.append(base, last);
@@ -64,7 +64,7 @@ impl Groups {
             if let Some((id, _)) = producer {
                 step.log.note_staged(id, group, author);
             } else {
-                let (shard, coordinator_epoch) = step.log.reign();
+                let (shard, coordinator_epoch) = step.log.shard_and_epoch();
                 let note = OffsetNote {
                     group: group.clone(),
                     topic: topic.clone(),
@@ -102,9 +102,9 @@ impl Groups {
         at: Offset,
     ) {
         let applied = self.end_transaction(producer.0, commit, at, step.ctx.defects);
-        let (shard, coordinator_epoch) = step.log.reign();
+        let (shard, coordinator_epoch) = step.log.shard_and_epoch();
         for (group, (topic, partition), commit) in applied {
-            let author = step.log.stager(producer.0, &group);
+            let author = step.log.txn_author(producer.0, &group);
             let note = OffsetNote {
                 group,
                 topic,
@@ -140,7 +140,7 @@ impl Groups {
         if generation == 0 {
             return None;
         }
-        let (shard, coordinator_epoch) = step.log.reign();
+        let (shard, coordinator_epoch) = step.log.shard_and_epoch();
         let (group, members) = (name.clone(), members.into());
         let note = GroupNote { group, generation, shard, coordinator_epoch, members };
         Some(Event::Group(Arc::new(note)))
@@ -155,7 +155,7 @@ impl Groups {
 }
 
 impl Author {
-    pub(super) fn nobody() -> Self {
+    pub(super) fn none() -> Self {
         Author { member: Arc::default(), generation: -1 }
     }
 }

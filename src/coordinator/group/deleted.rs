@@ -23,7 +23,7 @@ impl Groups {
             }
         }
         for records in gone {
-            if self.append(step, &Author::nobody(), None, records).is_err() {
+            if self.append(step, &Author::none(), None, records).is_err() {
                 break;
             }
         }

@@ -73,7 +73,7 @@ pub(super) fn assigned(bytes: &[u8]) -> Result<Vec<(TopicName, i32)>, Corrupt> {
 }
 
 /// Like [`assigned`], but rejects an assignment with user data as corrupt.
-pub(super) fn assigned_alone(bytes: &[u8]) -> Result<Vec<(TopicName, i32)>, Corrupt> {
+pub(super) fn assigned_strict(bytes: &[u8]) -> Result<Vec<(TopicName, i32)>, Corrupt> {
     if bytes.is_empty() {
         return Ok(Vec::new());
     }

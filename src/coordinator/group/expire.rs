@@ -21,7 +21,7 @@ impl Groups {
         let groups = self.iter().map(|(name, group)| expired(name, group, horizon));
         let expired: Vec<_> = groups.filter(|records| !records.is_empty()).collect();
         for records in expired {
-            if self.append(step, &Author::nobody(), None, records).is_err() {
+            if self.append(step, &Author::none(), None, records).is_err() {
                 break;
             }
         }
@@ -37,7 +37,7 @@ fn expired(name: &Arc<str>, group: &Group, horizon: Timestamp) -> Vec<Record> {
         // KIP-211: in a group that had members, retention starts when the last member leaves.
         Kind::Classic(classic) if empty && classic.had_members() => Some(classic.since),
         // The subscriptions are unknown during a rebalance, so nothing expires.
-        Kind::Classic(classic) if !empty && !classic.tells_its_topics() => return Vec::new(),
+        Kind::Classic(classic) if !empty && !classic.has_known_topics() => return Vec::new(),
         Kind::Classic(_) | Kind::Consumer(_) => None,
     };
     let offsets = &group.offsets;

@@ -104,11 +104,11 @@ impl Group {
 
     /// Returns whether the group has no state and can be dropped.
     fn is_unused(&self) -> bool {
-        let nobody = match &self.kind {
+        let is_empty = match &self.kind {
             Kind::Classic(classic) => classic.is_unused(),
             Kind::Consumer(_) => false,
         };
-        nobody && !self.had_offsets
+        is_empty && !self.had_offsets
     }
 }
 
@@ -160,7 +160,7 @@ impl Groups {
     }
 
     /// Removes the group if it has no state left.
-    pub fn tidy(&mut self, name: &str) {
+    pub fn remove_if_unused(&mut self, name: &str) {
         if self.get(name).is_some_and(Group::is_unused) {
             Arc::make_mut(&mut self.by_name).remove(name);
         }
@@ -206,12 +206,12 @@ impl Groups {
                 );
             }
             Record::Consumer { record, .. } => {
-                let goes = matches!(record, ConsumerRecord::Epoch(None));
-                group.had_offsets &= !goes || !group.offsets.is_empty();
+                let is_tombstone = matches!(record, ConsumerRecord::Epoch(None));
+                group.had_offsets &= !is_tombstone || !group.offsets.is_empty();
                 group.kind.apply(&record, defects);
             }
         }
-        self.tidy(&name);
+        self.remove_if_unused(&name);
     }
 
     /// Ends a producer's transaction with the marker at offset `at`. Returns the group offsets that
@@ -234,7 +234,7 @@ impl Groups {
             for (partition, commit) in group.offsets.end_transaction(producer, commit, defects) {
                 applied.push((name.clone(), partition, commit));
             }
-            self.tidy(&name);
+            self.remove_if_unused(&name);
         }
         applied
     }

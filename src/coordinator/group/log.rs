@@ -25,9 +25,9 @@ pub(super) struct CoordinatorLog {
     high_watermark: Offset,
     pub waiting: WaitingList,
     /// The number of member ids that this coordinator has generated in its epoch.
-    ids_made: u32,
+    generated_ids: u32,
     /// The member that sent each pending transactional offset commit, for checkers.
-    stagers: Arc<BTreeMap<(ProducerId, Arc<str>), Author>>,
+    txn_authors: Arc<BTreeMap<(ProducerId, Arc<str>), Author>>,
 }
 
 impl CoordinatorLog {
@@ -38,8 +38,8 @@ impl CoordinatorLog {
             end: Offset::ZERO,
             high_watermark: Offset::ZERO,
             waiting: WaitingList::default(),
-            ids_made: 0,
-            stagers: Arc::default(),
+            generated_ids: 0,
+            txn_authors: Arc::default(),
         }
     }
 
@@ -98,8 +98,8 @@ impl CoordinatorLog {
 
     /// Generates a member id that is unique among all coordinators of this partition.
     pub fn make_member_id(&mut self, prefix: &str) -> Arc<str> {
-        self.ids_made += 1;
-        let (partition, epoch, number) = (self.partition, self.epoch, self.ids_made);
+        self.generated_ids += 1;
+        let (partition, epoch, number) = (self.partition, self.epoch, self.generated_ids);
         // A record stores at most `i16::MAX` bytes of the id, and the prefix may have that many.
         let prefix = &prefix[..prefix.floor_char_boundary(MAX_PREFIX_BYTES)];
         format!("{prefix}-{partition:08x}-{:08x}-{number:08x}", epoch.0).into()
@@ -112,22 +112,22 @@ impl CoordinatorLog {
 
     /// Records which member sent an offset commit in a producer's transaction.
     pub fn note_staged(&mut self, producer: ProducerId, group: &Arc<str>, author: &Author) {
-        Arc::make_mut(&mut self.stagers).insert((producer, group.clone()), author.clone());
+        Arc::make_mut(&mut self.txn_authors).insert((producer, group.clone()), author.clone());
     }
 
-    pub fn stager(&self, producer: ProducerId, group: &Arc<str>) -> Author {
-        let author = self.stagers.get(&(producer, group.clone()));
-        author.cloned().unwrap_or_else(Author::nobody)
+    pub fn txn_author(&self, producer: ProducerId, group: &Arc<str>) -> Author {
+        let author = self.txn_authors.get(&(producer, group.clone()));
+        author.cloned().unwrap_or_else(Author::none)
     }
 
     pub fn forget_stagers(&mut self, producer: ProducerId) {
-        if self.stagers.keys().any(|(id, _)| *id == producer) {
-            Arc::make_mut(&mut self.stagers).retain(|(id, _), _| *id != producer);
+        if self.txn_authors.keys().any(|(id, _)| *id == producer) {
+            Arc::make_mut(&mut self.txn_authors).retain(|(id, _), _| *id != producer);
         }
     }
 
     /// Returns this coordinator's partition and leader epoch, which identify it to checkers.
-    pub fn reign(&self) -> (i32, LeaderEpoch) {
+    pub fn shard_and_epoch(&self) -> (i32, LeaderEpoch) {
         (self.partition, self.epoch)
     }
 

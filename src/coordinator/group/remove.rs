@@ -49,7 +49,7 @@ impl Groups {
         }
         let mut end = group.end;
         if !records.is_empty() {
-            match self.append(step, &Author::nobody(), None, records) {
+            match self.append(step, &Author::none(), None, records) {
                 Ok(appended) => end = appended,
                 Err(error) => return step.refuse(to, request, error),
             }
@@ -80,7 +80,7 @@ impl Groups {
         let mut records: Vec<_> =
             partitions.into_iter().map(|partition| tombstone(name, partition)).collect();
         records.extend(group_tombstones(name, group));
-        match self.append(step, &Author::nobody(), None, records) {
+        match self.append(step, &Author::none(), None, records) {
             Ok(_) => ErrorCode::None,
             Err(error) => error,
         }

@@ -61,7 +61,7 @@ fn refused(request: &Request, error: ErrorCode) -> Response {
 
 /// Maps a log append error to the error for the client (Kafka's
 /// `CoordinatorOperationExceptionHelper`).
-pub(super) const fn refusal_of_log(error: ErrorCode) -> ErrorCode {
+pub(super) const fn append_error(error: ErrorCode) -> ErrorCode {
     if matches!(
         error,
         ErrorCode::UnknownTopicOrPartition
@@ -112,10 +112,10 @@ impl Groups {
     pub(super) fn write_timed_out(&mut self, step: &mut Step<'_>, end: Offset, number: u64) {
         match step.log.give_up(end, number) {
             Some(Waiting::Answer { to, request, .. }) => {
-                step.refuse(to, &request, refusal_of_log(ErrorCode::RequestTimedOut));
+                step.refuse(to, &request, append_error(ErrorCode::RequestTimedOut));
             }
             Some(Waiting::Assigned { group, generation, .. }) => {
-                let error = refusal_of_log(ErrorCode::RequestTimedOut);
+                let error = append_error(ErrorCode::RequestTimedOut);
                 self.not_assigned(step, &group, generation, error);
             }
             Some(Waiting::Note(_)) | None => panic!("only client requests have a write timeout"),

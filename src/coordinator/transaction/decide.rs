@@ -73,8 +73,8 @@ pub(super) fn init(
     }
     assert!(entry.is_idle(), "an entry that is neither ongoing nor prepared is idle");
     let given = given.map(|(_, epoch)| epoch);
-    let goes_on = given.is_none_or(|epoch| epoch == entry.producer_epoch);
-    if goes_on && rules.is_exhausted(entry.producer_epoch) {
+    let is_current = given.is_none_or(|epoch| epoch == entry.producer_epoch);
+    if is_current && rules.is_exhausted(entry.producer_epoch) {
         return Ok(InitDecision::Rotate);
     }
     next_epoch(entry, given, timeout, rules).map(InitDecision::Write)
@@ -100,19 +100,19 @@ fn next_epoch(
     Ok(Entry { producer_epoch: epoch, last_producer_epoch: last, ..idle(entry, timeout, rules) })
 }
 
-/// Returns the entry with a new producer id. `goes_on` is true if the request carries the current
-/// session, in which case the same producer may retry it (KIP-360).
+/// Returns the entry with a new producer id. `is_current` is true if the request carries the
+/// current session, in which case the same producer may retry it (KIP-360).
 pub(super) fn rotate(
     entry: &Entry,
     id: ProducerId,
-    goes_on: bool,
+    is_current: bool,
     timeout: Duration,
     rules: DecisionContext,
 ) -> Entry {
     Entry {
         producer_id: id,
         producer_epoch: ProducerEpoch(0),
-        last_producer_epoch: if goes_on { entry.producer_epoch } else { ProducerEpoch::NONE },
+        last_producer_epoch: if is_current { entry.producer_epoch } else { ProducerEpoch::NONE },
         ..idle(entry, timeout, rules)
     }
 }

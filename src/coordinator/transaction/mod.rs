@@ -227,11 +227,11 @@ impl Coordinator for TransactionCoordinator {
 
     fn check(&self) {
         for (id, entry) in &*self.entries {
-            let resting = !matches!(
+            let is_storable = !matches!(
                 entry.state,
                 TransactionState::Dead | TransactionState::PrepareEpochFence
             );
-            assert!(resting, "{id}: {:?} is never a stored state", entry.state);
+            assert!(is_storable, "{id}: {:?} is never a stored state", entry.state);
             let open = entry.state == TransactionState::Ongoing || entry.is_prepared();
             assert!(
                 open || entry.partitions.is_empty(),

@@ -57,9 +57,9 @@ impl Pending {
 
 /// Maps a log append error to the error for the client (KIP-98).
 pub(super) fn append_error(error: ErrorCode) -> ErrorCode {
-    let elsewhere = [ErrorCode::NotLeaderOrFollower, ErrorCode::KafkaStorageError];
+    let not_coordinator = [ErrorCode::NotLeaderOrFollower, ErrorCode::KafkaStorageError];
     let too_large = [ErrorCode::MessageTooLarge, ErrorCode::RecordListTooLarge];
-    if elsewhere.contains(&error) {
+    if not_coordinator.contains(&error) {
         ErrorCode::NotCoordinator
     } else if too_large.contains(&error) {
         ErrorCode::UnknownServerError

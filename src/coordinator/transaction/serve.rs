@@ -74,7 +74,7 @@ impl TransactionCoordinator {
         let result = self.decide_init(ctx, journal, id, init, out);
         let entry = match result {
             Ok(entry) => entry,
-            Err(error) => return respond(call.to, identified(Err(error)), out),
+            Err(error) => return respond(call.to, init_response(Err(error)), out),
         };
         let session = (entry.producer_id, entry.producer_epoch);
         let known = self.entries.get(id);
@@ -83,12 +83,12 @@ impl TransactionCoordinator {
             && known.is_some_and(|known| known.producer_id == entry.producer_id)
             && known.is_some_and(|known| known.state == TransactionState::Empty)
         {
-            return respond(call.to, identified(Ok(session)), out);
+            return respond(call.to, init_response(Ok(session)), out);
         }
-        let response = identified(Ok(session));
+        let response = init_response(Ok(session));
         let waiting = self.waiting(ctx, call, response);
         if let Err(error) = self.transit(ctx, journal, id, Some(entry), Some(waiting), out) {
-            respond(call.to, identified(Err(error)), out);
+            respond(call.to, init_response(Err(error)), out);
         }
     }
 
@@ -366,7 +366,7 @@ fn addable(
         .map_or(Err(ErrorCode::UnknownTopicOrPartition), |_| Ok(()))
 }
 
-fn identified(session: Result<(ProducerId, ProducerEpoch), ErrorCode>) -> Response {
+fn init_response(session: Result<(ProducerId, ProducerEpoch), ErrorCode>) -> Response {
     let (error, (producer_id, producer_epoch)) = match session {
         Ok(session) => (ErrorCode::None, session),
         Err(error) => (error, (ProducerId::NONE, ProducerEpoch::NONE)),

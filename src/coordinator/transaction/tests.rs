@@ -68,7 +68,7 @@ fn start_time_is_reported_until_the_next_session() {
         (Timestamp::NONE, true),
         "as in Kafka, a transaction that never began counts as old"
     );
-    rig.bring_to(TransactionState::CompleteCommit);
+    rig.drive_to(TransactionState::CompleteCommit);
     let began = rig.now.wall;
     assert_eq!(seen(&mut rig, age), (began, false));
     rig.pass(age + Duration::from_millis(1));
@@ -104,7 +104,7 @@ fn responses_and_markers_wait_for_the_commit() {
 #[test]
 fn decide_before_durable_defect_sends_markers_early() {
     let mut rig = Rig::with(Defects::NONE.with(Defect::TcDecideBeforeDurable));
-    rig.bring_to(TransactionState::Ongoing);
+    rig.drive_to(TransactionState::Ongoing);
     rig.send(end((1001, 0), true, TransactionVersion::V2));
     let has_markers = !rig.coordinator.take_markers().is_empty();
     assert_eq!(has_markers, cfg!(feature = "defects"));
@@ -115,7 +115,7 @@ fn transition_stays_pending_after_its_request_times_out() {
     for forgotten in [false, true] {
         let defect = Defects::NONE.with(Defect::TcForgetsLateAppend);
         let mut rig = Rig::with(if forgotten { defect } else { Defects::NONE });
-        rig.bring_to(TransactionState::Ongoing);
+        rig.drive_to(TransactionState::Ongoing);
         rig.send(end((1001, 0), true, TransactionVersion::V2));
         rig.pass(rig.config.request_timeout);
         assert_eq!(rig.error(), Some(ErrorCode::CoordinatorNotAvailable));
@@ -144,7 +144,7 @@ fn new_coordinator_delivers_the_markers_of_prepared_transactions() {
     for dropped in [false, true] {
         let defect = Defects::NONE.with(Defect::TcLoadDropsPrepare);
         let mut rig = Rig::with(if dropped { defect } else { Defects::NONE });
-        rig.bring_to(TransactionState::PrepareCommit);
+        rig.drive_to(TransactionState::PrepareCommit);
         rig.fail_over();
         let delivers = !(dropped && cfg!(feature = "defects"));
         assert_eq!(rig.deliver() == 1, delivers);

@@ -195,7 +195,7 @@ proptest! {
         let mut log = disk.recover(model.log.config().clone(), &mut out);
         prop_assert!(log.end <= model.log.end.max(log.start));
         for found in log.batches() {
-            let same = |was: &BatchMeta| (was.base, was.last) == (found.base, found.last);
+            let same = |old: &BatchMeta| (old.base, old.last) == (found.base, found.last);
             prop_assert!(model.log.batches().any(same));
         }
         // The recovered log accepts appends.

@@ -185,14 +185,14 @@ fn shut_down(clean: bool) -> (Log, Disk) {
 
 #[test]
 fn corruption_after_a_clean_shutdown_is_not_truncated() {
-    for rotten in 0..4 {
+    for corrupted in 0..4 {
         for byte in 16..sent(0, 0, 2).len() {
             for clean in [false, true] {
                 let (live, mut disk) = shut_down(clean);
-                flip_bits(&mut disk.batches[rotten], byte, 0x10);
+                flip_bits(&mut disk.batches[corrupted], byte, 0x10);
                 let log = disk.recover_partition(live.config().clone(), &mut Effects::new());
-                let kept = if clean { 8 } else { i64::try_from(rotten).unwrap() * 2 };
-                assert_eq!(log.end_offset(), Offset(kept), "byte {byte} of batch {rotten}");
+                let kept = if clean { 8 } else { i64::try_from(corrupted).unwrap() * 2 };
+                assert_eq!(log.end_offset(), Offset(kept), "byte {byte} of batch {corrupted}");
                 if clean {
                     assert_eq!(log.producers(), live.producers(), "the snapshot has the producers");
                 }
@@ -243,8 +243,8 @@ fn producers_of_removed_batches_come_from_the_snapshot() {
         "the producer state survives a truncation"
     );
     disk.files.clear();
-    let mut forgetful = disk.recover(config(&[]), &mut out);
-    assert_eq!(lead(&mut forgetful, 1, &sent(0, 0, 1)), Ok((4, false)));
+    let mut no_snapshot = disk.recover(config(&[]), &mut out);
+    assert_eq!(lead(&mut no_snapshot, 1, &sent(0, 0, 1)), Ok((4, false)));
 }
 
 /// Returns a log with one batch of an open transaction, and its disk with a matching snapshot.

@@ -91,9 +91,9 @@ fn timestamp_limits_apply_only_to_create_time() {
         let result = stored(&mut log(&set), wall, &three());
         assert_eq!(result.err(), error, "{set:?} at {wall}");
     }
-    let mut timeless = Builder::new();
-    timeless.append(Timestamp::NONE, None, Some(b"x"));
-    assert!(stored(&mut log(&[before]), 9_000, &timeless.build()).is_ok());
+    let mut no_timestamp = Builder::new();
+    no_timestamp.append(Timestamp::NONE, None, Some(b"x"));
+    assert!(stored(&mut log(&[before]), 9_000, &no_timestamp.build()).is_ok());
 }
 
 #[test]

@@ -26,8 +26,8 @@ use crate::message::{Request, Response, coordinated, operator_query, quorum};
 /// Builds the error response to a controller request. Returns `None` for other requests.
 #[must_use]
 pub fn controlled(request: &Request, error: ErrorCode) -> Option<Response> {
-    let refusal = topics(request, error).or_else(|| replicas(request, error));
-    refusal.or_else(|| brokers(request, error))
+    let response = topics(request, error).or_else(|| replicas(request, error));
+    response.or_else(|| brokers(request, error))
 }
 
 fn topics(request: &Request, error: ErrorCode) -> Option<Response> {

@@ -134,7 +134,7 @@ pub(super) struct Cluster {
     pub violations: Vec<String>,
     leaders: BTreeMap<QuorumEpoch, usize>,
     votes: BTreeMap<(ReplicaKey, QuorumEpoch), NodeId>,
-    made: BTreeMap<(LeaderEpoch, Offset), Bytes>,
+    originals: BTreeMap<(LeaderEpoch, Offset), Bytes>,
     pub committed: BTreeMap<Offset, Bytes>,
     states: BTreeMap<Offset, u64>,
     pub true_end: Offset,
@@ -160,7 +160,7 @@ impl Cluster {
             violations: Vec::new(),
             leaders: BTreeMap::new(),
             votes: BTreeMap::new(),
-            made: BTreeMap::new(),
+            originals: BTreeMap::new(),
             committed: BTreeMap::new(),
             states: BTreeMap::new(),
             true_end: Offset::ZERO,
@@ -216,9 +216,9 @@ impl Cluster {
         // A write in progress may still reach the disk.
         let mine =
             |event: &Scheduled| matches!(event, Scheduled::Saved { node, .. } if *node == at);
-        let under_way: Vec<Scheduled> =
+        let in_flight: Vec<Scheduled> =
             self.queue.values().filter(|event| mine(event)).cloned().collect();
-        for event in under_way {
+        for event in in_flight {
             if let Scheduled::Saved { file, value, .. } = event
                 && self.rng.chance(1, 2)
             {
@@ -481,8 +481,9 @@ impl Cluster {
     fn append(&mut self, at: usize, base: Offset, batch: Bytes) {
         let header = BatchHeader::parse(&batch).unwrap();
         assert_eq!(header.base_offset, base);
-        let made = self.made.entry((header.leader_epoch, base)).or_insert_with(|| batch.clone());
-        if *made != batch {
+        let original =
+            self.originals.entry((header.leader_epoch, base)).or_insert_with(|| batch.clone());
+        if *original != batch {
             self.violations.push(format!("R2: two contents at {base} in {}", header.leader_epoch));
         }
         self.nodes[at].disk.batches.push(batch);

@@ -44,9 +44,9 @@ fn run_with_faults(voters: usize, seed: u64, defects: Defects) -> Cluster {
                 cluster.cut[a][b] = true;
             }
             10 => {
-                let alone = cluster.rng.index(count);
+                let isolated = cluster.rng.index(count);
                 for other in 0..count {
-                    cluster.cut[other][alone] = true;
+                    cluster.cut[other][isolated] = true;
                 }
             }
             11 | 12 => {
@@ -175,21 +175,21 @@ fn without_check_quorum_an_isolated_leader_does_not_resign() {
 fn a_node_that_was_cut_off_does_not_depose_the_leader() {
     let (mut cluster, leader) = elected(0, 4, Defects::NONE);
     let epoch = cluster.nodes[leader].raft.as_ref().map(Raft::epoch);
-    let alone = (leader + 1) % 3;
+    let isolated = (leader + 1) % 3;
     for other in 0..3 {
-        cluster.cut[other][alone] = true;
-        cluster.cut[alone][other] = true;
+        cluster.cut[other][isolated] = true;
+        cluster.cut[isolated][other] = true;
     }
     cluster.run(Duration::from_secs(20));
     cluster.stabilize();
     cluster.run(Duration::from_secs(10));
     assert_eq!(cluster.leader(), Some(leader));
-    assert_eq!(cluster.nodes[alone].raft.as_ref().map(Raft::epoch), epoch, "KIP-996");
+    assert_eq!(cluster.nodes[isolated].raft.as_ref().map(Raft::epoch), epoch, "KIP-996");
 }
 
 /// Commits records on the leader and one follower. Then the leader crashes and that follower loses
 /// its disk.
-fn amnesia(defects: Defects) -> Cluster {
+fn run_with_wiped_voter(defects: Defects) -> Cluster {
     let (mut cluster, leader) = elected(0, 5, defects);
     let [behind, wiped] = [(leader + 1) % 3, (leader + 2) % 3];
     cluster.crash(behind, false);
@@ -208,7 +208,7 @@ fn amnesia(defects: Defects) -> Cluster {
 
 #[test]
 fn a_voter_with_a_new_disk_votes_no_more() {
-    let cluster = amnesia(Defects::NONE);
+    let cluster = run_with_wiped_voter(Defects::NONE);
     assert_eq!(cluster.violations, Vec::<String>::new());
     assert_eq!(cluster.leader(), None, "one voter of three is no quorum");
 }
@@ -216,7 +216,7 @@ fn a_voter_with_a_new_disk_votes_no_more() {
 #[cfg(feature = "defects")]
 #[test]
 fn an_amnesiac_voter_elects_a_leader_that_lacks_committed_records() {
-    let cluster = amnesia(Defects::NONE.with(Defect::KraftAmnesiacVoter));
+    let cluster = run_with_wiped_voter(Defects::NONE.with(Defect::KraftAmnesiacVoter));
     assert!(cluster.violations.iter().any(|text| text.starts_with("K2")), "KIP-853");
 }
 

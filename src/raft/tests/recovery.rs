@@ -105,8 +105,8 @@ fn a_torn_tail_is_truncated_and_corruption_halts_a_voter() {
     blank[2] = Bytes::from(vec![0; blank[2].len()]);
     assert_eq!(start(&disk(follower(2), None, blank), true).0.last(), point(1, 4));
 
-    for rotten in [1, 2] {
-        assert_corruption_halts_a_voter(&chunks, rotten);
+    for corrupted in [1, 2] {
+        assert_corruption_halts_a_voter(&chunks, corrupted);
     }
 }
 
@@ -119,12 +119,12 @@ fn a_lone_torn_batch_is_cut_though_it_lies_below_the_snapshot() {
 }
 
 /// Flips a bit in a complete batch, and checks that a voter halts and an observer does not.
-fn assert_corruption_halts_a_voter(chunks: &[Bytes], rotten: usize) {
+fn assert_corruption_halts_a_voter(chunks: &[Bytes], corrupted: usize) {
     let mut chunks = chunks.to_vec();
-    let mut bytes = chunks[rotten].to_vec();
+    let mut bytes = chunks[corrupted].to_vec();
     bytes[40] ^= 1;
-    let kept = BatchHeader::parse(&chunks[rotten]).unwrap().base_offset;
-    chunks[rotten] = bytes.into();
+    let kept = BatchHeader::parse(&chunks[corrupted]).unwrap().base_offset;
+    chunks[corrupted] = bytes.into();
     let disk = disk(follower(2), None, chunks);
     assert!(halts(&start(&disk, true).1), "the voter could elect a leader that lacks records");
     let (observer, out) = start(&disk, false);

@@ -102,8 +102,8 @@ fn starts() -> [(&'static str, Raft); 8] {
     prospective.become_prospective(now(), &mut out);
     let mut candidate = prospective.clone();
     candidate.become_candidate(now(), &mut out);
-    let mut deserted = follower.clone();
-    deserted.become_prospective(now(), &mut out);
+    let mut leaderless = follower.clone();
+    leaderless.become_prospective(now(), &mut out);
     let leader = leading(3, Defects::NONE);
     let mut resigned = leader.clone();
     resigned.resign(now(), &mut out);
@@ -111,7 +111,7 @@ fn starts() -> [(&'static str, Raft); 8] {
         ("Unattached", unattached),
         ("Unattached, voted", voted),
         ("Prospective", prospective),
-        ("Prospective, leader known", deserted),
+        ("Prospective, leader known", leaderless),
         ("Candidate", candidate),
         ("Follower", follower),
         ("Leader", leader),

@@ -41,20 +41,20 @@ const TRIGGERS: &[Trigger] = &[
 
 /// Returns the start states, each reached through real transitions from an ISR of brokers 1 and 2.
 fn starts() -> [(&'static str, Isr); 7] {
-    let made = |steps: &[fn(&mut Isr)]| {
+    let build = |steps: &[fn(&mut Isr)]| {
         let mut isr = Isr::new([1, 2].map(NodeId).into());
         steps.iter().for_each(|step| step(&mut isr));
         isr
     };
     let sent: fn(&mut Isr) = |isr| drop(isr.take_ready(NOW, TIMEOUT));
     [
-        ("Settled", made(&[])),
-        ("Join to be sent", made(&[joins])),
-        ("Join sent", made(&[joins, sent])),
-        ("Join in backoff", made(&[joins, sent, |isr| isr.retry(NOW)])),
-        ("Join without a response", made(&[joins, sent, |isr| isr.on_no_response(NOW)])),
-        ("Join awaits metadata", made(&[joins, sent, Isr::await_metadata])),
-        ("Leave sent", made(&[leaves, sent])),
+        ("Settled", build(&[])),
+        ("Join to be sent", build(&[joins])),
+        ("Join sent", build(&[joins, sent])),
+        ("Join in backoff", build(&[joins, sent, |isr| isr.retry(NOW)])),
+        ("Join without a response", build(&[joins, sent, |isr| isr.on_no_response(NOW)])),
+        ("Join awaits metadata", build(&[joins, sent, Isr::await_metadata])),
+        ("Leave sent", build(&[leaves, sent])),
     ]
 }
 

@@ -21,9 +21,9 @@ struct Model {
     world: World,
     rng: Rng,
     hosts: [Host; 3],
-    /// All metadata versions so far. `heard` is how many of them each broker has received.
+    /// All metadata versions so far. `applied` is how many of them each broker has received.
     metadata: Vec<(Image, PartitionImage)>,
-    heard: [usize; 3],
+    applied: [usize; 3],
     messages: VecDeque<Message>,
     /// The committed batches, with their offsets and leader epochs.
     committed: Vec<Bytes>,
@@ -66,7 +66,7 @@ impl Model {
             rng: Rng::from_number(seed),
             hosts,
             metadata,
-            heard: [1; 3],
+            applied: [1; 3],
             messages: VecDeque::new(),
             committed: Vec::new(),
             next_epoch: 100,
@@ -98,18 +98,18 @@ impl Model {
 
     /// Sets the image to the one that this broker last received.
     fn as_known(&mut self, host: usize) {
-        self.world.image = self.metadata[self.heard[host] - 1].0.clone();
+        self.world.image = self.metadata[self.applied[host] - 1].0.clone();
     }
 
-    fn hear(&mut self, host: usize) {
-        let left = self.metadata.len() - self.heard[host];
+    fn apply_metadata(&mut self, host: usize) {
+        let left = self.metadata.len() - self.applied[host];
         if left == 0 {
             return;
         }
         // The broker may receive several changes as one image.
-        self.heard[host] += 1 + self.rng.index(left);
+        self.applied[host] += 1 + self.rng.index(left);
         self.as_known(host);
-        let state = self.metadata[self.heard[host] - 1].1.clone();
+        let state = self.metadata[self.applied[host] - 1].1.clone();
         self.hosts[host].apply(&self.world, &state);
     }
 
@@ -206,7 +206,7 @@ impl Model {
                 let appended = self.hosts[host].append(&self.world, Acks::All, &value);
                 self.written += u32::from(appended.is_ok());
             }
-            160..180 => self.hear(host),
+            160..180 => self.apply_metadata(host),
             180..188 => {
                 self.world.pass(1);
                 self.hosts[host].tick(&self.world);

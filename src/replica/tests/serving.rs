@@ -91,10 +91,10 @@ fn readers_of_another_epoch_are_fenced() {
 fn an_unassigned_broker_cannot_fetch_as_a_follower() {
     let world = World::new(1);
     let [mut b1, b2, _] = half_committed(&world);
-    let stranger = (NodeId(9), BrokerEpoch(90));
+    let non_replica = (NodeId(9), BrokerEpoch(90));
     let fetch = b2.next_fetch(&world).unwrap();
-    assert_eq!(b1.serve(&world, stranger, &fetch).error, ErrorCode::UnknownLeaderEpoch);
-    assert_eq!(b1.serve(&world, stranger, &from(0)).error, ErrorCode::NotLeaderOrFollower);
+    assert_eq!(b1.serve(&world, non_replica, &fetch).error, ErrorCode::UnknownLeaderEpoch);
+    assert_eq!(b1.serve(&world, non_replica, &from(0)).error, ErrorCode::NotLeaderOrFollower);
 }
 
 #[test]

@@ -46,12 +46,12 @@ const TRIGGERS: &[Trigger] = &[
 
 /// Returns the start states of broker 1 in epoch 2.
 fn starts(world: &World) -> [(&'static str, Host); 5] {
-    let made = |image: &PartitionImage| {
+    let build = |image: &PartitionImage| {
         let mut host = world.host(1);
         host.apply(world, image);
         host
     };
-    let leader = made(&partition(1, 2, &[1, 2, 3]));
+    let leader = build(&partition(1, 2, &[1, 2, 3]));
     let mut waits = world.host(1);
     waits.apply(world, &partition(1, 2, &[1, 2]));
     let mut other = world.host(3);
@@ -63,8 +63,8 @@ fn starts(world: &World) -> [(&'static str, Host); 5] {
         ("New", world.host(1)),
         ("Leader", leader),
         ("Leader, a join pending", waits),
-        ("Follower of 2", made(&partition(2, 2, &[1, 2, 3]))),
-        ("No leader", made(&partition(-1, 2, &[1, 2, 3]))),
+        ("Follower of 2", build(&partition(2, 2, &[1, 2, 3]))),
+        ("No leader", build(&partition(-1, 2, &[1, 2, 3]))),
     ]
 }
 

@@ -42,10 +42,10 @@ impl Ledger {
                 if let Some(next) = legs.get(read.len()) {
                     return context.call(StoreRequest::Get { key: Arc::clone(&next.key) });
                 }
-                let falls = |(leg, value): (&Change, &i64)| {
+                let is_below_floor = |(leg, value): (&Change, &i64)| {
                     leg.floor.is_some_and(|floor| value + leg.delta < floor)
                 };
-                if legs.iter().zip(read.iter()).any(falls) {
+                if legs.iter().zip(read.iter()).any(is_below_floor) {
                     self.read.remove(&at);
                     return self.conclude(record, request, false, context);
                 }

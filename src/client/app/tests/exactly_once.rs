@@ -90,8 +90,8 @@ fn rewind_includes_a_partition_assigned_during_it() {
 #[test]
 fn no_rewind_on_abort_defect_skips_the_rewind() {
     let rig = aborting(Defects::NONE.with(Defect::NoRewindOnAbort));
-    let goes_back = rig.calls().iter().any(|call| call.starts_with("committed"));
-    assert_eq!(goes_back, !cfg!(feature = "defects"));
+    let rewinds = rig.calls().iter().any(|call| call.starts_with("committed"));
+    assert_eq!(rewinds, !cfg!(feature = "defects"));
 }
 
 #[test]
@@ -207,9 +207,9 @@ fn nothing_is_processed_before_the_changelog_is_read_to_its_end() {
         |purpose| *purpose == Purpose::Epochs,
         noted("changelog=00000008000000080000000800000008/6"),
     );
-    let heard = ObservedEpoch { topic: Uuid([8; 4]), epoch: LeaderEpoch(6) };
-    let heed = Command::NoteEpoch("log".into(), 0, heard);
-    assert!(rig.commands.contains(&heed), "older changelog leaders are ignored");
+    let observed = ObservedEpoch { topic: Uuid([8; 4]), epoch: LeaderEpoch(6) };
+    let note_epoch = Command::NoteEpoch("log".into(), 0, observed);
+    assert!(rig.commands.contains(&note_epoch), "older changelog leaders are ignored");
     assert_eq!(rig.calls(), ["ends?"]);
     rig.complete(|purpose| *purpose == Purpose::Ends, ends(3));
     assert_eq!(rig.calls(), ["restorer: assign 1", "restorer: seek 0 Earliest"]);

@@ -84,7 +84,7 @@ fn commits(rig: &mut Rig<Scripted>, outcome: Outcome) {
     complete(rig, |purpose| matches!(purpose, Purpose::Commit(_)), outcome);
 }
 
-fn goes_back(rig: &mut Rig<Scripted>) {
+fn rewinds(rig: &mut Rig<Scripted>) {
     let at = position("in", 0, 5);
     complete(rig, |purpose| *purpose == Purpose::Committed, Outcome::Committed([at].into()));
     complete(rig, |purpose| *purpose == Purpose::Seek, Outcome::Done);
@@ -137,7 +137,7 @@ const TRANSACTION: &[Named] = &[
     }),
     ("the abort succeeds", |rig| succeeds(rig, &Purpose::EndAbort)),
     ("the abort fails", |rig| fails(rig, &Purpose::EndAbort, ErrorCode::RequestTimedOut)),
-    ("the rewind completes", goes_back),
+    ("the rewind completes", rewinds),
 ];
 
 fn begin(delivery: Delivery, steps: &[Step]) -> Rig<Scripted> {

@@ -63,7 +63,7 @@ impl<'a> Plan<'a> {
     }
 
     /// Returns the subscriber of the topic that has the fewest partitions.
-    fn poorest(&self, topic: &Arc<str>) -> Option<&'a Member> {
+    fn least_loaded(&self, topic: &Arc<str>) -> Option<&'a Member> {
         let takers = self.members.iter().copied().filter(|member| subscribes(member, topic));
         takers.min_by_key(|member| self.load(member))
     }
@@ -74,8 +74,8 @@ impl<'a> Plan<'a> {
         for (topic, count) in counts {
             let all = (0..*count).map(|partition| (topic.clone(), partition));
             for partition in all.filter(|partition| !kept.contains(partition)) {
-                let Some(taker) = self.poorest(topic) else { break };
-                self.parts.entry(taker.id.clone()).or_default().insert(partition);
+                let Some(recipient) = self.least_loaded(topic) else { break };
+                self.parts.entry(recipient.id.clone()).or_default().insert(partition);
             }
         }
     }
@@ -90,12 +90,12 @@ impl<'a> Plan<'a> {
     }
 
     fn unfair(&self) -> Option<(Arc<str>, Arc<str>, Partition)> {
-        let mut richest_first = self.members.clone();
-        richest_first.sort_by_key(|member| core::cmp::Reverse(self.load(member)));
-        for from in richest_first {
+        let mut most_loaded_first = self.members.clone();
+        most_loaded_first.sort_by_key(|member| core::cmp::Reverse(self.load(member)));
+        for from in most_loaded_first {
             let load = self.load(from);
             for partition in self.parts.get(&from.id)?.iter().rev() {
-                let Some(to) = self.poorest(&partition.0) else { continue };
+                let Some(to) = self.least_loaded(&partition.0) else { continue };
                 if self.load(to) + 1 < load {
                     return Some((from.id.clone(), to.id.clone(), partition.clone()));
                 }

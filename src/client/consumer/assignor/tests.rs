@@ -40,9 +40,9 @@ fn shown(assigned: &Assignments) -> String {
     members.collect::<Vec<_>>().join(", ")
 }
 
-fn assign(strategy: AssignmentStrategy, there: &str, members: &[Row<'_>]) -> String {
+fn assign(strategy: AssignmentStrategy, sizes: &str, members: &[Row<'_>]) -> String {
     let members: Vec<Member> = members.iter().copied().map(member).collect();
-    shown(&Assignor::Known(strategy).assign(&members, &counts(there), Defects::NONE))
+    shown(&Assignor::Known(strategy).assign(&members, &counts(sizes), Defects::NONE))
 }
 
 #[test]
@@ -56,8 +56,8 @@ fn range_assigns_consecutive_partitions_of_each_topic() {
         ("t3", &[("a", "t", "", -1), ("!b", "t", "", -1)], "!b: t0 t1, a: t2"),
         ("t3", &[("a", "gone", "", -1)], "a: "),
     ];
-    for (there, members, expected) in table {
-        assert_eq!(assign(AssignmentStrategy::Range, there, members), expected, "{there}");
+    for (sizes, members, expected) in table {
+        assert_eq!(assign(AssignmentStrategy::Range, sizes, members), expected, "{sizes}");
     }
 }
 
@@ -69,8 +69,8 @@ fn round_robin_goes_through_all_partitions_of_all_topics() {
         ("t1 u2", &[("a", "u", "", -1), ("b", "t u", "", -1)], "a: u0, b: t0 u1"),
         ("t2 x9", &both, "a: t0, b: t1"),
     ];
-    for (there, members, expected) in table {
-        assert_eq!(assign(AssignmentStrategy::RoundRobin, there, members), expected, "{there}");
+    for (sizes, members, expected) in table {
+        assert_eq!(assign(AssignmentStrategy::RoundRobin, sizes, members), expected, "{sizes}");
     }
 }
 
@@ -95,8 +95,8 @@ fn sticky_is_even_and_moves_no_more_than_it_must() {
         ("t2", vec![("a", "t", "t0 t1", 2), ("b", "t", "t1", 3)], "a: t0, b: t1"),
         ("t1", vec![("a", "t", "t0", 2), ("b", "t", "t0", 3)], "a: , b: t0"),
     ];
-    for (there, members, expected) in table {
-        assert_eq!(assign(AssignmentStrategy::Sticky, there, &members), expected, "{members:?}");
+    for (sizes, members, expected) in table {
+        assert_eq!(assign(AssignmentStrategy::Sticky, sizes, &members), expected, "{members:?}");
     }
 }
 
@@ -111,9 +111,9 @@ fn cooperative_revokes_in_one_rebalance_and_assigns_in_the_next() {
         // Claims with the same generation cancel out.
         ("t1", vec![("a", "t", "t0", 3), ("b", "t", "t0", 3)], "a: , b: "),
     ];
-    for (there, members, expected) in table {
+    for (sizes, members, expected) in table {
         let strategy = AssignmentStrategy::CooperativeSticky;
-        assert_eq!(assign(strategy, there, &members), expected, "{members:?}");
+        assert_eq!(assign(strategy, sizes, &members), expected, "{members:?}");
     }
 }
 
@@ -134,7 +134,7 @@ fn assign_before_revoke_defect_assigns_an_owned_partition() {
 fn every_subscribed_partition_gets_one_owner() {
     let mut rng = crate::rng::Rng::from_number(5);
     for _ in 0..200 {
-        let there = counts(&format!("t{} u{}", rng.below(6), rng.below(4)));
+        let sizes = counts(&format!("t{} u{}", rng.below(6), rng.below(4)));
         let random = |rng: &mut crate::rng::Rng, index: usize| {
             let topics = ["t", "u", "t u"][rng.index(3)];
             let mut owned = String::new();
@@ -150,7 +150,7 @@ fn every_subscribed_partition_gets_one_owner() {
         for strategy in ["range", "roundrobin", "sticky", "cooperative-sticky"] {
             let strategy =
                 crate::config::Setting::parse(strategy).expect("the strategy name is valid");
-            let assigned = Assignor::Known(strategy).assign(&members, &there, Defects::NONE);
+            let assigned = Assignor::Known(strategy).assign(&members, &sizes, Defects::NONE);
             let mut seen = alloc::collections::BTreeSet::new();
             for (id, partition) in
                 assigned.iter().flat_map(|(id, all)| all.iter().map(move |p| (id, p)))
@@ -159,17 +159,17 @@ fn every_subscribed_partition_gets_one_owner() {
                     seen.insert(partition.clone()),
                     "{partition:?} is assigned twice: {members:?}"
                 );
-                let taker = members
+                let recipient = members
                     .iter()
                     .find(|member| member.id == *id)
                     .expect("the assignee is a member");
                 assert!(
-                    subscribes(taker, &partition.0),
+                    subscribes(recipient, &partition.0),
                     "{id} does not subscribe to {partition:?}"
                 );
             }
             let subscribed =
-                there.iter().filter(|(topic, _)| members.iter().any(|m| subscribes(m, topic)));
+                sizes.iter().filter(|(topic, _)| members.iter().any(|m| subscribes(m, topic)));
             let all: i32 = subscribed.map(|(_, count)| *count).sum();
             let given = i32::try_from(seen.len()).expect("few");
             let cooperative = strategy == AssignmentStrategy::CooperativeSticky;

@@ -104,7 +104,7 @@ impl Classic {
         if let State::Failed(error) = self.state { Some(error) } else { None }
     }
 
-    pub fn standing(&self) -> Result<(&Arc<str>, i32), ErrorCode> {
+    pub fn commit_identity(&self) -> Result<(&Arc<str>, i32), ErrorCode> {
         match self.state {
             State::Reconciling(_) | State::Stable => Ok((&self.member, self.generation)),
             State::Joining
@@ -169,15 +169,15 @@ impl Classic {
             && match sent.kind {
                 RequestKind::Join => false,
                 RequestKind::Sync => true,
-                RequestKind::Heartbeat => self.standing().is_ok(),
+                RequestKind::Heartbeat => self.commit_identity().is_ok(),
             }
     }
 
-    /// See [`super::Membership::shall_confirm`]. Schedules an immediate heartbeat, unless
+    /// See [`super::Membership::should_confirm`]. Schedules an immediate heartbeat, unless
     /// heartbeats are failing or the member must rejoin: a rebalancing group confirms no heartbeat.
     /// A member without a generation has nothing to confirm.
-    pub fn shall_confirm(&mut self, now: Instant) -> bool {
-        if self.standing().is_ok() && self.heartbeat.failures == 0 && !self.rejoin {
+    pub fn should_confirm(&mut self, now: Instant) -> bool {
+        if self.commit_identity().is_ok() && self.heartbeat.failures == 0 && !self.rejoin {
             self.heartbeat.at = self.heartbeat.at.min(now);
         }
         self.generation >= 0
@@ -295,18 +295,18 @@ impl Classic {
         let error = error_of(response);
         if sent.kind == RequestKind::Heartbeat {
             self.heartbeat.in_flight = false;
-            return self.heard(ctx, ownership, error);
+            return self.on_heartbeat(ctx, ownership, error);
         }
         if let Response::JoinGroup(response) = response
             && sent.kind == RequestKind::Join
             && (error.is_ok() || error == ErrorCode::MemberIdRequired)
         {
-            self.joined(ctx, ownership, response);
+            self.on_join_response(ctx, ownership, response);
         } else if let Response::SyncGroup(response) = response
             && sent.kind == RequestKind::Sync
             && error.is_ok()
         {
-            self.synced(ownership, response);
+            self.on_sync_response(ownership, response);
         } else {
             let error = if error.is_ok() { ErrorCode::NetworkException } else { error };
             self.round_failed(ctx, ownership, error);
@@ -322,11 +322,11 @@ impl Classic {
                 self.heartbeat.in_flight = false;
                 self.retry_heartbeat(ctx);
             }
-            RequestKind::Join | RequestKind::Sync => self.join_elsewhere(ctx),
+            RequestKind::Join | RequestKind::Sync => self.rejoin_after_failover(ctx),
         }
     }
 
-    fn joined(
+    fn on_join_response(
         &mut self,
         ctx: &Context<'_>,
         ownership: &mut Ownership,
@@ -375,11 +375,11 @@ impl Classic {
     /// KIP-848 group, which has no leader, is exempt: its epochs can skip, and it never moves a
     /// partition that the member has not released.
     fn has_missed_round(&self, ctx: &Context<'_>, response: &JoinGroupResponse) -> bool {
-        let has_leapt = response.generation > self.claimed_until.saturating_add(1);
-        has_leapt && ctx.group.instance.is_some() && !response.leader.is_empty()
+        let skipped_generation = response.generation > self.claimed_until.saturating_add(1);
+        skipped_generation && ctx.group.instance.is_some() && !response.leader.is_empty()
     }
 
-    fn synced(&mut self, ownership: &mut Ownership, response: &SyncGroupResponse) {
+    fn on_sync_response(&mut self, ownership: &mut Ownership, response: &SyncGroupResponse) {
         let Ok(assigned) = embedded::decode_assignment(&response.assignment) else {
             return self.fail(ownership, ErrorCode::InconsistentGroupProtocol);
         };
@@ -396,7 +396,7 @@ impl Classic {
     }
 
     /// Handles a Heartbeat response.
-    fn heard(&mut self, ctx: &mut Context<'_>, ownership: &mut Ownership, error: ErrorCode) {
+    fn on_heartbeat(&mut self, ctx: &mut Context<'_>, ownership: &mut Ownership, error: ErrorCode) {
         if error.is_ok() {
             self.heartbeat.failures = 0;
         } else if error == ErrorCode::RebalanceInProgress {
@@ -422,7 +422,7 @@ impl Classic {
             // The member keeps its partitions and the generation that assigned them (KAFKA-13419).
             self.join_later(ctx);
         } else if is_passing(error) {
-            self.join_elsewhere(ctx);
+            self.rejoin_after_failover(ctx);
         } else {
             self.fail(ownership, error);
         }
@@ -471,7 +471,7 @@ impl Classic {
 
     /// Schedules a rejoin that may reach a different coordinator. That coordinator has only the
     /// generations that had an assignment, and reuses the numbers of later ones.
-    fn join_elsewhere(&mut self, ctx: &mut Context<'_>) {
+    fn rejoin_after_failover(&mut self, ctx: &mut Context<'_>) {
         self.claimed_until = self.holds_since;
         self.join_later(ctx);
     }

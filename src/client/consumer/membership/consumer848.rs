@@ -60,8 +60,8 @@ pub(super) enum State {
 struct Reported {
     epoch: i32,
     owned: Arc<Partitions>,
-    /// See [`Consumer848::untaken`].
-    untaken: Vec<(TopicId, i32)>,
+    /// See [`Consumer848::unapplied`].
+    unapplied: Vec<(TopicId, i32)>,
     topics: Arc<Vec<TopicName>>,
     /// Whether this is a periodic full heartbeat (see [`MAX_INCREMENTAL_HEARTBEATS`]).
     is_check: bool,
@@ -94,7 +94,7 @@ impl Consumer848 {
         if let State::Failed(error) = self.state { Some(error) } else { None }
     }
 
-    pub fn standing(&self) -> Result<(&Arc<str>, i32), ErrorCode> {
+    pub fn commit_identity(&self) -> Result<(&Arc<str>, i32), ErrorCode> {
         match self.state {
             State::Member => Ok((&self.member, self.epoch)),
             State::Joining => Err(ErrorCode::RebalanceInProgress),
@@ -157,9 +157,9 @@ impl Consumer848 {
         sent.round == self.round
     }
 
-    /// See [`super::Membership::shall_confirm`]. Schedules an immediate heartbeat, unless
+    /// See [`super::Membership::should_confirm`]. Schedules an immediate heartbeat, unless
     /// heartbeats are failing.
-    pub fn shall_confirm(&mut self, now: Instant) -> bool {
+    pub fn should_confirm(&mut self, now: Instant) -> bool {
         if self.failures == 0 {
             self.at = self.at.min(now);
         }
@@ -184,7 +184,7 @@ impl Consumer848 {
         let Some(reported) = &self.reported else { return false };
         self.state == State::Member
             && (reported.owned != *ownership.owned()
-                || reported.untaken != self.untaken(ownership)
+                || reported.unapplied != self.unapplied(ownership)
                 || reported.topics != self.topics)
     }
 
@@ -192,14 +192,14 @@ impl Consumer848 {
     /// is unknown or a revocation comes first. The member reports them as owned. Otherwise the
     /// coordinator could reassign them immediately, and the member could start consuming them
     /// before it receives that change.
-    fn untaken(&self, ownership: &Ownership) -> Vec<(TopicId, i32)> {
-        let mut untaken = Vec::new();
+    fn unapplied(&self, ownership: &Ownership) -> Vec<(TopicId, i32)> {
+        let mut unapplied = Vec::new();
         for (id, partitions) in self.target.iter().flatten() {
             let name = self.held_name(*id);
             let is_held = |at| name.is_some_and(|it| ownership.owned().contains(&(it.clone(), at)));
-            untaken.extend(partitions.iter().filter(|at| !is_held(**at)).map(|at| (*id, *at)));
+            unapplied.extend(partitions.iter().filter(|at| !is_held(**at)).map(|at| (*id, *at)));
         }
-        untaken
+        unapplied
     }
 
     /// Returns when the next heartbeat is due, or `None` while the member must not send one.
@@ -230,11 +230,11 @@ impl Consumer848 {
 
     pub fn next_request(&mut self, ctx: &Context<'_>, ownership: &Ownership) -> Outgoing {
         assert!(self.wants(ctx.now, ownership), "the caller checked that a request is due");
-        let (owned, untaken) = (ownership.owned().clone(), self.untaken(ownership));
+        let (owned, unapplied) = (ownership.owned().clone(), self.unapplied(ownership));
         let is_check =
             self.partial_heartbeats >= MAX_INCREMENTAL_HEARTBEATS && self.target.is_none();
         let topics = self.topics.clone();
-        let now = Reported { epoch: self.epoch, owned, untaken, topics, is_check };
+        let now = Reported { epoch: self.epoch, owned, unapplied, topics, is_check };
         let reported = self.reported.as_ref().filter(|_| self.state == State::Member && !is_check);
         let config = &ctx.setup.config;
         let all = reported.is_none();
@@ -249,7 +249,7 @@ impl Consumer848 {
             assignor: all.then(|| config.group_remote_assignor.print().into()),
             owned: reported
                 .is_none_or(|reported| {
-                    reported.owned != now.owned || reported.untaken != now.untaken
+                    reported.owned != now.owned || reported.unapplied != now.unapplied
                 })
                 .then(|| self.by_id(&now)),
             ..self.heartbeat(ctx, self.epoch)
@@ -285,7 +285,7 @@ impl Consumer848 {
             let id = self.ids.get(topic).expect("every owned topic has a recorded id");
             topics.entry(*id).or_default().insert(*partition);
         }
-        for (id, partition) in &report.untaken {
+        for (id, partition) in &report.unapplied {
             topics.entry(*id).or_default().insert(*partition);
         }
         topics.into_iter().map(|(id, partitions)| (id, partitions.into_iter().collect())).collect()
@@ -306,13 +306,13 @@ impl Consumer848 {
             && response.error.is_ok()
         {
             self.reported = Some(reported);
-            self.heard(ctx, ownership, response);
+            self.on_heartbeat(ctx, ownership, response);
         } else {
             self.refused(ctx, ownership, error_of(response));
         }
     }
 
-    fn heard(
+    fn on_heartbeat(
         &mut self,
         ctx: &Context<'_>,
         ownership: &mut Ownership,

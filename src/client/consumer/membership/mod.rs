@@ -259,10 +259,10 @@ impl Membership {
     /// fetches committed offsets from it. A former coordinator may still respond with stale
     /// offsets, because it missed the later commits. It also missed the assignment, so it cannot
     /// confirm it.
-    pub fn shall_confirm(&mut self, now: Instant) -> bool {
+    pub fn should_confirm(&mut self, now: Instant) -> bool {
         match &mut self.protocol {
-            Protocol::Classic(classic) => classic.shall_confirm(now),
-            Protocol::Consumer(consumer) => consumer.shall_confirm(now),
+            Protocol::Classic(classic) => classic.should_confirm(now),
+            Protocol::Consumer(consumer) => consumer.should_confirm(now),
             Protocol::PollTimedOut => false,
         }
     }
@@ -281,10 +281,10 @@ impl Membership {
     /// # Errors
     /// Returns REBALANCE_IN_PROGRESS while the member is joining, or else the error that ended the
     /// membership.
-    pub fn standing(&self, ctx: &Context<'_>) -> Result<GroupMetadata, ErrorCode> {
+    pub fn commit_identity(&self, ctx: &Context<'_>) -> Result<GroupMetadata, ErrorCode> {
         let (member, generation) = match &self.protocol {
-            Protocol::Classic(classic) => classic.standing()?,
-            Protocol::Consumer(consumer) => consumer.standing()?,
+            Protocol::Classic(classic) => classic.commit_identity()?,
+            Protocol::Consumer(consumer) => consumer.commit_identity()?,
             Protocol::PollTimedOut => return Err(ErrorCode::UnknownMemberId),
         };
         Ok(ctx.metadata_of(member, generation))
@@ -293,7 +293,7 @@ impl Membership {
     /// Returns the member id and epoch to send with OffsetFetch in the KIP-848 protocol.
     pub fn fetches_as(&self) -> Option<(Arc<str>, i32)> {
         let Protocol::Consumer(consumer) = &self.protocol else { return None };
-        consumer.standing().ok().map(|(member, epoch)| (member.clone(), epoch))
+        consumer.commit_identity().ok().map(|(member, epoch)| (member.clone(), epoch))
     }
 
     /// Returns the fatal error, if any, after which the member does not rejoin on its own.

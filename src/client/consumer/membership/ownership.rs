@@ -67,8 +67,8 @@ impl Ownership {
     /// Sets the member's assignment and the group metadata that it belongs to.
     pub fn grant(&mut self, partitions: Partitions, membership: GroupMetadata) {
         assert!(self.is_settled(), "revocations must complete before a new assignment");
-        let lacking = self.known.difference(&partitions).next();
-        assert!(lacking.is_none(), "a partition that the application holds must be revoked first");
+        let missing = self.known.difference(&partitions).next();
+        assert!(missing.is_none(), "a partition that the application holds must be revoked first");
         self.owned = Arc::new(partitions);
         self.membership = Some(membership);
     }
@@ -145,7 +145,7 @@ impl Ownership {
     }
 
     /// Returns whether the next poll reports a revocation.
-    pub fn shall_revoke(&self) -> bool {
+    pub fn should_revoke(&self) -> bool {
         self.lost.is_empty() && self.revocation == Revocation::Pending
     }
 

@@ -94,7 +94,7 @@ fn close_completes_pending_calls() {
 
 #[test]
 fn buffered_records_are_dropped_on_topic_authorization_failure() {
-    let (mut script, fetch) = standing(earliest_first(), 0, 3);
+    let (mut script, fetch) = positioned(earliest_first(), 0, 3);
     script.respond(&fetch, fetched(ErrorCode::None, vec![batch(0, 3, &["a"])]));
     script.metadata = metadata(&[(-1, 4)]);
     script.pass(secs(301));

@@ -68,10 +68,10 @@ fn poll_driven_member_sends_no_heartbeats_between_polls() {
         let config = ConsumerConfig { heartbeat_while_working, ..settings() };
         let mut script = at_work(config);
         script.pass(secs(10));
-        let is_heard = |script: &Script<Consumer>| script.is_pending(is_heartbeat);
-        assert_eq!(is_heard(&script), heartbeats, "{heartbeat_while_working}");
+        let is_heartbeating = |script: &Script<Consumer>| script.is_pending(is_heartbeat);
+        assert_eq!(is_heartbeating(&script), heartbeats, "{heartbeat_while_working}");
         poll(2, &mut script, 9);
-        assert!(is_heard(&script), "a poll resumes heartbeats");
+        assert!(is_heartbeating(&script), "a poll resumes heartbeats");
     }
 }
 
@@ -83,8 +83,8 @@ fn poll_driven_member_heartbeats_on_a_poll_of_buffered_records() {
     for (call, record) in [(1, (5, "a")), (2, (6, "b"))] {
         poll(call, &mut script, 1);
         assert_eq!(polled(&mut script), is(&[record]));
-        let is_heard = script.is_pending(is_heartbeat);
-        assert_eq!(is_heard, call == 2, "only the poll ten seconds later sends a heartbeat");
+        let is_heartbeating = script.is_pending(is_heartbeat);
+        assert_eq!(is_heartbeating, call == 2, "only the poll ten seconds later sends a heartbeat");
         script.pass(secs(10));
     }
 }

@@ -227,8 +227,8 @@ impl Simulation {
         let mut holders: BTreeMap<(TopicName, i32), usize> = BTreeMap::new();
         for (at, client) in self.clients.iter_mut().enumerate() {
             let Some(client) = client else { continue };
-            let Ok(Some(standing)) = client.machine.standing(now) else { continue };
-            let GroupMetadata { group, member, instance, generation } = standing;
+            let Ok(Some(identity)) = client.machine.commit_identity(now) else { continue };
+            let GroupMetadata { group, member, instance, generation } = identity;
             let by = Committer { group, member, instance, generation };
             for partition in client.app.held.iter().filter(|held| self.rig.accepts(&by, held)) {
                 let owned = client
@@ -299,7 +299,7 @@ impl Simulation {
     }
 }
 
-fn metadata_here() -> crate::message::metadata::MetadataResponse {
+fn local_metadata() -> crate::message::metadata::MetadataResponse {
     let leaders = [(1, 0); PARTITIONS];
     let mut response = metadata(&leaders);
     let id: TopicId = topic_id(1);
@@ -377,7 +377,7 @@ fn assign_before_revoke_defect_causes_overlap() {
 /// Returns the response to a request that is not for the group coordinator.
 fn broker_response(request: &Request) -> Option<Response> {
     if matches!(request, Request::Metadata(_)) {
-        return Some(Response::Metadata(metadata_here()));
+        return Some(Response::Metadata(local_metadata()));
     }
     if matches!(request, Request::FindCoordinator(_)) {
         return Some(coordinator("g", 1));

@@ -100,12 +100,12 @@ fn shown(script: &mut Script<Consumer>) -> String {
     let mut line = String::new();
     for call in 1..3 {
         let holds = script.machine.group.as_ref().map(|group| group.ownership.owned().len());
-        let standing = match script.machine.standing(script.now.mono) {
+        let identity = match script.machine.commit_identity(script.now.mono) {
             Ok(Some(membership)) => format!("generation {}", membership.generation),
             Ok(None) => "not subscribed".into(),
             Err(error) => format!("{error:?}"),
         };
-        write!(line, "{standing}, holds {}", holds.unwrap_or_default())
+        write!(line, "{identity}, holds {}", holds.unwrap_or_default())
             .expect("writing to a String");
         for sent in &script.pending {
             let is_new = |request: &JoinGroupRequest| request.member.is_empty();

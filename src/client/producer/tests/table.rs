@@ -71,8 +71,8 @@ fn describe(script: &Script<Producer>) -> String {
             State::Retry { .. } => "retry",
         };
         let number = batch.number.map_or("-".into(), |number| format!("{}", number.base));
-        let doubt = if batch.doubt { "?" } else { "" };
-        write!(line, ", {state} {number}{doubt}").expect("writing to a String");
+        let in_doubt = if batch.in_doubt { "?" } else { "" };
+        write!(line, ", {state} {number}{in_doubt}").expect("writing to a String");
     }
     for (call, outcome) in &script.returned {
         let outcome =

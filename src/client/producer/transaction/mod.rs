@@ -26,9 +26,9 @@ use crate::time::{Instant, Now};
 
 pub(crate) use state::{Offsets, State, Transaction, TxnApi};
 
-/// Returns the outcome of a failed call. `doubt` means that it may have taken effect.
-pub(super) fn failed(error: ErrorCode, doubt: bool) -> Outcome {
-    if doubt { Outcome::Unknown(error) } else { Outcome::Failed(error) }
+/// Returns the outcome of a failed call. `in_doubt` means that it may have taken effect.
+pub(super) fn failed(error: ErrorCode, in_doubt: bool) -> Outcome {
+    if in_doubt { Outcome::Unknown(error) } else { Outcome::Failed(error) }
 }
 
 impl Transaction {
@@ -53,7 +53,7 @@ impl Transaction {
     ///
     /// # Errors
     /// Returns the error that fails the call immediately.
-    fn called(&mut self, op: &Op, call: (CallId, Instant)) -> Result<Option<Outcome>, ErrorCode> {
+    fn on_call(&mut self, op: &Op, call: (CallId, Instant)) -> Result<Option<Outcome>, ErrorCode> {
         if let State::FatalError(error) = self.state {
             return Err(error);
         }
@@ -77,7 +77,7 @@ impl Transaction {
                 self.call = Some(call);
                 return Ok(None);
             }
-            _elsewhere => return Err(ErrorCode::InvalidTxnState),
+            _other => return Err(ErrorCode::InvalidTxnState),
         };
         self.enter(next);
         self.call = Some(call);
@@ -99,16 +99,16 @@ impl Transaction {
 
     fn fail_calls(&mut self, error: ErrorCode, out: &mut Effects) {
         if let Some((call, _)) = self.call.take() {
-            out.push(Effect::Return { call, outcome: failed(error, self.doubt) });
+            out.push(Effect::Return { call, outcome: failed(error, self.in_doubt) });
         }
         self.drop_offsets(error, out);
     }
 
     fn drop_offsets(&mut self, error: ErrorCode, out: &mut Effects) {
         if let Some(offsets) = self.offsets.take() {
-            let doubt = offsets.doubt || self.in_flight;
-            self.spoilt |= doubt;
-            out.push(Effect::Return { call: offsets.call, outcome: failed(error, doubt) });
+            let in_doubt = offsets.in_doubt || self.in_flight;
+            self.needs_epoch_bump |= in_doubt;
+            out.push(Effect::Return { call: offsets.call, outcome: failed(error, in_doubt) });
         }
     }
 
@@ -117,7 +117,7 @@ impl Transaction {
         if batch.number.is_some_and(|number| Some(number.session) != self.session) {
             return;
         }
-        self.spoilt |= batch.number.is_some();
+        self.needs_epoch_bump |= batch.number.is_some();
         self.send_failed(error, out);
     }
 
@@ -159,7 +159,7 @@ impl Producer {
                     let taken = transaction.takes_sends();
                     taken.and_then(|()| self.send_offsets(call, until, positions, group))
                 } else {
-                    transaction.called(op, (call, until))
+                    transaction.on_call(op, (call, until))
                 }
             }
         };
@@ -194,7 +194,7 @@ impl Producer {
             positions: positions.to_vec(),
             group: group.clone(),
             added: false,
-            doubt: false,
+            in_doubt: false,
         });
         Ok(None)
     }

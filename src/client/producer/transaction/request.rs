@@ -33,7 +33,7 @@ impl Producer {
         self.drop_unsent(out);
         self.expire_calls(now, out);
         self.drop_unsent(out);
-        self.end_unbegun(out);
+        self.end_locally(out);
         let next = self.next_step().and_then(|api| self.attempt(now, api, out));
         let transaction = self.transaction.as_ref()?;
         let call = transaction.call.map(|(_, until)| until);
@@ -57,7 +57,7 @@ impl Producer {
     }
 
     /// Ends a transaction locally if it never reached a coordinator.
-    fn end_unbegun(&mut self, out: &mut Effects) {
+    fn end_locally(&mut self, out: &mut Effects) {
         let idle = self.is_flushed();
         let Some(transaction) = &mut self.transaction else { return };
         let ends = transaction.is_ending() && !transaction.renewing && idle;
@@ -151,7 +151,7 @@ impl Producer {
         if self.identity != Identity::Held(session) {
             self.identity = Identity::Held(session);
             for queue in &mut self.accumulator.queues {
-                queue.begin_anew();
+                queue.reset_sequences();
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Handles the coordinators' responses to transactional requests.
 
-use crate::client::coordinator::{Coordinator, is_elsewhere};
+use crate::client::coordinator::{Coordinator, is_coordinator_error};
 use crate::client::errors::is_retriable;
 use crate::client::producer::Producer;
 use crate::client::producer::batch::Session;
@@ -18,7 +18,7 @@ use crate::time::Instant;
 enum ErrorAction {
     Again,
     /// Find the coordinator again, then retry.
-    Elsewhere,
+    FindCoordinator,
     Abort,
     Fatal,
 }
@@ -26,8 +26,8 @@ enum ErrorAction {
 /// Classifies an error as Kafka's `TransactionManager` does. An error about the producer is fatal.
 /// An error about its records or its group only aborts the transaction.
 const fn verdict(api: TxnApi, error: ErrorCode) -> ErrorAction {
-    if is_elsewhere(error) {
-        return ErrorAction::Elsewhere;
+    if is_coordinator_error(error) {
+        return ErrorAction::FindCoordinator;
     }
     if is_retriable(error) {
         return ErrorAction::Again;
@@ -120,7 +120,7 @@ impl Producer {
             return self.transaction_advanced(api, response, out);
         }
         if !is_final(error) {
-            transaction.in_doubt(api);
+            transaction.mark_in_doubt(api);
         }
         // Partition leaders and coordinators use different error codes for a fenced producer.
         let error = if error == ErrorCode::InvalidProducerEpoch {
@@ -137,12 +137,12 @@ impl Producer {
                 transaction.adding.clear();
             }
             ErrorAction::Again => self.transaction_again(now),
-            ErrorAction::Elsewhere => {
-                transaction.look_elsewhere(api);
+            ErrorAction::FindCoordinator => {
+                transaction.rediscover_coordinator(api);
                 self.transaction_again(now);
             }
             ErrorAction::Abort if transaction.can_abort() => {
-                transaction.spoilt = true;
+                transaction.needs_epoch_bump = true;
                 transaction.abortable(error, out);
             }
             // The transaction is being aborted anyway.
@@ -169,8 +169,8 @@ impl Producer {
             return transaction.coordinator_of(api).on_no_response(now, &mut self.rng);
         }
         transaction.in_flight = false;
-        transaction.in_doubt(api);
-        transaction.look_elsewhere(api);
+        transaction.mark_in_doubt(api);
+        transaction.rediscover_coordinator(api);
         self.transaction_again(now);
     }
 
@@ -240,7 +240,7 @@ impl Producer {
                 transaction.ended(out);
                 self.renew_session();
             }
-            TransactionVersion::V1 if transaction.spoilt => {
+            TransactionVersion::V1 if transaction.needs_epoch_bump => {
                 // KIP-360: if a sequence number of this epoch is in a log, the broker would drop a
                 // new record with that number as a duplicate. The defect ignores this.
                 if defects.has(Defect::SeqReuseAfterAbort) {
@@ -260,10 +260,10 @@ impl Producer {
 
 impl Transaction {
     /// Records that a request may have taken effect, or may still do so.
-    fn in_doubt(&mut self, api: TxnApi) {
+    fn mark_in_doubt(&mut self, api: TxnApi) {
         match (api, &mut self.offsets) {
-            (TxnApi::CommitOffsets, Some(offsets)) => offsets.doubt = true,
-            (TxnApi::Init | TxnApi::End, _) => self.doubt = true,
+            (TxnApi::CommitOffsets, Some(offsets)) => offsets.in_doubt = true,
+            (TxnApi::Init | TxnApi::End, _) => self.in_doubt = true,
             (_other, _) => {}
         }
     }
@@ -276,7 +276,7 @@ impl Transaction {
         }
     }
 
-    fn look_elsewhere(&mut self, api: TxnApi) {
+    fn rediscover_coordinator(&mut self, api: TxnApi) {
         let coordinator = self.coordinator_of(api);
         if let Some(node) = coordinator.node() {
             coordinator.forget(node);
@@ -316,7 +316,7 @@ mod tests {
                 (ErrorCode::InvalidTxnState, ErrorAction::Fatal),
                 (ErrorCode::TransactionAbortable, ErrorAction::Abort),
                 (ErrorCode::ConcurrentTransactions, ErrorAction::Again),
-                (ErrorCode::NotCoordinator, ErrorAction::Elsewhere),
+                (ErrorCode::NotCoordinator, ErrorAction::FindCoordinator),
             ] {
                 assert_eq!(verdict(api, error), expected, "{api:?} {error}");
             }

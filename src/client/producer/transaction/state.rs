@@ -45,7 +45,7 @@ pub(crate) struct Transaction {
     /// The application's call that is waiting for the current state to end, and its deadline.
     pub call: Option<(CallId, Instant)>,
     /// Whether a request in the current state may have taken effect without a response.
-    pub doubt: bool,
+    pub in_doubt: bool,
     /// Whether the transaction may have started on the coordinator.
     pub begun: bool,
     /// Version 1: the partitions that were added to this transaction.
@@ -55,7 +55,7 @@ pub(crate) struct Transaction {
     pub offsets: Option<Offsets>,
     /// Whether a failed record may be in a log with a sequence number of this epoch. The next
     /// transaction must not reuse that number, so it needs a new epoch.
-    pub spoilt: bool,
+    pub needs_epoch_bump: bool,
     /// Whether EndTxn was sent. A send that fails after that cannot change the outcome.
     pub ending: bool,
     /// Version 1: whether the producer is requesting a new epoch after an abort (KIP-360).
@@ -75,7 +75,7 @@ pub(crate) struct Offsets {
     pub group: GroupMetadata,
     /// Version 1: whether AddOffsetsToTxn has succeeded.
     pub added: bool,
-    pub doubt: bool,
+    pub in_doubt: bool,
 }
 
 /// The requests of a transaction.
@@ -100,12 +100,12 @@ impl Transaction {
             state: State::Uninitialized,
             session: None,
             call: None,
-            doubt: false,
+            in_doubt: false,
             begun: false,
             added: BTreeSet::new(),
             adding: Vec::new(),
             offsets: None,
-            spoilt: false,
+            needs_epoch_bump: false,
             ending: false,
             renewing: false,
             in_flight: false,
@@ -123,7 +123,7 @@ impl Transaction {
         matches!(self.state, State::Aborting | State::AbortableError(_) | State::FatalError(_))
     }
 
-    /// Changes the state, and resets the backoff and `doubt`.
+    /// Changes the state, and resets the backoff and `in_doubt`.
     pub fn enter(&mut self, state: State) {
         assert!(
             !matches!(self.state, State::FatalError(_)),
@@ -131,7 +131,7 @@ impl Transaction {
             self.state
         );
         self.state = state;
-        self.doubt = false;
+        self.in_doubt = false;
         self.failures = 0;
         self.not_before = Instant::ZERO;
     }
@@ -148,7 +148,7 @@ impl Transaction {
     /// Clears the state of the last transaction.
     pub fn forget(&mut self) {
         self.begun = false;
-        self.spoilt = false;
+        self.needs_epoch_bump = false;
         self.ending = false;
         self.renewing = false;
         self.added.clear();

@@ -13,16 +13,16 @@ pub(super) fn assign(subscribers: &Subscribers<'_>, topics: &BTreeMap<TopicId, i
     let empty = |id: &Arc<str>| (id.clone(), super::Partitions::new());
     let mut targets: Targets = subscribers.keys().map(empty).collect();
     for (topic, partitions) in topics {
-        let wanting = subscribers.iter().filter(|(_, member)| member.topics.contains(topic));
-        let mut wanting: Vec<_> = wanting.collect();
-        if wanting.is_empty() {
+        let eligible = subscribers.iter().filter(|(_, member)| member.topics.contains(topic));
+        let mut eligible: Vec<_> = eligible.collect();
+        if eligible.is_empty() {
             continue;
         }
-        wanting.sort_by_key(|(_, member)| &member.sort_key);
-        let members = i32::try_from(wanting.len()).expect("the member count fits in i32");
+        eligible.sort_by_key(|(_, member)| &member.sort_key);
+        let members = i32::try_from(eligible.len()).expect("the member count fits in i32");
         let (least, more) = (partitions / members, partitions % members);
         let mut next = 0;
-        for (index, (id, _)) in (0..).zip(wanting) {
+        for (index, (id, _)) in (0..).zip(eligible) {
             let end = next + least + i32::from(index < more);
             if let Some(target) = targets.get_mut(id) {
                 target.extend((next..end).map(|partition| (*topic, partition)));

@@ -113,11 +113,11 @@ fn check(
     case: usize,
 ) {
     for (topic, partitions) in topics {
-        let wanting = members.values().any(|member| member.topics.contains(topic));
+        let eligible = members.values().any(|member| member.topics.contains(topic));
         for partition in 0..*partitions {
             let at = (*topic, partition);
             let holders = targets.values().filter(|target| target.contains(&at)).count();
-            assert_eq!(holders, usize::from(wanting), "case {case}: {at:?}");
+            assert_eq!(holders, usize::from(eligible), "case {case}: {at:?}");
         }
     }
     for (id, target) in targets {

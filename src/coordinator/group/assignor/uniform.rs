@@ -73,14 +73,14 @@ impl Balancer<'_> {
     }
 
     fn give(&mut self, id: &Arc<str>, partition: (TopicId, i32)) {
-        self.reweigh(id, |target| target.insert(partition));
+        self.edit_target(id, |target| target.insert(partition));
     }
 
     fn take(&mut self, id: &Arc<str>, partition: (TopicId, i32)) {
-        self.reweigh(id, |target| target.remove(&partition));
+        self.edit_target(id, |target| target.remove(&partition));
     }
 
-    fn reweigh(&mut self, id: &Arc<str>, change: impl FnOnce(&mut super::Partitions) -> bool) {
+    fn edit_target(&mut self, id: &Arc<str>, change: impl FnOnce(&mut super::Partitions) -> bool) {
         let target = self.targets.get_mut(id).expect("every member has a target");
         self.by_load.remove(&(target.len(), id.clone()));
         assert!(change(target), "a move changes the target assignment");

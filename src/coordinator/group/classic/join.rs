@@ -52,7 +52,7 @@ impl Groups {
             None => return Err(ErrorCode::UnknownMemberId),
         };
         let limit = usize::try_from(step.ctx.config.group_max_size).unwrap_or(usize::MAX);
-        if !classic.has_room(&join.member, limit) {
+        if !classic.has_capacity(&join.member, limit) {
             return Err(ErrorCode::GroupMaxSizeReached);
         }
         if !classic.accepts(&join.protocol_type, &join.protocols) {
@@ -65,7 +65,7 @@ impl Groups {
     fn make_classic(&mut self, step: &mut Step<'_>, name: &Arc<str>) -> Result<(), ErrorCode> {
         let Some(consumer) = self.consumer(name) else { return Ok(()) };
         let (epoch, records) = (consumer.epoch, consumer.tombstones(name));
-        self.append(step, &Author::nobody(), None, records)?;
+        self.append(step, &Author::none(), None, records)?;
         self.get_or_new(name);
         if let Some(classic) = self.classic_mut(name) {
             // Generation numbers continue from the group epoch.
@@ -132,7 +132,7 @@ impl Groups {
         if repeats {
             let list = leads && classic.state == State::CompletingRebalance;
             let list = if list { classic.joined_members() } else { Vec::new() };
-            let response = classic.joined(id.clone(), list, false);
+            let response = classic.join_response(id.clone(), list, false);
             self.renew_session(step, name, id);
             return step.reply(to, response);
         }
@@ -187,7 +187,7 @@ fn check_shape(step: &Step<'_>, join: &JoinGroupRequest) -> Result<(), ErrorCode
 
 impl ClassicGroup {
     /// Returns whether the member can join without exceeding the maximum group size `limit`.
-    fn has_room(&self, id: &str, limit: usize) -> bool {
+    fn has_capacity(&self, id: &str, limit: usize) -> bool {
         let member = self.members.get(id);
         match self.state {
             State::Empty => true,

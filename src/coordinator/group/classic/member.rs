@@ -79,7 +79,7 @@ impl ClassicMember {
         self.syncing.is_some()
     }
 
-    pub(super) fn speaks(&self, protocol: &str) -> bool {
+    pub(super) fn has_protocol(&self, protocol: &str) -> bool {
         self.protocols.iter().any(|(name, _)| **name == *protocol)
     }
 

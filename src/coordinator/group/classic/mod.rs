@@ -229,7 +229,7 @@ impl ClassicGroup {
     }
 
     /// Returns whether the coordinator currently knows the members' subscribed topics.
-    pub(super) fn tells_its_topics(&self) -> bool {
+    pub(super) fn has_known_topics(&self) -> bool {
         self.is_of_consumers() && self.state == State::Stable
     }
 
@@ -246,7 +246,7 @@ impl ClassicGroup {
     fn common(&self) -> Vec<&Arc<str>> {
         let Some(first) = self.members.values().next() else { return Vec::new() };
         let names = first.protocols.iter().map(|(name, _)| name);
-        names.filter(|name| self.members.values().all(|member| member.speaks(name))).collect()
+        names.filter(|name| self.members.values().all(|member| member.has_protocol(name))).collect()
     }
 
     /// Returns whether a member with this protocol type and these assignors can join the group.

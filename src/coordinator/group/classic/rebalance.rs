@@ -135,7 +135,7 @@ impl Groups {
         let Some(classic) = self.classic(name) else { return };
         let value = Some(classic.value(&BTreeMap::new()));
         let record = alloc::vec![Record::Classic { group: name.clone(), value }];
-        if self.append(step, &Author::nobody(), None, record).is_ok() {
+        if self.append(step, &Author::none(), None, record).is_ok() {
             self.note_group(step, name);
         }
     }
@@ -158,7 +158,7 @@ impl Groups {
             }
         }
         for (to, id, list) in responses {
-            let response = classic.joined(id, list, false);
+            let response = classic.join_response(id, list, false);
             step.reply(to, response);
         }
         for (id, timeout) in sessions {
@@ -206,7 +206,7 @@ impl Groups {
         } else if was_pending {
             self.complete_round_if_all_joined(step, name);
         }
-        self.tidy(name);
+        self.remove_if_unused(name);
     }
 
     /// Removes a member whose session has expired, unless it is waiting for a response.
@@ -259,7 +259,7 @@ impl ClassicGroup {
     }
 
     /// Builds the JoinGroup response for a member of this generation.
-    pub(super) fn joined(
+    pub(super) fn join_response(
         &self,
         id: Arc<str>,
         members: Vec<JoinedMember>,

@@ -33,7 +33,7 @@ impl Groups {
             member.update(join);
         }
         if next.state == State::Stable && next.elect_protocol() == next.protocol {
-            return self.replace_quietly(step, from, name, next, old, id);
+            return self.replace_in_place(step, from, name, next, old, id);
         }
         if let Some(before) = &before {
             // KIP-345: fence the older of two processes with the same instance id.
@@ -44,7 +44,7 @@ impl Groups {
         self.rebalance(step, name);
     }
 
-    fn replace_quietly(
+    fn replace_in_place(
         &mut self,
         step: &mut Step<'_>,
         from: (Requester, &Arc<Request>),
@@ -55,13 +55,13 @@ impl Groups {
     ) {
         let value = Some(next.value(&next.assignments()));
         let record = alloc::vec![Record::Classic { group: name.clone(), value }];
-        match self.append(step, &Author::nobody(), None, record) {
+        match self.append(step, &Author::none(), None, record) {
             Ok(end) => {
                 // KIP-814: the response must identify the member as the leader and make it skip the
                 // assignment.
                 let leads = next.leads(&id);
                 let list = if leads { next.joined_members() } else { Vec::new() };
-                let response = next.joined(id.clone(), list, leads);
+                let response = next.join_response(id.clone(), list, leads);
                 self.swap(step, name, next, old, &id);
                 self.note_group(step, name);
                 step.reply_at(end, from, response);

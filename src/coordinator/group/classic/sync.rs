@@ -35,7 +35,7 @@ impl Groups {
         let leads = classic.leads(id);
         if classic.state == State::Stable {
             let assignment = classic.members.get(id).map(|member| member.assignment.clone());
-            let response = classic.synced(assignment.unwrap_or_default());
+            let response = classic.sync_response(assignment.unwrap_or_default());
             step.reply(to, response);
         }
         let completing = classic.state == State::CompletingRebalance;
@@ -77,7 +77,7 @@ impl Groups {
         }
         let value = Some(classic.value(&assignments));
         let record = alloc::vec![Record::Classic { group: name.clone(), value }];
-        match self.append(step, &Author::nobody(), None, record) {
+        match self.append(step, &Author::none(), None, record) {
             Ok(end) => {
                 let (group, assignments) = (name.clone(), Arc::new(assignments));
                 let waiting = Waiting::Assigned { group, generation, assignments };
@@ -111,7 +111,7 @@ impl Groups {
             }
         }
         for (to, _, assignment) in &responses {
-            let response = classic.synced(assignment.clone());
+            let response = classic.sync_response(assignment.clone());
             step.reply(*to, response);
         }
         for (_, id, _) in &responses {
@@ -181,7 +181,7 @@ impl ClassicGroup {
         }
     }
 
-    fn synced(&self, assignment: Bytes) -> Response {
+    fn sync_response(&self, assignment: Bytes) -> Response {
         Response::SyncGroup(SyncGroupResponse {
             error: ErrorCode::None,
             protocol_type: self.protocol_type.clone(),

@@ -185,8 +185,8 @@ impl<'a> GroupDraft<'a> {
         }
     }
 
-    /// Bumps the group epoch if `anew` is true or a subscribed topic has changed.
-    pub fn renew_epoch(&mut self, anew: bool, image: &Image) {
+    /// Bumps the group epoch if `force` is true or a subscribed topic has changed.
+    pub fn bump_epoch(&mut self, force: bool, image: &Image) {
         let group = self.group();
         let now = found(group.subscribed.keys(), image);
         let same = now.eq(group.topics.iter().map(|(name, topic)| (name, *topic)));
@@ -195,7 +195,7 @@ impl<'a> GroupDraft<'a> {
             let topics = now.map(|(name, topic)| (name.clone(), topic)).collect();
             self.push(ConsumerRecord::Topics(Some(topics)));
         }
-        if anew || !same {
+        if force || !same {
             self.push(ConsumerRecord::Epoch(Some(self.group().epoch + 1)));
         }
     }

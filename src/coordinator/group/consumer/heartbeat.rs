@@ -61,21 +61,21 @@ impl Groups {
     ) -> HeartbeatResult {
         let (name, id) = (&request.group, &request.member);
         let joins = request.member_epoch == 0;
-        let made;
+        let created;
         let (mut records, base) = match self.get(name).map(|group| &group.kind) {
             Some(Kind::Consumer(consumer)) => (Vec::new(), consumer),
             None if joins => {
-                made = ConsumerGroup::default();
-                (Vec::new(), &made)
+                created = ConsumerGroup::default();
+                (Vec::new(), &created)
             }
             Some(Kind::Classic(classic)) if joins => {
                 let (records, consumer) = classic.upgraded(step, name)?;
-                made = consumer;
-                (records, &made)
+                created = consumer;
+                (records, &created)
             }
             Some(Kind::Classic(_)) | None => return Err(ErrorCode::GroupIdNotFound),
         };
-        base.check_room(id, step)?;
+        base.check_capacity(id, step)?;
         let owned = request.owned.as_ref().map(|owned| -> Partitions {
             let each = owned.iter().flat_map(|(topic, list)| list.iter().map(|at| (*topic, *at)));
             each.collect()
@@ -87,7 +87,7 @@ impl Groups {
         draft.admit(Caller { id, instance, epoch, joins, owned })?;
         let change =
             draft.update_member(id, updated_metadata(request, draft.group().members.get(id)))?;
-        draft.renew_epoch(change.assign, step.ctx.image);
+        draft.bump_epoch(change.assign, step.ctx.image);
         let assigns = step.may_assign(name, draft.group()) && draft.renew_target();
         let after = draft.advance(id, change.changed, owned);
         let group = |record| Record::Consumer { group: name.clone(), record };
@@ -163,11 +163,11 @@ impl Step<'_> {
 }
 
 impl ConsumerGroup {
-    pub(super) fn check_room(&self, id: &str, step: &Step<'_>) -> Result<(), ErrorCode> {
+    pub(super) fn check_capacity(&self, id: &str, step: &Step<'_>) -> Result<(), ErrorCode> {
         let limit = usize::try_from(step.ctx.config.group_consumer_max_size);
         let full = limit.is_ok_and(|limit| self.members.len() >= limit);
-        let newcomer = !self.members.contains_key(id);
-        if full && newcomer { Err(ErrorCode::GroupMaxSizeReached) } else { Ok(()) }
+        let is_new = !self.members.contains_key(id);
+        if full && is_new { Err(ErrorCode::GroupMaxSizeReached) } else { Ok(()) }
     }
 }
 
@@ -206,13 +206,13 @@ fn check_shape(request: &ConsumerGroupHeartbeatRequest) -> Result<(), ErrorCode>
     let anonymous = request.group.is_empty() || request.member.is_empty();
     let joins = request.member_epoch == 0;
     let holds = request.owned.as_ref().is_none_or(|owned| !owned.is_empty());
-    let vague = request.rebalance_timeout.is_none() || !subscribes(request) || holds;
+    let is_incomplete = request.rebalance_timeout.is_none() || !subscribes(request) || holds;
     let is_invalid = anonymous
         || blank(&request.instance)
         || blank(&request.rack)
         || request.member_epoch < LEAVE_STATIC_MEMBER_EPOCH
         || (request.member_epoch == LEAVE_STATIC_MEMBER_EPOCH && request.instance.is_none());
-    if is_invalid || (joins && vague) {
+    if is_invalid || (joins && is_incomplete) {
         return Err(ErrorCode::InvalidRequest);
     }
     match &request.assignor {

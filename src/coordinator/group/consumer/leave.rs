@@ -66,7 +66,7 @@ impl Groups {
             return Ok(());
         }
         draft.forget_patterns();
-        draft.renew_epoch(true, step.ctx.image);
+        draft.bump_epoch(true, step.ctx.image);
         self.write_draft(step, name, draft.finish())?;
         for id in ids {
             step.deadlines.cancel(&Timer::Session(name.clone(), id.clone()));
@@ -87,7 +87,7 @@ impl Groups {
         }
         let group = |record| Record::Consumer { group: name.clone(), record };
         let records = records.into_iter().map(group).collect();
-        self.append(step, &Author::nobody(), None, records).map(|_| ())
+        self.append(step, &Author::none(), None, records).map(|_| ())
     }
 
     /// Removes a member whose session has expired or that did not revoke its partitions in time.

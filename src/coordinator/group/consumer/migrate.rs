@@ -91,7 +91,7 @@ impl ClassicGroup {
             if ctx.defects.has(Defect::ForgetKept848) {
                 claimed.owned.clear();
             }
-            let given = embedded::assigned_alone(&member.assignment).ok()?;
+            let given = embedded::assigned_strict(&member.assignment).ok()?;
             let given = given.into_iter().map(|partition| (partition, i32::MAX));
             let kept = claimed.owned.into_iter().map(|partition| (partition, claimed.generation));
             for ((topic, partition), since) in given.chain(kept) {
@@ -161,7 +161,7 @@ impl Groups {
         let mut records = consumer.tombstones(name);
         let value = Some(classic.value(&classic.assignments()));
         records.push(Record::Classic { group: name.clone(), value });
-        let Ok(end) = self.append(step, &Author::nobody(), None, records) else { return };
+        let Ok(end) = self.append(step, &Author::none(), None, records) else { return };
         for (id, member) in &classic.members {
             step.deadlines.cancel(&Timer::Revoke(name.clone(), id.clone()));
             let timer = Timer::Session(name.clone(), id.clone());

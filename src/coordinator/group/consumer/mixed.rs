@@ -58,18 +58,18 @@ impl Groups {
         }
         let needs_id = join.instance.is_none() && join.knows_member_id_required;
         let checked = self.consumer(&join.group).map_or(Ok(()), |consumer| {
-            consumer.check_room(&id, step)?;
+            consumer.check_capacity(&id, step)?;
             let understood = consumer.understands(join);
             if understood { Ok(()) } else { Err(ErrorCode::InconsistentGroupProtocol) }
         });
         if checked.is_ok() && join.member.is_empty() && needs_id {
             return step.reply(from.0, join_error(id, ErrorCode::MemberIdRequired));
         }
-        let result = checked.and_then(|()| self.joined_mixed(step, join, &id));
+        let result = checked.and_then(|()| self.try_join_mixed(step, join, &id));
         self.reply_mixed(step, from, &join.group, result);
     }
 
-    fn joined_mixed(
+    fn try_join_mixed(
         &mut self,
         step: &mut Step<'_>,
         join: &JoinGroupRequest,
@@ -94,7 +94,7 @@ impl Groups {
         let (instance, joins) = (join.instance.as_ref(), join.member.is_empty());
         draft.admit(Caller { id, instance, epoch: None, joins, owned: Some(&owned) })?;
         let change = draft.update_member(id, member_metadata(join, subscription))?;
-        draft.renew_epoch(change.assign, image);
+        draft.bump_epoch(change.assign, image);
         let assigns = step.may_assign(name, draft.group()) && draft.renew_target();
         let after = draft.advance(id, change.changed, Some(&owned));
         let group = |record| Record::Consumer { group: name.clone(), record };
@@ -130,11 +130,11 @@ impl Groups {
         from: (Requester, &Arc<Request>),
         request: &SyncGroupRequest,
     ) {
-        let result = self.synced_mixed(step, request);
+        let result = self.try_sync_mixed(step, request);
         self.reply_mixed(step, from, &request.group, result);
     }
 
-    fn synced_mixed(&self, step: &mut Step<'_>, request: &SyncGroupRequest) -> ResponseResult {
+    fn try_sync_mixed(&self, step: &mut Step<'_>, request: &SyncGroupRequest) -> ResponseResult {
         let (name, id) = (&request.group, &request.member);
         let consumer = self.consumer(name).ok_or(ErrorCode::UnknownMemberId)?;
         let (member, classic) =
@@ -170,12 +170,12 @@ impl Groups {
         from: (Requester, &Arc<Request>),
         request: &HeartbeatRequest,
     ) {
-        let result = self.heard_mixed(step, request);
+        let result = self.try_heartbeat_mixed(step, request);
         let result = result.map(|error| Response::Heartbeat(HeartbeatResponse { error }));
         self.reply_mixed(step, from, &request.group, result);
     }
 
-    fn heard_mixed(
+    fn try_heartbeat_mixed(
         &self,
         step: &mut Step<'_>,
         request: &HeartbeatRequest,

@@ -38,7 +38,7 @@ impl Groups {
             }
         }
         if !draft.is_empty() {
-            draft.renew_epoch(true, image);
+            draft.bump_epoch(true, image);
         }
         // If the append fails, the next refresh retries.
         let _refused = self.write_draft(step, name, draft.finish());

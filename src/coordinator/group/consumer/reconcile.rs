@@ -69,12 +69,12 @@ fn next(
     goal: ReconcileInput<'_>,
     is_free: impl Fn(&(TopicId, i32)) -> bool,
 ) -> CurrentValue {
-    let shall = |partition: &(TopicId, i32)| {
+    let is_target = |partition: &(TopicId, i32)| {
         goal.wants.contains(&partition.0) && goal.target.contains(partition)
     };
     let previous_epoch = current.epoch;
     let (mut assigned, revoking): (Held, Held) =
-        current.assigned.iter().partition(|(partition, _)| shall(partition));
+        current.assigned.iter().partition(|(partition, _)| is_target(partition));
     if !revoking.is_empty() && holds(goal.owned, &revoking) {
         // KIP-1251: the member keeps its epoch while it revokes partitions, so that it can still
         // commit.
@@ -82,7 +82,7 @@ fn next(
         return CurrentValue { epoch, previous_epoch, state, assigned, revoking };
     }
     let mut state = MemberState::Stable;
-    for partition in goal.target.iter().filter(|partition| shall(partition)) {
+    for partition in goal.target.iter().filter(|partition| is_target(partition)) {
         if assigned.contains_key(partition) {
             continue;
         }

@@ -159,12 +159,12 @@ fn offset_fetch_unstable_defect_ignores_pending_offsets() {
 #[test]
 fn empty_group_accepts_only_commits_without_a_generation() {
     let mut rig = Rig::new();
-    let stranger = Committer { generation: 3, ..non_member() };
-    assert_eq!(error(&rig.call(commit(stranger.clone(), 5))), ErrorCode::GroupIdNotFound);
-    assert_eq!(error(&rig.call(stage(stranger, 5))), ErrorCode::IllegalGeneration);
-    let stranger = Committer { generation: 3, member: "x".into(), ..non_member() };
+    let outsider = Committer { generation: 3, ..non_member() };
+    assert_eq!(error(&rig.call(commit(outsider.clone(), 5))), ErrorCode::GroupIdNotFound);
+    assert_eq!(error(&rig.call(stage(outsider, 5))), ErrorCode::IllegalGeneration);
+    let outsider = Committer { generation: 3, member: "x".into(), ..non_member() };
     rig.settle(commit(non_member(), 5));
-    assert_eq!(error(&rig.call(commit(stranger, 6))), ErrorCode::UnknownMemberId);
+    assert_eq!(error(&rig.call(commit(outsider, 6))), ErrorCode::UnknownMemberId);
 }
 
 #[test]

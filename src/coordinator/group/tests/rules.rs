@@ -24,9 +24,9 @@ enum Client {
 }
 
 impl Client {
-    fn new(number: usize, speaks_new: bool) -> Self {
+    fn new(number: usize, uses_kip848: bool) -> Self {
         let id = std::format!("m{number}").into();
-        if speaks_new {
+        if uses_kip848 {
             Client::New(New { id, ..New::default() })
         } else {
             Client::Old(Old::default())
@@ -34,7 +34,7 @@ impl Client {
     }
 
     /// Returns the client's own view of its identity and its partitions.
-    fn belief(&self) -> (Committer, BTreeSet<i32>) {
+    fn client_view(&self) -> (Committer, BTreeSet<i32>) {
         match self {
             Client::Old(old) => {
                 let held = embedded::assigned(old.held.as_deref().unwrap_or_default());
@@ -151,7 +151,7 @@ impl Group {
 
     fn commit(&mut self, by: Option<usize>, offset: i64) {
         let (by, held) =
-            by.map_or((non_member(), BTreeSet::from([0])), |at| self.clients[at].belief());
+            by.map_or((non_member(), BTreeSet::from([0])), |at| self.clients[at].client_view());
         if held.contains(&0) && error(&self.rig.settle(commit(by, offset))).is_ok() {
             self.kept = Some(LastCommit { offset, at: self.rig.now.wall });
         }
@@ -169,7 +169,7 @@ impl Group {
             );
         }
         let mut seen = BTreeSet::new();
-        for (by, held) in self.clients.iter().map(Client::belief) {
+        for (by, held) in self.clients.iter().map(Client::client_view) {
             for partition in held {
                 let taken = self.rig.accepts(&by, &("orders".into(), partition));
                 assert!(
@@ -228,7 +228,8 @@ fn random_actions_keep_one_owner_per_partition_and_retain_offsets() {
             group.step(number);
         }
         group.settle();
-        let held: Vec<i32> = group.clients.iter().flat_map(|client| client.belief().1).collect();
+        let held: Vec<i32> =
+            group.clients.iter().flat_map(|client| client.client_view().1).collect();
         let all: BTreeSet<i32> = held.iter().copied().collect();
         assert_eq!((held.len(), all.len()), (4, 4), "seed {seed}");
     }

@@ -36,7 +36,7 @@ fn timeout_abort_bumps_the_epoch_once_for_either_version() {
     for version in [TransactionVersion::V1, TransactionVersion::V2] {
         let mut rig = Rig::new();
         rig.config.producer_epoch_max = 100;
-        rig.bring_to(TransactionState::Ongoing);
+        rig.drive_to(TransactionState::Ongoing);
         rig.settle(end(rig.session(), true, version));
         rig.deliver();
         rig.commit();

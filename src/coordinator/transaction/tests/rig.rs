@@ -71,7 +71,7 @@ impl Rig {
 
     pub fn in_state(state: TransactionState) -> Self {
         let mut rig = Rig::new();
-        rig.bring_to(state);
+        rig.drive_to(state);
         rig
     }
 
@@ -179,7 +179,7 @@ impl Rig {
     }
 
     /// Drives the transactional id to `state`, with producer id 1001.
-    pub fn bring_to(&mut self, state: TransactionState) {
+    pub fn drive_to(&mut self, state: TransactionState) {
         use TransactionState::{CompleteAbort, CompleteCommit, Empty, Ongoing, PrepareCommit};
         self.settle(init(None));
         let commit = matches!(state, PrepareCommit | CompleteCommit);

@@ -80,7 +80,7 @@ fn describe(script: &Script<Producer>) -> String {
     let transaction = script.machine.transaction.as_ref().expect("the producer is transactional");
     let epoch = transaction.session.map_or(-1, |session| session.epoch.0);
     let mut line = format!("{:?}, epoch {epoch}", transaction.state);
-    if transaction.spoilt {
+    if transaction.needs_epoch_bump {
         line.push_str(", needs new epoch");
     }
     for (call, outcome) in &script.returned {

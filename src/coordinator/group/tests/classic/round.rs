@@ -4,11 +4,11 @@ use crate::event::GroupMemberNote;
 #[test]
 fn new_client_gets_its_member_id_first_and_old_client_joins_directly() {
     let mut rig = Rig::new();
-    let knowing = JoinGroupRequest { knows_member_id_required: true, ..join_request("") };
-    let response = join_response(Some(rig.call(Request::JoinGroup(knowing.clone()))));
+    let with_id_required = JoinGroupRequest { knows_member_id_required: true, ..join_request("") };
+    let response = join_response(Some(rig.call(Request::JoinGroup(with_id_required.clone()))));
     assert_eq!(response.error, ErrorCode::MemberIdRequired);
     assert_eq!(&*response.member, "c-00000005-00000001-00000001");
-    let second = JoinGroupRequest { member: response.member.clone(), ..knowing };
+    let second = JoinGroupRequest { member: response.member.clone(), ..with_id_required };
     let sent = [rig.send(Request::JoinGroup(second)), rig.send(join(""))];
     rig.pass(FIRST_ROUND);
     let responses = sent.map(|sent| join_response(rig.response(sent)));
@@ -73,13 +73,13 @@ fn only_the_leader_gets_the_member_list_and_assignments_wait_for_the_commit() {
 #[test]
 fn new_member_triggers_a_rebalance() {
     let (mut rig, ids) = stable(2);
-    let newcomer = rig.send(join(""));
+    let new_member = rig.send(join(""));
     assert_eq!(error(&rig.call(heartbeat(&ids[0], 1))), ErrorCode::RebalanceInProgress);
     let again = [rig.send(join(&ids[0])), rig.send(join(&ids[1]))];
     for sent in again {
         assert_eq!(join_response(rig.response(sent)).generation, 2);
     }
-    assert_eq!(join_response(rig.response(newcomer)).generation, 2);
+    assert_eq!(join_response(rig.response(new_member)).generation, 2);
     assert_eq!(error(&rig.call(heartbeat(&ids[0], 1))), ErrorCode::IllegalGeneration);
     assert_eq!(error(&rig.call(heartbeat(&ids[0], 2))), ErrorCode::None);
 }
@@ -87,14 +87,14 @@ fn new_member_triggers_a_rebalance() {
 #[test]
 fn member_that_does_not_rejoin_in_time_is_removed() {
     let (mut rig, ids) = stable(2);
-    let newcomer = rig.send(join(""));
+    let new_member = rig.send(join(""));
     let again = rig.send(join(&ids[0]));
     let heartbeats = REBALANCE.as_secs() / 5;
     for _ in 0..heartbeats {
         rig.pass(Duration::from_secs(5));
         rig.send(heartbeat(&ids[1], 1));
     }
-    assert_eq!(join_response(rig.response(newcomer)).generation, 2);
+    assert_eq!(join_response(rig.response(new_member)).generation, 2);
     let leader = join_response(rig.response(again));
     assert_eq!((leader.leader == ids[0], leader.members.len()), (true, 2));
     assert_eq!(error(&rig.call(heartbeat(&ids[1], 1))), ErrorCode::UnknownMemberId);
@@ -229,10 +229,10 @@ fn members_survive_failover() {
     assert_eq!(error(&rig.call(heartbeat(&ids[1], 1))), ErrorCode::None);
     assert_eq!(error(&rig.settle(commit(member(&ids[1], 1), 5))), ErrorCode::None);
     // The new coordinator generates member ids that were not used before.
-    let newcomer = rig.send(join(""));
+    let new_member = rig.send(join(""));
     let again = [rig.send(join(&ids[0])), rig.send(join(&ids[1]))];
     let _ = again.map(|sent| join_response(rig.response(sent)));
-    assert_eq!(&*join_response(rig.response(newcomer)).member, "c-00000005-00000002-00000001");
+    assert_eq!(&*join_response(rig.response(new_member)).member, "c-00000005-00000002-00000001");
 }
 
 #[test]
@@ -277,8 +277,8 @@ fn a_group_in_use_is_not_deleted() {
 fn join_without_a_common_protocol_is_rejected_without_a_rebalance() {
     let (mut rig, ids) = stable(1);
     let protocols = alloc::vec![("sticky".into(), subscription(&["orders"]))];
-    let stranger = JoinGroupRequest { protocols, ..join_request("") };
-    let refused = rig.call(Request::JoinGroup(stranger));
+    let outsider = JoinGroupRequest { protocols, ..join_request("") };
+    let refused = rig.call(Request::JoinGroup(outsider));
     assert_eq!(error(&refused), ErrorCode::InconsistentGroupProtocol);
     assert_eq!(error(&rig.call(heartbeat(&ids[0], 1))), ErrorCode::None);
     let short = JoinGroupRequest { session_timeout: Duration::from_secs(1), ..join_request("") };
@@ -304,8 +304,8 @@ fn common_protocol_with_the_most_votes_wins() {
 #[test]
 fn pending_member_id_expires_after_the_session_timeout() {
     let mut rig = Rig::new();
-    let knowing = JoinGroupRequest { knows_member_id_required: true, ..join_request("") };
-    let response = join_response(Some(rig.call(Request::JoinGroup(knowing))));
+    let with_id_required = JoinGroupRequest { knows_member_id_required: true, ..join_request("") };
+    let response = join_response(Some(rig.call(Request::JoinGroup(with_id_required))));
     assert_eq!(&*state(&mut rig), "Empty");
     rig.pass(SESSION);
     assert_eq!(described(&mut rig).error, ErrorCode::GroupIdNotFound);

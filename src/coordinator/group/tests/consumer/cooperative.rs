@@ -38,7 +38,7 @@ impl Cooperative {
         };
         let Some(response) = rig.response(number) else { return };
         self.waits = None;
-        self.heard(error(&response));
+        self.on_heartbeat(error(&response));
         if let Response::JoinGroup(response) = response {
             self.on_join(rig, &response);
         } else if let Response::SyncGroup(response) = response
@@ -53,7 +53,7 @@ impl Cooperative {
         }
     }
 
-    fn heard(&mut self, error: ErrorCode) {
+    fn on_heartbeat(&mut self, error: ErrorCode) {
         let has_lost_id = matches!(error, ErrorCode::UnknownMemberId | ErrorCode::FencedInstanceId);
         if has_lost_id {
             self.id = Arc::default();

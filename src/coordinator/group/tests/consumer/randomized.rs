@@ -69,7 +69,7 @@ impl RandomGroup {
     fn step(&mut self) {
         let at = self.rng.index(self.clients.len() + self.others.len());
         match self.rng.below(10) {
-            die if at >= self.clients.len() => self.drive(at - self.clients.len(), die == 0),
+            roll if at >= self.clients.len() => self.drive(at - self.clients.len(), roll == 0),
             0 if self.clients[at].epoch > 0 => {
                 self.clients[at] = Client::default();
                 self.rig.heartbeat(quiet(&std::format!("m{at}"), -1));
