@@ -40,6 +40,12 @@ pub mod shard {
 /// The connection and correlation id of a request that awaits a response.
 pub type Requester = (ConnId, CorrelationId);
 
+/// The client request that is being handled.
+struct ClientRequest<'a> {
+    to: Requester,
+    request: &'a Arc<Request>,
+}
+
 pub(crate) fn respond((to, correlation): Requester, response: Response, out: &mut Effects) {
     out.push(Effect::Respond { to, correlation, response: Arc::new(response) });
 }

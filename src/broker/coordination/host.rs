@@ -266,7 +266,8 @@ impl<C: Coordinator> Host<C> {
         &mut self,
         ctx: &Context<'_>,
         writer: &mut Writer<'_>,
-        (marker, offset): (&Bytes, Offset),
+        marker: &Bytes,
+        offset: Offset,
         out: &mut Effects,
     ) {
         let id = writer.replica.id();

@@ -310,14 +310,15 @@ impl Coordinators {
         &mut self,
         resources: &mut Resources<'_>,
         id: PartitionId,
-        marker: (&Bytes, Offset),
+        marker: &Bytes,
+        offset: Offset,
         out: &mut Effects,
     ) {
         let Some((kind, ctx, mut writer)) = resources.at(id) else { return };
         match kind {
-            CoordinatorKind::Group => self.groups.marker(&ctx, &mut writer, marker, out),
+            CoordinatorKind::Group => self.groups.marker(&ctx, &mut writer, marker, offset, out),
             CoordinatorKind::Transaction => {
-                self.transactions.marker(&ctx, &mut writer, marker, out);
+                self.transactions.marker(&ctx, &mut writer, marker, offset, out);
             }
         }
     }

@@ -8,7 +8,7 @@ use super::groups::{Groups, Kind};
 use super::record::{OffsetValue, Partitions, Record};
 use super::response::Producer;
 use super::{Author, Step};
-use crate::coordinator::Requester;
+use crate::coordinator::{ClientRequest, Requester};
 use crate::defect::Defect;
 use crate::error::ErrorCode;
 use crate::ids::{TopicId, TopicName, TopicRef};
@@ -29,14 +29,15 @@ impl Groups {
         to: Requester,
         request: &Arc<Request>,
     ) -> bool {
+        let call = &ClientRequest { to, request };
         if let Request::OffsetCommit(commit) = &**request {
-            self.offset_commit(step, (to, request), commit);
+            self.offset_commit(step, call, commit);
         } else if let Request::TxnOffsetCommit(commit) = &**request {
-            self.txn_offset_commit(step, (to, request), commit);
+            self.txn_offset_commit(step, call, commit);
         } else if let Request::OffsetDelete(delete) = &**request {
-            self.offset_delete(step, (to, request), delete);
+            self.offset_delete(step, call, delete);
         } else if let Request::DeleteGroups(delete) = &**request {
-            self.delete_groups(step, (to, request), delete);
+            self.delete_groups(step, call, delete);
         } else {
             return false;
         }
@@ -46,7 +47,7 @@ impl Groups {
     fn offset_commit(
         &mut self,
         step: &mut Step<'_>,
-        (to, request): (Requester, &Arc<Request>),
+        call: &ClientRequest<'_>,
         commit: &OffsetCommitRequest,
     ) {
         let by = &commit.committer;
@@ -58,15 +59,15 @@ impl Groups {
             self.check_commit(by, false, || found(step.ctx.image, &commit.partitions))
         };
         if let Err(error) = allowed {
-            return step.refuse(to, request, error);
+            return step.refuse(call.to, call.request, error);
         }
         self.renew_session(step, &by.group, &by.member);
         match self.store(step, by, None, &commit.partitions) {
             Ok((end, partitions)) => {
                 let response = Response::OffsetCommit(OffsetCommitResponse { partitions });
-                step.reply_at(end, (to, request), response);
+                step.reply_at(end, call, response);
             }
-            Err(error) => step.refuse(to, request, error),
+            Err(error) => step.refuse(call.to, call.request, error),
         }
     }
 
@@ -75,7 +76,7 @@ impl Groups {
     fn txn_offset_commit(
         &mut self,
         step: &mut Step<'_>,
-        (to, request): (Requester, &Arc<Request>),
+        call: &ClientRequest<'_>,
         commit: &TxnOffsetCommitRequest,
     ) {
         let by = &commit.committer;
@@ -90,16 +91,16 @@ impl Groups {
             // TxnOffsetCommit has no error codes for a stale member epoch or a missing group.
             let new = matches!(error, ErrorCode::StaleMemberEpoch | ErrorCode::GroupIdNotFound);
             let error = if new { ErrorCode::IllegalGeneration } else { error };
-            return step.refuse(to, request, error);
+            return step.refuse(call.to, call.request, error);
         }
         // The member's session is not renewed, because the request comes from the producer.
         let producer = (commit.producer_id, commit.producer_epoch);
         match self.store(step, by, Some(producer), &commit.partitions) {
             Ok((end, partitions)) => {
                 let response = Response::TxnOffsetCommit(TxnOffsetCommitResponse { partitions });
-                step.reply_at(end, (to, request), response);
+                step.reply_at(end, call, response);
             }
-            Err(error) => step.refuse(to, request, error),
+            Err(error) => step.refuse(call.to, call.request, error),
         }
     }
 

@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 
 use super::groups::Groups;
 use super::{Step, classic, consumer, fetch};
-use crate::coordinator::Requester;
+use crate::coordinator::{ClientRequest, Requester};
 use crate::ids::Offset;
 use crate::message::{Request, Response};
 
@@ -35,7 +35,7 @@ impl Groups {
         } else {
             return false;
         };
-        step.reply_at(end, (to, request), response);
+        step.reply_at(end, &ClientRequest { to, request }, response);
         true
     }
 }

@@ -9,24 +9,24 @@ use super::groups::{Group, Groups, Kind};
 use super::offsets::Partition;
 use super::record::Record;
 use super::{Author, Step};
-use crate::coordinator::Requester;
+use crate::coordinator::ClientRequest;
 use crate::error::ErrorCode;
 use crate::ids::TopicRef;
+use crate::message::Response;
 use crate::message::commit::{OffsetDeleteRequest, OffsetDeleteResponse};
 use crate::message::group::{DeleteGroupsRequest, DeleteGroupsResponse};
-use crate::message::{Request, Response};
 
 impl Groups {
     pub(super) fn offset_delete(
         &mut self,
         step: &mut Step<'_>,
-        (to, request): (Requester, &Arc<Request>),
+        call: &ClientRequest<'_>,
         delete: &OffsetDeleteRequest,
     ) {
         let group = match self.get(&delete.group) {
             Some(group) if group.may_lose_offsets() => group,
-            Some(_) => return step.refuse(to, request, ErrorCode::NonEmptyGroup),
-            None => return step.refuse(to, request, ErrorCode::GroupIdNotFound),
+            Some(_) => return step.refuse(call.to, call.request, ErrorCode::NonEmptyGroup),
+            None => return step.refuse(call.to, call.request, ErrorCode::GroupIdNotFound),
         };
         let mut records = Vec::new();
         let mut partitions = Vec::new();
@@ -51,23 +51,23 @@ impl Groups {
         if !records.is_empty() {
             match self.append(step, &Author::none(), None, records) {
                 Ok(appended) => end = appended,
-                Err(error) => return step.refuse(to, request, error),
+                Err(error) => return step.refuse(call.to, call.request, error),
             }
         }
         let response = OffsetDeleteResponse { error: ErrorCode::None, partitions };
-        step.reply_at(end, (to, request), Response::OffsetDelete(response));
+        step.reply_at(end, call, Response::OffsetDelete(response));
     }
 
     pub(super) fn delete_groups(
         &mut self,
         step: &mut Step<'_>,
-        from: (Requester, &Arc<Request>),
+        call: &ClientRequest<'_>,
         request: &DeleteGroupsRequest,
     ) {
         let delete = |name: &Arc<str>| (name.clone(), self.delete_group(step, name));
         let groups: Vec<_> = request.groups.iter().map(delete).collect();
         let response = Response::DeleteGroups(DeleteGroupsResponse { groups });
-        step.reply_at(step.log.end(), from, response);
+        step.reply_at(step.log.end(), call, response);
     }
 
     fn delete_group(&mut self, step: &mut Step<'_>, name: &Arc<str>) -> ErrorCode {

@@ -8,7 +8,7 @@ use super::deadlines::Timer;
 use super::groups::{Groups, Kind};
 use super::log::CoordinatorLog;
 use super::waiting::Waiting;
-use crate::coordinator::Requester;
+use crate::coordinator::{ClientRequest, Requester};
 use crate::error::ErrorCode;
 use crate::ids::{Offset, ProducerEpoch, ProducerId};
 use crate::machine::{Effect, Effects};
@@ -32,18 +32,13 @@ impl Step<'_> {
     }
 
     /// Sends the response once all records below `end` are committed.
-    pub(super) fn reply_at(
-        &mut self,
-        end: Offset,
-        (to, request): (Requester, &Arc<Request>),
-        response: Response,
-    ) {
+    pub(super) fn reply_at(&mut self, end: Offset, call: &ClientRequest<'_>, response: Response) {
         if end <= self.log.high_watermark() {
-            self.reply(to, response);
+            self.reply(call.to, response);
             return;
         }
-        let (request, response) = (Arc::clone(request), Arc::new(response));
-        let number = self.log.wait(end, Waiting::Answer { to, request, response });
+        let (request, response) = (Arc::clone(call.request), Arc::new(response));
+        let number = self.log.wait(end, Waiting::Answer { to: call.to, request, response });
         self.limit_wait(end, number);
     }
 

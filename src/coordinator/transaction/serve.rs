@@ -9,7 +9,9 @@ use crate::coordinator::transaction::decide::{
 };
 use crate::coordinator::transaction::entry::Entry;
 use crate::coordinator::transaction::pending::Waiting;
-use crate::coordinator::{Context, Journal, Requester, pattern, refuse, respond, shard_of};
+use crate::coordinator::{
+    ClientRequest, Context, Journal, Requester, pattern, refuse, respond, shard_of,
+};
 use crate::defect::Defect;
 use crate::error::ErrorCode;
 use crate::event::TransactionState;
@@ -24,12 +26,6 @@ use crate::message::transaction::{
 };
 use crate::message::{Request, Response};
 use crate::time::{Duration, Timestamp};
-
-/// The client request that is being handled.
-struct ClientRequest<'a> {
-    to: Requester,
-    request: &'a Arc<Request>,
-}
 
 impl TransactionCoordinator {
     pub(super) fn serve(

@@ -4,9 +4,9 @@
 use alloc::sync::Arc;
 
 use super::{ClassicGroup, State};
-use crate::coordinator::Requester;
 use crate::coordinator::group::Step;
 use crate::coordinator::group::groups::Groups;
+use crate::coordinator::{ClientRequest, Requester};
 use crate::error::ErrorCode;
 use crate::message::group::{HeartbeatRequest, HeartbeatResponse};
 use crate::message::{Request, Response};
@@ -18,24 +18,24 @@ impl Groups {
         to: Requester,
         request: &Arc<Request>,
     ) -> bool {
-        let from = (to, request);
+        let call = &ClientRequest { to, request };
         if let Request::JoinGroup(join) = &**request {
-            self.join(step, from, join);
+            self.join(step, call, join);
         } else if let Request::SyncGroup(sync) = &**request {
             if self.is_mixed(&sync.group) {
-                self.sync_mixed(step, from, sync);
+                self.sync_mixed(step, call, sync);
             } else {
-                self.sync(step, from, sync);
+                self.sync(step, call, sync);
             }
         } else if let Request::Heartbeat(heartbeat) = &**request {
             if self.is_mixed(&heartbeat.group) {
-                self.heartbeat_mixed(step, from, heartbeat);
+                self.heartbeat_mixed(step, call, heartbeat);
             } else {
                 self.heartbeat(step, to, heartbeat);
             }
         } else if let Request::LeaveGroup(leave) = &**request {
             if self.is_mixed(&leave.group) {
-                self.leave_mixed(step, from, leave);
+                self.leave_mixed(step, call, leave);
             } else {
                 self.leave(step, to, leave);
             }

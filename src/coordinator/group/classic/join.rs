@@ -4,13 +4,12 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{ClassicGroup, ClassicMember, State};
-use crate::coordinator::Requester;
 use crate::coordinator::group::deadlines::Timer;
 use crate::coordinator::group::groups::Groups;
 use crate::coordinator::group::response::join_error;
 use crate::coordinator::group::{Author, Step};
+use crate::coordinator::{ClientRequest, Requester};
 use crate::error::ErrorCode;
-use crate::message::Request;
 use crate::message::group::JoinGroupRequest;
 use crate::time::Duration;
 
@@ -23,23 +22,23 @@ impl Groups {
     pub(super) fn join(
         &mut self,
         step: &mut Step<'_>,
-        from: (Requester, &Arc<Request>),
+        call: &ClientRequest<'_>,
         join: &JoinGroupRequest,
     ) {
         if let Err(error) = check_shape(step, join) {
-            return step.refuse(from.0, from.1, error);
+            return step.refuse(call.to, call.request, error);
         }
         if self.is_mixed(&join.group) {
-            return self.join_mixed(step, from, join);
+            return self.join_mixed(step, call, join);
         }
         let checked = self.check_join(step, join);
         if let Err(error) = checked.and_then(|()| self.make_classic(step, &join.group)) {
-            return step.refuse(from.0, from.1, error);
+            return step.refuse(call.to, call.request, error);
         }
         if join.member.is_empty() {
-            self.join_new(step, from, join);
+            self.join_new(step, call, join);
         } else {
-            self.join_known(step, from, join);
+            self.join_known(step, call, join);
         }
         self.complete_round_if_all_joined(step, &join.group);
     }
@@ -74,20 +73,15 @@ impl Groups {
         Ok(())
     }
 
-    fn join_new(
-        &mut self,
-        step: &mut Step<'_>,
-        (to, request): (Requester, &Arc<Request>),
-        join: &JoinGroupRequest,
-    ) {
+    fn join_new(&mut self, step: &mut Step<'_>, call: &ClientRequest<'_>, join: &JoinGroupRequest) {
         let name = &join.group;
         let prefix = join.instance.as_ref().unwrap_or(&join.client_id);
         let id = step.log.make_member_id(prefix);
         if let Some(instance) = &join.instance {
             let statics = self.classic(name).map(|classic| &classic.statics);
             match statics.and_then(|statics| statics.get(instance)).cloned() {
-                Some(old) => self.replace(step, (to, request), join, &old, id),
-                None => self.add(step, to, join, id),
+                Some(old) => self.replace(step, call, join, &old, id),
+                None => self.add(step, call.to, join, id),
             }
         } else if join.knows_member_id_required {
             // KIP-394: the client first receives a member id, and then joins with it in a second
@@ -98,27 +92,27 @@ impl Groups {
             }
             let timer = Timer::Session(name.clone(), id.clone());
             step.deadlines.set(timer, step.now() + join.session_timeout);
-            step.reply(to, join_error(id, ErrorCode::MemberIdRequired));
+            step.reply(call.to, join_error(id, ErrorCode::MemberIdRequired));
         } else {
-            self.add(step, to, join, id);
+            self.add(step, call.to, join, id);
         }
     }
 
     fn join_known(
         &mut self,
         step: &mut Step<'_>,
-        (to, request): (Requester, &Arc<Request>),
+        call: &ClientRequest<'_>,
         join: &JoinGroupRequest,
     ) {
         let (name, id) = (&join.group, &join.member);
         let Some(classic) = self.classic(name) else {
-            return step.refuse(to, request, ErrorCode::UnknownMemberId);
+            return step.refuse(call.to, call.request, ErrorCode::UnknownMemberId);
         };
         if classic.pending.contains(id) && join.instance.is_none() {
-            return self.add(step, to, join, id.clone());
+            return self.add(step, call.to, join, id.clone());
         }
         if let Err(error) = classic.check_member(id, join.instance.as_deref()) {
-            return step.refuse(to, request, error);
+            return step.refuse(call.to, call.request, error);
         }
         let leads = classic.leads(id);
         let same = classic.members.get(id).is_some_and(|old| old.protocols == join.protocols);
@@ -134,9 +128,9 @@ impl Groups {
             let list = if list { classic.joined_members() } else { Vec::new() };
             let response = classic.join_response(id.clone(), list, false);
             self.renew_session(step, name, id);
-            return step.reply(to, response);
+            return step.reply(call.to, response);
         }
-        self.update(step, to, join, id);
+        self.update(step, call.to, join, id);
         self.rebalance(step, name);
     }
 

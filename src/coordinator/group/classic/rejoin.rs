@@ -4,13 +4,12 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{ClassicGroup, ClassicMember, State};
-use crate::coordinator::Requester;
+use crate::coordinator::ClientRequest;
 use crate::coordinator::group::deadlines::Timer;
 use crate::coordinator::group::groups::Groups;
 use crate::coordinator::group::record::Record;
 use crate::coordinator::group::{Author, Step};
 use crate::error::ErrorCode;
-use crate::message::Request;
 use crate::message::group::JoinGroupRequest;
 
 impl Groups {
@@ -20,7 +19,7 @@ impl Groups {
     pub(super) fn replace(
         &mut self,
         step: &mut Step<'_>,
-        from: (Requester, &Arc<Request>),
+        call: &ClientRequest<'_>,
         join: &JoinGroupRequest,
         old: &Arc<str>,
         id: Arc<str>,
@@ -33,21 +32,21 @@ impl Groups {
             member.update(join);
         }
         if next.state == State::Stable && next.elect_protocol() == next.protocol {
-            return self.replace_in_place(step, from, name, next, old, id);
+            return self.replace_in_place(step, call, name, next, old, id);
         }
         if let Some(before) = &before {
             // KIP-345: fence the older of two processes with the same instance id.
             step.fail_requests(old, before, ErrorCode::FencedInstanceId);
         }
         self.swap(step, name, next, old, &id);
-        self.update(step, from.0, join, &id);
+        self.update(step, call.to, join, &id);
         self.rebalance(step, name);
     }
 
     fn replace_in_place(
         &mut self,
         step: &mut Step<'_>,
-        from: (Requester, &Arc<Request>),
+        call: &ClientRequest<'_>,
         name: &Arc<str>,
         next: ClassicGroup,
         old: &Arc<str>,
@@ -64,9 +63,9 @@ impl Groups {
                 let response = next.join_response(id.clone(), list, leads);
                 self.swap(step, name, next, old, &id);
                 self.note_group(step, name);
-                step.reply_at(end, from, response);
+                step.reply_at(end, call, response);
             }
-            Err(error) => step.refuse(from.0, from.1, error),
+            Err(error) => step.refuse(call.to, call.request, error),
         }
     }
 

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::{ClassicGroup, ClassicMember, State};
-use crate::coordinator::Requester;
+use crate::coordinator::ClientRequest;
 use crate::coordinator::group::deadlines::Timer;
 use crate::coordinator::group::groups::Groups;
 use crate::coordinator::group::record::Record;
@@ -15,14 +15,14 @@ use crate::coordinator::group::response::sync_error;
 use crate::coordinator::group::waiting::Waiting;
 use crate::coordinator::group::{Author, Step};
 use crate::error::ErrorCode;
+use crate::message::Response;
 use crate::message::group::{SyncGroupRequest, SyncGroupResponse};
-use crate::message::{Request, Response};
 
 impl Groups {
     pub(super) fn sync(
         &mut self,
         step: &mut Step<'_>,
-        (to, request): (Requester, &Arc<Request>),
+        call: &ClientRequest<'_>,
         sync: &SyncGroupRequest,
     ) {
         let (name, id) = (&sync.group, &sync.member);
@@ -30,20 +30,20 @@ impl Groups {
         let classic = classic.and_then(|classic| classic.check_sync(sync).map(|()| classic));
         let classic = match classic {
             Ok(classic) => classic,
-            Err(error) => return step.refuse(to, request, error),
+            Err(error) => return step.refuse(call.to, call.request, error),
         };
         let leads = classic.leads(id);
         if classic.state == State::Stable {
             let assignment = classic.members.get(id).map(|member| member.assignment.clone());
             let response = classic.sync_response(assignment.unwrap_or_default());
-            step.reply(to, response);
+            step.reply(call.to, response);
         }
         let completing = classic.state == State::CompletingRebalance;
         if let Some(member) = classic.members.get_mut(id) {
             member.synced = true;
             if completing
-                && let Some(before) = member.syncing.replace(to)
-                && before != to
+                && let Some(before) = member.syncing.replace(call.to)
+                && before != call.to
             {
                 step.reply(before, sync_error(ErrorCode::RebalanceInProgress));
             }

@@ -6,12 +6,12 @@ use alloc::vec::Vec;
 
 use super::draft::{Caller, GroupDraft};
 use super::{ConsumerGroup, ConsumerMember, LEAVE_STATIC_MEMBER_EPOCH, Partitions};
-use crate::coordinator::Requester;
 use crate::coordinator::group::assignor;
 use crate::coordinator::group::deadlines::Timer;
 use crate::coordinator::group::groups::{Groups, Kind};
 use crate::coordinator::group::record::{CurrentValue, MemberState, MemberValue, Record, by_topic};
 use crate::coordinator::group::{Author, Step};
+use crate::coordinator::{ClientRequest, Requester};
 use crate::error::ErrorCode;
 use crate::message::consumer_group::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
@@ -28,14 +28,14 @@ impl Groups {
         request: &Arc<Request>,
     ) -> bool {
         let Request::ConsumerGroupHeartbeat(heartbeat) = &**request else { return false };
-        self.consumer_heartbeat(step, (to, request), heartbeat);
+        self.consumer_heartbeat(step, &ClientRequest { to, request }, heartbeat);
         true
     }
 
     fn consumer_heartbeat(
         &mut self,
         step: &mut Step<'_>,
-        (to, request): (Requester, &Arc<Request>),
+        call: &ClientRequest<'_>,
         heartbeat: &ConsumerGroupHeartbeatRequest,
     ) {
         let result = check_shape(heartbeat).and_then(|()| {
@@ -48,9 +48,9 @@ impl Groups {
         match result {
             Ok(response) => {
                 let response = Response::ConsumerGroupHeartbeat(response);
-                step.reply_at(self.end_of(step, &heartbeat.group), (to, request), response);
+                step.reply_at(self.end_of(step, &heartbeat.group), call, response);
             }
-            Err(error) => step.refuse(to, request, error),
+            Err(error) => step.refuse(call.to, call.request, error),
         }
     }
 

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use super::draft::{Caller, GroupDraft};
 use super::{ConsumerGroup, ConsumerMember, Partitions};
-use crate::coordinator::Requester;
+use crate::coordinator::ClientRequest;
 use crate::coordinator::group::deadlines::Timer;
 use crate::coordinator::group::embedded::{self, CONSUMER};
 use crate::coordinator::group::groups::Groups;
@@ -16,11 +16,11 @@ use crate::coordinator::group::response::join_error;
 use crate::coordinator::group::{Author, Step};
 use crate::error::ErrorCode;
 use crate::ids::{TopicId, TopicName};
+use crate::message::Response;
 use crate::message::group::{
     HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest,
     LeaveGroupResponse, LeavingMember, SyncGroupRequest, SyncGroupResponse,
 };
-use crate::message::{Request, Response};
 use crate::metadata::Image;
 use crate::time::Duration;
 
@@ -36,20 +36,20 @@ impl Groups {
     fn reply_mixed(
         &self,
         step: &mut Step<'_>,
-        from: (Requester, &Arc<Request>),
+        call: &ClientRequest<'_>,
         group: &str,
         result: ResponseResult,
     ) {
         match result {
-            Ok(response) => step.reply_at(self.end_of(step, group), from, response),
-            Err(error) => step.refuse(from.0, from.1, error),
+            Ok(response) => step.reply_at(self.end_of(step, group), call, response),
+            Err(error) => step.refuse(call.to, call.request, error),
         }
     }
 
     pub(in crate::coordinator::group) fn join_mixed(
         &mut self,
         step: &mut Step<'_>,
-        from: (Requester, &Arc<Request>),
+        call: &ClientRequest<'_>,
         join: &JoinGroupRequest,
     ) {
         let mut id = join.member.clone();
@@ -63,10 +63,10 @@ impl Groups {
             if understood { Ok(()) } else { Err(ErrorCode::InconsistentGroupProtocol) }
         });
         if checked.is_ok() && join.member.is_empty() && needs_id {
-            return step.reply(from.0, join_error(id, ErrorCode::MemberIdRequired));
+            return step.reply(call.to, join_error(id, ErrorCode::MemberIdRequired));
         }
         let result = checked.and_then(|()| self.try_join_mixed(step, join, &id));
-        self.reply_mixed(step, from, &join.group, result);
+        self.reply_mixed(step, call, &join.group, result);
     }
 
     fn try_join_mixed(
@@ -127,11 +127,11 @@ impl Groups {
     pub(in crate::coordinator::group) fn sync_mixed(
         &self,
         step: &mut Step<'_>,
-        from: (Requester, &Arc<Request>),
+        call: &ClientRequest<'_>,
         request: &SyncGroupRequest,
     ) {
         let result = self.try_sync_mixed(step, request);
-        self.reply_mixed(step, from, &request.group, result);
+        self.reply_mixed(step, call, &request.group, result);
     }
 
     fn try_sync_mixed(&self, step: &mut Step<'_>, request: &SyncGroupRequest) -> ResponseResult {
@@ -167,12 +167,12 @@ impl Groups {
     pub(in crate::coordinator::group) fn heartbeat_mixed(
         &self,
         step: &mut Step<'_>,
-        from: (Requester, &Arc<Request>),
+        call: &ClientRequest<'_>,
         request: &HeartbeatRequest,
     ) {
         let result = self.try_heartbeat_mixed(step, request);
         let result = result.map(|error| Response::Heartbeat(HeartbeatResponse { error }));
-        self.reply_mixed(step, from, &request.group, result);
+        self.reply_mixed(step, call, &request.group, result);
     }
 
     fn try_heartbeat_mixed(
@@ -197,7 +197,7 @@ impl Groups {
     pub(in crate::coordinator::group) fn leave_mixed(
         &mut self,
         step: &mut Step<'_>,
-        from: (Requester, &Arc<Request>),
+        call: &ClientRequest<'_>,
         request: &LeaveGroupRequest,
     ) {
         let Some(consumer) = self.consumer(&request.group) else { return };
@@ -216,7 +216,7 @@ impl Groups {
         let response = LeaveGroupResponse { error: ErrorCode::None, members };
         let result = self.fence(step, &request.group, &leavers);
         let result = result.map(|()| Response::LeaveGroup(response));
-        self.reply_mixed(step, from, &request.group, result);
+        self.reply_mixed(step, call, &request.group, result);
     }
 }
 
