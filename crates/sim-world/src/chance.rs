@@ -80,15 +80,15 @@ impl ChanceEntries {
     fn next(&mut self, subject: Subject) -> (DecisionId, Option<Chance>) {
         let number = self.counts.entry(subject).or_default();
         *number += 1;
-        let occasion = DecisionId { subject, number: *number };
-        let chance = self.recorded.as_ref().and_then(|recorded| recorded.get(&occasion)).cloned();
+        let id = DecisionId { subject, number: *number };
+        let chance = self.recorded.as_ref().and_then(|recorded| recorded.get(&id)).cloned();
         self.taken += u64::from(chance.is_some());
-        (occasion, chance)
+        (id, chance)
     }
 }
 
 impl ChanceLog {
-    pub(super) fn is_on(&self) -> bool {
+    pub(super) fn is_active(&self) -> bool {
         self.0.is_some()
     }
 
@@ -102,7 +102,7 @@ impl ChanceLog {
     ) -> MessageFaults {
         let Some(entries) = &mut self.0 else { return drawn };
         let subject = Subject::Message(from, to, payload.api(), payload.kind());
-        let (occasion, chance) = entries.next(subject);
+        let (id, chance) = entries.next(subject);
         if entries.recorded.is_some() {
             return match chance {
                 Some(Chance::MessageFaults(message_faults)) => message_faults,
@@ -111,20 +111,20 @@ impl ChanceLog {
         }
         let message_faults = drawn.normalized();
         if !message_faults.is_none() {
-            entries.made.insert(occasion, Chance::MessageFaults(message_faults.clone()));
+            entries.made.insert(id, Chance::MessageFaults(message_faults.clone()));
         }
         message_faults
     }
 
     /// Returns the extra delay of messages that are in flight when their connection is closed.
-    pub(super) fn lingers(
+    pub(super) fn close_delay(
         &mut self,
         from: ProcessId,
         to: ProcessId,
         drawn: Option<Duration>,
     ) -> Option<Duration> {
         let Some(entries) = &mut self.0 else { return drawn };
-        let (occasion, chance) = entries.next(Subject::Close(from, to));
+        let (id, chance) = entries.next(Subject::Close(from, to));
         if entries.recorded.is_some() {
             return match chance {
                 Some(Chance::Numbers(numbers)) => {
@@ -134,7 +134,7 @@ impl ChanceLog {
             };
         }
         if let Some(time) = drawn {
-            entries.made.insert(occasion, Chance::Numbers(vec![nanos(time)]));
+            entries.made.insert(id, Chance::Numbers(vec![nanos(time)]));
         }
         drawn
     }
@@ -146,12 +146,12 @@ impl ChanceLog {
         rng: &'a mut Rng,
     ) -> DecisionRng<'a> {
         let entry = self.0.as_deref_mut().map(|entries| {
-            let (occasion, chance) = entries.next(subject);
+            let (id, chance) = entries.next(subject);
             let recorded = match chance {
                 Some(Chance::Numbers(numbers)) => numbers,
                 Some(Chance::MessageFaults(_)) | None => Vec::new(),
             };
-            ChanceEntry { occasion, recorded, entries }
+            ChanceEntry { id, recorded, entries }
         });
         DecisionRng { rng, position: 0, entry }
     }
@@ -166,21 +166,21 @@ pub struct DecisionRng<'a> {
 }
 
 struct ChanceEntry<'a> {
-    occasion: DecisionId,
+    id: DecisionId,
     recorded: Vec<u64>,
     entries: &'a mut ChanceEntries,
 }
 
 impl DecisionRng<'_> {
     fn record_or_replay(&mut self, drawn: u64, highest: u64) -> u64 {
-        let Some(ChanceEntry { occasion, recorded, entries }) = &mut self.entry else {
+        let Some(ChanceEntry { id, recorded, entries }) = &mut self.entry else {
             return drawn;
         };
         let then = recorded.get(self.position).map(|number| (*number).min(highest));
         self.position += 1;
         if entries.recorded.is_none()
             && let Chance::Numbers(numbers) =
-                entries.made.entry(*occasion).or_insert_with(|| Chance::Numbers(Vec::new()))
+                entries.made.entry(*id).or_insert_with(|| Chance::Numbers(Vec::new()))
         {
             numbers.push(drawn);
         }
@@ -240,10 +240,9 @@ impl<N: Node> World<N> {
 
     /// Returns whether a recorded or replayed run has reached this decision.
     #[must_use]
-    pub fn has_met(&self, occasion: DecisionId) -> bool {
-        let count =
-            self.chance_log.0.as_ref().and_then(|entries| entries.counts.get(&occasion.subject));
-        count.is_some_and(|count| *count >= occasion.number)
+    pub fn has_met(&self, id: DecisionId) -> bool {
+        let count = self.chance_log.0.as_ref().and_then(|entries| entries.counts.get(&id.subject));
+        count.is_some_and(|count| *count >= id.number)
     }
 
     /// Returns the random source for a decision of the caller, backed by the caller's stream.

@@ -128,9 +128,9 @@ impl Clock {
 
     /// Marks a fault as active or ended. A fault that ends before the process reads its clocks is
     /// not counted.
-    fn set_pending(&mut self, fault: Fault, is_on: bool) {
+    fn set_pending(&mut self, fault: Fault, is_active: bool) {
         self.unseen.retain(|unseen| *unseen != fault);
-        if is_on {
+        if is_active {
             self.unseen.push(fault);
         }
     }

@@ -57,7 +57,7 @@ impl ConnectionRef {
     }
 
     /// The inverse of [`Self::inbound`].
-    fn of_inbound(conn: ConnId) -> Option<Self> {
+    fn from_inbound(conn: ConnId) -> Option<Self> {
         let index = u32::try_from(conn.0 & 0x00ff_ffff).ok()?;
         Some(ConnectionRef { index, generation: u32::try_from(conn.0 >> 24).ok()? })
     }
@@ -134,15 +134,15 @@ impl Connection {
         &mut self.directions[sender.index()]
     }
 
-    pub(super) fn is_over(&self) -> bool {
+    pub(super) fn is_closed(&self) -> bool {
         self.ends.iter().all(|end| end.state == EndState::Closed)
     }
 
     /// Returns the arrival time of the latest message in either direction, or zero if there is
     /// none.
     pub(super) fn last_use(&self) -> Instant {
-        let [there, back] = &self.directions;
-        there.last.max(back.last)
+        let [forward, back] = &self.directions;
+        forward.last.max(back.last)
     }
 
     pub(super) fn joins(&self, one: ProcessId, other: ProcessId) -> bool {
@@ -207,7 +207,7 @@ impl Connections {
 
     /// Returns the connection that `process` accepted as `conn`, if its end is still open.
     pub(super) fn accepted(&self, process: ProcessId, conn: ConnId) -> Option<ConnectionRef> {
-        let name = ConnectionRef::of_inbound(conn)?;
+        let name = ConnectionRef::from_inbound(conn)?;
         let end = self.slots.get(wide(name.index))?.connection.as_ref()?.end(Side::Server);
         let is_open = end.process == process && end.conn == conn && end.state == EndState::Open;
         is_open.then_some(name)
@@ -251,8 +251,8 @@ impl Connections {
     }
 
     /// Removes a connection if both ends are closed.
-    pub(super) fn free_if_over(&mut self, name: ConnectionRef) {
-        if self.get(name).is_some_and(Connection::is_over) {
+    pub(super) fn free_if_closed(&mut self, name: ConnectionRef) {
+        if self.get(name).is_some_and(Connection::is_closed) {
             self.free(name);
         }
     }

@@ -71,7 +71,7 @@ impl<N: Node> World<N> {
         Some((first, image))
     }
 
-    pub(super) fn die(
+    pub(super) fn crash_in_step(
         &mut self,
         process: ProcessId,
         before: Effect,
@@ -82,13 +82,13 @@ impl<N: Node> World<N> {
         let now = self.time;
         let (disk, profile) = self.disk_and_faults(process);
         let (mut image, images) = disk.image(number, now, profile);
-        let of_disk = disk.end(now, image.end, profile, &mut image);
+        let disk_images = disk.end(now, image.end, profile, &mut image);
         let has_lost_power = image.end != ProcessEnd::Process;
         let (fault, how) = match has_lost_power {
             true => (Fault::PowerLoss, Lifecycle::PowerLost),
             false => (Fault::Crash, Lifecycle::Crashed),
         };
-        of_disk.into_iter().chain([fault]).for_each(|fault| self.faults.count(fault));
+        disk_images.into_iter().chain([fault]).for_each(|fault| self.faults.count(fault));
         self.end_machine(process, how);
         self.processes[process.index()].is_powered_off = has_lost_power;
         self.crashed = Some(Box::new(Crashed { process, before, has_lost_power, images }));

@@ -96,18 +96,23 @@ pub(super) struct ActiveHold {
     seen: u64,
     kept: u64,
     /// The number of held messages that were released individually.
-    let_go: u64,
+    released: u64,
     /// Held messages (`true`) and those that wait behind them (`false`), in order.
     queue: Vec<(Queued, bool)>,
 }
 
 impl ActiveHold {
     pub(super) fn new(id: HoldId, hold: Hold) -> Self {
-        ActiveHold { id, hold, is_delay: false, seen: 0, kept: 0, let_go: 0, queue: Vec::new() }
+        ActiveHold { id, hold, is_delay: false, seen: 0, kept: 0, released: 0, queue: Vec::new() }
     }
 
     /// Returns whether to hold a message that is being sent, and counts it.
-    pub(super) fn takes(&mut self, from: ProcessId, to: ProcessId, payload: Payload<'_>) -> bool {
+    pub(super) fn captures(
+        &mut self,
+        from: ProcessId,
+        to: ProcessId,
+        payload: Payload<'_>,
+    ) -> bool {
         if self.kept == self.hold.limit || !self.hold.matches(from, to, payload) {
             return false;
         }
@@ -120,7 +125,7 @@ impl ActiveHold {
     }
 
     pub(super) fn kept(&self) -> u64 {
-        self.kept - self.let_go
+        self.kept - self.released
     }
 
     /// Appends a message that is held, or that waits behind a held one.
@@ -130,9 +135,9 @@ impl ActiveHold {
 
     /// Removes up to `count` of the oldest held messages, and those that wait behind them. The hold
     /// stays active.
-    pub(super) fn let_go(&mut self, count: u64) -> Vec<Queued> {
+    pub(super) fn release(&mut self, count: u64) -> Vec<Queued> {
         let mut left = count.min(self.kept());
-        self.let_go += left;
+        self.released += left;
         let stays = |(_, is_kept): &(Queued, bool)| {
             let stays = *is_kept && left == 0;
             left -= u64::from(*is_kept && !stays);
@@ -145,7 +150,7 @@ impl ActiveHold {
     /// Drops the messages that `is_lost` selects.
     pub(super) fn lose(&mut self, is_lost: impl Fn(&Queued) -> bool) {
         for (_, is_kept) in self.queue.extract_if(.., |(queued, _)| is_lost(queued)) {
-            self.let_go += u64::from(is_kept);
+            self.released += u64::from(is_kept);
         }
     }
 

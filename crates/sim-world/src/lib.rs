@@ -300,7 +300,7 @@ impl<N: Node> World<N> {
 
     /// Returns whether a [`World::control`] event with this token is pending at the current time.
     pub fn has_control_now(&self, token: u64) -> bool {
-        self.queue.left_now().any(|event| matches!(event, Event::Control(it) if *it == token))
+        self.queue.remaining_now().any(|event| matches!(event, Event::Control(it) if *it == token))
     }
 
     /// Returns the number of inputs delivered so far.

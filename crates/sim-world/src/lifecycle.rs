@@ -171,7 +171,7 @@ impl<N: Node> World<N> {
             } else if how != Lifecycle::PowerLost {
                 self.finish(name, side);
             }
-            self.connections.free_if_over(name);
+            self.connections.free_if_closed(name);
         }
     }
 
@@ -281,11 +281,11 @@ impl<N: Node> World<N> {
         base: Option<seedlog::ids::Offset>,
     ) -> bool {
         let (disk, _, mut rng) = self.disk_and_rng(process);
-        let rots = disk.rot(log, base, &mut rng);
-        if rots {
+        let is_corrupted = disk.rot(log, base, &mut rng);
+        if is_corrupted {
             self.faults.count(Fault::BitRot);
         }
-        rots
+        is_corrupted
     }
 
     /// Cuts off the end of a log of a stopped process. Returns false if the log is empty.

@@ -128,7 +128,7 @@ impl Links {
 
     /// Reseeds all links from `seed` and the time `moment`.
     pub(super) fn reseed_for_time(&mut self, seed: Seed, moment: u64) {
-        self.replace_streams(|a, b| SmallStream::of_moment(seed, a, b, moment));
+        self.replace_streams(|a, b| SmallStream::for_instant(seed, a, b, moment));
     }
 
     fn replace_streams(&mut self, stream: impl Fn(u64, u64) -> SmallStream) {
@@ -206,7 +206,7 @@ impl Links {
     }
 
     /// Draws the extra delay for messages in flight on a closed connection, if there is one.
-    pub(super) fn lingers(&mut self, index: u32) -> Option<Duration> {
+    pub(super) fn close_delay(&mut self, index: u32) -> Option<Duration> {
         self.with(index, |faults, rng| {
             faults.old_connection.draw(rng).then(|| faults.delay_by.draw(rng))
         })

@@ -13,11 +13,11 @@ use super::link::{MessageDraw, NetworkFaults, Queued};
 use super::message_faults::MessageFaults;
 use super::{Node, ProcessId, World};
 
-/// The waits before each retry of an unanswered connection attempt, as in TCP. With [`GIVE_UP`]
+/// The waits before each retry of an unanswered connection attempt, as in TCP. With [`LAST_WAIT`]
 /// after the last one they total 10 s, the default of Kafka's `socket.connection.setup.timeout.ms`.
-const REDIALS: [Duration; 3] =
+const CONNECT_BACKOFFS: [Duration; 3] =
     [Duration::from_secs(1), Duration::from_secs(2), Duration::from_secs(4)];
-const GIVE_UP: Duration = Duration::from_secs(3);
+const LAST_WAIT: Duration = Duration::from_secs(3);
 
 /// The network effects of processes.
 impl<N: Node> World<N> {
@@ -29,11 +29,11 @@ impl<N: Node> World<N> {
             self.push(at, Event::Input { process, incarnation, input });
             return;
         };
-        let there = self.links.index(process, server);
+        let forward = self.links.index(process, server);
         let back = self.links.index(server, process);
-        let name = self.connections.open((process, conn), server, [there, back]);
+        let name = self.connections.open((process, conn), server, [forward, back]);
         self.processes[process.index()].add_outbound(conn, name);
-        let at = self.time + self.links.latency(there);
+        let at = self.time + self.links.latency(forward);
         self.push(at, Event::Dial { connection: name, attempt: 0 });
     }
 
@@ -85,7 +85,7 @@ impl<N: Node> World<N> {
             return;
         }
         self.finish(name, side);
-        self.connections.free_if_over(name);
+        self.connections.free_if_closed(name);
     }
 
     /// Sends `Fin` from `side`, unless it was already sent.
@@ -98,9 +98,9 @@ impl<N: Node> World<N> {
         let link = direction.link;
         if self.links.may_linger(link) {
             let (from, to) = (connection.end(side).process, connection.end(side.other()).process);
-            let drawn = self.links.lingers(link);
-            if let Some(lingers) = self.chance_log.lingers(from, to, drawn) {
-                connection.direction_mut(side).not_before = self.time + lingers;
+            let drawn = self.links.close_delay(link);
+            if let Some(close_delay) = self.chance_log.close_delay(from, to, drawn) {
+                connection.direction_mut(side).not_before = self.time + close_delay;
             }
         }
         self.transmit(name, side, Message::Fin);
@@ -138,13 +138,13 @@ impl<N: Node> World<N> {
         // A delay never shares a connection with another hold, which could reorder its messages.
         let current = direction.hold;
         let is_delayed = self.holds.iter().any(|hold| hold.is_delay && Some(hold.id) == current);
-        let takes = message.payload().and_then(|payload| {
+        let captures = message.payload().and_then(|payload| {
             self.holds.iter_mut().position(|hold| {
                 let is_second = current.is_some_and(|id| id != hold.id);
-                !(is_second && (is_delayed || hold.is_delay)) && hold.takes(from, to, payload)
+                !(is_second && (is_delayed || hold.is_delay)) && hold.captures(from, to, payload)
             })
         });
-        let keeper = if let Some(hold) = takes.map(|index| &self.holds[index]) {
+        let holder = if let Some(hold) = captures.map(|index| &self.holds[index]) {
             self.faults.count(Fault::Hold);
             self.delayed += u64::from(hold.is_delay);
             direction.hold = Some(hold.id);
@@ -155,9 +155,9 @@ impl<N: Node> World<N> {
         } else {
             None
         };
-        match self.holds.iter_mut().find(|hold| Some(hold.id) == keeper) {
+        match self.holds.iter_mut().find(|hold| Some(hold.id) == holder) {
             Some(hold) => {
-                hold.put(Queued { connection: name, sender, message }, takes.is_some());
+                hold.put(Queued { connection: name, sender, message }, captures.is_some());
             }
             None => self.route(name, sender, message),
         }
@@ -235,7 +235,7 @@ impl<N: Node> World<N> {
         if drawn.is_corrupt && !message_faults.is_lost && !message_faults.resets {
             message_faults.flip = self.links.with(link, |_, rng| corrupt::choose(message, rng));
         }
-        if !self.chance_log.is_on() {
+        if !self.chance_log.is_active() {
             return message_faults;
         }
         let (from, to) = (connection.end(sender).process, connection.end(sender.other()).process);
@@ -300,7 +300,7 @@ impl<N: Node> World<N> {
         let receiver = connection.end(sender.other());
         let (process, conn) = (receiver.process, receiver.conn);
         if receiver.state != EndState::Open {
-            self.bounce(name, sender.other());
+            self.on_closed_end(name, sender.other());
             return None;
         }
         if matches!(message, Message::Fin) {
@@ -308,7 +308,7 @@ impl<N: Node> World<N> {
             if sender == Side::Server {
                 self.processes[process.index()].remove_outbound(conn);
             }
-            self.connections.free_if_over(name);
+            self.connections.free_if_closed(name);
             return Some((process, conn));
         }
         let direction = connection.direction_mut(sender);
@@ -327,7 +327,7 @@ impl<N: Node> World<N> {
 
     /// Handles a message that arrives at a closed end, which the sender cannot know about after a
     /// power loss. If the machine is running again, its TCP stack responds with a reset.
-    fn bounce(&mut self, name: ConnectionRef, closed: Side) {
+    fn on_closed_end(&mut self, name: ConnectionRef, closed: Side) {
         let connection = self.connections.get(name).expect("the connection exists");
         let host = connection.end(closed).process;
         if connection.end(closed).state == EndState::Closed
@@ -343,11 +343,11 @@ impl<N: Node> World<N> {
     /// Handles a connection attempt, which reaches the server or is lost.
     pub(super) fn dial(&mut self, name: ConnectionRef, attempt: u32) {
         let Some(connection) = self.connections.get(name) else { return };
-        let there = connection.direction(Side::Client).link;
+        let forward = connection.direction(Side::Client).link;
         let back = connection.direction(Side::Server).link;
         let server = connection.end(Side::Server).process;
-        let is_blocked = self.links.at(there).is_blocked || self.links.at(back).is_blocked;
-        let is_clogged = self.links.at(there).is_clogged || self.links.at(back).is_clogged;
+        let is_blocked = self.links.at(forward).is_blocked || self.links.at(back).is_blocked;
+        let is_clogged = self.links.at(forward).is_clogged || self.links.at(back).is_clogged;
         if is_blocked {
             self.faults.count(Fault::Block);
         }
@@ -371,12 +371,12 @@ impl<N: Node> World<N> {
 
     fn redial(&mut self, name: ConnectionRef, attempt: u32) {
         let index = usize::try_from(attempt).expect("the attempt number fits usize");
-        match REDIALS.get(index) {
+        match CONNECT_BACKOFFS.get(index) {
             Some(wait) => {
                 let at = self.time + *wait;
                 self.push(at, Event::Dial { connection: name, attempt: attempt + 1 });
             }
-            None => self.push(self.time + GIVE_UP, Event::Refused { connection: name }),
+            None => self.push(self.time + LAST_WAIT, Event::Refused { connection: name }),
         }
     }
 
@@ -495,11 +495,11 @@ impl<N: Node> World<N> {
         self.connections.free(name);
         for (side, end) in ends {
             let slot = &mut self.processes[end.process.index()];
-            let is_there = match (side, end.state) {
+            let is_open = match (side, end.state) {
                 (_, EndState::Open) | (Side::Client, EndState::Opening) => true,
                 (_, EndState::Closed) | (Side::Server, EndState::Opening) => false,
             };
-            if is_there {
+            if is_open {
                 slot.remove_outbound(end.conn);
                 let incarnation = slot.incarnation;
                 let input = Box::new(Input::Closed { conn: end.conn });
@@ -553,7 +553,7 @@ impl<N: Node> World<N> {
 
     /// Ends a hold and sends its messages in order.
     pub fn release(&mut self, hold: HoldId) {
-        for Queued { connection, sender, message } in self.unhold(hold) {
+        for Queued { connection, sender, message } in self.remove_hold(hold) {
             self.route(connection, sender, message);
         }
     }
@@ -561,21 +561,21 @@ impl<N: Node> World<N> {
     /// Sends up to `count` of the oldest messages of a hold. The hold stays active.
     pub fn release_some(&mut self, hold: HoldId, count: u64) {
         let Some(active) = self.holds.iter_mut().find(|active| active.id == hold) else { return };
-        for Queued { connection, sender, message } in active.let_go(count) {
+        for Queued { connection, sender, message } in active.release(count) {
             self.route(connection, sender, message);
         }
     }
 
     /// Ends a hold and drops its messages. Connection closes are still delivered.
     pub fn discard(&mut self, hold: HoldId) {
-        for Queued { connection, sender, message } in self.unhold(hold) {
+        for Queued { connection, sender, message } in self.remove_hold(hold) {
             if matches!(message, Message::Fin) {
                 self.route(connection, sender, message);
             }
         }
     }
 
-    fn unhold(&mut self, hold: HoldId) -> Vec<Queued> {
+    fn remove_hold(&mut self, hold: HoldId) -> Vec<Queued> {
         let Some(index) = self.holds.iter().position(|active| active.id == hold) else {
             return Vec::new();
         };

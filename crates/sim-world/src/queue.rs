@@ -208,7 +208,7 @@ impl<T> Queue<T> {
     }
 
     /// Returns the remaining events that have the same time as the last popped one.
-    pub(super) fn left_now(&self) -> impl Iterator<Item = &T> {
+    pub(super) fn remaining_now(&self) -> impl Iterator<Item = &T> {
         let entries = self.order.iter().rev().map(|key| &self.today[index_in_day(*key)]);
         entries.take_while(|entry| entry.at == self.last).map(|entry| &entry.item)
     }
@@ -249,8 +249,8 @@ impl<T> Queue<T> {
             return self.far.next_at().map(|at| at >> SHIFT);
         }
         let tomorrow = self.day + 1;
-        let turned = u32::try_from(tomorrow % DAYS).expect("a small number fits");
-        Some(tomorrow + u64::from(self.occupied.rotate_right(turned).trailing_zeros()))
+        let rotation = u32::try_from(tomorrow % DAYS).expect("a small number fits");
+        Some(tomorrow + u64::from(self.occupied.rotate_right(rotation).trailing_zeros()))
     }
 
     /// Returns whether the first event of `day` is due by `end`.

@@ -42,7 +42,7 @@ impl SmallStream {
 
     /// Creates a stream for one instant. It skips ChaCha, because this happens whenever time
     /// advances.
-    pub(super) fn of_moment(seed: Seed, a: u64, b: u64, moment: u64) -> Self {
+    pub(super) fn for_instant(seed: Seed, a: u64, b: u64, moment: u64) -> Self {
         let mut stream = SmallStream(seed.0);
         for part in [a, b, moment] {
             stream.0 = stream.next() ^ part;

@@ -219,7 +219,7 @@ impl<N: Node> World<N> {
         mut out: Effects,
         observer: &mut impl Observer<N>,
     ) {
-        let dies = self.crash_point.and_then(|_| self.cut_short(&mut out));
+        let crash = self.crash_point.and_then(|_| self.cut_short(&mut out));
         observer.effects(self, process, out.as_slice());
         let mut halts = false;
         for effect in out.drain() {
@@ -274,8 +274,8 @@ impl<N: Node> World<N> {
         }
         self.out = out;
         self.digest.join(step);
-        if let Some((before, image)) = dies {
-            self.die(process, before, image, observer);
+        if let Some((before, image)) = crash {
+            self.crash_in_step(process, before, image, observer);
         } else if halts {
             self.end(process, Lifecycle::Halted, observer);
         } else {

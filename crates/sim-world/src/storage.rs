@@ -104,10 +104,10 @@ impl<N: Node> World<N> {
         )
     }
 
-    /// Draws the latency of an operation, and counts a fault if it exceeds `usual`.
-    fn draw(&mut self, process: ProcessId, span: Span, usual: Span) -> Duration {
+    /// Draws the latency of an operation, and counts a fault if it exceeds `normal`.
+    fn draw(&mut self, process: ProcessId, span: Span, normal: Span) -> Duration {
         let time = span.draw(self.disk_rng(process));
-        if time > usual.high() {
+        if time > normal.high() {
             self.faults.count(Fault::DiskSlow);
         }
         time
@@ -128,10 +128,10 @@ impl<N: Node> World<N> {
     ) -> Option<Fault> {
         let (disk, faults) = self.disk_and_faults(process);
         let error = faults.error;
-        let directed = disk.fails.iter().position(|fails| fails.is_none() || *fails == log);
+        let scripted = disk.fails.iter().position(|fails| fails.is_none() || *fails == log);
         let fault = if is_write && disk.is_full {
             Fault::DiskFull
-        } else if let Some(index) = directed {
+        } else if let Some(index) = scripted {
             disk.fails.remove(index);
             Fault::DiskError
         } else if error.numerator > 0 && error.draw(self.disk_rng(process)) {

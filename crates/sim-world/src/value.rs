@@ -34,7 +34,7 @@ impl Draw for Rng {
 }
 
 /// The longest duration in a scenario: ten years. Sums of several cannot overflow.
-const LONGEST: u64 = 10 * 365 * 24 * 3_600 * 1_000_000_000;
+const MAX_DURATION: u64 = 10 * 365 * 24 * 3_600 * 1_000_000_000;
 
 /// The duration units, for error messages.
 pub const UNITS: &str = "us, ms, s, m or h";
@@ -66,7 +66,7 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
         more.is_multiple_of(parts).then(|| more / parts)
     })?;
     let nanos = nanos.checked_add(more)?;
-    (nanos <= LONGEST).then(|| Duration::from_nanos(nanos))
+    (nanos <= MAX_DURATION).then(|| Duration::from_nanos(nanos))
 }
 
 /// Formats a duration in scenario syntax, with the largest unit that divides it.

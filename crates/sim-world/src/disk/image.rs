@@ -42,9 +42,9 @@ impl Disk {
         }
         let logs = || self.logs.values().filter(|log| log.unflushed() > 0);
         let saves = 1 + u64::try_from(self.saves.len()).expect("a count fits");
-        let of_power =
+        let power_images =
             logs().fold(saves, |all, log| all.saturating_mul(OUTCOMES * log.unflushed() + 1));
-        let count = of_power.saturating_add(saves);
+        let count = power_images.saturating_add(saves);
         let Some(mut rest) = number.checked_sub(saves) else {
             return (Image { end: ProcessEnd::Process, draws: [number].into() }, count);
         };

@@ -28,7 +28,7 @@ pub(super) struct DiskLog {
     pub(super) busy_until: Instant,
 }
 
-/// An undo entry for a change made at `at`, or less than [`GRAIN`] later.
+/// An undo entry for a change made at `at`, or less than [`UNDO_INTERVAL`] later.
 #[derive(Clone, Debug)]
 struct Undo {
     at: Instant,
@@ -56,7 +56,7 @@ impl Undo {
 }
 
 /// Appends within this interval share an undo entry.
-const GRAIN: Duration = Duration::from_secs(1);
+const UNDO_INTERVAL: Duration = Duration::from_secs(1);
 
 impl DiskLog {
     /// Creates an empty log. Its write count continues from `writes`, so that a pending flush of a
@@ -82,7 +82,7 @@ impl DiskLog {
         self.batches.push(Stored { base, bytes });
         self.writes += 1;
         if let Some(Undo { at, change: Change::Appends(count) }) = self.undo.back_mut()
-            && now.since(*at) < GRAIN
+            && now.since(*at) < UNDO_INTERVAL
         {
             *count += 1;
             return;
@@ -174,7 +174,7 @@ impl DiskLog {
     /// Marks writes older than `age` as durable, because the kernel has written them back.
     pub(super) fn written_back(&mut self, now: Instant, age: Duration) {
         while let Some(oldest) = self.undo.front()
-            && now.since(oldest.at) > age + GRAIN
+            && now.since(oldest.at) > age + UNDO_INTERVAL
         {
             self.durable += oldest.writes();
             self.undo.pop_front();

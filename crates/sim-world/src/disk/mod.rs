@@ -340,11 +340,11 @@ impl Disk {
         if self.saves.is_empty() {
             return delivered;
         }
-        let landed = rng.place(self.saves.len() + 1);
+        let persisted = rng.place(self.saves.len() + 1);
         for (index, (file, value)) in std::mem::take(&mut self.saves).into_iter().enumerate() {
             let Some(value) = value else { continue };
-            let tears = index == landed && faults.torn_saves && is_checkpoint(file);
-            if index < landed || tears {
+            let tears = index == persisted && faults.torn_saves && is_checkpoint(file);
+            if index < persisted || tears {
                 self.files.insert(file, value);
             }
             if tears && self.tear(file, rng) {
@@ -396,10 +396,10 @@ impl Disk {
         else {
             return false;
         };
-        let rotten = bit_to_flip(&stored.bytes, rng)
+        let corrupted = bit_to_flip(&stored.bytes, rng)
             .and_then(|(byte, bit)| flip_at(&stored.bytes, byte, bit));
-        let Some(rotten) = rotten else { return false };
-        log.batches.set(index, rotten);
+        let Some(corrupted) = corrupted else { return false };
+        log.batches.set(index, corrupted);
         true
     }
 }
@@ -426,12 +426,12 @@ fn base_of(batch: &[u8]) -> Option<Offset> {
 
 /// The start of the part of a batch where corruption is detectable, including the magic byte and
 /// the CRC. Kafka cannot detect a flip in the base offset or the leader epoch before it.
-const PROTECTED: usize = 16;
+const CHECKED_FROM: usize = 16;
 
 /// Picks a byte and a bit in the protected part of a batch. Returns `None` if that part is empty.
 pub(super) fn bit_to_flip(batch: &Bytes, rng: &mut impl Draw) -> Option<(usize, u64)> {
-    let len = batch.len().checked_sub(PROTECTED).filter(|len| *len > 0)?;
-    Some((PROTECTED + rng.place(len), rng.under(8)))
+    let len = batch.len().checked_sub(CHECKED_FROM).filter(|len| *len > 0)?;
+    Some((CHECKED_FROM + rng.place(len), rng.under(8)))
 }
 
 /// Returns a copy with the bit flipped, or `None` if the batch is too short.
