@@ -311,7 +311,7 @@ pub struct Violation {
 }
 
 /// The maximum number of violations kept per run. A faulty core can cause thousands.
-const KEPT: usize = 32;
+const MAX_VIOLATIONS: usize = 32;
 
 /// The counts of every check, and the first violations.
 #[derive(Clone, Debug)]
@@ -373,7 +373,7 @@ impl CheckResults {
     #[inline(never)]
     fn violated(&mut self, check: Check, detail: impl FnOnce() -> Detail) {
         self.counts[check.index()].violations += 1;
-        if self.violations.len() < KEPT {
+        if self.violations.len() < MAX_VIOLATIONS {
             let Detail { text, mut subject } = detail();
             subject.is_quorum = check.concerns_quorum();
             subject.is_read = check.concerns_reads();

@@ -17,9 +17,9 @@ use super::shadow::{ShadowBatch, ShadowLog};
 use crate::subject::{Detail, Subject, detail};
 
 /// The number of failed sends that are remembered. The oldest are evicted first, to bound memory.
-const REMEMBERED: usize = 1 << 14;
+const MAX_FAILED_SENDS: usize = 1 << 14;
 /// The maximum number of requests between the two copies of a duplicated request.
-const RECENT: usize = 1 << 12;
+const DUPLICATE_WINDOW: usize = 1 << 12;
 
 /// Where a record was committed.
 type LogPosition = (PartitionId, Offset);
@@ -164,7 +164,7 @@ impl RecordHistory {
             });
         }
         if first == position {
-            let is_first = self.knows_copies(id, promises);
+            let is_first = self.detects_duplicates(id, promises);
             let (last, at) = self.order.entry((id, record.source)).or_default();
             let ordered = record.number > *last;
             if !ordered {
@@ -213,19 +213,19 @@ impl RecordHistory {
         if !self.requests.insert(request) {
             self.copied.extend(records);
         }
-        if self.requests.len() > 2 * RECENT {
-            self.requests.drain(..RECENT);
+        if self.requests.len() > 2 * DUPLICATE_WINDOW {
+            self.requests.drain(..DUPLICATE_WINDOW);
         }
-        if self.copied.len() > 2 * REMEMBERED {
-            self.copied.drain(..REMEMBERED);
+        if self.copied.len() > 2 * MAX_FAILED_SENDS {
+            self.copied.drain(..MAX_FAILED_SENDS);
         }
     }
 
     /// Checks a send that the client reported as definitely failed.
     pub fn send_failed(&mut self, record: RecordId, checks: &mut CheckResults) {
         self.failed.insert(record);
-        if self.failed.len() > 2 * REMEMBERED {
-            self.failed.drain(..REMEMBERED);
+        if self.failed.len() > 2 * MAX_FAILED_SENDS {
+            self.failed.drain(..MAX_FAILED_SENDS);
         }
         if let Some(position) = self.positions.get(&record) {
             self.check_not_failed(record, *position, checks);
@@ -261,9 +261,9 @@ impl RecordHistory {
             let position = self.positions.get(&record).copied();
             let forgotten = self.is_forgotten(id, offset);
             if position.is_some() || !forgotten {
-                let there = position == Some((id, offset))
+                let is_present = position == Some((id, offset))
                     || (!promises.no_duplicates && self.is_second_copy(id, record, offset));
-                checks.expect(Check::AckTruth, there, || {
+                checks.expect(Check::AckTruth, is_present, || {
                     detail!(
                         [
                             record(record),
@@ -271,7 +271,7 @@ impl RecordHistory {
                             maybe(position, |it, (id, at)| it.at(id, at))
                         ],
                         "record {record} was acknowledged at {id} offset {offset}, but {}",
-                        whereabouts(position)
+                        describe_position(position)
                     )
                 });
             }
@@ -292,7 +292,7 @@ impl RecordHistory {
         // If duplicates are allowed, a second copy may follow later records.
         let is_elsewhere = self.positions.get(&record) != Some(&(id, offset));
         let is_copy = is_elsewhere && self.is_second_copy(id, record, offset);
-        if promises.ordered && !is_copy && self.knows_copies(id, promises) {
+        if promises.ordered && !is_copy && self.detects_duplicates(id, promises) {
             let newest = self.acks.entry((id, record.source)).or_insert((record.number, offset));
             let (number, last) = *newest;
             let grows = (record.number >= number) == (offset >= last);
@@ -323,7 +323,7 @@ impl RecordHistory {
     }
 
     /// Returns whether a duplicate can be recognized. It cannot once the first copy is deleted.
-    fn knows_copies(&self, id: PartitionId, promises: ProducerGuarantees) -> bool {
+    fn detects_duplicates(&self, id: PartitionId, promises: ProducerGuarantees) -> bool {
         promises.no_duplicates || !self.is_forgotten(id, Offset::ZERO)
     }
 
@@ -391,10 +391,10 @@ impl RecordHistory {
             let position = self.positions.get(&record).copied();
             if position.is_some() || !self.is_forgotten(id, offset) {
                 // `committed` lacks what one replica has compacted away and another still serves.
-                let there = position == Some((id, offset))
+                let is_present = position == Some((id, offset))
                     || self.is_second_copy(id, record, offset)
                     || is_copy(record, offset, committed);
-                checks.expect(Check::InconsistentOffsets, there, || {
+                checks.expect(Check::InconsistentOffsets, is_present, || {
                     detail!(
                         [
                             consumer(consumer),
@@ -404,7 +404,7 @@ impl RecordHistory {
                         ],
                         "{} read record {record} at {id} offset {offset}, but {}",
                         naming::consumer(consumer),
-                        whereabouts(position)
+                        describe_position(position)
                     )
                 });
             }
@@ -482,7 +482,7 @@ impl Unread<'_> {
 }
 
 /// Describes where a record is committed.
-fn whereabouts(position: Option<LogPosition>) -> String {
+fn describe_position(position: Option<LogPosition>) -> String {
     match position {
         Some((id, offset)) => format!("it is committed at {id} offset {offset}"),
         None => "it is not in any committed log".into(),

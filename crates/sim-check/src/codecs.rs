@@ -5,8 +5,8 @@ use seedlog::record::{Codecs, Compression};
 
 /// The flag of a repeated run. The codec number is followed by runs: either a length with this bit
 /// and one byte to repeat, or a length and that many literal bytes.
-const REPEATED: u8 = 0x80;
-const LONGEST: usize = 127;
+const REPEAT_FLAG: u8 = 0x80;
+const MAX_RUN: usize = 127;
 
 pub const CODECS: Codecs = Codecs {
     compress: |compression, _level, records| pack(compression, records),
@@ -34,13 +34,13 @@ fn pack(compression: Compression, mut bytes: &[u8]) -> Vec<u8> {
     let mut packed =
         vec![number(compression).expect("the caller passes a concrete compression type")];
     while let Some(first) = bytes.first() {
-        let repeated = bytes.iter().take(LONGEST).take_while(|byte| *byte == first).count();
+        let repeated = bytes.iter().take(MAX_RUN).take_while(|byte| *byte == first).count();
         let (flag, length, written) = if repeated > 2 {
-            (REPEATED, repeated, 1)
+            (REPEAT_FLAG, repeated, 1)
         } else {
-            let mut triples = bytes.windows(3).take(LONGEST);
+            let mut triples = bytes.windows(3).take(MAX_RUN);
             let plain = triples.position(|three| three[0] == three[1] && three[1] == three[2]);
-            let plain = plain.unwrap_or(bytes.len().min(LONGEST));
+            let plain = plain.unwrap_or(bytes.len().min(MAX_RUN));
             (0, plain, plain)
         };
         packed.push(flag | u8::try_from(length).expect("a run is at most 127 bytes long"));
@@ -54,8 +54,8 @@ fn unpack(compression: Compression, packed: &[u8], limit: usize) -> Option<Vec<u
     let (tag, mut packed) = packed.split_first()?;
     let mut records = Vec::new();
     while let Some((head, rest)) = packed.split_first() {
-        let length = usize::from(head & !REPEATED);
-        if head & REPEATED == 0 {
+        let length = usize::from(head & !REPEAT_FLAG);
+        if head & REPEAT_FLAG == 0 {
             let (plain, rest) = rest.split_at_checked(length)?;
             records.extend_from_slice(plain);
             packed = rest;
@@ -94,7 +94,7 @@ mod tests {
             let packed = (CODECS.compress)(Compression::Lz4, None, bytes);
             assert_eq!((CODECS.open)(Compression::Lz4, &packed, 1_000).as_deref(), Ok(bytes));
             assert!((CODECS.open)(Compression::Gzip, &packed, 1_000).is_err());
-            assert!(packed.len() <= bytes.len() + 2 + bytes.len() / LONGEST);
+            assert!(packed.len() <= bytes.len() + 2 + bytes.len() / MAX_RUN);
         }
         let packed = (CODECS.compress)(Compression::Zstd, None, &[7; 1_001]);
         assert!(packed.len() < 20 && (CODECS.open)(Compression::Zstd, &packed, 1_000).is_err());

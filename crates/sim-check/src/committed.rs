@@ -42,8 +42,8 @@ impl Checkers {
         header: &BatchHeader,
     ) -> Option<Closed> {
         self.note_orphan(header);
-        let (is_stale, expired) = (self.is_of_lost_epoch(id, header), self.expired());
-        let Checkers { settings, checks, partitions, history, reborn, image, .. } = self;
+        let (is_stale, expired) = (self.reuses_epoch(id, header), self.expired());
+        let Checkers { settings, checks, partitions, history, recreated, image, .. } = self;
         let (transactions, applications) = (&mut self.transactions, &self.applications);
         let partition = partitions.get_mut(&id)?;
         partition.sessions.expire(header, expired);
@@ -56,8 +56,8 @@ impl Checkers {
         if partition.exempt {
             return None;
         }
-        let from_birth = !reborn.contains_key(&id.topic) && !self.has_external_clients;
-        partition.sessions.committed(id, batch, header, settings.sequence_max, from_birth, checks);
+        let from_start = !recreated.contains_key(&id.topic) && !self.has_external_clients;
+        partition.sessions.committed(id, batch, header, settings.sequence_max, from_start, checks);
         let named = image.topics.get(&id.topic).map(|topic| (topic.name.clone(), id.partition));
         let derived = named.as_ref().is_some_and(|(name, _)| applications.derives(name));
         let records: Vec<(RecordId, Offset)> =
@@ -81,7 +81,7 @@ impl Checkers {
     /// Returns whether a transactional batch or marker reuses an earlier epoch of its producer. A
     /// coordinator reissues an epoch if its log lost more data than the protocol tolerates. A
     /// partition that has forgotten the producer cannot detect the reuse.
-    fn is_of_lost_epoch(&self, id: PartitionId, header: &BatchHeader) -> bool {
+    fn reuses_epoch(&self, id: PartitionId, header: &BatchHeader) -> bool {
         let Some(sessions) = self.partitions.get(&id).map(|it| &it.sessions) else { return false };
         let mut shards = self.partitions.iter().filter(|(_, shadow)| shadow.exempt);
         header.is_transactional()

@@ -69,7 +69,7 @@ struct Rules<'a> {
     deleted: Offset,
     /// The offset below which all records are committed.
     committed: Offset,
-    fate: &'a dyn Fn(&ShadowBatch) -> TransactionOutcome,
+    outcome: &'a dyn Fn(&ShadowBatch) -> TransactionOutcome,
     /// Returns whether the tombstones of the batch at this base offset may be removed.
     expired: &'a dyn Fn(Offset) -> bool,
 }
@@ -117,9 +117,9 @@ impl Rules<'_> {
         replaced: &mut BTreeMap<Bytes, Offset>,
     ) -> Option<String> {
         let header = BatchHeader::parse(&old.bytes).ok()?;
-        let fate = (self.fate)(old);
+        let outcome = (self.outcome)(old);
         if header.is_control()
-            || fate == TransactionOutcome::Undecided
+            || outcome == TransactionOutcome::Undecided
             || old.last >= self.committed
         {
             return Some(
@@ -131,7 +131,7 @@ impl Rules<'_> {
             return Some("changes the offsets or the leader epoch".into());
         }
         let may_be_aborted = header.is_transactional() && old.last < self.deleted;
-        let is_owed = fate == TransactionOutcome::Visible && !may_be_aborted;
+        let is_required = outcome == TransactionOutcome::Visible && !may_be_aborted;
         let left = kept.map(records_of).unwrap_or_default();
         let mut left = left.iter().peekable();
         for record in records_of(old) {
@@ -142,7 +142,7 @@ impl Rules<'_> {
                 continue;
             }
             // Records without a key, and aborted ones, may always be removed.
-            let Some(key) = record.key.filter(|_| is_owed) else { continue };
+            let Some(key) = record.key.filter(|_| is_required) else { continue };
             if record.value.is_some() || !(self.expired)(old.base) {
                 replaced.insert(key, record.offset);
             }
@@ -159,7 +159,7 @@ impl Rules<'_> {
             }
             let is_data = |header: BatchHeader| !header.is_control();
             if !BatchHeader::parse(&batch.bytes).is_ok_and(is_data)
-                || (self.fate)(batch) != TransactionOutcome::Visible
+                || (self.outcome)(batch) != TransactionOutcome::Visible
             {
                 continue;
             }
@@ -220,7 +220,7 @@ impl Checkers {
         batches: &[Bytes],
     ) {
         let Some(ShadowName::Partition(id)) = self.name(node, log) else { return };
-        let Checkers { partitions, transactions, image, checks, steady, .. } = self;
+        let Checkers { partitions, transactions, image, checks, clocks_agree, .. } = self;
         let Some(partition) = partitions.get_mut(&id) else { return };
         let new: Vec<ShadowBatch> = batches.iter().filter_map(ShadowBatch::read).collect();
         let now = checks.now();
@@ -228,12 +228,12 @@ impl Checkers {
             && !partition.exempt
         {
             let horizons = &partition.compactions.horizons;
-            let expired = |base| horizons.get(&base).is_some_and(|at| !*steady || *at <= now);
+            let expired = |base| horizons.get(&base).is_some_and(|at| !*clocks_agree || *at <= now);
             let rules = Rules {
                 log: &replica.log,
                 deleted: partition.committed.start(),
                 committed: partition.committed.end(),
-                fate: &|batch| transactions.fate(id, batch),
+                outcome: &|batch| transactions.outcome(id, batch),
                 expired: &expired,
             };
             let broken = rules.broken(from, to, &new);

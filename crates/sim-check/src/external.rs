@@ -63,7 +63,7 @@ impl Checkers {
             base: batch.base,
             last: batch.last,
             bytes: &batch.bytes,
-            outcome: self.transactions.fate(id, batch),
+            outcome: self.transactions.outcome(id, batch),
         });
         Some((log.end(), batches))
     }

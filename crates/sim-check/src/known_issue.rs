@@ -100,8 +100,8 @@ impl KnownIssues {
     /// before such a loss.
     #[must_use]
     pub fn has_excused(&self, is_lost: bool) -> bool {
-        let has_harmed = self.counts.keys().any(|issue| *issue != KnownIssue::RaisedMinimum);
-        (is_lost || has_harmed) && !self.shown
+        let has_impact = self.counts.keys().any(|issue| *issue != KnownIssue::RaisedMinimum);
+        (is_lost || has_impact) && !self.shown
     }
 
     #[must_use]

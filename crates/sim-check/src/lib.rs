@@ -137,7 +137,7 @@ pub struct Checkers {
     names: BTreeSet<TopicName>,
     /// The topics that were deleted.
     removed: BTreeSet<TopicId>,
-    reborn: BTreeMap<TopicId, TopicRecreation>,
+    recreated: BTreeMap<TopicId, TopicRecreation>,
     /// The metadata offset at which each topic's `min.insync.replicas` was last raised.
     raised: BTreeMap<TopicId, Offset>,
     /// The partitions for which an operator requested an unclean election.
@@ -152,7 +152,7 @@ pub struct Checkers {
     cycles: Cycles,
     last_produce: Option<retry::LastProduce>,
     /// Whether all wall clocks agree with the simulated time.
-    steady: bool,
+    clocks_agree: bool,
     /// Whether clients outside the simulation have sent requests. Their settings and their code are
     /// unknown, so the checks that depend on the behavior of a client do not apply.
     has_external_clients: bool,
@@ -200,7 +200,7 @@ impl Checkers {
             partitions: IndexMap::default(),
             names: BTreeSet::new(),
             removed: BTreeSet::new(),
-            reborn: BTreeMap::new(),
+            recreated: BTreeMap::new(),
             raised: BTreeMap::new(),
             unclean: BTreeSet::new(),
             damaged: BTreeSet::new(),
@@ -211,7 +211,7 @@ impl Checkers {
             applications,
             cycles: Cycles::default(),
             last_produce: None,
-            steady: true,
+            clocks_agree: true,
             has_external_clients: false,
             readers: BTreeMap::new(),
         }
@@ -239,7 +239,7 @@ impl Checkers {
                 .and_then(|(topic, state)| min_isr_with(image, &topic.name, &state.settings));
             overridden.is_some_and(|overridden| overridden < configured)
         };
-        let around = PartitionContext {
+        let cx = PartitionContext {
             image: state.map(|state| &**state),
             min_insync_replicas: usize::try_from(configured)
                 .unwrap_or(usize::MAX)
@@ -250,7 +250,7 @@ impl Checkers {
             needs_fewer: &needs_fewer,
         };
         let partition = partitions.entry(id).or_insert_with(|| Partition::new(id));
-        work(partition, &around, checks)
+        work(partition, &cx, checks)
     }
 
     /// Sets the simulated time and the number of the next event.
@@ -331,7 +331,7 @@ impl Checkers {
     /// Returns the number of records that were committed after later records of their producer.
     #[must_use]
     pub fn reordered(&self) -> u64 {
-        self.history.reordered().values().map(|oddity| oddity.count).sum()
+        self.history.reordered().values().map(|anomaly| anomaly.count).sum()
     }
 
     /// Returns the reordered records by partition.
@@ -349,7 +349,7 @@ impl Checkers {
     /// Records that a server's wall clock is wrong, so that time-based expiration may happen at any
     /// time.
     pub fn doubt_clocks(&mut self) {
-        self.steady = false;
+        self.clocks_agree = false;
     }
 
     /// Returns the number of rejected offset commits from removed or fenced members.

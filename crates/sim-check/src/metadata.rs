@@ -33,8 +33,8 @@ fn elected_unclean(
     let elected = new.leader != NodeId::NONE && new.leader != old.leader;
     let candidate = old.isr.contains(&new.leader) || old.elr.contains(&new.leader);
     let is_out = |node: &NodeId| restarted.contains(node) || !new.replicas.contains(node);
-    let nobody = old.isr.iter().chain(&*old.elr).all(is_out);
-    let last_known = nobody && old.last_known_elr.first() == Some(&new.leader);
+    let all_out = old.isr.iter().chain(&*old.elr).all(is_out);
+    let last_known = all_out && old.last_known_elr.first() == Some(&new.leader);
     elected && !candidate && (allowed || last_known)
 }
 
@@ -48,8 +48,8 @@ impl Checkers {
             .map(|(id, _)| id)
             .collect();
         for id in candidate {
-            self.with_partition(id, |partition, around, checks| {
-                partition.check_candidates(around, checks);
+            self.with_partition(id, |partition, cx, checks| {
+                partition.check_candidates(cx, checks);
             });
         }
     }
@@ -117,9 +117,9 @@ impl Checkers {
         });
         let is_recovery = is_recovery && old.isr.is_empty() && old.elr.is_empty();
         if elected_unclean(allowed || is_recovery, transition, restarted) {
-            self.with_partition(*id, |partition, around, checks| {
+            self.with_partition(*id, |partition, cx, checks| {
                 // An election may be committed after its leader has restarted with a damaged log.
-                if is_recovery && !allowed && (around.current)(new.leader) {
+                if is_recovery && !allowed && (cx.current)(new.leader) {
                     let expected = partition.true_high_watermark();
                     let is_best =
                         partition.holds(new.leader, expected) || !partition.is_held_somewhere();
@@ -181,12 +181,12 @@ impl Checkers {
             }
             MetadataRecord::Topic { name, id } => {
                 if !self.names.insert(name.clone()) {
-                    self.reborn.insert(*id, TopicRecreation { event: self.checks.event(), at });
+                    self.recreated.insert(*id, TopicRecreation { event: self.checks.event(), at });
                 }
             }
             MetadataRecord::RemoveTopic { id } => {
                 self.removed.insert(*id);
-                self.reborn.remove(id);
+                self.recreated.remove(id);
                 self.raised.remove(id);
                 self.partitions.retain(|partition, _| partition.topic != *id);
                 self.topic_gone(*id);
@@ -210,9 +210,9 @@ impl Checkers {
         let brokers = &self.image.brokers;
         let fenced_now: Vec<NodeId> =
             brokers.iter().filter(|(_, broker)| broker.fenced).map(|(node, _)| *node).collect();
-        self.with_partition(id, |partition, around, checks| {
+        self.with_partition(id, |partition, cx, checks| {
             let fenced = |node: NodeId| fenced_now.contains(&node);
-            partition.registered(old, around, &fenced, elr_enabled, checks);
+            partition.registered(old, cx, &fenced, elr_enabled, checks);
         });
     }
 }

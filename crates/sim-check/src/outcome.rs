@@ -26,7 +26,7 @@ impl Checkers {
     ) {
         let Some(id) = self.partition_id(topic, partition) else { return };
         self.transactions.acknowledged(record, id);
-        self.note_twin(record, id, offset);
+        self.note_false_duplicate(record, id, offset);
         if offset == Offset::NONE || self.partitions.get(&id).is_some_and(|p| p.exempt) {
             return;
         }
@@ -46,14 +46,14 @@ impl Checkers {
     }
 
     /// Returns a consumer's `isolation.level` and `auto.offset.reset`.
-    pub(crate) fn reading_of(&self, consumer: u32) -> (IsolationLevel, OffsetReset) {
-        let usual = (self.settings.isolation, self.settings.reset);
-        self.readers.get(&consumer).copied().unwrap_or(usual)
+    pub(crate) fn read_settings(&self, consumer: u32) -> (IsolationLevel, OffsetReset) {
+        let defaults = (self.settings.isolation, self.settings.reset);
+        self.readers.get(&consumer).copied().unwrap_or(defaults)
     }
 
     /// Checks the records that a consumer's poll returned.
     pub fn polled(&mut self, consumer: u32, records: &[ConsumedRecord]) {
-        let (isolation, _) = self.reading_of(consumer);
+        let (isolation, _) = self.read_settings(consumer);
         let Checkers { partitions, transactions, applications, history, checks, .. } = self;
         let is_same = |one: &ConsumedRecord, next: &ConsumedRecord| {
             one.partition == next.partition && Arc::ptr_eq(&one.topic, &next.topic)

@@ -49,7 +49,7 @@ pub struct Partition {
     under_replicated: Option<Offset>,
     /// The ELR members that lack some of those records. Nothing is lost until one of them is
     /// elected.
-    left_behind: BTreeSet<NodeId>,
+    incomplete: BTreeSet<NodeId>,
     /// The minimum number of copies of every committed record, by the settings at the time of its
     /// commit.
     copies: Option<usize>,
@@ -127,7 +127,7 @@ impl Partition {
         &mut self,
         node: NodeId,
         to: Offset,
-        around: &PartitionContext<'_>,
+        cx: &PartitionContext<'_>,
         checks: &mut CheckResults,
     ) {
         let replica = self.replicas.entry(node).or_default();
@@ -139,7 +139,7 @@ impl Partition {
             replica.log = ShadowLog::starting_at(replica.begins.max(to));
         }
         if to < self.true_high_watermark() {
-            self.check_held_somewhere(around, checks);
+            self.check_some_replica_has(cx, checks);
         }
     }
 
@@ -205,7 +205,7 @@ impl Partition {
         }
         let is_open = |batch: &&ShadowBatch| {
             let header = BatchHeader::parse(&batch.bytes);
-            header.is_ok_and(|header| view.fate(&header) == TransactionOutcome::Undecided)
+            header.is_ok_and(|header| view.outcome(&header) == TransactionOutcome::Undecided)
         };
         let left = self.committed.batches_from(self.deleted).find(is_open);
         left.map(|batch| batch.base.max(self.deleted))
@@ -239,7 +239,7 @@ impl Partition {
         node: NodeId,
         RecoveredLog { mut log, whole }: RecoveredLog,
         begins: Offset,
-        around: &PartitionContext<'_>,
+        cx: &PartitionContext<'_>,
         checks: &mut CheckResults,
     ) {
         if log.is_empty() || begins <= log.end() {
@@ -260,9 +260,9 @@ impl Partition {
         self.leader_watermarks.remove(&node);
         self.views.remove(&node);
         if let Some(old) = old
-            && self.lost(node, old.log.from(kept), around)
+            && self.lost(node, old.log.from(kept), cx)
         {
-            self.check_held_somewhere(around, checks);
+            self.check_some_replica_has(cx, checks);
         }
     }
 
@@ -271,25 +271,25 @@ impl Partition {
         &mut self,
         node: NodeId,
         lossy: bool,
-        around: &PartitionContext<'_>,
+        cx: &PartitionContext<'_>,
         checks: &mut CheckResults,
     ) {
         let Some(old) = self.replicas.remove(&node) else { return };
         if lossy {
-            self.lost(node, old.log.batches_from(old.log.start()), around);
-        } else if self.is_unaware_of_unclean_election(node, around) {
+            self.lost(node, old.log.batches_from(old.log.start()), cx);
+        } else if self.is_unaware_of_unclean_election(node, cx) {
             // The broker was removed from the partition and added again, and applies the removal
             // only now. So the election chose an empty log.
             self.exempt |= self.true_high_watermark() > Offset::ZERO;
         }
-        self.check_held_somewhere(around, checks);
+        self.check_some_replica_has(cx, checks);
     }
 
     /// Returns whether the last unclean election chose this broker and it has not led since.
-    fn is_unaware_of_unclean_election(&self, node: NodeId, around: &PartitionContext<'_>) -> bool {
+    fn is_unaware_of_unclean_election(&self, node: NodeId, cx: &PartitionContext<'_>) -> bool {
         let last_led = self.leaders.last_key_value().map(|(epoch, _)| *epoch);
         let is_chosen = |it: &PartitionImage| it.isr.contains(&node) || it.elr.contains(&node);
-        last_led < self.unclean && around.image.is_some_and(is_chosen)
+        last_led < self.unclean && cx.image.is_some_and(is_chosen)
     }
 
     /// Records that a disk lost these batches through a power loss, a failed write, or corruption
@@ -298,7 +298,7 @@ impl Partition {
         &mut self,
         node: NodeId,
         batches: impl Iterator<Item = &'a ShadowBatch>,
-        around: &PartitionContext<'_>,
+        cx: &PartitionContext<'_>,
     ) -> bool {
         let mut loss = Loss::default();
         for batch in batches.filter(|batch| batch.last >= self.deleted) {
@@ -314,7 +314,7 @@ impl Partition {
             let known = self.losses.entry(node).or_default();
             known.committed |= loss.committed;
             known.in_doubt.append(&mut loss.in_doubt);
-            self.assess_losses(around);
+            self.assess_losses(cx);
         }
         matters
     }
@@ -322,10 +322,10 @@ impl Partition {
     /// Exempts the partition after too many losses. Committed records are on `min.insync.replicas`
     /// disks and survive the loss of all but one. After more losses, checks continue only if a
     /// replica still holds everything.
-    fn assess_losses(&mut self, around: &PartitionContext<'_>) {
+    fn assess_losses(&mut self, cx: &PartitionContext<'_>) {
         let lossy = self.losses.values().filter(|loss| loss.committed).count();
-        let copies = self.copies.unwrap_or(around.min_insync_replicas);
-        if !self.exempt && lossy >= copies.min(around.min_insync_replicas).max(1) {
+        let copies = self.copies.unwrap_or(cx.min_insync_replicas);
+        if !self.exempt && lossy >= copies.min(cx.min_insync_replicas).max(1) {
             self.exempt = !self.is_held_somewhere();
         }
     }
@@ -338,10 +338,10 @@ impl Partition {
 
     /// R11: some replica holds every committed record, unless the losses exceed what the protocol
     /// tolerates.
-    fn check_held_somewhere(&mut self, around: &PartitionContext<'_>, checks: &mut CheckResults) {
-        self.assess_losses(around);
+    fn check_some_replica_has(&mut self, cx: &PartitionContext<'_>, checks: &mut CheckResults) {
+        self.assess_losses(cx);
         let needed = self.true_high_watermark();
-        if self.exempt || around.image.is_none() || needed == Offset::ZERO {
+        if self.exempt || cx.image.is_none() || needed == Offset::ZERO {
             return;
         }
         let held = self.deleted >= needed || self.is_held_somewhere();
@@ -381,7 +381,7 @@ impl Partition {
         &mut self,
         node: NodeId,
         epoch: LeaderEpoch,
-        around: &PartitionContext<'_>,
+        cx: &PartitionContext<'_>,
         checks: &mut CheckResults,
     ) {
         let restart = self.replicas.get(&node).map_or(Offset::ZERO, |replica| replica.restart);
@@ -401,8 +401,8 @@ impl Partition {
             self.leaders.pop_first();
         }
         let current =
-            around.image.is_some_and(|image| image.leader_epoch == epoch && image.leader == node);
-        self.assess_losses(around);
+            cx.image.is_some_and(|image| image.leader_epoch == epoch && image.leader == node);
+        self.assess_losses(cx);
         if current && !self.exempt {
             let needed = self.true_high_watermark();
             self.expect_complete(Check::LeaderCompleteness, node, needed, "becomes leader", checks);
@@ -444,7 +444,7 @@ impl Partition {
         epoch: LeaderEpoch,
         hwm: Offset,
         leads: bool,
-        around: &PartitionContext<'_>,
+        cx: &PartitionContext<'_>,
         checks: &mut CheckResults,
     ) -> Vec<ShadowBatch> {
         let id = self.id;
@@ -483,7 +483,7 @@ impl Partition {
             let check = if leads { Check::ConsistentRead } else { Check::LogMatching };
             self.exempt = leads
                 && matches.is_err()
-                && self.is_stale_leader(node, around)
+                && self.is_stale_leader(node, cx)
                 && checks.issues.excuse(KnownIssue::RaisedMinimum);
             checks.expect(check, matches.is_ok() || self.exempt, || {
                 let Err(mismatch) = matches else { return Detail::default() };
@@ -507,21 +507,21 @@ impl Partition {
                 )
             });
         }
-        self.commit(node, hwm, around, checks)
+        self.commit(node, hwm, cx, checks)
     }
 
     fn commit(
         &mut self,
         node: NodeId,
         hwm: Offset,
-        around: &PartitionContext<'_>,
+        cx: &PartitionContext<'_>,
         checks: &mut CheckResults,
     ) -> Vec<ShadowBatch> {
         let from = self.committed.end();
         if hwm <= from {
             return Vec::new();
         }
-        self.count_copies(node, from, around);
+        self.count_copies(node, from, cx);
         let replica = self.replicas.entry(node).or_default();
         let fresh: Vec<ShadowBatch> =
             replica.log.from(from).take_while(|batch| batch.base < hwm).cloned().collect();
@@ -534,33 +534,33 @@ impl Partition {
         if replica.verified >= from {
             replica.verified = self.committed.end();
         }
-        self.assess_losses(around);
-        if !self.exempt && self.is_stale_leader(node, around) {
+        self.assess_losses(cx);
+        if !self.exempt && self.is_stale_leader(node, cx) {
             let range = (self.deleted, self.true_high_watermark());
-            let mut isr = around.image.iter().flat_map(|image| image.isr.iter());
+            let mut isr = cx.image.iter().flat_map(|image| image.isr.iter());
             self.exempt = isr
                 .any(|it| !self.replicas.entry(*it).or_default().holds(&self.committed, range))
                 && checks.issues.excuse(KnownIssue::RaisedMinimum);
         }
-        self.check_candidates(around, checks);
+        self.check_candidates(cx, checks);
         fresh
     }
 
     /// Updates the number of copies of committed records: at most `min.insync.replicas`.
-    fn count_copies(&mut self, leader: NodeId, from: Offset, around: &PartitionContext<'_>) {
-        let min_isr = around.min_insync_replicas;
+    fn count_copies(&mut self, leader: NodeId, from: Offset, cx: &PartitionContext<'_>) {
+        let min_isr = cx.min_insync_replicas;
         let in_sync = self.views.get(&leader).map_or(min_isr, |view| view.committed.len());
         self.copies = Some(self.copies.unwrap_or(min_isr).min(min_isr).min(in_sync).max(1));
         // The controller then keeps replicas in the ELR that lack committed records.
-        self.exempt |= in_sync < min_isr && (around.needs_fewer)(leader);
-        if in_sync < min_isr && !(around.has_min_isr)(leader) {
+        self.exempt |= in_sync < min_isr && (cx.needs_fewer)(leader);
+        if in_sync < min_isr && !(cx.has_min_isr)(leader) {
             self.under_replicated.get_or_insert(from);
         }
     }
 
     /// Detects [`KnownIssue::RaisedMinimum`]: an electable replica lacks only records that a leader
     /// committed before it applied the raised `min.insync.replicas`.
-    fn is_left_behind(&mut self, node: NodeId, image: &PartitionImage) -> bool {
+    fn is_incomplete(&mut self, node: NodeId, image: &PartitionImage) -> bool {
         let Some(from) = self.under_replicated else { return false };
         let needed = self.true_high_watermark();
         image.elr.contains(&node) && self.holds(node, from) && !self.holds(node, needed)
@@ -568,37 +568,37 @@ impl Partition {
 
     /// Detects [`KnownIssue::RaisedMinimum`] when the election comes first: a replaced leader has
     /// not applied the raised `min.insync.replicas` and commits with fewer replicas.
-    fn is_stale_leader(&self, leader: NodeId, around: &PartitionContext<'_>) -> bool {
-        let Some((image, view)) = around.image.zip(self.views.get(&leader)) else { return false };
+    fn is_stale_leader(&self, leader: NodeId, cx: &PartitionContext<'_>) -> bool {
+        let Some((image, view)) = cx.image.zip(self.views.get(&leader)) else { return false };
         view.leader_epoch < image.leader_epoch
-            && view.committed.len() < around.min_insync_replicas
-            && !(around.has_min_isr)(leader)
+            && view.committed.len() < cx.min_insync_replicas
+            && !(cx.has_min_isr)(leader)
     }
 
     /// Tracks the replicas that [`KnownIssue::RaisedMinimum`] left incomplete, until they leave the
     /// ELR.
-    fn follow_left_behind(&mut self, image: &PartitionImage, checks: &mut CheckResults) {
+    fn track_incomplete(&mut self, image: &PartitionImage, checks: &mut CheckResults) {
         for node in image.elr.iter() {
-            if self.is_left_behind(*node, image)
-                && (!self.left_behind.is_empty() || checks.issues.excuse(KnownIssue::RaisedMinimum))
+            if self.is_incomplete(*node, image)
+                && (!self.incomplete.is_empty() || checks.issues.excuse(KnownIssue::RaisedMinimum))
             {
-                self.left_behind.insert(*node);
+                self.incomplete.insert(*node);
             }
         }
-        if self.left_behind.contains(&image.leader) {
+        if self.incomplete.contains(&image.leader) {
             let needed = self.true_high_watermark();
             self.exempt |= !self.holds(image.leader, needed);
         }
-        self.left_behind.retain(|node| image.elr.contains(node));
+        self.incomplete.retain(|node| image.elr.contains(node));
     }
 
     /// R4: each replica that the controller may elect holds every committed record.
-    pub fn check_candidates(&mut self, around: &PartitionContext<'_>, checks: &mut CheckResults) {
-        let Some(image) = around.image else { return };
-        self.assess_losses(around);
+    pub fn check_candidates(&mut self, cx: &PartitionContext<'_>, checks: &mut CheckResults) {
+        let Some(image) = cx.image else { return };
+        self.assess_losses(cx);
         self.exempt |= self.views.values().any(|view| self.proposals.has_unawaited_member(view));
         if !self.exempt {
-            self.follow_left_behind(image, checks);
+            self.track_incomplete(image, checks);
         }
         if self.exempt {
             return;
@@ -607,7 +607,7 @@ impl Partition {
         let isr = image.isr.iter().map(|node| (node, "is in the ISR and may be elected"));
         let elr = image.elr.iter().map(|node| (node, "is in the ELR and may be elected"));
         for (node, role) in isr.chain(elr) {
-            if (around.current)(*node) && !self.left_behind.contains(node) {
+            if (cx.current)(*node) && !self.incomplete.contains(node) {
                 self.expect_complete(Check::CandidateCompleteness, *node, needed, role, checks);
             }
         }
@@ -617,12 +617,12 @@ impl Partition {
         &mut self,
         node: NodeId,
         view: Arc<IsrView>,
-        around: &PartitionContext<'_>,
+        cx: &PartitionContext<'_>,
         checks: &mut CheckResults,
     ) {
         self.exempt |= self.proposals.has_unawaited_member(&view);
         self.views.insert(node, view);
-        self.check_superset(around, checks);
+        self.check_superset(cx, checks);
     }
 
     /// Returns whether a replaced leader may have reported this offset as its log end to a client
@@ -650,15 +650,15 @@ impl Partition {
     }
 
     /// R5: a leader that may commit waits for each replica that the controller may elect.
-    pub fn check_superset(&self, around: &PartitionContext<'_>, checks: &mut CheckResults) {
-        let Some(image) = around.image else { return };
-        if !(around.current)(image.leader) {
+    pub fn check_superset(&self, cx: &PartitionContext<'_>, checks: &mut CheckResults) {
+        let Some(image) = cx.image else { return };
+        if !(cx.current)(image.leader) {
             return;
         }
         let Some(view) = self.views.get(&image.leader) else { return };
-        let may_commit = view.committed.len() >= around.min_insync_replicas;
-        let is_deceived = self.proposals.has_unawaited_member(view);
-        if view.leader_epoch != image.leader_epoch || !may_commit || is_deceived {
+        let may_commit = view.committed.len() >= cx.min_insync_replicas;
+        let has_unawaited = self.proposals.has_unawaited_member(view);
+        if view.leader_epoch != image.leader_epoch || !may_commit || has_unawaited {
             return;
         }
         let missing =
@@ -686,13 +686,13 @@ impl Partition {
     pub fn registered(
         &mut self,
         old: Option<&PartitionImage>,
-        around: &PartitionContext<'_>,
+        cx: &PartitionContext<'_>,
         fenced: &dyn Fn(NodeId) -> bool,
         elr_enabled: bool,
         checks: &mut CheckResults,
     ) {
-        let Some(image) = around.image else { return };
-        check_metadata(self.id, image, around.min_insync_replicas, fenced, elr_enabled, checks);
+        let Some(image) = cx.image else { return };
+        check_metadata(self.id, image, cx.min_insync_replicas, fenced, elr_enabled, checks);
         if let Some(old) = old {
             self.proposals.changed(old, image);
             let monotone = old.leader_epoch <= image.leader_epoch
@@ -713,7 +713,7 @@ impl Partition {
             // may remain.
             if old.replicas.iter().any(|node| !image.replicas.contains(node)) {
                 let left = image.replicas.iter().filter(|node| self.counts_as_copy(**node)).count();
-                let copies = self.copies.unwrap_or(around.min_insync_replicas);
+                let copies = self.copies.unwrap_or(cx.min_insync_replicas);
                 self.copies = Some(copies.min(left).max(1));
             }
         }
@@ -721,12 +721,12 @@ impl Partition {
             image.isr.contains(node) && old.is_some_and(|old| !old.isr.contains(node))
         };
         self.losses.retain(|node, _| {
-            let is_back = joined(node) && (around.current)(*node);
-            image.replicas.contains(node) && !is_back
+            let has_rejoined = joined(node) && (cx.current)(*node);
+            image.replicas.contains(node) && !has_rejoined
         });
-        self.check_candidates(around, checks);
-        self.check_superset(around, checks);
-        self.admitted(image, around);
+        self.check_candidates(cx, checks);
+        self.check_superset(cx, checks);
+        self.admitted(image, cx);
     }
 
     /// Returns whether a replica holds every committed record or already counts as a loss.
@@ -737,9 +737,9 @@ impl Partition {
     }
 
     /// Resets the number of copies once the ISR is large enough again.
-    fn admitted(&mut self, image: &PartitionImage, around: &PartitionContext<'_>) {
-        if image.isr.len() >= around.min_insync_replicas {
-            self.copies = Some(around.min_insync_replicas);
+    fn admitted(&mut self, image: &PartitionImage, cx: &PartitionContext<'_>) {
+        if image.isr.len() >= cx.min_insync_replicas {
+            self.copies = Some(cx.min_insync_replicas);
             self.under_replicated = None;
         }
     }
@@ -749,12 +749,12 @@ impl Partition {
     pub fn elected_unclean(&mut self, leader: NodeId, epoch: LeaderEpoch) {
         self.unclean = Some(epoch);
         let needed = self.true_high_watermark();
-        self.exempt |= !self.holds(leader, needed) || self.holds_others(leader);
+        self.exempt |= !self.holds(leader, needed) || self.has_diverged(leader);
     }
 
     /// Returns whether a replica has batches that differ from the committed ones, even at offsets
     /// that another replica has deleted.
-    fn holds_others(&self, node: NodeId) -> bool {
+    fn has_diverged(&self, node: NodeId) -> bool {
         let is_other = |batch: &ShadowBatch| {
             let committed = self.committed.at(batch.base);
             committed.is_some_and(|it| it.base <= batch.last && !it.same(batch))

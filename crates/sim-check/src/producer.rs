@@ -12,7 +12,7 @@ use super::shadow::ShadowBatch;
 use crate::subject::{Detail, detail};
 
 /// The number of producers per partition that are remembered regardless of age.
-const REMEMBERED: usize = 64;
+const MAX_PRODUCERS: usize = 64;
 
 /// The committed state of each idempotent producer in one partition.
 #[derive(Clone, Debug, Default)]
@@ -93,7 +93,7 @@ fn out_of_sequence(
 
 impl Sessions {
     /// Checks a committed batch. `sequence_max` is the last sequence number before the wrap to 0.
-    /// `from_birth` is whether no session is older than the partition. If one is, its first
+    /// `from_start` is whether no session is older than the partition. If one is, its first
     /// sequence number may have any value, because a broker without state for a producer accepts
     /// any.
     pub fn committed(
@@ -102,7 +102,7 @@ impl Sessions {
         batch: &ShadowBatch,
         header: &BatchHeader,
         sequence_max: i32,
-        from_birth: bool,
+        from_start: bool,
         checks: &mut CheckResults,
     ) {
         if header.producer_id == ProducerId::NONE {
@@ -138,7 +138,7 @@ impl Sessions {
             Some(_) => checks.expect(Check::SequenceContiguity, first == 0, message),
             None => checks.expect(
                 Check::SequenceContiguity,
-                first == 0 || !from_birth || self.partial,
+                first == 0 || !from_start || self.partial,
                 message,
             ),
         }
@@ -201,7 +201,7 @@ impl Sessions {
     /// Forgets the producers without a batch at or after `start`, if too many are remembered.
     pub fn trimmed(&mut self, start: Offset) {
         let known = self.by_producer.len();
-        if known > REMEMBERED {
+        if known > MAX_PRODUCERS {
             self.by_producer.retain(|_, session| session.last.offset >= start);
             self.partial |= self.by_producer.len() < known;
         }

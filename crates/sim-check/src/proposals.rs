@@ -13,7 +13,7 @@ use seedlog::metadata::PartitionImage;
 
 /// The number of partition epochs that are remembered, to cover a leader that lags behind its
 /// controller.
-const REMEMBERED: i32 = 64;
+const MAX_EPOCHS: i32 = 64;
 
 /// Identifies a request by controller, connection and correlation ID.
 type RequestName = (NodeId, ConnId, CorrelationId);
@@ -31,7 +31,7 @@ pub struct Proposals {
 impl Proposals {
     pub fn arrived(&mut self, request: RequestName, proposal: &AlterPartition) {
         let epoch = proposal.partition_epoch;
-        let oldest = PartitionEpoch(epoch.0.saturating_sub(REMEMBERED));
+        let oldest = PartitionEpoch(epoch.0.saturating_sub(MAX_EPOCHS));
         self.arrived.retain(|(it, _)| *it >= oldest);
         self.copied.retain(|(it, _)| *it >= oldest);
         self.admitted.retain(|(it, _)| *it >= oldest);

@@ -46,7 +46,7 @@ impl Quorum {
         Quorum { voters: voters.into_iter().collect(), ..Quorum::default() }
     }
 
-    fn votes_here(&self, node: NodeId) -> bool {
+    fn is_voter(&self, node: NodeId) -> bool {
         self.voters.contains(&node)
     }
 
@@ -60,7 +60,7 @@ impl Quorum {
                 )
             });
         }
-        if self.votes_here(node) {
+        if self.is_voter(node) {
             let created = *self.created.entry((batch.base, batch.epoch)).or_insert(batch.digest);
             checks.expect(Check::QuorumLogMatching, created == batch.digest, || {
                 detail!(

@@ -22,15 +22,15 @@ pub struct ReadableRecords {
 }
 
 impl ReadableRecords {
-    /// Returns the fate of the record written at `offset`, or `None` if it is no longer there.
+    /// Returns the outcome of the record written at `offset`, or `None` if it is no longer there.
     #[must_use]
     pub fn fate(&self, offset: Offset, tag: Tag) -> Option<TransactionOutcome> {
         let from = self.records.partition_point(|(at, ..)| *at < offset);
         let mut here = self.records[from..].iter().take_while(|(at, ..)| *at == offset);
-        here.find(|(_, found, _)| *found == tag).map(|(_, _, fate)| *fate)
+        here.find(|(_, found, _)| *found == tag).map(|(_, _, outcome)| *outcome)
     }
 
-    /// Returns the offset, identity and fate of each record, in offset order.
+    /// Returns the offset, identity and outcome of each record, in offset order.
     pub fn records(&self) -> impl Iterator<Item = (Offset, Tag, TransactionOutcome)> {
         self.records.iter().copied()
     }
@@ -67,12 +67,12 @@ impl Checkers {
             records: Vec::new(),
         };
         for batch in logs.iter().flat_map(|log| log.batches_from(log.start())) {
-            let fate = self.transactions.fate(id, batch);
+            let outcome = self.transactions.outcome(id, batch);
             let records = record::records(&batch.bytes).unwrap_or_default();
             // The log start offset may be inside the first batch.
             for record in records.into_iter().filter(|record| record.offset >= shadow.deleted) {
                 let tag = Tag::of(record.key.as_ref(), record.value.as_ref());
-                found.records.push((record.offset, tag, fate));
+                found.records.push((record.offset, tag, outcome));
             }
         }
         if logs.len() > 1 {

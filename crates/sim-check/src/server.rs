@@ -84,18 +84,15 @@ impl Checkers {
                         self.quorum.found_torn(node);
                     }
                 }
-                ShadowName::Partition(id) => {
-                    self.with_partition(id, |partition, around, checks| {
-                        let mut survivor = RecoveredLog::read(&log.chunks);
-                        if clean && let Some(old) = partition.held(node) {
-                            survivor.keep_uncut(old, &log.chunks);
-                        }
-                        let begins = disk_state.file(FileKey::LogStart(log.log));
-                        let begins =
-                            begins.and_then(|file| decode_offset(file)).unwrap_or_default();
-                        partition.recover(node, survivor, begins, around, checks);
-                    })
-                }
+                ShadowName::Partition(id) => self.with_partition(id, |partition, cx, checks| {
+                    let mut recovered = RecoveredLog::read(&log.chunks);
+                    if clean && let Some(old) = partition.held(node) {
+                        recovered.keep_uncut(old, &log.chunks);
+                    }
+                    let begins = disk_state.file(FileKey::LogStart(log.log));
+                    let begins = begins.and_then(|file| decode_offset(file)).unwrap_or_default();
+                    partition.recover(node, recovered, begins, cx, checks);
+                }),
             }
         }
     }
@@ -114,8 +111,8 @@ impl Checkers {
             match name {
                 ShadowName::Metadata => self.quorum.wiped(node),
                 ShadowName::Partition(id) => {
-                    self.with_partition(id, |partition, around, checks| {
-                        partition.removed(node, true, around, checks);
+                    self.with_partition(id, |partition, cx, checks| {
+                        partition.removed(node, true, cx, checks);
                     });
                     self.forget_if_gone(id);
                 }
@@ -129,8 +126,8 @@ impl Checkers {
         self.damaged.insert((id, node));
         if is_gone {
             self.nodes.entry(node).or_default().logs.remove(&log);
-            self.with_partition(id, |partition, around, checks| {
-                partition.removed(node, true, around, checks);
+            self.with_partition(id, |partition, cx, checks| {
+                partition.removed(node, true, cx, checks);
             });
         }
     }
@@ -170,9 +167,9 @@ impl Checkers {
             Effect::Truncate { log, to } => match self.name(node, *log) {
                 Some(ShadowName::Metadata) => self.quorum.truncated(node, *to),
                 Some(ShadowName::Partition(id)) => {
-                    self.with_partition(id, |partition, around, checks| {
-                        partition.truncated(node, *to, around, checks);
-                        partition.check_candidates(around, checks);
+                    self.with_partition(id, |partition, cx, checks| {
+                        partition.truncated(node, *to, cx, checks);
+                        partition.check_candidates(cx, checks);
                     })
                 }
                 None => {}
@@ -285,8 +282,8 @@ impl Checkers {
     fn removed(&mut self, node: NodeId, log: LogId) {
         let name = self.nodes.get_mut(&node).and_then(|state| state.logs.remove(&log));
         if let Some(ShadowName::Partition(id)) = name {
-            self.with_partition(id, |partition, around, checks| {
-                partition.removed(node, false, around, checks);
+            self.with_partition(id, |partition, cx, checks| {
+                partition.removed(node, false, cx, checks);
             });
             self.forget_if_gone(id);
         }
@@ -310,22 +307,22 @@ impl Checkers {
         let Checkers { quorum, checks, .. } = self;
         match event {
             Event::LeaderStarted { partition, leader_epoch, .. } => {
-                self.with_partition(*partition, |shadow, around, checks| {
-                    shadow.leader_started(node, *leader_epoch, around, checks);
+                self.with_partition(*partition, |shadow, cx, checks| {
+                    shadow.leader_started(node, *leader_epoch, cx, checks);
                 });
             }
             // Replicas of a deleted topic run until they apply the deletion, but their shadow logs
             // are gone.
             Event::HighWatermark { partition, .. } if self.removed.contains(&partition.topic) => {}
             Event::HighWatermark { partition, leader_epoch, offset, leads } => {
-                let fresh = self.with_partition(*partition, |shadow, around, checks| {
-                    shadow.high_watermark(node, *leader_epoch, *offset, *leads, around, checks)
+                let fresh = self.with_partition(*partition, |shadow, cx, checks| {
+                    shadow.high_watermark(node, *leader_epoch, *offset, *leads, cx, checks)
                 });
                 self.log_committed(*partition, &fresh);
             }
             Event::Isr { partition, view } => {
-                self.with_partition(*partition, |shadow, around, checks| {
-                    shadow.isr_view(node, view.clone(), around, checks);
+                self.with_partition(*partition, |shadow, cx, checks| {
+                    shadow.isr_view(node, view.clone(), cx, checks);
                 });
             }
             Event::Registered { epoch } => {
@@ -354,9 +351,9 @@ impl Checkers {
             Event::Damaged { what: message } => {
                 super::quorum::Quorum::damaged(node, message, checks)
             }
-            Event::Transaction(note) => self.transaction_noted(note),
-            Event::Group(note) => self.group_noted(note),
-            Event::OffsetCommitted(note) => self.offset_noted(note),
+            Event::Transaction(note) => self.on_transaction_note(note),
+            Event::Group(note) => self.on_group_note(note),
+            Event::OffsetCommitted(note) => self.on_offset_note(note),
             Event::FollowerStarted { .. }
             | Event::ReplicaStopped { .. }
             | Event::Fenced { .. }

@@ -156,9 +156,9 @@ impl ShadowLog {
         self.batches.extend(rest.drain(behind..));
     }
 
-    /// Replaces each batch with the result of `look`.
-    pub fn recall(&mut self, look: impl Fn(ShadowBatch) -> ShadowBatch) {
-        self.batches = std::mem::take(&mut self.batches).into_iter().map(look).collect();
+    /// Replaces each batch with the result of `update`.
+    pub fn recall(&mut self, update: impl Fn(ShadowBatch) -> ShadowBatch) {
+        self.batches = std::mem::take(&mut self.batches).into_iter().map(update).collect();
     }
 
     /// Replaces a batch's bytes with its compacted form, if that is shorter than the known form.
@@ -251,22 +251,22 @@ impl RecoveredLog {
     /// Parses the chunks on disk, up to the first bytes that are not a batch.
     #[must_use]
     pub fn read(chunks: &[Bytes]) -> Self {
-        let mut survivor = RecoveredLog::default();
+        let mut recovered = RecoveredLog::default();
         let mut is_whole = true;
         for batch in chunks.iter().flat_map(record::batches) {
             let Ok((header, stored)) = batch else { break };
             is_whole &= record::verify(&stored).is_ok();
             let batch = ShadowBatch::of(&header, stored);
-            if survivor.log.is_empty() {
-                survivor.log = ShadowLog::starting_at(batch.base);
-                survivor.log.batches.reserve(chunks.len());
+            if recovered.log.is_empty() {
+                recovered.log = ShadowLog::starting_at(batch.base);
+                recovered.log.batches.reserve(chunks.len());
             }
             if is_whole {
-                survivor.whole = batch.last.next();
+                recovered.whole = batch.last.next();
             }
-            survivor.log.append(batch);
+            recovered.log.append(batch);
         }
-        survivor
+        recovered
     }
 
     /// Restores corrupt batches from `old` after a clean shutdown, when recovery truncates nothing.

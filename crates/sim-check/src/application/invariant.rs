@@ -82,23 +82,23 @@ impl fmt::Debug for dyn Invariant {
 }
 
 /// An invariant, with cached values that would otherwise be queried for every event.
-struct Watched {
+struct Entry {
     invariant: Box<dyn Invariant>,
     name: Arc<str>,
     check: Check,
     judged: Option<u64>,
 }
 
-impl Clone for Watched {
+impl Clone for Entry {
     fn clone(&self) -> Self {
-        Watched { invariant: self.invariant.clone_box(), name: Arc::clone(&self.name), ..*self }
+        Entry { invariant: self.invariant.clone_box(), name: Arc::clone(&self.name), ..*self }
     }
 }
 
 /// All invariants of a run.
 #[derive(Clone, Default)]
 pub struct Invariants {
-    all: Vec<Watched>,
+    all: Vec<Entry>,
     /// Whether the run lost more data than the protocol tolerates. No invariant is checked after
     /// that, because an application cannot stay correct without its offsets or state.
     is_lost: bool,
@@ -116,7 +116,7 @@ impl Invariants {
     pub fn add(&mut self, invariant: Box<dyn Invariant>) {
         let (name, check) = (invariant.name().into(), invariant.promise());
         self.follows_replication |= invariant.follows_replication();
-        self.all.push(Watched { name, check, judged: invariant.judged(), invariant });
+        self.all.push(Entry { name, check, judged: invariant.judged(), invariant });
     }
 
     #[must_use]
@@ -129,20 +129,20 @@ impl Invariants {
         self.is_lost |= is_lost;
     }
 
-    /// Calls `look` on each invariant. `default_count` is the evaluation count for invariants that
+    /// Calls `eval` on each invariant. `default_count` is the evaluation count for invariants that
     /// do not report their own.
     fn each(
         &mut self,
         checks: &mut CheckResults,
         default_count: u64,
-        mut look: impl FnMut(&mut dyn Invariant) -> Result<(), String>,
+        mut eval: impl FnMut(&mut dyn Invariant) -> Result<(), String>,
     ) {
         if self.is_lost {
             return;
         }
-        for Watched { invariant, name, check, judged } in &mut self.all {
+        for Entry { invariant, name, check, judged } in &mut self.all {
             let result =
-                attribute_panic(|| format!("the invariant {name}"), || look(&mut **invariant));
+                attribute_panic(|| format!("the invariant {name}"), || eval(&mut **invariant));
             let before = std::mem::replace(judged, invariant.judged());
             match (result, before.zip(*judged)) {
                 (Ok(()), Some((before, now))) => checks.held(*check, now - before),
@@ -159,14 +159,14 @@ impl Invariants {
     }
 
     pub fn noted(&mut self, event: &Event, checks: &mut CheckResults) {
-        let is_of_replication = matches!(
+        let is_replication = matches!(
             event,
             Event::HighWatermark { .. }
                 | Event::QuorumHighWatermark { .. }
                 | Event::MetadataApplied { .. }
                 | Event::StateApplied { .. }
         );
-        if is_of_replication && !self.follows_replication {
+        if is_replication && !self.follows_replication {
             return;
         }
         let now = checks.now();

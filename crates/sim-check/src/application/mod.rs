@@ -82,8 +82,8 @@ impl Applications {
 
     /// Returns whether a topic's records are checked.
     pub fn watches(&self, topic: &TopicName) -> bool {
-        let owes = self.duties.watches(topic);
-        owes || !self.invariants.is_empty() || self.pipelines.watches(topic)
+        let is_watched = self.duties.watches(topic);
+        is_watched || !self.invariants.is_empty() || self.pipelines.watches(topic)
     }
 }
 
@@ -141,7 +141,8 @@ impl Checkers {
         let mut is_new = false;
         for batch in log.batches_from(shown).take_while(|batch| batch.base < stable) {
             let Ok(header) = BatchHeader::parse(&batch.bytes) else { continue };
-            if header.is_control() || transactions.fate(id, batch) != TransactionOutcome::Visible {
+            if header.is_control() || transactions.outcome(id, batch) != TransactionOutcome::Visible
+            {
                 continue;
             }
             for record in &records(&batch.bytes).unwrap_or_default() {
@@ -188,7 +189,7 @@ impl Checkers {
         let is_data = |batch: &&ShadowBatch| {
             let header = BatchHeader::parse(&batch.bytes);
             header.is_ok_and(|header| !header.is_control() && header.record_count > 0)
-                && self.transactions.fate(id, batch) == TransactionOutcome::Visible
+                && self.transactions.outcome(id, batch) == TransactionOutcome::Visible
         };
         let mut left = partition.committed.latest().take_while(|it| it.last >= partition.deleted);
         left.find(|batch| batch.last < end && is_data(batch)).map(|batch| batch.last)

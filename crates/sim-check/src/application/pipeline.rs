@@ -21,7 +21,7 @@ use super::Visible;
 use crate::subject::{Subject, detail};
 
 /// The number of input records that are remembered. The oldest are evicted first.
-const REMEMBERED: usize = 1 << 16;
+const MAX_RECORDS: usize = 1 << 16;
 
 /// How often an application delivers the output for each input record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,7 +99,7 @@ struct SeenRecord {
 }
 
 impl SeenRecord {
-    fn came_in(&self) -> bool {
+    fn has_input(&self) -> bool {
         self.input.is_some()
     }
 }
@@ -137,13 +137,13 @@ impl Pipelines {
         let at = (visible.partition, visible.record.offset);
         for watched in &mut self.0 {
             if watched.pipeline.input == *visible.topic {
-                let made = watched.pipeline.function.map(|make| make(Content::of(visible)));
+                let expected = watched.pipeline.function.map(|make| make(Content::of(visible)));
                 let seen = watched.seen(id);
                 seen.input = Some(at);
-                seen.expected = made.map(|content| content.digest());
+                seen.expected = expected.map(|content| content.digest());
             }
             if watched.pipeline.output == *visible.topic {
-                watched.made(id, by, at, &Content::of(visible), checks);
+                watched.check_output(id, by, at, &Content::of(visible), checks);
             }
         }
     }
@@ -192,10 +192,10 @@ impl Pipelines {
             if !same().all(|each| each.is_whole) {
                 continue;
             }
-            let came_in = |id: &RecordId| {
-                same().any(|each| each.records.get(id).is_some_and(SeenRecord::came_in))
+            let has_input = |id: &RecordId| {
+                same().any(|each| each.records.get(id).is_some_and(SeenRecord::has_input))
             };
-            for (id, seen) in watched.records.iter().filter(|(id, _)| !came_in(id)) {
+            for (id, seen) in watched.records.iter().filter(|(id, _)| !has_input(id)) {
                 let Some((partition, offset)) = seen.output else { continue };
                 checks.expect(Check::ExactlyOnce, false, || {
                     detail!(
@@ -211,8 +211,8 @@ impl Pipelines {
 
 impl WatchedPipeline {
     fn seen(&mut self, id: RecordId) -> &mut SeenRecord {
-        if self.records.len() > 2 * REMEMBERED {
-            self.records.drain(..REMEMBERED);
+        if self.records.len() > 2 * MAX_RECORDS {
+            self.records.drain(..MAX_RECORDS);
             self.is_whole = false;
         }
         self.records.entry(id).or_default()
@@ -220,7 +220,7 @@ impl WatchedPipeline {
 
     /// A2: each output has the expected content and is delivered no more often than the guarantee
     /// allows.
-    fn made(
+    fn check_output(
         &mut self,
         id: RecordId,
         by: ProducerId,

@@ -22,12 +22,12 @@ use super::{DeliveryGuarantee, Visible};
 use crate::panics::attribute_panic;
 use crate::subject::{Subject, detail};
 
-type Make = dyn Fn(&ConsumedRecord) -> Vec<SendRecord> + Send + Sync;
+type OutputFn = dyn Fn(&ConsumedRecord) -> Vec<SendRecord> + Send + Sync;
 
 /// A function that returns the expected outputs of a record: the key, value and topic of each. An
 /// empty topic means the application's first output topic.
 #[derive(Clone)]
-pub struct ExpectedOutputs(Arc<Make>);
+pub struct ExpectedOutputs(Arc<OutputFn>);
 
 impl ExpectedOutputs {
     #[must_use]
@@ -85,7 +85,7 @@ impl fmt::Display for Output {
 #[derive(Clone, Debug, Default)]
 struct OutputCount {
     expected: u64,
-    made: u64,
+    written: u64,
     /// The last input that requires this output.
     input: Option<TopicPosition>,
     /// Where the output was last written.
@@ -101,9 +101,9 @@ struct WatchedApp {
     processed: BTreeSet<TopicPosition>,
     outputs: IndexMap<Output, OutputCount, FxBuildHasher>,
     /// Whether a known Kafka issue moved the group's offset backward.
-    is_set_back: bool,
+    is_rewound: bool,
     /// Whether a known Kafka issue moved the group's offset past unprocessed records.
-    is_set_forward: bool,
+    has_skipped: bool,
 }
 
 /// All applications that have a processing specification.
@@ -118,8 +118,8 @@ impl ProcessingSpecs {
             inputs: BTreeMap::new(),
             processed: BTreeSet::new(),
             outputs: IndexMap::default(),
-            is_set_back: false,
-            is_set_forward: false,
+            is_rewound: false,
+            has_skipped: false,
         };
         ProcessingSpecs(duties.iter().map(watched).collect())
     }
@@ -148,22 +148,22 @@ impl ProcessingSpecs {
     pub fn visible(&mut self, visible: &Visible<'_>, checks: &mut CheckResults) {
         for watched in &mut self.0 {
             if watched.spec.inputs.contains(visible.topic) {
-                watched.came_in(visible);
+                watched.on_input(visible);
             } else if watched.spec.makes.is_some() && watched.spec.outputs.contains(visible.topic) {
-                watched.made(visible, checks);
+                watched.check_output(visible, checks);
             }
         }
     }
 
     pub fn set_back(&mut self, group: &str) {
         for watched in self.0.iter_mut().filter(|each| *each.spec.group == *group) {
-            watched.is_set_back = true;
+            watched.is_rewound = true;
         }
     }
 
     pub fn set_forward(&mut self, group: &str) {
         for watched in self.0.iter_mut().filter(|each| *each.spec.group == *group) {
-            watched.is_set_forward = true;
+            watched.has_skipped = true;
         }
     }
 
@@ -192,8 +192,8 @@ impl ProcessingSpecs {
         is_gone: impl Fn(&TopicName, i32, Offset) -> bool,
         checks: &mut CheckResults,
     ) {
-        let is_judged = |it: &&WatchedApp| judged.contains(&it.spec.promise) && !it.is_set_forward;
-        for watched in self.0.iter().filter(is_judged) {
+        let is_checked = |it: &&WatchedApp| judged.contains(&it.spec.promise) && !it.has_skipped;
+        for watched in self.0.iter().filter(is_checked) {
             watched.ended(groups, &is_gone, checks);
         }
     }
@@ -204,7 +204,7 @@ fn position_of(visible: &Visible<'_>) -> TopicPosition {
 }
 
 impl WatchedApp {
-    fn came_in(&mut self, visible: &Visible<'_>) {
+    fn on_input(&mut self, visible: &Visible<'_>) {
         let record = visible.record;
         let input = position_of(visible);
         let expected = self.spec.makes.as_ref().map_or_else(Vec::new, |makes| {
@@ -243,22 +243,22 @@ impl WatchedApp {
 
     /// A2: every output is expected for some input, and is written no more often than the guarantee
     /// allows.
-    fn made(&mut self, visible: &Visible<'_>, checks: &mut CheckResults) {
+    fn check_output(&mut self, visible: &Visible<'_>, checks: &mut CheckResults) {
         let Visible { topic, record, .. } = *visible;
         let (key, value) = (record.key.clone(), record.value.clone());
         let output = Output { topic: topic.clone(), key, value };
         let here = position_of(visible);
         let count = self.outputs.entry(output.clone()).or_default();
-        count.made += 1;
+        count.written += 1;
         let before = count.output.replace(here.clone());
-        let OutputCount { expected, made, input, .. } = &*count;
-        let once = self.spec.promise != DeliveryGuarantee::AtLeastOnce && !self.is_set_back;
-        let holds = *expected > 0 && (*made <= *expected || !once);
+        let OutputCount { expected, written, input, .. } = &*count;
+        let once = self.spec.promise != DeliveryGuarantee::AtLeastOnce && !self.is_rewound;
+        let holds = *expected > 0 && (*written <= *expected || !once);
         checks.expect(Check::ExactlyOnce, holds, || match (input, before) {
             (Some(input), Some(before)) => detail!(
                 [key(output.key.as_ref()), position(input), position(&before), position(&here)],
                 "{output} was written {}, last at {} and at {}, but is expected {}, for {}",
-                naming::times(*made),
+                naming::times(*written),
                 at(&before),
                 at(&here),
                 naming::times(*expected),
@@ -299,7 +299,7 @@ impl WatchedApp {
     /// A2: with at-most-once delivery, no record is processed twice.
     fn processed(&mut self, input: TopicPosition, checks: &mut CheckResults) {
         let again = self.processed.contains(&input);
-        if self.spec.promise == DeliveryGuarantee::AtMostOnce && !self.is_set_back {
+        if self.spec.promise == DeliveryGuarantee::AtMostOnce && !self.is_rewound {
             let group = &self.spec.group;
             checks.expect(Check::ExactlyOnce, !again, || {
                 detail!(
@@ -350,19 +350,25 @@ impl WatchedApp {
                     .outputs
                     .get_index(*number)
                     .expect("the index refers to an existing output");
-                checks.expect(Check::AtLeastOnce, count.made >= *times, || match count.made {
-                    0 => detail!(
-                        [group(&self.spec.group), position(input), key(output.key.as_ref())],
-                        "{}, but its output is missing: {output}",
-                        done()
-                    ),
-                    made => {
-                        detail!(
+                checks.expect(Check::AtLeastOnce, count.written >= *times, || {
+                    match count.written {
+                        0 => detail!(
                             [group(&self.spec.group), position(input), key(output.key.as_ref())],
-                            "{}, but {output} was written only {}",
-                            done(),
-                            naming::times(made)
-                        )
+                            "{}, but its output is missing: {output}",
+                            done()
+                        ),
+                        written => {
+                            detail!(
+                                [
+                                    group(&self.spec.group),
+                                    position(input),
+                                    key(output.key.as_ref())
+                                ],
+                                "{}, but {output} was written only {}",
+                                done(),
+                                naming::times(written)
+                            )
+                        }
                     }
                 });
             }

@@ -117,17 +117,17 @@ impl Graph {
 
     /// Returns a shortest path from an operation back to itself within its component.
     fn shortest(&self, start: usize, kinds: &[Dependency], component: &[usize]) -> Option<Cycle> {
-        let mut came: BTreeMap<usize, (usize, &Edge)> = BTreeMap::new();
+        let mut parents: BTreeMap<usize, (usize, &Edge)> = BTreeMap::new();
         let mut queue = VecDeque::from([start]);
         while let Some(node) = queue.pop_front() {
             for edge in &self.edges[node] {
                 let inside = kinds.contains(&edge.kind) && component[edge.to] == component[start];
-                if !inside || came.contains_key(&edge.to) {
+                if !inside || parents.contains_key(&edge.to) {
                     continue;
                 }
-                came.insert(edge.to, (node, edge));
+                parents.insert(edge.to, (node, edge));
                 if edge.to == start {
-                    return Some(self.describe(start, &came));
+                    return Some(self.describe(start, &parents));
                 }
                 queue.push_back(edge.to);
             }
@@ -135,11 +135,11 @@ impl Graph {
         None
     }
 
-    fn describe(&self, start: usize, came: &BTreeMap<usize, (usize, &Edge)>) -> Cycle {
+    fn describe(&self, start: usize, parents: &BTreeMap<usize, (usize, &Edge)>) -> Cycle {
         let mut steps = Vec::new();
         let mut node = start;
         loop {
-            let (from, edge) = came[&node];
+            let (from, edge) = parents[&node];
             steps.push((self.names[from].clone(), edge.kind, edge.reason.clone()));
             node = from;
             if node == start {

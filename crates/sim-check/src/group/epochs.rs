@@ -10,7 +10,7 @@ use seedlog::ids::{LeaderEpoch, Offset};
 use super::super::shadow::ShadowBatch;
 
 /// How many coordinators are remembered for each group, and for each committed offset.
-const REMEMBERED: usize = 16;
+const MAX_COORDINATORS: usize = 16;
 
 /// Which leader epoch wrote which part of the committed log of `__consumer_offsets`.
 #[derive(Clone, Debug, Default)]
@@ -77,7 +77,7 @@ impl<T> ByEpoch<T> {
             return;
         }
         self.by.insert(epoch, report);
-        if self.by.len() > REMEMBERED {
+        if self.by.len() > MAX_COORDINATORS {
             self.by.pop_first();
         }
     }

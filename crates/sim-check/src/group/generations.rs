@@ -17,7 +17,7 @@ use crate::subject::detail;
 /// The epoch of a static member that has left temporarily.
 const STATIC_LEAVE_EPOCH: i32 = -2;
 /// The number of earlier rebalances that are remembered for each group.
-const REMEMBERED: usize = 8;
+const MAX_REBALANCES: usize = 8;
 
 /// Group membership according to the committed log of `__consumer_offsets`. A group's epochs may
 /// restart after it is deleted.
@@ -41,7 +41,7 @@ struct Round {
 }
 
 impl Round {
-    fn gives(&self, identity: &str, generation: i32, given: &Bytes) -> bool {
+    fn assigns(&self, identity: &str, generation: i32, given: &Bytes) -> bool {
         self.generation == generation && self.given.get(identity) == Some(given)
     }
 }
@@ -84,13 +84,21 @@ impl Generations {
                 GroupRecord::Group(Some(epoch)) => {
                     self.new.insert(Arc::clone(&group));
                     let known = &mut self.consumer.entry(Arc::clone(&group)).or_default().group;
-                    rises(&group, "the group", None, known, epoch, true, checks);
+                    check_monotonic(&group, "the group", None, known, epoch, true, checks);
                 }
                 GroupRecord::Target(None) => {}
                 GroupRecord::Target(Some(epoch)) => {
                     let known = &mut self.consumer.entry(Arc::clone(&group)).or_default().target;
                     let is_changed = moved.take_if(|moved| *moved == group).is_some();
-                    rises(&group, "the target assignment", None, known, epoch, is_changed, checks);
+                    check_monotonic(
+                        &group,
+                        "the target assignment",
+                        None,
+                        known,
+                        epoch,
+                        is_changed,
+                        checks,
+                    );
                 }
                 GroupRecord::MemberTarget(member, target) => {
                     let targets = &mut self.consumer.entry(Arc::clone(&group)).or_default().targets;
@@ -147,7 +155,7 @@ impl Generations {
     fn replaced(&mut self, group: Arc<str>, old: Option<Round>, event: u64) {
         let former = self.former.entry(group).or_default();
         former.push_back((old, event));
-        if former.len() > REMEMBERED {
+        if former.len() > MAX_REBALANCES {
             former.pop_front();
         }
     }
@@ -167,7 +175,7 @@ impl Generations {
             Some(STATIC_LEAVE_EPOCH) => {}
             Some(epoch) => {
                 let known = members.entry(Arc::clone(member)).or_default();
-                rises(
+                check_monotonic(
                     group,
                     &format!("member {member}"),
                     Some(member),
@@ -192,12 +200,13 @@ impl Generations {
     ) {
         let Some(round) = self.classic.get(&request.group) else { return };
         let identity = request.instance.as_ref().unwrap_or(&request.member);
-        let gives = |round: &Round| round.gives(identity, request.generation, given);
+        let assigns = |round: &Round| round.assigns(identity, request.generation, given);
         let former = self.former.get(&request.group).into_iter().flatten();
-        let mut meanwhile = former.filter(|(_, until)| *until > arrived);
+        let mut concurrent = former.filter(|(_, until)| *until > arrived);
         // A KIP-848 group serves classic members without classic rebalances.
         let was_mixed = self.has_used_kip_848(&request.group);
-        let holds = gives(round) || meanwhile.any(|(old, _)| old.as_ref().map_or(was_mixed, gives));
+        let holds =
+            assigns(round) || concurrent.any(|(old, _)| old.as_ref().map_or(was_mixed, assigns));
         checks.expect(Check::NoTwoBelievers, holds, || {
             let stored = if round.generation != request.generation {
                 format!("generation {}", round.generation)
@@ -218,7 +227,7 @@ impl Generations {
 }
 
 /// R10: an epoch in the log does not decrease. With `strictly`, it must increase.
-fn rises(
+fn check_monotonic(
     group: &str,
     action: &str,
     member: Option<&str>,

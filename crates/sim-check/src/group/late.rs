@@ -41,7 +41,7 @@ impl Claim {
         is_known.then(|| Claim { group: group.clone(), member: member.clone(), number, owned })
     }
 
-    fn disowns(&self, key: &Named, image: &Image) -> bool {
+    fn releases(&self, key: &Named, image: &Image) -> bool {
         let (topic, partition) = key;
         let Some(owned) = &self.owned else { return false };
         let id = image.names.get(topic);
@@ -54,7 +54,7 @@ impl Claim {
 pub struct Claims {
     newest: BTreeMap<Arc<str>, CorrelationId>,
     /// The partitions that a late report released and that the member's application still holds.
-    disowned: BTreeMap<Arc<str>, BTreeSet<Named>>,
+    released: BTreeMap<Arc<str>, BTreeSet<Named>>,
 }
 
 impl Claims {
@@ -72,17 +72,17 @@ impl Claims {
         held: impl Iterator<Item = &'a Named>,
         image: &Image,
     ) {
-        let disowned = self.disowned.entry(Arc::clone(&claim.member)).or_default();
-        disowned.extend(held.filter(|partition| claim.disowns(partition, image)).cloned());
+        let released = self.released.entry(Arc::clone(&claim.member)).or_default();
+        released.extend(held.filter(|partition| claim.releases(partition, image)).cloned());
     }
 
     pub fn given_up(&mut self, member: &str, partitions: &[Named]) {
-        if let Some(disowned) = self.disowned.get_mut(member) {
-            disowned.retain(|partition| !partitions.contains(partition));
+        if let Some(released) = self.released.get_mut(member) {
+            released.retain(|partition| !partitions.contains(partition));
         }
     }
 
     pub fn is_disowned(&self, member: &str, partition: &Named) -> bool {
-        self.disowned.get(member).is_some_and(|disowned| disowned.contains(partition))
+        self.released.get(member).is_some_and(|released| released.contains(partition))
     }
 }

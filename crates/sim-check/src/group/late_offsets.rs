@@ -18,7 +18,7 @@ use super::requests::topic_name;
 
 /// How many sent offsets are kept. A late offset is not detected if this many newer ones were sent
 /// before it is committed.
-const REMEMBERED: usize = 256;
+const MAX_OFFSETS: usize = 256;
 
 /// The most recent offsets sent by producers without KIP-890, oldest first.
 #[derive(Clone, Debug, Default)]
@@ -64,7 +64,7 @@ impl SentOffsets {
                     transaction: CommitStage::Open,
                 });
             }
-            self.0.drain(..self.0.len().saturating_sub(REMEMBERED));
+            self.0.drain(..self.0.len().saturating_sub(MAX_OFFSETS));
         }
     }
 

@@ -46,7 +46,7 @@ impl KnownGroup {
     /// epoch. A new partition gets the member's epoch, or 0 under a new coordinator, because its
     /// age is unknown.
     fn after(before: Option<&KnownGroup>, note: &Arc<GroupNote>, event: u64) -> Self {
-        let goes_on =
+        let is_same_epoch =
             before.is_some_and(|known| known.note.coordinator_epoch == note.coordinator_epoch);
         // The group may have been deleted without a report from the replaced coordinator. Its
         // epochs then restart, and its KIP-848 members rejoin under their old IDs.
@@ -55,7 +55,7 @@ impl KnownGroup {
             let held = member.assigned.iter().chain(&*member.revoking);
             let old = before.and_then(|known| known.since.get(&member.member));
             let since = |partition: &Named| {
-                let new = if goes_on { member.epoch } else { 0 };
+                let new = if is_same_epoch { member.epoch } else { 0 };
                 // The epoch of a static member that has left temporarily is unrelated to its
                 // partitions.
                 let kept = |old: &i32| if member.epoch < 0 { *old } else { member.epoch.min(*old) };
@@ -73,12 +73,12 @@ impl KnownGroup {
 
     /// Returns whether the group no longer exists under a coordinator. A new coordinator first
     /// reports every group, so a missing report means that the group was deleted.
-    fn is_gone_under(&self, term: LeaderEpoch) -> bool {
+    fn is_deleted_in(&self, term: LeaderEpoch) -> bool {
         self.note.coordinator_epoch < term
     }
 
     /// Returns whether a member has owned all these partitions since `epoch` or earlier.
-    fn has_had(&self, member: &str, epoch: i32, partitions: &[Named]) -> bool {
+    fn has_owned(&self, member: &str, epoch: i32, partitions: &[Named]) -> bool {
         let held = self.since.get(member);
         let had = |at| held.and_then(|held| held.get(at)).is_some_and(|since| *since <= epoch);
         partitions.iter().all(had)
@@ -95,7 +95,7 @@ struct MemberView {
     /// Whether it has a `group.instance.id` (KIP-345).
     is_static: bool,
     /// Whether its last assignment came from the stale state of a replaced coordinator.
-    is_misled: bool,
+    has_stale_assignment: bool,
     holds: BTreeSet<Named>,
 }
 
@@ -141,7 +141,7 @@ impl Membership {
     }
 
     /// Returns the group as last reported in this leader epoch or an earlier one.
-    fn group_under(&self, group: &str, term: LeaderEpoch) -> Option<&KnownGroup> {
+    fn group_in_epoch(&self, group: &str, term: LeaderEpoch) -> Option<&KnownGroup> {
         self.groups.get(group)?.at_or_before(term)
     }
 
@@ -168,7 +168,7 @@ impl Membership {
         let generation = *generation;
         let Some(known) = self.groups.get(group).and_then(ByEpoch::newest) else { return false };
         let note = &known.note;
-        let is_late = is_lenient && known.has_had(member, generation, partitions);
+        let is_late = is_lenient && known.has_owned(member, generation, partitions);
         if member.is_empty() {
             return generation >= 0;
         }
@@ -200,19 +200,19 @@ impl Membership {
         is_lenient: bool,
         checks: &mut CheckResults,
     ) {
-        let Some(known) = self.group_under(&note.group, term) else { return };
+        let Some(known) = self.group_in_epoch(&note.group, term) else { return };
         let group = &known.note;
         let member = group.members.iter().find(|each| each.member == note.member);
         let partition = [(note.topic.clone(), note.partition)];
         let holds = match member {
             Some(member) if note.generation < member.epoch => {
-                is_lenient && known.has_had(&note.member, note.generation, &partition)
+                is_lenient && known.has_owned(&note.member, note.generation, &partition)
             }
             Some(member) => member.epoch == note.generation,
             // Commits without a member ID come from an admin client or a standalone consumer.
             None => {
                 let free = group.members.is_empty()
-                    || known.is_gone_under(term)
+                    || known.is_deleted_in(term)
                     || note.offset == Offset::NONE;
                 note.member.is_empty() && note.generation < 0 && free
             }
@@ -254,21 +254,22 @@ impl Membership {
                 }
             }
             Rebalance::Assigned(partitions, metadata) => {
-                let is_misled = self.is_of_replaced(group, metadata, partitions);
+                let has_stale_assignment = self.is_stale_assignment(group, metadata, partitions);
                 let view = self.views.entry(client).or_insert_with(|| MemberView {
                     group: Arc::from(group),
                     member: Arc::clone(&metadata.member),
                     generation: metadata.generation,
                     is_static: metadata.instance.is_some(),
-                    is_misled,
+                    has_stale_assignment,
                     holds: BTreeSet::new(),
                 });
                 view.member = Arc::clone(&metadata.member);
-                (view.generation, view.is_misled) = (metadata.generation, is_misled);
+                (view.generation, view.has_stale_assignment) =
+                    (metadata.generation, has_stale_assignment);
                 view.holds.extend(partitions.iter().cloned());
                 let Some(checks) = checks else { return };
                 for partition in partitions {
-                    self.check_alone(client, group, partition, checks);
+                    self.check_single_owner(client, group, partition, checks);
                 }
             }
         }
@@ -277,16 +278,16 @@ impl Membership {
     /// Returns whether a replaced coordinator assigned these partitions in a generation that the
     /// member has already left under the newest coordinator. A coordinator responds from memory
     /// when nothing changes, so it does not detect that it was replaced.
-    fn is_of_replaced(&self, group: &str, to: &GroupMetadata, partitions: &[Named]) -> bool {
+    fn is_stale_assignment(&self, group: &str, to: &GroupMetadata, partitions: &[Named]) -> bool {
         let Some(reports) = self.groups.get(group) else { return false };
-        let has = |known: &KnownGroup, is_so: &dyn Fn(&GroupMemberNote) -> bool| {
-            known.note.members.iter().any(|it| it.member == to.member && is_so(it))
+        let has = |known: &KnownGroup, test: &dyn Fn(&GroupMemberNote) -> bool| {
+            known.note.members.iter().any(|it| it.member == to.member && test(it))
         };
-        let gave = |it: &GroupMemberNote| {
+        let assigned = |it: &GroupMemberNote| {
             it.epoch == to.generation && partitions.iter().all(|each| it.assigned.contains(each))
         };
         reports.newest().is_some_and(|known| has(known, &|it| it.epoch > to.generation))
-            && reports.replaced().any(|known| has(known, &gave))
+            && reports.replaced().any(|known| has(known, &assigned))
     }
 
     /// G2: no other current member acts as the owner of this partition.
@@ -294,7 +295,7 @@ impl Membership {
     /// Static members that have not rejoined are exempt. A rebalance waits no longer for them than
     /// for other members, but keeps their assignment (KIP-345). Such a member keeps reading, and
     /// its commits are rejected, until it is notified.
-    fn check_alone(
+    fn check_single_owner(
         &mut self,
         client: u32,
         group: &str,
@@ -317,7 +318,7 @@ impl Membership {
         let issue = |it: &MemberView| {
             let late =
                 self.claims.is_disowned(&it.member, partition).then_some(KnownIssue::LateMember);
-            late.or(it.is_misled.then_some(KnownIssue::ReplacedCoordinator))
+            late.or(it.has_stale_assignment.then_some(KnownIssue::ReplacedCoordinator))
         };
         if let Some(issue) = other.and_then(|(_, other)| issue(other).or_else(|| issue(new)))
             && checks.issues.excuse(issue)
@@ -371,10 +372,10 @@ impl Membership {
 
     /// G6: a committed offset is deleted only if no member owns its partition.
     pub fn check_removal(&self, note: &OffsetNote, term: LeaderEpoch, checks: &mut CheckResults) {
-        let known = self.group_under(&note.group, term).filter(|it| !it.is_gone_under(term));
+        let known = self.group_in_epoch(&note.group, term).filter(|it| !it.is_deleted_in(term));
         let Some(KnownGroup { note: group, .. }) = known else { return };
-        let is_it = |held: &&Named| held.0 == note.topic && held.1 == note.partition;
-        let owns = |member: &&GroupMemberNote| member.assigned.iter().find(is_it).is_some();
+        let is_match = |held: &&Named| held.0 == note.topic && held.1 == note.partition;
+        let owns = |member: &&GroupMemberNote| member.assigned.iter().find(is_match).is_some();
         let owner = group.members.iter().find(owns);
         checks.expect(Check::AckedCommitDurable, owner.is_none(), || {
             detail!(

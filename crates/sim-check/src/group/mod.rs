@@ -55,7 +55,7 @@ pub struct Groups {
     requests: Requests,
     generations: Generations,
     resets: Resets,
-    set_backs: Rewinds,
+    rewinds: Rewinds,
     sent_offsets: SentOffsets,
 }
 
@@ -94,18 +94,18 @@ impl Groups {
 impl Checkers {
     /// Checks a rebalance callback of a member.
     pub fn rebalanced(&mut self, client: u32, group: &str, change: &Rebalance) {
-        let judges = !self.is_shard_exempt(group);
+        let is_checked = !self.is_shard_exempt(group);
         self.groups.membership.rebalanced(
             client,
             group,
             change,
-            judges.then_some(&mut self.checks),
+            is_checked.then_some(&mut self.checks),
         );
     }
 
     /// Registers an at-most-once group, whose guarantee a late commit can break.
     pub fn watch_set_backs(&mut self, group: &Arc<str>) {
-        self.groups.set_backs.watch(group);
+        self.groups.rewinds.watch(group);
     }
 
     /// Observes a client request, which may carry the offsets of a transaction.
@@ -142,7 +142,7 @@ impl Checkers {
         shard.is_none_or(|shard| self.partitions.get(&shard).is_none_or(|shadow| shadow.exempt))
     }
 
-    pub(super) fn group_noted(&mut self, note: &Arc<GroupNote>) {
+    pub(super) fn on_group_note(&mut self, note: &Arc<GroupNote>) {
         if !self.is_shard_exempt(&note.group) {
             // In a classic group, a client computes the assignment.
             let may_share =
@@ -151,7 +151,7 @@ impl Checkers {
         }
     }
 
-    pub(super) fn offset_noted(&mut self, note: &Arc<OffsetNote>) {
+    pub(super) fn on_offset_note(&mut self, note: &Arc<OffsetNote>) {
         if self.is_shard_exempt(&note.group) {
             return;
         }
@@ -164,7 +164,7 @@ impl Checkers {
             || self.groups.membership.was_shared(note)
             || self.has_external_clients;
         let exists =
-            self.image.names.get(&note.topic).is_some_and(|id| !self.reborn.contains_key(id));
+            self.image.names.get(&note.topic).is_some_and(|id| !self.recreated.contains_key(id));
         let Checkers { groups, checks, .. } = self;
         // If a newer coordinator wrote this log offset, use that coordinator's report of the group.
         let leader_epoch = groups.epochs.at(note.shard, note.at);
@@ -214,7 +214,7 @@ impl Checkers {
                 let sent = &self.groups.sent_offsets;
                 for (key, from, to) in offsets.written(shard.partition, batch, header, sent, event)
                 {
-                    if self.groups.set_backs.is_late(&key, from, to)
+                    if self.groups.rewinds.is_late(&key, from, to)
                         && self.checks.issues.excuse(KnownIssue::LateCommit)
                     {
                         self.applications.set_back(&key.0);

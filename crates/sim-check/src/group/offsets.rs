@@ -23,7 +23,7 @@ use crate::is_fuzz_client;
 use crate::subject::detail;
 
 /// The number of commits that are remembered for each group and partition.
-const REMEMBERED: usize = 64;
+const MAX_COMMITS: usize = 64;
 
 const TOPIC: &str = CoordinatorKind::Group.topic();
 
@@ -61,7 +61,7 @@ struct PartitionOffsets {
     /// The commit that a coordinator would load from the log.
     now: Option<CommittedOffset>,
     /// The recent commits, oldest first, including `now`.
-    recent: VecDeque<Held>,
+    recent: VecDeque<AppliedCommit>,
     /// The highest offset and the highest log position of all evicted commits.
     forgotten: Option<CommittedOffset>,
     /// The event of the first commit.
@@ -72,7 +72,7 @@ struct PartitionOffsets {
 
 /// A commit, with the events that applied and replaced it.
 #[derive(Clone, Copy, Debug)]
-struct Held {
+struct AppliedCommit {
     commit: CommittedOffset,
     since: u64,
     until: u64,
@@ -92,17 +92,17 @@ impl PartitionOffsets {
         // transaction's marker.
         if self.now.is_some_and(|now| now.at > commit.at) {
             let last = self.recent.len() - 1;
-            self.recent.insert(last, Held { commit, since: event, until: event });
+            self.recent.insert(last, AppliedCommit { commit, since: event, until: event });
         } else {
             match self.recent.back_mut() {
                 Some(last) => last.until = event,
                 None => self.began = event,
             }
             self.now = Some(commit);
-            self.recent.push_back(Held { commit, since: event, until: u64::MAX });
+            self.recent.push_back(AppliedCommit { commit, since: event, until: u64::MAX });
         }
-        if self.recent.len() > REMEMBERED
-            && let Some(Held { commit: old, .. }) = self.recent.pop_front()
+        if self.recent.len() > MAX_COMMITS
+            && let Some(AppliedCommit { commit: old, .. }) = self.recent.pop_front()
         {
             let past = self.forgotten.get_or_insert(old);
             *past =
@@ -118,7 +118,7 @@ impl PartitionOffsets {
 
     /// Returns whether the offset had already decreased this far between two reported commits. A
     /// replaced coordinator does not report the last records that it wrote.
-    fn fell_between(&self, before: &OffsetNote, note: &OffsetNote) -> bool {
+    fn decreased_between(&self, before: &OffsetNote, note: &OffsetNote) -> bool {
         let mut commits = self.recent.iter().map(|known| known.commit);
         commits.any(|it| before.at < it.at && it.at < note.at && it.offset <= note.offset)
     }
@@ -165,7 +165,12 @@ fn describe(note: &OffsetNote) -> String {
 
 /// G3: of two successive commits, the second is later in the log. This also holds across a
 /// coordinator change, because the new coordinator has loaded the log.
-fn check_order(before: &OffsetNote, note: &OffsetNote, may_fall: bool, checks: &mut CheckResults) {
+fn check_order(
+    before: &OffsetNote,
+    note: &OffsetNote,
+    may_rewind: bool,
+    checks: &mut CheckResults,
+) {
     checks.expect(Check::OffsetMonotone, note.at >= before.at, || {
         detail!(
             [commit(note), offset(before.offset), at_topic(TOPIC, note.shard, before.at)],
@@ -181,7 +186,7 @@ fn check_order(before: &OffsetNote, note: &OffsetNote, may_fall: bool, checks: &
     let is_same_member = before.member == note.member || note.member.is_empty();
     // The offsets of a recreated topic restart.
     let removed = note.offset == Offset::NONE || before.topic_id != note.topic_id;
-    let holds = is_same_member || removed || may_fall || note.offset >= before.offset;
+    let holds = is_same_member || removed || may_rewind || note.offset >= before.offset;
     checks.expect(Check::OffsetMonotone, holds, || {
         detail!(
             [commit(note), commit(before), at_topic(TOPIC, note.shard, note.at)],
@@ -206,7 +211,7 @@ impl Offsets {
         sent: &SentOffsets,
         event: u64,
     ) -> Vec<(Key, Offset, Offset)> {
-        let mut fallen = Vec::new();
+        let mut rewound = Vec::new();
         for record in records(&batch.bytes).unwrap_or_default() {
             let Some(key) = record.key else { continue };
             let Ok(Some((key, offset))) = read(&key, record.value.as_deref()) else { continue };
@@ -223,12 +228,12 @@ impl Offsets {
                 }
                 let before = self.kept.get(&key).and_then(|kept| kept.now);
                 if let Some(before) = before.filter(|before| offset < before.offset) {
-                    fallen.push((key.clone(), before.offset, offset));
+                    rewound.push((key.clone(), before.offset, offset));
                 }
                 self.kept.entry(key).or_default().apply(commit, event);
             }
         }
-        fallen
+        rewound
     }
 
     /// Applies a marker that ends a transaction in a coordinator partition.
@@ -270,10 +275,10 @@ impl Offsets {
         });
         let term = note.coordinator_epoch;
         if let Some((_, before)) = kept.reports.at_or_before(term) {
-            check_order(before, note, is_cut || kept.fell_between(before, note), checks);
+            check_order(before, note, is_cut || kept.decreased_between(before, note), checks);
         }
         if let Some((after, _)) = kept.reports.after(term) {
-            check_order(note, after, is_cut || kept.fell_between(note, after), checks);
+            check_order(note, after, is_cut || kept.decreased_between(note, after), checks);
         }
         let reports = (Arc::clone(note), Arc::clone(note));
         kept.reports.report(term, reports, |(_, last), (_, new)| *last = new);
@@ -311,19 +316,19 @@ impl Offsets {
     }
 
     /// Returns whether this was the committed offset at some time since the event `requested_at`.
-    /// Ignores commits before the event `birth`, which were for an older topic of the same name.
-    pub fn was(&self, key: &Key, offset: Offset, requested_at: u64, birth: u64) -> bool {
+    /// Ignores commits before the event `created`, which were for an older topic of the same name.
+    pub fn contained(&self, key: &Key, offset: Offset, requested_at: u64, created: u64) -> bool {
         let Some(kept) = self.kept.get(key) else { return offset == Offset::NONE };
-        let mut recent = kept.recent.iter().filter(|known| known.since >= birth);
+        let mut recent = kept.recent.iter().filter(|known| known.since >= created);
         let began = recent.clone().next().is_none_or(|first| first.since >= requested_at);
-        let nothing = kept.began >= requested_at || (birth > 0 && began);
+        let nothing = kept.began >= requested_at || (created > 0 && began);
         (offset == Offset::NONE && nothing)
             || recent.any(|known| known.commit.offset == offset && known.until >= requested_at)
     }
 
-    /// Returns the last committed offset for a topic that was created in the event `birth`.
-    pub fn since(&self, key: &Key, birth: u64) -> Option<Offset> {
-        let last = self.kept.get(key)?.recent.back().filter(|known| known.since >= birth);
+    /// Returns the last committed offset for a topic that was created in the event `created`.
+    pub fn since(&self, key: &Key, created: u64) -> Option<Offset> {
+        let last = self.kept.get(key)?.recent.back().filter(|known| known.since >= created);
         last.map(|known| known.commit.offset)
     }
 

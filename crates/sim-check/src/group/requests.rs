@@ -22,7 +22,7 @@ use super::rewinds::RequestedCommit;
 use crate::subject::{Subject, detail};
 
 /// The number of pending requests that are remembered. The oldest are evicted first.
-const REMEMBERED: usize = 1 << 10;
+const MAX_REQUESTS: usize = 1 << 10;
 
 /// Identifies a request by broker, connection and correlation ID.
 type RequestName = (NodeId, ConnId, CorrelationId);
@@ -60,7 +60,7 @@ impl Requests {
     fn add(&mut self, name: RequestName, pending: PendingRequest) {
         self.order.insert(pending.event, name);
         self.pending.insert(name, pending);
-        if self.pending.len() > REMEMBERED
+        if self.pending.len() > MAX_REQUESTS
             && let Some((_, oldest)) = self.order.pop_first()
         {
             self.pending.remove(&oldest);
@@ -138,14 +138,14 @@ impl Checkers {
 
     fn commit_requested(&mut self, commit: &OffsetCommitRequest, number: CorrelationId) {
         let Committer { group, member, .. } = &commit.committer;
-        if !self.groups.set_backs.watches(group) {
+        if !self.groups.rewinds.watches(group) {
             return;
         }
         for part in &commit.partitions {
             let Some(topic) = topic_name(&self.image, &part.topic) else { continue };
             let commit =
                 RequestedCommit { member: Arc::clone(member), number, offset: part.offset };
-            self.groups.set_backs.requested((Arc::clone(group), (topic, part.partition)), commit);
+            self.groups.rewinds.requested((Arc::clone(group), (topic, part.partition)), commit);
         }
     }
 
@@ -176,11 +176,11 @@ impl Checkers {
         } else if let (Response::OffsetCommit(response), RequestKind::Stale(by)) =
             (response, &pending.kind)
         {
-            self.check_taken(by, pending.event, &response.partitions);
+            self.check_commit_fencing(by, pending.event, &response.partitions);
         } else if let (Response::TxnOffsetCommit(response), RequestKind::Stale(by)) =
             (response, &pending.kind)
         {
-            self.check_taken(by, pending.event, &response.partitions);
+            self.check_commit_fencing(by, pending.event, &response.partitions);
         } else if let (Response::SyncGroup(response), RequestKind::Sync(request)) =
             (response, &pending.kind)
             && response.error.is_ok()
@@ -193,7 +193,7 @@ impl Checkers {
     }
 
     /// G4: a coordinator rejects a commit from a member that was already fenced.
-    fn check_taken(
+    fn check_commit_fencing(
         &mut self,
         by: &Committer,
         arrived: u64,
@@ -252,21 +252,21 @@ impl Checkers {
         let Some(topic) = topic_name(&self.image, &fetched.topic) else { return };
         // A topic's offsets are deleted once the broker applies the topic's deletion.
         let Some(id) = self.image.names.get(&topic) else { return };
-        let birth = self.reborn.get(id);
-        if birth.is_some_and(|birth| birth.at > request.applied) {
+        let created = self.recreated.get(id);
+        if created.is_some_and(|created| created.at > request.applied) {
             return;
         }
-        let birth = birth.map_or(0, |birth| birth.event);
+        let created = created.map_or(0, |created| created.event);
         let key = (Arc::clone(&group.group), (topic, fetched.partition));
-        let known = self.groups.offsets.was(&key, fetched.offset, request.event, birth);
+        let known = self.groups.offsets.contained(&key, fetched.offset, request.event, created);
         self.checks.expect(Check::AckedCommitDurable, known, || {
-            let since = if birth > 0 { " since the topic was recreated" } else { "" };
+            let since = if created > 0 { " since the topic was recreated" } else { "" };
             detail!(
                 [
                     server(node),
                     group(&key.0),
                     at_topic(&key.1.0, key.1.1, fetched.offset),
-                    maybe(self.groups.offsets.since(&key, birth), Subject::offset)
+                    maybe(self.groups.offsets.since(&key, created), Subject::offset)
                 ],
                 "{} reports that group {:?} has committed {} for {}-{}, but __consumer_offsets \
                  has {}{since}",
@@ -275,7 +275,7 @@ impl Checkers {
                 naming::offset(Some(fetched.offset)),
                 key.1.0,
                 key.1.1,
-                naming::offset(self.groups.offsets.since(&key, birth))
+                naming::offset(self.groups.offsets.since(&key, created))
             )
         });
     }

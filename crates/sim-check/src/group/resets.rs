@@ -19,7 +19,7 @@ use crate::subject::detail;
 pub struct Resets {
     requested: BTreeMap<(u32, PartitionId), Offset>,
     /// The lowest offset to which a replaced leader may have rewound a consumer.
-    misled: BTreeMap<PartitionId, Offset>,
+    stale_rewinds: BTreeMap<PartitionId, Offset>,
     /// Deleted offsets to which a consumer was reset by a leader that had not applied the deletion.
     undeleted: BTreeMap<PartitionId, Range<Offset>>,
 }
@@ -28,7 +28,7 @@ impl Resets {
     /// Returns whether a member may have rewound to this offset although no committed record was
     /// lost.
     pub fn may_go_back(&self, id: PartitionId, to: Offset) -> bool {
-        self.misled.get(&id).is_some_and(|lowest| *lowest <= to)
+        self.stale_rewinds.get(&id).is_some_and(|lowest| *lowest <= to)
             || self.undeleted.get(&id).is_some_and(|offsets| offsets.contains(&to))
     }
 }
@@ -53,7 +53,7 @@ impl Checkers {
             let last = replica.log.latest().find(|batch| batch.epoch <= part.leader_epoch);
             let end = last.map_or(replica.log.start(), |batch| batch.last.next());
             if partition.committed.at(end).is_some_and(|next| next.epoch <= part.leader_epoch) {
-                let lowest = self.groups.resets.misled.entry(id).or_insert(end);
+                let lowest = self.groups.resets.stale_rewinds.entry(id).or_insert(end);
                 *lowest = end.min(*lowest);
             }
         }
@@ -77,7 +77,7 @@ impl Checkers {
             self.groups.resets.undeleted.insert(id, lowest..partition.deleted);
         }
         let Some(end) = self.groups.resets.requested.remove(&(consumer, id)) else { return };
-        let (isolation, policy) = self.reading_of(consumer);
+        let (isolation, policy) = self.read_settings(consumer);
         let holds = note.to == policy
             && match policy {
                 // Earlier records were deleted on at least one replica, or compacted away.

@@ -13,7 +13,7 @@ use seedlog::ids::{CorrelationId, Offset};
 use super::offsets::Key;
 
 /// The number of requests that are remembered for each partition.
-const REMEMBERED: usize = 32;
+const MAX_REQUESTS: usize = 32;
 
 /// The most recent commit requests of at-most-once groups.
 #[derive(Clone, Debug, Default)]
@@ -43,7 +43,7 @@ impl Rewinds {
     pub fn requested(&mut self, key: Key, commit: RequestedCommit) {
         let commits = self.requested.entry(key).or_default();
         commits.push_back(commit);
-        if commits.len() > REMEMBERED {
+        if commits.len() > MAX_REQUESTS {
             commits.pop_front();
         }
     }

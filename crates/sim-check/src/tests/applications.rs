@@ -86,10 +86,10 @@ fn a2_an_input_is_delivered_twice() {
 #[test]
 fn a2_output_has_wrong_content() {
     let value = ids(&[1])[0].to_value(16);
-    let rubbish = Bytes::from([&value[..], b"rubbish"].concat());
+    let garbage = Bytes::from([&value[..], b"rubbish"].concat());
     let table = [
         (Some(&b"k"[..]), &value, &[][..]),
-        (Some(b"k"), &rubbish, &["A2"]),
+        (Some(b"k"), &garbage, &["A2"]),
         (Some(b"other"), &value, &["A2"]),
         (None, &value, &["A2"]),
     ];

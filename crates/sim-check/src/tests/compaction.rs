@@ -101,7 +101,7 @@ fn a_log_may_start_after_fully_compacted_batches() {
         let batches = keyed(&OLD_AND_NEW);
         let mut t = Script::holding(&batches);
         t.compacts(B1, 0..3, &batches[1..3]);
-        t.begins_again(B3, start);
+        t.reset_log(B3, start);
         t.watermark(B3, 0, start, false);
         assert_eq!(t.codes(), codes, "{start}");
     }
@@ -152,7 +152,7 @@ fn r12_the_superseding_record_must_be_committed() {
 
 #[test]
 fn r12_transaction_deleted_from_all_replicas_may_have_been_aborted() {
-    for (deleted, is_transactional, is_owed) in
+    for (deleted, is_transactional, is_required) in
         [(2, true, true), (3, false, true), (3, true, false)]
     {
         let batches = keyed(&OLD_AND_NEW);
@@ -173,7 +173,7 @@ fn r12_transaction_deleted_from_all_replicas_may_have_been_aborted() {
         }
         t.restarts(B2, &disk_with(&chunks));
         t.compacts(B2, 0..3, &batches[..2]);
-        assert_eq!(t.codes().contains(&"R12"), is_owed, "{deleted} {is_transactional}");
+        assert_eq!(t.codes().contains(&"R12"), is_required, "{deleted} {is_transactional}");
     }
 }
 
@@ -217,7 +217,7 @@ fn a_partially_deleted_batch_is_present_or_reported_missing() {
         t.change(isr(&[B1, B2]));
         t.watermark(B1, 0, 3, true);
         t.begins(B1, 1);
-        t.begins_again(B3, 1);
+        t.reset_log(B3, 1);
         if has {
             t.append(&[B3], 0, &whole);
         }

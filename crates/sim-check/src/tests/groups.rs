@@ -243,7 +243,7 @@ fn g3_offset_decreases_after_a_coordinator_change() {
         ([5, 6, 8], false, None),
         ([5, 9, 8], false, Some("offset 8 from member c (__consumer_offsets-0 offset 2)")),
     ];
-    for (offsets, late, falls) in table {
+    for (offsets, late, decreases) in table {
         let mut t = Cluster::new();
         let [first, second, third] = offsets.map(|offset| {
             t.term = LeaderEpoch(i32::from(t.end(OFFSETS) == 2));
@@ -255,10 +255,13 @@ fn g3_offset_decreases_after_a_coordinator_change() {
             t.term = LeaderEpoch(term);
             t.counts(offsets[number], at, (["a", "b", "c"][number], 1), None);
         }
-        let codes: &[&str] = if falls.is_some() { &["G3"] } else { &[] };
+        let codes: &[&str] = if decreases.is_some() { &["G3"] } else { &[] };
         assert_eq!(t.codes(), codes, "{offsets:?} {late}");
         let text = format!("{:?}", t.checkers.violations()).replace('\\', "");
-        assert!(falls.is_none_or(|falls| text.contains(falls)), "{offsets:?} {late}: {text}");
+        assert!(
+            decreases.is_none_or(|decreases| text.contains(decreases)),
+            "{offsets:?} {late}: {text}"
+        );
     }
 }
 
@@ -348,15 +351,15 @@ fn g4_offset_from_an_unknown_member() {
 #[test]
 fn g4_kip_848_member_may_commit_kept_partitions_with_an_old_epoch() {
     let table = [(true, &[0][..], &[][..]), (true, &[1], &["G4"]), (false, &[0], &["G4"])];
-    for (speaks_new, had, codes) in table {
+    for (uses_kip848, had, codes) in table {
         let mut t = Cluster::new();
-        if speaks_new {
+        if uses_kip848 {
             t.log_of_groups(&[(3, "", Some(epoch(1)))]);
         }
         t.group(1, &[("a", 1, had)]);
         t.group(3, &[("a", 3, &[0, 1])]);
         t.commit_offset(5, ("a", 1));
-        assert_eq!(t.codes(), codes, "{speaks_new} {had:?}");
+        assert_eq!(t.codes(), codes, "{uses_kip848} {had:?}");
     }
 }
 
@@ -587,7 +590,7 @@ fn g6_fetched_offset_differs_from_the_log() {
 
 /// Checks the offset that a broker returns at a given metadata offset, after `orders` was recreated
 /// and offset 3 was optionally committed for it.
-fn begins_anew(knows: bool, commits: bool, offset: i64) -> Vec<&'static str> {
+fn check_recreated(knows: bool, commits: bool, offset: i64) -> Vec<&'static str> {
     let mut t = Cluster::new();
     t.checkers.at(Instant::ZERO, 1);
     t.offset(5, None);
@@ -627,7 +630,7 @@ fn g6_offset_from_before_the_topic_was_recreated() {
     ];
     for (knows, commits, offset, holds) in table {
         let expected: &[&str] = if holds { &[] } else { &["G6"] };
-        assert_eq!(begins_anew(knows, commits, offset), expected, "{knows} {commits} {offset}");
+        assert_eq!(check_recreated(knows, commits, offset), expected, "{knows} {commits} {offset}");
     }
 }
 

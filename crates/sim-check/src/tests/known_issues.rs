@@ -26,21 +26,21 @@ impl Script {
 
     /// Raises `min.insync.replicas` to 3. B1 has applied either the change or only earlier
     /// metadata.
-    fn raise(&mut self, heard: bool) {
-        self.hears(self.metadata_end + -1);
+    fn raise(&mut self, is_applied: bool) {
+        self.apply_metadata(self.metadata_end + -1);
         self.commit_metadata(&[topic_config("min.insync.replicas", "3")]);
-        if heard {
-            self.hears(self.metadata_end + -1);
+        if is_applied {
+            self.apply_metadata(self.metadata_end + -1);
         }
     }
 
-    fn hears(&mut self, offset: Offset) {
+    fn apply_metadata(&mut self, offset: Offset) {
         self.note(B1, Event::MetadataApplied { offset, state: u64::try_from(offset.0).unwrap() });
     }
 }
 
 /// B3 leaves the ISR with the first record, and B1 commits a second record without it.
-fn left_behind(heard: bool, had: bool, eligible: bool, shown: bool) -> Script {
+fn incomplete(is_applied: bool, had: bool, eligible: bool, shown: bool) -> Script {
     let mut t = Script::new();
     if shown {
         t.checkers.show_holes();
@@ -54,7 +54,7 @@ fn left_behind(heard: bool, had: bool, eligible: bool, shown: bool) -> Script {
         t.change(isr(&[B1, B2]));
         t.watermark(B1, 0, 1, true);
     }
-    t.raise(heard);
+    t.raise(is_applied);
     if eligible {
         t.change(PartitionChange { elr: Some(vec![B3]), ..isr(&[B1, B2]) });
         t.view(&[B1, B2]);
@@ -66,18 +66,18 @@ fn left_behind(heard: bool, had: bool, eligible: bool, shown: bool) -> Script {
 
 #[test]
 fn min_isr_is_raised_before_the_leader_applies_it() {
-    let t = left_behind(false, true, true, false);
+    let t = incomplete(false, true, true, false);
     t.expect_nothing();
     assert_eq!(t.holes(), [(KnownIssue::RaisedMinimum, 1)]);
-    let shown = left_behind(false, true, true, true);
+    let shown = incomplete(false, true, true, true);
     assert_eq!(shown.codes(), ["R4"]);
     assert!(!shown.holes().is_empty());
-    for (heard, had, eligible, near) in [
+    for (is_applied, had, eligible, near) in [
         (true, true, true, "the leader has applied the change"),
         (false, false, true, "the replica lacks earlier records too"),
         (false, true, false, "the replica is in the ISR"),
     ] {
-        let t = left_behind(heard, had, eligible, false);
+        let t = incomplete(is_applied, had, eligible, false);
         t.expect("R4");
         assert_eq!(t.holes(), [], "{near}");
     }
@@ -85,7 +85,7 @@ fn min_isr_is_raised_before_the_leader_applies_it() {
 
 #[test]
 fn a_replica_that_was_left_behind_does_no_harm_until_it_is_elected() {
-    let mut t = left_behind(false, true, true, false);
+    let mut t = incomplete(false, true, true, false);
     assert!(!t.checkers.has_lost_records(P0));
     t.change(PartitionChange { leader: Some(B3), elr: Some(vec![B1, B2]), ..isr(&[B3]) });
     assert!(t.checkers.has_lost_records(P0));
@@ -94,7 +94,7 @@ fn a_replica_that_was_left_behind_does_no_harm_until_it_is_elected() {
 #[test]
 fn replaced_leader_commits_with_too_few_replicas() {
     let (local, other) = (batch(0, 0, &records(1, 1)), batch(0, 1, &records(2, 1)));
-    for (heard, view, elected_has, codes, issues) in [
+    for (is_applied, view, elected_has, codes, issues) in [
         (false, &[B1, B2][..], None, &[][..], 1),
         (false, &[B1, B2], Some(&other), &[], 1),
         (false, &[B1, B2], Some(&local), &[], 0),
@@ -104,7 +104,7 @@ fn replaced_leader_commits_with_too_few_replicas() {
     ] {
         let mut t = Script::new();
         t.append(&[B1, B2], 0, &local);
-        t.raise(heard);
+        t.raise(is_applied);
         t.change(PartitionChange { leader: Some(B3), ..isr(&[B3]) });
         if let Some(batch) = elected_has {
             t.append(&[B3], 0, batch);
@@ -114,7 +114,7 @@ fn replaced_leader_commits_with_too_few_replicas() {
         }
         t.view(view);
         t.watermark(B1, 0, 1, true);
-        assert_eq!((t.codes(), t.holes().len()), (codes.to_vec(), issues), "{heard} {view:?}");
+        assert_eq!((t.codes(), t.holes().len()), (codes.to_vec(), issues), "{is_applied} {view:?}");
     }
 }
 
@@ -125,7 +125,7 @@ fn forgotten(restart: bool, knows: bool, number: i32) -> Script {
     let mut t = Script::holding(&[batch_of(0, 0, 0, 0, &ids[..1])]);
     t.begins(B1, 1);
     if restart {
-        t.begins_again(B3, 1);
+        t.reset_log(B3, 1);
     } else {
         t.append(&[B3], 0, &batch_of(0, 0, 0, 0, &ids[..1]));
     }
@@ -167,7 +167,7 @@ fn a_leader_that_has_forgotten_a_producer_is_removed_before_its_batch_is_committ
     let ids = records(1, 1);
     let mut t = Script::holding(&[batch_of(0, 0, 0, 0, &ids)]);
     t.begins(B1, 1);
-    t.begins_again(B3, 1);
+    t.reset_log(B3, 1);
     t.change(PartitionChange { leader: Some(B3), ..isr(&[B3, B2]) });
     t.leads(B3, 1);
     t.append(&[B3, B2], 1, &batch_of(1, 1, 0, 0, &ids));

@@ -9,7 +9,7 @@ fn an_empty_log_may_start_only_at_a_deleted_offset() {
         if trimmed {
             t.effect(B1, Effect::Trim { log: DATA, to: Offset(2) });
         }
-        t.begins_again(B3, 2);
+        t.reset_log(B3, 2);
         t.watermark(B3, 0, 2, false);
         assert_eq!(t.codes(), codes);
     }

@@ -4,7 +4,7 @@
 use super::*;
 
 /// Returns a batch with a flipped bit in its last record.
-fn rotten(batch: &Bytes) -> Bytes {
+fn corrupt_batch(batch: &Bytes) -> Bytes {
     let mut bytes = batch.to_vec();
     *bytes.last_mut().unwrap() ^= 1;
     bytes.into()
@@ -20,7 +20,7 @@ fn corruption_counts_as_a_loss() {
         t.watermark(B1, 0, 1, true);
         t.change(isr(&[B1]));
         for node in losers {
-            t.restarts(*node, &disk_with(&[rotten(&whole)]));
+            t.restarts(*node, &disk_with(&[corrupt_batch(&whole)]));
         }
         t.note(B2, Event::Registered { epoch: epoch_of(B2) });
         t.effect(B2, Effect::Truncate { log: DATA, to: Offset(0) });

@@ -160,7 +160,7 @@ impl Script {
     }
 
     /// Makes a follower discard its log and restart at its leader's log start offset.
-    pub fn begins_again(&mut self, node: NodeId, at: i64) {
+    pub fn reset_log(&mut self, node: NodeId, at: i64) {
         self.begins(node, at);
         self.effect(node, Effect::Truncate { log: DATA, to: Offset::ZERO });
     }

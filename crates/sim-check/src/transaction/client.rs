@@ -16,7 +16,7 @@ use super::view::Closed;
 use crate::subject::{Subject, detail};
 
 /// The number of remembered transactions. The oldest are evicted first, to bound memory.
-const REMEMBERED: usize = 1 << 13;
+const MAX_TRANSACTIONS: usize = 1 << 13;
 
 /// Identifies an application's transaction by its session (as in [`RecordId::source`]) and its
 /// number in that session.
@@ -73,7 +73,7 @@ struct Transaction {
     requested: Option<Decision>,
     reported: Option<ReportedOutcome>,
     /// The decision and position of the first marker that ended records of this transaction.
-    fate: Option<(Decision, PartitionId, Offset)>,
+    end: Option<(Decision, PartitionId, Offset)>,
     /// The coordinator's decision that the first marker carried out.
     decided: Option<DecisionId>,
     /// The partitions in which a marker has ended records of this transaction.
@@ -108,8 +108,8 @@ fn add_sent(subject: Subject, sent: (&RecordId, &Option<PartitionId>)) -> Subjec
 
 impl Clients {
     fn transaction(&mut self, id: TransactionRef) -> &mut Transaction {
-        if self.transactions.len() > 2 * REMEMBERED {
-            for (_, old) in self.transactions.drain(..REMEMBERED) {
+        if self.transactions.len() > 2 * MAX_TRANSACTIONS {
+            for (_, old) in self.transactions.drain(..MAX_TRANSACTIONS) {
                 for record in old.missing.into_keys() {
                     self.owners.swap_remove(&record);
                 }
@@ -173,7 +173,7 @@ impl Clients {
 
     /// Returns the partition of the first marker that ended records of a transaction.
     pub fn first_marked(&self, id: TransactionRef) -> Option<PartitionId> {
-        self.transactions.get(&id)?.fate.map(|(_, partition, _)| partition)
+        self.transactions.get(&id)?.end.map(|(_, partition, _)| partition)
     }
 
     /// Returns the producer ID of the decision behind a transaction's first marker.
@@ -206,7 +206,7 @@ impl Clients {
         };
         let transaction = self.transaction(id);
         transaction.reported = Some(reported);
-        transaction.check_truth(id, checks);
+        transaction.check_outcome(id, checks);
         if reported == ReportedOutcome::Done(Decision::Commit) {
             let lost = transaction.missing.iter().find(|(record, at)| !placed(**record, **at));
             checks.expect(Check::OutcomeTruth, lost.is_none(), || {
@@ -281,8 +281,8 @@ impl Clients {
         checks: &mut CheckResults,
     ) {
         let Some(decided) = decided else { return };
-        if self.decisions.len() > 2 * REMEMBERED {
-            self.decisions.drain(..REMEMBERED);
+        if self.decisions.len() > 2 * MAX_TRANSACTIONS {
+            self.decisions.drain(..MAX_TRANSACTIONS);
         }
         let owner = *self.decisions.entry(decided).or_insert(id);
         let marker = closed.marker;
@@ -361,7 +361,7 @@ impl Transaction {
             )
         });
         self.ended_in.push(partition);
-        let (first, there, at) = *self.fate.get_or_insert((decision, partition, marker));
+        let (first, there, at) = *self.end.get_or_insert((decision, partition, marker));
         checks.expect(Check::AtomicVisibility, first == decision, || {
             detail!(
                 [at(there, at), at(partition, marker), transaction(id)],
@@ -371,17 +371,17 @@ impl Transaction {
                 decision.done()
             )
         });
-        self.check_truth(id, checks);
+        self.check_outcome(id, checks);
     }
 
     /// T9: the reported outcome matches the markers.
-    fn check_truth(&self, id: TransactionRef, checks: &mut CheckResults) {
-        let (Some(reported), Some((fate, partition, marker))) = (self.reported, self.fate) else {
+    fn check_outcome(&self, id: TransactionRef, checks: &mut CheckResults) {
+        let (Some(reported), Some((end, partition, marker))) = (self.reported, self.end) else {
             return;
         };
         let (holds, reported) = match reported {
-            ReportedOutcome::Done(decision) => (decision == fate, decision.done()),
-            ReportedOutcome::NotCommitted => (fate != Decision::Commit, "definitely not committed"),
+            ReportedOutcome::Done(decision) => (decision == end, decision.done()),
+            ReportedOutcome::NotCommitted => (end != Decision::Commit, "definitely not committed"),
             ReportedOutcome::Unknown => return,
         };
         checks.expect(Check::OutcomeTruth, holds, || {
@@ -389,7 +389,7 @@ impl Transaction {
                 [at(partition, marker), transaction(id)],
                 "transaction {id} was reported as {reported}, but the marker at {partition} offset \
                  {marker} {} it",
-                fate.done()
+                end.done()
             )
         });
     }

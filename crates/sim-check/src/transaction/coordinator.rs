@@ -17,7 +17,7 @@ use super::view::Closed;
 use crate::subject::detail;
 
 /// The number of decisions that are remembered for each producer ID.
-const REMEMBERED: usize = 8;
+const MAX_DECISIONS: usize = 8;
 /// The number of remembered producer IDs. The oldest are evicted first.
 const PRODUCERS: usize = 1 << 10;
 
@@ -36,7 +36,7 @@ pub struct CoordinatorLog {
     decisions: IndexMap<ProducerId, VecDeque<Decided>, FxBuildHasher>,
     /// The producers whose decisions may be lost, because their log lost more data than the
     /// protocol tolerates.
-    blind: BTreeSet<ProducerId>,
+    untracked: BTreeSet<ProducerId>,
     /// The coordinator partition of each producer ID.
     shards: BTreeMap<ProducerId, i32>,
 }
@@ -204,8 +204,8 @@ impl CoordinatorLog {
             )
         });
         if let Some(known) = known {
-            let falls = known.producer == note.producer_id && note.producer_epoch < known.epoch;
-            checks.expect(Check::EpochsMonotone, !falls, || {
+            let decreases = known.producer == note.producer_id && note.producer_epoch < known.epoch;
+            checks.expect(Check::EpochsMonotone, !decreases, || {
                 detail!(
                     [transition(note), offset(known.offset)],
                     "the epoch of {id:?} (producer id {}) decreases to {} at \
@@ -240,7 +240,7 @@ impl CoordinatorLog {
             at: note.offset,
             written_in,
         });
-        if decisions.len() > REMEMBERED {
+        if decisions.len() > MAX_DECISIONS {
             decisions.pop_front();
         }
     }
@@ -248,7 +248,7 @@ impl CoordinatorLog {
     /// Returns whether a producer's transaction is ongoing in the committed log, and the time of
     /// its last transition.
     #[must_use]
-    pub fn standing(&self, producer: ProducerId) -> (bool, Instant) {
+    pub fn status(&self, producer: ProducerId) -> (bool, Instant) {
         let known = self.states.values().find(|known| known.producer == producer);
         known.map_or((false, Instant::ZERO), |known| {
             (known.state == TransactionState::Ongoing, known.since)
@@ -270,7 +270,7 @@ impl CoordinatorLog {
         closed: &Closed,
         checks: &mut CheckResults,
     ) -> Option<(ProducerId, Offset)> {
-        let open = closed.open.as_ref().filter(|_| !self.is_blind(closed.producer))?;
+        let open = closed.open.as_ref().filter(|_| !self.is_untracked(closed.producer))?;
         let Closed { producer, epoch, marker, .. } = *closed;
         let decided = self.decision(producer, epoch);
         let fits = decided.is_some_and(|decided| decided.commit == closed.commit);
@@ -302,16 +302,16 @@ impl CoordinatorLog {
 
     /// Records that the decisions for a producer may be lost.
     pub fn lost(&mut self, producer: ProducerId) {
-        self.blind.insert(producer);
-        if self.blind.len() > PRODUCERS {
-            self.blind.pop_first();
+        self.untracked.insert(producer);
+        if self.untracked.len() > PRODUCERS {
+            self.untracked.pop_first();
         }
     }
 
     /// Returns whether the decisions for a producer may be lost.
     #[must_use]
-    pub fn is_blind(&self, producer: ProducerId) -> bool {
-        self.blind.contains(&producer)
+    pub fn is_untracked(&self, producer: ProducerId) -> bool {
+        self.untracked.contains(&producer)
     }
 
     /// Returns the last decision for a producer with this epoch.

@@ -14,7 +14,7 @@ use crate::subject::detail;
 
 /// The number of remembered producer IDs. The lowest are evicted first, because IDs are assigned in
 /// increasing order.
-const REMEMBERED: usize = 1 << 12;
+const MAX_PRODUCERS: usize = 1 << 12;
 
 /// The epochs and producer IDs that fence older producers.
 #[derive(Clone, Debug, Default)]
@@ -49,7 +49,7 @@ impl Fences {
     pub fn record_epoch(&mut self, producer: ProducerId, epoch: ProducerEpoch) {
         let fence = self.epochs.entry(producer).or_insert(epoch);
         *fence = epoch.max(*fence);
-        if self.epochs.len() > REMEMBERED {
+        if self.epochs.len() > MAX_PRODUCERS {
             self.epochs.pop_first();
         }
     }
@@ -65,7 +65,7 @@ impl Fences {
         if let Some(before) = before.filter(|before| *before != producer) {
             self.replaced.insert(before, producer);
         }
-        if self.replaced.len() > REMEMBERED {
+        if self.replaced.len() > MAX_PRODUCERS {
             self.replaced.pop_first();
         }
     }

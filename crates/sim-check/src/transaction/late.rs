@@ -14,7 +14,7 @@ use crate::is_fuzz_client;
 
 /// The number of remembered requests. A request that more than this many overtake is not detected
 /// as late.
-const REMEMBERED: usize = 256;
+const MAX_REQUESTS: usize = 256;
 
 /// The transactions of each producer, inferred from its requests.
 #[derive(Clone, Debug, Default)]
@@ -38,7 +38,7 @@ impl Ends {
             let (number, is_ending) = self.begun.entry(end.producer_id).or_default();
             *is_ending = true;
             self.sent.push_back((Arc::clone(request), *number));
-            if self.sent.len() > REMEMBERED {
+            if self.sent.len() > MAX_REQUESTS {
                 self.sent.pop_front();
             }
         } else if let Request::AddPartitionsToTxn(added) = &**request {

@@ -15,7 +15,7 @@ use crate::shadow::{ShadowBatch, ShadowLog};
 
 /// The number of remembered requests. A request that more than this many overtake is not detected
 /// as late.
-const REMEMBERED: usize = 256;
+const MAX_REQUESTS: usize = 256;
 
 #[derive(Clone, Debug, Default)]
 pub struct Markers {
@@ -41,7 +41,7 @@ impl Markers {
         if write.markers.iter().any(|marker| marker.version == TransactionVersion::V1) {
             self.sent
                 .push_back(SentMarkers { request: Arc::clone(request), completed: Vec::new() });
-            self.sent.drain(..self.sent.len().saturating_sub(REMEMBERED));
+            self.sent.drain(..self.sent.len().saturating_sub(MAX_REQUESTS));
         }
     }
 

@@ -45,7 +45,7 @@ pub use view::{Closed, PartitionTransactions, TransactionOutcome};
 
 /// How long coordinators may take to find each other and the partition leaders when there are no
 /// faults.
-const SETTLING: Duration = Duration::from_secs(10);
+const SETTLE_TIME: Duration = Duration::from_secs(10);
 
 /// The checkers' state for transactions.
 #[derive(Clone, Debug, Default)]
@@ -75,7 +75,7 @@ impl Transactions {
             return None;
         }
         // A coordinator whose log lost an epoch reissues it.
-        if !header.is_control() && !self.coordinators.is_blind(header.producer_id) {
+        if !header.is_control() && !self.coordinators.is_untracked(header.producer_id) {
             self.fences.appended(id, batch, header, checks);
         }
         let mut closed = {
@@ -83,7 +83,7 @@ impl Transactions {
             view.committed(batch, header, records, checks.now())?
         };
         let decided = self.coordinators.check_marker(id, named, &closed, checks);
-        if self.coordinators.is_blind(closed.producer) {
+        if self.coordinators.is_untracked(closed.producer) {
             self.clients.closed_unchecked(&closed);
         } else {
             self.clients.closed(id, &closed, decided, checks);
@@ -96,8 +96,8 @@ impl Transactions {
     fn marked(&mut self, id: PartitionId, closed: &Closed) {
         if closed.commit {
             let decided = self.coordinators.decision(closed.producer, closed.epoch);
-            let blind = self.coordinators.is_blind(closed.producer);
-            let decided = decided.filter(|decided| decided.commit && !blind);
+            let untracked = self.coordinators.is_untracked(closed.producer);
+            let decided = decided.filter(|decided| decided.commit && !untracked);
             let decision = decided.map(|decided| (closed.producer, decided.at));
             self.partial.marked(id, closed.marker, decision, closed.open.is_some());
         }
@@ -114,12 +114,12 @@ impl Transactions {
         self.partial.is_whole()
     }
 
-    /// Returns the fate of a batch's records.
+    /// Returns the outcome of a batch's records.
     #[must_use]
-    pub fn fate(&self, id: PartitionId, batch: &ShadowBatch) -> TransactionOutcome {
+    pub fn outcome(&self, id: PartitionId, batch: &ShadowBatch) -> TransactionOutcome {
         let Some(view) = self.views.get(&id) else { return TransactionOutcome::Visible };
         let header = BatchHeader::parse(&batch.bytes);
-        header.map_or(TransactionOutcome::Visible, |header| view.fate(&header))
+        header.map_or(TransactionOutcome::Visible, |header| view.outcome(&header))
     }
 
     /// Returns whether consumers with this isolation level should receive a batch's records.
@@ -127,7 +127,7 @@ impl Transactions {
     pub fn is_readable(&self, id: PartitionId, batch: &ShadowBatch, by: IsolationLevel) -> bool {
         match by {
             IsolationLevel::ReadUncommitted => true,
-            IsolationLevel::ReadCommitted => self.fate(id, batch) == TransactionOutcome::Visible,
+            IsolationLevel::ReadCommitted => self.outcome(id, batch) == TransactionOutcome::Visible,
         }
     }
 
@@ -146,9 +146,9 @@ impl Transactions {
         if !header.is_transactional() {
             return;
         }
-        let fate = view.fate(&header);
-        checks.expect(Check::NoAbortedRead, fate == TransactionOutcome::Visible, || {
-            let state = match fate {
+        let outcome = view.outcome(&header);
+        checks.expect(Check::NoAbortedRead, outcome == TransactionOutcome::Visible, || {
+            let state = match outcome {
                 TransactionOutcome::Visible => "committed",
                 TransactionOutcome::Aborted => "aborted",
                 TransactionOutcome::Undecided => "still open",
@@ -292,10 +292,10 @@ impl Checkers {
             let (first, producer) = view.first_open()?;
             Some((*id, first, producer))
         };
-        self.judged_views().find_map(open)
+        self.checked_views().find_map(open)
     }
 
-    fn judged_views(&self) -> impl Iterator<Item = (&PartitionId, &PartitionTransactions)> {
+    fn checked_views(&self) -> impl Iterator<Item = (&PartitionId, &PartitionTransactions)> {
         let judged = |id: &PartitionId| self.partitions.contains_key(id) && !self.may_hang(*id);
         self.transactions.views.iter().filter(move |(id, _)| judged(id))
     }
@@ -307,14 +307,14 @@ impl Checkers {
     pub fn hanging_transaction(&self) -> Option<String> {
         let now = self.checks.now();
         let hangs = |producer: ProducerId, since: Instant| {
-            let (ongoing, changed) = self.transactions.coordinators.standing(producer);
+            let (ongoing, changed) = self.transactions.coordinators.status(producer);
             let (since, allowed) = match ongoing {
                 true => (since, self.settings.transaction_limit),
                 false => (since.max(changed), Duration::ZERO),
             };
-            now.since(since) > allowed + SETTLING
+            now.since(since) > allowed + SETTLE_TIME
         };
-        let views = self.judged_views();
+        let views = self.checked_views();
         let mut open = views.flat_map(|(id, view)| view.all_open().map(move |open| (id, open)));
         let (id, (producer, first, since)) =
             open.find(|(_, (producer, _, since))| hangs(*producer, *since))?;
@@ -345,7 +345,7 @@ impl Checkers {
         }
     }
 
-    pub(super) fn transaction_noted(&mut self, note: &Arc<TransactionNote>) {
+    pub(super) fn on_transaction_note(&mut self, note: &Arc<TransactionNote>) {
         if note.from.decision().is_some() && !note.committed {
             self.transactions.markers.completed(note.producer_id);
         }

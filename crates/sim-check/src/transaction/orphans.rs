@@ -16,7 +16,7 @@ impl Checkers {
         let topic = self.image.names.get(CoordinatorKind::Transaction.topic());
         let shard = topic.zip(log.shard(producer));
         let shard = shard.map(|(topic, partition)| PartitionId { topic: *topic, partition });
-        log.is_blind(producer) || shard.is_some_and(|shard| self.has_lost_records(shard))
+        log.is_untracked(producer) || shard.is_some_and(|shard| self.has_lost_records(shard))
     }
 
     /// Marks a batch's producer as exempt before the batch is checked, because the coordinator may
@@ -30,18 +30,18 @@ impl Checkers {
     /// Exempts a partition if an acknowledged record was mistaken for a duplicate. When two
     /// sessions share an epoch, the partition treats the second session's first batch as a retry
     /// and returns the offset of the first session's batch.
-    pub(crate) fn note_twin(&mut self, record: RecordId, id: PartitionId, at: Offset) {
+    pub(crate) fn note_false_duplicate(&mut self, record: RecordId, id: PartitionId, at: Offset) {
         let Some(partition) = self.partitions.get(&id).filter(|_| !self.history.is_placed(record))
         else {
             return;
         };
-        let is_twin = partition.committed.at(at).is_some_and(|batch| {
+        let is_collision = partition.committed.at(at).is_some_and(|batch| {
             let mut held = RecordId::in_batch(&batch.bytes);
             let header = BatchHeader::parse(&batch.bytes);
             held.any(|(other, offset)| offset == at && other.producer() == record.producer())
                 && header.is_ok_and(|it| it.is_transactional() && self.is_orphan(it.producer_id))
         });
-        self.partitions[&id].exempt |= is_twin;
+        self.partitions[&id].exempt |= is_collision;
     }
 
     /// Returns whether a transaction may stay open in a partition forever, because its marker or

@@ -19,7 +19,7 @@ pub struct PartialCommits {
     markers: BTreeMap<(PartitionId, Offset), DecisionId>,
     /// Whether a marker committed records without a known decision. Consistent cuts cannot be
     /// detected after that.
-    blind: bool,
+    untracked: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -48,7 +48,7 @@ impl PartialCommits {
         ends: bool,
     ) {
         let Some(decision) = decision else {
-            self.blind |= ends;
+            self.untracked |= ends;
             return;
         };
         if let Some(commit) = self.commits.get_mut(&decision).filter(|c| c.left.contains(&id)) {
@@ -84,7 +84,7 @@ impl PartialCommits {
     /// Returns whether no commit is partially visible.
     #[must_use]
     pub fn is_whole(&self) -> bool {
-        !self.blind && !self.commits.values().any(|commit| commit.begun)
+        !self.untracked && !self.commits.values().any(|commit| commit.begun)
     }
 
     /// Returns the number of remembered commits and markers.

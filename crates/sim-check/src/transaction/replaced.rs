@@ -16,7 +16,7 @@ use seedlog::message::{Request, Response};
 use crate::{Checkers, KnownIssue, is_fuzz_client};
 
 /// The number of pending requests that are remembered.
-const REMEMBERED: usize = 64;
+const MAX_REQUESTS: usize = 64;
 
 /// Identifies a request by broker, connection and correlation ID.
 type Address = (NodeId, ConnId, CorrelationId);
@@ -36,7 +36,7 @@ impl OldRequests {
         };
         if is_old {
             self.0.push_back((address, Arc::clone(request)));
-            self.0.drain(..self.0.len().saturating_sub(REMEMBERED));
+            self.0.drain(..self.0.len().saturating_sub(MAX_REQUESTS));
         }
     }
 

@@ -99,9 +99,9 @@ impl PartitionTransactions {
         Some(Closed { producer, epoch, commit, marker, open, decided: None })
     }
 
-    /// Returns the fate of a batch's records.
+    /// Returns the outcome of a batch's records.
     #[must_use]
-    pub fn fate(&self, header: &BatchHeader) -> TransactionOutcome {
+    pub fn outcome(&self, header: &BatchHeader) -> TransactionOutcome {
         if !header.is_transactional() {
             return TransactionOutcome::Visible;
         }
