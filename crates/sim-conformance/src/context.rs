@@ -89,14 +89,14 @@ impl<'a> Step<'a> {
     }
 
     /// Returns whether `request` is the step's input, compared by identity.
-    pub fn brings(&self, request: &Arc<Request>) -> bool {
+    pub fn is_input(&self, request: &Arc<Request>) -> bool {
         matches!(self.input, Input::Request { request: it, .. } if Arc::ptr_eq(it, request))
     }
 
     /// Returns the response to a request that began in this step, or `None` if it is delayed.
     pub fn response_to(&self, request: &Arc<Request>) -> Option<&'a Response> {
-        let mut at_once = self.responses.iter().filter(|sent| sent.waited.is_none());
-        at_once.find(|sent| Arc::ptr_eq(&sent.request, request)).map(|sent| sent.response)
+        let mut immediate = self.responses.iter().filter(|sent| sent.waited.is_none());
+        immediate.find(|sent| Arc::ptr_eq(&sent.request, request)).map(|sent| sent.response)
     }
 }
 
@@ -107,8 +107,8 @@ pub struct CheckContext<'a> {
 }
 
 impl CheckContext<'_> {
-    pub fn expect(&mut self, check: Check, holds: bool, words: impl FnOnce() -> String) {
-        self.checkers.expect(check, holds, || format!("{} {}", self.name, words()));
+    pub fn expect(&mut self, check: Check, holds: bool, text: impl FnOnce() -> String) {
+        self.checkers.expect(check, holds, || format!("{} {}", self.name, text()));
     }
 
     /// Records, in an audit, that obligation `key` is pending. Returns `false` once it has been

@@ -27,9 +27,9 @@
 /// Reports a violation of `$check` unless `$holds` is true. The message is prefixed with the name
 /// of the process, so it starts with a verb.
 macro_rules! rule {
-    ($cx:expr, $check:ident, $holds:expr, $($words:tt)+) => {{
+    ($cx:expr, $check:ident, $holds:expr, $($text:tt)+) => {{
         let holds = $holds;
-        $cx.expect(seedlog_sim_check::Check::$check, holds, || format!($($words)+))
+        $cx.expect(seedlog_sim_check::Check::$check, holds, || format!($($text)+))
     }};
 }
 

@@ -24,8 +24,8 @@ impl Wakes {
             && step.effects.is_empty()
             && process.deadline().is_some_and(|deadline| deadline <= step.now.mono);
         self.idle = if is_idle { self.idle + 1 } else { 0 };
-        let does = self.idle < MAX_IDLE_WAKES;
-        rule!(cx, NoFlood, does, "has an expired deadline, but did nothing when woken");
+        let is_live = self.idle < MAX_IDLE_WAKES;
+        rule!(cx, NoFlood, is_live, "has an expired deadline, but did nothing when woken");
     }
 }
 

@@ -25,7 +25,7 @@ pub struct Requests {
     /// Outbound connections that are not open yet.
     connecting: Vec<ConnId>,
     /// The total number of connection attempts.
-    pub dials: u64,
+    pub connects: u64,
     /// Counts since the last audit: requests that should be rare, error responses, and connection
     /// attempts (key `None`).
     rare: BTreeMap<Option<Api>, usize>,
@@ -34,7 +34,7 @@ pub struct Requests {
     /// The ids of the requests in the step's `begun` and `responses`.
     begun: Vec<AttemptId>,
     completed: Vec<AttemptId>,
-    turns: u64,
+    last_seq: u64,
     /// Whether the broker is flushing its logs to shut down. It then serves no requests, however
     /// long the flush takes.
     pub has_left: bool,
@@ -49,7 +49,7 @@ struct RequestQueue {
     requests: VecDeque<(CorrelationId, Arc<Request>)>,
     /// When the process began to serve the first request.
     since: Instant,
-    turn: AttemptId,
+    seq: AttemptId,
     /// Whether the first request needs no response.
     is_dropped: bool,
     /// Whether a log was created after the first request began. The request does not wait on that
@@ -62,7 +62,7 @@ struct RequestQueue {
 /// This many attempts between two audits indicate a retry loop without backoff.
 const FLOOD: usize = 64;
 /// The attempts that one admin call may make between two audits, given its backoff.
-const TRIES: usize = 3;
+const MAX_ATTEMPTS: usize = 3;
 /// The maximum number of in-flight requests of a process.
 const IN_FLIGHT: usize = 2_000;
 
@@ -82,9 +82,9 @@ impl Requests {
             .filter_map(|(conn, queue)| Some((*conn, &queue.requests.front()?.1)))
     }
 
-    pub fn is_waiting(&self, turn: AttemptId) -> bool {
+    pub fn is_waiting(&self, seq: AttemptId) -> bool {
         self.queues.values().any(|queue| {
-            queue.turn == turn && queue.muted_until.is_none() && !queue.requests.is_empty()
+            queue.seq == seq && queue.muted_until.is_none() && !queue.requests.is_empty()
         })
     }
 
@@ -131,7 +131,7 @@ impl Requests {
                 self.sends((*conn, *correlation), request);
             } else if let Effect::Connect { conn, .. } = effect {
                 self.connecting.push(*conn);
-                self.dials += 1;
+                self.connects += 1;
                 *self.rare.entry(None).or_default() += 1;
             } else if let Effect::Create { .. } = effect {
                 self.queues
@@ -146,11 +146,11 @@ impl Requests {
         // A replica of the metadata log has one fetch at a time, so the leader drops an earlier
         // one.
         let begun = self.begun.iter().zip(&step.begun);
-        for (turn, new) in begun.filter(|(_, it)| it.api() == Api::QuorumFetch) {
+        for (seq, new) in begun.filter(|(_, it)| it.api() == Api::QuorumFetch) {
             let fetcher = |it: &Request| {
                 if let Request::QuorumFetch(it) = it { Some(it.replica) } else { None }
             };
-            for queue in self.queues.values_mut().filter(|queue| queue.turn < *turn) {
+            for queue in self.queues.values_mut().filter(|queue| queue.seq < *seq) {
                 queue.is_dropped |=
                     queue.requests.front().is_some_and(|(_, old)| fetcher(old) == fetcher(new));
             }
@@ -197,9 +197,9 @@ impl Requests {
         let Some(queue) = self.queues.get_mut(&conn) else { return };
         let first = queue.requests.front().filter(|_| queue.muted_until.is_none());
         let Some((_, request)) = first else { return };
-        self.turns += 1;
-        (queue.since, queue.turn) = (step.now.mono, AttemptId(self.turns));
-        self.begun.push(queue.turn);
+        self.last_seq += 1;
+        (queue.since, queue.seq) = (step.now.mono, AttemptId(self.last_seq));
+        self.begun.push(queue.seq);
         step.begun.push(Arc::clone(request));
     }
 
@@ -233,9 +233,9 @@ impl Requests {
         rule!(cx, AnsweredInTime, first.is_some(), "responded to a request twice or out of order");
         let Some((_, request)) = first else { return };
         if let Effect::Respond { response, .. } = effect {
-            let is_new = self.begun.contains(&queue.turn);
+            let is_new = self.begun.contains(&queue.seq);
             let waited = (!is_new).then(|| step.now.mono.since(queue.since));
-            self.completed.push(queue.turn);
+            self.completed.push(queue.seq);
             step.responses.push(SentResponse { request, response, waited });
         }
         (queue.is_dropped, queue.has_new_log) = (false, false);
@@ -259,7 +259,7 @@ impl Requests {
                 request.api().name()
             );
         }
-        let flood = FLOOD + TRIES * self.admin_calls.len();
+        let flood = FLOOD + MAX_ATTEMPTS * self.admin_calls.len();
         for (api, count) in std::mem::take(&mut self.rare) {
             let may = count < flood || cx.may_be_pending(("flood", api), Duration::ZERO);
             let action = api.map_or("to connect", Api::name);
@@ -269,7 +269,7 @@ impl Requests {
 }
 
 /// Returns whether a group member sends `request` to change or keep its membership, or to commit.
-pub fn is_of_member(request: &Request) -> bool {
+pub fn is_member_request(request: &Request) -> bool {
     matches!(
         request,
         Request::JoinGroup(_)
@@ -283,7 +283,7 @@ pub fn is_of_member(request: &Request) -> bool {
 
 /// Returns whether `api` is sent periodically or after a change, and not per record.
 fn is_rare(api: Api) -> bool {
-    const RARE: [Api; 15] = [
+    const RARE_APIS: [Api; 15] = [
         Api::Metadata,
         Api::FindCoordinator,
         Api::JoinGroup,
@@ -300,7 +300,7 @@ fn is_rare(api: Api) -> bool {
         Api::BeginQuorumEpoch,
         Api::EndQuorumEpoch,
     ];
-    RARE.contains(&api)
+    RARE_APIS.contains(&api)
 }
 
 /// Returns the longest time that a response may take, regardless of other processes.

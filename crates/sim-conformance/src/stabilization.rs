@@ -38,12 +38,12 @@ pub fn unrest(step: &Step<'_>) -> Option<String> {
         Effect::Respond { response, .. } => {
             // These errors occur without faults: the previous transaction's markers or a producer
             // id allocation may be in progress, and a short retention may overtake a consumer.
-            let usual = [
+            let benign = [
                 ErrorCode::ConcurrentTransactions,
                 ErrorCode::CoordinatorLoadInProgress,
                 ErrorCode::OffsetOutOfRange,
             ];
-            let error = error_of(response).filter(|it| !usual.contains(it))?;
+            let error = error_of(response).filter(|it| !benign.contains(it))?;
             Some(format!("rejected {} with {error:?}", response.api().name()))
         }
         Effect::Return { outcome: Outcome::Failed(error) | Outcome::Unknown(error), .. }
@@ -70,12 +70,12 @@ pub fn unsettled(view: View<'_>) -> Option<String> {
     // A leaderless partition may need an operator. Check L0 covers that case.
     let mut led = view.image.partitions().filter(|(_, state)| view.process(state.leader).is_some());
     led.find_map(|(id, state)| {
-        let flaws = [
+        let problems = [
             (state.isr.len() < state.replicas.len(), "has replicas outside its ISR"),
             (state.is_reassigning(), "is still being reassigned"),
             (prefers && state.leader != state.replicas[0], "is not led by its preferred leader"),
         ];
-        flaws.iter().find(|(is_so, _)| *is_so).map(|(_, flaw)| format!("{id} {flaw}"))
+        problems.iter().find(|(applies, _)| *applies).map(|(_, problem)| format!("{id} {problem}"))
     })
 }
 

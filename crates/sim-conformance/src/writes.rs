@@ -103,11 +103,11 @@ fn stores(
     broker: &Broker,
     cx: &mut CheckContext<'_>,
 ) {
-    let is_this = |part: &&ProducePartition| {
+    let is_match = |part: &&ProducePartition| {
         find_replica(broker, &part.topic, part.partition).is_some_and(|it| it.id() == replica.id())
     };
     let (Some(part), Ok(header)) =
-        (request.partitions.iter().find(is_this), BatchHeader::parse(batch))
+        (request.partitions.iter().find(is_match), BatchHeader::parse(batch))
     else {
         return;
     };
@@ -119,11 +119,11 @@ fn stores(
         && header.max_timestamp.0 - step.now.wall.0 <= topic.message_timestamp_after_max_ms;
     rule!(cx, TrueAnswer, may, "appended a batch to {id} that it should have rejected");
     let is_stamped = topic.message_timestamp_type == TimestampType::LogAppendTime;
-    let is_plain = header.compression() == Compression::None;
+    let is_uncompressed = header.compression() == Compression::None;
     let is_stored = header.is_log_append_time() == is_stamped
         && (!is_stamped || header.max_timestamp == step.now.wall)
         && (topic.compression_type == BrokerCompression::Producer
-            || is_plain == (topic.compression_type == BrokerCompression::Uncompressed));
+            || is_uncompressed == (topic.compression_type == BrokerCompression::Uncompressed));
     rule!(
         cx,
         LogKeeping,
@@ -135,9 +135,9 @@ fn stores(
 fn reads_back(batch: &Bytes, replica: &Replica, broker: &Broker, cx: &mut CheckContext<'_>) {
     let header = record::verify(batch);
     rule!(cx, LogKnowledge, header.is_ok(), "appended a corrupt batch to {}", replica.id());
-    let is_of_groups =
+    let is_group_shard =
         replica.leads() && kind_of(broker.image(), replica.id()) == Some(CoordinatorKind::Group);
-    if is_of_groups && header.is_ok_and(|header| !header.is_control()) {
+    if is_group_shard && header.is_ok_and(|header| !header.is_control()) {
         for record in record::records(batch).unwrap_or_default() {
             let is_read =
                 group::reads_back(&record.key.unwrap_or_default(), record.value.as_deref());

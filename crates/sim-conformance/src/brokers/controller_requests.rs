@@ -25,7 +25,7 @@ pub struct ControllerRequests {
     applied: Option<Offset>,
     reports: Reports,
     /// When the shutdown was requested.
-    leaves_since: Option<Instant>,
+    shutdown_at: Option<Instant>,
     /// Whether the broker may shut down without further approval from the controller.
     may_leave: bool,
     forwards: Forwards,
@@ -57,14 +57,14 @@ impl ControllerRequests {
     pub fn step(&mut self, step: &Step<'_>, requests: &Requests, cx: &mut CheckContext<'_>) {
         let (now, config) = (step.now.mono, &step.scenario.broker);
         let has_left = self.may_leave;
-        self.takes(step);
+        self.on_input(step);
         for conn in closed(step).filter(|conn| conn.space() == CONTROLLER) {
             self.connections.remove(&conn);
             if self.reports.conn.take_if(|open| *open == conn).is_some() {
                 self.reports.fails(now);
             }
         }
-        step.effects.iter().for_each(|effect| self.does(effect, step, cx));
+        step.effects.iter().for_each(|effect| self.on_effect(effect, step, cx));
         let Reports { conn, in_flight_since, window: (_, latest), .. } = self.reports;
         if let Some(since) = in_flight_since {
             let is_late = now.since(since) >= 2 * config.broker_heartbeat_interval;
@@ -84,7 +84,7 @@ impl ControllerRequests {
                 "did not send a registration or heartbeat when it was due"
             );
         }
-        if self.leaves_since.is_none() {
+        if self.shutdown_at.is_none() {
             self.forwards.step(step, requests, cx);
         }
         let serves = step.responses.iter().any(|sent| sent.waited.is_none());
@@ -111,13 +111,13 @@ impl ControllerRequests {
         self.epoch.zip(self.applied).is_some_and(|(epoch, applied)| applied.0 >= epoch.0)
     }
 
-    fn takes(&mut self, step: &Step<'_>) {
+    fn on_input(&mut self, step: &Step<'_>) {
         let (now, config) = (step.now.mono, &step.scenario.broker);
         if let Input::Call { op, .. } = step.input
             && **op == Op::Close
-            && self.leaves_since.is_none()
+            && self.shutdown_at.is_none()
         {
-            self.leaves_since = Some(now);
+            self.shutdown_at = Some(now);
             self.may_leave = self.epoch.is_none() || !config.controlled_shutdown;
             if !self.may_leave {
                 self.reports.window = (now, now);
@@ -131,7 +131,7 @@ impl ControllerRequests {
                 self.reports.succeeds(now);
             }
             Some(Response::BrokerHeartbeat(reply)) if reply.error.is_ok() => {
-                self.may_leave |= reply.should_shutdown && self.leaves_since.is_some();
+                self.may_leave |= reply.should_shutdown && self.shutdown_at.is_some();
                 self.reports.succeeds(now + config.broker_heartbeat_interval);
             }
             Some(Response::BrokerRegistration(_) | Response::BrokerHeartbeat(_)) => {
@@ -141,7 +141,7 @@ impl ControllerRequests {
         }
     }
 
-    fn does(&mut self, effect: &Effect, step: &Step<'_>, cx: &mut CheckContext<'_>) {
+    fn on_effect(&mut self, effect: &Effect, step: &Step<'_>, cx: &mut CheckContext<'_>) {
         if let Effect::Note(Event::RoleChanged { leader, .. }) = effect {
             self.controller = Some(*leader).filter(|it| *it != NodeId::NONE).or(self.controller);
         } else if let Effect::Note(Event::MetadataApplied { offset, .. }) = effect {
@@ -165,7 +165,7 @@ impl ControllerRequests {
                 "sent {request:?} to node {to}, which is not allowed now"
             );
         } else if let Effect::Save { file: FileKey::CleanShutdown, .. } = effect {
-            let waited = self.leaves_since.map(|since| step.now.mono.since(since));
+            let waited = self.shutdown_at.map(|since| step.now.mono.since(since));
             let may = self.may_leave || waited >= Some(step.scenario.broker.request_timeout);
             rule!(cx, JustController, may, "shut down before the controller approved the shutdown");
         }
@@ -174,13 +174,13 @@ impl ControllerRequests {
     /// Records a request, and returns whether the broker may send it.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the other requests are forwarded")]
     fn sends(&mut self, conn: ConnId, request: &Request, step: &Step<'_>) -> bool {
-        let is_true = match request {
+        let is_valid = match request {
             Request::BrokerRegistration(_) => self.epoch.is_none(),
             Request::BrokerHeartbeat(heartbeat) => {
                 Some(heartbeat.epoch) == self.epoch
                     && heartbeat.metadata_offset == self.applied.unwrap_or(Offset::NONE)
                     && (heartbeat.want_fence || self.is_caught_up())
-                    && (heartbeat.want_shutdown == self.leaves_since.is_some() || self.may_leave)
+                    && (heartbeat.want_shutdown == self.shutdown_at.is_some() || self.may_leave)
             }
             Request::AlterPartition(alter) => {
                 return Some(alter.broker_epoch) == self.epoch && !alter.partitions.is_empty();
@@ -191,6 +191,6 @@ impl ControllerRequests {
         let reports = &mut self.reports;
         reports.conn = Some(conn);
         let is_only = reports.in_flight_since.replace(step.now.mono).is_none();
-        is_true && is_only && step.now.mono >= reports.window.0
+        is_valid && is_only && step.now.mono >= reports.window.0
     }
 }

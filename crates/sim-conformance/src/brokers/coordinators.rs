@@ -95,7 +95,7 @@ impl Shards {
             // The coordinator would miss a batch that is appended while it loads.
             let is_append =
                 |it: &Effect| matches!(it, Effect::Append { log: to, .. } if *to == log);
-            let appends = at.step.effects.iter().any(is_append) && is_of_groups(id, at);
+            let appends = at.step.effects.iter().any(is_append) && is_group_shard(id, at);
             rule!(
                 cx,
                 JustCoordinator,
@@ -149,9 +149,9 @@ impl Shards {
             let (mut copy, out) = (at.broker.clone(), &mut Effects::new());
             copy.step(at.step.now, bad_read.input(shard.log, from, batch), out);
             let is_read = |it: &Effect| matches!(it, Effect::Load { .. });
-            let goes_on = serves(&copy, shard.id) || out.as_slice().iter().any(is_read);
-            let has_to_halt = matches!(bad_read, BadRead::Nothing | BadRead::Damaged);
-            let is_right = !goes_on && out.as_slice().contains(&Effect::Halt) == has_to_halt;
+            let continues = serves(&copy, shard.id) || out.as_slice().iter().any(is_read);
+            let must_halt = matches!(bad_read, BadRead::Nothing | BadRead::Damaged);
+            let is_right = !continues && out.as_slice().contains(&Effect::Halt) == must_halt;
             let id = shard.id;
             rule!(
                 cx,
@@ -180,7 +180,7 @@ impl BadRead {
     }
 }
 
-fn is_of_groups(id: PartitionId, at: StepView<'_>) -> bool {
+fn is_group_shard(id: PartitionId, at: StepView<'_>) -> bool {
     at.broker.image().names.get(CoordinatorKind::Group.topic()) == Some(&id.topic)
 }
 

@@ -39,9 +39,9 @@ impl Fetchers {
                 pauses(sent, at, cx);
             }
         }
-        let is_news =
+        let is_trigger =
             matches!(at.step.input, Input::Wake | Input::Opened { .. } | Input::Closed { .. });
-        if is_news || applies_metadata || at.step.is_audit {
+        if is_trigger || applies_metadata || at.step.is_audit {
             self.audit(at, links, cx);
         }
     }
@@ -59,10 +59,10 @@ impl Fetchers {
                 );
             } else if followers(*node, at).any(|replica| replica.deadline().is_none()) {
                 let pause = self.0.get(&leader.endpoint).copied();
-                let rests = |until| at.wakes_by(until) && (!at.is_woken() || at.now() < until);
+                let backs_off = |until| at.wakes_by(until) && (!at.is_woken() || at.now() < until);
                 let is_busy = match link {
                     Some(link) => !link.is_open || !link.in_flight.is_empty(),
-                    None => pause.is_some_and(rests),
+                    None => pause.is_some_and(backs_off),
                 };
                 rule!(cx, JustReplica, is_busy, "did not fetch from b{node} although it could");
             }

@@ -42,13 +42,13 @@ impl Files {
         shutdown: &Shutdown,
         cx: &mut CheckContext<'_>,
     ) {
-        let is_time = at.is_woken() && at.now() >= self.deadline && !shutdown.has_left();
-        if is_time {
+        let is_due = at.is_woken() && at.now() >= self.deadline && !shutdown.has_left();
+        if is_due {
             self.deadline = at.now() + at.config().high_watermark_checkpoint_interval;
         }
         // Until the broker hosts its partitions, the previous incarnation's checkpoint is more
         // accurate.
-        let must_save = incarnation.is_published && (is_time || shutdown.leaves_now);
+        let must_save = incarnation.is_published && (is_due || shutdown.leaves_now);
         let found = self.found.take_if(|_| incarnation.is_published);
         let is_stale = found
             .is_some_and(|it| at.broker.replicas().any(|(_, replica)| it.is_stale_for(replica)));

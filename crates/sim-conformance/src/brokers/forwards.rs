@@ -29,7 +29,7 @@ pub struct Forwards {
 
 #[derive(Clone)]
 struct Waiting {
-    turn: AttemptId,
+    seq: AttemptId,
     request: Arc<Request>,
     until: Instant,
     attempts: Attempts,
@@ -46,10 +46,10 @@ impl Attempts {
         self.in_flight.is_none() && now >= self.retry_at
     }
 
-    /// Ends the in-flight attempt if `is_meant` accepts its connection and correlation id. Returns
+    /// Ends the in-flight attempt if `is_match` accepts its connection and correlation id. Returns
     /// whether the attempt ended.
-    fn ends(&mut self, is_meant: impl Fn((ConnId, CorrelationId)) -> bool, now: Instant) -> bool {
-        let ends = self.in_flight.take_if(|id| is_meant(*id)).is_some();
+    fn ends(&mut self, is_match: impl Fn((ConnId, CorrelationId)) -> bool, now: Instant) -> bool {
+        let ends = self.in_flight.take_if(|id| is_match(*id)).is_some();
         if ends {
             self.retry_at = now + FORWARD_RETRY_BACKOFF;
         }
@@ -95,18 +95,18 @@ impl Forwards {
                 attempts.ends(|(on, _)| on == conn, now);
             }
         }
-        for (turn, request) in requests.begun(step) {
+        for (seq, request) in requests.begun(step) {
             let Some(until) = timeout(request, step).map(|timeout| now + timeout) else {
                 continue;
             };
             let (request, attempts) = (Arc::clone(request), Attempts::default());
-            self.waiting.push(Waiting { turn, request, until, attempts });
+            self.waiting.push(Waiting { seq, request, until, attempts });
         }
-        for (turn, sent) in requests.responses(step) {
-            let Some(waiting) = self.waiting.iter().find(|it| it.turn == turn) else { continue };
+        for (seq, sent) in requests.responses(step) {
+            let Some(waiting) = self.waiting.iter().find(|it| it.seq == seq) else { continue };
             let is_late = now >= waiting.until && !error_of(sent.response).is_ok();
-            let is_decided = decided.is_some_and(|it| it == (turn, sent.response));
-            let may = is_late || is_decided || self.gives_id(sent);
+            let is_decided = decided.is_some_and(|it| it == (seq, sent.response));
+            let may = is_late || is_decided || self.has_unused_id(sent);
             rule!(
                 cx,
                 AnsweredInTime,
@@ -115,19 +115,19 @@ impl Forwards {
                 sent.response
             );
         }
-        self.waiting.retain(|it| requests.is_waiting(it.turn));
+        self.waiting.retain(|it| requests.is_waiting(it.seq));
         if let Some(count) = new_ids
             && step.begun.is_empty()
         {
             self.uses_block(needed.saturating_sub(count.try_into().unwrap_or(0)), step, cx);
         }
         step.effects.iter().for_each(|effect| self.sends(effect, now, cx));
-        for Waiting { turn, request, until, attempts } in &self.waiting {
+        for Waiting { seq, request, until, attempts } in &self.waiting {
             let wants_id = matches!(**request, Request::InitProducerId(_));
             let attempts = if wants_id { &self.block } else { attempts };
             let is_idle = self.conn.is_some() && attempts.is_ready(now);
             let is_late = *step.input == Input::Wake && now >= *until;
-            let may = !is_idle && !is_late && decided.is_none_or(|(of, _)| of != *turn);
+            let may = !is_idle && !is_late && decided.is_none_or(|(of, _)| of != *seq);
             rule!(
                 cx,
                 AnsweredInTime,
@@ -155,8 +155,8 @@ impl Forwards {
     /// that the broker must not retry.
     fn on_response<'a>(&mut self, step: &Step<'a>) -> Option<(AttemptId, &'a Response)> {
         let Input::Response { conn, correlation, response } = step.input else { return None };
-        let (is_meant, now) = (|id| id == (*conn, *correlation), step.now.mono);
-        if self.block.ends(is_meant, now)
+        let (is_match, now) = (|id| id == (*conn, *correlation), step.now.mono);
+        if self.block.ends(is_match, now)
             && let Response::AllocateProducerIds(reply) = &**response
             && reply.error.is_ok()
             && reply.first.0 >= 0
@@ -166,13 +166,13 @@ impl Forwards {
             self.block.retry_at = now;
         }
         let mut all = self.waiting.iter_mut();
-        let turn = all.find_map(|it| it.attempts.ends(is_meant, now).then_some(it.turn))?;
-        (error_of(response) != ErrorCode::NotController).then_some((turn, &**response))
+        let seq = all.find_map(|it| it.attempts.ends(is_match, now).then_some(it.seq))?;
+        (error_of(response) != ErrorCode::NotController).then_some((seq, &**response))
     }
 
     /// Returns whether a response has an unused id from the block. Coordinators also take ids, so
     /// there may be gaps.
-    fn gives_id(&mut self, sent: &SentResponse<'_>) -> bool {
+    fn has_unused_id(&mut self, sent: &SentResponse<'_>) -> bool {
         let Response::InitProducerId(reply) = sent.response else { return false };
         let is_new = (self.ids.0..self.ids.1).contains(&reply.producer_id);
         self.ids.0 = self.ids.0.max(ProducerId(reply.producer_id.0 + 1));

@@ -112,12 +112,12 @@ impl Incarnation {
         for request in at.step.sent() {
             let Request::BrokerRegistration(request) = request else { continue };
             let (named, expected) = (request.previous_epoch, self.clean_epoch);
-            let is_true = named == expected.unwrap_or(BrokerEpoch::NONE)
+            let is_valid = named == expected.unwrap_or(BrokerEpoch::NONE)
                 || (self.is_damaged && named == BrokerEpoch::NONE);
             rule!(
                 cx,
                 JustController,
-                is_true,
+                is_valid,
                 "registered with {named} as its previous broker epoch; expected {expected:?}"
             );
         }

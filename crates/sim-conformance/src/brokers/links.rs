@@ -102,12 +102,12 @@ impl Link {
     fn may_end(&self, at: StepView<'_>, controller: Option<NodeId>, has_left: bool) -> bool {
         let may_be_late =
             self.is_overdue(at.now()) || self.in_flight.iter().any(|it| it.until.is_none());
-        let is_needless = match self.conn.space() {
+        let is_unneeded = match self.conn.space() {
             LEADERS => has_left || at.step.notes().any(is_new_role),
             CONTROLLER => controller_at(&self.to) != controller,
             _ => false,
         };
-        is_needless || (at.is_woken() && may_be_late)
+        is_unneeded || (at.is_woken() && may_be_late)
     }
 }
 
@@ -128,7 +128,7 @@ impl Links {
     ) {
         self.ended.clear();
         self.needed.clear();
-        self.takes(at.step.input);
+        self.on_input(at.step.input);
         for effect in at.step.effects {
             if let Effect::Send { conn, correlation, request } = effect {
                 self.sends((*conn, *correlation), request, at, cx);
@@ -171,7 +171,7 @@ impl Links {
         }
     }
 
-    fn takes(&mut self, input: &Input) {
+    fn on_input(&mut self, input: &Input) {
         self.completed = None;
         if let Input::Response { conn, correlation, .. } = input
             && let Some(link) = self.of(*conn)
@@ -197,13 +197,13 @@ impl Links {
         let Some(link) = self.of(id.0) else { return };
         let purpose = Purpose::of(request);
         let fits_purpose = link.purpose.replace(purpose).is_none_or(|known| known == purpose);
-        let is_alone = link.in_flight.is_empty()
+        let may_send = link.in_flight.is_empty()
             || matches!(purpose, Purpose::Work | Purpose::Markers | Purpose::Verifications);
         let api = request.api().name();
         rule!(
             cx,
             NoFlood,
-            fits_purpose && is_alone,
+            fits_purpose && may_send,
             "sent {api} on a connection that other requests are using"
         );
         let until = purpose.timeout(at).map(|timeout| at.now() + timeout);

@@ -67,7 +67,7 @@ impl PendingMarker {
 
     /// Processes the step's input, and returns whether it is a final response for this marker.
     fn on_response(&mut self, at: StepView<'_>, links: &Links) -> bool {
-        self.attempt.hurry(at);
+        self.attempt.expedite(at);
         let has_response = self.attempt.has_response(links);
         if has_response || self.attempt.is_lost(links) {
             self.attempt = Attempt::again(at);
@@ -105,7 +105,7 @@ impl Markers {
         for delivery in &mut self.0 {
             let (is_ready, leader) = (delivery.attempt.is_ready(at), delivery.leader(at));
             let may = match leader.filter(|_| is_ready) {
-                Some(to) => delivery.attempt.put_off(to, Purpose::Markers, at, links),
+                Some(to) => delivery.attempt.postpone(to, Purpose::Markers, at, links),
                 None if is_ready => {
                     delivery.attempt = Attempt::again(at);
                     true

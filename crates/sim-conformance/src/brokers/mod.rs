@@ -140,7 +140,7 @@ impl Server {
         self.shards.step(at, cx);
         self.markers.step(at, &self.shards, &mut self.links, cx);
         self.verifications.step(at, &mut self.links, cx);
-        if !self.verifications.is_blind() {
+        if !self.verifications.is_untracked() {
             self.links.attribute(at);
         }
     }

@@ -34,7 +34,7 @@ impl Attempt {
     }
 
     /// Makes the attempt due now if a connection to a peer opened, because the attempt may need it.
-    pub fn hurry(&mut self, at: StepView<'_>) {
+    pub fn expedite(&mut self, at: StepView<'_>) {
         if let (Attempt::Scheduled(deadline), Input::Opened { conn }) = (self, at.step.input)
             && conn.space() == PEERS
         {
@@ -44,7 +44,7 @@ impl Attempt {
 
     /// Postpones an attempt that was due but not made. Returns `true` if there was no connection
     /// for it.
-    pub fn put_off(
+    pub fn postpone(
         &mut self,
         to: &Endpoint,
         purpose: Purpose,

@@ -48,7 +48,7 @@ impl Shutdown {
 
     pub fn step(&mut self, at: StepView<'_>, incarnation: &Incarnation, cx: &mut CheckContext<'_>) {
         let had_left = self.has_left();
-        self.takes(at, cx);
+        self.on_input(at, cx);
         self.leaves_now = self.has_left() && !had_left;
         self.flushes.extend(at.step.effects.iter().filter_map(|effect| {
             let Effect::Flush { log, upto: end } = effect else { return None };
@@ -72,7 +72,7 @@ impl Shutdown {
         self.ends(call, at, incarnation, cx);
     }
 
-    fn takes(&mut self, at: StepView<'_>, cx: &mut CheckContext<'_>) {
+    fn on_input(&mut self, at: StepView<'_>, cx: &mut CheckContext<'_>) {
         if let Input::Call { call, op } = at.step.input {
             self.called(*call, op, at, cx);
         } else if let Input::Flushed { log, upto: end } = at.step.input
@@ -80,9 +80,9 @@ impl Shutdown {
         {
             self.flushes.remove(index);
         } else if let ShutdownStage::Waiting { until } = self.stage {
-            let is_let_go = matches!(at.step.received(), Some((_, Response::BrokerHeartbeat(reply)))
+            let may_stop = matches!(at.step.received(), Some((_, Response::BrokerHeartbeat(reply)))
                 if reply.error.is_ok() && reply.should_shutdown);
-            if is_let_go || (at.is_woken() && at.now() >= until) {
+            if may_stop || (at.is_woken() && at.now() >= until) {
                 self.stage = ShutdownStage::Flushing;
             }
         }
@@ -122,7 +122,7 @@ impl Shutdown {
             let may = is_flushing
                 && incarnation.is_recovered()
                 && *value == at.broker.epoch().to_string()
-                && from_marker.all(|it| saved(it).is_none_or(|file| !is_of_logs(file)));
+                && from_marker.all(|it| saved(it).is_none_or(|file| !is_log_file(file)));
             rule!(
                 cx,
                 LogKeeping,
@@ -140,13 +140,13 @@ impl Shutdown {
                 "has no flush in progress, but did not write the clean shutdown marker"
             );
         }
-        let is_over = (is_flushing && !incarnation.is_recovered())
+        let is_finished = (is_flushing && !incarnation.is_recovered())
             || *at.step.input == Input::Saved { file: FileKey::CleanShutdown };
         let done = Effect::Return { call, outcome: Outcome::Done };
         let mut from_return = effects.iter().skip_while(|it| **it != done);
         let is_right = match from_return.next() {
-            Some(_) => is_over && from_return.any(|it| *it == Effect::Halt),
-            None => !is_over,
+            Some(_) => is_finished && from_return.any(|it| *it == Effect::Halt),
+            None => !is_finished,
         };
         rule!(cx, JustController, is_right, "did not exit exactly when its shutdown completed");
     }
@@ -156,7 +156,7 @@ fn saved(effect: &Effect) -> Option<FileKey> {
     if let Effect::Save { file, .. } = effect { Some(*file) } else { None }
 }
 
-fn is_of_logs(file: FileKey) -> bool {
+fn is_log_file(file: FileKey) -> bool {
     !matches!(file, FileKey::QuorumState | FileKey::Snapshot)
 }
 

@@ -35,7 +35,7 @@ struct Task {
 
 /// Requests whose attempts cannot be tracked, because the client also sends them for its own needs
 /// or splits them.
-const UNTRACEABLE: [Api; 9] = [
+const UNTRACKED_APIS: [Api; 9] = [
     Api::Metadata,
     Api::FindCoordinator,
     Api::ListGroups,
@@ -54,29 +54,29 @@ impl Task {
 
     fn is_followed(&self) -> bool {
         !self.has_duplicate
-            && matches!(&*self.op, Op::Admin(admin) if !UNTRACEABLE.contains(&admin.api()))
+            && matches!(&*self.op, Op::Admin(admin) if !UNTRACKED_APIS.contains(&admin.api()))
     }
 
-    fn tries(&mut self, flight: &InFlight, turn: &mut ClientContext<'_, '_>) {
+    fn tries(&mut self, flight: &InFlight, ctx: &mut ClientContext<'_, '_>) {
         self.pending += 1;
         if self.is_followed() {
             let name = flight.request.api().name();
-            let is_alone = self.flight.replace((flight.conn, flight.correlation)).is_none();
-            must!(turn, is_alone, "sent {name} while another one was in flight");
-            self.retry.tries(name, turn);
+            let was_idle = self.flight.replace((flight.conn, flight.correlation)).is_none();
+            must!(ctx, was_idle, "sent {name} while another one was in flight");
+            self.retry.tries(name, ctx);
         }
     }
 
     /// Records the end of an attempt. Unless the call completes now, the attempt failed.
-    fn ended(&mut self, flight: &InFlight, turn: &ClientContext<'_, '_>) {
+    fn ended(&mut self, flight: &InFlight, ctx: &ClientContext<'_, '_>) {
         if self.flight.take_if(|id| *id == (flight.conn, flight.correlation)).is_some() {
-            self.retry.failed(turn);
+            self.retry.failed(ctx);
         }
     }
 }
 
 impl Admin {
-    pub fn take(&mut self, event: ClientEvent<'_>, turn: &mut ClientContext<'_, '_>) {
+    pub fn take(&mut self, event: ClientEvent<'_>, ctx: &mut ClientContext<'_, '_>) {
         match event {
             ClientEvent::Called(id, op) => {
                 let duplicates = self.tasks.values_mut().filter(|task| task.op == *op);
@@ -84,7 +84,7 @@ impl Admin {
                     duplicate.has_duplicate = true;
                     true
                 });
-                let until = turn.now + turn.step.scenario.admin.api_timeout;
+                let until = ctx.now + ctx.step.scenario.admin.api_timeout;
                 let (op, retry) = (Arc::clone(op), Retry::default());
                 let task = Task { op, until, pending: 0, has_duplicate, flight: None, retry };
                 self.tasks.insert(id, task);
@@ -92,44 +92,44 @@ impl Admin {
             ClientEvent::Sent(flight) => {
                 let tasks =
                     self.tasks.values_mut().filter(|task| task.has_request(&flight.request));
-                tasks.for_each(|task| task.tries(flight, turn));
+                tasks.for_each(|task| task.tries(flight, ctx));
             }
             ClientEvent::Response(flight, _) => {
                 let tasks =
                     self.tasks.values_mut().filter(|task| task.has_request(&flight.request));
                 tasks.for_each(|task| task.pending = task.pending.saturating_sub(1));
-                self.tasks.values_mut().for_each(|task| task.ended(flight, turn));
+                self.tasks.values_mut().for_each(|task| task.ended(flight, ctx));
             }
             ClientEvent::NoResponse(flight) => {
-                self.tasks.values_mut().for_each(|task| task.ended(flight, turn));
+                self.tasks.values_mut().for_each(|task| task.ended(flight, ctx));
             }
-            ClientEvent::Returned(call, outcome) => self.returned(call, outcome, turn),
+            ClientEvent::Returned(call, outcome) => self.returned(call, outcome, ctx),
             ClientEvent::Woken | ClientEvent::Disconnected => {}
         }
     }
 
-    fn returned(&mut self, call: &Call, outcome: &Outcome, turn: &mut ClientContext<'_, '_>) {
+    fn returned(&mut self, call: &Call, outcome: &Outcome, ctx: &mut ClientContext<'_, '_>) {
         let (Some(task), Op::Admin(request)) = (self.tasks.remove(&call.id), &*call.op) else {
             return;
         };
         let name = request.api().name();
         if let Outcome::Answered(response) = outcome {
             must!(
-                turn,
+                ctx,
                 response.api() == request.api(),
                 "completed {name} with the response to another request"
             );
-            must!(turn, !is_for_client(request, response), "did not retry {name}");
+            must!(ctx, !is_for_client(request, response), "did not retry {name}");
         }
         if let Outcome::Failed(error) | Outcome::Unknown(error) = outcome {
-            let may = *error != ErrorCode::RequestTimedOut || task.until <= turn.now;
-            must!(turn, may, "timed out {name} before its deadline");
+            let may = *error != ErrorCode::RequestTimedOut || task.until <= ctx.now;
+            must!(ctx, may, "timed out {name} before its deadline");
         }
         // The client also sends these requests for its own needs.
         let is_lookup = matches!(request.api(), Api::Metadata | Api::FindCoordinator);
         if let Outcome::Failed(_) = outcome {
             let may = task.pending == 0 || task.has_duplicate || is_lookup;
-            must!(turn, may, "reported that {name} had no effect, but an attempt has no response");
+            must!(ctx, may, "reported that {name} had no effect, but an attempt has no response");
         }
     }
 
@@ -138,13 +138,13 @@ impl Admin {
         self.tasks.keys().copied()
     }
 
-    pub fn settled(&self, turn: &mut ClientContext<'_, '_>) {
+    pub fn settled(&self, ctx: &mut ClientContext<'_, '_>) {
         if let Some(deadline) = self.tasks.values().map(|task| task.until).min() {
-            turn.must_wake_by(deadline, "time out a call");
+            ctx.must_wake_by(deadline, "time out a call");
         }
-        let now = turn.now;
+        let now = ctx.now;
         for task in self.tasks.values().filter(|it| it.is_followed() && now < it.retry.earliest) {
-            turn.must_wake_by(task.retry.latest, "retry a request");
+            ctx.must_wake_by(task.retry.latest, "retry a request");
         }
     }
 }

@@ -64,10 +64,10 @@ impl Application {
         event: ClientEvent<'_>,
         app: &AppTable,
         leaders: &Leaders,
-        turn: &mut ClientContext<'_, '_>,
+        ctx: &mut ClientContext<'_, '_>,
     ) {
         if let ClientEvent::Sent(flight) = event {
-            self.sent(&flight.request, app, leaders, turn);
+            self.sent(&flight.request, app, leaders, ctx);
         } else if let ClientEvent::Response(flight, response) = event {
             self.on_response(&flight.request, response, app);
         }
@@ -82,7 +82,7 @@ impl Application {
         request: &Request,
         app: &AppTable,
         leaders: &Leaders,
-        turn: &mut ClientContext<'_, '_>,
+        ctx: &mut ClientContext<'_, '_>,
     ) {
         match request {
             Request::OffsetCommit(commit) => {
@@ -90,14 +90,14 @@ impl Application {
                 let is_old =
                     last.is_some_and(|(it, is_accepted)| is_accepted && it == commit.partitions);
                 must!(
-                    turn,
+                    ctx,
                     !is_old || !self.next_tokens.is_empty(),
                     "repeated a commit that was already accepted"
                 );
-                commit.partitions.iter().for_each(|it| self.commits(it, turn));
+                commit.partitions.iter().for_each(|it| self.commits(it, ctx));
             }
             Request::TxnOffsetCommit(commit) => {
-                commit.partitions.iter().for_each(|it| self.commits(it, turn));
+                commit.partitions.iter().for_each(|it| self.commits(it, ctx));
             }
             Request::Produce(produce) if produce.transactional_id.is_some() => {
                 let all = produce.partitions.iter();
@@ -113,18 +113,14 @@ impl Application {
             }
             Request::Store(StoreRequest::Claim { fences }) => {
                 let are_next = fences.iter().all(|fence| self.next_tokens.contains(fence));
-                must!(turn, are_next, "claimed a fencing token other than the next one");
-                must!(
-                    turn,
-                    self.is_confirmed,
-                    "claimed a fencing token without an accepted commit"
-                );
+                must!(ctx, are_next, "claimed a fencing token other than the next one");
+                must!(ctx, self.is_confirmed, "claimed a fencing token without an accepted commit");
                 self.next_tokens.clear();
             }
             Request::Store(write @ (StoreRequest::Put { .. } | StoreRequest::Apply(_))) => {
                 let token = fence_of(write).map(|it| (Arc::clone(&it.scope), it.token));
                 let may = token.is_some_and(|token| self.granted.contains(&token));
-                must!(turn, may, "wrote to its store without a fencing token of its own");
+                must!(ctx, may, "wrote to its store without a fencing token of its own");
             }
             _ => {}
         }
@@ -132,7 +128,7 @@ impl Application {
 
     /// Checks that a commit has the leader epochs of the input (KIP-320) and the changelog, so that
     /// the next owner can ignore older leaders.
-    fn commits(&self, position: &CommittedPartition, turn: &mut ClientContext<'_, '_>) {
+    fn commits(&self, position: &CommittedPartition, ctx: &mut ClientContext<'_, '_>) {
         let CommittedPartition { topic: TopicRef::Name(topic), partition, .. } = position else {
             return;
         };
@@ -140,10 +136,10 @@ impl Application {
         let noted = noted.and_then(|epoch| epoch.parse().ok()).map(LeaderEpoch);
         let has_epochs = position.leader_epoch != LeaderEpoch::NONE
             && noted >= self.written.get(partition).copied();
-        must!(turn, has_epochs, "committed {topic}-{partition} without its known leader epochs");
+        must!(ctx, has_epochs, "committed {topic}-{partition} without its known leader epochs");
         let is_confirmed = !self.unconfirmed.contains(partition);
         must!(
-            turn,
+            ctx,
             is_confirmed,
             "committed {topic}-{partition} before confirming the leader epoch of its changelog"
         );
@@ -198,7 +194,7 @@ impl Application {
             ) => {
                 // The commit that preceded the claim may be behind the processed position.
                 self.commit = None;
-                let given = fences.iter().zip(given).filter(|(_, is_given)| **is_given);
+                let given = fences.iter().zip(given).filter(|(_, is_granted)| **is_granted);
                 self.granted.extend(given.map(|(it, _)| (Arc::clone(&it.scope), it.token)));
             }
             (_other, _) => {}

@@ -61,7 +61,7 @@ impl ClientContext<'_, '_> {
     }
 
     /// Returns whether call `id` is the step's input.
-    pub fn brings(&self, id: CallId) -> bool {
+    pub fn is_input(&self, id: CallId) -> bool {
         matches!(self.step.input, Input::Call { call, .. } if *call == id)
     }
 
@@ -148,11 +148,11 @@ impl Retry {
         Retry { failures: 0, earliest: deadline, latest: deadline }
     }
 
-    pub fn failed(&mut self, turn: &ClientContext<'_, '_>) {
-        let backoff = turn.settings.backoff.saturating_mul(1 << self.failures.min(20));
-        let pause = backoff.min(turn.settings.backoff_max);
-        self.earliest = turn.now + (pause - pause / 5);
-        self.latest = turn.now + (pause + pause / 5);
+    pub fn failed(&mut self, ctx: &ClientContext<'_, '_>) {
+        let backoff = ctx.settings.backoff.saturating_mul(1 << self.failures.min(20));
+        let pause = backoff.min(ctx.settings.backoff_max);
+        self.earliest = ctx.now + (pause - pause / 5);
+        self.latest = ctx.now + (pause + pause / 5);
         self.failures += 1;
     }
 
@@ -162,10 +162,10 @@ impl Retry {
     }
 
     /// Checks that an attempt made now is not too early.
-    pub fn tries(&self, action: &str, turn: &mut ClientContext<'_, '_>) {
+    pub fn tries(&self, action: &str, ctx: &mut ClientContext<'_, '_>) {
         must!(
-            turn,
-            self.earliest <= turn.now,
+            ctx,
+            self.earliest <= ctx.now,
             "sent {action} before its backoff or interval had elapsed"
         );
     }
@@ -195,7 +195,7 @@ pub fn passes(error: ErrorCode) -> bool {
 
 /// Returns whether a consumer retries after this error, as the same member or from the same
 /// position.
-pub fn is_passing(error: ErrorCode) -> bool {
+pub fn is_transient(error: ErrorCode) -> bool {
     passes(error) || error == ErrorCode::UnknownServerError
 }
 

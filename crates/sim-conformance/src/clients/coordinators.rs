@@ -22,23 +22,23 @@ struct Coordinator {
 }
 
 impl Coordinators {
-    pub fn take(&mut self, event: ClientEvent<'_>, turn: &mut ClientContext<'_, '_>) {
+    pub fn take(&mut self, event: ClientEvent<'_>, ctx: &mut ClientContext<'_, '_>) {
         match event {
             ClientEvent::Sent(flight) => {
                 if let Some(coordinator) = self.of(flight) {
-                    coordinator.sent(flight, turn);
+                    coordinator.sent(flight, ctx);
                 }
             }
             ClientEvent::Response(flight, response) => {
                 if let Some(coordinator) = self.of(flight) {
-                    coordinator.on_response(flight, response, turn);
+                    coordinator.on_response(flight, response, ctx);
                 }
             }
             ClientEvent::NoResponse(flight)
                 if matches!(*flight.request, Request::FindCoordinator(_)) =>
             {
                 if let Some(coordinator) = self.of(flight) {
-                    coordinator.lookups.failed(turn);
+                    coordinator.lookups.failed(ctx);
                 }
             }
             ClientEvent::Called(..)
@@ -74,31 +74,26 @@ impl Coordinators {
 }
 
 impl Coordinator {
-    fn sent(&mut self, flight: &InFlight, turn: &mut ClientContext<'_, '_>) {
+    fn sent(&mut self, flight: &InFlight, ctx: &mut ClientContext<'_, '_>) {
         let (name, node) = (flight.request.api().name(), flight.node);
         if let Request::FindCoordinator(_) = *flight.request {
             self.found = None;
-            return self.lookups.tries(name, turn);
+            return self.lookups.tries(name, ctx);
         }
         must!(
-            turn,
+            ctx,
             self.found == Some(node),
             "sent {name} to b{node}, which is not the coordinator that it looked up"
         );
     }
 
-    fn on_response(
-        &mut self,
-        flight: &InFlight,
-        response: &Response,
-        turn: &ClientContext<'_, '_>,
-    ) {
+    fn on_response(&mut self, flight: &InFlight, response: &Response, ctx: &ClientContext<'_, '_>) {
         let error = error_of(response).unwrap_or_default();
         if let Response::FindCoordinator(response) = response {
             self.found = response.coordinators.first().filter(|_| error.is_ok()).map(|it| it.node);
             match self.found {
                 Some(_) => self.lookups = Retry::default(),
-                None => self.lookups.failed(turn),
+                None => self.lookups.failed(ctx),
             }
         } else {
             self.found.take_if(|found| *found == flight.node && is_elsewhere(error));

@@ -45,10 +45,10 @@ struct KnownLeaders {
 }
 
 impl Leaders {
-    pub fn take(&mut self, event: ClientEvent<'_>, turn: &mut ClientContext<'_, '_>) {
+    pub fn take(&mut self, event: ClientEvent<'_>, ctx: &mut ClientContext<'_, '_>) {
         match event {
-            ClientEvent::Sent(flight) => self.sent(flight, turn),
-            ClientEvent::Response(flight, response) => self.on_response(flight, response, turn),
+            ClientEvent::Sent(flight) => self.sent(flight, ctx),
+            ClientEvent::Response(flight, response) => self.on_response(flight, response, ctx),
             ClientEvent::Disconnected => self.is_outdated = true,
             ClientEvent::Called(..)
             | ClientEvent::Woken
@@ -57,17 +57,18 @@ impl Leaders {
         }
     }
 
-    fn sent(&mut self, flight: &InFlight, turn: &mut ClientContext<'_, '_>) {
+    fn sent(&mut self, flight: &InFlight, ctx: &mut ClientContext<'_, '_>) {
         let mut check = |topic: &TopicRef, partition: i32, epoch: Option<LeaderEpoch>| {
             let led = self.partition(topic, partition).and_then(|it| self.led(&it));
             let is_preferred = matches!(*flight.request, Request::Fetch(_))
                 && led.is_some_and(|led| led.read_replicas.contains(&flight.node));
-            let is_it = |(since, node): &(LeaderEpoch, NodeId)| {
+            let is_match = |(since, node): &(LeaderEpoch, NodeId)| {
                 (is_preferred || *node == flight.node) && epoch.is_none_or(|epoch| epoch == *since)
             };
-            let (may, node) = (led.is_some_and(|led| led.reported.iter().any(is_it)), flight.node);
+            let (may, node) =
+                (led.is_some_and(|led| led.reported.iter().any(is_match)), flight.node);
             must!(
-                turn,
+                ctx,
                 may,
                 "sent a request for a partition to b{node}, which is not its newest known leader \
                  and epoch"
@@ -89,31 +90,26 @@ impl Leaders {
                 check(&it.topic, it.partition, Some(it.current_leader_epoch));
             }
         } else if let Request::Metadata(it) = request {
-            self.refreshes(it, turn);
+            self.refreshes(it, ctx);
         }
     }
 
-    fn refreshes(&mut self, request: &MetadataRequest, turn: &mut ClientContext<'_, '_>) {
+    fn refreshes(&mut self, request: &MetadataRequest, ctx: &mut ClientContext<'_, '_>) {
         let topic_count = request.topics.as_ref().map_or(0, Vec::len);
         // A producer only adds topics, and it requests metadata for a new topic immediately.
         if let Some((.., at)) = self.refreshed.take()
-            && turn.kind == Kind::Producer
+            && ctx.kind == Kind::Producer
         {
-            let pause = turn.settings.backoff.min(turn.settings.backoff_max);
-            let may = topic_count > self.topic_count || turn.now.since(at) >= pause - pause / 5;
-            must!(turn, may, "requested metadata again without backoff");
+            let pause = ctx.settings.backoff.min(ctx.settings.backoff_max);
+            let may = topic_count > self.topic_count || ctx.now.since(at) >= pause - pause / 5;
+            must!(ctx, may, "requested metadata again without backoff");
         }
         (self.topic_count, self.is_outdated) = (topic_count, false);
     }
 
-    fn on_response(
-        &mut self,
-        flight: &InFlight,
-        response: &Response,
-        turn: &ClientContext<'_, '_>,
-    ) {
+    fn on_response(&mut self, flight: &InFlight, response: &Response, ctx: &ClientContext<'_, '_>) {
         if let Response::Metadata(metadata) = response {
-            self.refreshed = Some((flight.conn, flight.node, turn.now));
+            self.refreshed = Some((flight.conn, flight.node, ctx.now));
             self.update(metadata);
         } else if let Response::Produce(response) = response {
             for it in response.partitions.iter().filter(|it| !it.error.is_ok()) {
@@ -193,7 +189,7 @@ impl Leaders {
     }
 
     /// Allows the client to use a topic's leaders that another client in its process has learned.
-    pub fn overhears(&mut self, other: &Leaders, name: &TopicName) {
+    pub fn share_leaders(&mut self, other: &Leaders, name: &TopicName) {
         let Some((known, other)) = self.topics.get_mut(name).zip(other.topics.get(name)) else {
             return;
         };
@@ -215,31 +211,31 @@ impl Leaders {
     ) {
         self.is_outdated |= is_outdated(error);
         if let Some((_, epoch)) = hint.filter(|(node, _)| self.knows(*node)) {
-            self.heard(partition, epoch);
+            self.observe_epoch(partition, epoch);
         }
     }
 
     /// Records that the client has seen `epoch`, so leaders of older epochs are no longer valid.
-    pub fn heard(&mut self, partition: &Partition, epoch: LeaderEpoch) {
+    pub fn observe_epoch(&mut self, partition: &Partition, epoch: LeaderEpoch) {
         if let Some(led) = self.led_mut(partition).filter(|led| epoch > led.epoch) {
             led.epoch = epoch;
             led.reported.retain(|(since, _)| *since >= epoch);
         }
     }
 
-    pub fn settled(&self, links: &Links, turn: &mut ClientContext<'_, '_>) {
+    pub fn settled(&self, links: &Links, ctx: &mut ClientContext<'_, '_>) {
         let Some((conn, node, at)) = self.refreshed else { return };
-        if !links.is_open(conn) || !self.knows(node) || turn.kind == Kind::Admin {
+        if !links.is_open(conn) || !self.knows(node) || ctx.kind == Kind::Admin {
             return;
         }
-        let settings = &turn.settings;
-        let age = match turn.kind {
+        let settings = &ctx.settings;
+        let age = match ctx.kind {
             Kind::Producer => settings.producer.metadata_max_age,
             Kind::Consumer | Kind::Admin | Kind::Store => settings.consumer.metadata_max_age,
         };
         let pause = settings.longest_backoff();
         let deadline = at + if self.is_outdated { pause } else { pause.max(age) };
-        turn.must_wake_by(deadline, "refresh its metadata");
+        ctx.must_wake_by(deadline, "refresh its metadata");
     }
 
     pub fn knows(&self, node: NodeId) -> bool {
@@ -248,7 +244,7 @@ impl Leaders {
 
     /// Returns whether the client's metadata has all brokers, and a leader for each partition of
     /// its topics.
-    pub fn is_complete(&self, turn: &ClientContext<'_, '_>) -> bool {
+    pub fn is_complete(&self, ctx: &ClientContext<'_, '_>) -> bool {
         let has_leader = |led: &KnownLeaders| {
             led.reported.iter().any(|(epoch, node)| *epoch == led.epoch && self.knows(*node))
         };
@@ -257,7 +253,7 @@ impl Leaders {
         let is_led = |topic: &Topic| {
             !topic.is_missing && is_whole(topic) && topic.partitions.iter().all(has_leader)
         };
-        u32::try_from(self.brokers.len()) == Ok(turn.step.scenario.cluster.brokers)
+        u32::try_from(self.brokers.len()) == Ok(ctx.step.scenario.cluster.brokers)
             && self.topics.values().all(is_led)
     }
 

@@ -36,7 +36,7 @@ pub struct Links {
     links: BTreeMap<ConnId, Link>,
     flights: Vec<InFlight>,
     /// The time of the last failure.
-    troubled: Instant,
+    failed_at: Instant,
     is_closing: bool,
     /// The end of the last throttle time that each broker has imposed (KIP-219).
     throttled: BTreeMap<NodeId, Instant>,
@@ -50,7 +50,7 @@ struct Link {
 }
 
 impl Links {
-    pub fn dials(&mut self, conn: ConnId, to: &Endpoint, now: Instant) {
+    pub fn on_connect(&mut self, conn: ConnId, to: &Endpoint, now: Instant) {
         let node = to.host.strip_prefix('b').and_then(|number| number.parse().ok());
         let node = node.map_or(NodeId::NONE, NodeId);
         self.links.insert(conn, Link { node, until: Some(now + SETUP_TIMEOUT) });
@@ -65,35 +65,35 @@ impl Links {
         conn: ConnId,
         correlation: CorrelationId,
         request: &Arc<Request>,
-        turn: &mut ClientContext<'_, '_>,
+        ctx: &mut ClientContext<'_, '_>,
     ) -> Option<InFlight> {
         let link = self.links.get(&conn).filter(|link| link.until.is_none());
-        must!(turn, link.is_some(), "sent a request on a connection that is not open");
-        must!(turn, keeps_settings(request, turn), "sent a request that contradicts its settings");
-        let until = turn.now + timeout_of(request, turn);
+        must!(ctx, link.is_some(), "sent a request on a connection that is not open");
+        must!(ctx, keeps_settings(request, ctx), "sent a request that contradicts its settings");
+        let until = ctx.now + timeout_of(request, ctx);
         let flight =
             InFlight { conn, node: link?.node, correlation, request: Arc::clone(request), until };
         if matches!(request.api(), Api::Produce | Api::Fetch) {
-            let may = self.throttled_until(flight.node) <= turn.now;
-            must!(turn, may, "sent a request to b{} during its throttle time", flight.node);
+            let may = self.throttled_until(flight.node) <= ctx.now;
+            must!(ctx, may, "sent a request to b{} during its throttle time", flight.node);
         }
-        if let (Kind::Producer, Request::Produce(produce)) = (turn.kind, &**request) {
-            let limit = turn.settings.producer.max_in_flight;
+        if let (Kind::Producer, Request::Produce(produce)) = (ctx.kind, &**request) {
+            let limit = ctx.settings.producer.max_in_flight;
             let before = self.flights.iter().filter(|other| other.conn == conn).count();
             let has_room = u32::try_from(before).is_ok_and(|before| before < limit);
-            must!(turn, has_room, "has more than {limit} in-flight requests on a connection");
+            must!(ctx, has_room, "has more than {limit} in-flight requests on a connection");
             if produce.acks == Acks::None {
                 return Some(flight);
             }
         }
-        if turn.kind != Kind::Admin && matches!(request.api(), Api::Metadata | Api::Fetch) {
+        if ctx.kind != Kind::Admin && matches!(request.api(), Api::Metadata | Api::Fetch) {
             let is_duplicate = |other: &InFlight| {
                 other.request.api() == request.api()
                     && (other.conn == conn || request.api() == Api::Metadata)
             };
             let name = request.api().name();
             must!(
-                turn,
+                ctx,
                 !self.flights.iter().any(is_duplicate),
                 "sent {name} while another one was in flight"
             );
@@ -103,8 +103,8 @@ impl Links {
     }
 
     pub fn complete(&mut self, conn: ConnId, correlation: CorrelationId) -> Option<InFlight> {
-        let is_it = |it: &InFlight| it.conn == conn && it.correlation == correlation;
-        Some(self.flights.remove(self.flights.iter().position(is_it)?))
+        let is_match = |it: &InFlight| it.conn == conn && it.correlation == correlation;
+        Some(self.flights.remove(self.flights.iter().position(is_match)?))
     }
 
     /// Returns the end of the last throttle time that a broker has imposed.
@@ -120,16 +120,16 @@ impl Links {
 
     pub fn is_overdue(&self, conn: ConnId, now: Instant) -> bool {
         let flights = self.flights.iter().filter(|flight| flight.conn == conn);
-        let dial = self.links.get(&conn).and_then(|link| link.until);
-        flights.map(|flight| flight.until).chain(dial).any(|at| at <= now)
+        let connect = self.links.get(&conn).and_then(|link| link.until);
+        flights.map(|flight| flight.until).chain(connect).any(|at| at <= now)
     }
 
     /// Checks that the client has a reason to close a connection.
-    pub fn hangs_up(&self, conn: ConnId, turn: &mut ClientContext<'_, '_>) {
-        let is_overdue = self.is_overdue(conn, turn.now);
-        must!(turn, self.is_open(conn), "closed a connection that it does not have");
-        let may = is_overdue || self.is_closing || !turn.shows_calls();
-        must!(turn, may, "closed a connection on which nothing had timed out");
+    pub fn check_close(&self, conn: ConnId, ctx: &mut ClientContext<'_, '_>) {
+        let is_overdue = self.is_overdue(conn, ctx.now);
+        must!(ctx, self.is_open(conn), "closed a connection that it does not have");
+        let may = is_overdue || self.is_closing || !ctx.shows_calls();
+        must!(ctx, may, "closed a connection on which nothing had timed out");
     }
 
     /// Removes a connection and returns its in-flight requests. Returns `None` if it is unknown.
@@ -138,11 +138,11 @@ impl Links {
         Some(self.flights.extract_if(.., |flight| flight.conn == conn).collect())
     }
 
-    pub fn take(&mut self, event: ClientEvent<'_>, turn: &mut ClientContext<'_, '_>) {
+    pub fn take(&mut self, event: ClientEvent<'_>, ctx: &mut ClientContext<'_, '_>) {
         if let ClientEvent::Response(flight, response) = event
             && !response.throttle_time().is_zero()
         {
-            self.throttle(flight, turn.now, response.throttle_time());
+            self.throttle(flight, ctx.now, response.throttle_time());
         }
         match event {
             ClientEvent::Called(_, op) => self.is_closing |= matches!(**op, Op::Close),
@@ -150,10 +150,10 @@ impl Links {
             ClientEvent::Response(..)
             | ClientEvent::Disconnected
             | ClientEvent::Returned(_, Outcome::Failed(_) | Outcome::Unknown(_)) => {
-                self.trouble(turn)
+                self.on_failure(ctx)
             }
             ClientEvent::Returned(call, _) if matches!(*call.op, Op::Close) => {
-                must!(turn, self.is_shut(), "kept a connection after it was closed");
+                must!(ctx, self.is_closed(), "kept a connection after it was closed");
             }
             ClientEvent::Woken
             | ClientEvent::Sent(_)
@@ -162,16 +162,17 @@ impl Links {
         }
     }
 
-    pub fn settled(&self, turn: &mut ClientContext<'_, '_>) {
-        let dials = self.links.values().filter_map(|link| link.until);
-        if let Some(deadline) = self.flights.iter().map(|flight| flight.until).chain(dials).min() {
-            turn.must_wake_by(deadline, "time out a request or a connection attempt");
+    pub fn settled(&self, ctx: &mut ClientContext<'_, '_>) {
+        let connects = self.links.values().filter_map(|link| link.until);
+        if let Some(deadline) = self.flights.iter().map(|flight| flight.until).chain(connects).min()
+        {
+            ctx.must_wake_by(deadline, "time out a request or a connection attempt");
         }
     }
 
     /// Records a failure after which the client may back off.
-    pub fn trouble(&mut self, turn: &ClientContext<'_, '_>) {
-        self.troubled = turn.now;
+    pub fn on_failure(&mut self, ctx: &ClientContext<'_, '_>) {
+        self.failed_at = ctx.now;
     }
 
     /// Returns the in-flight requests, oldest first.
@@ -190,10 +191,10 @@ impl Links {
 
     /// Returns the time of the last failure, or `None` if the client has a connection to `node`.
     pub fn cut_off(&self, node: NodeId) -> Option<Instant> {
-        self.links.values().all(|link| link.node != node).then_some(self.troubled)
+        self.links.values().all(|link| link.node != node).then_some(self.failed_at)
     }
 
-    pub fn is_shut(&self) -> bool {
+    pub fn is_closed(&self) -> bool {
         self.links.is_empty()
     }
 
@@ -205,15 +206,15 @@ impl Links {
     /// client is waiting for a response or a connection.
     pub fn idle(&self) -> Option<Instant> {
         let is_connected = self.links.values().all(|link| link.until.is_none());
-        let since = self.throttled.values().copied().fold(self.troubled, Instant::max);
+        let since = self.throttled.values().copied().fold(self.failed_at, Instant::max);
         (self.flights.is_empty() && is_connected).then_some(since)
     }
 }
 
 /// Returns whether the fields of a request match the client's settings.
-fn keeps_settings(request: &Request, turn: &ClientContext<'_, '_>) -> bool {
-    let (producer, consumer) = (turn.settings.producer, turn.settings.consumer);
-    match (turn.kind, request) {
+fn keeps_settings(request: &Request, ctx: &ClientContext<'_, '_>) -> bool {
+    let (producer, consumer) = (ctx.settings.producer, ctx.settings.consumer);
+    match (ctx.kind, request) {
         (Kind::Producer, Request::Produce(it)) => {
             let acks = match producer.acks {
                 AcksSetting::None => Acks::None,
@@ -229,7 +230,7 @@ fn keeps_settings(request: &Request, turn: &ClientContext<'_, '_>) -> bool {
             (it.session_timeout, it.rebalance_timeout)
                 == (consumer.session_timeout, consumer.rebalance_timeout())
         }
-        (Kind::Consumer, Request::ListOffsets(it)) if turn.shows_calls() => {
+        (Kind::Consumer, Request::ListOffsets(it)) if ctx.shows_calls() => {
             let is_committed = consumer.isolation_level == IsolationLevel::ReadCommitted;
             (it.isolation == Isolation::ReadCommitted) == is_committed
         }
@@ -238,9 +239,9 @@ fn keeps_settings(request: &Request, turn: &ClientContext<'_, '_>) -> bool {
 }
 
 /// Returns the client's timeout for a request.
-fn timeout_of(request: &Request, turn: &ClientContext<'_, '_>) -> Duration {
-    let (timeout, consumer) = (turn.settings.request_timeout, turn.settings.consumer);
-    match (turn.kind, request) {
+fn timeout_of(request: &Request, ctx: &ClientContext<'_, '_>) -> Duration {
+    let (timeout, consumer) = (ctx.settings.request_timeout, ctx.settings.consumer);
+    match (ctx.kind, request) {
         (Kind::Consumer, Request::JoinGroup(_) | Request::SyncGroup(_)) => {
             timeout.max(consumer.rebalance_timeout() + REBALANCE_MARGIN)
         }

@@ -8,8 +8,8 @@
 /// Reports a D9 violation unless `$holds` is true. The message is prefixed with the name of the
 /// process.
 macro_rules! must {
-    ($turn:expr, $holds:expr, $($words:tt)+) => {
-        rule!($turn.cx, JustClient, $holds, $($words)+)
+    ($ctx:expr, $holds:expr, $($text:tt)+) => {
+        rule!($ctx.cx, JustClient, $holds, $($text)+)
     };
 }
 
@@ -100,7 +100,7 @@ impl ClientStep<'_> {
         }
     }
 
-    fn turn<'t, 'c>(&'t self, space: u8, cx: &'t mut CheckContext<'c>) -> ClientContext<'t, 'c> {
+    fn context<'t, 'c>(&'t self, space: u8, cx: &'t mut CheckContext<'c>) -> ClientContext<'t, 'c> {
         let (kind, step) = (self.kind(space), self.step);
         let settings = Settings::of(kind, self.producer, self.consumer, step.scenario, self.app);
         ClientContext {
@@ -146,7 +146,7 @@ impl Clients {
         if let (Some(app), Process::App(hosted)) = (app, machine)
             && let Some(journal) = hosted.journal()
         {
-            self.engine.step(app, journal, &mut at.turn(SPACE, cx));
+            self.engine.step(app, journal, &mut at.context(SPACE, cx));
         }
         self.probe_clone(&at, calls, machine, cx);
     }
@@ -162,7 +162,7 @@ impl Clients {
         }
         rest.iter().for_each(|effect| self.effect(effect, at, calls, cx));
         for (space, client) in &mut self.spaces {
-            client.settled(&mut at.turn(*space, cx));
+            client.settled(&mut at.context(*space, cx));
         }
     }
 
@@ -206,9 +206,9 @@ impl Clients {
     ) {
         let now = at.step.now.mono;
         if let Effect::Send { conn, correlation, request } = effect {
-            let turn = &mut at.turn(conn.space(), cx);
+            let ctx = &mut at.context(conn.space(), cx);
             let links = self.links(*conn);
-            let flight = links.and_then(|links| links.sent(*conn, *correlation, request, turn));
+            let flight = links.and_then(|links| links.sent(*conn, *correlation, request, ctx));
             if let Some(flight) = flight {
                 self.dispatch(conn.space(), ClientEvent::Sent(&flight), at, cx);
             }
@@ -221,15 +221,15 @@ impl Clients {
             if at.kind(conn.space()) == Kind::Producer {
                 let is_old = |it: u8| it != conn.space() && at.kind(it) == Kind::Producer;
                 for (_, old) in self.spaces.extract_if(.., |it, _| is_old(*it)) {
-                    let is_shut = old.known.links.is_shut();
-                    rule!(cx, JustClient, is_shut, "kept a connection of its previous producer");
+                    let is_closed = old.known.links.is_closed();
+                    rule!(cx, JustClient, is_closed, "kept a connection of its previous producer");
                 }
             }
-            self.spaces.entry(conn.space()).or_default().known.links.dials(*conn, to, now);
+            self.spaces.entry(conn.space()).or_default().known.links.on_connect(*conn, to, now);
         } else if let Effect::Close { conn } = effect {
-            let turn = &mut at.turn(conn.space(), cx);
+            let ctx = &mut at.context(conn.space(), cx);
             if let Some(links) = self.links(*conn) {
-                links.hangs_up(*conn, turn);
+                links.check_close(*conn, ctx);
             }
             self.closed(*conn, at, cx);
         } else if let Effect::Return { call, outcome } = effect {
@@ -238,8 +238,8 @@ impl Clients {
                     self.dispatch(SPACE, ClientEvent::Returned(call, outcome), at, cx)
                 }
                 (Some(_), Some(_)) => {
-                    let is_shut = self.spaces.values().all(|it| it.known.links.is_shut());
-                    rule!(cx, JustClient, is_shut, "kept a connection after it was closed");
+                    let is_closed = self.spaces.values().all(|it| it.known.links.is_closed());
+                    rule!(cx, JustClient, is_closed, "kept a connection after it was closed");
                 }
                 (None, _) => {}
             }
@@ -267,10 +267,10 @@ impl Clients {
         at: &ClientStep<'_>,
         cx: &mut CheckContext<'_>,
     ) {
-        let (client, turn) = (self.spaces.entry(space).or_default(), &mut at.turn(space, cx));
-        client.take(event, turn);
+        let (client, ctx) = (self.spaces.entry(space).or_default(), &mut at.context(space, cx));
+        client.take(event, ctx);
         if let Some(app) = at.app {
-            self.application.take(event, app, &client.known.leaders, turn);
+            self.application.take(event, app, &client.known.leaders, ctx);
         }
         // The admin client has the first id space. It requests epochs from the leaders that the
         // producer uses.
@@ -280,43 +280,43 @@ impl Clients {
             (changelog, event, all.next())
         {
             for (_, producer) in all.filter(|(space, _)| at.kind(**space) == Kind::Producer) {
-                admin.known.leaders.overhears(&producer.known.leaders, changelog);
+                admin.known.leaders.share_leaders(&producer.known.leaders, changelog);
             }
         }
     }
 }
 
 impl Client {
-    fn take(&mut self, event: ClientEvent<'_>, turn: &mut ClientContext<'_, '_>) {
+    fn take(&mut self, event: ClientEvent<'_>, ctx: &mut ClientContext<'_, '_>) {
         let known = &mut self.known;
-        known.links.take(event, turn);
-        match (turn.kind, &mut self.consumer) {
-            (_, Some(consumer)) => consumer.take(event, &known.links, turn),
+        known.links.take(event, ctx);
+        match (ctx.kind, &mut self.consumer) {
+            (_, Some(consumer)) => consumer.take(event, &known.links, ctx),
             (Kind::Producer, _) => {
-                known.leaders.take(event, turn);
-                known.coordinators.take(event, turn);
-                self.producer.take(event, known, turn);
+                known.leaders.take(event, ctx);
+                known.coordinators.take(event, ctx);
+                self.producer.take(event, known, ctx);
             }
-            (Kind::Admin, _) if turn.shows_calls() => self.admin.take(event, turn),
-            (Kind::Consumer | Kind::Admin, _) => known.leaders.take(event, turn),
+            (Kind::Admin, _) if ctx.shows_calls() => self.admin.take(event, ctx),
+            (Kind::Consumer | Kind::Admin, _) => known.leaders.take(event, ctx),
             (Kind::Store, _) => {}
         }
     }
 
     /// Checks, at the end of a step, that the client has a wake-up scheduled for its remaining
     /// work.
-    fn settled(&mut self, turn: &mut ClientContext<'_, '_>) {
+    fn settled(&mut self, ctx: &mut ClientContext<'_, '_>) {
         let known = &self.known;
-        known.links.settled(turn);
-        known.leaders.settled(&known.links, turn);
-        match turn.kind {
-            Kind::Producer if turn.shows_calls() => self.producer.settled(known, turn),
+        known.links.settled(ctx);
+        known.leaders.settled(&known.links, ctx);
+        match ctx.kind {
+            Kind::Producer if ctx.shows_calls() => self.producer.settled(known, ctx),
             Kind::Consumer => {
                 if let Some(consumer) = &mut self.consumer {
-                    consumer.settled(&known.links, turn);
+                    consumer.settled(&known.links, ctx);
                 }
             }
-            Kind::Admin if turn.shows_calls() => self.admin.settled(turn),
+            Kind::Admin if ctx.shows_calls() => self.admin.settled(ctx),
             Kind::Producer | Kind::Admin | Kind::Store => {}
         }
     }

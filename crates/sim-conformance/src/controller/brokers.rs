@@ -58,7 +58,7 @@ impl Sessions {
     pub fn step(
         &mut self,
         change: &Change<'_>,
-        is_plain: bool,
+        is_isolated: bool,
         controller: &Controller,
         cx: &mut CheckContext<'_>,
     ) {
@@ -79,7 +79,7 @@ impl Sessions {
             if broker.fenced || !broker.in_controlled_shutdown {
                 session.handover = None;
             } else if heartbeat.want_shutdown {
-                let min = if is_plain { after } else { before };
+                let min = if is_isolated { after } else { before };
                 session.handover.get_or_insert((min + -1, after + -1));
             }
         }
@@ -119,10 +119,10 @@ impl Sessions {
             }
             renews(request, change.new).map(|(node, _)| node)
         });
-        for (node, was) in change.old.brokers.iter().filter(|(node, _)| Some(**node) != sender) {
-            let may = change.new.brokers.get(node).is_some_and(|is| {
+        for (node, prev) in change.old.brokers.iter().filter(|(node, _)| Some(**node) != sender) {
+            let may = change.new.brokers.get(node).is_some_and(|cur| {
                 let has_ended = !self.is_alive(*node, change.step);
-                is == was || (has_ended && is.fenced && is.epoch == was.epoch)
+                cur == prev || (has_ended && cur.fenced && cur.epoch == prev.epoch)
             });
             rule!(cx, JustController, may, "fenced, unfenced or replaced b{node} without a reason");
         }
@@ -186,11 +186,11 @@ impl Sessions {
         } else {
             (ErrorCode::None, BrokerEpoch(before.0))
         };
-        let is_registered = change.new.brokers.get(&request.node).is_some_and(|is| {
-            (is.epoch, is.incarnation, is.directory)
+        let is_registered = change.new.brokers.get(&request.node).is_some_and(|cur| {
+            (cur.epoch, cur.incarnation, cur.directory)
                 == (epoch, request.incarnation, request.directory)
-                && (&is.endpoint, &is.rack) == (&request.endpoint, &request.rack)
-                && is.fenced
+                && (&cur.endpoint, &cur.rack) == (&request.endpoint, &request.rack)
+                && cur.fenced
         });
         let is_done = if epoch.0 == before.0 { is_registered } else { before == after };
         (Response::BrokerRegistration(BrokerRegistrationResponse { error, epoch }), is_done)
@@ -208,20 +208,20 @@ impl Sessions {
             fenced: true,
             should_shutdown: false,
         };
-        let was = old.brokers.get(&heartbeat.node).filter(|it| it.epoch == heartbeat.epoch);
-        let Some((was, is)) = was.zip(new.brokers.get(&heartbeat.node)) else {
+        let prev = old.brokers.get(&heartbeat.node).filter(|it| it.epoch == heartbeat.epoch);
+        let Some((prev, cur)) = prev.zip(new.brokers.get(&heartbeat.node)) else {
             return (Response::BrokerHeartbeat(reply), before == after);
         };
         (reply.error, reply.caught_up) =
             (ErrorCode::None, heartbeat.metadata_offset.0 >= heartbeat.epoch.0);
-        if was.fenced {
+        if prev.fenced {
             reply.should_shutdown = heartbeat.want_shutdown;
             reply.fenced = heartbeat.want_shutdown || heartbeat.want_fence || !reply.caught_up;
-        } else if was.in_controlled_shutdown {
+        } else if prev.in_controlled_shutdown {
             let handover = self.0.get(&heartbeat.node).and_then(|session| session.handover);
             let (min, max) = handover.unwrap_or((before + -1, before + -1));
             let mut active = self.0.iter().filter(|(node, _)| old.is_active(**node));
-            let needed = if is.fenced { min } else { max };
+            let needed = if cur.fenced { min } else { max };
             reply.should_shutdown =
                 heartbeat.want_shutdown && active.all(|(_, it)| it.applied >= needed);
             reply.fenced = reply.should_shutdown;
@@ -230,13 +230,13 @@ impl Sessions {
             reply.should_shutdown = heartbeat.want_shutdown && (heartbeat.want_fence || !leads);
             reply.fenced = reply.should_shutdown || heartbeat.want_fence;
         }
-        let leaves = heartbeat.want_shutdown || (was.in_controlled_shutdown && !was.fenced);
+        let leaves = heartbeat.want_shutdown || (prev.in_controlled_shutdown && !prev.fenced);
         // Without ELR, a fenced broker may be the last ISR member, and its partition is then
         // reevaluated.
         let is_last = || old.partitions().any(|(_, state)| state.isr.contains(&heartbeat.node));
-        let is_done = is.fenced == reply.fenced
-            && (is.fenced || is.in_controlled_shutdown == leaves)
-            && (is != was || before == after || (was.fenced && leaves && is_last()));
+        let is_done = cur.fenced == reply.fenced
+            && (cur.fenced || cur.in_controlled_shutdown == leaves)
+            && (cur != prev || before == after || (prev.fenced && leaves && is_last()));
         (Response::BrokerHeartbeat(reply), is_done)
     }
 }

@@ -26,7 +26,7 @@ use crate::context::{CheckContext, Step};
 use crate::operators::Fuzzer;
 use crate::requests::Requests;
 
-pub const EVERY: Duration = Duration::from_secs(2);
+pub const INTERVAL: Duration = Duration::from_secs(2);
 
 /// The number of requests per probe. One request may set up the state for the next.
 const REQUESTS: u64 = 8;
@@ -63,8 +63,8 @@ pub fn probe_clone(
     }
     for _ in 0..REQUESTS {
         let mut fuzzer = Fuzzer { image: &probe.term.image, rng: &mut rng };
-        let is_order = fuzzer.rng.chance(if is_operator { 7 } else { 2 }, 8);
-        let request = if is_order { Some(fuzzer.order()) } else { of_broker(&mut fuzzer) };
+        let is_admin = fuzzer.rng.chance(if is_operator { 7 } else { 2 }, 8);
+        let request = if is_admin { Some(fuzzer.order()) } else { of_broker(&mut fuzzer) };
         if let Some(request) = request {
             probe.send(request, cx);
         }
@@ -165,7 +165,7 @@ impl Probe<'_> {
 pub fn of_broker(fuzzer: &mut Fuzzer<'_>) -> Option<Request> {
     let node = fuzzer.broker();
     let broker = fuzzer.image.brokers.get(&node).or(fuzzer.image.brokers.values().next())?;
-    let epoch = BrokerEpoch(broker.epoch.0 + fuzzer.mostly(&[0], &[-1, 1]));
+    let epoch = BrokerEpoch(broker.epoch.0 + fuzzer.biased(&[0], &[-1, 1]));
     Some(match fuzzer.rng.below(12) {
         0..=3 => Request::BrokerHeartbeat(BrokerHeartbeatRequest {
             node,
@@ -188,8 +188,8 @@ fn registration(fuzzer: &mut Fuzzer<'_>, node: NodeId) -> Option<Request> {
     let new = Uuid::random(fuzzer.rng);
     Some(Request::BrokerRegistration(BrokerRegistrationRequest {
         node,
-        cluster_id: fuzzer.mostly(&[Cluster::ID], &["another"]).into(),
-        incarnation: fuzzer.mostly(&[new], &[broker.incarnation]),
+        cluster_id: fuzzer.biased(&[Cluster::ID], &["another"]).into(),
+        incarnation: fuzzer.biased(&[new], &[broker.incarnation]),
         directory: fuzzer.rng.pick(&[broker.directory, broker.directory, new]),
         endpoint: broker.endpoint.clone(),
         listeners: broker.listeners.clone(),
@@ -208,26 +208,26 @@ fn proposal(fuzzer: &mut Fuzzer<'_>, other: NodeId) -> Option<AlterPartitionRequ
     let image = fuzzer.image;
     let (id, state) =
         image.partitions().nth(fuzzer.rng.index(image.partitions().count().max(1)))?;
-    let node = fuzzer.mostly(&[state.leader], &[other]);
+    let node = fuzzer.biased(&[state.leader], &[other]);
     let epoch_of = |node: NodeId| image.brokers.get(&node).map_or(BrokerEpoch(0), |it| it.epoch);
     let mut members = state.replicas.to_vec();
     members
         .retain(|it| if *it == node { fuzzer.rng.chance(7, 8) } else { fuzzer.rng.chance(1, 2) });
-    members.extend(fuzzer.mostly(&[None], &[Some(other), Some(NodeId(0))]));
+    members.extend(fuzzer.biased(&[None], &[Some(other), Some(NodeId(0))]));
     let fetched_in = |member: NodeId| {
         let epoch = epoch_of(member);
-        (member, fuzzer.mostly(&[epoch, BrokerEpoch::NONE], &[BrokerEpoch(epoch.0 + 1)]))
+        (member, fuzzer.biased(&[epoch, BrokerEpoch::NONE], &[BrokerEpoch(epoch.0 + 1)]))
     };
     let new_isr = members.into_iter().map(fetched_in).collect();
     let unknown = [PartitionId { partition: 99, ..id }, PartitionId { topic: Uuid::ZERO, ..id }];
     let proposal = AlterPartition {
-        partition: fuzzer.mostly(&[id], &unknown),
-        leader_epoch: LeaderEpoch(state.leader_epoch.0 + fuzzer.mostly(&[0], &[-1, 1])),
-        partition_epoch: PartitionEpoch(state.partition_epoch.0 + fuzzer.mostly(&[0], &[-1, 1])),
+        partition: fuzzer.biased(&[id], &unknown),
+        leader_epoch: LeaderEpoch(state.leader_epoch.0 + fuzzer.biased(&[0], &[-1, 1])),
+        partition_epoch: PartitionEpoch(state.partition_epoch.0 + fuzzer.biased(&[0], &[-1, 1])),
         new_isr,
         recovery: fuzzer
-            .mostly(&[state.recovery, LeaderRecovery::Recovered], &[LeaderRecovery::Recovering]),
+            .biased(&[state.recovery, LeaderRecovery::Recovered], &[LeaderRecovery::Recovering]),
     };
-    let broker_epoch = BrokerEpoch(epoch_of(node).0 + fuzzer.mostly(&[0], &[-1]));
+    let broker_epoch = BrokerEpoch(epoch_of(node).0 + fuzzer.biased(&[0], &[-1]));
     Some(AlterPartitionRequest { node, broker_epoch, partitions: vec![proposal] })
 }

@@ -19,7 +19,7 @@ impl Change<'_> {
     /// Returns the error for a proposal, if any. The conditions are checked in the same order as in
     /// Kafka.
     fn rejection(&self, sender: NodeId, proposal: &AlterPartition) -> Option<ErrorCode> {
-        let Some(was) = self.old.partition(proposal.partition) else {
+        let Some(prev) = self.old.partition(proposal.partition) else {
             return Some(match self.old.topics.contains_key(&proposal.partition.topic) {
                 true => ErrorCode::UnknownTopicOrPartition,
                 false => ErrorCode::UnknownTopicId,
@@ -27,19 +27,19 @@ impl Change<'_> {
         };
         let isr = &proposal.new_isr;
         let is_named = |node: &NodeId| isr.iter().any(|(member, _)| member == node);
-        let are_replicas = was.replicas.iter().filter(|it| is_named(it)).count() == isr.len();
+        let are_replicas = prev.replicas.iter().filter(|it| is_named(it)).count() == isr.len();
         let may_recover = proposal.recovery == LeaderRecovery::Recovered
-            || (isr.len() == 1 && was.recovery == LeaderRecovery::Recovering);
+            || (isr.len() == 1 && prev.recovery == LeaderRecovery::Recovering);
         let is_eligible = |(node, epoch): &(NodeId, BrokerEpoch)| {
             let broker = self.old.brokers.get(node);
             broker.is_some_and(|it| it.is_active() && [it.epoch, BrokerEpoch::NONE].contains(epoch))
         };
         let conditions = [
-            (proposal.leader_epoch <= was.leader_epoch, ErrorCode::NotController),
-            (proposal.partition_epoch <= was.partition_epoch, ErrorCode::NotController),
-            (proposal.leader_epoch == was.leader_epoch, ErrorCode::FencedLeaderEpoch),
-            (sender == was.leader, ErrorCode::InvalidRequest),
-            (proposal.partition_epoch == was.partition_epoch, ErrorCode::InvalidUpdateVersion),
+            (proposal.leader_epoch <= prev.leader_epoch, ErrorCode::NotController),
+            (proposal.partition_epoch <= prev.partition_epoch, ErrorCode::NotController),
+            (proposal.leader_epoch == prev.leader_epoch, ErrorCode::FencedLeaderEpoch),
+            (sender == prev.leader, ErrorCode::InvalidRequest),
+            (proposal.partition_epoch == prev.partition_epoch, ErrorCode::InvalidUpdateVersion),
             (are_replicas && is_named(&sender) && may_recover, ErrorCode::InvalidRequest),
             (isr.iter().all(is_eligible), ErrorCode::IneligibleReplica),
         ];
@@ -61,16 +61,16 @@ impl Change<'_> {
         cx: &mut CheckContext<'_>,
     ) -> AlterPartitionResponse {
         for proposal in &request.partitions {
-            let (id, is) = (proposal.partition, self.new.partition(proposal.partition));
-            let Some(is) = is.filter(|_| self.proposal(id).is_some()) else {
-                let stays = is == self.old.partition(id);
+            let (id, cur) = (proposal.partition, self.new.partition(proposal.partition));
+            let Some(cur) = cur.filter(|_| self.proposal(id).is_some()) else {
+                let stays = cur == self.old.partition(id);
                 rule!(cx, JustController, stays, "changed {id} for an invalid request");
                 continue;
             };
             let isr = proposal.new_isr.iter().map(|(node, _)| node);
-            let is_taken = isr.filter(|node| is.replicas.contains(node)).eq(&*is.isr)
-                && is.recovery == proposal.recovery;
-            rule!(cx, JustController, is_taken, "rejected a valid ISR for {id}");
+            let is_applied = isr.filter(|node| cur.replicas.contains(node)).eq(&*cur.isr)
+                && cur.recovery == proposal.recovery;
+            rule!(cx, JustController, is_applied, "rejected a valid ISR for {id}");
         }
         if !self.is_current(request) {
             return AlterPartitionResponse {
@@ -84,16 +84,17 @@ impl Change<'_> {
 
     fn altered(&self, sender: NodeId, proposal: &AlterPartition) -> AlteredPartition {
         let rejection = self.rejection(sender, proposal);
-        let is = self.new.partition(proposal.partition);
-        let is = is.filter(|is| rejection.is_none() && is.leader == sender);
+        let cur = self.new.partition(proposal.partition);
+        let cur = cur.filter(|cur| rejection.is_none() && cur.leader == sender);
         AlteredPartition {
             partition: proposal.partition,
-            error: is.map_or(rejection.unwrap_or(ErrorCode::NewLeaderElected), |_| ErrorCode::None),
-            leader: is.map_or(NodeId::NONE, |is| is.leader),
-            leader_epoch: is.map_or(LeaderEpoch::NONE, |is| is.leader_epoch),
-            partition_epoch: is.map_or(PartitionEpoch(-1), |is| is.partition_epoch),
-            isr: is.map_or_else(Vec::new, |is| is.isr.to_vec()),
-            recovery: is.map_or(LeaderRecovery::Recovered, |is| is.recovery),
+            error: cur
+                .map_or(rejection.unwrap_or(ErrorCode::NewLeaderElected), |_| ErrorCode::None),
+            leader: cur.map_or(NodeId::NONE, |cur| cur.leader),
+            leader_epoch: cur.map_or(LeaderEpoch::NONE, |cur| cur.leader_epoch),
+            partition_epoch: cur.map_or(PartitionEpoch(-1), |cur| cur.partition_epoch),
+            isr: cur.map_or_else(Vec::new, |cur| cur.isr.to_vec()),
+            recovery: cur.map_or(LeaderRecovery::Recovered, |cur| cur.recovery),
         }
     }
 }

@@ -74,7 +74,7 @@ impl ControllerModel {
             .take_if(|term| term.epoch != controller.raft().epoch() || !controller.is_active());
         let has_snapshot = controller.applied() >= controller.raft().start_offset();
         rule!(cx, JustController, has_snapshot, "has not loaded its metadata snapshot");
-        let should_probe = step.now.mono.since(self.tried) >= fuzzed::EVERY;
+        let should_probe = step.now.mono.since(self.tried) >= fuzzed::INTERVAL;
         if should_probe {
             self.tried = step.now.mono;
         }
@@ -121,12 +121,13 @@ impl Term {
         let request = begun.map(|(_, request)| &**request);
         let change = Change { step, request, tasks, old: &old, new, ends };
         // The state between two requests, or between a timer and a request, is not observable.
-        let is_plain = !is_first && step.begun.len() + usize::from(*step.input == Input::Wake) <= 1;
-        if is_plain {
+        let is_isolated =
+            !is_first && step.begun.len() + usize::from(*step.input == Input::Wake) <= 1;
+        if is_isolated {
             let expected = self.decides(&change, controller, cx);
-            self.expected_responses.extend(begun.map(|(turn, _)| turn).zip(expected));
+            self.expected_responses.extend(begun.map(|(seq, _)| seq).zip(expected));
         }
-        self.sessions.step(&change, is_plain, controller, cx);
+        self.sessions.step(&change, is_isolated, controller, cx);
         self.periodic.step(&change, controller, cx);
         self.check_responses(step, requests, cx);
     }
@@ -142,7 +143,7 @@ impl Term {
             self.sessions.changes(change, cx);
             change.partitions(cx);
         }
-        self.periodic.does(change, cx);
+        self.periodic.check_tasks(change, cx);
         let request = change.request?;
         let whole = if let Request::AlterPartition(request) = request {
             Some(Response::AlterPartition(change.alters(request, cx)))
@@ -158,21 +159,21 @@ impl Term {
     }
 
     fn check_responses(&mut self, step: &Step<'_>, requests: &Requests, cx: &mut CheckContext<'_>) {
-        for (turn, sent) in requests.responses(step) {
+        for (seq, sent) in requests.responses(step) {
             let (request, reply) = (&*sent.request, sent.response);
             if let (Request::CreateTopics(request), Response::CreateTopics(reply)) =
                 (request, reply)
             {
-                let is_true = operators::describes_new_topics(request, reply);
-                rule!(cx, JustController, is_true, "responded with {reply:?} to {request:?}");
+                let is_valid = operators::describes_new_topics(request, reply);
+                rule!(cx, JustController, is_valid, "responded with {reply:?} to {request:?}");
             }
-            let Some((_, expected)) = self.expected_responses.iter().find(|(of, _)| *of == turn)
+            let Some((_, expected)) = self.expected_responses.iter().find(|(of, _)| *of == seq)
             else {
                 continue;
             };
             let is_right = match expected {
                 ExpectedResponse::Whole(expected) => *reply == **expected,
-                ExpectedResponse::Errors(expected) => expected.are_those_of(reply),
+                ExpectedResponse::Errors(expected) => expected.matches_response(reply),
             };
             rule!(
                 cx,
@@ -181,6 +182,6 @@ impl Term {
                 "responded with {reply:?} to {request:?}; expected {expected:?}"
             );
         }
-        self.expected_responses.retain(|(turn, _)| requests.is_waiting(*turn));
+        self.expected_responses.retain(|(seq, _)| requests.is_waiting(*seq));
     }
 }

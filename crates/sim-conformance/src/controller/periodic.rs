@@ -79,7 +79,7 @@ impl PeriodicTasks {
         );
     }
 
-    pub fn does(&self, change: &Change<'_>, cx: &mut CheckContext<'_>) {
+    pub fn check_tasks(&self, change: &Change<'_>, cx: &mut CheckContext<'_>) {
         let Change { step, request, tasks, old, new, ends: (before, after) } = *change;
         // KIP-835.
         let is_idle = step.now.mono.since(self.written) >= step.scenario.controller.no_op_interval;
@@ -87,11 +87,12 @@ impl PeriodicTasks {
             rule!(cx, JustController, old != new, "wrote a NoOp record although it was not idle");
         }
         if tasks.preferred_elections {
-            for (id, is) in new.partitions() {
-                let is_moved = old.partition(id).is_none_or(|was| was.replicas != is.replicas);
-                let may =
-                    is_moved || is.leader == is.replicas[0] || !is.isr.contains(&is.replicas[0]);
-                let may = may || is.leader == NodeId::NONE;
+            for (id, cur) in new.partitions() {
+                let is_moved = old.partition(id).is_none_or(|prev| prev.replicas != cur.replicas);
+                let may = is_moved
+                    || cur.leader == cur.replicas[0]
+                    || !cur.isr.contains(&cur.replicas[0]);
+                let may = may || cur.leader == NodeId::NONE;
                 rule!(cx, JustController, may, "did not return {id} to its preferred leader");
             }
         }
@@ -105,14 +106,14 @@ impl PeriodicTasks {
 /// Returns whether replicas were rebalanced exactly when they were unbalanced and no reassignment
 /// was in progress.
 fn spreads(old: &Image, new: &Image) -> bool {
-    let both = || old.partitions().filter_map(|(id, was)| Some((was, new.partition(id)?)));
-    let moves = both().any(|(was, is)| !staying(was).eq(staying(is)));
-    if both().any(|(was, _)| was.is_reassigning()) {
+    let both = || old.partitions().filter_map(|(id, prev)| Some((prev, new.partition(id)?)));
+    let moves = both().any(|(prev, cur)| !staying(prev).eq(staying(cur)));
+    if both().any(|(prev, _)| prev.is_reassigning()) {
         // An election in the same step may have completed the last reassignment.
-        return !moves || both().all(|(was, is)| !was.is_reassigning() || was != is);
+        return !moves || both().all(|(prev, cur)| !prev.is_reassigning() || prev != cur);
     }
     let is_gone = |node: &NodeId| !old.brokers.contains_key(node);
-    if both().any(|(was, _)| was.replicas.iter().any(is_gone)) {
+    if both().any(|(prev, _)| prev.replicas.iter().any(is_gone)) {
         // A partition may have no eligible target broker.
         return true;
     }

@@ -7,7 +7,7 @@ use seedlog::ids::TopicId;
 use super::model::Partitions;
 
 /// A member with its old and new target assignments.
-pub struct Share<'a> {
+pub struct Assignee<'a> {
     /// The instance id, or the member id if there is none.
     pub sort_key: &'a str,
     pub wants: BTreeSet<TopicId>,
@@ -17,9 +17,9 @@ pub struct Share<'a> {
 
 /// Describes what is wrong with the members' targets, if anything. `topics` holds the partition
 /// counts.
-pub fn flaw(
+pub fn mismatch(
     assignor: &str,
-    shares: &mut [Share<'_>],
+    shares: &mut [Assignee<'_>],
     topics: &BTreeMap<TopicId, i32>,
 ) -> Option<&'static str> {
     let subscribed = topics.iter().filter(|(id, _)| shares.iter().any(|it| it.wants.contains(id)));
@@ -37,25 +37,25 @@ pub fn flaw(
         let is_right = topics.keys().all(|topic| is_in_ranges(*topic, shares));
         return (!is_right).then_some("does not consist of equal ranges");
     }
-    let could_take = |light: &Share<'_>, heavy: &Share<'_>| {
+    let could_take = |light: &Assignee<'_>, heavy: &Assignee<'_>| {
         light.has.len() + 2 <= heavy.has.len()
             && heavy.has.iter().any(|(topic, _)| light.wants.contains(topic))
     };
     if shares.iter().any(|light| shares.iter().any(|heavy| could_take(light, heavy))) {
         return Some("is not balanced");
     }
-    let is_alike = shares.windows(2).all(|pair| pair[0].wants == pair[1].wants);
-    let trades = |it: &Share<'_>| {
+    let is_uniform = shares.windows(2).all(|pair| pair[0].wants == pair[1].wants);
+    let swaps = |it: &Assignee<'_>| {
         it.had.difference(it.has).any(|lost| all.contains(lost)) && !it.has.is_subset(it.had)
     };
-    (is_alike && shares.iter().any(trades)).then_some("moves more partitions than necessary")
+    (is_uniform && shares.iter().any(swaps)).then_some("moves more partitions than necessary")
 }
 
 /// Returns whether the members have consecutive ranges, with any extra partitions going to the
 /// first members.
-fn is_in_ranges(topic: TopicId, shares: &[Share<'_>]) -> bool {
-    let assigned = |share: &Share<'_>| -> Vec<i32> {
-        share.has.iter().filter(|(its, _)| *its == topic).map(|(_, at)| *at).collect()
+fn is_in_ranges(topic: TopicId, shares: &[Assignee<'_>]) -> bool {
+    let assigned = |share: &Assignee<'_>| -> Vec<i32> {
+        share.has.iter().filter(|(other, _)| *other == topic).map(|(_, at)| *at).collect()
     };
     let ranges: Vec<_> =
         shares.iter().filter(|it| it.wants.contains(&topic)).map(assigned).collect();

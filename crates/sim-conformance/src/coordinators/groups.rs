@@ -17,7 +17,7 @@ use seedlog_sim_cluster::cluster::fuzz::{errors, subject};
 use super::model::Model;
 use super::{Cause, ShardStep, replay, response_to};
 use crate::context::CheckContext;
-use crate::requests::is_of_member;
+use crate::requests::is_member_request;
 
 #[derive(Clone)]
 pub struct GroupShard {
@@ -41,26 +41,26 @@ struct ServedRequest<'a> {
 impl GroupShard {
     /// Checks a coordinator that has just started serving. All session timers restart.
     pub(super) fn begin(
-        turn: ShardStep<'_>,
+        ctx: ShardStep<'_>,
         now: &GroupCoordinator,
         cx: &mut CheckContext<'_>,
     ) -> Self {
         let inside = now.inside();
-        let has_served = turn.step.begun.iter().any(|request| subject(request).is_some());
+        let has_served = ctx.step.begun.iter().any(|request| subject(request).is_some());
         if !has_served {
             for name in inside.groups.keys() {
-                let mut model = Model::of(name, turn, inside, inside);
+                let mut model = Model::of(name, ctx, inside, inside);
                 model.lead();
-                judge(&model, turn, cx);
+                judge(&model, ctx, cx);
             }
         }
-        let (epoch, topics) = (turn.replica.leader_epoch(), topics(turn));
+        let (epoch, topics) = (ctx.replica.leader_epoch(), topics(ctx));
         GroupShard { epoch, before: now.clone(), replayed: now.clone(), topics }
     }
 
     pub(super) fn step(
         &mut self,
-        turn: ShardStep<'_>,
+        ctx: ShardStep<'_>,
         now: &GroupCoordinator,
         cx: &mut CheckContext<'_>,
     ) {
@@ -68,40 +68,40 @@ impl GroupShard {
         let has_changed = !Arc::ptr_eq(before.groups, after.groups)
             || !Arc::ptr_eq(before.timers, after.timers)
             || before.end != after.end;
-        let is_known = !matches!(turn.cause, Cause::Unknown);
-        if is_known && is_predictable(turn, cx) {
-            check_prediction(turn, before, after, has_changed, cx);
+        let is_known = !matches!(ctx.cause, Cause::Unknown);
+        if is_known && is_predictable(ctx, cx) {
+            check_prediction(ctx, before, after, has_changed, cx);
         }
-        if turn.appended().next().is_some() {
-            let was = self.replayed.clone();
-            turn.appended().for_each(|batch| self.replayed.replay(&turn.context(), batch));
-            let (was, replayed) = (is_known.then(|| was.inside()), self.replayed.inside());
+        if ctx.appended().next().is_some() {
+            let old = self.replayed.clone();
+            ctx.appended().for_each(|batch| self.replayed.replay(&ctx.context(), batch));
+            let (old, replayed) = (is_known.then(|| old.inside()), self.replayed.inside());
             let mut names = after.groups.keys().chain(replayed.groups.keys());
-            let flaw =
-                names.find_map(|it| Some((it, replay::difference(it, after, replayed, was)?)));
+            let mismatch =
+                names.find_map(|it| Some((it, replay::difference(it, after, replayed, old)?)));
             rule!(
                 cx,
                 JustCoordinator,
-                flaw.is_none(),
-                "has group state that differs from a replay of its log: {flaw:?}"
+                mismatch.is_none(),
+                "has group state that differs from a replay of its log: {mismatch:?}"
             );
         }
-        if turn.step.applies_metadata() {
-            self.follow_topics(turn, after, cx);
+        if ctx.step.applies_metadata() {
+            self.follow_topics(ctx, after, cx);
         }
-        if let Input::Closed { conn } = turn.step.input {
-            let is_its = |it: &Waiting| matches!(it, Waiting::Answer { to, .. } if to.0 == *conn);
-            let forgets = !after.waiting.values().any(is_its);
+        if let Input::Closed { conn } = ctx.step.input {
+            let is_match = |it: &Waiting| matches!(it, Waiting::Answer { to, .. } if to.0 == *conn);
+            let forgets = !after.waiting.values().any(is_match);
             rule!(cx, JustCoordinator, forgets, "kept a pending response for a closed connection");
         }
-        if turn.step.is_audit {
-            let interval = turn.step.scenario.broker.offsets_retention_check_interval;
+        if ctx.step.is_audit {
+            let interval = ctx.step.scenario.broker.offsets_retention_check_interval;
             let next = after.timers.get(&Timer::Expire);
-            let looks = next.is_some_and(|at| *at <= turn.step.now.mono + interval);
+            let is_scheduled = next.is_some_and(|at| *at <= ctx.step.now.mono + interval);
             rule!(
                 cx,
                 JustCoordinator,
-                looks,
+                is_scheduled,
                 "did not schedule the offset expiration check in time"
             );
         }
@@ -113,19 +113,19 @@ impl GroupShard {
     /// Checks that the offsets of a deleted topic are deleted too.
     fn follow_topics(
         &mut self,
-        turn: ShardStep<'_>,
+        ctx: ShardStep<'_>,
         after: CoordinatorView<'_>,
         cx: &mut CheckContext<'_>,
     ) {
-        let (image, node) = (turn.broker.image(), turn.context().node);
-        let mut known = std::mem::replace(&mut self.topics, topics(turn));
+        let (image, node) = (ctx.broker.image(), ctx.context().node);
+        let mut known = std::mem::replace(&mut self.topics, topics(ctx));
         known.retain(|topic| !image.topics.contains_key(topic));
-        let acts = image.brokers.get(&node).is_some_and(|it| it.epoch == turn.broker.epoch());
-        if known.is_empty() || !acts || !turn.can_write() || turn.broker.is_shutting_down() {
+        let is_current = image.brokers.get(&node).is_some_and(|it| it.epoch == ctx.broker.epoch());
+        if known.is_empty() || !is_current || !ctx.can_write() || ctx.broker.is_shutting_down() {
             return;
         }
         for name in after.groups.keys() {
-            let left = Model::of(name, turn, after, after).of_deleted_topics();
+            let left = Model::of(name, ctx, after, after).of_deleted_topics();
             rule!(
                 cx,
                 JustCoordinator,
@@ -138,29 +138,29 @@ impl GroupShard {
 
 /// Returns whether the model applies. After a log loses committed records, two members may own one
 /// partition, and the protocol does not define that case.
-fn is_predictable(turn: ShardStep<'_>, cx: &CheckContext<'_>) -> bool {
-    !cx.checkers.has_lost_records(turn.replica.id())
+fn is_predictable(ctx: ShardStep<'_>, cx: &CheckContext<'_>) -> bool {
+    !cx.checkers.has_lost_records(ctx.replica.id())
 }
 
-fn topics(turn: ShardStep<'_>) -> Vec<TopicId> {
-    turn.broker.image().topics.keys().copied().collect()
+fn topics(ctx: ShardStep<'_>) -> Vec<TopicId> {
+    ctx.broker.image().topics.keys().copied().collect()
 }
 
 fn check_prediction(
-    turn: ShardStep<'_>,
+    ctx: ShardStep<'_>,
     before: CoordinatorView<'_>,
     after: CoordinatorView<'_>,
     has_changed: bool,
     cx: &mut CheckContext<'_>,
 ) {
-    let served = served_request(turn, before, after);
-    let named = served.map(|it| turn.keys(CoordinatorKind::Group, it.request)).unwrap_or_default();
-    let is_woken = matches!(turn.step.input, Input::Wake)
-        && before.timers.values().any(|at| *at <= turn.step.now.mono);
+    let served = served_request(ctx, before, after);
+    let named = served.map(|it| ctx.keys(CoordinatorKind::Group, it.request)).unwrap_or_default();
+    let is_woken = matches!(ctx.step.input, Input::Wake)
+        && before.timers.values().any(|at| *at <= ctx.step.now.mono);
     if !has_changed && !is_woken && named.is_empty() {
         return;
     }
-    let headers = turn.appended().filter_map(|it| Some((BatchHeader::parse(it).ok()?, it)));
+    let headers = ctx.appended().filter_map(|it| Some((BatchHeader::parse(it).ok()?, it)));
     let (markers, records): (Vec<_>, Vec<_>) = headers.partition(|(it, _)| it.is_control());
     let assigns = before.waiting.values().any(|it| matches!(it, Waiting::Assigned { .. }));
     let concerns_all = is_woken || assigns || !markers.is_empty();
@@ -171,21 +171,21 @@ fn check_prediction(
         if !concerns_all && served.is_none() && before.groups.get(name) == after.groups.get(name) {
             continue;
         }
-        let mut model = Model::of(name, turn, before, after);
+        let mut model = Model::of(name, ctx, before, after);
         for (header, batch) in &markers {
             let commits = matches!(Control::read(batch), Some(Control::Commit { .. }));
             model.end_transaction(header.producer_id, commits);
         }
         if let Some(served) = served {
-            serve(&mut model, served, turn, cx);
+            serve(&mut model, served, ctx, cx);
         } else if is_woken {
             model.wake();
         }
-        model.commit(turn.replica.high_watermark());
+        model.commit(ctx.replica.high_watermark());
         writes |= model.has_written;
-        judge(&model, turn, cx);
+        judge(&model, ctx, cx);
     }
-    let (id, is_right) = (turn.replica.id(), writes != records.is_empty());
+    let (id, is_right) = (ctx.replica.id(), writes != records.is_empty());
     let message =
         if writes { "did not append the expected records" } else { "appended unexpected records" };
     rule!(cx, JustCoordinator, is_right, "{message} to {id}");
@@ -195,7 +195,7 @@ fn check_prediction(
 /// after the transaction coordinator has verified it.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other requests do not change a group")]
 fn served_request<'a>(
-    turn: ShardStep<'a>,
+    ctx: ShardStep<'a>,
     before: CoordinatorView<'_>,
     after: CoordinatorView<'a>,
 ) -> Option<ServedRequest<'a>> {
@@ -211,21 +211,23 @@ fn served_request<'a>(
             })
         })
     };
-    let (to, request) = match (turn.cause, turn.step.received()) {
+    let (to, request) = match (ctx.cause, ctx.step.received()) {
         (Cause::Request(to, request), _) => (to, &**request),
         (_, Some((Request::AddPartitionsToTxn(_), _))) => {
-            return verified_commit(turn, before).or_else(waiting);
+            return verified_commit(ctx, before).or_else(waiting);
         }
         _ => return None,
     };
-    let (response, committed) = (response_to(turn.step, to), turn.replica.high_watermark());
+    let (response, committed) = (response_to(ctx.step, to), ctx.replica.high_watermark());
     let served = ServedRequest { to, request, response, committed };
     let responded = response.map(|_| served);
     let is_deletion = matches!(request, Request::OffsetDelete(_) | Request::DeleteGroups(_));
     match request {
-        Request::TxnOffsetCommit(_) => responded.filter(is_of_group).or_else(waiting),
+        Request::TxnOffsetCommit(_) => responded.filter(is_for_group).or_else(waiting),
         Request::DeleteGroups(it) if it.groups.len() > 1 => Some(served),
-        _ if is_of_member(request) || is_deletion => responded.or_else(waiting).or(Some(served)),
+        _ if is_member_request(request) || is_deletion => {
+            responded.or_else(waiting).or(Some(served))
+        }
         _ => None,
     }
 }
@@ -233,28 +235,28 @@ fn served_request<'a>(
 /// Returns the TxnOffsetCommit that got its response immediately after verification. Its record may
 /// advance the high watermark, and so release the responses to earlier requests.
 fn verified_commit<'a>(
-    turn: ShardStep<'a>,
+    ctx: ShardStep<'a>,
     before: CoordinatorView<'_>,
 ) -> Option<ServedRequest<'a>> {
     let has_waited = |client: Requester| {
         before.waiting.values().any(|it| matches!(it, Waiting::Answer { to, .. } if *to == client))
     };
-    let responses = turn.step.responses.iter();
+    let responses = ctx.step.responses.iter();
     let commits = responses.filter(|it| matches!(*it.request, Request::TxnOffsetCommit(_)));
     let mut served = commits.filter_map(|sent| {
-        let to = turn.step.effects.iter().find_map(|effect| {
+        let to = ctx.step.effects.iter().find_map(|effect| {
             let Effect::Respond { to, correlation, response } = effect else { return None };
             std::ptr::eq(&**response, sent.response).then_some((*to, *correlation))
         })?;
-        let (response, committed) = (Some(sent.response), turn.replica.high_watermark());
+        let (response, committed) = (Some(sent.response), ctx.replica.high_watermark());
         Some(ServedRequest { to, request: &sent.request, response, committed })
     });
-    served.find(|it| !has_waited(it.to)).filter(is_of_group)
+    served.find(|it| !has_waited(it.to)).filter(is_for_group)
 }
 
 /// Returns whether the result of a TxnOffsetCommit came from the group coordinator, and not from
 /// the transaction coordinator.
-fn is_of_group(served: &ServedRequest<'_>) -> bool {
+fn is_for_group(served: &ServedRequest<'_>) -> bool {
     use ErrorCode as E;
     let group_errors = [
         E::None,
@@ -272,7 +274,7 @@ fn is_of_group(served: &ServedRequest<'_>) -> bool {
 fn serve(
     model: &mut Model<'_>,
     served: ServedRequest<'_>,
-    turn: ShardStep<'_>,
+    ctx: ShardStep<'_>,
     cx: &mut CheckContext<'_>,
 ) {
     let ServedRequest { to, request, response, committed } = served;
@@ -280,7 +282,7 @@ fn serve(
         model.learn_id(&joined.member);
     }
     let Some(expected) = model.serve(to, request) else { return };
-    if model.is_blind || subject(request).is_some_and(|(_, keys)| keys.len() > 1) {
+    if model.is_untracked || subject(request).is_some_and(|(_, keys)| keys.len() > 1) {
         return;
     }
     let is_right = response == Some(&expected);
@@ -290,7 +292,7 @@ fn serve(
         is_right,
         "responded to {request:?} with {response:?}; expected {expected:?}"
     );
-    let (needed, id) = (model.rests_on, turn.replica.id());
+    let (needed, id) = (model.depends_on, ctx.replica.id());
     rule!(
         cx,
         JustCoordinator,
@@ -299,20 +301,20 @@ fn serve(
     );
 }
 
-fn judge(model: &Model<'_>, turn: ShardStep<'_>, cx: &mut CheckContext<'_>) {
-    if model.is_blind || !is_predictable(turn, cx) {
+fn judge(model: &Model<'_>, ctx: ShardStep<'_>, cx: &mut CheckContext<'_>) {
+    if model.is_untracked || !is_predictable(ctx, cx) {
         return;
     }
-    let (name, flaw) = (model.name, model.difference());
+    let (name, mismatch) = (model.name, model.difference());
     rule!(
         cx,
         JustCoordinator,
-        flaw.is_none(),
+        mismatch.is_none(),
         "differs from the model in group {name:?}: {}",
-        flaw.unwrap_or_default()
+        mismatch.unwrap_or_default()
     );
     for (to, expected) in &model.responses {
-        let given = response_to(turn.step, *to);
+        let given = response_to(ctx.step, *to);
         let is_right = given == Some(expected);
         rule!(
             cx,

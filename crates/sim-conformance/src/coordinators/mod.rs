@@ -70,13 +70,13 @@ struct ShardStep<'a> {
 
 impl<'a> Cause<'a> {
     fn of(step: &'a Step<'_>, broker: &Broker) -> Self {
-        let is_theirs =
+        let is_coordinated =
             |it: &Request| matches!(it, Request::WriteTxnMarkers(_)) || subject(it).is_some();
-        let mut begun = step.begun.iter().filter(|it| is_theirs(it));
+        let mut begun = step.begun.iter().filter(|it| is_coordinated(it));
         match (begun.next(), begun.next(), step.input) {
             _ if broker.is_shutting_down() || step.applies_metadata() => Cause::Unknown,
             (None, ..) => Cause::Nothing,
-            (Some(only), None, Input::Request { from, correlation, .. }) if step.brings(only) => {
+            (Some(only), None, Input::Request { from, correlation, .. }) if step.is_input(only) => {
                 Cause::Request((*from, *correlation), only)
             }
             _ => Cause::Unknown,
@@ -102,7 +102,7 @@ impl<'a> ShardStep<'a> {
 
     /// Returns the keys of a request that map to this partition.
     fn keys(&self, kind: CoordinatorKind, request: &'a Request) -> Vec<&'a Arc<str>> {
-        let named = subject(request).filter(|(its, _)| *its == kind);
+        let named = subject(request).filter(|(other, _)| *other == kind);
         let mut keys = named.map(|(_, keys)| keys).unwrap_or_default();
         keys.retain(|key| shard_of(self.broker.image(), kind, key) == Some(self.replica.id()));
         keys
@@ -149,18 +149,18 @@ impl Coordinators {
         let cause = Cause::of(step, broker);
         for (kind, id) in &self.led {
             let Some(replica) = broker.replica(*id) else { continue };
-            let turn = ShardStep { step, broker, replica, cause };
+            let ctx = ShardStep { step, broker, replica, cause };
             if *kind == CoordinatorKind::Group {
                 let Some(now) = broker.group_coordinator(*id) else { continue };
                 match self.groups.get_mut(id).filter(|it| it.epoch == replica.leader_epoch()) {
-                    Some(shard) => shard.step(turn, now, cx),
-                    None => drop(self.groups.insert(*id, GroupShard::begin(turn, now, cx))),
+                    Some(shard) => shard.step(ctx, now, cx),
+                    None => drop(self.groups.insert(*id, GroupShard::begin(ctx, now, cx))),
                 }
             } else if let Some(now) = broker.transaction_coordinator(*id) {
                 let known = self.transactions.get_mut(id);
                 match known.filter(|it| it.epoch == replica.leader_epoch()) {
-                    Some(shard) => shard.step(turn, now, cx),
-                    None => drop(self.transactions.insert(*id, TransactionShard::begin(turn, now))),
+                    Some(shard) => shard.step(ctx, now, cx),
+                    None => drop(self.transactions.insert(*id, TransactionShard::begin(ctx, now))),
                 }
             }
         }

@@ -8,13 +8,13 @@ use seedlog::coordinator::group::view::{
 
 use super::model::subscription;
 
-/// Describes how a group differs from its replay, if at all. `was` is the replay before this step.
+/// Describes how a group differs from its replay, if at all. `old` is the replay before this step.
 /// It is given only if the group cannot have changed after this step's records.
 pub fn difference(
     name: &Arc<str>,
     live: CoordinatorView<'_>,
     replayed: CoordinatorView<'_>,
-    was: Option<CoordinatorView<'_>>,
+    old: Option<CoordinatorView<'_>>,
 ) -> Option<&'static str> {
     let none = Arc::<Group>::default();
     let (current, read) = (live.groups.get(name), replayed.groups.get(name));
@@ -29,7 +29,7 @@ pub fn difference(
         return (current.kind != read.kind).then_some("its members");
     };
     // The log contains only the outcome of a rebalance.
-    let is_new = was.is_some_and(|was| was.groups.get(name).unwrap_or(&none).kind != read.kind);
+    let is_new = old.is_some_and(|old| old.groups.get(name).unwrap_or(&none).kind != read.kind);
     let must_match = is_new && classic.generation > 0 && classic.generation == current.generation;
     (must_match && *classic != stored(name, current, live)).then_some("its generation")
 }
@@ -37,8 +37,8 @@ pub fn difference(
 /// Returns a classic group as its record must store it.
 fn stored(name: &Arc<str>, group: &ClassicGroup, live: CoordinatorView<'_>) -> ClassicGroup {
     let parts = live.waiting.values().find_map(|waiting| match waiting {
-        Waiting::Assigned { group: its, generation, assignments } => {
-            (its == name && *generation == group.generation).then_some(assignments)
+        Waiting::Assigned { group: other, generation, assignments } => {
+            (other == name && *generation == group.generation).then_some(assignments)
         }
         Waiting::Answer { .. } | Waiting::Note(_) => None,
     });

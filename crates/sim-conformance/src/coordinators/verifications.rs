@@ -13,7 +13,7 @@ use crate::context::{CheckContext, Step};
 use crate::stabilization::error_of;
 
 pub fn step(step: &Step<'_>, broker: &Broker, cx: &mut CheckContext<'_>) {
-    let Some((Request::AddPartitionsToTxn(request), heard)) = step.received() else { return };
+    let Some((Request::AddPartitionsToTxn(request), received)) = step.received() else { return };
     let [added] = &request.transactions[..] else { return };
     let session = (added.producer_id, added.producer_epoch);
     let id = &added.transactional_id;
@@ -21,7 +21,7 @@ pub fn step(step: &Step<'_>, broker: &Broker, cx: &mut CheckContext<'_>) {
         let topic = *broker.image().names.get(topic)?;
         broker.replica(PartitionId { topic, partition: *partition })
     };
-    let verdicts = errors(heard);
+    let verdicts = errors(received);
     if verdicts.iter().all(|error| !error.is_ok()) && step.begun.is_empty() {
         // The request may have other partitions that are already in the transaction.
         let is_refused =

@@ -65,7 +65,7 @@ pub fn miscompacted(
     now: Now,
     rng: &mut Rng,
 ) -> Option<String> {
-    if let mismatch @ Some(_) = disturbed(log.clone(), committed, stored, now, rng) {
+    if let mismatch @ Some(_) = check_interference(log.clone(), committed, stored, now, rng) {
         return mismatch;
     }
     let old = stored.clone();
@@ -73,14 +73,14 @@ pub fn miscompacted(
     // Compacted data must not be read again.
     log.compact(committed, &mut Effects::new());
     match Stored::are_indexed(stored, log) && !log.is_compacting() {
-        true => misjudged(log, &old, stored, end, now).or_else(|| misplaced(log)),
+        true => find_mismatch(log, &old, stored, end, now).or_else(|| misplaced(log)),
         false => Some("its batches".into()),
     }
 }
 
 /// Checks that a compaction continues only with the exact batches that it requested, and that only
 /// one runs at a time.
-fn disturbed(
+fn check_interference(
     mut log: Log,
     committed: Offset,
     stored: &[Stored],
@@ -150,7 +150,13 @@ fn is_aborted(header: &BatchHeader, log: &Log) -> bool {
         })
 }
 
-fn misjudged(log: &Log, old: &[Stored], new: &[Stored], end: Offset, now: Now) -> Option<String> {
+fn find_mismatch(
+    log: &Log,
+    old: &[Stored],
+    new: &[Stored],
+    end: Offset,
+    now: Now,
+) -> Option<String> {
     let is_cleaned = |it: &Stored| it.header.base_offset < end && !it.header.is_control();
     let counts = |it: &Stored| is_cleaned(it) && !is_aborted(&it.header, log);
     let all: Vec<Vec<Record>> =
@@ -178,11 +184,11 @@ fn misjudged(log: &Log, old: &[Stored], new: &[Stored], end: Offset, now: Now) -
         let horizon = kept.iter().any(|it| it.value.is_none()).then_some(horizon);
         let has_horizon = left.header.delete_horizon() == header.delete_horizon().or(horizon);
         let compression = if kept.is_empty() { Compression::None } else { header.compression() };
-        let is_packed = left.header.compression() == compression;
-        let is_spare = kept.is_empty()
+        let is_compressed = left.header.compression() == compression;
+        let is_excess = kept.is_empty()
             && header.base_offset > log.start_offset()
             && !is_needed(log, old, *number, end);
-        is_spare || !has_horizon || !is_packed || records_of(left) != kept
+        is_excess || !has_horizon || !is_compressed || records_of(left) != kept
     })?;
     Some(format!("the batch at offset {}", invalid.header.base_offset))
 }

@@ -16,7 +16,7 @@ impl Flushes {
         }
     }
 
-    pub fn under_way(&self) -> Vec<LogPoint> {
+    pub fn in_progress(&self) -> Vec<LogPoint> {
         self.0.iter().map(|(end, _)| *end).collect()
     }
 

@@ -19,7 +19,7 @@ use super::sessions::{Batch, Sessions};
 use crate::context::{CheckContext, Step};
 
 /// The minimum number of batches that a history keeps.
-const KEPT: usize = 256;
+const MIN_BATCHES: usize = 256;
 
 #[derive(Clone)]
 pub struct History {
@@ -109,7 +109,8 @@ impl History {
                     (replica.id(), header.base_offset, Batch::read(&header, batch));
                 let forgotten = latest.saturating_sub(self.expiration);
                 let sequence_max = replica.log().config().sequence_max;
-                let may = !replica.leads() || self.sessions.admits(&batch, forgotten, sequence_max);
+                let may =
+                    !replica.leads() || self.sessions.may_append(&batch, forgotten, sequence_max);
                 rule!(
                     cx,
                     TrueAnswer,
@@ -154,8 +155,8 @@ impl History {
             }
             self.sessions = self.sessions_of(log);
             self.judge(replica, cx);
-        } else if self.batches.len() > 2 * KEPT {
-            self.batches.drain(..self.batches.len() - KEPT);
+        } else if self.batches.len() > 2 * MIN_BATCHES {
+            self.batches.drain(..self.batches.len() - MIN_BATCHES);
             self.sessions = self.sessions_of(log);
         } else if let Some(Batch { producer, base, .. }) = self.batches.back() {
             let knows = self.sessions.is_known(*producer, log);
@@ -164,7 +165,8 @@ impl History {
     }
 
     pub fn judge(&self, replica: &Replica, cx: &mut CheckContext<'_>) {
-        let mismatch = self.sessions.misjudged(replica.log()).or_else(|| misplaced(replica.log()));
+        let mismatch =
+            self.sessions.find_mismatch(replica.log()).or_else(|| misplaced(replica.log()));
         let (id, knows) = (replica.id(), mismatch.is_none());
         rule!(
             cx,
@@ -205,8 +207,8 @@ impl History {
     /// Returns whether a truncation removes only batches that the leader's response shows to be
     /// obsolete (KIP-101, KIP-279).
     pub fn may_truncate(&self, to: Offset, reply: &FetchedPartition) -> bool {
-        let is_there = |it: &&Batch| it.last >= self.start && !self.removed.contains(&it.base);
-        let mut gone = self.batches.iter().filter(|it| it.base >= to).filter(is_there);
+        let is_present = |it: &&Batch| it.last >= self.start && !self.removed.contains(&it.base);
+        let mut gone = self.batches.iter().filter(|it| it.base >= to).filter(is_present);
         match reply.diverging {
             Some(leader) if reply.error == ErrorCode::OffsetOutOfRange => {
                 gone.all(|it| it.last < reply.log_start_offset || it.last >= leader.offset)
@@ -218,13 +220,13 @@ impl History {
 }
 
 fn last_batches(log: &Log) -> VecDeque<Batch> {
-    log.batches().skip(log.batch_count().saturating_sub(KEPT)).map(Batch::indexed).collect()
+    log.batches().skip(log.batch_count().saturating_sub(MIN_BATCHES)).map(Batch::indexed).collect()
 }
 
 fn has_gaps(log: &Log) -> bool {
     let bases = log.batches().skip(1).map(|batch| batch.base).chain([log.end_offset()]);
     let mut batches = log.batches().map(Batch::indexed).zip(bases);
-    batches.any(|(batch, next)| batch.last.next() != next || batch.is_rotten())
+    batches.any(|(batch, next)| batch.last.next() != next || batch.is_corrupt())
 }
 
 /// Describes where a log's leader epochs or segments disagree with its batches, if anywhere.

@@ -160,14 +160,14 @@ impl Logs {
 
     fn audit(&mut self, step: &Step<'_>, broker: &Broker, cx: &mut CheckContext<'_>) {
         self.audits += 1;
-        for (turn, (_, replica)) in (self.audits..).zip(broker.replicas()) {
+        for (round, (_, replica)) in (self.audits..).zip(broker.replicas()) {
             let log = replica.log().id();
             let compacted = self.compacted.get(&log).copied().unwrap_or_default();
             retention::periodic(replica, compacted, step, cx);
             let Some(history) = self.histories.get_mut(&log) else { continue };
             history.audit(replica, self.latest, cx);
             // These checks scan the whole log, so they run rarely.
-            if turn.is_multiple_of(32) {
+            if round.is_multiple_of(32) {
                 history.judge(replica, cx);
                 has_indexed_its_disk(replica, step, broker, cx);
             }

@@ -197,12 +197,12 @@ impl Model {
         let gone = log.segments().zip(ends).take_while(|(segment, end)| {
             let newest = Some(segment.max_timestamp).filter(|it| *it != Timestamp::NONE);
             let is_old = |(time, newest)| newest < now.saturating_sub(time);
-            let is_spare = |limit| size(self.since(*end)) >= limit;
+            let is_excess = |limit| size(self.since(*end)) >= limit;
             matches!(cleanup_policy, CleanupPolicy::Delete | CleanupPolicy::CompactDelete)
                 && *end <= committed
                 && !self.between(segment.base, *end).is_empty()
                 && (retention.zip(newest).is_some_and(is_old)
-                    || retention_bytes.is_some_and(is_spare))
+                    || retention_bytes.is_some_and(is_excess))
         });
         let start = gone.last().map_or(Offset::ZERO, |(_, end)| end);
         self.trim(start);

@@ -72,7 +72,7 @@ impl ModeledReplica {
         expect(is_timed || model.is_active_trimmed(), "the timestamp of its active segment")?;
         expect(self.has_gaps || knows_its_start(log), "the producer state at its log start")?;
         let batches = model.batches.iter().map(|it| Batch::read(&it.header, &it.bytes));
-        let mismatch = Sessions::of(batches, log, self.may_forget).misjudged(log);
+        let mismatch = Sessions::of(batches, log, self.may_forget).find_mismatch(log);
         mismatch.or_else(|| misplaced(log)).map_or(Ok(()), Err)
     }
 }
@@ -81,7 +81,7 @@ impl ModeledReplica {
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other effects do not write to a log")]
 pub fn writes(effects: &[Effect], id: LogId) -> Vec<Write> {
     let files = [FileKey::LeaderEpochs(id), FileKey::Producers(id), FileKey::LogStart(id)];
-    let is_its = |effect: &&Effect| match effect {
+    let is_own = |effect: &&Effect| match effect {
         Effect::Save { file, .. } | Effect::Delete { file } => files.contains(file),
         Effect::Append { log, .. }
         | Effect::Flush { log, .. }
@@ -90,7 +90,7 @@ pub fn writes(effects: &[Effect], id: LogId) -> Vec<Write> {
         | Effect::Trim { log, .. } => *log == id,
         _ => false,
     };
-    effects.iter().filter(is_its).filter_map(Write::of).collect()
+    effects.iter().filter(is_own).filter_map(Write::of).collect()
 }
 
 /// Returns whether `new` has all batches and open transactions of `old` that are below an offset.

@@ -24,9 +24,9 @@ use crate::replicas::is_registered;
 use crate::{Conformance, responses};
 
 /// The number of broker inputs between two probes.
-const EVERY: u64 = 32;
+const INTERVAL: u64 = 32;
 /// A probe scans the whole log, so logs with more batches than this are probed less often.
-const SHORT: usize = 64;
+const SHORT_LOG: usize = 64;
 
 /// A batch on disk.
 #[derive(Clone)]
@@ -64,7 +64,9 @@ impl Conformance {
         {
             logs.await_response(reply, broker, disk);
         }
-        if !logs.inputs.is_multiple_of(EVERY) || broker.is_shutting_down() || !is_registered(broker)
+        if !logs.inputs.is_multiple_of(INTERVAL)
+            || broker.is_shutting_down()
+            || !is_registered(broker)
         {
             return;
         }
@@ -78,7 +80,7 @@ impl Conformance {
         let replicas = broker.replicas().map(|(_, replica)| replica);
         let used: Vec<&Replica> = replicas.filter(|it| it.log().end_offset().0 > 0).collect();
         let Some(replica) = used.get(rng.index(used.len().max(1))) else { return };
-        if rng.index(replica.log().batch_count().max(1)) >= SHORT {
+        if rng.index(replica.log().batch_count().max(1)) >= SHORT_LOG {
             return;
         }
         let Some(stored) = &Stored::all(disk, replica.log()) else { return };
@@ -115,12 +117,12 @@ impl Logs {
                 continue;
             };
             let (log, has_batches) = (replica.log(), !reply.records.chunks().is_empty());
-            let is_bare = log.batch_count() == 0 || log.start_offset() == log.end_offset();
-            let is_news = reply.diverging.is_some()
+            let is_empty = log.batch_count() == 0 || log.start_offset() == log.end_offset();
+            let is_relevant = reply.diverging.is_some()
                 || reply.log_start_offset > log.start_offset()
-                || (has_batches && (is_bare || self.inputs.is_multiple_of(EVERY)));
-            if is_news
-                && log.batch_count() <= 4 * SHORT
+                || (has_batches && (is_empty || self.inputs.is_multiple_of(INTERVAL)));
+            if is_relevant
+                && log.batch_count() <= 4 * SHORT_LOG
                 && !broker.is_shutting_down()
                 && let Some(history) = self.histories.get(&log.id())
                 && let Some(stored) = Stored::all(disk, log)

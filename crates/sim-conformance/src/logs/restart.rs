@@ -171,13 +171,14 @@ pub fn flipped(bytes: &Bytes, at: usize) -> Bytes {
 pub fn draw(stored: &[Stored], rng: &mut Rng) -> End {
     let at = rng.index(stored.len());
     // Next to a gap, a log cannot determine which base offset is wrong.
-    let meets = |pair: &[Stored]| pair[0].header.last_offset().next() == pair[1].header.base_offset;
+    let is_adjacent =
+        |pair: &[Stored]| pair[0].header.last_offset().next() == pair[1].header.base_offset;
     let around = at.checked_sub(2).and_then(|from| stored.get(from..at + 2));
     match rng.below(14) {
         0 => End::BadFiles,
         1 | 2 => End::Torn(at),
         3 => End::Rotten(at),
-        4 if around.is_some_and(|it| it.windows(2).all(meets)) => {
+        4 if around.is_some_and(|it| it.windows(2).all(is_adjacent)) => {
             End::Moved(at, if rng.chance(1, 2) { 1 } else { -1 })
         }
         5 | 6 => End::Shutdown,
@@ -221,11 +222,11 @@ pub fn open(
     }
     let saved = image.files.get(&FileKey::LogStart(old.id())).and_then(|it| decode_offset(it));
     // An epoch may decrease after a deleted batch, but not after one whose deletion was lost.
-    let falls = |pair: &[Stored]| {
+    let decreases = |pair: &[Stored]| {
         let (before, batch) = (&pair[0].header, &pair[1].header);
         before.leader_epoch > batch.leader_epoch && Some(before.last_offset()) >= saved
     };
-    let whole = model.batches[..whole].windows(2).position(falls).unwrap_or(whole);
+    let whole = model.batches[..whole].windows(2).position(decreases).unwrap_or(whole);
     let is_cut = model.batches.drain(whole..).len() > 0;
     let last = model.last().map(|it| it.last_offset().next());
     if is_cut {
@@ -285,7 +286,7 @@ fn forgotten(modeled: &ModeledReplica, end: End, log: &Log, now: Now) -> Option<
 }
 
 pub fn is_same(old: &Producer, new: &Producer) -> bool {
-    let facts =
+    let fields =
         |it: &Producer| (it.epoch, it.coordinator_epoch, it.transaction_start, it.last_timestamp);
-    facts(old) == facts(new) && old.batches() == new.batches()
+    fields(old) == fields(new) && old.batches() == new.batches()
 }

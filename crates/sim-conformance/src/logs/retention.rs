@@ -18,7 +18,7 @@ pub fn periodic(replica: &Replica, compacted: Offset, step: &Step<'_>, cx: &mut 
     let (id, log, topic) = (replica.id(), replica.log(), &replica.log().config().topic);
     let (start, active) = (log.start_offset(), active(log));
     let skew = (step.now.wall.0 - millis(step.now.mono.since(Instant::ZERO))) / 100;
-    let mut owes = |task: &str, progress: i64| {
+    let mut check_pending = |task: &str, progress: i64| {
         let may = cx.may_be_pending(
             (task, id, progress, skew),
             2 * step.scenario.broker.log_retention_check_interval,
@@ -40,15 +40,15 @@ pub fn periodic(replica: &Replica, compacted: Offset, step: &Step<'_>, cx: &mut 
                 .map(|it| u64::from(it.size))
                 .sum::<u64>()
         };
-        let is_spare = topic
+        let is_excess = topic
             .retention_bytes
             .is_some_and(|limit| log.size() > limit && log.size() - size() >= limit);
-        if deletes(log) && (is_old || is_spare) {
-            owes("delete an old segment", start.0);
+        if deletes(log) && (is_old || is_excess) {
+            check_pending("delete an old segment", start.0);
         }
         let is_sealed = compacted < active && active <= replica.last_stable_offset();
         if topic.cleanup_policy == CleanupPolicy::Compact && is_sealed && !log.is_compacting() {
-            owes("compact the sealed segments", compacted.0);
+            check_pending("compact the sealed segments", compacted.0);
         }
     }
     let oldest = step.now.wall.saturating_sub(log.config().producer_id_expiration);
@@ -56,7 +56,7 @@ pub fn periodic(replica: &Replica, compacted: Offset, step: &Step<'_>, cx: &mut 
     if let Some((silent, _)) =
         producers.find(|(_, it)| it.transaction_start.is_none() && it.last_timestamp < oldest)
     {
-        owes("expire an inactive producer", silent.0 + log.end_offset().0);
+        check_pending("expire an inactive producer", silent.0 + log.end_offset().0);
     }
 }
 
@@ -80,13 +80,14 @@ pub fn may_begin_at(
     broker: &Broker,
     cx: &CheckContext<'_>,
 ) -> bool {
-    let is_this = |topic, partition| {
+    let is_match = |topic, partition| {
         find_replica(broker, topic, partition).is_some_and(|it| it.id() == replica.id())
     };
     let is_requested_at = |start: Offset| {
         step.begun.iter().any(|request| {
             let Request::DeleteRecords(request) = &**request else { return false };
-            let mut parts = request.partitions.iter().filter(|it| is_this(&it.topic, it.partition));
+            let mut parts =
+                request.partitions.iter().filter(|it| is_match(&it.topic, it.partition));
             replica.leads() && parts.any(|part| [start, Offset::NONE].contains(&part.before))
         })
     };
@@ -98,12 +99,12 @@ pub fn may_begin_at(
     };
     let (log, topic) = (replica.log(), &replica.log().config().topic);
     if let Some((_, Response::Fetch(reply))) = step.received() {
-        let mut reply = reply.partitions.iter().filter(|it| is_this(&it.topic, it.partition));
+        let mut reply = reply.partitions.iter().filter(|it| is_match(&it.topic, it.partition));
         return reply.any(|reply| start <= reply.log_start_offset);
     }
     let is_old = topic.retention.is_some_and(|time| newest < step.now.wall.saturating_sub(time));
     // A queued request may delete more in the same step, so the size in between is unknown.
     let is_overtaken = log.start_offset() > start && is_requested_at(log.start_offset());
-    let is_spare = topic.retention_bytes.is_some_and(|limit| log.size() >= limit || is_overtaken);
-    *step.input == Input::Wake && deletes(log) && (is_old || is_spare)
+    let is_excess = topic.retention_bytes.is_some_and(|limit| log.size() >= limit || is_overtaken);
+    *step.input == Input::Wake && deletes(log) && (is_old || is_excess)
 }

@@ -67,7 +67,7 @@ impl Batch {
 
     /// Returns whether the batch is corrupt on disk. It then has neither a timestamp nor a
     /// producer.
-    pub fn is_rotten(&self) -> bool {
+    pub fn is_corrupt(&self) -> bool {
         self.timestamp == Timestamp::NONE && self.producer.0 < 0
     }
 
@@ -132,13 +132,13 @@ impl Sessions {
 
     /// Adds a batch. A producer that has been inactive since `forgotten` may have expired.
     pub fn add(&mut self, batch: &Batch, forgotten: Timestamp, sequence_max: i32) {
-        let is_rotten = batch.is_rotten();
-        let goes_on = self.run.filter(|(_, end)| *end == batch.base && !is_rotten);
-        if goes_on.is_none() {
+        let is_corrupt = batch.is_corrupt();
+        let continued = self.run.filter(|(_, end)| *end == batch.base && !is_corrupt);
+        if continued.is_none() {
             *self = Sessions::default();
         }
-        let from = goes_on.map_or(batch.base, |(from, _)| from);
-        self.run = (!is_rotten).then_some((from, batch.last.next()));
+        let from = continued.map_or(batch.base, |(from, _)| from);
+        self.run = (!is_corrupt).then_some((from, batch.last.next()));
         if batch.producer.0 < 0 {
             return;
         }
@@ -161,7 +161,7 @@ impl Sessions {
     }
 
     /// Returns whether a leader may append `batch` next.
-    pub fn admits(&self, batch: &Batch, forgotten: Timestamp, sequence_max: i32) -> bool {
+    pub fn may_append(&self, batch: &Batch, forgotten: Timestamp, sequence_max: i32) -> bool {
         let known = self.by_producer.get(&batch.producer).filter(|it| !it.is_silent(forgotten));
         let Some(session) = known else { return true };
         if let Some(epoch) = batch.coordinator_epoch() {
@@ -190,7 +190,7 @@ impl Sessions {
     }
 
     /// Describes where the log's producer state differs, if anywhere.
-    pub fn misjudged(&self, log: &Log) -> Option<String> {
+    pub fn find_mismatch(&self, log: &Log) -> Option<String> {
         let mut ids = self.by_producer.keys().copied().chain(log.producers().iter().map(|it| it.0));
         if let Some(id) = ids.find(|id| !self.is_known(*id, log)) {
             return Some(format!("the state of producer {id}"));

@@ -29,12 +29,12 @@ impl StartupCheckpoints {
     pub fn high_watermark(&self, replica: &Replica) -> Offset {
         let log = replica.log();
         let end = replica.epoch_start().unwrap_or(log.end_offset());
-        self.saved(replica).min(end).min(self.revived(replica)).max(log.start_offset())
+        self.saved(replica).min(end).min(self.first_epoch_mismatch(replica)).max(log.start_offset())
     }
 
     /// Returns whether the checkpointed high watermark covers batches that reappeared.
     pub fn is_stale_for(&self, replica: &Replica) -> bool {
-        self.revived(replica) < self.saved(replica)
+        self.first_epoch_mismatch(replica) < self.saved(replica)
     }
 
     fn saved(&self, replica: &Replica) -> Offset {
@@ -44,13 +44,13 @@ impl StartupCheckpoints {
     }
 
     /// Returns the offset of the first batch whose epoch differs from the leader epoch checkpoint.
-    fn revived(&self, replica: &Replica) -> Offset {
+    fn first_epoch_mismatch(&self, replica: &Replica) -> Offset {
         let log = replica.log();
-        let is_revived = |batch: &&BatchMeta| {
+        let is_mismatch = |batch: &&BatchMeta| {
             let expected = self.epochs.get(&log.id()).and_then(|epochs| epochs.at(batch.last));
             batch.last >= log.start_offset()
                 && expected.is_some_and(|expected| expected != batch.epoch)
         };
-        log.batches().find(is_revived).map_or(Offset::MAX, |batch| batch.base)
+        log.batches().find(is_mismatch).map_or(Offset::MAX, |batch| batch.base)
     }
 }

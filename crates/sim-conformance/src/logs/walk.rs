@@ -70,14 +70,14 @@ pub fn walk(probe: &Probe<'_>, rng: &mut Rng) -> CheckResult {
         rng,
     };
     walk.modeled.replica.apply(&ctx, &walk.state, &mut Effects::new());
-    let verdict = walk.go();
+    let verdict = walk.run();
     verdict.map_err(|message| {
         format!("{}, and then differed from the model in {message}", walk.operations.join(", "))
     })
 }
 
 impl Walk<'_> {
-    fn go(&mut self) -> CheckResult {
+    fn run(&mut self) -> CheckResult {
         for _ in 0..self.rng.pick(&[0, 2, 4, MAX_OPERATIONS]) {
             self.epoch.0 += 1;
             match self.rng.below(12) {
@@ -143,7 +143,7 @@ impl Walk<'_> {
     }
 
     fn complete_flush(&mut self) -> CheckResult {
-        let last = self.flushes.under_way().pop();
+        let last = self.flushes.in_progress().pop();
         let Some(end) = last.filter(|_| self.rng.chance(1, 2)) else { return Ok(()) };
         let ModeledReplica { replica, model, .. } = &mut self.modeled;
         replica.log_mut().flushed(end);
@@ -258,18 +258,19 @@ impl Walk<'_> {
             base += 2;
         }
         let count = 1 + self.rng.index(4);
-        let (first, flawed) = (self.rng.index(stored.len().max(1)), self.rng.index(6 * count));
+        let (first, invalid) = (self.rng.index(stored.len().max(1)), self.rng.index(6 * count));
         let mut chunks = Vec::new();
         for (number, batch) in stored.iter().cycle().skip(first).take(count).enumerate() {
             let mut chunk = stamp(&batch.bytes, base, epoch);
-            if number == flawed {
-                let odd = self.rng.pick(&[-1, epoch.0 - 1, self.state.leader_epoch.0 + 1]);
+            if number == invalid {
+                let bad_epoch = self.rng.pick(&[-1, epoch.0 - 1, self.state.leader_epoch.0 + 1]);
                 // This batch would be valid, in a history that the files on disk may describe.
-                let is_good =
-                    number == 0 && odd >= self.log().last_epoch().0.max(0) && odd < epoch.0;
+                let is_valid = number == 0
+                    && bad_epoch >= self.log().last_epoch().0.max(0)
+                    && bad_epoch < epoch.0;
                 chunk = match self.rng.below(4) {
                     0 => chunk.slice(..chunk.len() - 1),
-                    1 | 2 if !is_good => stamp(&batch.bytes, base, LeaderEpoch(odd)),
+                    1 | 2 if !is_valid => stamp(&batch.bytes, base, LeaderEpoch(bad_epoch)),
                     _ => restart::flipped(&chunk, chunk.len() - 1),
                 };
             }

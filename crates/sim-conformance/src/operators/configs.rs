@@ -128,8 +128,8 @@ impl AdminChange<'_> {
         let part = |(resource, changes): &(ConfigResource, Vec<AlterConfig>)| {
             let had = self.old.configs.get(resource).unwrap_or(&none);
             let updated = changed(resource, had, changes)?;
-            let is_once = only_one(&request.resources, |(other, _)| other == resource);
-            let outcome = is_once.and(updated).and_then(|updated| {
+            let is_unique = only_one(&request.resources, |(other, _)| other == resource);
+            let outcome = is_unique.and(updated).and_then(|updated| {
                 let touches_minimum = had.get(MIN_ISR) != updated.get(MIN_ISR)
                     || changes.iter().any(|change| &*change.name == MIN_ISR);
                 if touches_minimum {

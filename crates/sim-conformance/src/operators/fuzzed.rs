@@ -17,7 +17,7 @@ pub struct Fuzzer<'a> {
 
 impl Fuzzer<'_> {
     /// Usually picks from `valid`. Picks from `invalid` occasionally, or if `valid` is empty.
-    pub fn mostly<T: Clone>(&mut self, valid: &[T], invalid: &[T]) -> T {
+    pub fn biased<T: Clone>(&mut self, valid: &[T], invalid: &[T]) -> T {
         let is_invalid = self.rng.chance(1, 8) || valid.is_empty();
         self.rng.pick(if is_invalid { invalid } else { valid })
     }
@@ -29,12 +29,12 @@ impl Fuzzer<'_> {
 
     pub fn broker(&mut self) -> NodeId {
         let brokers: Vec<NodeId> = self.image.brokers.keys().copied().collect();
-        self.mostly(&brokers, &[NodeId(99)])
+        self.biased(&brokers, &[NodeId(99)])
     }
 
     fn replicas(&mut self) -> Vec<NodeId> {
         let mut nodes: Vec<NodeId> = Vec::new();
-        for _ in 0..self.mostly(&[1, 2, 3, 4], &[0]) {
+        for _ in 0..self.biased(&[1, 2, 3, 4], &[0]) {
             let node = self.broker();
             if !nodes.contains(&node) || self.rng.chance(1, 8) {
                 nodes.push(node);
@@ -45,11 +45,11 @@ impl Fuzzer<'_> {
 
     fn topic(&mut self) -> TopicName {
         let names: Vec<TopicName> = self.image.names.keys().cloned().collect();
-        self.mostly(&names, &["".into(), "unknown".into()])
+        self.biased(&names, &["".into(), "unknown".into()])
     }
 
     fn partition(&mut self) -> (TopicName, i32) {
-        (self.topic(), self.mostly(&[0], &[1, -1]))
+        (self.topic(), self.biased(&[0], &[1, -1]))
     }
 
     pub fn order(&mut self) -> Request {
@@ -88,24 +88,24 @@ impl Fuzzer<'_> {
             }),
             kind => Request::IncrementalAlterConfigs(admin::AlterConfigsRequest {
                 validate_only,
-                resources: self.some(if kind < 13 { Self::of_topic } else { Self::of_other }),
+                resources: self.some(if kind < 13 { Self::of_topic } else { Self::other_resource }),
             }),
         }
     }
 
     fn new_topic(&mut self) -> admin::CreatableTopic {
-        let is_by_hand = self.rng.chance(1, 3);
-        let indexes = self.mostly::<&[i32]>(&[&[0], &[1, 0]], &[&[1], &[0, 0]]);
-        let assignments = indexes.iter().filter(|_| is_by_hand).map(|it| (*it, self.replicas()));
+        let is_manual = self.rng.chance(1, 3);
+        let indexes = self.biased::<&[i32]>(&[&[0], &[1, 0]], &[&[1], &[0, 0]]);
+        let assignments = indexes.iter().filter(|_| is_manual).map(|it| (*it, self.replicas()));
         let assignments = assignments.collect();
-        let numbers: &[i16] = if is_by_hand { &[-1] } else { &[-1, 1, 2, 3] };
+        let numbers: &[i16] = if is_manual { &[-1] } else { &[-1, 1, 2, 3] };
         let (name, value) = self.topic_setting();
         admin::CreatableTopic {
-            name: self.mostly(&["stray.a", "stray-b", "stray-c"], &["stray_a", ".."]).into(),
-            num_partitions: self.mostly(numbers, &[0, 1]).into(),
-            replication_factor: self.mostly(numbers, &[0, 1, 99]),
+            name: self.biased(&["stray.a", "stray-b", "stray-c"], &["stray_a", ".."]).into(),
+            num_partitions: self.biased(numbers, &[0, 1]).into(),
+            replication_factor: self.biased(numbers, &[0, 1, 99]),
             assignments,
-            configs: vec![(name.into(), self.mostly(&[Some(value.into())], &[None]))],
+            configs: vec![(name.into(), self.biased(&[Some(value.into())], &[None]))],
         }
     }
 
@@ -118,7 +118,7 @@ impl Fuzzer<'_> {
     fn growth(&mut self) -> admin::CreatePartitionsTopic {
         let name = self.topic();
         let has = i32::try_from(super::partitions(self.image, &name).count()).expect("few");
-        let count = has + self.mostly(&[1, 2], &[0, -1, 10_001]);
+        let count = has + self.biased(&[1, 2], &[0, -1, 10_001]);
         let assignments = self.rng.chance(1, 2).then(|| self.some(Self::replicas));
         admin::CreatePartitionsTopic { name, count, assignments }
     }
@@ -133,14 +133,14 @@ impl Fuzzer<'_> {
             ("cleanup.policy", "compact"),
             ("cleanup.policy", "delete"),
         ];
-        self.mostly(&valid, &[("remote.storage.enable", "true"), ("cleanup.policy", "burn")])
+        self.biased(&valid, &[("remote.storage.enable", "true"), ("cleanup.policy", "burn")])
     }
 
     fn change(&mut self, name: &str, value: &str) -> AlterConfig {
         let set = ConfigChange::Set(value.into());
         let change = match self.rng.below(8) {
             0 => return AlterConfig { name: "".into(), change: ConfigChange::DeleteOthers },
-            1 => self.mostly(&[ConfigChange::Delete], &[ConfigChange::Invalid]),
+            1 => self.biased(&[ConfigChange::Delete], &[ConfigChange::Invalid]),
             kind if kind == 2 || name == "cleanup.policy" => self.rng.pick(&[
                 set,
                 ConfigChange::Append(value.into()),
@@ -159,9 +159,9 @@ impl Fuzzer<'_> {
         (ConfigResource::Topic(self.topic()), changes)
     }
 
-    fn of_other(&mut self) -> (ConfigResource, Vec<AlterConfig>) {
+    fn other_resource(&mut self) -> (ConfigResource, Vec<AlterConfig>) {
         let (kind, name, value, _) = self.rng.pick(&SAMPLES);
-        let (node, owner) = (self.broker(), self.mostly(&["stray"], &[""]).into());
+        let (node, owner) = (self.broker(), self.biased(&["stray"], &[""]).into());
         let resource = match kind {
             ConfigResource::BROKER => ConfigResource::Broker(self.rng.pick(&[None, Some(node)])),
             ConfigResource::GROUP => ConfigResource::Group(owner),

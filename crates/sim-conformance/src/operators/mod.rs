@@ -26,7 +26,7 @@ impl Errors {
         clippy::wildcard_enum_match_arm,
         reason = "the other responses do not belong to admin requests"
     )]
-    pub fn are_those_of(&self, response: &Response) -> bool {
+    pub fn matches_response(&self, response: &Response) -> bool {
         let reply: Vec<ErrorCode> = match response {
             Response::CreateTopics(it) => it.topics.iter().map(|it| it.error).collect(),
             Response::DeleteTopics(it) => it.topics.iter().map(|it| it.error).collect(),

@@ -23,7 +23,7 @@ fn collide(one: &str, other: &str) -> bool {
 /// Returns whether a response has each new topic's partition count, replication factor and config
 /// sources (KIP-525). The whole id must be random (KIP-516), unless the request only validates.
 pub fn describes_new_topics(request: &CreateTopicsRequest, reply: &CreateTopicsResponse) -> bool {
-    let is_true = |(topic, reply): (&CreatableTopic, &CreatedTopic)| {
+    let is_valid = |(topic, reply): (&CreatableTopic, &CreatedTopic)| {
         let numbers = match topic.assignments.first() {
             Some((_, replicas)) => [topic.assignments.len(), replicas.len()].map(Some),
             None => [topic.num_partitions, topic.replication_factor.into()].map(count),
@@ -35,7 +35,7 @@ pub fn describes_new_topics(request: &CreateTopicsRequest, reply: &CreateTopicsR
             && numbers.iter().zip(reported).all(|(requested, reply)| requested.or(reply) == reply)
             && reply.configs.iter().all(|it| (it.source == ConfigSource::Topic) == is_set(&it.name))
     };
-    request.topics.iter().zip(&reply.topics).filter(|(_, reply)| reply.error.is_ok()).all(is_true)
+    request.topics.iter().zip(&reply.topics).filter(|(_, reply)| reply.error.is_ok()).all(is_valid)
 }
 
 /// Returns `None` for -1, which requests the default.
@@ -62,7 +62,7 @@ impl AdminChange<'_> {
         Some(topics.iter().map(|topic| Part::of(&topic.name, create(topic))).collect())
     }
 
-    fn create_one(self, topic: &CreatableTopic, is_alone: bool) -> Result<bool, ErrorCode> {
+    fn create_one(self, topic: &CreatableTopic, is_single: bool) -> Result<bool, ErrorCode> {
         let (name, names) = (&topic.name, &self.old.names);
         require(topic_name_fault(name).is_none(), ErrorCode::InvalidTopicException)?;
         require(!names.contains_key(name), ErrorCode::TopicAlreadyExists)?;
@@ -92,7 +92,7 @@ impl AdminChange<'_> {
             Replicas::Placed { count, factor }
         };
         let has = self.new.configs.get(&ConfigResource::Topic(name.clone()));
-        Ok(self.adds(name, &replicas, is_alone)? && has.into_iter().flatten().eq(&settings))
+        Ok(self.adds(name, &replicas, is_single)? && has.into_iter().flatten().eq(&settings))
     }
 
     pub(super) fn grow(self, topics: &[CreatePartitionsTopic]) -> Vec<Part> {
@@ -126,16 +126,16 @@ impl AdminChange<'_> {
         self.new.shards.get(id).copied() == first.filter(|_| CoordinatorKind::owns(topic))
     }
 
-    /// Checks the new partitions. `is_alone` means that the request places no other topic's
+    /// Checks the new partitions. `is_single` means that the request places no other topic's
     /// partitions.
     fn adds(
         self,
         topic: &TopicName,
         replicas: &Replicas<'_>,
-        is_alone: bool,
+        is_single: bool,
     ) -> Result<bool, ErrorCode> {
         let old = self.old;
-        let made: Vec<&PartitionImage> =
+        let created: Vec<&PartitionImage> =
             partitions(self.new, topic).skip(partitions(old, topic).count()).collect();
         let is_as_requested = match replicas {
             Replicas::Named(assigned) => {
@@ -143,23 +143,23 @@ impl AdminChange<'_> {
                     are_replicas(nodes, old) && nodes.iter().any(|node| old.is_active(*node))
                 };
                 require(assigned.iter().all(can_begin), ErrorCode::InvalidReplicaAssignment)?;
-                made.iter().map(|it| &*it.replicas).eq(assigned.iter().copied())
+                created.iter().map(|it| &*it.replicas).eq(assigned.iter().copied())
             }
             Replicas::Placed { count, factor } => {
                 let fits = (1..=old.brokers.len()).contains(factor)
                     && old.brokers.values().any(|broker| broker.is_active());
                 require(fits, ErrorCode::InvalidReplicationFactor)?;
-                made.len() == *count
-                    && made.iter().all(|it| it.replicas.len() == *factor)
-                    && made.iter().all(|it| are_replicas(&it.replicas, old))
-                    && (!is_alone || is_spread(&made, old))
+                created.len() == *count
+                    && created.iter().all(|it| it.replicas.len() == *factor)
+                    && created.iter().all(|it| are_replicas(&it.replicas, old))
+                    && (!is_single || is_spread(&created, old))
             }
         };
         let begins_in_sync = |state: &&PartitionImage| {
             state.replicas.iter().filter(|node| old.is_active(**node)).eq(&*state.isr)
                 && state.isr.first() == Some(&state.leader)
         };
-        Ok(is_as_requested && made.iter().all(begins_in_sync))
+        Ok(is_as_requested && created.iter().all(begins_in_sync))
     }
 
     pub(super) fn delete(self, topics: &[TopicRef]) -> Vec<Part> {
@@ -183,26 +183,26 @@ impl AdminChange<'_> {
 
 /// Returns whether each replica went to the best broker: one in another rack, then an active one,
 /// then the least loaded. If every broker gets a replica, active ones come first.
-fn is_spread(made: &[&PartitionImage], old: &Image) -> bool {
+fn is_spread(created: &[&PartitionImage], old: &Image) -> bool {
     let staying = |state: &PartitionImage| -> Vec<NodeId> {
         state.replicas.iter().copied().filter(|node| !state.removing.contains(node)).collect()
     };
     let mut placed: Vec<Vec<NodeId>> = old.partitions().map(|(_, state)| staying(state)).collect();
-    made.iter().all(|state| {
+    created.iter().all(|state| {
         let is_best = |(index, node): (usize, &NodeId)| {
             let taken = &state.replicas[..index];
             let rank = |node: &NodeId| {
                 let rack = &old.brokers[node].rack;
-                let beside =
+                let same_rack =
                     taken.iter().filter(|it| rack.is_some() && old.brokers[it].rack == *rack);
                 let leads = placed.iter().filter(|it| index == 0 && it.first() == Some(node));
                 let hosts = placed.iter().filter(|it| it.contains(node));
-                let (beside, has_choice) =
-                    (beside.count(), state.replicas.len() < old.brokers.len());
+                let (same_rack, has_choice) =
+                    (same_rack.count(), state.replicas.len() < old.brokers.len());
                 (
-                    has_choice.then_some(beside),
+                    has_choice.then_some(same_rack),
                     !old.is_active(*node),
-                    beside,
+                    same_rack,
                     leads.count(),
                     hosts.count(),
                 )

@@ -28,7 +28,7 @@ pub struct ElectionState {
     timeout: Option<(Instant, Instant)>,
     /// The other voters' responses in this role.
     is_granted: BTreeMap<NodeId, bool>,
-    is_beaten: bool,
+    has_lost: bool,
 }
 
 impl ElectionState {
@@ -37,9 +37,9 @@ impl ElectionState {
     pub fn started(at: StepView<'_>, cx: &mut CheckContext<'_>) -> Self {
         let (role, epoch, (saved, voted)) =
             (at.raft.role(), at.raft.epoch(), at.raft.durable_vote());
-        let has_stood = voted == Some(at.raft.key());
+        let voted_for_self = voted == Some(at.raft.key());
         let may = epoch.0 == saved.0.max(at.raft.last().epoch.0)
-            && (role == RaftRole::Unattached || (role == RaftRole::Resigned && has_stood));
+            && (role == RaftRole::Unattached || (role == RaftRole::Resigned && voted_for_self));
         rule!(cx, JustVoter, may, "started as {role:?} in quorum epoch {epoch}");
         let mut election = ElectionState {
             role,
@@ -50,7 +50,7 @@ impl ElectionState {
             has_leader_alive: false,
             timeout: None,
             is_granted: BTreeMap::new(),
-            is_beaten: false,
+            has_lost: false,
         };
         election.begin(role, None, at);
         ElectionState { is_new: false, ..election }
@@ -65,7 +65,7 @@ impl ElectionState {
     }
 
     /// Returns whether the role requires sending `voter` a Vote or an EndQuorumEpoch.
-    pub fn has_to_tell(&self, voter: NodeId, at: StepView<'_>) -> bool {
+    pub fn must_notify(&self, voter: NodeId, at: StepView<'_>) -> bool {
         let stands = matches!(self.role, RaftRole::Prospective | RaftRole::Candidate);
         self.role == RaftRole::Resigned
             || (stands && self.is_saved(at) && !self.is_granted.contains_key(&voter))
@@ -75,9 +75,9 @@ impl ElectionState {
         self.timeout.map(|(_, latest)| latest)
     }
 
-    pub fn is_timed_out(&self, now: Instant, has_acted: bool) -> bool {
+    pub fn is_timed_out(&self, now: Instant, changed_role: bool) -> bool {
         self.timeout
-            .is_some_and(|(earliest, latest)| now >= latest || (has_acted && now >= earliest))
+            .is_some_and(|(earliest, latest)| now >= latest || (changed_role && now >= earliest))
     }
 
     fn wait(&mut self, min: Duration, max: Duration, at: StepView<'_>) {
@@ -86,9 +86,9 @@ impl ElectionState {
 
     /// Sets the time at which the leader resigns without fetches from a majority (KAFKA-15489). A
     /// single voter never resigns.
-    pub fn resign_at(&mut self, majority_heard: Option<Instant>, at: StepView<'_>) {
+    pub fn resign_at(&mut self, majority_fetched: Option<Instant>, at: StepView<'_>) {
         let deadline =
-            majority_heard.map(|heard| heard + at.step.scenario.quorum.fetch_timeout * 3 / 2);
+            majority_fetched.map(|fetched| fetched + at.step.scenario.quorum.fetch_timeout * 3 / 2);
         self.timeout = deadline.zip(deadline);
     }
 
@@ -99,12 +99,13 @@ impl ElectionState {
     }
 
     pub fn begin(&mut self, role: RaftRole, leader: Option<NodeId>, at: StepView<'_>) {
-        let (election, is_alone) = (at.step.scenario.quorum.election_timeout, at.voters() == 1);
+        let (election, is_sole_voter) =
+            (at.step.scenario.quorum.election_timeout, at.voters() == 1);
         match role {
-            RaftRole::Leader => self.resign_at((!is_alone).then_some(at.now()), at),
+            RaftRole::Leader => self.resign_at((!is_sole_voter).then_some(at.now()), at),
             RaftRole::Follower => self.on_leader_response(at),
             RaftRole::Unattached if !at.raft.is_voter() => self.wait(election, election, at),
-            RaftRole::Unattached | RaftRole::Resigned if is_alone => {
+            RaftRole::Unattached | RaftRole::Resigned if is_sole_voter => {
                 self.wait(Duration::ZERO, Duration::ZERO, at);
             }
             RaftRole::Unattached
@@ -113,7 +114,7 @@ impl ElectionState {
             | RaftRole::Candidate => self.wait(election, 2 * election, at),
         }
         (self.role, self.leader, self.is_new) = (role, leader, true);
-        (self.has_leader_alive, self.is_beaten) = (false, false);
+        (self.has_leader_alive, self.has_lost) = (false, false);
         self.is_granted.clear();
         self.count_votes(at);
     }
@@ -142,15 +143,15 @@ impl ElectionState {
     pub fn learn(&mut self, epoch: QuorumEpoch, leader: Option<NodeId>, at: StepView<'_>) -> bool {
         let leader = leader.filter(|it| !at.raft.is_voter() || *it != at.raft.key().node);
         let looks_for_leader = self.leader.is_none() && self.role != RaftRole::Resigned;
-        let is_news =
+        let is_newer =
             epoch > self.epoch || (epoch == self.epoch && leader.is_some() && looks_for_leader);
         if epoch > self.epoch {
             (self.epoch, self.voted) = (epoch, None);
         }
-        if is_news {
+        if is_newer {
             self.attach(leader, at);
         }
-        is_news
+        is_newer
     }
 
     pub fn gets_vote(&mut self, request: &VoteRequest, reply: &VoteResponse, at: StepView<'_>) {
@@ -173,18 +174,18 @@ impl ElectionState {
             self.attach(self.leader, at);
         } else if self.role == RaftRole::Candidate && has_won {
             self.begin(RaftRole::Leader, Some(at.raft.key().node), at);
-        } else if self.role == RaftRole::Candidate && has_lost && !self.is_beaten {
-            self.is_beaten = true;
+        } else if self.role == RaftRole::Candidate && has_lost && !self.has_lost {
+            self.has_lost = true;
             self.wait(Duration::ZERO, at.step.scenario.quorum.election_backoff_max, at);
         }
     }
 
     /// Returns the error for a request. A request is addressed to a node with a specific directory
     /// id (KIP-853).
-    fn error(&self, epoch: QuorumEpoch, meant: Option<ReplicaKey>, at: StepView<'_>) -> ErrorCode {
+    fn error(&self, epoch: QuorumEpoch, target: Option<ReplicaKey>, at: StepView<'_>) -> ErrorCode {
         if epoch < self.epoch {
             ErrorCode::FencedLeaderEpoch
-        } else if meant.is_some_and(|key| key != at.raft.key() || !at.raft.is_voter()) {
+        } else if target.is_some_and(|key| key != at.raft.key() || !at.raft.is_voter()) {
             ErrorCode::InvalidVoterKey
         } else {
             ErrorCode::None
@@ -200,9 +201,9 @@ impl ElectionState {
         let is_free = if vote.pre_vote {
             self.role != RaftRole::Leader && !self.has_leader_alive
         } else {
-            let has_no_choice = self.voted.is_none() && self.leader.is_none();
-            let has_chosen_it = self.voted == Some(vote.candidate);
-            has_no_choice || (has_chosen_it && self.role != RaftRole::Follower)
+            let is_undecided = self.voted.is_none() && self.leader.is_none();
+            let is_same_vote = self.voted == Some(vote.candidate);
+            is_undecided || (is_same_vote && self.role != RaftRole::Follower)
         };
         let log_end = at.raft.last();
         let is_up_to_date = (vote.last.epoch, vote.last.offset) >= (log_end.epoch, log_end.offset);

@@ -28,7 +28,7 @@ pub struct Following {
     /// The earliest and the latest end of the backoff after the last failure.
     pause: (Instant, Instant),
     /// The index of the voter that an observer queries for the leader.
-    turn: u16,
+    rotation: u16,
 }
 
 impl Following {
@@ -49,7 +49,7 @@ impl Following {
     }
 
     pub fn fetch_next(&mut self) {
-        self.turn = self.turn.wrapping_add(1);
+        self.rotation = self.rotation.wrapping_add(1);
     }
 
     /// Clears the in-flight fetch if it is `sent`, and returns whether it was.
@@ -76,7 +76,7 @@ impl Following {
 
     fn source(&self, election: &ElectionState, at: StepView<'_>) -> NodeId {
         let voters = i32::try_from(at.voters()).expect("the controller count is small");
-        election.leader.unwrap_or(NodeId(CONTROLLER_BASE + 1 + i32::from(self.turn) % voters))
+        election.leader.unwrap_or(NodeId(CONTROLLER_BASE + 1 + i32::from(self.rotation) % voters))
     }
 
     /// Processes the response to a fetch. `committed` is the high watermark before the response.
@@ -87,8 +87,8 @@ impl Following {
         at: StepView<'_>,
         cx: &mut CheckContext<'_>,
     ) {
-        let heard = at.step.received();
-        if let Some((Request::QuorumFetch(request), Response::QuorumFetch(reply))) = heard {
+        let received = at.step.received();
+        if let Some((Request::QuorumFetch(request), Response::QuorumFetch(reply))) = received {
             if election.learn(reply.epoch, reply.leader, at) {
                 return;
             }
@@ -98,18 +98,18 @@ impl Following {
             }
             self.succeeds(election, at);
             self.download = reply.snapshot.filter(|it| it.offset > committed).map(|it| (it, 0));
-            let is_useless = reply.snapshot.is_some() && self.download.is_none();
-            if !takes(request, reply, committed, at, cx) || is_useless {
+            let is_unusable = reply.snapshot.is_some() && self.download.is_none();
+            if !check_log(request, reply, committed, at, cx) || is_unusable {
                 self.fails(election, at);
             }
-        } else if let Some((_, Response::FetchSnapshot(reply))) = heard
+        } else if let Some((_, Response::FetchSnapshot(reply))) = received
             && !election.learn(reply.epoch, reply.leader, at)
         {
-            self.gets_part(reply, election, at, cx);
+            self.on_snapshot_chunk(reply, election, at, cx);
         }
     }
 
-    fn gets_part(
+    fn on_snapshot_chunk(
         &mut self,
         reply: &FetchSnapshotResponse,
         election: &mut ElectionState,
@@ -149,7 +149,7 @@ impl Following {
         at: StepView<'_>,
     ) -> bool {
         let (raft, config) = (at.raft, &at.step.scenario.quorum);
-        let is_true = if let Request::QuorumFetch(fetch) = &*sent.request {
+        let is_valid = if let Request::QuorumFetch(fetch) = &*sent.request {
             let last = raft.last();
             (fetch.replica, fetch.epoch) == (raft.key(), election.epoch)
                 && (fetch.fetch_offset, fetch.last_fetched_epoch.0) == (last.offset, last.epoch.0)
@@ -163,7 +163,7 @@ impl Following {
                     && self.download == Some((fetch.snapshot, fetch.position)))
         };
         let may_send = self.in_flight.replace(sent.id).is_none() && at.now() >= self.pause.0;
-        is_true && may_send && election.may_fetch(at) && sent.to == self.source(election, at)
+        is_valid && may_send && election.may_fetch(at) && sent.to == self.source(election, at)
     }
 
     /// Checks that a node that is able to fetch does so.
@@ -182,7 +182,7 @@ impl Following {
 
 /// Checks the log after a response. Returns `false` if a divergence truncated nothing, or if a
 /// batch is corrupt or does not continue the log.
-fn takes(
+fn check_log(
     request: &QuorumFetchRequest,
     reply: &QuorumFetchResponse,
     committed: Offset,

@@ -20,7 +20,7 @@ use super::StepView;
 use super::node::Node;
 use crate::context::{CheckContext, Step};
 
-pub const EVERY: Duration = Duration::from_secs(1);
+pub const INTERVAL: Duration = Duration::from_secs(1);
 
 /// The number of requests per probe. One request may set up the state for the next.
 const REQUESTS: u64 = 4;
@@ -88,8 +88,8 @@ impl Fuzzer<'_> {
                 Request::EndQuorumEpoch(EndQuorumEpochRequest { epoch, leader, preferred })
             }
             kind => {
-                let stranger = ReplicaKey { node: NodeId(0), directory: Uuid::ZERO };
-                let candidate = if self.rng.chance(1, 8) { stranger } else { other };
+                let non_voter = ReplicaKey { node: NodeId(0), directory: Uuid::ZERO };
+                let candidate = if self.rng.chance(1, 8) { non_voter } else { other };
                 let (last, pre_vote) = (self.point(), kind == 2);
                 Request::Vote(VoteRequest { epoch, candidate, voter, last, pre_vote })
             }

@@ -35,7 +35,7 @@ struct Progress {
     end: Offset,
     fetched: Instant,
     /// The time of the last fetch that matched the log, and the log end offset at that time.
-    agreed: Option<(Instant, Offset)>,
+    matched: Option<(Instant, Offset)>,
     caught_up: Option<Instant>,
 }
 
@@ -113,17 +113,18 @@ impl Leading {
         if let Some(end) = reaches {
             // KIP-836.
             let now = (at.now(), at.raft.end_offset());
-            let had_all = [Some(now), progress.agreed].into_iter().flatten().find(|it| end >= it.1);
-            progress.caught_up = progress.caught_up.max(had_all.map(|(when, _)| when));
-            (progress.agreed, progress.end) = (Some(now), progress.end.max(end));
+            let caught_up =
+                [Some(now), progress.matched].into_iter().flatten().find(|it| end >= it.1);
+            progress.caught_up = progress.caught_up.max(caught_up.map(|(when, _)| when));
+            (progress.matched, progress.end) = (Some(now), progress.end.max(end));
         }
         self.replicas.insert(replica, progress);
     }
 
     /// Returns the latest time since which a majority has fetched, or `None` for a single voter.
-    pub fn majority_heard(&self, at: StepView<'_>) -> Option<Instant> {
-        let heard = |voter| self.replicas.get(voter).map_or(self.since, |it| it.fetched);
-        let times = self.voters.iter().map(heard);
+    pub fn majority_fetched(&self, at: StepView<'_>) -> Option<Instant> {
+        let fetched = |voter| self.replicas.get(voter).map_or(self.since, |it| it.fetched);
+        let times = self.voters.iter().map(fetched);
         let since = |time: &Instant| times.clone().filter(|other| other >= time).count();
         times.clone().filter(|time| 2 * (since(time) + 1) > at.voters()).max()
     }
@@ -137,17 +138,17 @@ impl Leading {
         cx: &mut CheckContext<'_>,
     ) {
         let ends = self.voters.iter().map(|it| self.end_of(it)).chain([at.raft.flushed_end()]);
-        let is_backed =
+        let has_majority =
             |end: &Offset| 2 * ends.clone().filter(|it| it >= end).count() > at.voters();
         // KAFKA-12619.
-        let backed = ends.clone().filter(|end| *end > self.epoch_start && is_backed(end));
-        let (is, expected) =
-            (at.raft.high_watermark(), backed.fold(before.high_watermark, Offset::max));
+        let replicated = ends.clone().filter(|end| *end > self.epoch_start && has_majority(end));
+        let (actual, expected) =
+            (at.raft.high_watermark(), replicated.fold(before.high_watermark, Offset::max));
         rule!(
             cx,
             JustVoter,
-            is == expected,
-            "has high watermark {is} as the quorum leader; expected {expected}"
+            actual == expected,
+            "has high watermark {actual} as the quorum leader; expected {expected}"
         );
         for (voter, deadline) in &self.begin_epoch_at {
             let may = links.will_send(*voter, *deadline, at);
@@ -168,11 +169,11 @@ impl Leading {
         let is_second = is_saved && before.snapshot.is_some_and(|it| it != before.start);
         let is_read = self.replicas.values().any(|it| it.end < snapshot.offset);
         let trims = at.step.notes().any(|note| matches!(note, Event::Snapshot { .. }));
-        let has_agreed = |it: &Progress| it.agreed.is_some_and(|(when, _)| when == at.now());
-        let looks = is_saved
+        let has_matched = |it: &Progress| it.matched.is_some_and(|(when, _)| when == at.now());
+        let rechecks = is_saved
             || matches!(at.step.begun.first().map(|it| &**it), Some(Request::QuorumFetch(fetch))
-                if self.replicas.get(&fetch.replica).is_some_and(has_agreed));
-        let may = if is_read && !is_second { !trims } else { trims || !looks };
+                if self.replicas.get(&fetch.replica).is_some_and(has_matched));
+        let may = if is_read && !is_second { !trims } else { trims || !rechecks };
         rule!(
             cx,
             LogKeeping,
@@ -187,9 +188,9 @@ impl Leading {
         let time = |then: Option<Instant>| {
             then.map_or(Timestamp::NONE, |then| now.wall.saturating_sub(now.mono.since(then)))
         };
-        let is_true = |reply: &QuorumReplica| {
+        let is_valid = |reply: &QuorumReplica| {
             let known = self.replicas.get(&reply.key);
-            let end = known.filter(|it| it.agreed.is_some()).map_or(Offset::NONE, |it| it.end);
+            let end = known.filter(|it| it.matched.is_some()).map_or(Offset::NONE, |it| it.end);
             let fetched = time(known.map(|it| it.fetched));
             let caught_up = time(known.and_then(|it| it.caught_up));
             if reply.key == at.raft.key() {
@@ -200,7 +201,7 @@ impl Leading {
         };
         let observers = self.replicas.keys().filter(|key| !self.is_voter(**key)).count();
         let is_right = reply.observers.len() == observers
-            && reply.voters.iter().chain(&reply.observers).all(is_true);
+            && reply.voters.iter().chain(&reply.observers).all(is_valid);
         rule!(cx, JustVoter, is_right, "described the quorum incorrectly: {reply:?}");
     }
 }

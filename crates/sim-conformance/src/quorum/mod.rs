@@ -72,7 +72,7 @@ impl StepView<'_> {
     }
 
     /// Returns whether the step may affect a broker's quorum node. Most broker steps do not.
-    fn is_of_quorum(self) -> bool {
+    fn affects_quorum(self) -> bool {
         if let Input::Response { conn, .. } | Input::Opened { conn } = self.step.input {
             return conn.space() == links::SPACE;
         }
@@ -98,13 +98,13 @@ impl Voter {
             self.node = Some(Node::started(at, cx));
             return;
         };
-        if !is_broker || at.is_of_quorum() {
+        if !is_broker || at.affects_quorum() {
             node.step(at, cx);
         }
         if step.is_audit {
             node.storage.audit(at, node.following.downloads(), cx);
         }
-        if !is_broker && step.now.mono.since(self.tried) >= fuzzed::EVERY {
+        if !is_broker && step.now.mono.since(self.tried) >= fuzzed::INTERVAL {
             self.tried = step.now.mono;
             fuzzed::probe_clone(node, at, cx);
             fuzzed_responses::probe_clone(node, at, cx);

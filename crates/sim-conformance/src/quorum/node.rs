@@ -49,7 +49,7 @@ impl Node {
             voters: BTreeSet::new(),
             expected_responses: Vec::new(),
         };
-        node.acts(at, cx);
+        node.check_output(at, cx);
         node
     }
 
@@ -68,18 +68,23 @@ impl Node {
             self.wakes(at);
         }
         self.takes_role(at);
-        for (turn, request) in requests.begun(step) {
-            let verdict = self.on_request(turn, request, at, cx);
-            self.expected_responses.extend(verdict.map(|response| (turn, response)));
+        for (seq, request) in requests.begun(step) {
+            let verdict = self.on_request(seq, request, at, cx);
+            self.expected_responses.extend(verdict.map(|response| (seq, response)));
             self.takes_role(at);
         }
         let ElectionState { role, epoch, leader, .. } = self.election;
-        let is = (raft.role(), raft.epoch(), raft.leader());
+        let actual = (raft.role(), raft.epoch(), raft.leader());
         let label = "role, quorum epoch and leader";
         let expected = (role, epoch, leader);
-        rule!(cx, JustVoter, is == expected, "has {is:?} as its {label}; expected {expected:?}");
+        rule!(
+            cx,
+            JustVoter,
+            actual == expected,
+            "has {actual:?} as its {label}; expected {expected:?}"
+        );
         self.check_responses(at, cx);
-        self.acts(at, cx);
+        self.check_output(at, cx);
     }
 
     /// Resets the state that belongs to one role, if the role has changed.
@@ -99,8 +104,8 @@ impl Node {
 
     fn wakes(&mut self, at: StepView<'_>) {
         // The node chooses its exact timeout, within bounds.
-        let mut has_acted = !self.election.is_new && at.step.effects.iter().any(is_role_change);
-        while self.election.is_timed_out(at.now(), std::mem::take(&mut has_acted)) {
+        let mut changed_role = !self.election.is_new && at.step.effects.iter().any(is_role_change);
+        while self.election.is_timed_out(at.now(), std::mem::take(&mut changed_role)) {
             if !at.raft.is_voter() && self.election.role == RaftRole::Unattached {
                 self.following.fetch_next();
             }
@@ -110,12 +115,12 @@ impl Node {
 
     fn loses(&mut self, lost: &SentRequest, at: StepView<'_>) {
         let ElectionState { role, epoch, .. } = self.election;
-        let is_to_repeat = if let Request::Vote(vote) = &*lost.request {
+        let must_retry = if let Request::Vote(vote) = &*lost.request {
             vote.epoch == epoch && role != RaftRole::Resigned
         } else {
             matches!(&*lost.request, Request::EndQuorumEpoch(end) if end.epoch == epoch)
         };
-        if is_to_repeat {
+        if must_retry {
             self.notified.remove(&lost.to);
         }
         if let Some(leading) = &mut self.leading {
@@ -165,7 +170,7 @@ impl Node {
     )]
     fn on_request(
         &mut self,
-        turn: AttemptId,
+        seq: AttemptId,
         request: &Request,
         at: StepView<'_>,
         cx: &mut CheckContext<'_>,
@@ -186,7 +191,7 @@ impl Node {
             Request::FetchSnapshot(fetch) => (fetch.replica, fetch.epoch),
             _ => return None,
         };
-        let response = at.requests.responses(at.step).find(|(of, _)| *of == turn);
+        let response = at.requests.responses(at.step).find(|(of, _)| *of == seq);
         let response = response.map(|(_, response)| response.response);
         let reaches =
             serving::check_immediate_response(request, response, election, &self.storage, at, cx);
@@ -194,15 +199,15 @@ impl Node {
             && epoch == election.epoch
         {
             leading.is_fetched(replica, reaches, &self.storage, at);
-            election.resign_at(leading.majority_heard(at), at);
+            election.resign_at(leading.majority_fetched(at), at);
         }
         None
     }
 
     fn check_responses(&mut self, at: StepView<'_>, cx: &mut CheckContext<'_>) {
         let (epoch, voted) = at.raft.durable_vote();
-        for (turn, sent) in at.requests.responses(at.step) {
-            let Some((_, expected)) = self.expected_responses.iter().find(|(of, _)| *of == turn)
+        for (seq, sent) in at.requests.responses(at.step) {
+            let Some((_, expected)) = self.expected_responses.iter().find(|(of, _)| *of == seq)
             else {
                 continue;
             };
@@ -214,9 +219,9 @@ impl Node {
                 "responded with {reply:?} to {request:?}; expected {expected:?}"
             );
             if let (Request::Vote(vote), Response::Vote(reply)) = (request, reply) {
-                let binds = reply.granted && !vote.pre_vote;
+                let is_binding = reply.granted && !vote.pre_vote;
                 let is_saved = epoch > reply.epoch
-                    || (epoch == reply.epoch && (!binds || voted == Some(vote.candidate)));
+                    || (epoch == reply.epoch && (!is_binding || voted == Some(vote.candidate)));
                 rule!(
                     cx,
                     JustVoter,
@@ -225,14 +230,14 @@ impl Node {
                 );
             }
         }
-        self.expected_responses.retain(|(turn, _)| at.requests.is_waiting(*turn));
+        self.expected_responses.retain(|(seq, _)| at.requests.is_waiting(*seq));
         let is_unsaved = !self.election.is_saved(at);
         let may = self.expected_responses.iter().all(|(_, it)| is_unsaved && it.api() == Api::Vote);
         rule!(cx, AnsweredInTime, may, "delayed its response to a voter although it could respond");
     }
 
     /// Checks what the node sends and writes, and that its remaining work is scheduled.
-    fn acts(&mut self, at: StepView<'_>, cx: &mut CheckContext<'_>) {
+    fn check_output(&mut self, at: StepView<'_>, cx: &mut CheckContext<'_>) {
         let effects = at.step.effects;
         let role_begins = effects.iter().rposition(is_role_change).unwrap_or(0);
         for (index, effect) in effects.iter().enumerate() {
@@ -257,10 +262,10 @@ impl Node {
                 "has no wake-up scheduled for the timeout of its {role:?} role"
             );
         }
-        if election.may_fetch(at) && self.storage.is_at_rest(at.raft) {
+        if election.may_fetch(at) && self.storage.is_idle(at.raft) {
             self.following.fetches(election, &self.links, at, cx);
         }
-        for node in at.others().filter(|node| election.has_to_tell(*node, at)) {
+        for node in at.others().filter(|node| election.must_notify(*node, at)) {
             let may =
                 self.notified.contains(&node) || self.links.will_send(node, Instant::ZERO, at);
             rule!(

@@ -133,7 +133,7 @@ pub fn probe_clone(storage: &Storage, at: StepView<'_>, cx: &mut CheckContext<'_
     let start = storage.snapshot.unwrap_or_default().offset;
     let entries: Vec<&Entry> = at.raft.entries(start).take(BATCHES).collect();
     // Only the files saved in this incarnation are known.
-    let is_known = storage.is_at_rest(at.raft)
+    let is_known = storage.is_idle(at.raft)
         && !storage.saves_vote
         && snapshot.cloned().and_then(seedlog::raft::snapshot_point) == storage.snapshot;
     let Some(vote) = storage.vote_file.as_ref().filter(|_| is_known && entries.len() == BATCHES)
@@ -145,7 +145,7 @@ pub fn probe_clone(storage: &Storage, at: StepView<'_>, cx: &mut CheckContext<'_
     let key = if is_voter { local } else { ReplicaKey { directory: Uuid::ZERO, ..local } };
     let (disk, mut out) = (damage.disk(&entries, vote, snapshot), Effects::new());
     let copy = Raft::start(&config(local, at), key, rng, at.step.now, &disk, LOG, &mut out);
-    let has_to_halt = damage == Damage::RottenVote || (is_voter && damage.is_loss());
+    let must_halt = damage == Damage::RottenVote || (is_voter && damage.is_loss());
     let keeps_vote = match damage == Damage::NoVote {
         true => copy.epoch().0 == entries[BATCHES - 1].epoch.0,
         false => copy.durable_vote() == at.raft.durable_vote(),
@@ -157,7 +157,7 @@ pub fn probe_clone(storage: &Storage, at: StepView<'_>, cx: &mut CheckContext<'_
         && copy.end_offset() == damage.end(&entries)
         && (!has_led || copy.role() == RaftRole::Resigned);
     let is_right =
-        out.as_slice().contains(&Effect::Halt) == has_to_halt && (has_to_halt || is_restored);
+        out.as_slice().contains(&Effect::Halt) == must_halt && (must_halt || is_restored);
     let role = if is_voter { "a voter" } else { "an observer" };
     rule!(
         cx,

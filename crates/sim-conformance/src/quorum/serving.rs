@@ -48,25 +48,25 @@ pub fn check_immediate_response(
     }
     let Request::QuorumFetch(fetch) = request else { return None };
     let reply = if let Some(Response::QuorumFetch(reply)) = response { Some(reply) } else { None };
-    let goes_on = (ErrorCode::None, None, None);
-    let is = reply.map_or(goes_on, |reply| (reply.error, reply.snapshot, reply.diverging));
+    let success = (ErrorCode::None, None, None);
+    let actual = reply.map_or(success, |reply| (reply.error, reply.snapshot, reply.diverging));
     let error = error(fetch.epoch, election);
     // The same step may end the leadership and reject a fetch that was waiting.
     if error.is_ok() && at.raft.role() != RaftRole::Leader {
         return None;
     }
     let (snapshot, diverging) =
-        if error.is_ok() { detour(fetch, storage.start, at.raft) } else { (None, None) };
+        if error.is_ok() { divergence(fetch, storage.start, at.raft) } else { (None, None) };
     let names_leader =
         reply.is_none_or(|it| (it.epoch, it.leader) == (election.epoch, election.leader));
-    let is_right = names_leader && (is == (error, snapshot, diverging) || is_trimmed(at));
+    let is_right = names_leader && (actual == (error, snapshot, diverging) || is_trimmed(at));
     rule!(cx, JustVoter, is_right, "responded to {fetch:?} with {reply:?}");
-    (is == goes_on).then_some(fetch.fetch_offset)
+    (actual == success).then_some(fetch.fetch_offset)
 }
 
 /// Returns the snapshot that a fetcher needs, or the end of the last epoch in which the logs may
 /// match.
-fn detour(
+fn divergence(
     fetch: &QuorumFetchRequest,
     start: LogPoint,
     raft: &Raft,

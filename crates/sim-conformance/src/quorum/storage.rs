@@ -51,7 +51,7 @@ impl Storage {
     }
 
     /// Returns whether no disk operation is pending that could delay a fetch.
-    pub fn is_at_rest(&self, raft: &Raft) -> bool {
+    pub fn is_idle(&self, raft: &Raft) -> bool {
         !self.saves_snapshot && raft.flushed_end() == raft.end_offset()
     }
 
@@ -68,8 +68,8 @@ impl Storage {
         self.drops(start, at, cx);
         let (flushed, end) = (raft.flushed_end(), raft.end_offset());
         let is_flushed = flushed == end || self.flushes.is_some();
-        let is_true = flushed <= self.flushed || !raft.is_voter();
-        let may = is_flushed && is_true;
+        let is_valid = flushed <= self.flushed || !raft.is_voter();
+        let may = is_flushed && is_valid;
         rule!(cx, JustVoter, may, "did not flush metadata, or considered it flushed too early");
         (self.flushed, self.end) = (flushed, end);
         (self.high_watermark, self.snapshot) = (raft.high_watermark(), raft.snapshot_point());

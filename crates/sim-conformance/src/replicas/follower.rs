@@ -81,14 +81,14 @@ impl Backoffs {
         let is_current = fetch.replica == Some((broker.setup().server.node, broker.epoch()));
         for part in &fetch.partitions {
             let replica = find_replica(broker, &part.topic, part.partition);
-            let is_true = replica.is_some_and(|replica| {
+            let is_valid = replica.is_some_and(|replica| {
                 matches_fetch(replica, part)
                     && part.log_start_offset == replica.log().start_offset()
             });
             rule!(
                 cx,
                 JustReplica,
-                is_current && is_true,
+                is_current && is_valid,
                 "sent a fetch that contradicts its state: {part:?}"
             );
             if let Some((id, until)) =
@@ -161,7 +161,7 @@ fn copies(
         return;
     }
     let is_new = |header: BatchHeader| header.base_offset >= log.end_offset();
-    let is_left = chunks.last().is_some_and(|last| BatchHeader::parse(last).is_ok_and(is_new));
-    let is_good = || chunks.iter().all(|chunk| record::verify(chunk).is_ok());
-    rule!(cx, JustReplica, !(is_left && is_good()), "did not append its leader's batches of {id}");
+    let has_new = chunks.last().is_some_and(|last| BatchHeader::parse(last).is_ok_and(is_new));
+    let is_valid = || chunks.iter().all(|chunk| record::verify(chunk).is_ok());
+    rule!(cx, JustReplica, !(has_new && is_valid()), "did not append its leader's batches of {id}");
 }

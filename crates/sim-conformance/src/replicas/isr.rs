@@ -104,10 +104,10 @@ impl Leadership {
             let max_lag = step.scenario.broker.replica_lag_time_max;
             // A fetch may have been served later in the step, or not at all if the broker is about
             // to stop.
-            let is_unsure = !step.begun.is_empty() || broker.is_shutting_down();
+            let is_uncertain = !step.begun.is_empty() || broker.is_shutting_down();
             let followers = self.followers.iter();
             let laggards =
-                followers.filter(|(_, it)| is_unsure || it.may_lag(step.now.mono, max_lag));
+                followers.filter(|(_, it)| is_uncertain || it.may_lag(step.now.mono, max_lag));
             let may_leave = laggards.map(|(node, _)| *node).collect();
             return Proposal { may_leave, ..Proposal::default() };
         };
@@ -138,9 +138,9 @@ impl Leadership {
         broker: &Broker,
         cx: &mut CheckContext<'_>,
     ) {
-        let is_out = self.isr.as_ref().is_some_and(|isr| !isr.committed.contains(&node));
+        let is_outside = self.isr.as_ref().is_some_and(|isr| !isr.committed.contains(&node));
         let must_propose =
-            is_out && self.proposal.is_none() && self.may_join(node, replica, broker);
+            is_outside && self.proposal.is_none() && self.may_join(node, replica, broker);
         rule!(
             cx,
             JustReplica,
@@ -152,7 +152,7 @@ impl Leadership {
 
     /// Returns, after a wake-up, an ISR member that has been lagging for longer than the check
     /// interval.
-    pub fn overlooked(&self, step: &Step<'_>) -> Option<NodeId> {
+    pub fn lagging_member(&self, step: &Step<'_>) -> Option<NodeId> {
         let max_lag = step.scenario.broker.replica_lag_time_max;
         let isr = self.isr.as_ref().filter(|_| self.proposal.is_none())?;
         let (node, _) = self.followers.iter().find(|(node, it)| {
@@ -164,7 +164,7 @@ impl Leadership {
     }
 
     /// Returns the proposal in progress if `sent` refers to it.
-    fn meant(&mut self, sent: &AlterPartition) -> Option<(&mut Proposal, &IsrView)> {
+    fn proposal_for(&mut self, sent: &AlterPartition) -> Option<(&mut Proposal, &IsrView)> {
         let isr = self.isr.as_ref().filter(|isr| isr.partition_epoch == sent.partition_epoch)?;
         Some((self.proposal.as_mut()?, isr))
     }
@@ -176,7 +176,7 @@ impl Leadership {
         step: &Step<'_>,
         cx: &mut CheckContext<'_>,
     ) {
-        let Some((proposal, isr)) = self.meant(sent) else { return };
+        let Some((proposal, isr)) = self.proposal_for(sent) else { return };
         (proposal.sends, proposal.sent) = (proposal.sends + 1, step.now.mono);
         proposal.lost_at = proposal.in_flight.replace(step.now.mono).or(proposal.lost_at);
         let is_named = |node: &NodeId| sent.new_isr.iter().any(|(it, _)| it == node);
@@ -192,20 +192,20 @@ impl Leadership {
             );
         }
         // KIP-903: the controller validates each member against the broker epoch of its fetch.
-        let is_true = sent.leader_epoch == isr.leader_epoch
+        let is_valid = sent.leader_epoch == isr.leader_epoch
             && sent.new_isr.iter().all(|(node, _)| isr.maximal.contains(node))
             && proposal.joins.is_none_or(|joins| sent.new_isr.contains(&joins))
             && !sent.new_isr.contains(&(replica.leader(), BrokerEpoch::NONE));
         rule!(
             cx,
             JustReplica,
-            is_true,
+            is_valid,
             "proposed an ISR that differs from the one that it uses: {sent:?}"
         );
     }
 
     pub fn on_response(&mut self, sent: &AlterPartition, replica: &Replica, step: &Step<'_>) {
-        if let Some((proposal, _)) = self.meant(sent) {
+        if let Some((proposal, _)) = self.proposal_for(sent) {
             proposal.in_flight = None;
             proposal.is_decided =
                 reply(step, replica).is_some_and(|it| DECIDED.contains(&it.error));
@@ -213,7 +213,7 @@ impl Leadership {
     }
 
     /// Checks, in an audit, that a proposal is retried until the controller has decided.
-    pub fn insists(
+    pub fn audit_retries(
         &self,
         replica: &Replica,
         broker: &Broker,
@@ -225,7 +225,7 @@ impl Leadership {
         if let Some(proposal) = self.proposal.as_ref().filter(|it| !it.is_decided && can_propose())
         {
             let id = replica.id();
-            let obligation = ("propose", id, self.settled, proposal.sends, requests.dials);
+            let obligation = ("propose", id, self.settled, proposal.sends, requests.connects);
             let may = cx.may_be_pending(obligation, PAUSE);
             rule!(cx, JustReplica, may, "did not send its ISR change for {id} to the controller");
         }

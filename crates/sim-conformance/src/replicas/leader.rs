@@ -127,8 +127,9 @@ impl Leadership {
             return Offset::NONE;
         };
         if broker.setup().broker.replica_commit_awaits_metadata {
-            let heard = broker.image().partition(replica.id()).map(|state| state.partition_epoch);
-            if heard < Some(isr.partition_epoch) {
+            let known_epoch =
+                broker.image().partition(replica.id()).map(|state| state.partition_epoch);
+            if known_epoch < Some(isr.partition_epoch) {
                 return Offset::NONE;
             }
         }
@@ -145,8 +146,8 @@ impl Leadership {
         broker: &Broker,
         cx: &mut CheckContext<'_>,
     ) {
-        let is_more = offset > std::mem::replace(&mut self.high_watermark, offset);
-        if is_more && is_single(step) {
+        let has_advanced = offset > std::mem::replace(&mut self.high_watermark, offset);
+        if has_advanced && is_single(step) {
             let (id, may) = (replica.id(), offset <= self.replicated(replica, broker));
             rule!(
                 cx,

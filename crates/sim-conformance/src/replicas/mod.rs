@@ -74,7 +74,7 @@ impl Leaderships {
             for (id, leadership) in &self.led {
                 let Some(replica) = broker.replica(*id) else { continue };
                 leadership.audit(replica, step, broker, cx);
-                leadership.insists(replica, broker, requests, cx);
+                leadership.audit_retries(replica, broker, requests, cx);
             }
         }
     }
@@ -188,7 +188,7 @@ impl Leaderships {
                 let known = broker.image().brokers.get(&heartbeat.node);
                 let is_active = known.is_some_and(|it| it.epoch == heartbeat.epoch)
                     && broker.image().is_active(heartbeat.node);
-                let is_true = heartbeat.metadata_offset
+                let is_valid = heartbeat.metadata_offset
                     < broker.raft().high_watermark().max(Offset::ZERO)
                     && (heartbeat.want_shutdown == broker.is_shutting_down()
                         || !broker.setup().broker.controlled_shutdown
@@ -196,7 +196,7 @@ impl Leaderships {
                 rule!(
                     cx,
                     JustReplica,
-                    is_true,
+                    is_valid,
                     "sent the controller a heartbeat that contradicts its state: {heartbeat:?}"
                 );
             }
@@ -217,7 +217,7 @@ impl Leaderships {
         }
         if *step.input == Input::Wake
             && let Some((id, node)) =
-                self.led.iter().find_map(|(id, it)| Some((id, it.overlooked(step)?)))
+                self.led.iter().find_map(|(id, it)| Some((id, it.lagging_member(step)?)))
         {
             rule!(
                 cx,
@@ -270,12 +270,12 @@ fn roles(broker: &Broker, cx: &mut CheckContext<'_>) {
     for ((id, state), (_, replica)) in assigned().zip(broker.replicas()) {
         let leader = if replica.leads() { me } else { replica.follows().unwrap_or(NodeId::NONE) };
         let is_ahead = replica.partition_epoch() > state.partition_epoch;
-        let agrees = (leader, replica.leader_epoch()) == (state.leader, state.leader_epoch)
+        let is_match = (leader, replica.leader_epoch()) == (state.leader, state.leader_epoch)
             && Some(&replica.log().config().topic) == image.topic_config(id.topic)
             && (is_ahead
                 || (*replica.replicas() == state.replicas
                     && replica.isr_view().is_none_or(|isr| isr.committed == state.isr)));
-        let may = agrees || cx.may_be_pending(("role", id), Duration::ZERO);
+        let may = is_match || cx.may_be_pending(("role", id), Duration::ZERO);
         rule!(
             cx,
             JustReplica,

@@ -15,7 +15,7 @@ use super::context;
 use super::isr::{DECIDED, PAUSE, REFUSED};
 
 const NO_RESPONSE: [ErrorCode; 2] = [ErrorCode::NetworkException, ErrorCode::RequestTimedOut];
-const MOMENT: Duration = Duration::from_nanos(1);
+const EPSILON: Duration = Duration::from_nanos(1);
 
 /// The state of a proposal after a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,9 +41,9 @@ pub fn respond(
     let mut lost: Option<Instant> = None;
     // The clone resends the proposal after all attempts of the real leader have expired.
     replica.isr_answer(&ctx, sent, Err(ErrorCode::NotController), &mut Effects::new());
-    ctx.now.mono += timeout + MOMENT;
+    ctx.now.mono += timeout + EPSILON;
     for _ in 0..4 {
-        let (reply, is_of_request) = draw(sent, &replica, rng);
+        let (reply, is_top_level) = draw(sent, &replica, rng);
         let (error, now) = (reply.error, ctx.now.mono);
         if replica.isr_proposal(&ctx).is_some() {
             lost = lost.filter(|at| now.since(*at) <= timeout);
@@ -60,7 +60,7 @@ pub fn respond(
                 ProposalState::SentAgain
             };
         let (response, out) =
-            (if is_of_request { Err(error) } else { Ok(&reply) }, &mut Effects::new());
+            (if is_top_level { Err(error) } else { Ok(&reply) }, &mut Effects::new());
         replica.isr_answer(&ctx, sent, response, out);
         let members = match expected {
             ProposalState::Over if error.is_ok() => &reply.isr[..],
@@ -77,7 +77,7 @@ pub fn respond(
         } else if NO_RESPONSE.contains(&error) {
             lost = Some(now);
         }
-        ctx.now.mono += rng.pick(&[MOMENT, timeout, timeout]);
+        ctx.now.mono += rng.pick(&[EPSILON, timeout, timeout]);
     }
     Ok(())
 }
@@ -111,13 +111,13 @@ fn proposal_state(
     out: &Effects,
 ) -> Option<ProposalState> {
     let mut replica = replica.clone();
-    let at_once = replica.isr_proposal(&ctx);
+    let immediate = replica.isr_proposal(&ctx);
     ctx.now.mono += PAUSE;
-    let is_over = out.as_slice().iter().any(|it| matches!(it, Effect::Note(Event::Isr { .. })));
-    match (at_once, replica.isr_proposal(&ctx)) {
-        (None, None) if is_over => Some(ProposalState::Over),
+    let is_done = out.as_slice().iter().any(|it| matches!(it, Effect::Note(Event::Isr { .. })));
+    match (immediate, replica.isr_proposal(&ctx)) {
+        (None, None) if is_done => Some(ProposalState::Over),
         (None, None) => Some(ProposalState::AwaitsMetadata),
-        (None, Some(again)) => (again == *sent && !is_over).then_some(ProposalState::SentAgain),
+        (None, Some(again)) => (again == *sent && !is_done).then_some(ProposalState::SentAgain),
         (Some(_), _) => None,
     }
 }

@@ -87,11 +87,11 @@ pub fn judge(
         has_news |= !reply.error.is_ok() || reply.diverging.is_some();
         let Some(replica) = find_replica(broker, &part.topic, part.partition) else { continue };
         let (id, from) = (replica.id(), part.fetch_offset);
-        let is_true = is_position_judged(replica, request, part, reply);
+        let is_valid = is_position_checked(replica, request, part, reply);
         rule!(
             cx,
             TrueAnswer,
-            is_true,
+            is_valid,
             "sent a wrong response to a fetch of {id} from offset {from}: {:?}, diverging at {:?}",
             reply.error,
             reply.diverging
@@ -101,12 +101,12 @@ pub fn judge(
             let may = may_prefer(node, replica, request, broker) && reply.records == Records::EMPTY;
             rule!(cx, TrueAnswer, may, "wrongly named b{node} as the read replica of {id}");
         } else if let Records::Stored(range) = reply.records {
-            let room = part.max_bytes.min(request.max_bytes.saturating_sub(bytes));
+            let budget = part.max_bytes.min(request.max_bytes.saturating_sub(bytes));
             // KIP-74: only the first batch of a response may exceed the limit.
             let is_first =
                 || bytes == 0 && replica.log().read(from, range.to, 0, true) == Some(range);
-            let may =
-                range.to <= fetchable_end(replica, request) && (range.bytes <= room || is_first());
+            let may = range.to <= fetchable_end(replica, request)
+                && (range.bytes <= budget || is_first());
             rule!(
                 cx,
                 TrueAnswer,
@@ -132,8 +132,8 @@ pub fn judge(
         }
     }
     // Several partitions together may have enough bytes, but more than the response can hold.
-    let is_sure = waited.is_none() || request.partitions.len() == 1;
-    let least = if is_sure { request.min_bytes } else { request.min_bytes.min(1) };
+    let is_certain = waited.is_none() || request.partitions.len() == 1;
+    let least = if is_certain { request.min_bytes } else { request.min_bytes.min(1) };
     let is_complete = has_news
         || bytes >= least
         || waited.unwrap_or_default() >= request.max_wait
@@ -163,7 +163,7 @@ pub fn is_left_behind(replica: &Replica, fetch: &FetchRequest, part: &FetchParti
 }
 
 /// Returns whether the response reports an error or a divergence (KIP-595) exactly when it must.
-fn is_position_judged(
+fn is_position_checked(
     replica: &Replica,
     fetch: &FetchRequest,
     part: &FetchPartition,

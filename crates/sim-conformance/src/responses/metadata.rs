@@ -19,8 +19,8 @@ pub fn judge(
     cx: &mut CheckContext<'_>,
 ) {
     let image = broker.image();
-    let is_true = is_cluster(reply.controller, &reply.brokers, false, image);
-    rule!(cx, TrueAnswer, is_true, "listed brokers that differ from the unfenced brokers");
+    let is_valid = is_cluster(reply.controller, &reply.brokers, false, image);
+    rule!(cx, TrueAnswer, is_valid, "listed brokers that differ from the unfenced brokers");
     let all = || image.topics.keys().copied().map(TopicRef::Id).collect();
     let topics: Vec<TopicRef> = request.topics.clone().unwrap_or_else(all);
     rule!(
@@ -41,7 +41,7 @@ pub fn judge(
             TopicRef::Name(_) => ErrorCode::UnknownTopicOrPartition,
         };
         let states = known.map_or(&[][..], |known| &known.partitions[..]);
-        let is_true = reply.topics.iter().any(|reply| {
+        let is_valid = reply.topics.iter().any(|reply| {
             let is_named = match topic {
                 _ if known.is_some() => id == Some(reply.id),
                 TopicRef::Id(id) => *id == reply.id,
@@ -61,7 +61,7 @@ pub fn judge(
         rule!(
             cx,
             TrueAnswer,
-            is_true,
+            is_valid,
             "returned metadata for {topic:?} that differs from its metadata image"
         );
     }

@@ -81,7 +81,7 @@ pub fn min_isr(replica: &Replica) -> usize {
 }
 
 /// Returns the error for a partition of which the broker has no replica.
-fn absence(broker: &Broker, topic: &TopicRef, partition: i32) -> ErrorCode {
+fn missing_error(broker: &Broker, topic: &TopicRef, partition: i32) -> ErrorCode {
     let image = broker.image();
     let known = image.resolve(topic).filter(|topic| image.topics.contains_key(topic));
     match known.map(|topic| image.partition(PartitionId { topic, partition })) {

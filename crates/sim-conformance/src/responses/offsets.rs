@@ -14,7 +14,7 @@ use seedlog::message::offsets::{
 use seedlog::replica::Replica;
 use seedlog::time::Duration;
 
-use super::{absence, fence, find_replica, readable_end};
+use super::{fence, find_replica, missing_error, readable_end};
 use crate::context::CheckContext;
 
 /// Returns the log's largest epoch up to the requested one, and its end offset (KIP-101, KIP-279).
@@ -35,7 +35,7 @@ pub fn epoch_ends(
         let replica = find_replica(broker, &part.topic, part.partition);
         let error = match replica {
             Some(replica) => fence(replica, part.current_leader_epoch),
-            None => Some(absence(broker, &part.topic, part.partition)),
+            None => Some(missing_error(broker, &part.topic, part.partition)),
         };
         let knows = |replica: &&Replica| {
             (LeaderEpoch(0)..=replica.leader_epoch()).contains(&part.leader_epoch)
@@ -44,9 +44,9 @@ pub fn epoch_ends(
             Some(replica) => end_of_epoch(replica, part.leader_epoch),
             None => LogPoint { epoch: LeaderEpoch::NONE, offset: Offset::NONE },
         };
-        let is_true = (reply.error, reply.leader_epoch, reply.end_offset)
+        let is_valid = (reply.error, reply.leader_epoch, reply.end_offset)
             == (error.unwrap_or_default(), end.epoch, end.offset);
-        rule!(cx, TrueAnswer, is_true, "responded to {part:?} with {reply:?}");
+        rule!(cx, TrueAnswer, is_valid, "responded to {part:?} with {reply:?}");
     }
 }
 
@@ -60,7 +60,7 @@ pub fn deletion(
 ) {
     let ([part], [reply]) = (&request.partitions[..], &reply.partitions[..]) else { return };
     let Some(replica) = find_replica(broker, &part.topic, part.partition) else { return };
-    let is_true = match reply.error {
+    let is_valid = match reply.error {
         ErrorCode::None => {
             replica.leads()
                 && (part.before..=replica.log().start_offset()).contains(&reply.low_watermark)
@@ -76,7 +76,7 @@ pub fn deletion(
         ErrorCode::InvalidTopicException => kind_of(broker.image(), replica.id()).is_some(),
         _ => false,
     };
-    rule!(cx, TrueAnswer, is_true, "responded to {part:?} with {reply:?}");
+    rule!(cx, TrueAnswer, is_valid, "responded to {part:?} with {reply:?}");
 }
 
 pub fn listed(
@@ -87,9 +87,9 @@ pub fn listed(
 ) {
     for (part, reply) in request.partitions.iter().zip(&reply.partitions) {
         let replica = find_replica(broker, &part.topic, part.partition);
-        let is_true = replica
+        let is_valid = replica
             .map_or(!reply.error.is_ok(), |it| is_listed(it, part, request.isolation, reply));
-        rule!(cx, TrueAnswer, is_true, "responded to {part:?} with {reply:?}");
+        rule!(cx, TrueAnswer, is_valid, "responded to {part:?} with {reply:?}");
     }
 }
 

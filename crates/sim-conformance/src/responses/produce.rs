@@ -25,7 +25,7 @@ pub fn judge(
 ) {
     // The result for one partition may have been decided long before the result for the last.
     let is_fresh = waited.is_none() || request.partitions.len() == 1;
-    let is_plain = request.transactional_id.is_none();
+    let is_non_txn = request.transactional_id.is_none();
     if !is_fresh {
         return;
     }
@@ -34,7 +34,7 @@ pub fn judge(
         let isr =
             || replica.isr_view().map_or((0, 0), |isr| (isr.committed.len(), isr.maximal.len()));
         let is_valid = || is_valid(part.records.chunks(), replica);
-        let is_true = match reply.error {
+        let is_correct = match reply.error {
             ErrorCode::InvalidRecord | ErrorCode::CorruptMessage => !is_valid(),
             ErrorCode::None if request.acks == Acks::All => {
                 let header =
@@ -44,17 +44,17 @@ pub fn judge(
             }
             ErrorCode::None => replica.leads(),
             ErrorCode::NotLeaderOrFollower => !replica.leads(),
-            ErrorCode::NotEnoughReplicas if is_plain => {
+            ErrorCode::NotEnoughReplicas if is_non_txn => {
                 request.acks == Acks::All && isr().0 < min_isr(replica)
             }
             ErrorCode::NotEnoughReplicasAfterAppend => isr().0 < min_isr(replica),
-            ErrorCode::RequestTimedOut if is_plain => waited >= Some(request.timeout),
+            ErrorCode::RequestTimedOut if is_non_txn => waited >= Some(request.timeout),
             _ => true,
         };
         rule!(
             cx,
             TrueAnswer,
-            is_true,
+            is_correct,
             "responded to a batch for {} with error {:?}, which its state does not justify",
             replica.id(),
             reply.error

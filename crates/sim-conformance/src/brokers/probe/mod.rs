@@ -40,8 +40,8 @@ pub struct ProbeSchedule {
 impl ProbeSchedule {
     pub fn should_run(&mut self, at: StepView<'_>) -> bool {
         self.steps += 1;
-        let is_time = |last| self.steps >= STEPS && at.now().since(last) >= TIME;
-        let should_run = self.last.is_none_or(is_time)
+        let is_due = |last| self.steps >= STEPS && at.now().since(last) >= TIME;
+        let should_run = self.last.is_none_or(is_due)
             || (at.step.effects.iter().any(is_rare) && at.now().as_nanos().is_multiple_of(5));
         if should_run {
             *self = ProbeSchedule { last: Some(at.now()), steps: 0 };

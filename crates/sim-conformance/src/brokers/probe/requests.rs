@@ -58,9 +58,9 @@ impl Probe {
         // A broker that is shutting down sees topic deletions but keeps the replicas.
         let named = |id: PartitionId| Some((&self.broker.image().topics.get(&id.topic)?.name, id));
         let led = self.broker.replicas().filter(|(_, replica)| replica.leads()).map(|(id, _)| id);
-        let meant =
+        let targets =
             led.filter_map(named).filter(|(name, _)| with_internal || !CoordinatorKind::owns(name));
-        meant.take(3).map(|(name, id)| (TopicRef::Name(name.clone()), id.partition)).collect()
+        targets.take(3).map(|(name, id)| (TopicRef::Name(name.clone()), id.partition)).collect()
     }
 
     fn session(&mut self) -> (ProducerId, ProducerEpoch, TransactionVersion) {

@@ -36,12 +36,12 @@ pub struct Verifications {
     /// Whether the checks are suspended. When one step serves several requests for the same
     /// producer, the log state between them is not observable. The checks resume when no
     /// transactional request is waiting.
-    is_blind: bool,
+    is_untracked: bool,
 }
 
 #[derive(Clone)]
 struct Verification {
-    turn: AttemptId,
+    seq: AttemptId,
     request: Arc<Request>,
     txn_write: TxnWrite,
     attempt: Attempt,
@@ -58,8 +58,8 @@ impl Verification {
         (!leader.fenced).then_some(&leader.endpoint)
     }
 
-    fn takes(&mut self, at: StepView<'_>, links: &Links) {
-        self.attempt.hurry(at);
+    fn on_input(&mut self, at: StepView<'_>, links: &Links) {
+        self.attempt.expedite(at);
         let reply = at.step.received().filter(|_| self.attempt.has_response(links));
         if let Some((_, Response::AddPartitionsToTxn(reply))) = reply
             && reply.error.is_ok()
@@ -71,7 +71,7 @@ impl Verification {
         if at.is_woken() && self.until.is_some_and(|until| until <= at.now()) {
             let verdict = Some(ErrorCode::NotEnoughReplicas);
             self.txn_write.parts.iter_mut().for_each(|part| part.verdict = verdict);
-            self.concludes(at);
+            self.complete(at);
         }
         for note in at.step.notes() {
             let Event::LeaderStarted { partition, .. } = note else { continue };
@@ -103,10 +103,10 @@ impl Verification {
             });
         }
         self.txn_write.parts = parts;
-        self.concludes(at);
+        self.complete(at);
     }
 
-    fn concludes(&mut self, at: StepView<'_>) {
+    fn complete(&mut self, at: StepView<'_>) {
         (self.attempt, self.until) = (Attempt::Over, None);
         let Request::Produce(produce) = &*self.request else { return };
         // Drop the partitions that moved off this broker in the meantime.
@@ -117,7 +117,7 @@ impl Verification {
         });
     }
 
-    fn meets(&mut self, marker: &TxnMarker, at: StepView<'_>) {
+    fn on_marker(&mut self, marker: &TxnMarker, at: StepView<'_>) {
         let session = (marker.producer_id, marker.producer_epoch);
         if self.until.is_none() || !self.txn_write.is_ended_by(session) {
             return;
@@ -141,7 +141,7 @@ impl Verification {
         let mut may = true;
         if self.attempt.is_ready(at) {
             match self.coordinator(at) {
-                Some(to) => may = self.attempt.put_off(to, Purpose::Verifications, at, links),
+                Some(to) => may = self.attempt.postpone(to, Purpose::Verifications, at, links),
                 None => (self.attempt, self.until) = (Attempt::again(at), Some(at.now())),
             }
         }
@@ -157,38 +157,39 @@ impl Verification {
 }
 
 impl Verifications {
-    pub fn is_blind(&self) -> bool {
-        self.is_blind
+    pub fn is_untracked(&self) -> bool {
+        self.is_untracked
     }
 
     pub fn step(&mut self, at: StepView<'_>, links: &mut Links, cx: &mut CheckContext<'_>) {
-        if self.is_blind || is_ambiguous(at) {
+        if self.is_untracked || is_ambiguous(at) {
             self.waiting.clear();
-            self.is_blind = at.requests.waiting().any(|(_, it)| {
+            self.is_untracked = at.requests.waiting().any(|(_, it)| {
                 !matches!(**it, Request::WriteTxnMarkers(_)) && !producers(it).is_empty()
             });
             return;
         }
-        self.waiting.iter_mut().for_each(|verification| verification.takes(at, links));
-        for (turn, request) in at.requests.begun(at.step) {
+        self.waiting.iter_mut().for_each(|verification| verification.on_input(at, links));
+        for (seq, request) in at.requests.begun(at.step) {
             if is_mixed(request) {
-                refuses_mixed(turn, at, cx);
+                check_mixed_rejected(seq, at, cx);
             } else {
-                self.begins(turn, request, at);
+                self.begins(seq, request, at);
             }
         }
-        for (turn, sent) in at.requests.responses(at.step) {
-            let Some(write) = self.waiting.iter().find(|it| it.turn == turn) else { continue };
+        for (seq, sent) in at.requests.responses(at.step) {
+            let Some(write) = self.waiting.iter().find(|it| it.seq == seq) else { continue };
             let (reply, parts) = (sent.response, &write.txn_write.parts);
-            let is_true = write.until.is_none() && parts.iter().all(|part| part.is_reported(reply));
+            let is_valid =
+                write.until.is_none() && parts.iter().all(|part| part.is_reported(reply));
             rule!(
                 cx,
                 JustCoordinator,
-                is_true,
+                is_valid,
                 "responded with {reply:?}, but the verification result is {parts:?}"
             );
         }
-        self.waiting.retain(|verification| at.requests.is_waiting(verification.turn));
+        self.waiting.retain(|verification| at.requests.is_waiting(verification.seq));
         at.step.effects.iter().for_each(|effect| self.sends(effect, at, links, cx));
         for verification in &mut self.waiting {
             let may = verification.keeps_up(at, links) && !verification.is_refused();
@@ -202,15 +203,15 @@ impl Verifications {
         }
     }
 
-    fn begins(&mut self, turn: AttemptId, request: &Arc<Request>, at: StepView<'_>) {
+    fn begins(&mut self, seq: AttemptId, request: &Arc<Request>, at: StepView<'_>) {
         if let Request::WriteTxnMarkers(write) = &**request {
             for marker in &write.markers {
-                self.waiting.iter_mut().for_each(|verification| verification.meets(marker, at));
+                self.waiting.iter_mut().for_each(|verification| verification.on_marker(marker, at));
             }
         } else if let Some(txn_write) = TxnWrite::of(request, at.broker) {
             let (request, since) = (Arc::clone(request), at.now());
             let (attempt, until) = (Attempt::Scheduled(since), Some(since + VERIFICATION_TIMEOUT));
-            self.waiting.push(Verification { turn, request, txn_write, attempt, since, until });
+            self.waiting.push(Verification { seq, request, txn_write, attempt, since, until });
         }
     }
 
@@ -225,7 +226,7 @@ impl Verifications {
         let Request::AddPartitionsToTxn(request) = &**request else { return };
         let write = self.waiting.iter_mut().find(|it| {
             it.attempt.is_ready(at)
-                && request.transactions == [it.txn_write.question(at.broker)]
+                && request.transactions == [it.txn_write.expected_entry(at.broker)]
                 && it.coordinator(at) == links.peer(*conn)
         });
         rule!(
@@ -240,10 +241,10 @@ impl Verifications {
     }
 }
 
-fn refuses_mixed(turn: AttemptId, at: StepView<'_>, cx: &mut CheckContext<'_>) {
-    let refuses = at.requests.responses(at.step).any(|(its, sent)| {
+fn check_mixed_rejected(seq: AttemptId, at: StepView<'_>, cx: &mut CheckContext<'_>) {
+    let refuses = at.requests.responses(at.step).any(|(id, sent)| {
         let Response::Produce(reply) = sent.response else { return false };
-        its == turn
+        id == seq
             && reply.partitions.iter().all(|it| it.error == ErrorCode::InvalidProducerIdMapping)
     });
     rule!(cx, JustCoordinator, refuses, "accepted a request with batches of several transactions");

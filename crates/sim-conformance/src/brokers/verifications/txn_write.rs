@@ -123,7 +123,7 @@ impl TxnWrite {
 
     /// Returns the expected AddPartitionsToTxn entry. In transaction version 1, clients add
     /// partitions themselves and the broker only verifies.
-    pub fn question(&self, broker: &Broker) -> AddedTransaction {
+    pub fn expected_entry(&self, broker: &Broker) -> AddedTransaction {
         let mut ids: Vec<PartitionId> = self.parts.iter().map(|part| part.id).collect();
         ids.sort_unstable();
         ids.dedup();

@@ -19,7 +19,7 @@ pub type Counts = BTreeMap<TopicName, usize>;
 pub type Assignments = Vec<(Arc<str>, Bytes)>;
 
 /// A member's subscription and its assigned partitions.
-struct Share<'a> {
+struct Assignee<'a> {
     member: &'a JoinedMember,
     subscription: Subscription,
     given: Partitions,
@@ -43,10 +43,10 @@ pub fn assign(by: AssignmentStrategy, members: &[JoinedMember], counts: &Counts)
         {
             (subscription.owned, subscription.generation) = memory;
         }
-        shares.push(Share { member, subscription, given: Partitions::new() });
+        shares.push(Assignee { member, subscription, given: Partitions::new() });
     }
     // Static members come first, sorted by instance id (KIP-345).
-    shares.sort_by_key(|Share { member, .. }| {
+    shares.sort_by_key(|Assignee { member, .. }| {
         (member.instance.is_none(), Arc::clone(member.instance.as_ref().unwrap_or(&member.member)))
     });
     let each = |(topic, count): (&TopicName, &usize)| {
@@ -61,7 +61,7 @@ pub fn assign(by: AssignmentStrategy, members: &[JoinedMember], counts: &Counts)
             assign_sticky(&mut shares, &all);
         }
     }
-    let assignment = |(index, share): (usize, &Share<'_>)| {
+    let assignment = |(index, share): (usize, &Assignee<'_>)| {
         // KIP-429: a partition that another member may still be reading is assigned in the next
         // rebalance.
         let is_free = |it: &&Partition| {
@@ -82,11 +82,11 @@ pub fn assign(by: AssignmentStrategy, members: &[JoinedMember], counts: &Counts)
 }
 
 /// Returns the indexes of the members that subscribe to a topic.
-fn subscribers(shares: &[Share<'_>], topic: &TopicName) -> Vec<usize> {
+fn subscribers(shares: &[Assignee<'_>], topic: &TopicName) -> Vec<usize> {
     (0..shares.len()).filter(|index| shares[*index].subscription.topics.contains(topic)).collect()
 }
 
-fn assign_range(shares: &mut [Share<'_>], all: &[Partition]) {
+fn assign_range(shares: &mut [Assignee<'_>], all: &[Partition]) {
     for mut left in all.chunk_by(|one, other| one.0 == other.0) {
         let subscribers = subscribers(shares, &left[0].0);
         for (position, subscriber) in subscribers.iter().enumerate() {
@@ -97,7 +97,7 @@ fn assign_range(shares: &mut [Share<'_>], all: &[Partition]) {
     }
 }
 
-fn assign_round_robin(shares: &mut [Share<'_>], all: &[Partition]) {
+fn assign_round_robin(shares: &mut [Assignee<'_>], all: &[Partition]) {
     let mut next = 0;
     for partition in all {
         let subscribers = subscribers(shares, &partition.0);
@@ -111,7 +111,7 @@ fn assign_round_robin(shares: &mut [Share<'_>], all: &[Partition]) {
 
 /// Returns the member that claims a partition with the newest generation, if there is exactly one
 /// (KAFKA-12984).
-fn owner(shares: &[Share<'_>], partition: &Partition) -> Option<usize> {
+fn owner(shares: &[Assignee<'_>], partition: &Partition) -> Option<usize> {
     let claims =
         || shares.iter().enumerate().filter(|(_, it)| it.subscription.owned.contains(partition));
     let newest = claims().map(|(_, it)| it.subscription.generation).max()?;
@@ -121,8 +121,8 @@ fn owner(shares: &[Share<'_>], partition: &Partition) -> Option<usize> {
 
 /// Sticky assignment (KIP-54): a member keeps a partition unless another subscriber has at least
 /// two fewer.
-fn assign_sticky(shares: &mut [Share<'_>], all: &[Partition]) {
-    let least_loaded = |shares: &[Share<'_>], (topic, _): &Partition| {
+fn assign_sticky(shares: &mut [Assignee<'_>], all: &[Partition]) {
+    let least_loaded = |shares: &[Assignee<'_>], (topic, _): &Partition| {
         subscribers(shares, topic).into_iter().min_by_key(|it| shares[*it].given.len())
     };
     let mut free = Vec::new();
@@ -137,7 +137,7 @@ fn assign_sticky(shares: &mut [Share<'_>], all: &[Partition]) {
             shares[subscriber].given.insert(partition.clone());
         }
     }
-    let unfair = |shares: &[Share<'_>]| {
+    let imbalance = |shares: &[Assignee<'_>]| {
         let mut by_load: Vec<_> = shares.iter().map(|it| &it.given).enumerate().collect();
         by_load.sort_by_key(|(_, given)| Reverse(given.len()));
         by_load.into_iter().find_map(|(from, given)| {
@@ -147,7 +147,7 @@ fn assign_sticky(shares: &mut [Share<'_>], all: &[Partition]) {
             })
         })
     };
-    while let Some((from, to, partition)) = unfair(shares) {
+    while let Some((from, to, partition)) = imbalance(shares) {
         shares[from].given.remove(&partition);
         shares[to].given.insert(partition);
     }

@@ -17,7 +17,7 @@ use super::embedded::{Assignment, Subscription};
 use super::member::{Member, MemberStage};
 use super::ownership::Partitions;
 use super::view::View;
-use crate::clients::context::{Bound, ClientContext, Retry, is_passing};
+use crate::clients::context::{Bound, ClientContext, Retry, is_transient};
 use crate::clients::links::InFlight;
 
 /// The member state that is specific to the classic protocol.
@@ -60,12 +60,12 @@ impl Member {
         self.round.group_topics.iter().filter_map(count).collect()
     }
 
-    pub(super) fn goes_round(&mut self, view: &View) {
+    pub(super) fn advance_rebalance(&mut self, view: &View) {
         if let (MemberStage::Reconciling(target), true) = (&self.stage, self.ownership.is_settled())
         {
             self.round.memory = Some((target.clone(), self.generation));
             self.round.holds_since = Some(self.generation);
-            self.takes(target.clone());
+            self.set_owned(target.clone());
             self.stage = MemberStage::Stable;
         }
         if self.stage == MemberStage::Stable {
@@ -124,14 +124,14 @@ impl Member {
     pub(super) fn on_classic_request(
         &mut self,
         flight: &InFlight,
-        turn: &mut ClientContext<'_, '_>,
+        ctx: &mut ClientContext<'_, '_>,
     ) -> bool {
         let identity = self.named();
         let (names, generation) =
             ((&identity.group, &identity.member, &identity.instance), identity.generation);
         match &*flight.request {
             Request::JoinGroup(it) => {
-                self.round.retry.tries("JoinGroup", turn);
+                self.round.retry.tries("JoinGroup", ctx);
                 let may_join = self.stage == MemberStage::Out && self.ownership.is_settled();
                 (self.stage, self.heartbeat_in_flight) =
                     (MemberStage::Joining(flight.correlation), None);
@@ -149,8 +149,8 @@ impl Member {
                     && assigned.is_none_or(|assigned| assigned == it.assignments)
             }
             Request::Heartbeat(it) => {
-                self.heartbeats.tries("a heartbeat", turn);
-                let deadline = turn.now + turn.settings.consumer.heartbeat_interval;
+                self.heartbeats.tries("a heartbeat", ctx);
+                let deadline = ctx.now + ctx.settings.consumer.heartbeat_interval;
                 self.heartbeats =
                     Retry { failures: self.heartbeats.failures, ..Retry::at(deadline) };
                 self.heartbeat_in_flight.replace(flight.correlation).is_none()
@@ -172,11 +172,11 @@ impl Member {
     }
 
     /// Processes the result of a request. Returns `true` if it confirms the member's partitions.
-    pub(super) fn has_heard(
+    pub(super) fn on_result(
         &mut self,
         reply: Reply<'_>,
         view: &View,
-        turn: &ClientContext<'_, '_>,
+        ctx: &ClientContext<'_, '_>,
     ) -> bool {
         let Reply { of, response, error } = reply;
         if self
@@ -187,8 +187,8 @@ impl Member {
             if error.is_ok() || error == ErrorCode::RebalanceInProgress {
                 self.heartbeats.failures = 0;
                 self.round.must_rejoin |= !error.is_ok() && self.is_member();
-            } else if is_passing(error) {
-                self.heartbeats.failed(turn);
+            } else if is_transient(error) {
+                self.heartbeats.failed(ctx);
             } else {
                 self.loses_membership(error);
             }
@@ -201,15 +201,15 @@ impl Member {
             (Some(Response::JoinGroup(it)), ErrorCode::MemberIdRequired) => {
                 (self.stage, self.id) = (MemberStage::Out, Arc::clone(&it.member));
             }
-            (Some(Response::JoinGroup(it)), ErrorCode::None) => self.has_joined(it, view, turn),
+            (Some(Response::JoinGroup(it)), ErrorCode::None) => self.has_joined(it, view, ctx),
             (Some(Response::SyncGroup(it)), ErrorCode::None) => {
                 self.has_synced(it);
                 return true;
             }
             (_refused, _) => {
                 (self.stage, self.heartbeat_in_flight) = (MemberStage::Out, None);
-                self.round.retry.failed(turn);
-                if is_passing(error) {
+                self.round.retry.failed(ctx);
+                if is_transient(error) {
                     self.round.claimed_until = self.round.holds_since;
                 } else if error != ErrorCode::RebalanceInProgress {
                     self.loses_membership(error);
@@ -223,7 +223,7 @@ impl Member {
         &mut self,
         response: &JoinGroupResponse,
         view: &View,
-        turn: &ClientContext<'_, '_>,
+        ctx: &ClientContext<'_, '_>,
     ) {
         if response.protocol.as_deref() != Some(self.assignor()) {
             return self.loses_membership(ErrorCode::InconsistentGroupProtocol);
@@ -231,16 +231,16 @@ impl Member {
         self.id = Arc::clone(&response.member);
         // KIP-345: the leader may have reassigned the partitions in a rebalance that this member
         // missed.
-        let has_leapt =
+        let missed_rebalance =
             response.generation > self.round.claimed_until.unwrap_or(-1).saturating_add(1);
         let claims = self.named().instance.is_some() && !self.ownership.owned.is_empty();
-        if has_leapt && claims && !response.leader.is_empty() {
+        if missed_rebalance && claims && !response.leader.is_empty() {
             return self.loses_membership(ErrorCode::IllegalGeneration);
         }
         (self.generation, self.round.claimed_until) =
             (response.generation, Some(response.generation));
-        self.heartbeats = Retry::at(turn.now + turn.settings.consumer.heartbeat_interval);
-        self.round.retry = Retry::at(turn.now);
+        self.heartbeats = Retry::at(ctx.now + ctx.settings.consumer.heartbeat_interval);
+        self.round.retry = Retry::at(ctx.now);
         let leads = response.leader == response.member;
         let members = response.members.iter().filter(|_| leads);
         let subscriptions = members.filter_map(|it| Subscription::read(&it.subscription));

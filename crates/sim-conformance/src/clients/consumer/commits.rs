@@ -48,7 +48,7 @@ impl Consumer {
         for it in all.iter_mut().filter(|it| it.leader_epoch == LeaderEpoch::NONE) {
             let partition = (it.topic.clone(), it.partition);
             let present = self.readings.get(&partition).and_then(|reading| reading.at());
-            it.leader_epoch = match (self.handed.get(&partition), present) {
+            it.leader_epoch = match (self.delivered.get(&partition), present) {
                 (Some((_, epoch, end)), _) if it.offset <= *end => *epoch,
                 (_, Some(at)) if it.offset <= at.offset => at.epoch,
                 _ => LeaderEpoch::NONE,
@@ -85,7 +85,7 @@ impl Consumer {
         }
     }
 
-    pub(super) fn gives_commits_up(&mut self, now: Instant) {
+    pub(super) fn expire_commits(&mut self, now: Instant) {
         while let Some(first) = self.commits.front().filter(|it| it.sent_by.is_none()) {
             if first.until <= now {
                 self.ends_commit(ErrorCode::RequestTimedOut);
@@ -138,13 +138,13 @@ impl Consumer {
         &mut self,
         node: NodeId,
         reply: Reply<'_>,
-        turn: &ClientContext<'_, '_>,
+        ctx: &ClientContext<'_, '_>,
     ) {
         let Some(first) = self.commits.front_mut() else { return };
         let by = first.sent_by.take();
         let Some(Response::OffsetCommit(response)) = reply.response else {
             first.is_in_doubt = true;
-            return first.retry.failed(turn);
+            return first.retry.failed(ctx);
         };
         first.positions.retain(|it| {
             let accepted = (TopicRef::Name(it.topic.clone()), it.partition, ErrorCode::None);
@@ -158,14 +158,14 @@ impl Consumer {
             self.ends_commit(ErrorCode::None);
         } else if passes(error) {
             use ErrorCode::{CoordinatorLoadInProgress, UnknownTopicOrPartition};
-            first.retry.failed(turn);
+            first.retry.failed(ctx);
             if !matches!(error, CoordinatorLoadInProgress | UnknownTopicOrPartition) {
                 first.is_in_doubt = true;
-                self.coordinator.is_denied(node, turn.now);
+                self.coordinator.is_denied(node, ctx.now);
             }
         } else if error == ErrorCode::StaleMemberEpoch && identity.is_some() && identity != by {
             // KIP-848: the consumer retries with its newer member epoch.
-            first.retry.shorten_to(turn.now);
+            first.retry.shorten_to(ctx.now);
         } else {
             if self.member.is_classic() && identity == by {
                 self.member.commit_refused(error);
@@ -174,14 +174,14 @@ impl Consumer {
         }
     }
 
-    pub(super) fn owes_commits(&self, turn: &mut ClientContext<'_, '_>) {
+    pub(super) fn check_commit_progress(&self, ctx: &mut ClientContext<'_, '_>) {
         let has_timer = self.is_automatic() && self.config.auto_commit_in_background;
         match self.commits.front() {
             Some(first) if first.sent_by.is_none() => {
-                turn.must_wake_by(first.until, "time out a commit")
+                ctx.must_wake_by(first.until, "time out a commit")
             }
             None if has_timer && !self.readings.is_empty() && self.leaving.is_none() => {
-                turn.must_wake_by(self.auto_at, "commit");
+                ctx.must_wake_by(self.auto_at, "commit");
             }
             Some(_) | None => {}
         }

@@ -15,7 +15,7 @@ use super::Reply;
 use super::member::{Member, MemberStage};
 use super::ownership::Partitions;
 use super::view::View;
-use crate::clients::context::{Bound, ClientContext, Retry, is_passing};
+use crate::clients::context::{Bound, ClientContext, Retry, is_transient};
 use crate::clients::links::InFlight;
 
 /// The member state that is specific to KIP-848.
@@ -28,7 +28,7 @@ pub struct Reports {
     sent: Option<Report>,
     acknowledged: Option<Report>,
     /// The number of heartbeats since the last one with all fields.
-    brief: u32,
+    partial_heartbeats: u32,
     /// The partitions listed in the in-flight heartbeat, if it requests the full assignment.
     checked: Option<TopicPartitions>,
     /// Whether the member has since found another coordinator, and so may have discarded the
@@ -43,7 +43,7 @@ struct Report {
     owned: Partitions,
     /// Partitions that are assigned but not owned yet. The member lists these too, or the
     /// coordinator would reassign them.
-    untaken: Vec<(TopicId, i32)>,
+    unowned: Vec<(TopicId, i32)>,
 }
 
 impl Member {
@@ -76,11 +76,11 @@ impl Member {
         if self.ownership.is_settled() && (is_whole || named != self.ownership.owned) {
             self.reports.target.take_if(|_| is_whole);
             self.reports.ids = ids;
-            self.takes(named);
+            self.set_owned(named);
         }
     }
 
-    fn untaken(&self) -> Vec<(TopicId, i32)> {
+    fn unowned(&self) -> Vec<(TopicId, i32)> {
         let is_held = |(id, at): &(TopicId, i32)| {
             self.held_name(*id).is_some_and(|it| self.ownership.owned.contains(&(it.clone(), *at)))
         };
@@ -97,7 +97,7 @@ impl Member {
         let has_news = self.reports.acknowledged.as_ref().is_some_and(|it| {
             it.owned != self.ownership.owned
                 || it.topics != self.topics
-                || it.untaken != self.untaken()
+                || it.unowned != self.unowned()
         });
         let deadline = if has_news && is_known { Instant::ZERO } else { bound.of(self.heartbeats) };
         ((joins || self.stage == MemberStage::Stable) && self.heartbeat_in_flight.is_none())
@@ -108,16 +108,16 @@ impl Member {
     pub(super) fn on_heartbeat_request(&mut self, flight: &InFlight, is_confirmed: bool) -> bool {
         let Request::ConsumerGroupHeartbeat(heartbeat) = &*flight.request else { return false };
         let (topics, owned) = (self.topics.clone(), self.ownership.owned.clone());
-        let report = Report { epoch: self.generation, topics, owned, untaken: self.untaken() };
+        let report = Report { epoch: self.generation, topics, owned, unowned: self.unowned() };
         let has_all = heartbeat.rebalance_timeout.is_some();
-        let checks =
-            self.reports.brief >= MAX_INCREMENTAL_HEARTBEATS && self.reports.target.is_none();
+        let checks = self.reports.partial_heartbeats >= MAX_INCREMENTAL_HEARTBEATS
+            && self.reports.target.is_none();
         let remembers = is_confirmed && !checks && !(self.reports.has_new_coordinator && has_all);
         let known = self.reports.acknowledged.as_ref().filter(|_| remembers);
         // The epoch may have changed because of a delayed heartbeat with an earlier subscription.
         let may_be_undone = |it: &Report| self.subscriptions > 1 && it.epoch != report.epoch;
         let topics = known.is_none_or(|it| it.topics != report.topics || may_be_undone(it));
-        let owned = known.is_none_or(|it| it.owned != report.owned || it.untaken != report.untaken);
+        let owned = known.is_none_or(|it| it.owned != report.owned || it.unowned != report.unowned);
         let is_right = has_all == known.is_none()
             && heartbeat.assignor.is_some() == has_all
             && heartbeat.subscribed_topics == topics.then(|| self.topics.iter().cloned().collect())
@@ -126,7 +126,8 @@ impl Member {
             && (self.id.is_empty() || heartbeat.member == self.id);
         (self.id, self.heartbeat_in_flight) =
             (Arc::clone(&heartbeat.member), Some(flight.correlation));
-        self.reports.brief = if has_all { 0 } else { self.reports.brief + 1 };
+        self.reports.partial_heartbeats =
+            if has_all { 0 } else { self.reports.partial_heartbeats + 1 };
         self.reports.checked = checks.then(|| self.by_id(&report));
         self.reports.sent = Some(report);
         is_right
@@ -136,14 +137,14 @@ impl Member {
         let ids = &self.reports.ids;
         let owned = report.owned.iter().filter_map(|(name, at)| Some((*ids.get(name)?, *at)));
         let mut topics: BTreeMap<TopicId, BTreeSet<i32>> = BTreeMap::new();
-        for (id, at) in owned.chain(report.untaken.iter().copied()) {
+        for (id, at) in owned.chain(report.unowned.iter().copied()) {
             topics.entry(id).or_default().insert(at);
         }
         topics.into_iter().map(|(id, all)| (id, all.into_iter().collect())).collect()
     }
 
     /// Processes the result of a heartbeat. Returns `true` if it confirms the member's partitions.
-    pub(super) fn report_ended(&mut self, reply: Reply<'_>, turn: &ClientContext<'_, '_>) -> bool {
+    pub(super) fn report_ended(&mut self, reply: Reply<'_>, ctx: &ClientContext<'_, '_>) -> bool {
         let Reply { of, response, error } = reply;
         if self
             .heartbeat_in_flight
@@ -157,20 +158,20 @@ impl Member {
         if let (Some(Response::ConsumerGroupHeartbeat(it)), true) = (response, error.is_ok()) {
             self.stage = MemberStage::Stable;
             self.heartbeats =
-                Retry::at(turn.now + it.heartbeat_interval.max(Duration::from_millis(1)));
+                Retry::at(ctx.now + it.heartbeat_interval.max(Duration::from_millis(1)));
             if it.assignment.is_some() && it.assignment != self.reports.checked {
                 self.reports.target.clone_from(&it.assignment);
             }
             if std::mem::replace(&mut self.generation, it.member_epoch) != it.member_epoch {
-                self.ownership.news = Some(self.named());
+                self.ownership.unreported = Some(self.named());
             }
-        } else if is_passing(error) {
-            self.heartbeats.failed(turn);
+        } else if is_transient(error) {
+            self.heartbeats.failed(ctx);
         } else {
             let rejoins =
                 matches!(error, ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch);
             self.stage = if rejoins { MemberStage::Out } else { MemberStage::Failed(error) };
-            (self.generation, self.heartbeats) = (0, Retry::at(turn.now));
+            (self.generation, self.heartbeats) = (0, Retry::at(ctx.now));
             self.reports = Reports::default();
             self.ownership.loses();
         }

@@ -14,7 +14,7 @@ use seedlog::time::{Instant, Timestamp};
 use seedlog_sim_check::codecs::CODECS;
 
 use super::view::View;
-use crate::clients::context::{ClientContext, Retry, is_outdated, is_passing};
+use crate::clients::context::{ClientContext, Retry, is_outdated, is_transient};
 
 #[derive(Clone)]
 pub struct FetchState {
@@ -135,11 +135,11 @@ impl FetchState {
         Ok(())
     }
 
-    pub fn is_refused(&mut self, error: ErrorCode, view: &mut View, turn: &ClientContext<'_, '_>) {
+    pub fn is_refused(&mut self, error: ErrorCode, view: &mut View, ctx: &ClientContext<'_, '_>) {
         view.is_fresh &= !is_outdated(error);
         self.read_replica = None;
-        if is_passing(error) {
-            self.retry.failed(turn)
+        if is_transient(error) {
+            self.retry.failed(ctx)
         } else {
             self.position = FetchPosition::Failed(error)
         }
@@ -158,7 +158,7 @@ impl FetchState {
     /// truncated.
     pub fn fills(&mut self, mut next: Offset, fetched: &FetchedPartition, config: &ConsumerConfig) {
         let hides_aborted = config.isolation_level == IsolationLevel::ReadCommitted;
-        let mut coming: Vec<_> = fetched.aborted.iter().filter(|_| hides_aborted).collect();
+        let mut upcoming: Vec<_> = fetched.aborted.iter().filter(|_| hides_aborted).collect();
         let (mut aborting, mut has_batches, before) = (BTreeSet::new(), false, self.position);
         for batch in fetched.records.chunks().iter().flat_map(record::batches) {
             let checked = batch.and_then(|(header, bytes)| {
@@ -172,7 +172,7 @@ impl FetchState {
                 Err(error) => return self.fetched.push_back(Buffered::Damaged(error.code())),
             };
             // KIP-98: an aborted transaction extends from its first offset to its marker.
-            let begun = coming.extract_if(.., |it| it.first_offset <= header.last_offset());
+            let begun = upcoming.extract_if(.., |it| it.first_offset <= header.last_offset());
             aborting.extend(begun.map(|it| it.producer_id));
             if let Some(Control::Abort { .. }) = Control::read(&bytes) {
                 aborting.remove(&header.producer_id);
@@ -193,8 +193,10 @@ impl FetchState {
     }
 
     fn opens(&mut self, next: Offset, header: &BatchHeader, bytes: &Bytes) {
-        let is_packed = header.compression() != Compression::None && record::verify(bytes).is_ok();
-        let unpacked = is_packed.then(|| record::open_batch(bytes, Some(CODECS)).ok()).flatten();
+        let is_compressed =
+            header.compression() != Compression::None && record::verify(bytes).is_ok();
+        let unpacked =
+            is_compressed.then(|| record::open_batch(bytes, Some(CODECS)).ok()).flatten();
         let mut records = match record::records(unpacked.as_ref().unwrap_or(bytes)) {
             Ok(records) => records,
             Err(error) => return self.fetched.push_back(Buffered::Sealed(error.code())),
@@ -218,7 +220,7 @@ impl FetchState {
     }
 
     /// Returns the next record for the application.
-    pub fn hands_over(&mut self) -> Option<Record> {
+    pub fn next_record(&mut self) -> Option<Record> {
         loop {
             match self.fetched.pop_front()? {
                 Buffered::Open(record, after, epoch) => {

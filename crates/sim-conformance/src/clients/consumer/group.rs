@@ -75,7 +75,7 @@ impl Consumer {
         self.leaving = Some(Leaving { call, until, closes, has_left: false });
     }
 
-    pub(super) fn goes_on_in_group(&mut self, now: Instant) {
+    pub(super) fn advance_group(&mut self, now: Instant) {
         if let Some(leaving) = &mut self.leaving {
             if !leaving.has_left && (self.commits.is_empty() || leaving.until <= now) {
                 (leaving.has_left, self.leave_request) = (true, self.member.unsubscribes());
@@ -89,10 +89,10 @@ impl Consumer {
                 self.outcomes.push_back((leaving.call, Outcome::Done));
             }
         } else if self.member.is_subscribed() {
-            self.leave_request = self.member.goes_on(&self.view, now).or(self.leave_request.take());
+            self.leave_request = self.member.advance(&self.view, now).or(self.leave_request.take());
             if self.may_release() {
                 self.member.ownership.releases();
-                self.member.goes_on(&self.view, now);
+                self.member.advance(&self.view, now);
             }
             if !self.readings.keys().eq(&self.member.ownership.owned) {
                 self.reads(self.member.ownership.owned.clone());
@@ -103,7 +103,7 @@ impl Consumer {
     /// Returns whether revoked partitions can be released. They are kept until their last commit
     /// completes.
     fn may_release(&self) -> bool {
-        self.member.ownership.is_given_up() && self.commits.is_empty() && self.leaving.is_none()
+        self.member.ownership.is_released() && self.commits.is_empty() && self.leaving.is_none()
     }
 
     fn is_unconfirmed(&self) -> bool {
@@ -121,7 +121,7 @@ impl Consumer {
     }
 
     pub(super) fn seeks_coordinator(&mut self, links: &Links, now: Instant) {
-        self.view.looks(links, now);
+        self.view.expire(links, now);
         self.view.is_fresh &= !self.member.lacks_topic(&self.view);
         let coordinator = &mut self.coordinator;
         coordinator.is_reached &= coordinator.line.is_some_and(|(conn, node)| {
@@ -131,13 +131,14 @@ impl Consumer {
         });
         coordinator.may_have_failed |= coordinator.found.is_some() && !coordinator.is_reached;
         let is_reached = coordinator.is_reached;
-        self.view.is_doubted |= !is_reached && has_passed(self.next_deadline(Bound::Earliest), now);
+        self.view.may_be_stale |=
+            !is_reached && has_passed(self.next_deadline(Bound::Earliest), now);
         self.member.reports.has_new_coordinator |= self.is_unconfirmed();
         // The member requests the confirmation immediately, unless its last heartbeat failed or the
         // next rebalance will provide one.
         let awaits_round = self.member.is_classic() && self.member.round.must_rejoin;
-        let hurries = self.member.heartbeats.failures == 0 && !awaits_round;
-        if self.is_unconfirmed() && self.member.is_member() && hurries {
+        let is_urgent = self.member.heartbeats.failures == 0 && !awaits_round;
+        if self.is_unconfirmed() && self.member.is_member() && is_urgent {
             if is_reached && has_passed(self.offsets_deadline(Bound::Latest), now) {
                 self.member.heartbeats.shorten_to(now);
             } else if has_passed(self.offsets_deadline(Bound::Earliest), now) {
@@ -165,25 +166,25 @@ impl Consumer {
     pub(super) fn on_coordinator_request(
         &mut self,
         flight: &InFlight,
-        turn: &mut ClientContext<'_, '_>,
+        ctx: &mut ClientContext<'_, '_>,
     ) {
-        let (request, node, now) = (&*flight.request, flight.node, turn.now);
+        let (request, node, now) = (&*flight.request, flight.node, ctx.now);
         let (name, early) = (request.api().name(), Bound::Earliest);
         if let Request::FindCoordinator(_) = request {
             let is_needed = has_passed(self.next_deadline(early), now);
             let coordinator = &mut self.coordinator;
             must!(
-                turn,
+                ctx,
                 is_needed && !coordinator.is_reached && !coordinator.is_in_flight,
                 "sent an unnecessary {name}"
             );
-            coordinator.lookups.tries(name, turn);
+            coordinator.lookups.tries(name, ctx);
             (coordinator.found, coordinator.is_in_flight) = (None, true);
             return;
         }
         let coordinator = &mut self.coordinator;
         must!(
-            turn,
+            ctx,
             coordinator.found == Some(node),
             "sent {name} to b{node}, which is not the coordinator that it looked up"
         );
@@ -192,49 +193,49 @@ impl Consumer {
         let is_right = if let Request::OffsetCommit(it) = request {
             has_passed(self.commit_deadline(early), now) && self.sends_commit(it)
         } else if let Request::OffsetFetch(it) = request {
-            !self.awaits_confirmation() && self.looks_for(flight, it, now)
+            !self.awaits_confirmation() && self.on_offset_fetch(flight, it, now)
         } else if let Some(leave_request) = leave_request(request) {
             self.leave_request.take() == Some(leave_request)
         } else if !has_passed(self.member_deadline(early), now) {
             false
         } else if self.member.is_classic() {
-            self.member.on_classic_request(flight, turn)
+            self.member.on_classic_request(flight, ctx)
         } else {
             self.member.on_heartbeat_request(flight, self.coordinator.confirmed == Some(node))
         };
-        must!(turn, is_right, "sent an unexpected request: {request:?}");
+        must!(ctx, is_right, "sent an unexpected request: {request:?}");
     }
 
     pub(super) fn coordinator_ended(
         &mut self,
         to: &InFlight,
         reply: Reply<'_>,
-        turn: &ClientContext<'_, '_>,
+        ctx: &ClientContext<'_, '_>,
     ) {
         let (request, node) = (&*to.request, to.node);
         if let Request::FindCoordinator(_) = request {
-            return self.finds(reply, turn);
+            return self.finds(reply, ctx);
         } else if let Request::OffsetCommit(_) = request {
-            return self.commit_ended(node, reply, turn);
+            return self.commit_ended(node, reply, ctx);
         } else if is_elsewhere(reply.error) {
-            self.coordinator.is_denied(node, turn.now);
+            self.coordinator.is_denied(node, ctx.now);
         }
         if let Request::OffsetFetch(_) = request {
-            self.offsets_ended(reply, turn);
+            self.offsets_ended(reply, ctx);
         } else if leave_request(request).is_some() {
             if let Some(leaving) = self.leaving.as_mut().filter(|it| it.has_left) {
-                leaving.until = turn.now;
+                leaving.until = ctx.now;
             }
         } else {
             let confirms = match self.member.is_classic() {
-                true => self.member.has_heard(reply, &self.view, turn),
-                false => self.member.report_ended(reply, turn),
+                true => self.member.on_result(reply, &self.view, ctx),
+                false => self.member.report_ended(reply, ctx),
             };
             self.coordinator.confirmed = confirms.then_some(node).or(self.coordinator.confirmed);
         }
     }
 
-    fn finds(&mut self, Reply { response, error, .. }: Reply<'_>, turn: &ClientContext<'_, '_>) {
+    fn finds(&mut self, Reply { response, error, .. }: Reply<'_>, ctx: &ClientContext<'_, '_>) {
         let coordinator = &mut self.coordinator;
         coordinator.is_in_flight = false;
         if let (Some(Response::FindCoordinator(response)), true) = (response, error.is_ok())
@@ -247,28 +248,28 @@ impl Consumer {
             }
             return;
         }
-        coordinator.lookups.failed(turn);
+        coordinator.lookups.failed(ctx);
         if !error.is_ok() && !passes(error) {
             self.fails_lookups(Instant::FAR, error);
-            self.complete_poll(Outcome::Failed(error), turn.now);
+            self.complete_poll(Outcome::Failed(error), ctx.now);
         }
     }
 
-    pub(super) fn owes_group(&self, turn: &mut ClientContext<'_, '_>) {
-        let (coordinator, late, now) = (&self.coordinator, Bound::Latest, turn.now);
-        self.owes_commits(turn);
-        self.lookups.iter().for_each(|it| turn.must_wake_by(it.until, "time out an offset lookup"));
+    pub(super) fn check_group_progress(&self, ctx: &mut ClientContext<'_, '_>) {
+        let (coordinator, late, now) = (&self.coordinator, Bound::Latest, ctx.now);
+        self.check_commit_progress(ctx);
+        self.lookups.iter().for_each(|it| ctx.must_wake_by(it.until, "time out an offset lookup"));
         match (self.leaving, self.member.poll_by) {
-            (Some(leaving), _) => turn.must_wake_by(leaving.until, "time out leaving its group"),
-            (None, Some(at)) => turn.must_wake_by(at, "leave its group after max.poll.interval.ms"),
+            (Some(leaving), _) => ctx.must_wake_by(leaving.until, "time out leaving its group"),
+            (None, Some(at)) => ctx.must_wake_by(at, "leave its group after max.poll.interval.ms"),
             (None, None) => {}
         }
         if self.may_release() {
-            turn.must_wake_by(now, "release revoked partitions");
+            ctx.must_wake_by(now, "release revoked partitions");
         }
         if coordinator.is_reached {
             // A heartbeat that is due at the same time as a SyncGroup is sent in a later step.
-            let has_synced = turn.step.sent().any(|it| matches!(it, Request::SyncGroup(_)));
+            let has_synced = ctx.step.sent().any(|it| matches!(it, Request::SyncGroup(_)));
             let may_send = !self.awaits_confirmation();
             let all = [
                 self.commit_deadline(late),
@@ -278,20 +279,20 @@ impl Consumer {
             ];
             all.into_iter()
                 .flatten()
-                .for_each(|at| turn.sends_by(at, "send a request to its coordinator"));
+                .for_each(|at| ctx.sends_by(at, "send a request to its coordinator"));
         } else if let (None, false, Some(_)) =
             (coordinator.found, coordinator.is_in_flight, self.view.line)
             && let Some(deadline) = self.next_deadline(late)
         {
-            let longest = coordinator.lookups.earliest + turn.settings.longest_backoff();
+            let longest = coordinator.lookups.earliest + ctx.settings.longest_backoff();
             let pause =
                 if coordinator.may_have_failed { longest } else { coordinator.lookups.latest };
-            turn.sends_by(deadline.max(pause), "look up its coordinator");
+            ctx.sends_by(deadline.max(pause), "look up its coordinator");
         }
     }
 }
 
-pub fn is_of_membership(request: &Request) -> bool {
+pub fn is_membership_request(request: &Request) -> bool {
     let all = [Api::JoinGroup, Api::SyncGroup, Api::Heartbeat, Api::ConsumerGroupHeartbeat];
     all.contains(&request.api()) && leave_request(request).is_none()
 }

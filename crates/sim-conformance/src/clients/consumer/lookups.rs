@@ -68,7 +68,7 @@ impl Consumer {
 
     /// Records an OffsetFetch, and returns whether new partitions or a call were waiting for
     /// exactly this request.
-    pub(super) fn looks_for(
+    pub(super) fn on_offset_fetch(
         &mut self,
         by: &InFlight,
         it: &OffsetFetchRequest,
@@ -97,7 +97,7 @@ impl Consumer {
         lookup.map(|it| it.in_flight = Some(correlation)).is_some()
     }
 
-    pub(super) fn offsets_ended(&mut self, reply: Reply<'_>, turn: &ClientContext<'_, '_>) {
+    pub(super) fn offsets_ended(&mut self, reply: Reply<'_>, ctx: &ClientContext<'_, '_>) {
         let Reply { of, response, error } = reply;
         let offsets = match (response, error) {
             (Some(Response::OffsetFetch(response)), ErrorCode::None) => {
@@ -105,7 +105,7 @@ impl Consumer {
             }
             (_refused, error) => Err(error),
         };
-        self.starts(of, offsets, turn);
+        self.starts(of, offsets, ctx);
         let Some(index) = self.lookups.iter().position(|it| it.in_flight == Some(of)) else {
             return;
         };
@@ -120,20 +120,20 @@ impl Consumer {
         let outcome = match lookup.partitions.iter().map(position).collect::<Result<Vec<_>, _>>() {
             Ok(positions) => {
                 for it in &positions {
-                    self.view.hears(&(it.topic.clone(), it.partition), it.leader_epoch);
+                    self.view.observe_epoch(&(it.topic.clone(), it.partition), it.leader_epoch);
                 }
                 Outcome::Committed(positions.into())
             }
             Err(error) if passes(error) => {
                 lookup.in_flight = None;
-                return lookup.retry.failed(turn);
+                return lookup.retry.failed(ctx);
             }
             Err(error) => Outcome::Failed(error),
         };
         self.outcomes.push_back((self.lookups.remove(index).call, outcome));
     }
 
-    fn starts(&mut self, of: CorrelationId, offsets: Offsets<'_>, turn: &ClientContext<'_, '_>) {
+    fn starts(&mut self, of: CorrelationId, offsets: Offsets<'_>, ctx: &ClientContext<'_, '_>) {
         use ErrorCode as E;
         let is_open =
             offsets.is_ok_and(|all| all.iter().any(|it| it.error == E::UnstableOffsetCommit));
@@ -143,7 +143,7 @@ impl Consumer {
             let fetched = offsets.map(|all| all.get(sent.index).filter(|it| is_for(it, partition)));
             match fetched.and_then(given) {
                 Ok(found) => {
-                    self.view.hears(partition, found.leader_epoch);
+                    self.view.observe_epoch(partition, found.leader_epoch);
                     reading.moves(match found.offset == Offset::NONE {
                         true => FetchPosition::reset(&self.config),
                         false => {
@@ -157,8 +157,8 @@ impl Consumer {
                     | E::UnknownMemberId
                     | E::IllegalGeneration
                     | E::FencedInstanceId,
-                ) => reading.retry.failed(turn),
-                Err(error) => reading.is_refused(error, &mut self.view, turn),
+                ) => reading.retry.failed(ctx),
+                Err(error) => reading.is_refused(error, &mut self.view, ctx),
             }
         }
     }

@@ -138,14 +138,14 @@ impl Member {
     }
 
     /// Records that a poll has returned.
-    pub fn lets_work(&mut self, now: Instant) {
+    pub fn on_poll_return(&mut self, now: Instant) {
         let config = &self.config;
         self.poll_by = self.is_subscribed().then(|| now + config.max_poll_interval);
         self.silent = (!config.heartbeat_while_working).then_some(now);
     }
 
     /// Makes the transitions that need no response.
-    pub fn goes_on(&mut self, view: &View, now: Instant) -> Option<LeaveRequest> {
+    pub fn advance(&mut self, view: &View, now: Instant) -> Option<LeaveRequest> {
         if self.poll_by.is_some_and(|at| at <= now) {
             let leave_request = self.leave_request();
             self.begins(MemberStage::Inactive);
@@ -153,7 +153,7 @@ impl Member {
             return leave_request;
         }
         if self.is_classic() {
-            self.goes_round(view)
+            self.advance_rebalance(view)
         } else {
             self.reconciles(view)
         }
@@ -197,7 +197,7 @@ impl Member {
     }
 
     /// Sets the owned partitions to exactly `partitions`.
-    pub fn takes(&mut self, partitions: Partitions) {
-        (self.ownership.owned, self.ownership.news) = (partitions, Some(self.named()));
+    pub fn set_owned(&mut self, partitions: Partitions) {
+        (self.ownership.owned, self.ownership.unreported) = (partitions, Some(self.named()));
     }
 }

@@ -30,7 +30,7 @@ use seedlog::time::Instant;
 
 use self::commits::Commit;
 use self::fetch_state::FetchState;
-use self::group::{Coordinator, Leaving, is_of_membership};
+use self::group::{Coordinator, Leaving, is_membership_request};
 use self::lookups::Lookup;
 use self::member::{LeaveRequest, Member};
 use self::polls::Poll;
@@ -47,7 +47,7 @@ pub struct Consumer {
     /// The number of fetches and non-empty polls so far. Each one rotates the partition order.
     rotation: usize,
     /// The newest leader epoch and the highest offset of the records returned to the application.
-    handed: BTreeMap<Partition, (TopicId, LeaderEpoch, Offset)>,
+    delivered: BTreeMap<Partition, (TopicId, LeaderEpoch, Offset)>,
     /// The connection used for each leader.
     lines: BTreeMap<NodeId, ConnId>,
     poll: Option<Poll>,
@@ -62,7 +62,7 @@ pub struct Consumer {
     /// The outcomes that the consumer must return to its application in this step.
     outcomes: VecDeque<(CallId, Outcome)>,
     /// Whether the consumer has finished its group work in this step.
-    has_turned: bool,
+    is_group_done: bool,
     pub is_closed: bool,
 }
 
@@ -82,15 +82,10 @@ impl Consumer {
         Consumer { config, member, ..Consumer::default() }
     }
 
-    pub fn take(
-        &mut self,
-        event: ClientEvent<'_>,
-        links: &Links,
-        turn: &mut ClientContext<'_, '_>,
-    ) {
+    pub fn take(&mut self, event: ClientEvent<'_>, links: &Links, ctx: &mut ClientContext<'_, '_>) {
         match event {
             ClientEvent::Called(call, op) => {
-                let outcome = self.called(call, op, turn.now);
+                let outcome = self.called(call, op, ctx.now);
                 let outcome = outcome.unwrap_or_else(|error| Some(Outcome::Failed(error)));
                 self.outcomes.extend(outcome.map(|outcome| (call, outcome)));
             }
@@ -99,17 +94,17 @@ impl Consumer {
                 let is_expected =
                     expected.as_ref().is_some_and(|(id, it)| *id == call.id && it == outcome);
                 must!(
-                    turn,
+                    ctx,
                     is_expected,
                     "completed {:?} with {outcome:?}; expected {expected:?}",
                     call.op
                 );
             }
-            ClientEvent::Sent(flight) => self.sent(flight, turn),
+            ClientEvent::Sent(flight) => self.sent(flight, ctx),
             _ if self.is_closed => {}
-            ClientEvent::Woken => self.works(links, turn.now),
-            ClientEvent::Response(flight, response) => self.ended(flight, Some(response), turn),
-            ClientEvent::NoResponse(flight) => self.ended(flight, None, turn),
+            ClientEvent::Woken => self.advance(links, ctx.now),
+            ClientEvent::Response(flight, response) => self.ended(flight, Some(response), ctx),
+            ClientEvent::NoResponse(flight) => self.ended(flight, None, ctx),
             ClientEvent::Disconnected => self.view.is_fresh = false,
         }
     }
@@ -183,27 +178,27 @@ impl Consumer {
 
     /// Applies the consequences of the step's input and of elapsed time, before any request is
     /// sent.
-    fn works(&mut self, links: &Links, now: Instant) {
-        self.has_turned = false;
-        self.goes_on_in_group(now);
+    fn advance(&mut self, links: &Links, now: Instant) {
+        self.is_group_done = false;
+        self.advance_group(now);
         if !self.is_closed {
             self.delivers(now);
             self.commits_in_time(true, now);
-            self.gives_commits_up(now);
+            self.expire_commits(now);
             self.fails_lookups(now, ErrorCode::RequestTimedOut);
             self.seeks_coordinator(links, now);
         }
     }
 
-    fn sent(&mut self, flight: &InFlight, turn: &mut ClientContext<'_, '_>) {
+    fn sent(&mut self, flight: &InFlight, ctx: &mut ClientContext<'_, '_>) {
         if let Request::Metadata(request) = &*flight.request {
-            self.turns_to_leaders(turn);
-            self.view.on_request(flight, request, turn);
+            self.end_group_work(ctx);
+            self.view.on_request(flight, request, ctx);
         } else if is_for_leader(flight) {
-            self.turns_to_leaders(turn);
-            self.on_leader_request(flight, turn);
+            self.end_group_work(ctx);
+            self.on_leader_request(flight, ctx);
         } else {
-            self.on_coordinator_request(flight, turn);
+            self.on_coordinator_request(flight, ctx);
         }
     }
 
@@ -212,19 +207,19 @@ impl Consumer {
         &mut self,
         flight: &InFlight,
         received: Option<&Response>,
-        turn: &ClientContext<'_, '_>,
+        ctx: &ClientContext<'_, '_>,
     ) {
         let response = received.filter(|it| it.api() == flight.request.api());
         let error = response.map_or(Some(ErrorCode::NetworkException), error_of);
         let reply = Reply { of: flight.correlation, response, error: error.unwrap_or_default() };
         if let Request::Metadata(_) = *flight.request {
-            self.view.ended(response, turn);
+            self.view.ended(response, ctx);
         } else if is_for_leader(flight) {
-            self.leader_ended(reply, turn);
+            self.leader_ended(reply, ctx);
         } else {
-            self.coordinator_ended(flight, reply, turn);
+            self.coordinator_ended(flight, reply, ctx);
             if received.is_some()
-                && is_of_membership(&flight.request)
+                && is_membership_request(&flight.request)
                 && self.member.is_subscribed()
             {
                 self.watches();
@@ -233,29 +228,25 @@ impl Consumer {
     }
 
     /// Ends the group work of the step, which always precedes requests to leaders.
-    fn turns_to_leaders(&mut self, turn: &mut ClientContext<'_, '_>) {
-        if !std::mem::replace(&mut self.has_turned, true) {
-            self.owes_group(turn);
-            self.looks_at_leaders(turn.now);
+    fn end_group_work(&mut self, ctx: &mut ClientContext<'_, '_>) {
+        if !std::mem::replace(&mut self.is_group_done, true) {
+            self.check_group_progress(ctx);
+            self.update_leaders(ctx.now);
         }
     }
 
-    pub fn settled(&mut self, links: &Links, turn: &mut ClientContext<'_, '_>) {
+    pub fn settled(&mut self, links: &Links, ctx: &mut ClientContext<'_, '_>) {
         let unreported = self.outcomes.pop_front();
-        must!(turn, unreported.is_none(), "did not return {unreported:?} to its application");
+        must!(ctx, unreported.is_none(), "did not return {unreported:?} to its application");
         if self.is_closed {
-            return must!(
-                turn,
-                turn.wake == Instant::FAR,
-                "scheduled a wake-up after it was closed"
-            );
+            return must!(ctx, ctx.wake == Instant::FAR, "scheduled a wake-up after it was closed");
         }
         if let Some(poll) = self.poll {
-            turn.must_wake_by(poll.until, "complete a poll");
+            ctx.must_wake_by(poll.until, "complete a poll");
         }
-        self.turns_to_leaders(turn);
-        self.owes_leaders(links, turn);
-        self.view.settled(turn);
+        self.end_group_work(ctx);
+        self.check_fetch_progress(links, ctx);
+        self.view.settled(ctx);
     }
 
     pub fn is_polled(&self) -> bool {

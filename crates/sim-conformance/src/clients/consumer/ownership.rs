@@ -21,7 +21,7 @@ pub struct Ownership {
     /// lost.
     may_work: bool,
     /// The membership that has not been reported to the application yet.
-    pub news: Option<GroupMetadata>,
+    pub unreported: Option<GroupMetadata>,
     /// The number of times that all partitions were lost.
     pub losses: u64,
 }
@@ -31,7 +31,7 @@ enum Revocation {
     Unreported,
     Reported,
     /// The application has polled again.
-    GivenUp,
+    Released,
 }
 
 impl Ownership {
@@ -40,8 +40,8 @@ impl Ownership {
         self.revoked.is_none() && self.lost.is_empty() && !self.may_work
     }
 
-    pub fn is_given_up(&self) -> bool {
-        matches!(self.revoked, Some((_, Revocation::GivenUp)))
+    pub fn is_released(&self) -> bool {
+        matches!(self.revoked, Some((_, Revocation::Released)))
     }
 
     /// Revokes all partitions except `kept`. Those not yet reported to the application are dropped
@@ -55,7 +55,7 @@ impl Ownership {
     pub fn is_polled(&mut self) {
         self.may_work = false;
         if let Some((_, state @ Revocation::Reported)) = &mut self.revoked {
-            *state = Revocation::GivenUp;
+            *state = Revocation::Released;
         }
     }
 
@@ -68,7 +68,8 @@ impl Ownership {
     /// Marks all partitions as lost, except those already reported to the application as revoked.
     pub fn loses(&mut self) {
         let (mut lost, mut may_work) = (&self.lost | &self.known, self.may_work);
-        if let Some((revoked, state @ (Revocation::Reported | Revocation::GivenUp))) = &self.revoked
+        if let Some((revoked, state @ (Revocation::Reported | Revocation::Released))) =
+            &self.revoked
         {
             lost = &lost - revoked;
             may_work |= *state == Revocation::Reported;
@@ -80,7 +81,7 @@ impl Ownership {
         *self = Ownership { losses: self.losses + 1, ..Ownership::default() };
     }
 
-    pub fn tells(&mut self) -> Option<Rebalance> {
+    pub fn take_rebalance(&mut self) -> Option<Rebalance> {
         if !self.lost.is_empty() {
             return Some(Rebalance::Lost(std::mem::take(&mut self.lost).into_iter().collect()));
         }
@@ -91,7 +92,7 @@ impl Ownership {
             }
             Some(_) => None,
             None => {
-                let membership = self.news.take()?;
+                let membership = self.unreported.take()?;
                 let new = self.owned.difference(&self.known).cloned().collect();
                 self.known.clone_from(&self.owned);
                 Some(Rebalance::Assigned(new, membership))

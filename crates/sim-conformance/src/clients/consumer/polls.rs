@@ -43,12 +43,12 @@ impl Consumer {
     pub(super) fn complete_poll(&mut self, outcome: Outcome, now: Instant) {
         if self.poll.is_some() {
             self.ends_poll(outcome);
-            self.member.lets_work(now);
+            self.member.on_poll_return(now);
         }
     }
 
     fn change(&mut self, now: Instant) -> Option<Outcome> {
-        let Some(change) = self.member.ownership.tells() else {
+        let Some(change) = self.member.ownership.take_rebalance() else {
             let MemberStage::Failed(error) = self.member.stage else { return None };
             return Some(Outcome::Failed(error));
         };
@@ -63,7 +63,7 @@ impl Consumer {
     }
 
     fn records(&mut self, max: usize) -> Option<Outcome> {
-        if self.member.ownership.is_given_up() {
+        if self.member.ownership.is_released() {
             return None;
         }
         if self.failure().is_some() || self.readings.values().all(|it| it.fetched.is_empty()) {
@@ -74,15 +74,16 @@ impl Consumer {
         order.rotate_left(first);
         for (partition, reading) in order.into_iter().filter(|(_, it)| !it.is_paused) {
             let before = taken.len();
-            let records = std::iter::from_fn(|| reading.hands_over()).take(max - before);
+            let records = std::iter::from_fn(|| reading.next_record()).take(max - before);
             taken.extend(records.map(|record| consumed(partition, record)));
             if let Some(at) =
                 reading.at().filter(|at| taken.len() > before && at.epoch != LeaderEpoch::NONE)
             {
-                let old = self.handed.get(partition).filter(|(topic, ..)| *topic == at.topic);
+                let old = self.delivered.get(partition).filter(|(topic, ..)| *topic == at.topic);
                 let new = (at.topic, at.epoch, at.offset);
                 let (_, epoch, offset) = old.copied().unwrap_or(new);
-                self.handed.insert(partition.clone(), (new.0, new.1.max(epoch), new.2.max(offset)));
+                self.delivered
+                    .insert(partition.clone(), (new.0, new.1.max(epoch), new.2.max(offset)));
             }
         }
         if taken.is_empty() {

@@ -67,7 +67,7 @@ impl Consumer {
         self.view.watches(self.member.needs().chain(read).cloned().collect());
     }
 
-    pub(super) fn looks_at_leaders(&mut self, now: Instant) {
+    pub(super) fn update_leaders(&mut self, now: Instant) {
         for (partition, reading) in &mut self.readings {
             let Some(((_, epoch), topic)) = self.view.leader(partition) else {
                 if let Some(error) = self.view.refused.get(&partition.0) {
@@ -95,30 +95,26 @@ impl Consumer {
     }
 
     /// Checks that a request to a leader covers all partitions that are due for that leader.
-    pub(super) fn on_leader_request(
-        &mut self,
-        flight: &InFlight,
-        turn: &mut ClientContext<'_, '_>,
-    ) {
+    pub(super) fn on_leader_request(&mut self, flight: &InFlight, ctx: &mut ClientContext<'_, '_>) {
         let (api, sent) = (flight.request.api(), parts(&flight.request));
         let mut expected = Vec::new();
         for (partition, reading) in &mut self.readings {
             let Some(((node, epoch), id)) = self.view.leader(partition) else { continue };
-            let question = LeaderQuery::of(reading, epoch).filter(|it| it.api() == api);
-            let Some(question) = question.filter(|_| reading.destination(api, node) == flight.node)
+            let query = LeaderQuery::of(reading, epoch).filter(|it| it.api() == api);
+            let Some(query) = query.filter(|_| reading.destination(api, node) == flight.node)
             else {
                 continue;
             };
             let is_by_id = api == Api::Fetch && id != TopicId::ZERO;
             let topic =
                 if is_by_id { TopicRef::Id(id) } else { TopicRef::Name(partition.0.clone()) };
-            let part = (topic, partition.1, epoch, question);
+            let part = (topic, partition.1, epoch, query);
             if let Some(index) = sent.iter().position(|it| *it == part) {
-                reading.retry.tries(api.name(), turn);
+                reading.retry.tries(api.name(), ctx);
                 reading.in_flight =
                     Some(InFlightRequest { correlation: flight.correlation, index, epoch });
             }
-            if reading.in_flight.is_some() || reading.retry.latest <= turn.now {
+            if reading.in_flight.is_some() || reading.retry.latest <= ctx.now {
                 expected.push(part);
             }
         }
@@ -126,11 +122,11 @@ impl Consumer {
             let first = self.rotation.checked_rem(expected.len()).unwrap_or(0);
             expected.rotate_left(first);
             self.rotation += 1;
-            must!(turn, keeps_settings(fetch, turn), "sent a fetch that contradicts its settings");
+            must!(ctx, keeps_settings(fetch, ctx), "sent a fetch that contradicts its settings");
         }
         let node = flight.node;
         must!(
-            turn,
+            ctx,
             sent == expected && !sent.is_empty(),
             "requested {sent:?} from b{node}; expected {expected:?}"
         );
@@ -142,7 +138,7 @@ impl Consumer {
         clippy::wildcard_enum_match_arm,
         reason = "the other responses do not come from a leader"
     )]
-    pub(super) fn leader_ended(&mut self, reply: Reply<'_>, turn: &ClientContext<'_, '_>) {
+    pub(super) fn leader_ended(&mut self, reply: Reply<'_>, ctx: &ClientContext<'_, '_>) {
         let (view, config) = (&mut self.view, &*self.config);
         for (key, it) in &mut self.readings {
             let Some(sent) = it.in_flight.take_if(|it| it.correlation == reply.of) else {
@@ -158,9 +154,8 @@ impl Consumer {
                     hint =
                         part.current_leader.filter(|_| part.error != ErrorCode::OffsetOutOfRange);
                     let redirect = Some(part).filter(|part| part.partition == key.1);
-                    let error = redirect.and_then(|part| {
-                        it.is_redirected(part, sent.epoch, turn.now, view, config)
-                    });
+                    let error = redirect
+                        .and_then(|part| it.is_redirected(part, sent.epoch, ctx.now, view, config));
                     Some(error.unwrap_or_else(|| it.is_sent(key, part, config)))
                 }
                 Response::ListOffsets(all) => {
@@ -172,16 +167,16 @@ impl Consumer {
                 _ => None,
             });
             if error != Some(ErrorCode::None) {
-                it.is_refused(error.unwrap_or(ErrorCode::NetworkException), view, turn);
+                it.is_refused(error.unwrap_or(ErrorCode::NetworkException), view, ctx);
                 // KIP-951: the request goes to a new leader without backoff.
                 if hint.is_some_and(|hint| view.takes_hint(key, hint)) {
-                    it.retry.shorten_to(turn.now);
+                    it.retry.shorten_to(ctx.now);
                 }
             }
         }
     }
 
-    pub(super) fn owes_leaders(&self, links: &Links, turn: &mut ClientContext<'_, '_>) {
+    pub(super) fn check_fetch_progress(&self, links: &Links, ctx: &mut ClientContext<'_, '_>) {
         for (partition, reading) in self.readings.iter().filter(|(_, it)| it.is_idle()) {
             let Some(((node, epoch), _)) = self.view.leader(partition) else { continue };
             let Some(api) = LeaderQuery::of(reading, epoch).map(LeaderQuery::api) else { continue };
@@ -191,9 +186,9 @@ impl Consumer {
             if !self.lines.get(&node).is_some_and(|conn| links.is_open(*conn)) {
                 let pause = self.config.reconnect_backoff_max * 6 / 5;
                 let since = links.cut_off(node).map_or(Instant::FAR, |since| since + pause);
-                turn.must_wake_by(deadline.max(since), "connect to a leader");
+                ctx.must_wake_by(deadline.max(since), "connect to a leader");
             } else if api != Api::Fetch || !links.flights().iter().any(fetches) {
-                turn.sends_by(deadline, "send a request to a leader");
+                ctx.sends_by(deadline, "send a request to a leader");
             }
         }
     }
@@ -237,7 +232,7 @@ impl FetchState {
         match self.at().filter(|_| it.partition == key.1) {
             Some(at) if it.error.is_ok() => {
                 if at.fork.is_some_and(|(offset, _)| offset < it.high_watermark) {
-                    self.takes_fork(by);
+                    self.on_divergence(by);
                 }
                 if let Some(at) = self.at().filter(|at| at.fork.is_none()) {
                     self.fills(at.offset, it, by);
@@ -261,7 +256,7 @@ impl FetchState {
         if it.offset != Offset::NONE {
             self.position = FetchPosition::at(it.offset, it.leader_epoch, it.leader_epoch);
             self.since = if let OffsetSpec::At(time) = spec { Some(time) } else { None };
-            view.hears(key, it.leader_epoch);
+            view.observe_epoch(key, it.leader_epoch);
         }
         ErrorCode::None
     }
@@ -280,12 +275,12 @@ impl FetchState {
         if it.end_offset == Offset::NONE || it.leader_epoch == LeaderEpoch::NONE {
             self.moves(FetchPosition::reset(by));
         } else if checked <= at.epoch {
-            self.takes_fork(by);
+            self.on_divergence(by);
         }
         ErrorCode::None
     }
 
-    fn takes_fork(&mut self, by: &ConsumerConfig) {
+    fn on_divergence(&mut self, by: &ConsumerConfig) {
         let Some(at @ At { fork: Some((offset, epoch)), .. }) = self.at() else { return };
         self.position = FetchPosition::At(At { offset, epoch, fork: None, ..at });
         if by.auto_offset_reset == OffsetReset::None {
@@ -298,22 +293,22 @@ impl FetchState {
 fn parts(request: &Request) -> Vec<Part> {
     match request {
         Request::Fetch(all) => Vec::from_iter(all.partitions.iter().map(|it| {
-            let question = LeaderQuery::Records(it.fetch_offset);
-            (it.topic.clone(), it.partition, it.current_leader_epoch, question)
+            let query = LeaderQuery::Records(it.fetch_offset);
+            (it.topic.clone(), it.partition, it.current_leader_epoch, query)
         })),
         Request::ListOffsets(all) => Vec::from_iter(all.partitions.iter().map(|it| {
             (it.topic.clone(), it.partition, it.current_leader_epoch, LeaderQuery::Offset(it.spec))
         })),
         Request::OffsetForLeaderEpoch(all) => Vec::from_iter(all.partitions.iter().map(|it| {
-            let question = LeaderQuery::End(it.leader_epoch);
-            (it.topic.clone(), it.partition, it.current_leader_epoch, question)
+            let query = LeaderQuery::End(it.leader_epoch);
+            (it.topic.clone(), it.partition, it.current_leader_epoch, query)
         })),
         _ => Vec::new(),
     }
 }
 
-fn keeps_settings(fetch: &FetchRequest, turn: &ClientContext<'_, '_>) -> bool {
-    let config = turn.settings.consumer;
+fn keeps_settings(fetch: &FetchRequest, ctx: &ClientContext<'_, '_>) -> bool {
+    let config = ctx.settings.consumer;
     let is_committed = config.isolation_level == IsolationLevel::ReadCommitted;
     (fetch.isolation == Isolation::ReadCommitted) == is_committed
         && (fetch.max_wait, fetch.min_bytes) == (config.fetch_max_wait, config.fetch_min_bytes)

@@ -20,16 +20,16 @@ pub struct View {
     pub controller: NodeId,
     topics: BTreeMap<TopicName, Topic>,
     /// Leader epochs of partitions that are not in the metadata yet.
-    heard: BTreeMap<Partition, LeaderEpoch>,
+    pending: BTreeMap<Partition, LeaderEpoch>,
     pub refused: BTreeMap<TopicName, ErrorCode>,
     watched: BTreeSet<TopicName>,
-    /// `is_behind`: no response has covered all watched topics. `has_unasked`: no request has.
+    /// `is_behind`: no response has covered all watched topics. `has_unrequested`: no request has.
     pub is_behind: bool,
-    has_unasked: bool,
+    has_unrequested: bool,
     /// Whether there has been no reason to refresh since the last request.
     pub is_fresh: bool,
     /// Whether there may have been a reason, because the coordinator was unreachable.
-    pub is_doubted: bool,
+    pub may_be_stale: bool,
     is_in_flight: bool,
     pause: Retry,
     /// `metadata.max.age.ms` after the last response.
@@ -67,14 +67,14 @@ impl View {
 
     /// Records a leader epoch that came with an offset. Leaders of older epochs are no longer
     /// valid.
-    pub fn hears(&mut self, partition: &Partition, epoch: LeaderEpoch) {
+    pub fn observe_epoch(&mut self, partition: &Partition, epoch: LeaderEpoch) {
         if let Some(leader) = self.leader_mut(partition) {
             if leader.1 < epoch {
                 *leader = (NodeId::NONE, epoch);
                 self.is_fresh = false;
             }
-        } else if self.heard.get(partition).copied().unwrap_or(LeaderEpoch::NONE) < epoch {
-            self.heard.insert(partition.clone(), epoch);
+        } else if self.pending.get(partition).copied().unwrap_or(LeaderEpoch::NONE) < epoch {
+            self.pending.insert(partition.clone(), epoch);
             self.is_fresh = false;
         }
     }
@@ -90,13 +90,13 @@ impl View {
     /// Sets the watched topics. A new topic triggers an immediate refresh.
     pub fn watches(&mut self, topics: BTreeSet<TopicName>) {
         if !topics.is_subset(&self.watched) {
-            (self.is_behind, self.has_unasked) = (true, true);
+            (self.is_behind, self.has_unrequested) = (true, true);
             (self.is_fresh, self.pause) = (false, Retry::default());
         }
         self.watched = topics;
     }
 
-    pub fn looks(&mut self, links: &Links, now: Instant) {
+    pub fn expire(&mut self, links: &Links, now: Instant) {
         self.is_fresh &= self.expires.is_none_or(|at| now < at);
         let is_usable = |(conn, node): &_| links.is_open(*conn) && self.brokers.contains_key(node);
         self.line = self.line.filter(is_usable);
@@ -106,41 +106,41 @@ impl View {
         &mut self,
         flight: &InFlight,
         request: &MetadataRequest,
-        turn: &mut ClientContext<'_, '_>,
+        ctx: &mut ClientContext<'_, '_>,
     ) {
-        must!(turn, !self.is_fresh || self.is_doubted, "requested metadata without a reason");
-        self.pause.tries("Metadata", turn);
+        must!(ctx, !self.is_fresh || self.may_be_stale, "requested metadata without a reason");
+        self.pause.tries("Metadata", ctx);
         let topics = Some(self.watched.iter().cloned().map(TopicRef::Name).collect());
         let is_right = *request == MetadataRequest { topics, allow_auto_topic_creation: false };
-        must!(turn, is_right, "requested metadata for the wrong set of topics");
-        (self.is_fresh, self.is_doubted) = (true, false);
-        (self.is_in_flight, self.has_unasked) = (true, false);
+        must!(ctx, is_right, "requested metadata for the wrong set of topics");
+        (self.is_fresh, self.may_be_stale) = (true, false);
+        (self.is_in_flight, self.has_unrequested) = (true, false);
         self.line = Some((flight.conn, flight.node));
     }
 
-    pub fn ended(&mut self, response: Option<&Response>, turn: &ClientContext<'_, '_>) {
+    pub fn ended(&mut self, response: Option<&Response>, ctx: &ClientContext<'_, '_>) {
         self.is_in_flight = false;
         if let Some(Response::Metadata(response)) = response {
-            self.is_behind = self.has_unasked;
-            self.expires = Some(turn.now + turn.settings.consumer.metadata_max_age);
+            self.is_behind = self.has_unrequested;
+            self.expires = Some(ctx.now + ctx.settings.consumer.metadata_max_age);
             // An empty broker list means that the responding broker has no cluster metadata yet.
             if !response.brokers.is_empty() && self.learns(response) {
                 self.pause = Retry::default();
             }
             self.is_fresh &= !self.brokers.is_empty();
         }
-        self.pause.failed(turn);
+        self.pause.failed(ctx);
     }
 
     /// Applies a response, and returns whether it changed anything.
     fn learns(&mut self, response: &MetadataResponse) -> bool {
         let brokers = response.brokers.iter().map(|it| (it.node, it.endpoint.clone())).collect();
-        let mut is_news = self.brokers != brokers || self.controller != response.controller;
+        let mut is_changed = self.brokers != brokers || self.controller != response.controller;
         (self.brokers, self.controller) = (brokers, response.controller);
         for info in &response.topics {
-            is_news |= info.name.as_ref().is_some_and(|name| self.learns_topic(name, info));
+            is_changed |= info.name.as_ref().is_some_and(|name| self.learns_topic(name, info));
         }
-        is_news
+        is_changed
     }
 
     fn learns_topic(&mut self, name: &TopicName, info: &TopicInfo) -> bool {
@@ -162,9 +162,9 @@ impl View {
             let Some(index) = usize::try_from(it.partition).ok().filter(|at| *at <= max) else {
                 continue;
             };
-            let heard = self.heard.remove(&(name.clone(), it.partition));
+            let pending = self.pending.remove(&(name.clone(), it.partition));
             let old = known.and_then(|topic| topic.leaders.get(index).copied());
-            let old = old.or(heard.map(|epoch| (NodeId::NONE, epoch)));
+            let old = old.or(pending.map(|epoch| (NodeId::NONE, epoch)));
             let has_epoch = it.leader_epoch != LeaderEpoch::NONE;
             let newer = old.filter(|old| is_same && has_epoch && it.leader_epoch < old.1);
             leaders.resize(leaders.len().max(index + 1), (NodeId::NONE, LeaderEpoch::NONE));
@@ -174,13 +174,13 @@ impl View {
         self.topics.insert(name.clone(), topic.clone()) != Some(topic)
     }
 
-    pub fn settled(&self, turn: &mut ClientContext<'_, '_>) {
+    pub fn settled(&self, ctx: &mut ClientContext<'_, '_>) {
         let since = if self.is_fresh { self.expires } else { Some(Instant::ZERO) };
         if let Some(since) = since
             && self.line.is_some()
             && !self.is_in_flight
         {
-            turn.sends_by(since.max(self.pause.latest), "refresh its metadata");
+            ctx.sends_by(since.max(self.pause.latest), "refresh its metadata");
         }
     }
 }

@@ -9,7 +9,7 @@ use seedlog::op::{Op, Outcome};
 use seedlog::time::Instant;
 
 use super::Engine;
-use super::commits::Reached;
+use super::commits::OwnedOffset;
 use super::expected::{Expectation, position, store_response};
 use super::partition::PartitionState;
 use crate::clients::context::Partition;
@@ -20,7 +20,7 @@ pub struct Claims {
     not_before: Instant,
     pending: Vec<PendingClaim>,
     /// The offsets of the commit that proves ownership.
-    reached: Vec<Reached>,
+    reached: Vec<OwnedOffset>,
 }
 
 #[derive(Clone)]
@@ -42,11 +42,11 @@ enum ClaimStage {
 
 impl Claims {
     /// Returns whether the application must now prove that it owns the partitions.
-    pub fn needs_proof(&self) -> bool {
+    pub fn must_verify(&self) -> bool {
         self.stage == ClaimStage::Seen
     }
 
-    pub fn sees(&mut self, outcome: &Outcome, expected: &Expectation<'_>) {
+    pub fn on_tokens(&mut self, outcome: &Outcome, expected: &Expectation<'_>) {
         let Some(StoreResponse::Tokens(newest)) = store_response(outcome) else {
             return self.fails(expected);
         };
@@ -72,7 +72,7 @@ impl Claims {
 
 impl Engine {
     pub(super) fn claims(&mut self, expected: &mut Expectation<'_>) {
-        if self.claims.needs_proof()
+        if self.claims.must_verify()
             && !expected.app.is_exactly_once()
             && !self.commits.is_in_flight
         {
@@ -89,7 +89,7 @@ impl Engine {
                 self.partitions.iter().filter_map(|(it, state)| self.wants(it, state, expected));
             let pending: Vec<PendingClaim> = pending.collect();
             let may = !pending.is_empty() && !self.commits.is_rewinding();
-            if may && expected.has_come(self.claims.not_before) {
+            if may && expected.is_due(self.claims.not_before) {
                 let scopes = pending.iter().map(|it| Arc::clone(&it.fence.scope)).collect();
                 expected.calls(Command::Store(Purpose::Tokens, StoreRequest::Tokens { scopes }));
                 (self.claims.stage, self.claims.pending) = (ClaimStage::Calling, pending);
@@ -114,7 +114,7 @@ impl Engine {
 
     /// Returns the offsets that prove ownership. They are the current positions, so the commit
     /// moves nothing.
-    pub(super) fn confirms(&mut self, expected: &Expectation<'_>) -> Vec<Reached> {
+    pub(super) fn confirms(&mut self, expected: &Expectation<'_>) -> Vec<OwnedOffset> {
         let stands = |it: &PendingClaim| {
             let state = self
                 .partitions
@@ -124,7 +124,7 @@ impl Engine {
             Some((it.partition.clone(), it.ownership, offset.or(state.start)?))
         };
         self.claims.pending.retain(|it| stands(it).is_some());
-        let reached: Vec<Reached> = self.claims.pending.iter().filter_map(stands).collect();
+        let reached: Vec<OwnedOffset> = self.claims.pending.iter().filter_map(stands).collect();
         match reached.is_empty() {
             true => self.claims.fails(expected),
             false => self.claims.stage = ClaimStage::Committing,
@@ -155,8 +155,8 @@ impl Engine {
         let Some(StoreResponse::Claimed(given)) = store_response(outcome) else {
             return self.claims.fails(expected);
         };
-        for (it, is_given) in std::mem::take(&mut self.claims).pending.iter().zip(given) {
-            let state = self.partitions.get_mut(&it.partition).filter(|_| *is_given);
+        for (it, is_granted) in std::mem::take(&mut self.claims).pending.iter().zip(given) {
+            let state = self.partitions.get_mut(&it.partition).filter(|_| *is_granted);
             if let Some(state) = state.filter(|state| state.ownership == it.ownership) {
                 state.token = Some(it.fence.token);
             }

@@ -12,7 +12,7 @@ use super::{Engine, Lifecycle};
 use crate::clients::context::Partition;
 
 /// A partition, the id of one ownership of it, and an offset.
-pub type Reached = (Partition, u64, Offset);
+pub type OwnedOffset = (Partition, u64, Offset);
 
 #[derive(Clone, Default)]
 pub struct Commits {
@@ -34,11 +34,11 @@ impl Commits {
         (self.rewind, self.seeks) = (Some(Instant::ZERO), 0);
     }
 
-    pub fn sought(&mut self) {
+    pub fn on_seek_done(&mut self) {
         self.seeks = self.seeks.saturating_sub(1);
     }
 
-    pub fn sends(&mut self, reached: Vec<Reached>, expected: &mut Expectation<'_>) {
+    pub fn sends(&mut self, reached: Vec<OwnedOffset>, expected: &mut Expectation<'_>) {
         let positions = reached.iter().map(|(it, _, offset)| position(it, *offset)).collect();
         (self.is_in_flight, self.not_before) =
             (true, expected.now + expected.app.config.commit_interval);
@@ -47,7 +47,7 @@ impl Commits {
 }
 
 impl Engine {
-    pub(super) fn uncommitted(&self, expected: &Expectation<'_>) -> Vec<Reached> {
+    pub(super) fn uncommitted(&self, expected: &Expectation<'_>) -> Vec<OwnedOffset> {
         let ahead = |(partition, state): (&Partition, &PartitionState)| {
             let polled = state.held.back().map(|it| it.offset.next()).or(state.done);
             let reached = match expected.commits_first() {
@@ -62,17 +62,17 @@ impl Engine {
 
     pub(super) fn commits(&mut self, expected: &mut Expectation<'_>) {
         let reached = self.uncommitted(expected);
-        let hurries = expected.commits_first() || self.lifecycle == Lifecycle::Draining;
+        let is_urgent = expected.commits_first() || self.lifecycle == Lifecycle::Draining;
         let commits = &mut self.commits;
         let may = !commits.is_in_flight && !commits.is_rewinding() && !reached.is_empty();
-        if may && (hurries || expected.has_come(commits.not_before)) {
+        if may && (is_urgent || expected.is_due(commits.not_before)) {
             commits.sends(reached, expected);
         }
     }
 
     pub(super) fn committed(
         &mut self,
-        reached: &[Reached],
+        reached: &[OwnedOffset],
         is_done: bool,
         expected: &Expectation<'_>,
     ) {
@@ -98,7 +98,7 @@ impl Engine {
     pub(super) fn rewinds(&mut self, expected: &mut Expectation<'_>) {
         let is_decided = !expected.app.is_exactly_once() || self.transaction.has_id;
         let may = is_decided && !self.commits.is_fetching;
-        if self.commits.rewind.take_if(|at| may && expected.has_come(*at)).is_none() {
+        if self.commits.rewind.take_if(|at| may && expected.is_due(*at)).is_none() {
             return;
         }
         self.forgets(expected);
@@ -121,7 +121,7 @@ impl Engine {
         }
     }
 
-    pub(super) fn goes_back(&mut self, outcome: &Outcome, expected: &mut Expectation<'_>) {
+    pub(super) fn on_rewind_offsets(&mut self, outcome: &Outcome, expected: &mut Expectation<'_>) {
         self.commits.is_fetching = false;
         let Outcome::Committed(positions) = outcome else {
             self.commits.rewind = Some(expected.later());

@@ -66,13 +66,13 @@ impl<'a> Expectation<'a> {
         self.commands.push(command);
     }
 
-    pub fn does(&mut self, action: AppAction) {
+    pub fn push_action(&mut self, action: AppAction) {
         self.actions.push(action);
     }
 
     /// Expects the processor to receive a record, and returns the processor's output.
     pub fn runs(&mut self, task: &TaskRef, attempt: u32) -> Option<&'a WorkedNote> {
-        self.does(AppAction::Works(task.partition.clone(), task.offset, attempt));
+        self.push_action(AppAction::Works(task.partition.clone(), task.offset, attempt));
         while let Some(note) = self.entry.notes.get(self.read) {
             self.read += 1;
             if let ApplicationNote::Worked(output) = note {
@@ -88,7 +88,7 @@ impl<'a> Expectation<'a> {
     }
 
     /// Returns whether `at` has been reached. If not, expects a wake-up at that time.
-    pub fn has_come(&mut self, at: Instant) -> bool {
+    pub fn is_due(&mut self, at: Instant) -> bool {
         if at > self.now {
             self.wakes(at);
         }
@@ -112,20 +112,20 @@ impl<'a> Expectation<'a> {
         self.app.changelog.as_ref().filter(|_| self.app.is_exactly_once())
     }
 
-    pub fn judge(self, turn: &mut ClientContext<'_, '_>) {
+    pub fn judge(self, ctx: &mut ClientContext<'_, '_>) {
         let actions: Vec<AppAction> = self.entry.notes.iter().filter_map(AppAction::of).collect();
         let (done, expected) = first_difference(&actions, &self.actions);
-        must!(turn, done == expected, "performed the action {done:?}; expected {expected:?}");
+        must!(ctx, done == expected, "performed the action {done:?}; expected {expected:?}");
         let (made, expected) = first_difference(&self.entry.asks, &self.commands);
-        must!(turn, made == expected, "made the call {made:?}; expected {expected:?}");
+        must!(ctx, made == expected, "made the call {made:?}; expected {expected:?}");
         must!(
-            turn,
+            ctx,
             !self.is_fenced,
             "kept running although another process has its group instance id"
         );
         if let Cause::Work { wake, .. } = self.entry.cause {
             must!(
-                turn,
+                ctx,
                 wake == self.wake,
                 "scheduled its next work at {wake:?}; expected {:?}",
                 self.wake

@@ -16,35 +16,35 @@ use crate::clients::context::{ClientContext, passes};
 pub struct Lookups(Vec<(Purpose, Instant)>);
 
 impl Lookups {
-    pub fn take(&mut self, entry: &Entry, is_closing: bool, turn: &mut ClientContext<'_, '_>) {
+    pub fn take(&mut self, entry: &Entry, is_closing: bool, ctx: &mut ClientContext<'_, '_>) {
         if let Cause::Outcome(purpose, outcome) = &entry.cause
             && let Some(index) = self.0.iter().position(|(pending, _)| pending == purpose)
         {
             let (_, until) = self.0.remove(index);
             let is_right = if let Outcome::Committed(positions) = outcome {
-                positions.iter().all(|position| is_in_response(position, turn.step.input))
+                positions.iter().all(|position| is_in_response(position, ctx.step.input))
             } else if *outcome == Outcome::Failed(ErrorCode::RequestTimedOut) {
-                until <= turn.now
+                until <= ctx.now
             } else if *outcome == Outcome::Failed(ErrorCode::NetworkException) {
                 is_closing
             } else {
                 matches!(outcome, Outcome::Failed(error) if !passes(*error))
             };
             must!(
-                turn,
+                ctx,
                 is_right,
                 "got {outcome:?} from an offset lookup, which no coordinator response justifies"
             );
         }
         for command in &entry.asks {
             if let Command::Consumer(purpose, Op::Committed(_)) = command {
-                self.0.push((purpose.clone(), turn.now + turn.settings.consumer.api_timeout));
+                self.0.push((purpose.clone(), ctx.now + ctx.settings.consumer.api_timeout));
             }
         }
     }
 
-    pub fn settled(&self, turn: &mut ClientContext<'_, '_>) {
-        self.0.iter().for_each(|(_, until)| turn.must_wake_by(*until, "time out an offset lookup"));
+    pub fn settled(&self, ctx: &mut ClientContext<'_, '_>) {
+        self.0.iter().for_each(|(_, until)| ctx.must_wake_by(*until, "time out an offset lookup"));
     }
 }
 

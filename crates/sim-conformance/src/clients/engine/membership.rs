@@ -28,7 +28,7 @@ pub struct Membership {
 
 impl Membership {
     pub fn subscribes(&mut self, expected: &mut Expectation<'_>) {
-        if !self.is_subscribed && !self.is_calling && expected.has_come(self.not_before) {
+        if !self.is_subscribed && !self.is_calling && expected.is_due(self.not_before) {
             self.is_calling = true;
             expected.calls(Command::Consumer(
                 Purpose::Subscribe,
@@ -61,7 +61,7 @@ impl Engine {
             }
             false => (membership.not_before, APP_POLL_TIMEOUT),
         };
-        if expected.has_come(deadline) {
+        if expected.is_due(deadline) {
             membership.is_calling = true;
             expected.calls(Command::Consumer(Purpose::Poll, Op::Poll { max_records, timeout }));
         }
@@ -98,7 +98,7 @@ impl Engine {
             let Some(state) = self.partitions.get_mut(&partition) else { continue };
             state.start = state.start.or(Some(record.offset));
             if keeps {
-                state.takes(record);
+                state.buffer(record);
                 self.counters.received += 1;
             }
         }
@@ -109,7 +109,7 @@ impl Engine {
             Rebalance::Revoked(old) => self.membership.revoked = Some(old.clone()),
             Rebalance::Lost(old) => {
                 self.partitions.retain(|it, _| !old.contains(it));
-                self.transaction.is_doomed = true;
+                self.transaction.must_abort = true;
             }
             Rebalance::Assigned(new, group) => {
                 self.membership.group = Some(group.clone());
@@ -128,11 +128,11 @@ impl Engine {
         }
     }
 
-    pub(super) fn gives_up(&mut self, expected: &mut Expectation<'_>) {
+    pub(super) fn release(&mut self, expected: &mut Expectation<'_>) {
         let Some(revoked) = self.membership.revoked.clone() else { return };
         let may = match expected.app.is_exactly_once() {
             true => !self.transaction.is_open(),
-            false => !self.commits.is_in_flight && self.hands_over(&revoked, expected),
+            false => !self.commits.is_in_flight && self.can_hand_over(&revoked, expected),
         };
         if may {
             self.partitions.retain(|it, _| !revoked.contains(it));
@@ -141,7 +141,7 @@ impl Engine {
     }
 
     /// Returns whether the revoked partitions have no remaining work. Used without transactions.
-    fn hands_over(&mut self, revoked: &[Partition], expected: &mut Expectation<'_>) -> bool {
+    fn can_hand_over(&mut self, revoked: &[Partition], expected: &mut Expectation<'_>) -> bool {
         for partition in revoked {
             let Some(state) = self.partitions.get_mut(partition) else { continue };
             if expected.commits_first() {

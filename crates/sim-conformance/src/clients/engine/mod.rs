@@ -63,40 +63,40 @@ enum Lifecycle {
 }
 
 impl Engine {
-    pub fn step(&mut self, app: &AppTable, journal: &[Entry], turn: &mut ClientContext<'_, '_>) {
+    pub fn step(&mut self, app: &AppTable, journal: &[Entry], ctx: &mut ClientContext<'_, '_>) {
         let was_closed = self.lifecycle == Lifecycle::Closing(0);
-        if let Input::Call { call, op } = turn.step.input {
+        if let Input::Call { call, op } = ctx.step.input {
             let closes = **op == Op::Close && self.lifecycle == Lifecycle::Working;
             let outcome = Outcome::Failed(ErrorCode::InvalidRequest);
-            let is_refused = turn.step.effects.contains(&Effect::Return { call: *call, outcome });
-            must!(turn, closes != is_refused, "accepted an invalid call or rejected a valid one");
+            let is_refused = ctx.step.effects.contains(&Effect::Return { call: *call, outcome });
+            must!(ctx, closes != is_refused, "accepted an invalid call or rejected a valid one");
             self.lifecycle = if closes { Lifecycle::Draining } else { self.lifecycle };
         }
-        must!(turn, !was_closed || journal.is_empty(), "did work after it was closed");
+        must!(ctx, !was_closed || journal.is_empty(), "did work after it was closed");
         let mut wake = None;
         for entry in journal {
-            let mut expected = Expectation::new(app, turn.now, entry);
+            let mut expected = Expectation::new(app, ctx.now, entry);
             match &entry.cause {
                 Cause::Outcome(purpose, outcome) => {
                     self.on_outcome(purpose, outcome, &mut expected)
                 }
-                Cause::Work { restored, .. } => self.works(restored, &mut expected),
+                Cause::Work { restored, .. } => self.advance(restored, &mut expected),
             }
             wake = expected.wake;
-            expected.judge(turn);
-            self.lookups.take(entry, matches!(self.lifecycle, Lifecycle::Closing(_)), turn);
+            expected.judge(ctx);
+            self.lookups.take(entry, matches!(self.lifecycle, Lifecycle::Closing(_)), ctx);
         }
         if !matches!(self.lifecycle, Lifecycle::Closing(_)) {
-            self.lookups.settled(turn);
+            self.lookups.settled(ctx);
         }
         if let Some(at) = wake {
-            turn.must_wake_by(at, "continue its work");
+            ctx.must_wake_by(at, "continue its work");
         }
         let is_done = |it: &Effect| matches!(it, Effect::Return { outcome: Outcome::Done, .. });
         let closes = !was_closed && self.lifecycle == Lifecycle::Closing(0);
-        let is_true = closes == turn.step.effects.iter().any(is_done);
-        must!(turn, is_true, "did not complete a close exactly when its clients had closed");
-        self.counts(turn);
+        let is_valid = closes == ctx.step.effects.iter().any(is_done);
+        must!(ctx, is_valid, "did not complete a close exactly when its clients had closed");
+        self.counts(ctx);
     }
 
     fn on_outcome(&mut self, purpose: &Purpose, outcome: &Outcome, expected: &mut Expectation<'_>) {
@@ -105,8 +105,8 @@ impl Engine {
             Purpose::Subscribe => self.membership.subscribed(is_done, expected),
             Purpose::Poll => self.polled(outcome, expected),
             Purpose::Commit(positions) => self.committed(positions, is_done, expected),
-            Purpose::Committed => self.goes_back(outcome, expected),
-            Purpose::Seek => self.commits.sought(),
+            Purpose::Committed => self.on_rewind_offsets(outcome, expected),
+            Purpose::Seek => self.commits.on_seek_done(),
             Purpose::Send(task, record) => self.sent(task, record, outcome, expected),
             Purpose::Store(task, request) => self.stored(task, request, outcome, expected),
             Purpose::Init
@@ -114,12 +114,12 @@ impl Engine {
             | Purpose::Offsets
             | Purpose::EndCommit
             | Purpose::EndAbort => self.transacted(purpose, outcome, expected),
-            Purpose::Tokens => self.claims.sees(outcome, expected),
+            Purpose::Tokens => self.claims.on_tokens(outcome, expected),
             Purpose::CommitClaimed => self.confirmed(is_done, expected),
             Purpose::Claim => self.claimed(outcome, expected),
             Purpose::Epochs => self.restore.learns_epochs(outcome, expected),
             Purpose::Ends => self.restore.learns_ends(outcome, expected),
-            Purpose::RestoreSeek => self.restore.sought(),
+            Purpose::RestoreSeek => self.restore.on_seek_done(),
             Purpose::RestorePoll => self.restore.polled(outcome, expected),
             Purpose::RestoreAssign | Purpose::Reread => {}
             Purpose::CloseConsumer | Purpose::CloseProducer => {
@@ -130,7 +130,7 @@ impl Engine {
         }
     }
 
-    fn works(&mut self, restored: &[(i32, Offset)], expected: &mut Expectation<'_>) {
+    fn advance(&mut self, restored: &[(i32, Offset)], expected: &mut Expectation<'_>) {
         if let Lifecycle::Closing(_) = self.lifecycle {
             return;
         }
@@ -143,12 +143,12 @@ impl Engine {
         self.claims(expected);
         if expected.app.is_exactly_once() {
             self.restores(restored, expected);
-            self.transacts(expected);
+            self.advance_transaction(expected);
         } else {
             self.starts(expected);
             self.commits(expected);
         }
-        self.gives_up(expected);
+        self.release(expected);
         if is_working {
             self.polls(expected);
         } else if self.is_drained(expected) {
@@ -175,8 +175,8 @@ impl Engine {
             || self.membership.revoked.iter().flatten().any(|it| it == partition)
     }
 
-    fn counts(&mut self, turn: &mut ClientContext<'_, '_>) {
-        let noted = turn.step.notes().find_map(|event| {
+    fn counts(&mut self, ctx: &mut ClientContext<'_, '_>) {
+        let noted = ctx.step.notes().find_map(|event| {
             let Event::Application(note) = event else { return None };
             let ApplicationNote::Counters { counters, .. } = **note else { return None };
             Some(counters)
@@ -185,7 +185,7 @@ impl Engine {
         let (noted, modeled) =
             (compared(noted.unwrap_or_default()), compared(std::mem::take(&mut self.counters)));
         must!(
-            turn,
+            ctx,
             noted == modeled,
             "reported the counters {noted:?} (received, published, paused, busiest); expected \
              {modeled:?}"

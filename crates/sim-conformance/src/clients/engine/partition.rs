@@ -49,7 +49,7 @@ impl Held {
 
 impl PartitionState {
     /// Buffers a record. After a log truncation, it replaces the records that were lost (KIP-320).
-    pub fn takes(&mut self, ConsumedRecord { offset, key, .. }: &ConsumedRecord) {
+    pub fn buffer(&mut self, ConsumedRecord { offset, key, .. }: &ConsumedRecord) {
         self.held.truncate(self.held.partition_point(|it| it.offset < *offset));
         self.done = self.done.min(Some(*offset));
         let work = Work::Waiting(Instant::ZERO);
@@ -83,11 +83,11 @@ impl PartitionState {
         self.begun().is_some() || self.held.front().is_some_and(is_committed)
     }
 
-    /// Returns up to `room` offsets before `below` whose records can start now.
+    /// Returns up to `capacity` offsets before `below` whose records can start now.
     pub fn startable(
         &self,
         below: Offset,
-        room: usize,
+        capacity: usize,
         expected: &mut Expectation<'_>,
     ) -> Vec<Offset> {
         let (mut found, mut taken) = (Vec::new(), BTreeSet::new());
@@ -95,12 +95,12 @@ impl PartitionState {
         let may = self.is_restored && (self.token.is_some() || !expected.app.store);
         let open = self.held.iter().filter(|it| it.work != Work::Done);
         for it in open.take_while(|it| may && it.offset < below) {
-            if found.len() == room {
+            if found.len() == capacity {
                 break;
             }
             let key = it.key.as_ref().filter(|_| expected.app.config.ordered && !is_serial);
             let is_first = key.is_none_or(|key| taken.insert(key));
-            if matches!(it.work, Work::Waiting(at) if is_first && expected.has_come(at)) {
+            if matches!(it.work, Work::Waiting(at) if is_first && expected.is_due(at)) {
                 found.push(it.offset);
             } else if is_serial && !matches!(it.work, Work::Sending(_)) {
                 break;

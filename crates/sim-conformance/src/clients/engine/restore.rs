@@ -46,9 +46,10 @@ impl Restore {
         let (Outcome::Committed(positions), Some(topic)) = (outcome, expected.changelog()) else {
             return self.fails(expected);
         };
-        for (partition, heard) in positions.iter().filter_map(|it| Some((it.partition, noted(it)?)))
+        for (partition, reported) in
+            positions.iter().filter_map(|it| Some((it.partition, noted(it)?)))
         {
-            expected.calls(Command::NoteEpoch(topic.clone(), partition, heard));
+            expected.calls(Command::NoteEpoch(topic.clone(), partition, reported));
         }
         let query = |target: &Target| ListOffsetsPartition {
             topic: TopicRef::Name(topic.clone()),
@@ -91,7 +92,7 @@ impl Restore {
         }
     }
 
-    pub fn sought(&mut self) {
+    pub fn on_seek_done(&mut self) {
         self.seeks = self.seeks.saturating_sub(1);
     }
 
@@ -123,7 +124,7 @@ impl Engine {
         }
         let reached = |it: &Target| read.iter().find(|at| at.0 == it.input.1).map(|at| at.1);
         if restore.targets.iter().any(|target| reached(target) < target.end) {
-            if expected.has_come(restore.poll_not_before)
+            if expected.is_due(restore.poll_not_before)
                 && !std::mem::replace(&mut restore.is_polling, true)
             {
                 expected.calls(Command::Restorer(Purpose::RestorePoll, POLL));
@@ -135,7 +136,7 @@ impl Engine {
             let state = state.filter(|state| state.ownership == target.ownership);
             if let (Some(state), Some(offset)) = (state, reached(&target)) {
                 state.is_restored = true;
-                expected.does(AppAction::Restores(target.input.1, offset));
+                expected.push_action(AppAction::Restores(target.input.1, offset));
             }
         }
         expected.wakes(expected.now);
@@ -147,7 +148,7 @@ impl Engine {
             targets.push(Target { input: input.clone(), ownership: state.ownership, end: None });
         }
         let may = !targets.is_empty() && self.transaction.has_id;
-        if may && expected.has_come(self.restore.not_before) {
+        if may && expected.is_due(self.restore.not_before) {
             let all = targets.iter().map(|target| target.input.clone()).collect();
             expected.calls(Command::Consumer(Purpose::Epochs, Op::Committed(all)));
             self.restore.targets = targets;

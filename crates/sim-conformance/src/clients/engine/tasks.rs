@@ -37,7 +37,7 @@ impl Engine {
         let mut has_started = false;
         for partition in self.partitions.keys().cloned().collect::<Vec<_>>() {
             let state = &self.partitions[&partition];
-            let room = match is_serial {
+            let capacity = match is_serial {
                 true => config.buffered_records.saturating_sub(self.transaction.records),
                 false => config.workers.saturating_sub(busy(self)),
             };
@@ -47,7 +47,7 @@ impl Engine {
                 (false, false) => Some(Offset::MAX),
             };
             let ownership = state.ownership;
-            for offset in state.startable(below.unwrap_or(Offset::ZERO), room, expected) {
+            for offset in state.startable(below.unwrap_or(Offset::ZERO), capacity, expected) {
                 has_started = true;
                 let task = TaskRef { partition: partition.clone(), ownership, offset };
                 if !self.runs(&task, expected) && is_serial {
@@ -100,7 +100,7 @@ impl Engine {
         let Some(held) = self.held(task) else { return };
         held.work = if sends == 0 { Work::Done } else { Work::Sending(sends) };
         if sends == 0 && !expected.app.is_exactly_once() {
-            expected.does(AppAction::Finishes(task.partition.clone(), task.offset));
+            expected.push_action(AppAction::Finishes(task.partition.clone(), task.offset));
             self.partitions
                 .get_mut(&task.partition)
                 .into_iter()
@@ -125,7 +125,7 @@ impl Engine {
         self.counters.published += u64::from(is_accepted);
         let Some(&mut Held { work, .. }) = self.held(task) else { return };
         if !is_accepted {
-            expected.does(AppAction::FailsToSend(task.partition.clone(), task.offset));
+            expected.push_action(AppAction::FailsToSend(task.partition.clone(), task.offset));
             match expected.app.config.delivery {
                 Delivery::AtMostOnce => {}
                 Delivery::AtLeastOnce => {
@@ -174,7 +174,7 @@ impl Engine {
             if self.held(&resend.task).is_none() {
                 continue;
             }
-            match expected.has_come(resend.at) {
+            match expected.is_due(resend.at) {
                 true => expected.calls(resend.command),
                 false => self.resends.push(resend),
             }

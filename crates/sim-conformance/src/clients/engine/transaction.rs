@@ -8,7 +8,7 @@ use seedlog::ids::Offset;
 use seedlog::op::{Op, Outcome};
 use seedlog::time::Instant;
 
-use super::commits::Reached;
+use super::commits::OwnedOffset;
 use super::expected::{AppAction, Expectation, position};
 use super::partition::PartitionState;
 use super::{Engine, Lifecycle};
@@ -26,9 +26,9 @@ pub struct Transaction {
     /// When the open transaction stops accepting records.
     until: Option<Instant>,
     /// Whether a record or a partition was lost since the transaction began.
-    pub is_doomed: bool,
+    pub must_abort: bool,
     pub records: usize,
-    offsets: Vec<Reached>,
+    offsets: Vec<OwnedOffset>,
 }
 
 impl Transaction {
@@ -49,13 +49,13 @@ fn is_fenced(outcome: &Outcome) -> bool {
 }
 
 impl Engine {
-    pub(super) fn transacts(&mut self, expected: &mut Expectation<'_>) {
+    pub(super) fn advance_transaction(&mut self, expected: &mut Expectation<'_>) {
         let stops = self.lifecycle != Lifecycle::Working || self.membership.revoked.is_some();
         let txn = &mut self.transaction;
         match txn.until {
             _ if txn.is_calling => {}
             None if !txn.has_id => {
-                if expected.has_come(txn.not_before) && self.lifecycle == Lifecycle::Working {
+                if expected.is_due(txn.not_before) && self.lifecycle == Lifecycle::Working {
                     txn.calls(Purpose::Init, Op::InitTransactions, expected);
                 }
             }
@@ -64,17 +64,17 @@ impl Engine {
                 let startable =
                     |state: &PartitionState| state.startable(Offset::MAX, 1, expected).len();
                 if self.partitions.values().map(startable).sum::<usize>() > 0
-                    || self.claims.needs_proof()
+                    || self.claims.must_verify()
                 {
                     txn.calls(Purpose::Begin, Op::BeginTransaction, expected);
                 }
             }
-            Some(_) if txn.is_doomed => {
+            Some(_) if txn.must_abort => {
                 txn.calls(Purpose::EndAbort, Op::AbortTransaction, expected)
             }
             Some(until) => {
                 let is_full = txn.records >= expected.app.config.buffered_records;
-                if !(stops || is_full || (expected.has_come(until) && txn.records > 0)) {
+                if !(stops || is_full || (expected.is_due(until) && txn.records > 0)) {
                     self.starts(expected);
                 } else if self.partitions.values().all(|state| state.busy() == 0) {
                     let reached = |(partition, state): (&Partition, &PartitionState)| {
@@ -86,7 +86,7 @@ impl Engine {
         }
     }
 
-    fn ends_with(&mut self, reached: Vec<Reached>, expected: &mut Expectation<'_>) {
+    fn ends_with(&mut self, reached: Vec<OwnedOffset>, expected: &mut Expectation<'_>) {
         let Some(group) = self.membership.group.clone().filter(|_| !reached.is_empty()) else {
             return self.commits_transaction(expected);
         };
@@ -97,9 +97,9 @@ impl Engine {
 
     fn commits_transaction(&mut self, expected: &mut Expectation<'_>) {
         for (partition, state) in &self.partitions {
-            state
-                .finished()
-                .for_each(|offset| expected.does(AppAction::Finishes(partition.clone(), offset)));
+            state.finished().for_each(|offset| {
+                expected.push_action(AppAction::Finishes(partition.clone(), offset))
+            });
         }
         self.transaction.calls(Purpose::EndCommit, Op::CommitTransaction, expected);
     }
@@ -120,12 +120,12 @@ impl Engine {
             (Purpose::Begin, true) => {
                 let until = Some(expected.now + expected.app.config.commit_interval);
                 *txn = Transaction { has_id: true, until, ..Transaction::default() };
-                if self.claims.needs_proof() {
+                if self.claims.must_verify() {
                     let reached = self.confirms(expected);
                     self.ends_with(reached, expected);
                 }
             }
-            (Purpose::Offsets, true) if !txn.is_doomed => self.commits_transaction(expected),
+            (Purpose::Offsets, true) if !txn.must_abort => self.commits_transaction(expected),
             (Purpose::EndCommit, true) => self.has_committed(expected),
             (Purpose::EndAbort, true) => self.has_failed(expected),
             _ if may_abort => txn.calls(Purpose::EndAbort, Op::AbortTransaction, expected),
@@ -134,7 +134,7 @@ impl Engine {
     }
 
     pub(super) fn lacks_record(&mut self, outcome: &Outcome, expected: &mut Expectation<'_>) {
-        self.transaction.is_doomed = true;
+        self.transaction.must_abort = true;
         if is_fenced(outcome) {
             self.renews(expected);
         }

@@ -96,7 +96,7 @@ impl ClonedProcess {
         } else if let Request::EndTxn(end) = request {
             // The call may be repeated only after it has timed out.
             let again = if end.commit { Op::CommitTransaction } else { Op::AbortTransaction };
-            let is_right = self.refuses(again).is_some() == model.is_called();
+            let is_right = self.refuses(again).is_some() == model.has_waiting_call();
             rule!(
                 cx,
                 JustClient,
@@ -127,9 +127,9 @@ impl ClonedProcess {
                 .contains(&self.refuses(Op::CommitTransaction)),
         };
         rule!(cx, JustClient, is_reported, "mishandled the effect of {error:?} on a transaction");
-        let is_over = self.refuses(Op::AbortTransaction) == Some(reported);
+        let is_dead = self.refuses(Op::AbortTransaction) == Some(reported);
         let is_fatal = !passes(error) && !may_abort;
-        rule!(cx, JustClient, is_over == is_fatal, "misclassified {error:?} as fatal or non-fatal");
+        rule!(cx, JustClient, is_dead == is_fatal, "misclassified {error:?} as fatal or non-fatal");
     }
 
     pub fn probe_admin(mut self, flight: &InFlight, model: &Admin, cx: &mut CheckContext<'_>) {

@@ -50,9 +50,9 @@ impl Clients {
         let now = at.step.now;
         for effect in at.step.effects {
             let Effect::Send { conn, correlation, request } = effect else { continue };
-            let routine = [Api::Fetch, Api::Heartbeat, Api::ConsumerGroupHeartbeat, Api::Metadata];
+            let periodic = [Api::Fetch, Api::Heartbeat, Api::ConsumerGroupHeartbeat, Api::Metadata];
             let odds =
-                if routine.contains(&request.api()) { FREQUENT_PROBE_ODDS } else { PROBE_ODDS };
+                if periodic.contains(&request.api()) { FREQUENT_PROBE_ODDS } else { PROBE_ODDS };
             let seed = FxBuildHasher.hash_one((now.mono, correlation));
             let client = self.spaces.get(&conn.space()).filter(|_| seed.is_multiple_of(odds));
             let Some(client) = client else { continue };

@@ -59,7 +59,7 @@ impl ClonedProcess {
         at: &ClientStep<'_>,
     ) -> Input {
         let deadline = self.machine.deadline().unwrap_or(self.now.mono);
-        let (flights, dial) = (links.flights(), links.connecting().next());
+        let (flights, connect) = (links.flights(), links.connecting().next());
         if model.is_closed {
             return self.calls(model, brokers);
         } else if deadline <= self.now.mono && self.rng.chance(7, 8) {
@@ -69,10 +69,10 @@ impl ClonedProcess {
             let config = at.consumer;
             let pause = self.rng.pick(&[config.heartbeat_interval, config.request_timeout]);
             self.now.mono += pause;
-        } else if flights.is_empty() && dial.is_none() || self.rng.chance(1, 8) {
+        } else if flights.is_empty() && connect.is_none() || self.rng.chance(1, 8) {
             self.now.mono = self.now.mono.max(deadline);
         }
-        if let Some(conn) = dial.filter(|_| self.rng.chance(1, 2)) {
+        if let Some(conn) = connect.filter(|_| self.rng.chance(1, 2)) {
             return if self.rng.chance(7, 8) {
                 Input::Opened { conn }
             } else {

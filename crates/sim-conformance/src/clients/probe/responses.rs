@@ -84,13 +84,13 @@ impl Brokers {
         let mut response = error_response(request, error)?;
         match (request, &mut response) {
             (_, Response::Metadata(reply)) => generator.metadata(reply),
-            _ if generator.is_odd() && generator.clone.rng.chance(1, 4) => {
+            _ if generator.is_rare() && generator.clone.rng.chance(1, 4) => {
                 return Some(Response::LeaveGroup(LeaveGroupResponse {
                     error,
                     members: Vec::new(),
                 }));
             }
-            (_, Response::FindCoordinator(reply)) if !generator.is_odd() => {
+            (_, Response::FindCoordinator(reply)) if !generator.is_rare() => {
                 let found = reply.coordinators.first_mut()?;
                 (found.node, found.endpoint) = (node.0, Some(node.1.clone()));
             }
@@ -107,12 +107,12 @@ struct ResponseGenerator<'a> {
 }
 
 impl ResponseGenerator<'_> {
-    fn is_odd(&mut self) -> bool {
+    fn is_rare(&mut self) -> bool {
         self.clone.rng.chance(1, self.brokers.odds)
     }
 
     fn error(&mut self, of: &[E]) -> E {
-        if self.is_odd() { self.clone.rng.pick(of) } else { E::None }
+        if self.is_rare() { self.clone.rng.pick(of) } else { E::None }
     }
 
     fn node(&mut self) -> NodeId {
@@ -121,7 +121,7 @@ impl ResponseGenerator<'_> {
 
     /// Occasionally removes or reorders parts of a response.
     fn perturb<T>(&mut self, parts: &mut Vec<T>) {
-        if self.is_odd() && !parts.is_empty() {
+        if self.is_rare() && !parts.is_empty() {
             let index = self.clone.rng.index(parts.len());
             if self.clone.rng.chance(1, 2) {
                 parts.rotate_left(index)
@@ -133,14 +133,14 @@ impl ResponseGenerator<'_> {
 
     fn cut(&mut self, bytes: Bytes) -> Bytes {
         let lengths = [0, bytes.len() / 2, bytes.len() - 1];
-        if self.is_odd() { bytes.slice(..self.clone.rng.pick(&lengths)) } else { bytes }
+        if self.is_rare() { bytes.slice(..self.clone.rng.pick(&lengths)) } else { bytes }
     }
 
     /// Returns the topic's id, or occasionally a different one as if the topic had been recreated.
     fn id(&mut self, topic: &TopicName) -> TopicId {
-        let made_up = Uuid([0, 0, seedlog::record::crc32c(topic.as_bytes()), 1]);
-        let mut id = self.model.view.topic(topic).map_or(made_up, |it| it.id);
-        id.0[0] ^= u32::from(self.is_odd());
+        let fake_id = Uuid([0, 0, seedlog::record::crc32c(topic.as_bytes()), 1]);
+        let mut id = self.model.view.topic(topic).map_or(fake_id, |it| it.id);
+        id.0[0] ^= u32::from(self.is_rare());
         id
     }
 
@@ -154,34 +154,34 @@ impl ResponseGenerator<'_> {
 
     fn near(&mut self, epoch: LeaderEpoch) -> LeaderEpoch {
         let others = [-1, epoch.0.max(0) - 1, epoch.0.saturating_add(1), epoch.0.saturating_add(1)];
-        LeaderEpoch(if self.is_odd() { self.clone.rng.pick(&others) } else { epoch.0.max(0) })
+        LeaderEpoch(if self.is_rare() { self.clone.rng.pick(&others) } else { epoch.0.max(0) })
     }
 
     fn metadata(&mut self, reply: &mut MetadataResponse) {
         let nodes = self.brokers.nodes.iter().cloned();
         let info = |(node, endpoint)| BrokerInfo { node, endpoint, rack: None, fenced: false };
         reply.brokers = nodes.map(info).collect();
-        reply.controller = if self.is_odd() { self.node() } else { self.model.view.controller };
+        reply.controller = if self.is_rare() { self.node() } else { self.model.view.controller };
         self.perturb(&mut reply.brokers);
-        reply.brokers.truncate(if self.is_odd() { 0 } else { usize::MAX });
+        reply.brokers.truncate(if self.is_rare() { 0 } else { usize::MAX });
         for topic in &mut reply.topics {
             let Some(name) = topic.name.clone() else { continue };
             (topic.error, topic.id) = (self.error(&TOPIC_ERRORS), self.id(&name));
             let known = self.model.view.topic(&name).map_or(&[][..], |it| &it.leaders);
-            let count = known.len().max(3) + usize::from(self.is_odd());
+            let count = known.len().max(3) + usize::from(self.is_rare());
             for (index, partition) in (0..count).zip(0..) {
                 let old = known.get(index).map(|it| it.0).filter(|it| *it != NodeId::NONE);
                 topic.partitions.push(PartitionInfo {
                     error: E::None,
                     partition,
-                    leader: old.filter(|_| !self.is_odd()).unwrap_or_else(|| self.node()),
+                    leader: old.filter(|_| !self.is_rare()).unwrap_or_else(|| self.node()),
                     leader_epoch: self.epoch(&TopicRef::Name(name.clone()), partition),
                     replicas: [].into(),
                     isr: [].into(),
                     offline: Vec::new(),
                 });
             }
-            if let Some(last) = topic.partitions.last_mut().filter(|_| self.is_odd()) {
+            if let Some(last) = topic.partitions.last_mut().filter(|_| self.is_rare()) {
                 last.partition = 2 * last.partition + self.clone.rng.pick(&[1, 2]);
             }
             topic.partitions.truncate(8);
@@ -194,7 +194,7 @@ impl ResponseGenerator<'_> {
             (Request::JoinGroup(join), Response::JoinGroup(reply)) => self.joined(join, reply),
             (_, Response::SyncGroup(reply)) => {
                 let partitions = self.clone.partitions(&self.brokers.topics).into_iter().collect();
-                let bytes = Assignment { partitions, is_interim: self.is_odd() }.write();
+                let bytes = Assignment { partitions, is_interim: self.is_rare() }.write();
                 reply.assignment = self.cut(bytes);
             }
             (_, Response::Heartbeat(reply)) if reply.error.is_ok() => {
@@ -219,7 +219,7 @@ impl ResponseGenerator<'_> {
                     let error = self.clone.rng.pick(&[E::StaleMemberEpoch, E::IllegalGeneration]);
                     reply.partitions.iter_mut().for_each(|it| it.2 = error);
                 }
-                if let Some(last) = reply.partitions.last_mut().filter(|_| self.is_odd()) {
+                if let Some(last) = reply.partitions.last_mut().filter(|_| self.is_rare()) {
                     last.2 = self.clone.rng.pick(&TOPIC_ERRORS);
                 }
                 self.perturb(&mut reply.partitions);
@@ -249,8 +249,8 @@ impl ResponseGenerator<'_> {
         reply.generation =
             self.model.member.generation.max(-1) + self.clone.rng.pick(&[1, 1, 1, 2]);
         reply.protocol = Some(self.model.member.assignor().into());
-        reply.protocol.take_if(|_| self.is_odd() && self.clone.rng.chance(1, 4));
-        reply.skip_assignment = self.is_odd();
+        reply.protocol.take_if(|_| self.is_rare() && self.clone.rng.chance(1, 4));
+        reply.skip_assignment = self.is_rare();
         if self.clone.rng.chance(1, 4) {
             reply.leader = self.clone.rng.pick(&["", "other"]).into();
             return;
@@ -329,7 +329,7 @@ impl ResponseGenerator<'_> {
                 false => builder.build(),
             };
             let header = BatchHeader::parse(&batch).expect("the batch was just built");
-            let damage = self.is_odd().then(|| self.clone.rng.index(6));
+            let damage = self.is_rare().then(|| self.clone.rng.index(6));
             if damage == Some(0) {
                 batch = repack(&header, Compression::None, b"no records");
             }

@@ -39,9 +39,9 @@ const CACHED_APIS: [Api; 5] = [
 
 impl ResponseCache {
     pub fn take(&mut self, response: &Arc<Response>) {
-        let says_nothing =
+        let is_unchanged =
             matches!(&**response, Response::ConsumerGroupHeartbeat(it) if it.assignment.is_none());
-        if CACHED_APIS.contains(&response.api()) && error_of(response).is_none() && !says_nothing {
+        if CACHED_APIS.contains(&response.api()) && error_of(response).is_none() && !is_unchanged {
             self.0.insert(response.api(), Arc::clone(response));
         }
     }
@@ -52,7 +52,7 @@ struct Walk<'a> {
     response_cache: &'a ResponseCache,
     /// The in-flight requests, oldest first.
     requests: Vec<(ConnId, CorrelationId, Arc<Request>)>,
-    dials: Vec<ConnId>,
+    connects: Vec<ConnId>,
 }
 
 impl Clients {
@@ -71,7 +71,7 @@ impl Clients {
             requests: flights
                 .map(|it| (it.conn, it.correlation, Arc::clone(&it.request)))
                 .collect(),
-            dials: links().flat_map(|links| links.connecting()).collect(),
+            connects: links().flat_map(|links| links.connecting()).collect(),
         };
         let (mut engine, delay) = (self.engine.clone(), walk.clone.rng.index(STEPS));
         for number in 0..STEPS {
@@ -87,7 +87,7 @@ impl Clients {
             let wake = machine.deadline().unwrap_or(Instant::FAR);
             let ClientStep { role, producer, consumer, .. } = *at;
             let at = ClientStep { step: &step, role, app: Some(app), producer, consumer, wake };
-            engine.step(app, journal, &mut at.turn(SPACE, cx));
+            engine.step(app, journal, &mut at.context(SPACE, cx));
             effects.iter().for_each(|effect| walk.follows(effect));
         }
     }
@@ -100,16 +100,16 @@ impl Walk<'_> {
                 self.requests.push((*conn, *correlation, Arc::clone(request)));
             }
         } else if let Effect::Connect { conn, .. } = effect {
-            self.dials.push(*conn);
+            self.connects.push(*conn);
         } else if let Effect::Close { conn } = effect {
             self.requests.retain(|(other, ..)| other != conn);
-            self.dials.retain(|other| other != conn);
+            self.connects.retain(|other| other != conn);
         }
     }
 
     /// Picks the next input. The connection `late` gets no response before its turn.
-    fn next(&mut self, late: ConnId, turn: Ordering) -> Input {
-        let may_respond = |conn: &ConnId| turn.is_gt() || (*conn == late) == turn.is_eq();
+    fn next(&mut self, late: ConnId, order: Ordering) -> Input {
+        let may_respond = |conn: &ConnId| order.is_gt() || (*conn == late) == order.is_eq();
         // A response to a fetch would only trigger the next fetch.
         let waiting = self.requests.iter().filter(|(.., request)| request.api() != Api::Fetch);
         let conns: Vec<ConnId> = waiting.map(|(conn, ..)| *conn).filter(may_respond).collect();
@@ -117,7 +117,7 @@ impl Walk<'_> {
             let op = if self.clone.rng.chance(3, 4) { Op::Close } else { Op::Flush };
             return self.clone.calling(op);
         }
-        if let Some(conn) = self.dials.pop_if(|_| turn.is_ne()) {
+        if let Some(conn) = self.connects.pop_if(|_| order.is_ne()) {
             return Input::Opened { conn };
         }
         if conns.is_empty() || self.clone.rng.chance(1, 6) {
@@ -140,7 +140,8 @@ impl Walk<'_> {
     fn respond(&mut self, request: &Request) -> Option<Arc<Response>> {
         let (api, clone) = (request.api(), &mut self.clone);
         if let Request::Store(request) = request {
-            return of_store(request, clone).map(|response| Arc::new(Response::Store(response)));
+            return store_response(request, clone)
+                .map(|response| Arc::new(Response::Store(response)));
         }
         if clone.rng.chance(1, 3) {
             let error = clone.rng.pick(errors(api)?);
@@ -166,7 +167,7 @@ impl Walk<'_> {
     }
 }
 
-fn of_store(request: &StoreRequest, clone: &mut ClonedProcess) -> Option<StoreResponse> {
+fn store_response(request: &StoreRequest, clone: &mut ClonedProcess) -> Option<StoreResponse> {
     let rng = &mut clone.rng;
     Some(match request {
         _ if rng.chance(1, 6) => return None,

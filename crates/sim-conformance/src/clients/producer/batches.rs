@@ -38,13 +38,13 @@ impl Sessions {
         &mut self,
         to: &Partition,
         header: &BatchHeader,
-        turn: &mut ClientContext<'_, '_>,
+        ctx: &mut ClientContext<'_, '_>,
     ) -> usize {
-        let config = turn.settings.producer;
+        let config = ctx.settings.producer;
         let limit = usize::try_from(config.max_in_flight).expect("u32 fits in usize");
         let is_numbered = header.has_producer();
         must!(
-            turn,
+            ctx,
             is_numbered == config.is_idempotent(),
             "used sequence numbers in a way that contradicts enable.idempotence"
         );
@@ -59,10 +59,10 @@ impl Sessions {
             return if is_accepted { limit } else { 1 };
         }
         let is_newer = last.is_none_or(|((id, epoch), _)| id != session.0 || epoch < session.1);
-        must!(turn, is_newer, "went back to an older producer epoch");
-        must!(turn, header.base_sequence == 0, "did not start a new producer epoch at sequence 0");
+        must!(ctx, is_newer, "went back to an older producer epoch");
+        must!(ctx, header.base_sequence == 0, "did not start a new producer epoch at sequence 0");
         let has_reason = header.is_transactional() || i64::from(session.1.0) <= self.gaps;
-        must!(turn, has_reason, "bumped its producer epoch without a sequence gap");
+        must!(ctx, has_reason, "bumped its producer epoch without a sequence gap");
         self.partitions.insert(to.clone(), (session, false));
         1
     }
@@ -94,37 +94,37 @@ impl Sends {
         flight: &InFlight,
         leaders: &Leaders,
         transactions: &Transactions,
-        turn: &mut ClientContext<'_, '_>,
+        ctx: &mut ClientContext<'_, '_>,
     ) {
         let Request::Produce(request) = &*flight.request else { return };
-        let may_linger = !self.is_ready(turn) && !transactions.was_called_to_end();
-        must!(turn, !may_linger, "sent records before linger.ms had elapsed");
+        let may_linger = !self.is_ready(ctx) && !transactions.was_called_to_end();
+        must!(ctx, !may_linger, "sent records before linger.ms had elapsed");
         let mut size = 0;
         for (index, part) in request.partitions.iter().enumerate() {
             let chunks = part.records.chunks();
             let to = leaders.partition(&part.topic, part.partition);
             let (Some(to), Some(header)) = (to, header_of(chunks)) else { continue };
-            let room = self.sessions.sent(&to, &header, turn);
+            let room = self.sessions.sent(&to, &header, ctx);
             let before = self.batches_in_flight(&to);
-            let is_new = self.batch(flight, index, &to, &chunks[0], leaders, turn);
-            must!(turn, !is_new || before < room, "has too many batches of a partition in flight");
+            let is_new = self.batch(flight, index, &to, &chunks[0], leaders, ctx);
+            must!(ctx, !is_new || before < room, "has too many batches of a partition in flight");
             size += chunks[0].len();
         }
         let limit =
-            usize::try_from(turn.settings.producer.max_request_size).expect("u32 fits in usize");
+            usize::try_from(ctx.settings.producer.max_request_size).expect("u32 fits in usize");
         let first = request.partitions.first().and_then(|it| header_of(it.records.chunks()));
         let fits = match (request.partitions.len(), first) {
             (1, Some(header)) => header.record_count > 1 || size <= limit + HEADER_BYTES,
             (_other, _) => size <= limit,
         };
-        must!(turn, fits, "sent {size} bytes, but max.request.size={limit}");
+        must!(ctx, fits, "sent {size} bytes, but max.request.size={limit}");
     }
 
     /// Returns whether the producer has a reason not to wait for more records.
-    fn is_ready(&self, turn: &ClientContext<'_, '_>) -> bool {
-        let config = turn.settings.producer;
+    fn is_ready(&self, ctx: &ClientContext<'_, '_>) -> bool {
+        let config = ctx.settings.producer;
         let has_lingered = |send: &Pending| match send.stage {
-            SendStage::Unsent => turn.now.since(send.since) >= config.linger,
+            SendStage::Unsent => ctx.now.since(send.since) >= config.linger,
             SendStage::Again | SendStage::Open => true,
             SendStage::InFlight(_) | SendStage::Refused | SendStage::Accepted(_) => false,
         };
@@ -140,8 +140,8 @@ impl Sends {
         let (topic, partition) = key;
         let requests = self.sends.values().filter_map(|send| {
             let SendStage::InFlight(location) = send.stage else { return None };
-            let is_there = send.first?.1 == *partition && send.record().topic == *topic;
-            is_there.then_some(location.correlation)
+            let is_same = send.first?.1 == *partition && send.record().topic == *topic;
+            is_same.then_some(location.correlation)
         });
         requests.collect::<BTreeSet<_>>().len()
     }
@@ -154,56 +154,52 @@ impl Sends {
         to: &Partition,
         bytes: &Bytes,
         leaders: &Leaders,
-        turn: &mut ClientContext<'_, '_>,
+        ctx: &mut ClientContext<'_, '_>,
     ) -> bool {
         let is_one_way = matches!(&*flight.request, Request::Produce(it) if it.acks == Acks::None);
         let (all, epoch) = (records(bytes).unwrap_or_default(), leaders.epoch(to));
-        let (mut is_new, mut since) = (true, turn.now);
+        let (mut is_new, mut since) = (true, ctx.now);
         for (delta, record) in (0..).zip(&all) {
             let send = self.sends.values_mut().find(|send| send.record().value == record.value);
             let waits = |it: &&mut Pending| {
                 matches!(it.stage, SendStage::Unsent | SendStage::Again | SendStage::Open)
             };
             let Some(send) = send.filter(waits) else {
-                must!(turn, false, "sent a record that was not waiting to be sent");
+                must!(ctx, false, "sent a record that was not waiting to be sent");
                 continue;
             };
-            let is_right = send.record().key == record.key && belongs(send, to, leaders, turn);
+            let is_right = send.record().key == record.key && belongs(send, to, leaders, ctx);
             must!(
-                turn,
+                ctx,
                 is_right,
                 "sent a record to {}-{}, which is the wrong partition",
                 to.0,
                 to.1
             );
-            send.retry.tries("a batch", turn);
+            send.retry.tries("a batch", ctx);
             is_new &= send.first.is_none();
             since = since.min(send.since);
             send.since = since;
-            send.first.get_or_insert((turn.now, to.1));
-            let (correlation, timestamp, is_alone) =
+            send.first.get_or_insert((ctx.now, to.1));
+            let (correlation, timestamp, is_single) =
                 (flight.correlation, record.timestamp, all.len() == 1);
-            let location = RecordLocation { correlation, batch, delta, is_alone, timestamp, epoch };
+            let location =
+                RecordLocation { correlation, batch, delta, is_single, timestamp, epoch };
             send.stage = match is_one_way {
                 true => SendStage::Accepted(accepted(location, to.1, None)),
                 false => SendStage::InFlight(location),
             };
-            self.owed += usize::from(is_one_way);
+            self.due_count += usize::from(is_one_way);
         }
         is_new
     }
 }
 
-fn belongs(
-    send: &Pending,
-    to: &Partition,
-    leaders: &Leaders,
-    turn: &ClientContext<'_, '_>,
-) -> bool {
+fn belongs(send: &Pending, to: &Partition, leaders: &Leaders, ctx: &ClientContext<'_, '_>) -> bool {
     let (record, (topic, partition)) = (send.record(), to);
     let by_key =
-        record.key.as_ref().filter(|_| turn.settings.producer.partitioner == Partitioner::Murmur2);
-    let is_its =
+        record.key.as_ref().filter(|_| ctx.settings.producer.partitioner == Partitioner::Murmur2);
+    let is_match =
         match (send.first.map(|(_, first)| first).or(record.partition), by_key) {
             (Some(chosen), _) => chosen == *partition,
             (None, Some(key)) => leaders.counts(topic).into_iter().flatten().any(|count| {
@@ -211,5 +207,5 @@ fn belongs(
             }),
             (None, None) => true,
         };
-    is_its && record.topic == *topic
+    is_match && record.topic == *topic
 }

@@ -30,7 +30,7 @@ pub struct Sends {
     pub(super) flushes: BTreeMap<CallId, Option<CallId>>,
     pub(super) sessions: Sessions,
     /// The number of sends that must complete in this step.
-    pub(super) owed: usize,
+    pub(super) due_count: usize,
     /// When a send last timed out. The other sends in its batch time out with it.
     expired: Option<Instant>,
 }
@@ -66,7 +66,7 @@ pub(super) struct RecordLocation {
     pub correlation: CorrelationId,
     pub batch: usize,
     pub delta: i64,
-    pub is_alone: bool,
+    pub is_single: bool,
     pub timestamp: Timestamp,
     pub epoch: LeaderEpoch,
 }
@@ -76,7 +76,7 @@ pub(super) struct RecordLocation {
 enum Appended {
     No,
     /// Kafka clients interpret the error differently.
-    Disputed,
+    Ambiguous,
     Maybe,
 }
 
@@ -97,26 +97,26 @@ impl Pending {
         &mut self,
         error: Option<ErrorCode>,
         location: RecordLocation,
-        turn: &ClientContext<'_, '_>,
+        ctx: &ClientContext<'_, '_>,
     ) {
         use ErrorCode as E;
         self.effect = self.effect.max(match error {
             None | Some(E::RequestTimedOut | E::NotEnoughReplicasAfterAppend) => Appended::Maybe,
             Some(E::NotEnoughReplicas | E::CorruptMessage | E::MessageTooLarge) => Appended::No,
             Some(E::OutOfOrderSequenceNumber | E::InvalidProducerEpoch) => Appended::No,
-            Some(E::NotLeaderOrFollower) if turn.settings.producer.is_idempotent() => {
+            Some(E::NotLeaderOrFollower) if ctx.settings.producer.is_idempotent() => {
                 Appended::Maybe
             }
-            Some(_) => Appended::Disputed,
+            Some(_) => Appended::Ambiguous,
         });
-        self.retry.failed(turn);
+        self.retry.failed(ctx);
         self.stage = match error {
             // The batch is split, and each half starts with a fresh retry count.
-            Some(E::MessageTooLarge) if !location.is_alone => {
+            Some(E::MessageTooLarge) if !location.is_single => {
                 self.retry = Retry::default();
                 SendStage::Again
             }
-            _spent if self.retry.failures > turn.settings.producer.retries => SendStage::Refused,
+            _spent if self.retry.failures > ctx.settings.producer.retries => SendStage::Refused,
             Some(E::OutOfOrderSequenceNumber | E::UnknownProducerId | E::InvalidProducerEpoch) => {
                 SendStage::Open
             }
@@ -132,26 +132,26 @@ impl Sends {
         event: ClientEvent<'_>,
         known: &ClusterState,
         transactions: &Transactions,
-        turn: &mut ClientContext<'_, '_>,
+        ctx: &mut ClientContext<'_, '_>,
     ) {
         match event {
             ClientEvent::Called(id, op) if matches!(**op, Op::Send(_)) => {
-                let (op, since, retry) = (Arc::clone(op), turn.now, Retry::default());
+                let (op, since, retry) = (Arc::clone(op), ctx.now, Retry::default());
                 let (stage, effect) = (SendStage::Unsent, Appended::No);
                 self.sends.insert(id, Pending { op, since, stage, first: None, retry, effect });
             }
             ClientEvent::Called(id, op) if matches!(**op, Op::Flush | Op::Close) => {
                 self.flushes.insert(id, self.sends.keys().next_back().copied());
             }
-            ClientEvent::Sent(flight) => self.sent(flight, &known.leaders, transactions, turn),
+            ClientEvent::Sent(flight) => self.sent(flight, &known.leaders, transactions, ctx),
             ClientEvent::Response(flight, Response::Produce(response)) => {
                 self.sessions.on_response(flight, response, &known.leaders);
-                self.ended(flight, &response.partitions, &known.leaders, turn);
+                self.ended(flight, &response.partitions, &known.leaders, ctx);
             }
-            ClientEvent::NoResponse(flight) => self.ended(flight, &[], &known.leaders, turn),
+            ClientEvent::NoResponse(flight) => self.ended(flight, &[], &known.leaders, ctx),
             ClientEvent::Returned(call, outcome) => {
-                let is_over = known.links.is_closing() || transactions.is_doomed();
-                self.returned(call, outcome, is_over, turn);
+                let may_drop = known.links.is_closing() || transactions.must_abort();
+                self.returned(call, outcome, may_drop, ctx);
             }
             ClientEvent::Called(..)
             | ClientEvent::Woken
@@ -166,7 +166,7 @@ impl Sends {
         flight: &InFlight,
         results: &[ProducedPartition],
         leaders: &Leaders,
-        turn: &ClientContext<'_, '_>,
+        ctx: &ClientContext<'_, '_>,
     ) {
         let Request::Produce(request) = &*flight.request else { return };
         for send in self.sends.values_mut() {
@@ -179,14 +179,14 @@ impl Sends {
             if let Some(result) = result.filter(|result| result.error.is_ok()) {
                 send.stage =
                     SendStage::Accepted(accepted(location, partition.partition, Some(result)));
-                self.owed += 1;
+                self.due_count += 1;
                 continue;
             }
-            send.failed(result.map(|result| result.error), location, turn);
+            send.failed(result.map(|result| result.error), location, ctx);
             // KIP-951: the request goes to a new leader without backoff.
             let partition = (send.record().topic.clone(), partition.partition);
             if leaders.newest(&partition) != Some(location.epoch) {
-                send.retry.earliest = turn.now;
+                send.retry.earliest = ctx.now;
             }
         }
     }
@@ -195,24 +195,24 @@ impl Sends {
         &mut self,
         call: &Call,
         outcome: &Outcome,
-        is_over: bool,
-        turn: &mut ClientContext<'_, '_>,
+        may_drop: bool,
+        ctx: &mut ClientContext<'_, '_>,
     ) {
         if let (Some(last), Outcome::Done) = (self.flushes.remove(&call.id), outcome) {
-            must!(turn, !self.has_sends_up_to(last), "completed a flush before an earlier send");
+            must!(ctx, !self.has_sends_up_to(last), "completed a flush before an earlier send");
         }
         let Some(send) = self.sends.remove(&call.id) else { return };
         if let SendStage::Accepted(expected) = &send.stage {
-            self.owed -= 1;
+            self.due_count -= 1;
             return must!(
-                turn,
+                ctx,
                 outcome == expected,
                 "returned {outcome:?} to its application; expected {expected:?}"
             );
         }
         let (Outcome::Failed(error) | Outcome::Unknown(error)) = *outcome else {
             return must!(
-                turn,
+                ctx,
                 false,
                 "returned {outcome:?} to its application, but no broker accepted the record"
             );
@@ -223,42 +223,42 @@ impl Sends {
         let forbidden =
             if let Outcome::Failed(_) = outcome { Appended::Maybe } else { Appended::No };
         must!(
-            turn,
+            ctx,
             effect != forbidden,
             "returned {outcome:?} to its application, which contradicts the responses"
         );
-        let config = turn.settings.producer;
+        let config = ctx.settings.producer;
         let timeout = match send.first {
             Some(_) => config.delivery_timeout,
             None => config.delivery_timeout.min(config.max_block),
         };
-        if turn.now.since(send.since) >= timeout {
-            self.expired = Some(turn.now);
+        if ctx.now.since(send.since) >= timeout {
+            self.expired = Some(ctx.now);
         }
         let limit = u64::from(config.max_request_size).min(config.buffer_memory / 2);
         let is_large = u64::try_from(send.size()).is_ok_and(|size| size > limit);
-        let has_reason = is_over
+        let has_reason = may_drop
             || send.stage == SendStage::Refused
-            || (error == ErrorCode::RequestTimedOut && self.expired == Some(turn.now))
+            || (error == ErrorCode::RequestTimedOut && self.expired == Some(ctx.now))
             || (error == ErrorCode::MessageTooLarge && is_large)
             // After a gap, a record that may be in the log under its old sequence number gets no
             // new one.
             || (error == ErrorCode::OutOfOrderSequenceNumber && effect != Appended::No)
-            || (transactions_exist(turn)
-                && (send.stage == SendStage::Open || turn.brings(call.id)));
-        must!(turn, has_reason, "failed a send with {error:?} without a reason");
+            || (transactions_exist(ctx)
+                && (send.stage == SendStage::Open || ctx.is_input(call.id)));
+        must!(ctx, has_reason, "failed a send with {error:?} without a reason");
     }
 
     fn has_sends_up_to(&self, last: Option<CallId>) -> bool {
         self.sends.keys().next().is_some_and(|first| Some(*first) <= last)
     }
 
-    pub fn settled(&self, turn: &mut ClientContext<'_, '_>) {
-        must!(turn, self.owed == 0, "did not report an accepted send to its application");
-        let config = turn.settings.producer;
+    pub fn settled(&self, ctx: &mut ClientContext<'_, '_>) {
+        must!(ctx, self.due_count == 0, "did not report an accepted send to its application");
+        let config = ctx.settings.producer;
         let oldest = self.sends.values().next();
         if let Some((at, _)) = oldest.and_then(|send| send.first) {
-            turn.must_wake_by(at + config.delivery_timeout, "time out a send");
+            ctx.must_wake_by(at + config.delivery_timeout, "time out a send");
         }
     }
 
@@ -266,29 +266,29 @@ impl Sends {
     pub fn deadline(
         &self,
         leaders: &Leaders,
-        heard: Instant,
+        responded_at: Instant,
         transactions: &Transactions,
-        turn: &ClientContext<'_, '_>,
+        ctx: &ClientContext<'_, '_>,
     ) -> Option<Instant> {
         let (id, first) = self.sends.first_key_value()?;
         let is_placed = |send: &Pending| {
             let index = usize::try_from(send.record().partition.unwrap_or(0)).unwrap_or(0);
             leaders.counts(&send.record().topic).is_some_and(|counts| index < *counts.start())
         };
-        let limit = usize::try_from(turn.settings.producer.batch_size).expect("u32 fits in usize");
+        let limit = usize::try_from(ctx.settings.producer.batch_size).expect("u32 fits in usize");
         let is_full = |send: &Pending| send.size() - OVERHEAD >= limit;
-        let hurries = self.flushes.values().any(|last| Some(*id) <= *last)
+        let is_urgent = self.flushes.values().any(|last| Some(*id) <= *last)
             || self.sends.values().any(is_full);
         Some(match self.sends.values().all(is_placed) {
             false => Instant::FAR,
-            true if hurries || transactions.is_called_to_end() => turn.now,
-            true => first.since.max(heard) + turn.settings.producer.linger,
+            true if is_urgent || transactions.is_end_requested() => ctx.now,
+            true => first.since.max(responded_at) + ctx.settings.producer.linger,
         })
     }
 }
 
-fn transactions_exist(turn: &ClientContext<'_, '_>) -> bool {
-    turn.step.scenario.transactions.is_some()
+fn transactions_exist(ctx: &ClientContext<'_, '_>) -> bool {
+    ctx.step.scenario.transactions.is_some()
 }
 
 /// Returns the outcome of an accepted record. With `acks=0` there is no response.

@@ -52,7 +52,7 @@ struct Calls {
     /// Whether the last call to end the transaction was a commit.
     ending: Option<bool>,
     /// Whether a failure was reported to the application, or would be justified.
-    is_doomed: bool,
+    must_abort: bool,
     lacks_records: bool,
     /// Whether the transaction has writes, so that only the coordinator can end it.
     is_written: bool,
@@ -84,17 +84,17 @@ impl Transactions {
         &mut self,
         event: ClientEvent<'_>,
         leaders: &Leaders,
-        turn: &mut ClientContext<'_, '_>,
+        ctx: &mut ClientContext<'_, '_>,
     ) {
         match event {
-            ClientEvent::Called(id, op) => self.called(id, op, turn),
+            ClientEvent::Called(id, op) => self.called(id, op, ctx),
             ClientEvent::Sent(flight) => {
                 if let Request::Produce(it) = &*flight.request
                     && it.transactional_id.is_some()
                 {
-                    self.writes(it, leaders, turn);
+                    self.writes(it, leaders, ctx);
                 }
-                self.on_request(&flight.request, turn);
+                self.on_request(&flight.request, ctx);
             }
             ClientEvent::Response(flight, Response::Produce(response)) => {
                 let Request::Produce(request) = &*flight.request else { return };
@@ -106,10 +106,10 @@ impl Transactions {
                 }
             }
             ClientEvent::Response(flight, response) => {
-                self.ended(&flight.request, Some(response), turn)
+                self.ended(&flight.request, Some(response), ctx)
             }
-            ClientEvent::NoResponse(flight) => self.ended(&flight.request, None, turn),
-            ClientEvent::Returned(call, outcome) => self.returned(call, outcome, turn),
+            ClientEvent::NoResponse(flight) => self.ended(&flight.request, None, ctx),
+            ClientEvent::Returned(call, outcome) => self.returned(call, outcome, ctx),
             ClientEvent::Woken | ClientEvent::Disconnected => {}
         }
     }
@@ -118,69 +118,69 @@ impl Transactions {
         &mut self,
         request: &ProduceRequest,
         leaders: &Leaders,
-        turn: &mut ClientContext<'_, '_>,
+        ctx: &mut ClientContext<'_, '_>,
     ) {
         let may = !self.is_fenced && self.open.ending.is_none();
-        must!(turn, may, "wrote to a transaction after it was fenced or sent EndTxn");
+        must!(ctx, may, "wrote to a transaction after it was fenced or sent EndTxn");
         (self.open.is_begun, self.calls.is_written) = (true, true);
         for (session, batch) in batches(request, leaders) {
             must!(
-                turn,
+                ctx,
                 Some(session) == self.session,
                 "wrote with a producer epoch other than its current one"
             );
             let may =
                 request.version == TransactionVersion::V2 || self.open.added.contains(&batch.0);
-            must!(turn, may, "wrote to a partition that it had not added to its transaction");
+            must!(ctx, may, "wrote to a partition that it had not added to its transaction");
             self.open.unaccepted.insert(batch);
         }
     }
 
-    fn on_request(&mut self, request: &Request, turn: &mut ClientContext<'_, '_>) {
+    fn on_request(&mut self, request: &Request, ctx: &mut ClientContext<'_, '_>) {
         let Some(session) = session_of(request) else { return };
         let (name, current) = (request.api().name(), self.session);
         let current = current.unwrap_or((ProducerId::NONE, ProducerEpoch::NONE));
         must!(
-            turn,
+            ctx,
             session == current,
             "sent {name} with a producer epoch other than its current one"
         );
-        must!(turn, !self.is_fenced, "sent {name} after it was fenced");
+        must!(ctx, !self.is_fenced, "sent {name} after it was fenced");
         must!(
-            turn,
+            ctx,
             !self.is_in_flight,
             "sent {name} while another coordinator request was in flight"
         );
         self.is_in_flight = true;
-        self.retry.tries(name, turn);
+        self.retry.tries(name, ctx);
         if let Request::EndTxn(end) = request {
-            return self.ends(end, turn);
+            return self.ends(end, ctx);
         }
         if let Request::TxnOffsetCommit(commit) = request {
             let may = commit.version == TransactionVersion::V2 || self.open.has_group;
             must!(
-                turn,
+                ctx,
                 may,
                 "committed offsets for a group that it had not added to its transaction"
             );
             (self.open.lacks_offsets, self.calls.is_written) = (true, true);
         }
         if request.api() != Api::InitProducerId {
-            must!(turn, self.open.ending.is_none(), "sent {name} after EndTxn");
+            must!(ctx, self.open.ending.is_none(), "sent {name} after EndTxn");
             self.open.is_begun = true;
         }
     }
 
-    fn ends(&mut self, end: &EndTxnRequest, turn: &mut ClientContext<'_, '_>) {
+    fn ends(&mut self, end: &EndTxnRequest, ctx: &mut ClientContext<'_, '_>) {
         let open = &mut self.open;
-        must!(turn, open.is_begun, "sent EndTxn for a transaction without any earlier request");
+        must!(ctx, open.is_begun, "sent EndTxn for a transaction without any earlier request");
         let is_whole =
             open.unaccepted.is_empty() && !open.lacks_offsets && !self.calls.lacks_records;
-        must!(turn, is_whole || !end.commit, "committed a transaction that may be incomplete");
+        must!(ctx, is_whole || !end.commit, "committed a transaction that may be incomplete");
         let is_same = open.ending.replace(end.commit).is_none_or(|first| first == end.commit);
-        let is_requested = !turn.shows_calls() || self.calls.ending.unwrap_or(false) == end.commit;
+        let is_requested = !ctx.shows_calls() || self.calls.ending.unwrap_or(false) == end.commit;
         must!(
-            turn,
+            ctx,
             is_same && is_requested,
             "sent an EndTxn that contradicts the earlier commit or abort decision"
         );
@@ -191,7 +191,7 @@ impl Transactions {
         &mut self,
         request: &Request,
         response: Option<&Response>,
-        turn: &ClientContext<'_, '_>,
+        ctx: &ClientContext<'_, '_>,
     ) {
         if session_of(request).is_none() {
             return;
@@ -208,9 +208,9 @@ impl Transactions {
         self.is_fenced |=
             matches!(error, ErrorCode::ProducerFenced | ErrorCode::InvalidProducerEpoch);
         if !passes(error) {
-            (self.calls.is_doomed, self.open.ending, self.retry) = (true, None, Retry::default());
+            (self.calls.must_abort, self.open.ending, self.retry) = (true, None, Retry::default());
         } else if matches!(request.api(), Api::EndTxn | Api::InitProducerId) {
-            self.retry.failed(turn);
+            self.retry.failed(ctx);
             self.calls.is_in_doubt |= error != ErrorCode::ConcurrentTransactions;
         }
     }
@@ -237,72 +237,72 @@ impl Transactions {
         }
     }
 
-    fn called(&mut self, id: CallId, op: &Op, turn: &ClientContext<'_, '_>) {
+    fn called(&mut self, id: CallId, op: &Op, ctx: &ClientContext<'_, '_>) {
         let ends = matches!(op, Op::CommitTransaction | Op::AbortTransaction);
         if ends && self.waiting.is_empty() {
             self.calls.ending = Some(*op == Op::CommitTransaction);
         }
-        self.calls.is_doomed |= *op == Op::AbortTransaction;
+        self.calls.must_abort |= *op == Op::AbortTransaction;
         if ends || *op == Op::InitTransactions {
-            self.waiting.push((id, turn.now + turn.settings.producer.max_block));
+            self.waiting.push((id, ctx.now + ctx.settings.producer.max_block));
         }
     }
 
-    fn returned(&mut self, call: &Call, outcome: &Outcome, turn: &mut ClientContext<'_, '_>) {
+    fn returned(&mut self, call: &Call, outcome: &Outcome, ctx: &mut ClientContext<'_, '_>) {
         let until = self.waiting.extract_if(.., |(id, _)| *id == call.id).next();
-        let (calls, is_at_once) = (&mut self.calls, turn.brings(call.id));
+        let (calls, is_immediate) = (&mut self.calls, ctx.is_input(call.id));
         match (&*call.op, outcome) {
             (Op::BeginTransaction, Outcome::Done) => *calls = Calls::default(),
             (Op::InitTransactions, Outcome::Done) => {
                 must!(
-                    turn,
+                    ctx,
                     self.session.is_some(),
                     "completed transaction initialization without a producer id"
                 );
             }
             (Op::CommitTransaction | Op::AbortTransaction, Outcome::Done) => {
                 let commits = *call.op == Op::CommitTransaction;
-                let is_so = calls.ended.map_or(!calls.is_written, |ended| ended == commits);
+                let is_consistent = calls.ended.map_or(!calls.is_written, |ended| ended == commits);
                 let is_whole = !(commits && calls.lacks_records);
                 must!(
-                    turn,
-                    is_so && is_whole,
+                    ctx,
+                    is_consistent && is_whole,
                     "reported a commit or abort that does not match the transaction's outcome"
                 );
             }
-            (Op::CommitTransaction, Outcome::Failed(_)) if is_at_once => calls.ending = None,
+            (Op::CommitTransaction, Outcome::Failed(_)) if is_immediate => calls.ending = None,
             (Op::CommitTransaction, Outcome::Failed(_)) => {
                 let may = !calls.is_in_doubt && calls.ended != Some(true);
-                must!(turn, may, "reported a commit as failed, but it may have succeeded");
+                must!(ctx, may, "reported a commit as failed, but it may have succeeded");
                 calls.ending = None;
             }
             (Op::Send(_), Outcome::Failed(error) | Outcome::Unknown(error)) => {
                 // A send outside a transaction does not belong to one.
-                calls.lacks_records |= !is_at_once || *error == ErrorCode::MessageTooLarge;
+                calls.lacks_records |= !is_immediate || *error == ErrorCode::MessageTooLarge;
             }
             (_, Outcome::Unknown(ErrorCode::RequestTimedOut)) => {
-                let is_up = until.is_none_or(|(_, until)| until <= turn.now);
-                must!(turn, is_up, "timed out a transaction call before its deadline");
+                let is_up = until.is_none_or(|(_, until)| until <= ctx.now);
+                must!(ctx, is_up, "timed out a transaction call before its deadline");
             }
             (_other, _) => {}
         }
         let has_failed = matches!(outcome, Outcome::Failed(_) | Outcome::Unknown(_));
-        calls.is_doomed |= has_failed && self.session.is_some();
+        calls.must_abort |= has_failed && self.session.is_some();
     }
 
-    pub fn settled(&self, turn: &mut ClientContext<'_, '_>) {
+    pub fn settled(&self, ctx: &mut ClientContext<'_, '_>) {
         if let Some((_, until)) = self.waiting.first() {
-            turn.must_wake_by(*until, "time out a transaction call");
+            ctx.must_wake_by(*until, "time out a transaction call");
         }
     }
 
     /// Returns whether the producer may drop its unsent records.
-    pub fn is_doomed(&self) -> bool {
-        self.calls.is_doomed
+    pub fn must_abort(&self) -> bool {
+        self.calls.must_abort
     }
 
     /// Returns whether an application call is waiting for a coordinator.
-    pub fn is_called(&self) -> bool {
+    pub fn has_waiting_call(&self) -> bool {
         !self.waiting.is_empty()
     }
 
@@ -310,8 +310,8 @@ impl Transactions {
         self.calls.ending.is_some()
     }
 
-    pub fn is_called_to_end(&self) -> bool {
-        self.is_called() && self.was_called_to_end()
+    pub fn is_end_requested(&self) -> bool {
+        self.has_waiting_call() && self.was_called_to_end()
     }
 }
 

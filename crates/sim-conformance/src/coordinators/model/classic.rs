@@ -55,7 +55,7 @@ impl Model<'_> {
         let is_classic = self.exists() && self.consumer.is_none();
         require(is_classic || request.member.is_empty(), ErrorCode::UnknownMemberId)?;
         require(self.has_room(&request.member), ErrorCode::GroupMaxSizeReached)?;
-        require(self.understands(request), ErrorCode::InconsistentGroupProtocol)?;
+        require(self.supports_protocols(request), ErrorCode::InconsistentGroupProtocol)?;
         if let Some(epoch) = self.consumer.as_ref().map(|group| group.epoch) {
             self.write()?;
             self.remove_group();
@@ -89,7 +89,7 @@ impl Model<'_> {
             || is_below(counted.len(), self.config.group_max_size)
     }
 
-    fn understands(&self, request: &JoinGroupRequest) -> bool {
+    fn supports_protocols(&self, request: &JoinGroupRequest) -> bool {
         let group = &self.classic;
         let is_shared = |name: &Id| {
             group.members.values().all(|it| it.protocols.iter().any(|(offered, _)| offered == name))
@@ -199,9 +199,9 @@ impl Model<'_> {
         // KIP-559.
         let pairs =
             [(&request.protocol_type, &group.protocol_type), (&request.protocol, &group.protocol)];
-        let agrees =
+        let is_match =
             pairs.iter().all(|(theirs, ours)| theirs.is_none() || ours.is_none() || theirs == ours);
-        require(agrees, ErrorCode::InconsistentGroupProtocol)?;
+        require(is_match, ErrorCode::InconsistentGroupProtocol)?;
         require(group.state != State::PreparingRebalance, ErrorCode::RebalanceInProgress)?;
         let is_stable = group.state == State::Stable;
         let member = group.members.get_mut(id).expect("the member was validated");

@@ -100,8 +100,8 @@ fn admit(
     }
     identify(group, id, request.instance.as_ref())?;
     let now = &group.members[id].current;
-    let has_no_more = owned.is_some_and(|it| it.iter().all(|it| now.assigned.contains_key(it)));
-    let has_missed = epoch == now.previous_epoch && epoch < now.epoch && has_no_more;
+    let is_subset = owned.is_some_and(|it| it.iter().all(|it| now.assigned.contains_key(it)));
+    let has_missed = epoch == now.previous_epoch && epoch < now.epoch && is_subset;
     require(epoch == now.epoch || has_missed, ErrorCode::FencedMemberEpoch).map(|()| false)
 }
 
@@ -133,7 +133,7 @@ impl Model<'_> {
         if request.member_epoch < 0 {
             return self.consumer_leave(group, request);
         }
-        self.require_room(&group, id)?;
+        self.check_capacity(&group, id)?;
         let owned: Option<Partitions> = request.owned.as_ref().map(|topics| {
             topics.iter().flat_map(|(topic, all)| all.iter().map(|it| (*topic, *it))).collect()
         });
@@ -163,7 +163,7 @@ impl Model<'_> {
         }))
     }
 
-    pub(super) fn require_room(&self, group: &ConsumerGroup, id: &Id) -> Result<(), ErrorCode> {
+    pub(super) fn check_capacity(&self, group: &ConsumerGroup, id: &Id) -> Result<(), ErrorCode> {
         let has_room = is_below(group.members.len(), self.config.group_consumer_max_size);
         require(has_room || group.members.contains_key(id), ErrorCode::GroupMaxSizeReached)
     }

@@ -18,10 +18,10 @@ use super::rounds::{elected, subscription};
 
 impl Model<'_> {
     /// Returns whether a group with `members` members, at least one, may migrate in direction
-    /// `way`.
-    fn may_migrate(&self, way: MigrationPolicy, members: usize, limit: u32) -> bool {
+    /// `direction`.
+    fn may_migrate(&self, direction: MigrationPolicy, members: usize, limit: u32) -> bool {
         let policy = self.config.group_consumer_migration_policy;
-        [way, MigrationPolicy::Bidirectional].contains(&policy)
+        [direction, MigrationPolicy::Bidirectional].contains(&policy)
             && members.checked_sub(1).is_some_and(|others| is_below(others, limit))
     }
 
@@ -106,10 +106,10 @@ impl Model<'_> {
     pub(super) fn downgrade(&mut self) {
         let Some(group) = &self.consumer else { return };
         let Some(classic) = self.downgraded(group) else { return };
-        let is_there = |it: &ConsumerMember| {
+        let is_reconciled = |it: &ConsumerMember| {
             it.current.state == MemberState::Stable && it.current.epoch == group.epoch
         };
-        let is_settled = group.members.values().all(|member| is_there(member));
+        let is_settled = group.members.values().all(|member| is_reconciled(member));
         if self.write().is_err() {
             return;
         }

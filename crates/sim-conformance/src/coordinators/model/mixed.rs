@@ -18,7 +18,7 @@ use super::embedded::{self, CONSUMER, Subscription};
 use super::rounds::join_refused;
 use super::{Id, Model, Outcome, Partitions};
 
-fn understands(group: &ConsumerGroup, request: &JoinGroupRequest) -> bool {
+fn supports_protocols(group: &ConsumerGroup, request: &JoinGroupRequest) -> bool {
     let others = || group.members.values().filter_map(|member| member.about.classic.as_ref());
     let is_shared = |name: &Id| others().all(|it| it.protocols.iter().any(|it| it.0 == *name));
     *request.protocol_type == *CONSUMER && request.protocols.iter().any(|(name, _)| is_shared(name))
@@ -46,8 +46,8 @@ impl Model<'_> {
     pub(super) fn join_mixed(&mut self, request: &JoinGroupRequest) -> Outcome {
         let (mut group, is_new) = (self.mixed().clone(), request.member.is_empty());
         let id = if is_new { self.new_id.clone() } else { request.member.clone() };
-        self.require_room(&group, &id)?;
-        require(understands(&group, request), ErrorCode::InconsistentGroupProtocol)?;
+        self.check_capacity(&group, &id)?;
+        require(supports_protocols(&group, request), ErrorCode::InconsistentGroupProtocol)?;
         if is_new && request.instance.is_none() && request.knows_member_id_required {
             return Ok(Some(join_refused(id, ErrorCode::MemberIdRequired)));
         }
@@ -109,9 +109,9 @@ impl Model<'_> {
         let (member, classic) =
             self.classic_member(id, request.instance.as_ref(), request.generation)?;
         let preferred = classic.protocols.first().map(|(name, _)| name);
-        let agrees = request.protocol_type.as_deref().is_none_or(|it| it == CONSUMER)
+        let is_match = request.protocol_type.as_deref().is_none_or(|it| it == CONSUMER)
             && request.protocol.as_ref().is_none_or(|it| Some(it) == preferred);
-        require(agrees, ErrorCode::InconsistentGroupProtocol)?;
+        require(is_match, ErrorCode::InconsistentGroupProtocol)?;
         let revokes = member.current.state == MemberState::UnrevokedPartitions;
         if !revokes && member.current.epoch < self.mixed().target_epoch {
             self.expect_join(id, &member);
@@ -133,11 +133,11 @@ impl Model<'_> {
         let (member, classic) =
             self.classic_member(id, request.instance.as_ref(), request.generation)?;
         let (group, now) = (self.mixed(), &member.current);
-        let is_there = |it| now.assigned.contains_key(it) || !group.owners.contains_key(it);
+        let is_available = |it| now.assigned.contains_key(it) || !group.owners.contains_key(it);
         let gains = match now.state {
             MemberState::Stable => false,
             MemberState::UnrevokedPartitions => true,
-            MemberState::UnreleasedPartitions => member.target.iter().all(is_there),
+            MemberState::UnreleasedPartitions => member.target.iter().all(is_available),
         };
         let mut error = ErrorCode::None;
         if gains || now.epoch < group.target_epoch {

@@ -28,7 +28,7 @@ use seedlog::metadata::Image;
 use seedlog::time::{Duration, Instant, Now};
 
 pub use self::classic::require;
-pub use self::offsets::{existing, is_of_living_topic};
+pub use self::offsets::{existing, has_live_topic};
 pub use self::reconcile::{assignor, by_topic, name_of, stale};
 pub use self::rounds::subscription;
 use super::{ShardStep, refused};
@@ -40,7 +40,7 @@ type Outcome = Result<Option<Response>, ErrorCode>;
 
 pub struct Model<'a> {
     pub name: &'a Id,
-    turn: ShardStep<'a>,
+    ctx: ShardStep<'a>,
     now: Now,
     config: &'a BrokerConfig,
     image: &'a Image,
@@ -61,11 +61,11 @@ pub struct Model<'a> {
     /// The expected responses to requests that were waiting for other members.
     pub responses: Vec<(Requester, Response)>,
     /// The offset that must be committed before this step's request gets its response.
-    pub rests_on: Offset,
+    pub depends_on: Offset,
     pub has_written: bool,
     /// Whether a choice of the coordinator is no longer observable after the step.
-    pub is_blind: bool,
-    flaw: Option<String>,
+    pub is_untracked: bool,
+    mismatch: Option<String>,
 }
 
 /// Returns `None` if a timer does not belong to group `name`, and otherwise the member that it is
@@ -84,11 +84,12 @@ fn owner<'a>(timer: &'a Timer, name: &str) -> Option<Option<&'a Id>> {
 }
 
 fn assigning(inside: CoordinatorView<'_>, name: &Id) -> BTreeMap<(Offset, u64), Waiting> {
-    let is_of_group = |it: &Waiting| matches!(it, Waiting::Assigned { group, .. } if group == name);
+    let is_for_group =
+        |it: &Waiting| matches!(it, Waiting::Assigned { group, .. } if group == name);
     inside
         .waiting
         .iter()
-        .filter(|(_, it)| is_of_group(it))
+        .filter(|(_, it)| is_for_group(it))
         .map(|(key, it)| (*key, it.clone()))
         .collect()
 }
@@ -107,7 +108,7 @@ fn differs<T: PartialEq + Debug>(label: &str, found: T, expected: T) -> Option<S
 impl<'a> Model<'a> {
     pub(super) fn of(
         name: &'a Id,
-        turn: ShardStep<'a>,
+        ctx: ShardStep<'a>,
         before: CoordinatorView<'_>,
         after: CoordinatorView<'a>,
     ) -> Self {
@@ -117,12 +118,12 @@ impl<'a> Model<'a> {
         let now = after.groups.get(name).map(|group| ids(group)).unwrap_or_default();
         let new_id = now.into_iter().find(|id| !old.contains(id)).cloned();
         let assigning = assigning(before, name);
-        let is_of_group = |timer: &Timer| {
+        let is_for_group = |timer: &Timer| {
             matches!(timer, Timer::Write(end, number) if assigning.contains_key(&(*end, *number)))
                 || *timer == Timer::Expire
                 || owner(timer, name).is_some()
         };
-        let timers = before.timers.iter().filter(|(timer, _)| is_of_group(timer));
+        let timers = before.timers.iter().filter(|(timer, _)| is_for_group(timer));
         let timers = timers.map(|(timer, at)| (timer.clone(), *at)).collect();
         let (classic, consumer) = match group.kind {
             Kind::Classic(classic) => (classic, None),
@@ -130,10 +131,10 @@ impl<'a> Model<'a> {
         };
         Model {
             name,
-            turn,
-            now: turn.step.now,
-            config: &turn.step.scenario.broker,
-            image: turn.broker.image(),
+            ctx,
+            now: ctx.step.now,
+            config: &ctx.step.scenario.broker,
+            image: ctx.broker.image(),
             after,
             classic,
             consumer,
@@ -144,10 +145,10 @@ impl<'a> Model<'a> {
             assigning,
             new_id: new_id.unwrap_or_else(|| "(a new id)".into()),
             responses: Vec::new(),
-            rests_on: Offset::ZERO,
+            depends_on: Offset::ZERO,
             has_written: false,
-            is_blind: false,
-            flaw: None,
+            is_untracked: false,
+            mismatch: None,
         }
     }
 
@@ -188,7 +189,7 @@ impl<'a> Model<'a> {
 
     /// Models an append. If the log rejects it, nothing changes.
     fn write(&mut self) -> Result<(), ErrorCode> {
-        if !self.turn.can_write() {
+        if !self.ctx.can_write() {
             return Err(ErrorCode::CoordinatorNotAvailable);
         }
         (self.has_written, self.end) = (true, self.after.end);
@@ -198,7 +199,7 @@ impl<'a> Model<'a> {
     /// Returns a response that depends on the group's records, and so must wait until they are
     /// committed.
     fn durable(&mut self, response: Response) -> Outcome {
-        self.rests_on = self.end;
+        self.depends_on = self.end;
         Ok(Some(response))
     }
 
@@ -257,8 +258,8 @@ impl<'a> Model<'a> {
     pub fn lead(&mut self) {
         self.timers.clear();
         self.classic.members.clone().keys().for_each(|id| self.renew(id));
-        if self.turn.can_write() && !self.of_deleted_topics().is_empty() {
-            self.flaw = Some("it kept offsets of deleted topics".into());
+        if self.ctx.can_write() && !self.of_deleted_topics().is_empty() {
+            self.mismatch = Some("it kept offsets of deleted topics".into());
         }
         let Some(mut group) = self.consumer.take() else { return };
         for (id, member) in &group.members {
@@ -292,14 +293,14 @@ impl<'a> Model<'a> {
         // later.
         let timers = |all: &BTreeMap<Timer, Instant>| -> Vec<(Timer, Instant)> {
             let counts = |it: &Timer| {
-                let is_left = |id: &Id| !self.has(id) && self.timers.contains_key(it);
-                owner(it, self.name).is_some_and(|id| !id.is_some_and(is_left))
+                let is_orphan = |id: &Id| !self.has(id) && self.timers.contains_key(it);
+                owner(it, self.name).is_some_and(|id| !id.is_some_and(is_orphan))
             };
             all.iter().filter(|(it, _)| counts(it)).map(|(it, at)| (it.clone(), *at)).collect()
         };
         let assigning = assigning(self.after, self.name);
         let assigning: [Vec<_>; 2] = [&assigning, &self.assigning].map(|it| it.values().collect());
-        (self.flaw.clone().or(members))
+        (self.mismatch.clone().or(members))
             .or_else(|| differs("the offsets", &group.offsets, &self.offsets))
             .or_else(|| differs("an entry for the group:", found.is_some(), self.exists()))
             .or_else(|| differs("the timers", timers(self.after.timers), timers(&self.timers)))

@@ -18,7 +18,7 @@ use super::classic::require;
 use super::embedded::{self, CONSUMER};
 use super::{Model, Outcome, stale, subscription};
 
-type Named = (TopicName, i32);
+type Partition = (TopicName, i32);
 
 /// Returns the id and the name of a partition's topic, or an error if the partition does not exist.
 pub fn existing(
@@ -31,11 +31,11 @@ pub fn existing(
         TopicRef::Id(id) => id,
     };
     let known = image.topics.get(found).ok_or(ErrorCode::UnknownTopicId)?;
-    let has_it = usize::try_from(index).is_ok_and(|index| known.partitions.get(index).is_some());
-    require(has_it, ErrorCode::UnknownTopicOrPartition).map(|()| (*found, known.name.clone()))
+    let exists = usize::try_from(index).is_ok_and(|index| known.partitions.get(index).is_some());
+    require(exists, ErrorCode::UnknownTopicOrPartition).map(|()| (*found, known.name.clone()))
 }
 
-pub fn is_of_living_topic(commit: &Commit, image: &Image) -> bool {
+pub fn has_live_topic(commit: &Commit, image: &Image) -> bool {
     image.topics.contains_key(&commit.topic_id)
 }
 
@@ -44,7 +44,7 @@ impl Model<'_> {
         self.classic.state == State::Empty && !self.is_mixed()
     }
 
-    fn is_of_consumers(&self) -> bool {
+    fn is_consumer_type(&self) -> bool {
         self.classic.protocol_type.as_deref() == Some(CONSUMER)
     }
 
@@ -54,14 +54,14 @@ impl Model<'_> {
         if let Some(group) = &self.consumer {
             return group.subscribed.contains_key(topic);
         }
-        let members = self.classic.members.values().filter(|_| self.is_of_consumers());
+        let members = self.classic.members.values().filter(|_| self.is_consumer_type());
         let mut all = members.map(|member| subscription(member, self.classic.protocol.as_ref()));
         all.any(|bytes| {
             embedded::subscription(&bytes).ok().is_none_or(|it| it.topics.contains(topic))
         })
     }
 
-    fn all_commits(&self) -> impl Iterator<Item = (&Named, &Commit)> {
+    fn all_commits(&self) -> impl Iterator<Item = (&Partition, &Commit)> {
         self.offsets.committed.iter().chain(self.offsets.pending.values().flatten())
     }
 
@@ -105,11 +105,11 @@ impl Model<'_> {
             let (topic, _) = existing(self.image, &part.topic, part.partition).ok()?;
             Some((topic, part.partition))
         });
-        let has_had = |named| {
+        let has_owned = |named| {
             let mut held = now.assigned.iter().chain(&now.revoking);
             held.any(|(it, since)| *it == named && *since <= by.generation)
         };
-        let is_late = by.generation < now.epoch && named.clone().all(has_had);
+        let is_late = by.generation < now.epoch && named.clone().all(has_owned);
         let is_taken = |named| {
             let others = group.members.iter().filter(|(id, _)| **id != by.member);
             let mut held =
@@ -157,7 +157,7 @@ impl Model<'_> {
             partitions.iter().filter_map(|it| Some((it, verdict(it).ok()?))).collect();
         if !taken.is_empty() {
             self.write()?;
-            (self.rests_on, self.had_offsets) = (self.end, true);
+            (self.depends_on, self.had_offsets) = (self.end, true);
         }
         let first = -i64::try_from(taken.len()).expect("the partition count fits in i64");
         for (back, (part, (topic_id, topic))) in (first..).zip(taken) {
@@ -191,7 +191,7 @@ impl Model<'_> {
     }
 
     /// Deletes the offsets of `partitions`, including those pending in open transactions.
-    fn forget(&mut self, partitions: &BTreeSet<Named>) -> Result<(), ErrorCode> {
+    fn forget(&mut self, partitions: &BTreeSet<Partition>) -> Result<(), ErrorCode> {
         if self.all_commits().any(|(partition, _)| partitions.contains(partition)) {
             self.write()?;
         }
@@ -205,9 +205,9 @@ impl Model<'_> {
 
     pub(super) fn offset_delete(&mut self, request: &OffsetDeleteRequest) -> Outcome {
         require(self.exists(), ErrorCode::GroupIdNotFound)?;
-        let knows_topics = self.consumer.is_some() || self.is_empty() || self.is_of_consumers();
+        let knows_topics = self.consumer.is_some() || self.is_empty() || self.is_consumer_type();
         require(knows_topics, ErrorCode::NonEmptyGroup)?;
-        let verdict = |(topic, index): &Named| {
+        let verdict = |(topic, index): &Partition| {
             let verdict =
                 existing(self.image, &TopicRef::Name(topic.clone()), *index).and_then(|_| {
                     require(!self.is_subscribed(topic), ErrorCode::GroupSubscribedToTopic)
@@ -234,10 +234,10 @@ impl Model<'_> {
     }
 
     /// Returns the partitions whose offsets all belong to deleted topics.
-    pub fn of_deleted_topics(&self) -> BTreeSet<Named> {
-        let exists = |partition: &Named| {
+    pub fn of_deleted_topics(&self) -> BTreeSet<Partition> {
+        let exists = |partition: &Partition| {
             self.all_commits()
-                .any(|(its, it)| its == partition && is_of_living_topic(it, self.image))
+                .any(|(other, it)| other == partition && has_live_topic(it, self.image))
         };
         self.all_commits()
             .map(|(partition, _)| partition)
@@ -249,18 +249,18 @@ impl Model<'_> {
     /// Expires offsets (KIP-211). In an empty classic group they age from when the last member
     /// left, and otherwise from their commit. Offsets of subscribed topics are kept.
     pub(super) fn expire(&mut self) {
-        if !self.exists() || !self.turn.can_write() {
+        if !self.exists() || !self.ctx.can_write() {
             return;
         }
         let _written = self.forget(&self.of_deleted_topics());
         let (group, is_empty) = (&self.classic, self.is_empty());
-        let is_stable = group.state == State::Stable && self.is_of_consumers();
+        let is_stable = group.state == State::Stable && self.is_consumer_type();
         if self.consumer.is_none() && !is_empty && !is_stable {
             return;
         }
         let emptied = (is_empty && group.protocol_type.is_some()).then_some(group.since);
         let retention = Duration::from_secs(60) * self.config.offsets_retention_minutes;
-        let is_expired = |(partition, commit): &(&Named, &Commit)| {
+        let is_expired = |(partition, commit): &(&Partition, &Commit)| {
             emptied.unwrap_or(commit.timestamp).saturating_add(retention) <= self.now.wall
                 && self.offsets.pending.values().all(|staged| !staged.contains_key(*partition))
                 && !self.is_subscribed(&partition.0)

@@ -11,7 +11,7 @@ use seedlog::error::ErrorCode;
 use seedlog::ids::{TopicId, TopicName};
 use seedlog::metadata::Image;
 
-use super::super::assignors::{self, Share};
+use super::super::assignors::{self, Assignee};
 use super::super::pattern;
 use super::rounds::winner;
 use super::{Id, Model, Partitions};
@@ -176,17 +176,17 @@ impl Model<'_> {
 
     fn take_targets(&mut self, group: &mut ConsumerGroup) {
         group.target_epoch = group.epoch;
-        if !self.turn.can_write() {
+        if !self.ctx.can_write() {
             return;
         }
         let Some(Kind::Consumer(chosen)) = self.after.groups.get(self.name).map(|it| &it.kind)
         else {
-            self.is_blind = group.members.values().all(|it| it.about.classic.is_some());
+            self.is_untracked = group.members.values().all(|it| it.about.classic.is_some());
             return;
         };
         let none = Partitions::new();
         let target = |id: &Id| chosen.members.get(id).map_or(&none, |member| &member.target);
-        let shares = group.members.iter().map(|(id, member)| Share {
+        let shares = group.members.iter().map(|(id, member)| Assignee {
             sort_key: member.about.instance.as_ref().unwrap_or(id),
             wants: wants(group, &member.about),
             had: &member.target,
@@ -194,9 +194,9 @@ impl Model<'_> {
         });
         let (mut shares, topics) =
             (shares.collect::<Vec<_>>(), group.topics.values().copied().collect());
-        let flaw = assignors::flaw(&assignor(group), &mut shares, &topics);
-        self.flaw =
-            flaw.map(|flaw| format!("the target assignment of epoch {} {flaw}", group.epoch));
+        let mismatch = assignors::mismatch(&assignor(group), &mut shares, &topics);
+        self.mismatch = mismatch
+            .map(|mismatch| format!("the target assignment of epoch {} {mismatch}", group.epoch));
         for (id, member) in &mut group.members {
             Arc::make_mut(member).target.clone_from(target(id));
         }

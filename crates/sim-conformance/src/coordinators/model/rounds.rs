@@ -35,7 +35,7 @@ pub(super) fn elected(group: &ClassicGroup) -> Option<Id> {
     winner(&votes.collect::<Vec<_>>())
 }
 
-fn joined_nothing(member: Id, error: ErrorCode) -> JoinGroupResponse {
+fn join_error(member: Id, error: ErrorCode) -> JoinGroupResponse {
     JoinGroupResponse {
         error,
         generation: -1,
@@ -49,7 +49,7 @@ fn joined_nothing(member: Id, error: ErrorCode) -> JoinGroupResponse {
 }
 
 pub(super) fn join_refused(member: Id, error: ErrorCode) -> Response {
-    Response::JoinGroup(joined_nothing(member, error))
+    Response::JoinGroup(join_error(member, error))
 }
 
 pub(super) fn sync_refused(error: ErrorCode) -> Response {
@@ -79,7 +79,7 @@ impl Model<'_> {
             leader: group.leader.clone().unwrap_or_default(),
             skip_assignment,
             members: members.collect(),
-            ..joined_nothing(id.clone(), ErrorCode::None)
+            ..join_error(id.clone(), ErrorCode::None)
         })
     }
 
@@ -107,9 +107,9 @@ impl Model<'_> {
         self.classic.members.values().map(|it| it.rebalance_timeout).max().unwrap_or_default()
     }
 
-    fn members_where(&self, is_meant: impl Fn(&ClassicMember) -> bool) -> Vec<Id> {
+    fn members_where(&self, predicate: impl Fn(&ClassicMember) -> bool) -> Vec<Id> {
         let members = self.classic.members.iter();
-        members.filter(|(_, member)| is_meant(member)).map(|(id, _)| id.clone()).collect()
+        members.filter(|(_, member)| predicate(member)).map(|(id, _)| id.clone()).collect()
     }
 
     /// Starts or continues a rebalance after a membership change.
@@ -206,7 +206,7 @@ impl Model<'_> {
             Kind::Consumer(_) => None,
         });
         // One LeaveGroup request can complete a rebalance, and then remove its leader.
-        let announced = self.turn.step.effects.iter().filter_map(|effect| {
+        let announced = self.ctx.step.effects.iter().filter_map(|effect| {
             let Effect::Respond { response, .. } = effect else { return None };
             if let Response::JoinGroup(joined) = &**response { Some(&joined.leader) } else { None }
         });

@@ -16,15 +16,15 @@ use seedlog::message::transaction::{DescribedTransaction, ListTransactionsReques
 use seedlog::message::{Request, Response};
 use seedlog::time::Now;
 
-use super::super::model::{assignor, by_topic, is_of_living_topic, name_of, stale, subscription};
+use super::super::model::{assignor, by_topic, has_live_topic, name_of, stale, subscription};
 use super::super::{led, pattern, refused};
-use super::absence;
+use super::missing_error;
 
 pub(super) struct Reader<'a> {
     pub broker: &'a Broker,
     pub now: Now,
     /// The offsets that must be committed before the response is sent.
-    pub rests_on: Vec<(PartitionId, Offset)>,
+    pub depends_on: Vec<(PartitionId, Offset)>,
 }
 
 fn state(group: &ConsumerGroup) -> &'static str {
@@ -109,9 +109,9 @@ impl<'a> Reader<'a> {
         let broker = self.broker;
         let shard = shard_of(broker.image(), CoordinatorKind::Group, name);
         let served = shard.and_then(|id| Some((id, broker.group_coordinator(id)?.inside())));
-        let (id, inside) = served.ok_or_else(|| absence(broker, shard))?;
+        let (id, inside) = served.ok_or_else(|| missing_error(broker, shard))?;
         let group = inside.groups.get(name).map(|group| &**group);
-        self.rests_on.push((id, group.map_or(inside.end, |group| group.end)));
+        self.depends_on.push((id, group.map_or(inside.end, |group| group.end)));
         Ok(group)
     }
 
@@ -132,9 +132,8 @@ impl<'a> Reader<'a> {
                 Some(_) => {}
             }
         }
-        let living = || offsets.committed.iter().filter(|(_, it)| is_of_living_topic(it, image));
-        let every =
-            || living().map(|((name, at), _)| (TopicRef::Name(name.clone()), *at)).collect();
+        let live = || offsets.committed.iter().filter(|(_, it)| has_live_topic(it, image));
+        let every = || live().map(|((name, at), _)| (TopicRef::Name(name.clone()), *at)).collect();
         let fetched = |(topic, partition): (TopicRef, i32)| {
             let name = match &topic {
                 TopicRef::Name(name) => Some(name),
@@ -150,7 +149,7 @@ impl<'a> Reader<'a> {
                 }
                 Some(_) => ErrorCode::None,
             };
-            let commit = living().find(|(its, _)| error.is_ok() && Some(*its) == key.as_ref());
+            let commit = live().find(|(other, _)| error.is_ok() && Some(*other) == key.as_ref());
             FetchedOffset {
                 topic,
                 partition,
@@ -219,7 +218,7 @@ impl<'a> Reader<'a> {
     ) -> Result<(), ErrorCode> {
         let served = self.broker.group_coordinator(id);
         let inside = served.ok_or(ErrorCode::CoordinatorLoadInProgress)?.inside();
-        self.rests_on.push((id, inside.end));
+        self.depends_on.push((id, inside.end));
         let passes = |filter: &[Arc<str>], name: &str| {
             filter.is_empty() || filter.iter().any(|it| it.to_lowercase() == name.to_lowercase())
         };
@@ -247,7 +246,7 @@ impl<'a> Reader<'a> {
         }
         let shard = shard_of(broker.image(), CoordinatorKind::Transaction, id);
         let served = shard.and_then(|shard| broker.transaction_coordinator(shard));
-        let entry = served.ok_or_else(|| absence(broker, shard))?.entry(id);
+        let entry = served.ok_or_else(|| missing_error(broker, shard))?.entry(id);
         let entry = entry.ok_or(ErrorCode::TransactionalIdNotFound)?;
         (reply.state, reply.timeout, reply.start) =
             (entry.state.name().into(), entry.timeout, entry.start);
@@ -278,6 +277,6 @@ impl<'a> Reader<'a> {
     }
 }
 
-fn first_error(so_far: ErrorCode, next: Option<ErrorCode>) -> ErrorCode {
-    if so_far.is_ok() { next.unwrap_or_default() } else { so_far }
+fn first_error(current: ErrorCode, next: Option<ErrorCode>) -> ErrorCode {
+    if current.is_ok() { next.unwrap_or_default() } else { current }
 }

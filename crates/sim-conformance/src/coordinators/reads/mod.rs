@@ -27,7 +27,7 @@ struct Read {
     to: Requester,
     request: Arc<Request>,
     expected: Response,
-    rests_on: Vec<(PartitionId, Offset)>,
+    depends_on: Vec<(PartitionId, Offset)>,
 }
 
 impl Reads {
@@ -40,17 +40,17 @@ impl Reads {
         cx: &mut CheckContext<'_>,
     ) {
         if let Cause::Request(to, request) = cause {
-            let mut reader = Reader { broker, now: step.now, rests_on: Vec::new() };
+            let mut reader = Reader { broker, now: step.now, depends_on: Vec::new() };
             if let Some(expected) = reader.read(request) {
-                let (request, rests_on) = (Arc::clone(request), reader.rests_on);
-                self.0.push(Read { to, request, expected, rests_on });
+                let (request, depends_on) = (Arc::clone(request), reader.depends_on);
+                self.0.push(Read { to, request, expected, depends_on });
             } else if let Some(response) = response_to(step, to) {
                 elsewhere(request, response, broker, cx);
             }
         }
         self.0.retain(|read| match response_to(step, read.to) {
             Some(response) => {
-                read.judge(response, step.brings(&read.request), broker, cx);
+                read.judge(response, step.is_input(&read.request), broker, cx);
                 false
             }
             None => requests.waiting().any(|(conn, _)| conn == read.to.0),
@@ -72,7 +72,7 @@ impl Reads {
 }
 
 /// Returns the error for a key whose coordinator is not active on this broker.
-fn absence(broker: &Broker, shard: Option<PartitionId>) -> ErrorCode {
+fn missing_error(broker: &Broker, shard: Option<PartitionId>) -> ErrorCode {
     match shard.and_then(|id| broker.replica(id)).is_some_and(|replica| replica.leads()) {
         true => ErrorCode::CoordinatorLoadInProgress,
         false => ErrorCode::NotCoordinator,
@@ -92,7 +92,7 @@ fn elsewhere(request: &Request, response: &Response, broker: &Broker, cx: &mut C
         CoordinatorKind::Transaction => broker.transaction_coordinator(id).is_some(),
     });
     if !serves && !key.is_empty() {
-        let expected = absence(broker, shard);
+        let expected = missing_error(broker, shard);
         let is_right = errors(response).iter().all(|error| *error == expected);
         rule!(
             cx,
@@ -104,7 +104,7 @@ fn elsewhere(request: &Request, response: &Response, broker: &Broker, cx: &mut C
 }
 
 impl Read {
-    fn judge(&self, given: &Response, at_once: bool, broker: &Broker, cx: &mut CheckContext<'_>) {
+    fn judge(&self, given: &Response, immediate: bool, broker: &Broker, cx: &mut CheckContext<'_>) {
         let Read { request, expected, .. } = self;
         let failures = [ErrorCode::NotCoordinator, ErrorCode::CoordinatorNotAvailable];
         let has_failed = errors(given).iter().any(|error| failures.contains(error));
@@ -113,7 +113,7 @@ impl Read {
         let is_list = matches!(expected, Response::ListGroups(_) | Response::ListTransactions(_));
         let may_hide =
             is_list && errors(expected) != [ErrorCode::None] && errors(given) == errors(expected);
-        if !at_once && (has_failed || may_hide) {
+        if !immediate && (has_failed || may_hide) {
             return;
         }
         let is_right = given == expected;
@@ -123,7 +123,7 @@ impl Read {
             is_right,
             "responded to {request:?} with {given:?}; expected {expected:?}"
         );
-        let is_committed = self.rests_on.iter().all(|(id, end)| {
+        let is_committed = self.depends_on.iter().all(|(id, end)| {
             broker
                 .replica(*id)
                 .is_none_or(|replica| !replica.leads() || *end <= replica.high_watermark())

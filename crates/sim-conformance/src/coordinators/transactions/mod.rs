@@ -60,24 +60,24 @@ fn logged(entry: Option<&Entry>) -> Option<Entry> {
 }
 
 impl TransactionShard {
-    pub(super) fn begin(turn: ShardStep<'_>, now: &TransactionCoordinator) -> Self {
-        let (epoch, written) = (turn.replica.leader_epoch(), Vec::new());
-        let sweeps = Sweeps::begin(turn.step);
+    pub(super) fn begin(ctx: ShardStep<'_>, now: &TransactionCoordinator) -> Self {
+        let (epoch, written) = (ctx.replica.leader_epoch(), Vec::new());
+        let sweeps = Sweeps::begin(ctx.step);
         TransactionShard { epoch, before: now.clone(), replayed: now.clone(), written, sweeps }
     }
 
     pub(super) fn step(
         &mut self,
-        turn: ShardStep<'_>,
+        ctx: ShardStep<'_>,
         now: &TransactionCoordinator,
         cx: &mut CheckContext<'_>,
     ) {
-        let notes = turn.step.notes().filter_map(|note| {
+        let notes = ctx.step.notes().filter_map(|note| {
             if let Event::Transaction(note) = note { Some(&**note) } else { None }
         });
-        let notes: Vec<_> = notes.filter(|it| it.shard == turn.replica.id().partition).collect();
+        let notes: Vec<_> = notes.filter(|it| it.shard == ctx.replica.id().partition).collect();
         let mut records = Vec::new();
-        for (note, batch) in notes.iter().filter(|note| !note.committed).zip(turn.appended()) {
+        for (note, batch) in notes.iter().filter(|note| !note.committed).zip(ctx.appended()) {
             let id = &note.transactional_id;
             let old = match self.written.contains(id) {
                 true => logged(self.replayed.entry(id).map(|it| &**it)),
@@ -85,7 +85,7 @@ impl TransactionShard {
             };
             self.written.retain(|other| other != id);
             self.written.push(id.clone());
-            self.replayed.replay(&turn.context(), batch);
+            self.replayed.replay(&ctx.context(), batch);
             records.push(Written {
                 note,
                 old,
@@ -103,22 +103,22 @@ impl TransactionShard {
                 "has {live:?} for {id} in memory, but {read:?} in its log"
             );
         }
-        if let Cause::Request(_, request) = turn.cause {
-            for id in turn.keys(CoordinatorKind::Transaction, request) {
+        if let Cause::Request(_, request) = ctx.cause {
+            for id in ctx.keys(CoordinatorKind::Transaction, request) {
                 let is_requested =
                     |it: &Written<'_>| it.note.transactional_id == *id && !it.completes();
                 let first = records.iter().position(is_requested);
                 let record = first.map(|first| records.remove(first));
-                self.serve(turn, id, record, now, cx);
+                self.serve(ctx, id, record, now, cx);
             }
         }
-        if !matches!(turn.cause, Cause::Unknown) {
-            records.iter().for_each(|record| check_unrequested(turn, record, cx));
+        if !matches!(ctx.cause, Cause::Unknown) {
+            records.iter().for_each(|record| check_unrequested(ctx, record, cx));
         }
-        if turn.step.is_audit && turn.can_write() && !turn.broker.is_shutting_down() {
-            audit(turn, now, cx);
+        if ctx.step.is_audit && ctx.can_write() && !ctx.broker.is_shutting_down() {
+            audit(ctx, now, cx);
         }
-        self.sweeps.step(turn.step, now, cx);
+        self.sweeps.step(ctx.step, now, cx);
         if !notes.is_empty() {
             self.before = now.clone();
         }
@@ -126,23 +126,23 @@ impl TransactionShard {
 
     fn serve(
         &self,
-        turn: ShardStep<'_>,
+        ctx: ShardStep<'_>,
         id: &Arc<str>,
         record: Option<Written<'_>>,
         now: &TransactionCoordinator,
         cx: &mut CheckContext<'_>,
     ) {
-        let Cause::Request(to, request) = turn.cause else { return };
-        let at_once = response_to(turn.step, to);
+        let Cause::Request(to, request) = ctx.cause else { return };
+        let immediate = response_to(ctx.step, to);
         let written = record.as_ref().and_then(|record| record.new.as_ref());
         let is_whole = subject(request).is_some_and(|(_, keys)| keys.len() == 1);
         // The broker may have run out of producer ids.
         let lacks_id =
-            at_once.is_some_and(|it| errors(it) == [ErrorCode::CoordinatorLoadInProgress]);
+            immediate.is_some_and(|it| errors(it) == [ErrorCode::CoordinatorLoadInProgress]);
         let new_id = written.map(new_producer_id).or((!lacks_id).then_some(ProducerId::NONE));
         let (entry, is_busy) =
             (self.before.entry(id).map(|it| &**it), self.before.transition(id).is_some());
-        let rules = Rules { turn, entry, is_busy, new_id };
+        let rules = Rules { ctx, entry, is_busy, new_id };
         let Some((expected, entry)) = rules.serve(id, request) else { return };
         let is_right =
             written == logged(entry.as_ref()).as_ref() && record.is_some() == entry.is_some();
@@ -163,10 +163,10 @@ impl TransactionShard {
         if !is_whole {
             return;
         }
-        let is_pending = record.is_some_and(|it| it.note.offset >= turn.replica.high_watermark());
+        let is_pending = record.is_some_and(|it| it.note.offset >= ctx.replica.high_watermark());
         let given = match is_pending && errors(&expected).iter().all(|error| error.is_ok()) {
             true => now.transition(id).and_then(|it| it.response),
-            false => at_once,
+            false => immediate,
         };
         let is_right = given == Some(&expected);
         rule!(
@@ -207,13 +207,13 @@ fn new_producer_id(entry: &Entry) -> ProducerId {
 /// Checks a record that no request caused. It must complete a decided transaction, abort a
 /// timed-out one, or expire an unused id.
 fn check_unrequested(
-    turn: ShardStep<'_>,
+    ctx: ShardStep<'_>,
     Written { note, old, new }: &Written<'_>,
     cx: &mut CheckContext<'_>,
 ) {
     let new_id = new.as_ref().map(new_producer_id);
-    let rules = Rules { turn, entry: old.as_ref(), is_busy: false, new_id };
-    let is_woken = matches!(turn.step.input, Input::Wake);
+    let rules = Rules { ctx, entry: old.as_ref(), is_busy: false, new_id };
+    let is_woken = matches!(ctx.step.input, Input::Wake);
     let may = match old {
         Some(old) if old.state.decision().is_some() => *new == Some(rules.completed(old)),
         Some(old) if rules.is_overdue(old) => {
@@ -226,9 +226,9 @@ fn check_unrequested(
     rule!(cx, JustCoordinator, may, "moved {id} from {old:?} to {new:?} without a reason");
 }
 
-fn audit(turn: ShardStep<'_>, now: &TransactionCoordinator, cx: &mut CheckContext<'_>) {
-    let config = &turn.step.scenario.broker;
-    let rules = Rules { turn, entry: None, is_busy: false, new_id: None };
+fn audit(ctx: ShardStep<'_>, now: &TransactionCoordinator, cx: &mut CheckContext<'_>) {
+    let config = &ctx.step.scenario.broker;
+    let rules = Rules { ctx, entry: None, is_busy: false, new_id: None };
     for (id, entry) in now.entries().filter(|(id, _)| now.transition(id).is_none()) {
         // An abort in the last producer epoch may have to wait for a new producer id.
         let interval = if rules.is_overdue(entry) && !rules.is_last(entry.producer_epoch) {
@@ -238,7 +238,7 @@ fn audit(turn: ShardStep<'_>, now: &TransactionCoordinator, cx: &mut CheckContex
         } else {
             continue;
         };
-        let obligation = (id, entry.last_update.0, turn.replica.partition_epoch());
+        let obligation = (id, entry.last_update.0, ctx.replica.partition_epoch());
         let (may, state) = (cx.may_be_pending(obligation, interval), entry.state.name());
         rule!(cx, JustCoordinator, may, "kept {id} in state {state} after its timeout");
     }

@@ -20,12 +20,12 @@ use super::super::model::{existing, require};
 use super::super::{ShardStep, refused};
 
 type Session = (ProducerId, ProducerEpoch);
-type Named = (TopicName, i32);
+type Partition = (TopicName, i32);
 /// The session to return to the client, and the entry to write first.
 type Outcome = Result<(Session, Option<Entry>), ErrorCode>;
 
 pub(super) struct Rules<'a> {
-    pub turn: ShardStep<'a>,
+    pub ctx: ShardStep<'a>,
     /// The committed entry.
     pub entry: Option<&'a Entry>,
     /// Whether the id has an uncommitted record.
@@ -89,18 +89,18 @@ impl<'a> Rules<'a> {
 
     fn written(&self, verdict: Outcome) -> Outcome {
         let (reply, entry) = verdict?;
-        require(entry.is_none() || self.turn.can_write(), ErrorCode::CoordinatorNotAvailable)?;
+        require(entry.is_none() || self.ctx.can_write(), ErrorCode::CoordinatorNotAvailable)?;
         Ok((reply, entry))
     }
 
     /// Returns whether `epoch` is the last usable one. The maximum epoch is reserved for ending a
     /// transaction.
     pub fn is_last(&self, epoch: ProducerEpoch) -> bool {
-        epoch.0.saturating_add(1) >= self.turn.step.scenario.broker.producer_epoch_max
+        epoch.0.saturating_add(1) >= self.ctx.step.scenario.broker.producer_epoch_max
     }
 
     fn wall(&self) -> Timestamp {
-        self.turn.step.now.wall
+        self.ctx.step.now.wall
     }
 
     pub fn is_overdue(&self, entry: &Entry) -> bool {
@@ -108,7 +108,7 @@ impl<'a> Rules<'a> {
     }
 
     pub fn is_unused(&self, entry: &Entry) -> bool {
-        let expiration = self.turn.step.scenario.broker.transactional_id_expiration;
+        let expiration = self.ctx.step.scenario.broker.transactional_id_expiration;
         let is_idle = entry.state != State::Ongoing && entry.state.decision().is_none();
         is_idle && self.wall().saturating_sub(expiration) >= entry.last_update
     }
@@ -133,7 +133,7 @@ impl<'a> Rules<'a> {
 
     /// Returns the entry that an InitProducerId may act on, or `None` for a new transactional id.
     fn initialized(&self, request: &InitProducerIdRequest) -> Result<Option<&'a Entry>, ErrorCode> {
-        let (timeout, config) = (request.transaction_timeout, &self.turn.step.scenario.broker);
+        let (timeout, config) = (request.transaction_timeout, &self.ctx.step.scenario.broker);
         let fits = !timeout.is_zero() && timeout <= config.transaction_max_timeout;
         require(fits, ErrorCode::InvalidTransactionTimeout)?;
         if self.entry.is_none() && !self.is_busy {
@@ -151,7 +151,7 @@ impl<'a> Rules<'a> {
     fn fenced_by(&self, request: &Request) -> Option<Entry> {
         let Request::InitProducerId(request) = request else { return None };
         let entry = self.initialized(request).ok()??;
-        self.aborted(entry).filter(|_| entry.state == State::Ongoing && self.turn.can_write())
+        self.aborted(entry).filter(|_| entry.state == State::Ongoing && self.ctx.can_write())
     }
 
     fn init(&self, request: &InitProducerIdRequest) -> Outcome {
@@ -194,7 +194,7 @@ impl<'a> Rules<'a> {
         }
     }
 
-    fn add(&self, given: Session, partitions: &[Named]) -> Outcome {
+    fn add(&self, given: Session, partitions: &[Partition]) -> Outcome {
         let entry = self.settled()?;
         claim(entry, given)?;
         let mut next = self.next(entry, State::Ongoing);
@@ -202,13 +202,13 @@ impl<'a> Rules<'a> {
         if entry.state != State::Ongoing {
             next.start = self.wall();
         }
-        let is_news = entry.state != State::Ongoing || next.partitions != entry.partitions;
-        Ok((given, is_news.then_some(next)))
+        let is_changed = entry.state != State::Ongoing || next.partitions != entry.partitions;
+        Ok((given, is_changed.then_some(next)))
     }
 
     fn add_offsets(&self, request: &AddOffsetsToTxnRequest) -> Outcome {
         let kind = CoordinatorKind::Group;
-        let shard = shard_of(self.turn.broker.image(), kind, &request.group);
+        let shard = shard_of(self.ctx.broker.image(), kind, &request.group);
         let partition = shard.ok_or(ErrorCode::CoordinatorNotAvailable)?.partition;
         self.add((request.producer_id, request.producer_epoch), &[(kind.topic().into(), partition)])
     }
@@ -216,14 +216,14 @@ impl<'a> Rules<'a> {
     /// Adds either all partitions or none.
     fn add_partitions(&self, request: &AddedTransaction) -> (Response, Option<Entry>) {
         let given = (request.producer_id, request.producer_epoch);
-        let fault = |(topic, index): &Named| {
+        let fault = |(topic, index): &Partition| {
             let is_open = !request.by_client || !CoordinatorKind::owns(topic);
-            let found = existing(self.turn.broker.image(), &TopicRef::Name(topic.clone()), *index);
+            let found = existing(self.ctx.broker.image(), &TopicRef::Name(topic.clone()), *index);
             require(is_open, ErrorCode::TopicAuthorizationFailed).and(found).err()
         };
         let is_faulty = request.partitions.iter().any(|it| fault(it).is_some());
         let added = self.written(self.add(given, &request.partitions));
-        let outcome = |it: &Named| match (is_faulty, request.verify_only) {
+        let outcome = |it: &Partition| match (is_faulty, request.verify_only) {
             (true, _) => fault(it).or(Some(ErrorCode::OperationNotAttempted)),
             (false, true) => self.verify(given, it).err(),
             (false, false) => added.as_ref().err().copied(),
@@ -238,7 +238,7 @@ impl<'a> Rules<'a> {
         (Response::AddPartitionsToTxn(response), entry)
     }
 
-    fn verify(&self, given: Session, partition: &Named) -> Result<(), ErrorCode> {
+    fn verify(&self, given: Session, partition: &Partition) -> Result<(), ErrorCode> {
         let entry = self.entry.ok_or(ErrorCode::InvalidProducerIdMapping)?;
         claim(entry, given)?;
         require(entry.state.decision().is_none(), ErrorCode::ConcurrentTransactions)?;
@@ -253,15 +253,15 @@ impl<'a> Rules<'a> {
             claim(entry, (id, epoch))?;
         }
         self.settled()?;
-        let is_over = [State::CompleteCommit, State::CompleteAbort].contains(&entry.state);
-        let is_of_last = !bumps
+        let is_complete = [State::CompleteCommit, State::CompleteAbort].contains(&entry.state);
+        let is_last_txn = !bumps
             || (id == entry.producer_id && epoch.0.checked_add(1) == Some(entry.producer_epoch.0))
             || (id == entry.previous_producer_id
                 && entry.producer_epoch.0 == 0
                 && self.is_last(epoch));
-        if is_over && is_of_last {
-            let agrees = request.commit == (entry.state == State::CompleteCommit);
-            return require(agrees, ErrorCode::InvalidTxnState).map(|()| (session(entry), None));
+        if is_complete && is_last_txn {
+            let is_match = request.commit == (entry.state == State::CompleteCommit);
+            return require(is_match, ErrorCode::InvalidTxnState).map(|()| (session(entry), None));
         }
         claim(entry, (id, epoch))?;
         // KIP-890: a client that aborts cannot know whether a send has started the transaction.

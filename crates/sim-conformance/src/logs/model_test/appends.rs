@@ -114,8 +114,8 @@ impl ModelTest {
 
     /// Checks that a follower accepts a batch that starts before its log end only if it has no
     /// records and the leader's log starts within that batch.
-    pub(super) fn meet_misfit(&mut self) -> CheckResult {
-        self.refuses_damage()?;
+    pub(super) fn append_overlapping(&mut self) -> CheckResult {
+        self.rejects_corruption()?;
         let (start, end) = (self.model.start, self.model.end);
         if end == Offset::ZERO {
             return Ok(());
@@ -123,19 +123,19 @@ impl ModelTest {
         self.elect();
         let batch = stamp(&self.fill(Builder::new(), self.now.wall), end + -1, self.epoch);
         let stored = Stored::of(&batch).expect("the batch is valid");
-        let (was, is_exact) = (self.producers_at(end + -1), self.is_exact(end + -1));
+        let (prev, is_exact) = (self.producers_at(end + -1), self.is_exact(end + -1));
         let mut sent = self.log.producers().iter().flat_map(|(_, known)| known.batches());
         let is_replaced = sent.any(|it| it.last >= end + -1);
         drop(sent);
-        let is_taken = self.log.append_as_follower(self.now, &[batch], &mut self.out).is_ok();
+        let is_accepted = self.log.append_as_follower(self.now, &[batch], &mut self.out).is_ok();
         let is_empty = start == end || self.model.batches.is_empty();
         expect(
-            is_taken == (is_empty && stored.header.last_offset() >= end),
+            is_accepted == (is_empty && stored.header.last_offset() >= end),
             "its handling of an overlapping batch",
         )?;
-        if is_taken {
+        if is_accepted {
             if !self.model.batches.is_empty() {
-                self.recalls(&was, is_exact)?;
+                self.check_producers(&prev, is_exact)?;
                 self.model.reset(end, self.has_producers());
                 self.compacted = Offset::ZERO;
             } else if is_replaced {
@@ -159,28 +159,28 @@ impl ModelTest {
 
     /// Checks that the log rejects corrupt batches, and any append after a failed write
     /// (KAFKA-10778).
-    fn refuses_damage(&mut self) -> CheckResult {
+    fn rejects_corruption(&mut self) -> CheckResult {
         let (now, epoch, out) = (self.now, self.epoch, &mut Effects::new());
         let batch = self.fill(Builder::new(), now.wall);
         let next = stamp(&batch, self.model.end, epoch);
-        let mut rotten = next.to_vec();
-        rotten[HEADER_BYTES] ^= 1;
-        let unled = stamp(&batch, self.model.end, LeaderEpoch::NONE);
-        let takes = |log: &mut Log, batch: Bytes, out: &mut Effects| {
+        let mut corrupt = next.to_vec();
+        corrupt[HEADER_BYTES] ^= 1;
+        let no_epoch = stamp(&batch, self.model.end, LeaderEpoch::NONE);
+        let accepts = |log: &mut Log, batch: Bytes, out: &mut Effects| {
             log.append_as_follower(now, &[batch], out).is_ok()
         };
         let mut log = self.log.clone();
-        let damaged = [rotten.into(), next.slice(..next.len() - 1), unled];
-        let is_taken = damaged.into_iter().any(|batch| takes(&mut log, batch, out));
-        expect(!is_taken && out.is_empty(), "its handling of a corrupt batch")?;
+        let damaged = [corrupt.into(), next.slice(..next.len() - 1), no_epoch];
+        let is_accepted = damaged.into_iter().any(|batch| accepts(&mut log, batch, out));
+        expect(!is_accepted && out.is_empty(), "its handling of a corrupt batch")?;
         log.lost();
         if self.rng.chance(1, 2) {
             log.reset(self.model.end, &mut Effects::new());
         }
-        let is_taken = takes(&mut log, next, out)
+        let is_accepted = accepts(&mut log, next, out)
             || log.append_own(epoch, &batch, out).is_ok()
             || log.append_as_leader(now, epoch, &batch, out).is_ok();
-        expect(!is_taken && out.is_empty(), "its handling of a disk failure")
+        expect(!is_accepted && out.is_empty(), "its handling of a disk failure")
     }
 
     pub(super) fn complete_flush(&mut self) -> CheckResult {
@@ -189,8 +189,8 @@ impl ModelTest {
             self.model.flush();
             self.write()?;
         }
-        for _ in 0..self.flushes.under_way().len().min(3) {
-            let end = self.rng.pick(&self.flushes.under_way());
+        for _ in 0..self.flushes.in_progress().len().min(3) {
+            let end = self.rng.pick(&self.flushes.in_progress());
             self.log.flushed(end);
             self.model.flushed = self.model.flushed.max(self.flushes.done(end));
         }

@@ -35,7 +35,7 @@ type Change = fn(&mut ModelTest) -> CheckResult;
 const ALL: [(&str, usize, Change); 12] = [
     ("appends", 12, ModelTest::append),
     ("a new epoch", 2, ModelTest::begin_epoch),
-    ("a batch that does not continue the log", 1, ModelTest::meet_misfit),
+    ("a batch that does not continue the log", 1, ModelTest::append_overlapping),
     ("a client batch", 2, ModelTest::validate),
     ("a flush", 2, ModelTest::complete_flush),
     ("a truncation", 4, ModelTest::truncate),
@@ -82,15 +82,15 @@ fn run_case(number: u64) -> CheckResult {
     // Omit some kinds of change, so that the others reach deeper states.
     let drawn = ALL.iter().enumerate().filter(|(at, _)| *at == 0 || model_test.rng.chance(2, 3));
     let changes: Vec<_> = drawn.flat_map(|(_, it)| std::iter::repeat_n(it, it.1)).collect();
-    for turn in 0..CHANGES {
-        let (words, _, change) = model_test.rng.pick(&changes);
+    for round in 0..CHANGES {
+        let (text, _, change) = model_test.rng.pick(&changes);
         let verdict = change(&mut model_test)
             .and_then(|()| model_test.compare())
             .and_then(|()| model_test.query());
         verdict.map_err(|message| {
             format!(
-                "the log differs from the model in {message} after {words} (case {number}, change \
-                 {turn})"
+                "the log differs from the model in {message} after {text} (case {number}, change \
+                 {round})"
             )
         })?;
     }

@@ -53,20 +53,21 @@ impl ModelTest {
     }
 
     pub(super) fn expire(&mut self) -> CheckResult {
-        let (was, usual) = (self.log.producers().clone(), self.log.config().producer_id_expiration);
-        let mut times: Vec<Timestamp> = was.iter().map(|(_, it)| it.last_timestamp).collect();
+        let (prev, default) =
+            (self.log.producers().clone(), self.log.config().producer_id_expiration);
+        let mut times: Vec<Timestamp> = prev.iter().map(|(_, it)| it.last_timestamp).collect();
         times.push(self.now.wall);
         let then = self.rng.pick(&times);
-        let silence = self.age(then);
+        let idle = self.age(then);
         self.set_policy(CleanupPolicy::Keep);
-        self.log.expire_producers_after(silence);
+        self.log.expire_producers_after(idle);
         self.log.retain(self.now, self.committed, &mut self.out);
-        self.log.expire_producers_after(usual);
+        self.log.expire_producers_after(default);
         self.memory.forget();
         self.memory.is_snapshot_stale = true;
-        let oldest = self.now.wall.saturating_sub(silence);
+        let oldest = self.now.wall.saturating_sub(idle);
         let stays = |it: &Producer| it.transaction_start.is_some() || it.last_timestamp > oldest;
-        let left = was.iter().filter(|(_, it)| stays(it));
+        let left = prev.iter().filter(|(_, it)| stays(it));
         expect(left.eq(self.log.producers().iter()), "the set of expired producers")
     }
 
@@ -94,9 +95,9 @@ impl ModelTest {
             "its decision to start a compaction",
         )?;
         // The model does not cover a deleted first batch, or a last batch before a gap.
-        let is_plain = first == self.model.first()
+        let is_modeled = first == self.model.first()
             && self.model.last().is_some_and(|last| last.last_offset().next() == self.model.end);
-        if !must_compact || !is_plain {
+        if !must_compact || !is_modeled {
             return Ok(());
         }
         let (log, batches, now) = (&mut self.log, &mut self.model.batches, self.now);

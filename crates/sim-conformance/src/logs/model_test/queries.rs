@@ -121,11 +121,11 @@ impl ModelTest {
                     == stable(&self.producers_at(committed), committed));
         expect(is_stable, "its last stable offset")?;
         let recovered = Producers::decode(&self.log.producers_at_start());
-        let was = self.producers_at(start);
+        let prev = self.producers_at(start);
         let is_reported = recovered.is_some_and(|(at, recovered)| {
             let is_in_gap = self.model.first().is_some_and(|first| first.base_offset > start);
-            let is_sure = self.is_exact(start) && !is_in_gap;
-            at.offset == start && (!is_sure || are_same(&was, &recovered))
+            let is_certain = self.is_exact(start) && !is_in_gap;
+            at.offset == start && (!is_certain || are_same(&prev, &recovered))
         });
         expect(is_reported, "the producer state at its log start")
     }

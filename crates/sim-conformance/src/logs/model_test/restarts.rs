@@ -65,33 +65,33 @@ impl ModelTest {
         self.memory.recovered.is_none() && offset >= self.compacted
     }
 
-    pub(super) fn recalls(&self, was: &Producers, is_exact: bool) -> CheckResult {
+    pub(super) fn check_producers(&self, prev: &Producers, is_exact: bool) -> CheckResult {
         let known = self.log.producers();
         if is_exact {
-            return expect(are_same(was, known), "its earlier producer state");
+            return expect(are_same(prev, known), "its earlier producer state");
         }
         let nothing = SnapshotOffsets::default();
         let recovered = self.memory.recovered.as_ref().unwrap_or(&nothing);
-        let has_all = was.iter().all(|(id, old)| {
-            let is_sure = |base: &Offset, recovered: &[Offset]| {
+        let has_all = prev.iter().all(|(id, old)| {
+            let is_certain = |base: &Offset, recovered: &[Offset]| {
                 let mut stored = self.model.between(*base, base.next()).iter();
                 recovered.contains(base) || stored.any(|it| it.header.producer_id == id)
             };
-            let open = old.transaction_start.filter(|it| is_sure(it, &recovered.transactions));
+            let open = old.transaction_start.filter(|it| is_certain(it, &recovered.transactions));
             let new = known.get(id);
             let has = |base| new.is_some_and(|new| bases(new).any(|it| it == base));
-            bases(old).filter(|it| is_sure(it, &recovered.batches)).all(has)
+            bases(old).filter(|it| is_certain(it, &recovered.batches)).all(has)
                 && (open.is_none() || new.is_some_and(|new| new.transaction_start == open))
         });
-        let has_no_more = known.iter().all(|(id, new)| {
+        let is_subset = known.iter().all(|(id, new)| {
             new.transaction_start.is_none_or(|start| recovered.transactions.contains(&start))
-                || was.get(id).is_some_and(|old| old.transaction_start.is_some())
+                || prev.get(id).is_some_and(|old| old.transaction_start.is_some())
         });
-        expect(has_all && has_no_more, "the batches and transactions of its producers")
+        expect(has_all && is_subset, "the batches and transactions of its producers")
     }
 
     /// Updates the test state after the log end moved back.
-    fn went_back(&mut self) {
+    fn on_truncation(&mut self) {
         let end = self.log.end_offset();
         self.memory.before.retain(|(last, _)| *last < end);
         (self.committed, self.compacted) = (self.committed.min(end), self.compacted.min(end));
@@ -100,7 +100,7 @@ impl ModelTest {
 
     pub(super) fn truncate(&mut self) -> CheckResult {
         let (to, first, end) = (self.offset(), self.model.first(), self.model.end);
-        let mut was = self.log.producers().clone();
+        let mut prev = self.log.producers().clone();
         let cut = self.log.truncate(to, &mut self.out);
         self.model.truncate(to, self.has_producers());
         expect(cut == self.model.end, "its end offset")?;
@@ -111,12 +111,12 @@ impl ModelTest {
             self.memory.recovered.get_or_insert_default();
         }
         if self.memory.before.last().is_some_and(|(last, _)| *last >= cut) {
-            was = self.producers_at(cut);
+            prev = self.producers_at(cut);
         }
         if to < end {
-            self.recalls(&was, self.is_exact(cut))?;
+            self.check_producers(&prev, self.is_exact(cut))?;
         }
-        self.went_back();
+        self.on_truncation();
         // After an unclean election, the next batch may have an epoch before that of a deleted
         // batch.
         if let Some(last) = self.model.last().filter(|last| last.leader_epoch.0 > 0)
@@ -129,29 +129,29 @@ impl ModelTest {
 
     /// Resets the log after its end with the leader's producer state, or anywhere without it.
     pub(super) fn reset(&mut self) -> CheckResult {
-        let (to, was) = match self.rng.chance(3, 4) {
+        let (to, prev) = match self.rng.chance(3, 4) {
             true => (self.model.end + self.rng.pick(&[0, 1, 3]), self.log.producers().clone()),
             false => (self.offset(), Producers::default()),
         };
-        let file = was.encode(self.log.end_point());
+        let file = prev.encode(self.log.end_point());
         let (_, recovered) = Producers::decode(&file).ok_or("its producer snapshot")?;
         match recovered.is_empty() {
             true => self.log.reset(to, &mut self.out),
             false => self.log.reset_with(to, recovered, &mut self.out),
         }
-        self.model.reset(to, !was.is_empty());
+        self.model.reset(to, !prev.is_empty());
         self.memory =
-            ProducerHistory { has_lost_batches: !was.is_empty(), ..ProducerHistory::default() };
+            ProducerHistory { has_lost_batches: !prev.is_empty(), ..ProducerHistory::default() };
         (self.committed, self.compacted) = (to, Offset::ZERO);
         self.elect();
-        self.recalls(&was, true)
+        self.check_producers(&prev, true)
     }
 
     pub(super) fn restart(&mut self) -> CheckResult {
         let is_empty = self.model.batches.is_empty();
         let end = if is_empty { End::Crash } else { draw(&self.model.batches, &mut self.rng) };
         if matches!(end, End::RottenAfterShutdown(_)) || end.breaks_clean_end() {
-            return self.refuses_nonsense();
+            return self.rejects_invalid_files();
         }
         let mut image = Image::new(std::mem::take(&mut self.files), &self.model.batches);
         let older = std::mem::take(&mut self.older);
@@ -172,7 +172,7 @@ impl ModelTest {
         let start =
             self.saved_start().max(self.model.first().map_or(Offset::ZERO, |it| it.base_offset));
         let last = if end == End::Shutdown { self.model.end } else { last.unwrap_or(start) };
-        let was = self.producers_at(last);
+        let prev = self.producers_at(last);
         let is_exact = self.reads_snapshot(start, last);
         // The batches determine the epochs, except for those that start in a gap or in a deleted
         // batch.
@@ -186,7 +186,7 @@ impl ModelTest {
                 ..ProducerHistory::default()
             };
         } else {
-            self.recalls(&was, is_exact)?;
+            self.check_producers(&prev, is_exact)?;
         }
         self.model.open(start, last, saved_at, self.has_producers(), &self.topic());
         if !has_epochs {
@@ -194,13 +194,13 @@ impl ModelTest {
         }
         self.flushes = Flushes::default();
         self.compacted = Offset::ZERO;
-        self.went_back();
+        self.on_truncation();
         Ok(())
     }
 
     /// Checks that a file with a valid checksum is accepted only if its version and its content are
     /// valid.
-    fn refuses_nonsense(&mut self) -> CheckResult {
+    fn rejects_invalid_files(&mut self) -> CheckResult {
         let version = self.rng.pick(&[1, 1, 1, 2]);
         let file = |body: &[u8]| [&[version][..], &crc32c(body).to_be_bytes(), body].concat();
         let (epoch, offset) = (self.rng.pick(&[0_i32, 1]), self.rng.pick(&[-1_i64, 0, 1]));
@@ -208,8 +208,8 @@ impl ModelTest {
         let start = [&offset.to_be_bytes()[..], self.rng.pick(&[&[][..], &[], &[0]])].concat();
         let are_read =
             [Epochs::decode(&file(&epochs)).is_some(), decode_offset(&file(&start)).is_some()];
-        let are_good = [epoch > 0 && offset > 0, offset >= 0 && start.len() == 8];
-        expect(are_read == are_good.map(|it| it && version == 1), "its handling of an invalid file")
+        let valid = [epoch > 0 && offset > 0, offset >= 0 && start.len() == 8];
+        expect(are_read == valid.map(|it| it && version == 1), "its handling of an invalid file")
     }
 
     /// Records what a log opened with these bounds recovers from the snapshot. Returns `true` if

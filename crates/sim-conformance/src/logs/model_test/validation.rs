@@ -27,10 +27,10 @@ const CLIENT_LEVEL: Option<i32> = Some(1);
 /// The position in a short first record, after its length, attributes and timestamp delta.
 const OFFSET_DELTA: usize = 3;
 
-fn packed(header: &BatchHeader, how: Compression, level: Option<i32>, records: &[u8]) -> Bytes {
-    match how == Compression::None {
-        true => repack(header, how, records),
-        false => repack(header, how, &(LEVEL_PREFIXED.compress)(how, level, records)),
+fn packed(header: &BatchHeader, codec: Compression, level: Option<i32>, records: &[u8]) -> Bytes {
+    match codec == Compression::None {
+        true => repack(header, codec, records),
+        false => repack(header, codec, &(LEVEL_PREFIXED.compress)(codec, level, records)),
     }
 }
 
@@ -76,8 +76,8 @@ impl ModelTest {
             builder.append(Timestamp(now.wall.0 + ahead), None, Some(value));
         }
         // A transactional batch without a producer id.
-        let is_nameless = self.rng.chance(1, 16);
-        let plain = if is_nameless { builder.transactional() } else { builder }.build();
+        let lacks_id = self.rng.chance(1, 16);
+        let plain = if lacks_id { builder.transactional() } else { builder }.build();
         let header = BatchHeader::parse(&plain).expect("the batch is valid");
         let source = self.rng.pick(&[Compression::None, Compression::Gzip, Compression::Lz4]);
         let (mut records, is_numbered) = (plain[HEADER_BYTES..].to_vec(), self.rng.chance(3, 4));
@@ -85,24 +85,24 @@ impl ModelTest {
         let claimed = header.with_times(self.rng.pick(&[header.max_timestamp, now.wall]), false);
         let sent = packed(&claimed, source, CLIENT_LEVEL, &records);
 
-        let (how, level) = target(&topic, source);
-        let level = if how == source && is_numbered { CLIENT_LEVEL } else { level };
+        let (codec, level) = target(&topic, source);
+        let level = if codec == source && is_numbered { CLIENT_LEVEL } else { level };
         let newest = if is_stamped { now.wall } else { header.max_timestamp };
         let header = BatchHeader { base_offset: Offset::ZERO, leader_epoch: self.epoch, ..header };
         let header = header.with_times(newest, is_stamped);
-        let stored = packed(&header, how, level, &plain[HEADER_BYTES..]);
+        let stored = packed(&header, codec, level, &plain[HEADER_BYTES..]);
         let sizes = [&sent, &stored].map(|it| u32::try_from(it.len()).unwrap_or(u32::MAX));
         let limits = [1 << 20, 1 << 20, 1 << 20, sizes[0], sizes[0] - 1, sizes[1], sizes[1] - 1];
         (topic.max_message_bytes, topic.segment_bytes) =
             (self.rng.pick(&limits), self.rng.pick(&limits));
         let causes = [
             (sizes[0] > topic.max_message_bytes, ErrorCode::MessageTooLarge),
-            (is_nameless, ErrorCode::InvalidRecord),
+            (lacks_id, ErrorCode::InvalidRecord),
             (!is_stamped && !(-2..=1).contains(&ahead), ErrorCode::InvalidTimestamp),
             (sizes[1] > topic.max_message_bytes, ErrorCode::MessageTooLarge),
             (sizes[1] > topic.segment_bytes, ErrorCode::RecordListTooLarge),
         ];
-        let rejection = causes.into_iter().find_map(|(is_so, error)| is_so.then_some(error));
+        let rejection = causes.into_iter().find_map(|(applies, error)| applies.then_some(error));
 
         let (topic, out) = (Arc::new(topic), &mut Effects::new());
         let config = LogConfig { topic, codecs: Some(LEVEL_PREFIXED), ..self.log.config().clone() };

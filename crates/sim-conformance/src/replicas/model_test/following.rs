@@ -12,7 +12,7 @@ use seedlog::record::{self, stamp};
 use seedlog::replica::Fetched;
 use seedlog::time::{Instant, Timestamp};
 
-use super::{CHANGES, CheckResult, Fixture, ID, ME, OTHERS, TICK, batch, expect};
+use super::{CHANGES, CheckResult, Fixture, ID, LOCAL, PEERS, TICK, batch, expect};
 
 struct ModelTest {
     fixture: Fixture,
@@ -20,20 +20,20 @@ struct ModelTest {
     /// The second log's writes in the current operation.
     out: Effects,
     high_watermark: Offset,
-    rests_until: Option<Instant>,
+    retry_at: Option<Instant>,
 }
 
 pub fn run_case(fixture: Fixture) -> CheckResult {
     let (log, out) = (fixture.replica.log().clone(), Effects::new());
     let mut model_test =
-        ModelTest { fixture, log, out, high_watermark: Offset::ZERO, rests_until: None };
+        ModelTest { fixture, log, out, high_watermark: Offset::ZERO, retry_at: None };
     model_test.update_metadata(true);
     for _ in 0..CHANGES {
         model_test.compare()?;
         match model_test.fixture.rng.below(16) {
             0..=9 => model_test.fetch()?,
             10..=12 => model_test.tick(),
-            13 => model_test.fixture.mislead(),
+            13 => model_test.fixture.apply_stale_metadata(),
             _ => model_test.update_metadata(!model_test.follows()),
         }
     }
@@ -44,7 +44,7 @@ pub fn run_case(fixture: Fixture) -> CheckResult {
 
 impl ModelTest {
     fn follows(&self) -> bool {
-        self.fixture.state.leader != NodeId::NONE && self.fixture.state.replicas.contains(&ME)
+        self.fixture.state.leader != NodeId::NONE && self.fixture.state.replicas.contains(&LOCAL)
     }
 
     fn update_metadata(&mut self, must_follow: bool) {
@@ -53,14 +53,13 @@ impl ModelTest {
         fixture.state.partition_epoch.0 += 1;
         if is_elected {
             fixture.state.leader_epoch.0 += fixture.rng.pick(&[1, 2]);
-            fixture.state.leader =
-                fixture.rng.pick(&[OTHERS[0], OTHERS[0], OTHERS[1], NodeId::NONE]);
+            fixture.state.leader = fixture.rng.pick(&[PEERS[0], PEERS[0], PEERS[1], NodeId::NONE]);
         }
-        let third = if fixture.rng.chance(7, 8) { ME } else { OTHERS[2] };
-        fixture.state.replicas = [OTHERS[0], OTHERS[1], third].into();
+        let third = if fixture.rng.chance(7, 8) { LOCAL } else { PEERS[2] };
+        fixture.state.replicas = [PEERS[0], PEERS[1], third].into();
         fixture.publish();
         if followed != self.follows() || (followed && is_elected) {
-            (self.fixture.changes.role, self.rests_until) = (true, None);
+            (self.fixture.changes.role, self.retry_at) = (true, None);
         }
     }
 
@@ -68,7 +67,7 @@ impl ModelTest {
         self.fixture.pass();
         let Fixture { replica, world, out, changes, .. } = &mut self.fixture;
         replica.tick(&world.ctx(), out);
-        changes.fetch = self.rests_until.take_if(|at| *at <= world.now.mono).is_some();
+        changes.fetch = self.retry_at.take_if(|at| *at <= world.now.mono).is_some();
     }
 
     fn fetch_partition(&self) -> FetchPartition {
@@ -91,8 +90,8 @@ impl ModelTest {
 
     fn epoch(&mut self) -> LeaderEpoch {
         let (last, present) = (self.log.last_epoch().0.max(1), self.fixture.state.leader_epoch.0);
-        let usual = self.fixture.rng.pick(&[last, present]);
-        LeaderEpoch(usual + self.fixture.rng.pick(&[-1, 0, 0, 0, 0, 1]))
+        let typical = self.fixture.rng.pick(&[last, present]);
+        LeaderEpoch(typical + self.fixture.rng.pick(&[-1, 0, 0, 0, 0, 1]))
     }
 
     fn fetch(&mut self) -> CheckResult {
@@ -107,7 +106,7 @@ impl ModelTest {
             _ => {}
         }
         let is_stale = sent != self.fetch_partition() || !self.follows();
-        let kept = (self.log.clone(), self.high_watermark, self.rests_until);
+        let kept = (self.log.clone(), self.high_watermark, self.retry_at);
         let expected = match kind {
             0 | 1 => {
                 reply.error = ErrorCode::NetworkException;
@@ -119,7 +118,7 @@ impl ModelTest {
         };
         let Fixture { replica, world, out, changes, .. } = &mut self.fixture;
         if is_stale {
-            (self.log, self.high_watermark, self.rests_until) = kept;
+            (self.log, self.high_watermark, self.retry_at) = kept;
             (self.out, *changes) = Default::default();
         }
         if kind == 0 {
@@ -134,7 +133,7 @@ impl ModelTest {
     }
 
     fn rest(&mut self, error: ErrorCode) -> Fetched {
-        self.rests_until = Some(self.fixture.now() + TICK);
+        self.retry_at = Some(self.fixture.now() + TICK);
         Fetched::BackOff(error)
     }
 
@@ -213,8 +212,8 @@ impl ModelTest {
         let bases = (0..).step_by(2).map(|records| end + records);
         let chunks: Vec<Bytes> =
             bases.zip(&epochs).map(|(base, epoch)| stamp(&batch(2), base, *epoch)).collect();
-        let is_good = [&[self.log.last_epoch()], &epochs[..], &[present]].concat().is_sorted();
-        if is_good {
+        let is_valid = [&[self.log.last_epoch()], &epochs[..], &[present]].concat().is_sorted();
+        if is_valid {
             let copied =
                 self.log.append_as_follower(self.fixture.world.now, &chunks, &mut self.out);
             self.fixture.changes.end_offset = copied.is_ok() && !chunks.is_empty();
@@ -227,7 +226,7 @@ impl ModelTest {
         let start = reply.log_start_offset.min(self.high_watermark);
         self.fixture.changes.start_offset = start > self.log.start_offset();
         self.log.trim(start, &mut self.out);
-        match is_good {
+        match is_valid {
             true if epochs.is_empty() => Fetched::Idle,
             true => Fetched::Progress,
             false => self.rest(ErrorCode::CorruptMessage),
@@ -241,12 +240,12 @@ impl ModelTest {
         self.fixture.settle()?;
         let (replica, world) = (&self.fixture.replica, &self.fixture.world);
         expect(replica.high_watermark() == self.high_watermark, "its high watermark")?;
-        expect(replica.deadline() == self.rests_until, "the end of its backoff")?;
+        expect(replica.deadline() == self.retry_at, "the end of its backoff")?;
         let mut ctx = world.ctx();
         let part = self.follows().then(|| self.fetch_partition());
         let is_requested =
-            replica.fetch_request(&ctx) == part.clone().filter(|_| self.rests_until.is_none());
-        ctx.now.mono = self.rests_until.unwrap_or(ctx.now.mono);
+            replica.fetch_request(&ctx) == part.clone().filter(|_| self.retry_at.is_none());
+        ctx.now.mono = self.retry_at.unwrap_or(ctx.now.mono);
         expect(is_requested && replica.fetch_request(&ctx) == part, "its next fetch")
     }
 }

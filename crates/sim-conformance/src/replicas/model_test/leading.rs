@@ -12,7 +12,7 @@ use seedlog::replica::{Budget, Reader};
 use seedlog::time::Instant;
 
 use super::proposals::Proposal;
-use super::{CHANGES, CheckResult, Fixture, ID, ME, OTHERS, batch, expect};
+use super::{CHANGES, CheckResult, Fixture, ID, LOCAL, PEERS, batch, expect};
 
 pub struct ModelTest {
     pub fixture: Fixture,
@@ -54,8 +54,8 @@ pub fn run_case(fixture: Fixture) -> CheckResult {
             0..=4 => model_test.append()?,
             5..=12 => model_test.fetch()?,
             13..=18 => model_test.tick(),
-            19..=27 => model_test.talk()?,
-            28 => model_test.fixture.mislead(),
+            19..=27 => model_test.exchange_proposal()?,
+            28 => model_test.fixture.apply_stale_metadata(),
             29 => model_test.change_broker(),
             _ => model_test.update_metadata(false),
         }
@@ -86,17 +86,18 @@ impl ModelTest {
     /// KIP-903).
     fn is_eligible(&self, node: NodeId) -> bool {
         let broker = &self.fixture.world.image.brokers[&node];
-        let is_its = |last: Fetch| [BrokerEpoch::NONE, broker.epoch].contains(&last.broker_epoch);
-        broker.is_active() && self.followers[&node].last.is_some_and(is_its)
+        let is_current =
+            |last: Fetch| [BrokerEpoch::NONE, broker.epoch].contains(&last.broker_epoch);
+        broker.is_active() && self.followers[&node].last.is_some_and(is_current)
     }
 
     /// Advances the high watermark (KIP-497). It also waits for followers that are about to join
     /// the ISR (KAFKA-7128).
     pub fn commit(&mut self) {
         let (world, state) = (&self.fixture.world, &self.fixture.state);
-        let has_heard = world.image.partition(ID).is_some_and(|it| **it == *state);
+        let is_applied = world.image.partition(ID).is_some_and(|it| **it == *state);
         if !self.is_enough(state.isr.len())
-            || (world.config.replica_commit_awaits_metadata && !has_heard)
+            || (world.config.replica_commit_awaits_metadata && !is_applied)
         {
             return;
         }
@@ -116,15 +117,15 @@ impl ModelTest {
         let (end, fixture) = (self.end(), &mut self.fixture);
         let is_elected = is_first || fixture.rng.chance(1, 4);
         if is_elected || fixture.rng.chance(1, 2) {
-            let others = &OTHERS[..fixture.rng.pick(&[0, 1, 2, 2, 2, 2, 3, 3])];
+            let others = &PEERS[..fixture.rng.pick(&[0, 1, 2, 2, 2, 2, 3, 3])];
             let in_sync = others.iter().copied().filter(|_| fixture.rng.chance(1, 2));
-            fixture.state.isr = in_sync.chain([ME]).collect();
-            fixture.state.replicas = others.iter().copied().chain([ME]).collect();
+            fixture.state.isr = in_sync.chain([LOCAL]).collect();
+            fixture.state.replicas = others.iter().copied().chain([LOCAL]).collect();
             fixture.state.partition_epoch.0 += 1;
             self.proposal = None;
         }
         if is_elected {
-            fixture.state.leader = ME;
+            fixture.state.leader = LOCAL;
             fixture.state.leader_epoch.0 += 1;
             fixture.changes.role = true;
             self.began = end;
@@ -132,7 +133,7 @@ impl ModelTest {
             self.followers.clear();
         }
         self.followers.retain(|node, _| fixture.state.replicas.contains(node));
-        for node in fixture.state.replicas.iter().filter(|node| **node != ME) {
+        for node in fixture.state.replicas.iter().filter(|node| **node != LOCAL) {
             let caught_up = fixture.state.isr.contains(node).then_some(fixture.now());
             self.followers.entry(*node).or_insert(Follower { last: None, caught_up });
         }
@@ -141,7 +142,7 @@ impl ModelTest {
     }
 
     fn change_broker(&mut self) {
-        let (node, change) = (self.fixture.rng.pick(&OTHERS), self.fixture.rng.below(4));
+        let (node, change) = (self.fixture.rng.pick(&PEERS), self.fixture.rng.below(4));
         let broker =
             self.fixture.world.image.brokers.get_mut(&node).expect("all brokers are registered");
         (broker.fenced, broker.in_controlled_shutdown) = (change == 0, change == 1);
@@ -165,19 +166,19 @@ impl ModelTest {
             2 => replica.append(&world.ctx(), Acks::All, &batch(1), out).err(),
             _ => replica.append(&world.ctx(), Acks::Leader, &batch(1), out).err(),
         };
-        let is_taken = is_enough || kind > 2;
-        if is_taken {
+        let is_accepted = is_enough || kind > 2;
+        if is_accepted {
             self.fixture.changes.end_offset = true;
             self.commit();
         }
         expect(
-            error == (!is_taken).then_some(ErrorCode::NotEnoughReplicas),
+            error == (!is_accepted).then_some(ErrorCode::NotEnoughReplicas),
             "the writes that it accepts",
         )
     }
 
     fn fetch(&mut self) -> CheckResult {
-        let (node, leader_end) = (self.fixture.rng.pick(&OTHERS), self.end());
+        let (node, leader_end) = (self.fixture.rng.pick(&PEERS), self.end());
         let Some(follower) = self.followers.get_mut(&node) else { return Ok(()) };
         let (fixture, hwm) = (&mut self.fixture, self.high_watermark);
         let had = follower.last.map_or(leader_end, |last| last.leader_end);
@@ -186,12 +187,12 @@ impl ModelTest {
         let (end, start) = (end.max(Offset::ZERO), Offset(fixture.rng.pick(&[0, 0, 0, 1])));
         let registered = fixture.world.image.brokers[&node].epoch;
         let newest = follower.last.map_or(registered, |last| last.broker_epoch.max(registered));
-        let odd = fixture.rng.pick(&[
+        let unusual = fixture.rng.pick(&[
             BrokerEpoch::NONE,
             BrokerEpoch(newest.0 - 1),
             BrokerEpoch(newest.0 + 1),
         ]);
-        let broker_epoch = if fixture.rng.chance(1, 6) { odd } else { newest };
+        let broker_epoch = if fixture.rng.chance(1, 6) { unusual } else { newest };
         let part = FetchPartition {
             topic: TopicRef::Id(ID.topic),
             partition: ID.partition,
@@ -254,7 +255,7 @@ impl ModelTest {
             has_isr && replica.epoch_start() == Some(self.began),
             "its ISR or its epoch start offset",
         )?;
-        let deadline = self.rests_until().map_or(self.check_at, |at| at.min(self.check_at));
+        let deadline = self.retry_at().map_or(self.check_at, |at| at.min(self.check_at));
         expect(replica.deadline() == Some(deadline), "its deadline")?;
         let is_enough = self.is_enough(self.maximal().len());
         let outcome = if is_enough { Ok(()) } else { Err(ErrorCode::NotEnoughReplicasAfterAppend) };

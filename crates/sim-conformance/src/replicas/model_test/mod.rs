@@ -27,8 +27,8 @@ use crate::context::{CheckResult, expect};
 
 const CHANGES: usize = 64;
 const ID: PartitionId = PartitionId { topic: TopicId::ZERO, partition: 0 };
-const ME: NodeId = NodeId(1);
-const OTHERS: [NodeId; 3] = [NodeId(2), NodeId(3), NodeId(4)];
+const LOCAL: NodeId = NodeId(1);
+const PEERS: [NodeId; 3] = [NodeId(2), NodeId(3), NodeId(4)];
 /// The initial broker epoch of all brokers.
 const BROKER_EPOCH: BrokerEpoch = BrokerEpoch(10);
 /// All timeouts are multiples of this. It is also the leader's backoff before it resends a
@@ -58,7 +58,7 @@ impl World {
         let World { now, config, image } = self;
         Context {
             now: *now,
-            node: ME,
+            node: LOCAL,
             broker_epoch: BROKER_EPOCH,
             config,
             defects: Defects::NONE,
@@ -107,15 +107,15 @@ impl Fixture {
             fenced: false,
             in_controlled_shutdown: false,
         };
-        let brokers = OTHERS.into_iter().chain([ME]).map(|node| (node, broker.clone())).collect();
+        let brokers = PEERS.into_iter().chain([LOCAL]).map(|node| (node, broker.clone())).collect();
         let image = Image { brokers, ..Image::default() };
         let min_insync_replicas = rng.pick(&[1, 2, 2, 3]);
         let topic = Arc::new(TopicConfig { min_insync_replicas, ..TopicConfig::default() });
         let name = Arc::new(LogName::Partition { topic: "drill".into(), id: ID });
         let log = LogConfig::new(topic, &config, Defects::NONE);
         let state = PartitionImage {
-            replicas: [ME, OTHERS[0], OTHERS[1]].into(),
-            isr: [ME].into(),
+            replicas: [LOCAL, PEERS[0], PEERS[1]].into(),
+            isr: [LOCAL].into(),
             elr: [].into(),
             last_known_elr: [].into(),
             leader: NodeId::NONE,
@@ -155,7 +155,7 @@ impl Fixture {
     }
 
     /// Applies metadata that is outdated or meant for another broker epoch. It must change nothing.
-    fn mislead(&mut self) {
+    fn apply_stale_metadata(&mut self) {
         let mut ctx = self.world.ctx();
         let mut state = PartitionImage { leader: NodeId::NONE, ..self.state.clone() };
         state.partition_epoch.0 += 1;

@@ -6,7 +6,7 @@ use seedlog::message::partition::{AlterPartition, AlteredPartition, LeaderRecove
 use seedlog::time::Instant;
 
 use super::leading::ModelTest;
-use super::{BROKER_EPOCH, CheckResult, ID, ME, TICK, expect};
+use super::{BROKER_EPOCH, CheckResult, ID, LOCAL, TICK, expect};
 use crate::replicas::isr::{DECIDED, REFUSED};
 
 const NO_RESPONSE: [ErrorCode; 2] = [ErrorCode::NetworkException, ErrorCode::RequestTimedOut];
@@ -23,7 +23,7 @@ pub struct Proposal {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
     Unsent,
-    RestsUntil(Instant),
+    Backoff(Instant),
     Sent,
     Decided,
 }
@@ -57,24 +57,24 @@ impl ModelTest {
         });
     }
 
-    pub fn rests_until(&self) -> Option<Instant> {
-        if let Phase::RestsUntil(at) = self.proposal.as_ref()?.phase { Some(at) } else { None }
+    pub fn retry_at(&self) -> Option<Instant> {
+        if let Phase::Backoff(at) = self.proposal.as_ref()?.phase { Some(at) } else { None }
     }
 
     /// Ends an expired backoff, and returns whether there was one.
     pub fn wake(&mut self) -> bool {
-        let is_over = self.rests_until().is_some_and(|at| at <= self.fixture.now());
+        let is_done = self.retry_at().is_some_and(|at| at <= self.fixture.now());
         if let Some(proposal) = self.proposal.as_mut()
-            && is_over
+            && is_done
         {
             proposal.phase = Phase::Unsent;
         }
-        is_over
+        is_done
     }
 
     /// Checks that the leader sends the proposal that is due, and may respond to it.
-    pub fn talk(&mut self) -> CheckResult {
-        if self.rests_until().is_some() && self.fixture.rng.chance(1, 2) {
+    pub fn exchange_proposal(&mut self) -> CheckResult {
+        if self.retry_at().is_some() && self.fixture.rng.chance(1, 2) {
             self.fixture.pass();
         }
         self.wake();
@@ -105,11 +105,11 @@ impl ModelTest {
         let errors = [&[ErrorCode::None][..], &REFUSED, &NO_RESPONSE, &DECIDED, &other];
         let errors = errors[fixture.rng.pick(&[0, 0, 0, 1, 1, 1, 2, 2, 3, 4])];
         let error = fixture.rng.pick(errors);
-        let is_of_request = errors == NO_RESPONSE || (errors == other && fixture.rng.chance(1, 2));
+        let is_top_level = errors == NO_RESPONSE || (errors == other && fixture.rng.chance(1, 2));
         let mut reply = AlteredPartition {
             partition: ID,
             error,
-            leader: ME,
+            leader: LOCAL,
             leader_epoch: sent.leader_epoch,
             partition_epoch: sent.partition_epoch.next(),
             isr: sent.new_isr.iter().map(|(node, _)| *node).collect(),
@@ -125,7 +125,7 @@ impl ModelTest {
             }
             _ => {}
         }
-        let response = if is_of_request { Err(error) } else { Ok(&reply) };
+        let response = if is_top_level { Err(error) } else { Ok(&reply) };
         fixture.replica.isr_answer(&fixture.world.ctx(), &sent, response, &mut fixture.out);
         let is_current = reply.leader_epoch == sent.leader_epoch
             && reply.partition_epoch >= sent.partition_epoch;
@@ -139,11 +139,11 @@ impl ModelTest {
             return None;
         } else if REFUSED.contains(&error) && !is_alive {
             return None;
-        } else if is_of_request && NO_RESPONSE.contains(&error) {
+        } else if is_top_level && NO_RESPONSE.contains(&error) {
             proposal.lost_at = Some(now);
         }
         let is_decided = DECIDED.contains(&error);
-        proposal.phase = if is_decided { Phase::Decided } else { Phase::RestsUntil(now + TICK) };
+        proposal.phase = if is_decided { Phase::Decided } else { Phase::Backoff(now + TICK) };
         Some(proposal)
     }
 }

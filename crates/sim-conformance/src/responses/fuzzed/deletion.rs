@@ -21,9 +21,9 @@ impl Fuzzer {
         // These fetches report the followers' log start offsets to the leader.
         live.iter().for_each(|node| self.follow(*node, Offset::ZERO, start));
         live.retain(|node| self.broker.image().brokers.get(node).is_some_and(|it| !it.fenced));
-        let (within, odd) = (self.offset(), Offset(self.rng.pick(&[-1, -1, -2, 0])));
+        let (within, unusual) = (self.offset(), Offset(self.rng.pick(&[-1, -1, -2, 0])));
         let (before, (topic, partition)) =
-            (self.rng.pick(&[within, within, odd]), self.partition_ref(self.id));
+            (self.rng.pick(&[within, within, unusual]), self.partition_ref(self.id));
         let replica = self.replica();
         let to = if before == Offset::NONE { replica.high_watermark() } else { before };
         let is_compact = replica.log().config().topic.cleanup_policy == CleanupPolicy::Compact;
@@ -37,7 +37,7 @@ impl Fuzzer {
         let request = DeleteRecordsRequest { timeout: REQUEST_TIMEOUT, partitions };
         let sent = self.send(Request::DeleteRecords(request));
         let begins = self.replica().log().start_offset();
-        if causes.iter().any(|(is_so, _)| *is_so) {
+        if causes.iter().any(|(applies, _)| *applies) {
             let is_refused =
                 self.outcome(&sent).is_some_and(|(it, _)| causes.contains(&(true, it)));
             return self.expect(&sent, is_refused && begins == start, causes);

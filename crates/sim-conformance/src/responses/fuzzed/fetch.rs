@@ -14,10 +14,10 @@ use seedlog::time::Duration;
 use super::{CheckResult, Fuzzer, REQUEST_TIMEOUT};
 use crate::responses::fetch::{aborted, fetchable_end, is_full, is_left_behind};
 use crate::responses::offsets::end_of_epoch;
-use crate::responses::{absence, fence, find_replica, leader_of};
+use crate::responses::{fence, find_replica, leader_of, missing_error};
 
 /// These errors do not complete a fetch: it keeps waiting for its other partitions.
-const QUIET: [ErrorCode; 3] =
+const NON_COMPLETING: [ErrorCode; 3] =
     [ErrorCode::None, ErrorCode::UnknownTopicId, ErrorCode::UnknownTopicOrPartition];
 
 impl Fuzzer {
@@ -29,7 +29,9 @@ impl Fuzzer {
         let waits = bytes < fetch.min_bytes
             && !is_full(&fetch, &expected, &self.broker)
             && !fetch.max_wait.is_zero()
-            && expected.iter().all(|it| QUIET.contains(&it.error) && it.diverging.is_none());
+            && expected
+                .iter()
+                .all(|it| NON_COMPLETING.contains(&it.error) && it.diverging.is_none());
         let before = self.replica().clone();
         let sent = self.send(Request::Fetch(fetch.clone()));
         if let Some((node, incarnation)) = fetch.replica {
@@ -100,7 +102,7 @@ impl Fuzzer {
         };
         let (is_enough, before) =
             (self.rng.chance(1, 2), expected_partitions(&fetch, &self.broker));
-        if !before.iter().all(|it| QUIET.contains(&it.error)) {
+        if !before.iter().all(|it| NON_COMPLETING.contains(&it.error)) {
             return Ok(());
         }
         let mut ahead = self.clone();
@@ -181,13 +183,13 @@ impl Fuzzer {
         incarnation: BrokerEpoch,
         end: Offset,
     ) -> bool {
-        let is_in =
+        let in_isr =
             |replica: &Replica| replica.isr_view().is_some_and(|isr| isr.maximal.contains(&node));
         let may_join = Some(end) >= before.epoch_start().max(Some(before.high_watermark()))
             && self.broker.image().is_active(node)
             && incarnation == BrokerEpoch::NONE;
-        let is_bound = end == Offset::NONE || is_in(self.replica());
-        (is_in(self.replica()) == is_in(before) || may_join)
+        let is_bound = end == Offset::NONE || in_isr(self.replica());
+        (in_isr(self.replica()) == in_isr(before) || may_join)
             && (!is_bound || self.replica().high_watermark() <= before.high_watermark().max(end))
     }
 }
@@ -198,7 +200,7 @@ fn size(reply: &FetchedPartition) -> u32 {
 
 fn is_empty(response: &Response) -> bool {
     let is_quiet = |it: &FetchedPartition| {
-        size(it) == 0 && QUIET.contains(&it.error) && it.diverging.is_none()
+        size(it) == 0 && NON_COMPLETING.contains(&it.error) && it.diverging.is_none()
     };
     matches!(response, Response::Fetch(reply) if reply.partitions.iter().all(is_quiet))
 }
@@ -208,7 +210,11 @@ fn expected_partitions(fetch: &FetchRequest, broker: &Broker) -> Vec<FetchedPart
     let respond = |part: &FetchPartition| {
         let replica = find_replica(broker, &part.topic, part.partition);
         let Some(replica) = replica else {
-            return error_response(part, absence(broker, &part.topic, part.partition), broker);
+            return error_response(
+                part,
+                missing_error(broker, &part.topic, part.partition),
+                broker,
+            );
         };
         let mut reply = FetchedPartition {
             high_watermark: replica.high_watermark(),
@@ -288,11 +294,11 @@ fn read(
     reply: &mut FetchedPartition,
 ) {
     let (from, end) = (part.fetch_offset, fetchable_end(replica, fetch));
-    let room = part.max_bytes.min(fetch.max_bytes.saturating_sub(before));
+    let budget = part.max_bytes.min(fetch.max_bytes.saturating_sub(before));
     let mut taken: Option<LogRange> = None;
     for batch in replica.log().batches().filter(|batch| (from..end).contains(&batch.last)) {
         let (from, bytes) = taken.map_or((batch.base, 0), |it| (it.from, it.bytes));
-        if bytes + batch.size > room && before + bytes > 0 {
+        if bytes + batch.size > budget && before + bytes > 0 {
             break;
         }
         let (to, bytes) = (batch.last.next(), bytes + batch.size);

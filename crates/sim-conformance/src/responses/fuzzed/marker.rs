@@ -38,7 +38,7 @@ impl Fuzzer {
         let is_stale = marker.producer_epoch < known.epoch || (is_old && open.is_some());
         let is_fenced = marker.coordinator_epoch < known.coordinator_epoch;
         let causes = [
-            self.unfit(),
+            self.write_error(),
             is_stale.then_some(ErrorCode::InvalidProducerEpoch),
             is_fenced.then_some(ErrorCode::TransactionCoordinatorFenced),
         ];

@@ -239,7 +239,7 @@ impl Fuzzer {
     }
 
     /// Returns the error, if any, with which the replica rejects a write that needs replication.
-    fn unfit(&self) -> Option<ErrorCode> {
+    fn write_error(&self) -> Option<ErrorCode> {
         match self.replica().isr_view() {
             Some(isr) => (isr.committed.len() < min_isr(self.replica()))
                 .then_some(ErrorCode::NotEnoughReplicas),

@@ -23,7 +23,7 @@ use crate::stabilization::error_of;
 /// A record's timestamp and offset, and the leader epoch of its batch.
 type OffsetMatch = (Timestamp, Offset, LeaderEpoch);
 
-const NOTHING: OffsetMatch = (Timestamp::NONE, Offset::NONE, LeaderEpoch::NONE);
+const NO_MATCH: OffsetMatch = (Timestamp::NONE, Offset::NONE, LeaderEpoch::NONE);
 
 impl Fuzzer {
     pub(super) fn list_offset(&mut self, stored: &[Stored]) -> CheckResult {
@@ -42,7 +42,7 @@ impl Fuzzer {
             true => Err(ErrorCode::InvalidRequest),
             false => find(&query, isolation, self.replica(), stored),
         };
-        let (timestamp, offset, leader_epoch) = found.unwrap_or(NOTHING);
+        let (timestamp, offset, leader_epoch) = found.unwrap_or(NO_MATCH);
         let refused = ListedOffset::refused(&query, found.err().unwrap_or_default());
         let expected = ListedOffset { timestamp, offset, leader_epoch, ..refused };
         let count = 1 + usize::from(is_duplicate);
@@ -114,7 +114,7 @@ fn find(
             let epoch = replica.log().epoch_at(start).unwrap_or(LeaderEpoch::NONE);
             return Ok((Timestamp::NONE, start, epoch));
         }
-        OffsetSpec::Tiered => return Ok(NOTHING),
+        OffsetSpec::Tiered => return Ok(NO_MATCH),
         OffsetSpec::Unknown => return Err(ErrorCode::UnsupportedVersion),
         OffsetSpec::MaxTimestamp => {
             kept().map(|it| it.header.max_timestamp).max().unwrap_or_default()
@@ -124,7 +124,7 @@ fn find(
     for batch in kept().filter(|it| it.header.max_timestamp >= time) {
         let (header, first) = (&batch.header, batch.header.base_offset.max(start));
         if first >= end {
-            return if lags { Err(ErrorCode::OffsetNotAvailable) } else { Ok(NOTHING) };
+            return if lags { Err(ErrorCode::OffsetNotAvailable) } else { Ok(NO_MATCH) };
         }
         let record = records_of(batch).find(|(at, offset)| *at >= time && *offset >= start);
         // A batch keeps its maximum timestamp after the record with that timestamp is removed.
@@ -133,5 +133,5 @@ fn find(
             return Ok((at, offset, header.leader_epoch));
         }
     }
-    Ok(NOTHING)
+    Ok(NO_MATCH)
 }

@@ -31,17 +31,17 @@ impl Fuzzer {
         let (topic, partition) = self.partition_ref(self.id);
         let part = ProducePartition { topic, partition, records: Records::Inline(draft.chunks()) };
         let is_named = draft.is_transactional && self.rng.chance(7, 8);
-        let odd = self.rng.pick(&[Acks::None, Acks::None, Acks::Invalid]);
+        let unusual = self.rng.pick(&[Acks::None, Acks::None, Acks::Invalid]);
         let acks =
-            self.rng.pick(&[Acks::All, Acks::All, Acks::All, Acks::Leader, Acks::Leader, odd]);
+            self.rng.pick(&[Acks::All, Acks::All, Acks::All, Acks::Leader, Acks::Leader, unusual]);
         let known =
             draft.sender.and_then(|it| self.replica().log().producers().get(it.id)).cloned();
         let is_in_transaction = draft.sender.zip(known.as_ref()).is_some_and(|(sender, known)| {
             known.epoch == sender.epoch && known.transaction_start.is_some()
         });
-        let turn = self.turn(&draft, known.as_ref());
+        let duplicate = self.check_sequence(&draft, known.as_ref());
         let mut causes = self.causes(&draft, &part, acks);
-        causes.extend(turn.err());
+        causes.extend(duplicate.err());
         if draft.is_transactional && !is_named {
             causes.push(ErrorCode::TransactionalIdAuthorizationFailed);
         }
@@ -66,7 +66,7 @@ impl Fuzzer {
             let holds = is_untouched && self.is_refused(&request, &part, acks, &causes);
             return self.expect(&request, holds, (draft, causes));
         }
-        let (base, timestamp) = if let Ok(Some(sent)) = turn {
+        let (base, timestamp) = if let Ok(Some(sent)) = duplicate {
             self.expect(&request, is_untouched, sent)?;
             (sent.base, sent.timestamp)
         } else {
@@ -82,7 +82,7 @@ impl Fuzzer {
             log_start_offset: self.replica().log().start_offset(),
             ..ProducedPartition::refused(&part, ErrorCode::None)
         };
-        let last = turn.ok().flatten().map_or(base + (draft.count - 1), |sent| sent.last);
+        let last = duplicate.ok().flatten().map_or(base + (draft.count - 1), |sent| sent.last);
         self.acknowledges(&request, acks, &expected, last.next())
     }
 
@@ -146,7 +146,7 @@ impl Fuzzer {
 
     /// Checks the sequence number (KIP-98). Returns the earlier batch for a duplicate, `None` for
     /// the producer's next batch, and otherwise the error.
-    fn turn(
+    fn check_sequence(
         &self,
         draft: &BatchSpec,
         known: Option<&Producer>,
@@ -185,9 +185,9 @@ impl Fuzzer {
             (size > topic.max_message_bytes, ErrorCode::MessageTooLarge),
             (size > topic.segment_bytes, ErrorCode::RecordListTooLarge),
         ];
-        let unfit = self.unfit().filter(|_| acks == Acks::All || !replica.leads());
-        let causes = causes.into_iter().filter_map(|(is_so, error)| is_so.then_some(error));
-        causes.chain(unfit).chain(draft.flaw.and_then(BatchDefect::error)).collect()
+        let write_error = self.write_error().filter(|_| acks == Acks::All || !replica.leads());
+        let causes = causes.into_iter().filter_map(|(applies, error)| applies.then_some(error));
+        causes.chain(write_error).chain(draft.flaw.and_then(BatchDefect::error)).collect()
     }
 
     fn reply(&self, sent: &SentRequest) -> Option<&ProducedPartition> {
