@@ -43,16 +43,16 @@ fn fingerprint(schema: &Schema) -> Fingerprint {
     bytes.try_into().expect("a CRC of 64 bits has eight bytes")
 }
 
-/// The unread part of a datum. The library decodes a truncated union as null, so `is_short` records
-/// whether it read past the end.
+/// The unread part of a datum. The library decodes a truncated union as null, so `is_truncated`
+/// records whether it read past the end.
 struct Datum<'a> {
     rest: &'a [u8],
-    is_short: bool,
+    is_truncated: bool,
 }
 
 impl Read for Datum<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.is_short |= self.rest.is_empty() && !buffer.is_empty();
+        self.is_truncated |= self.rest.is_empty() && !buffer.is_empty();
         self.rest.read(buffer)
     }
 }
@@ -112,10 +112,10 @@ impl<T: Described> Codec<T> for Avro<T> {
             let fingerprint = u64::from_le_bytes(*written_with);
             return Err(Malformed(format!("no schema has the fingerprint {fingerprint:016x}")));
         };
-        let mut datum = Datum { rest, is_short: false };
+        let mut datum = Datum { rest, is_truncated: false };
         let value = self.read(schema, &mut datum).map_err(|error| Malformed(error.to_string()))?;
         match datum.rest.len() {
-            _ if datum.is_short => Err(malformed("it ends too early")),
+            _ if datum.is_truncated => Err(malformed("it ends too early")),
             0 => Ok(value),
             more => Err(Malformed(format!("{more} bytes come after it"))),
         }

@@ -36,7 +36,7 @@ impl Counted {
     }
 
     /// Returns the name, the value and the number of events of each counter that has events.
-    fn compared(&self) -> [(&'static str, u64, u64); 5] {
+    fn comparisons(&self) -> [(&'static str, u64, u64); 5] {
         let Counted { noted, counted, .. } = self;
         [
             ("processed", counted.processed, noted.processed),
@@ -52,7 +52,7 @@ impl Counted {
         self.counted.add(more);
         let Counted { group, workers, .. } = &*self;
         if let Some((name, counted, noted)) =
-            self.compared().into_iter().find(|(_, counted, noted)| counted != noted)
+            self.comparisons().into_iter().find(|(_, counted, noted)| counted != noted)
         {
             return Err(format!(
                 "the {name} counter of group {group} is {counted}, but the number of events is \
@@ -118,7 +118,7 @@ impl Invariant for Counted {
 mod tests {
     use super::*;
 
-    fn judged_by(counters: Counters) -> Result<(), String> {
+    fn check_counters(counters: Counters) -> Result<(), String> {
         let (noted, counted) = (Counters::default(), Counters::default());
         let mut claim = Counted { group: "g".into(), workers: 2, noted, counted, judged: 0 };
         let mut notes = Vec::new();
@@ -157,7 +157,7 @@ mod tests {
 
     #[test]
     fn counters_must_match_the_events() {
-        assert_eq!(judged_by(RIGHT), Ok(()));
+        assert_eq!(check_counters(RIGHT), Ok(()));
         for (counters, name, counted, noted) in [
             (WRONG, "failed", 9, 2),
             (Counters { processed: 2, ..RIGHT }, "processed", 2, 1),
@@ -168,7 +168,7 @@ mod tests {
             let expected = format!(
                 "the {name} counter of group g is {counted}, but the number of events is {noted}"
             );
-            assert_eq!(judged_by(counters), Err(expected));
+            assert_eq!(check_counters(counters), Err(expected));
         }
         let table = [
             (Counters { received: 0, ..RIGHT }, "group g processed 1 records but received only 0"),
@@ -178,7 +178,7 @@ mod tests {
             ),
         ];
         for (counters, expected) in table {
-            assert_eq!(judged_by(counters), Err(expected.into()));
+            assert_eq!(check_counters(counters), Err(expected.into()));
         }
     }
 }

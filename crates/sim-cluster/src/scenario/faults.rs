@@ -167,9 +167,9 @@ fn fault(mut table: Table<'_>, topics: &[Topic]) -> Result<FaultSource, Error> {
         return Err(table.invalid("kind", "missing key", "add kind = \"crash\""));
     };
     let Some(kind) = FaultKind::parse(&name) else {
-        let meant =
+        let intended =
             SYNONYMS.iter().find(|(word, _)| *word == name).map_or(&*name, |(_, kind)| kind);
-        let fix = suggestion(meant, FaultKind::NAMES);
+        let fix = suggestion(intended, FaultKind::NAMES);
         return Err(table.invalid("kind", format!("unknown fault {name:?}"), &fix));
     };
     let target = one_of(&mut table, "target", Target::NAMES, Target::parse)?;

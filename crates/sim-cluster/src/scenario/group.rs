@@ -201,11 +201,11 @@ fn workers(
         let message = "position has no effect without workers";
         return Err(table.invalid("position", message, "add workers = 8"));
     };
-    let usual = match commit {
+    let default = match commit {
         CommitMode::Auto => CommitPosition::Taken,
         CommitMode::Sync | CommitMode::Async | CommitMode::None => CommitPosition::Done,
     };
-    let position = position.or_else(|| client?.position()).unwrap_or(usual);
+    let position = position.or_else(|| client?.position()).unwrap_or(default);
     Ok(Some(Workers { count: usize::try_from(count).expect("the range was checked"), position }))
 }
 

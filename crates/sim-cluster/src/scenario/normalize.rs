@@ -15,7 +15,7 @@ use super::text::{Error, Kind, Location, Text, Value};
 type Settings = BTreeMap<String, (Location, String)>;
 
 /// Consumer settings that only a group member uses.
-const OF_MEMBERS: [&str; 10] = [
+const MEMBER_KEYS: [&str; 10] = [
     "auto.commit.in.background",
     "auto.commit.interval.ms",
     "enable.auto.commit",
@@ -30,7 +30,7 @@ const OF_MEMBERS: [&str; 10] = [
 
 /// Consumer settings that the Java client rejects with `group.protocol=consumer`, each with what
 /// applies instead.
-const OF_CLASSIC_MEMBERS: [(&str, &str); 3] = [
+const CLASSIC_MEMBER_KEYS: [(&str, &str); 3] = [
     ("session.timeout.ms", "the broker's group.consumer.session.timeout.ms"),
     ("heartbeat.interval.ms", "the broker's group.consumer.heartbeat.interval.ms"),
     ("partition.assignment.strategy", "group.remote.assignor"),
@@ -170,7 +170,7 @@ impl Normalizer<'_> {
                 unused.extend(settings.iter());
             }
             for (name, (location, _)) in unused {
-                if OF_MEMBERS.contains(&&**name) {
+                if MEMBER_KEYS.contains(&&**name) {
                     let message = "has no effect without a consumer group; add group.id";
                     let name = if is_librdkafka { librdkafka_name(name) } else { name };
                     self.warn(*location, &format!("consumer.{name}"), message);
@@ -192,10 +192,10 @@ impl Normalizer<'_> {
             }
             return;
         }
-        for (name, instead) in &OF_CLASSIC_MEMBERS {
+        for (name, replacement) in &CLASSIC_MEMBER_KEYS {
             let Some((location, _)) = settings.get(*name) else { continue };
             let message = format!(
-                "has no effect with group.protocol=consumer, where {instead} applies; Kafka's \
+                "has no effect with group.protocol=consumer, where {replacement} applies; Kafka's \
                  clients refuse to start with this combination"
             );
             self.warn(*location, &format!("consumer.{name}"), &message);

@@ -17,8 +17,8 @@ impl Scenario {
         if self.swarm {
             return Vec::new();
         }
-        let sure = |ratio: Ratio| ratio.numerator == ratio.denominator;
-        let sources = self.faults.iter().filter(|fault| sure(fault.exists));
+        let is_certain = |ratio: Ratio| ratio.numerator == ratio.denominator;
+        let sources = self.faults.iter().filter(|fault| is_certain(fault.exists));
         let mut requested: Vec<Fault> = sources.map(|fault| fault.kind.counted_as()).collect();
         let network = &self.network;
         let ratios = [

@@ -110,8 +110,8 @@ pub fn decoded(bytes: &[u8]) -> Result<String, usize> {
         _ => {
             let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
             std::str::from_utf8(bytes).map(str::to_owned).map_err(|invalid| {
-                let sound = &bytes[..invalid.valid_up_to()];
-                1 + sound.iter().filter(|byte| **byte == b'\n').count()
+                let valid = &bytes[..invalid.valid_up_to()];
+                1 + valid.iter().filter(|byte| **byte == b'\n').count()
             })
         }
     }
@@ -235,7 +235,7 @@ impl Text {
     }
 
     fn rename_keys(&mut self, aliases: &[Alias]) -> Result<(), Error> {
-        rename_keys(aliases, "", &mut self.root).map_err(|Clash { location, old, new }| {
+        rename_keys(aliases, "", &mut self.root).map_err(|AliasConflict { location, old, new }| {
             let message = format!("this is the former name of {new}, which is also set");
             self.error(location, &old, message, &format!("keep only {new}"))
         })
@@ -253,7 +253,7 @@ impl Text {
 }
 
 /// A table has both names of a key.
-struct Clash {
+struct AliasConflict {
     /// The location of the former name.
     location: Location,
     old: String,
@@ -262,7 +262,7 @@ struct Clash {
 
 /// Replaces the former names in `table` and its nested tables. `prefix` is the dotted key of
 /// `table` followed by a dot, or empty at the top level.
-fn rename_keys(aliases: &[Alias], prefix: &str, table: &mut Value) -> Result<(), Clash> {
+fn rename_keys(aliases: &[Alias], prefix: &str, table: &mut Value) -> Result<(), AliasConflict> {
     let Kind::Table(entries) = &mut table.kind else { return Ok(()) };
     for name in entries.keys().cloned().collect::<Vec<String>>() {
         let mut value = entries.remove(&name).expect("the name is a key of the table");
@@ -270,7 +270,7 @@ fn rename_keys(aliases: &[Alias], prefix: &str, table: &mut Value) -> Result<(),
         let new = alias::current_key(aliases, &old, matches!(value.kind, Kind::Table(_)));
         let name = new.strip_prefix(prefix).expect("the prefix has only current names");
         if entries.contains_key(name) {
-            return Err(Clash { location: value.place, old, new });
+            return Err(AliasConflict { location: value.place, old, new });
         }
         rename_keys(aliases, &format!("{new}."), &mut value)?;
         entries.insert(name.to_owned(), value);

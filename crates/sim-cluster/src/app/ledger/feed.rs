@@ -24,7 +24,7 @@ pub struct LedgerFeed {
     /// The prefix of request ids. Feeds of the same ledger need different prefixes.
     prefix: String,
     format: Format<LedgerRequest>,
-    made: u64,
+    generated: u64,
     /// The ids of the fundings of each account.
     fundings: Vec<Vec<String>>,
 }
@@ -39,14 +39,14 @@ impl Default for LedgerFeed {
             drawn: Ratio::new(0, 1),
             prefix: "q".into(),
             format: Format::json(),
-            made: 0,
+            generated: 0,
             fundings: Vec::new(),
         }
     }
 }
 
 /// Spends draw on one of this many newest fundings of an account.
-const NEWEST: usize = 2;
+const RECENT_FUNDINGS: usize = 2;
 
 fn name(account: u64) -> String {
     format!("account-{account}")
@@ -79,7 +79,7 @@ impl LedgerFeed {
         let fundings =
             &self.fundings[usize::try_from(account).expect("the account number fits usize")];
         // Pick a recent funding, so that several spends draw on the same one.
-        let age = drawn.then(|| rng.place(fundings.len().min(NEWEST)));
+        let age = drawn.then(|| rng.place(fundings.len().min(RECENT_FUNDINGS)));
         let funding = age.map(|age| fundings[fundings.len() - 1 - age].clone());
         Action::Spend { account: name(account), amount, funding }
     }
@@ -114,10 +114,10 @@ impl Feed for LedgerFeed {
     }
 
     fn next(&mut self, rng: &mut dyn Draw) -> Option<SendRecord> {
-        self.made += 1;
-        let id = format!("{}{}", self.prefix, self.made);
-        let action = if self.made <= self.accounts {
-            self.fund(self.made - 1, &id)
+        self.generated += 1;
+        let id = format!("{}{}", self.prefix, self.generated);
+        let action = if self.generated <= self.accounts {
+            self.fund(self.generated - 1, &id)
         } else if rng.chance(self.funding.numerator.into(), self.funding.denominator.into()) {
             self.fund(rng.under(self.accounts), &id)
         } else {

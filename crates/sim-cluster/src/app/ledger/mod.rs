@@ -76,9 +76,9 @@ impl AppKind for LedgerKind {
     }
 
     fn refuses(&self, table: &AppTable) -> Option<TableError> {
-        let lacks = self.design == Design::Transactions && table.changelog.is_none();
+        let is_missing = self.design == Design::Transactions && table.changelog.is_none();
         let fix = "set it to a topic with as many partitions as the input";
-        lacks.then(|| {
+        is_missing.then(|| {
             ("changelog", "the transactions design stores balances in a changelog".into(), fix)
         })
     }

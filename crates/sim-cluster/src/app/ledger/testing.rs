@@ -94,7 +94,7 @@ impl<I: Invariant> Harness<I> {
 
     /// Reports that a process restored its state from the changelog.
     pub fn restores(&mut self, end: i64, digest: u64) -> Result<(), String> {
-        self.happens(ApplicationNote::Restored(RestoredNote {
+        self.emit(ApplicationNote::Restored(RestoredNote {
             by: "x1".into(),
             changelog: "balances".into(),
             partition: 0,
@@ -103,7 +103,7 @@ impl<I: Invariant> Harness<I> {
         }))
     }
 
-    fn happens(&mut self, note: ApplicationNote) -> Result<(), String> {
+    fn emit(&mut self, note: ApplicationNote) -> Result<(), String> {
         let at = self.now();
         self.invariant.noted(&Event::Application(Arc::new(note)), at)
     }
@@ -157,7 +157,7 @@ impl<I: Invariant> Harness<I> {
         };
         let changes = changes.iter().map(change).collect();
         let note = AppliedNote { id: id.into(), by: by.into(), overwrites, changes };
-        self.happens(ApplicationNote::Applied(note))
+        self.emit(ApplicationNote::Applied(note))
     }
 
     /// Applies an atomic store update. Each change is an account, a delta and the new balance.

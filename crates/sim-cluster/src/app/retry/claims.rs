@@ -104,7 +104,7 @@ impl EachEndsOnce {
         if state.digest != digest {
             return Err("its content differs from the input".into());
         }
-        let attempt = state.leads_to(role, retries.len())?;
+        let attempt = state.attempt_before(role, retries.len())?;
         let Some(not_before) = state.not_before.get(attempt) else {
             return Err(format!("it skipped the retry topic for attempt {attempt}"));
         };
@@ -162,7 +162,7 @@ impl EachEndsOnce {
 impl MessageState {
     /// Returns the zero-based attempt after which the message reaches `role`, or an error if it
     /// must not reach it.
-    fn leads_to(&self, role: Role, retries: usize) -> Result<usize, String> {
+    fn attempt_before(&self, role: Role, retries: usize) -> Result<usize, String> {
         let all = self.fails.is_none_or(|fails| fails > retries);
         match (role, self.fails) {
             (Role::Input, _) => Ok(0),

@@ -20,12 +20,12 @@ pub struct MessagesFeed {
     fails: Ratio,
     keys: u64,
     format: Format<Message>,
-    made: u64,
+    generated: u64,
 }
 
 impl Default for MessagesFeed {
     fn default() -> Self {
-        MessagesFeed { fails: Ratio::new(1, 4), keys: 50, format: Format::json(), made: 0 }
+        MessagesFeed { fails: Ratio::new(1, 4), keys: 50, format: Format::json(), generated: 0 }
     }
 }
 
@@ -54,12 +54,12 @@ impl Feed for MessagesFeed {
     }
 
     fn next(&mut self, rng: &mut dyn Draw) -> Option<SendRecord> {
-        self.made += 1;
+        self.generated += 1;
         let key = rng.under(self.keys);
         let fails = rng.chance(self.fails.numerator.into(), self.fails.denominator.into());
         let fails = if fails { 1 + rng.under(MAX_FAILS) } else { 0 };
         let message = Message {
-            id: format!("m{}", self.made),
+            id: format!("m{}", self.generated),
             body: "hello".into(),
             fails: u32::try_from(fails).expect("the count fits u32"),
         };

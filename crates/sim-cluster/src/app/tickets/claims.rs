@@ -19,14 +19,14 @@ pub struct InOrder {
     delivery: Delivery,
     /// Whether the application guarantees the order.
     is_ordered: bool,
-    tickets: BTreeMap<String, TicketSeen>,
+    tickets: BTreeMap<String, TicketState>,
     /// The most recently handled ticket of each customer.
     newest: BTreeMap<Bytes, (i32, i64, String)>,
     judged: u64,
 }
 
 #[derive(Clone)]
-struct TicketSeen {
+struct TicketState {
     /// The key that the handled ticket must have.
     key: Option<Bytes>,
     ticket: Ticket,
@@ -65,7 +65,7 @@ impl InOrder {
 
     fn received(&mut self, ticket: Ticket, visible: &Visible<'_>) {
         let record = visible.record;
-        let new = || TicketSeen {
+        let new = || TicketState {
             key: record.key.clone(),
             ticket: Ticket { handled: true, ..ticket.clone() },
             partition: visible.partition,
@@ -83,7 +83,7 @@ impl InOrder {
             return Err(format!("ticket {id} was handled, but is not in the input"));
         };
         if (&seen.ticket, seen.key.as_ref()) != (ticket, key) {
-            let TicketSeen { ticket: input, key: from, .. } = &*seen;
+            let TicketState { ticket: input, key: from, .. } = &*seen;
             return Err(format!(
                 "ticket {id} was handled as ({}), but should be ({})",
                 describe(ticket, key),

@@ -24,7 +24,7 @@ pub struct TicketsFeed {
     customers: u64,
     fails: Ratio,
     format: Format<Ticket>,
-    made: u64,
+    generated: u64,
     orders: BTreeMap<u64, i64>,
 }
 
@@ -34,7 +34,7 @@ impl Default for TicketsFeed {
             customers: 50,
             fails: Ratio::NEVER,
             format: Format::json(),
-            made: 0,
+            generated: 0,
             orders: BTreeMap::new(),
         }
     }
@@ -62,13 +62,13 @@ impl Feed for TicketsFeed {
     }
 
     fn next(&mut self, rng: &mut dyn Draw) -> Option<SendRecord> {
-        self.made += 1;
+        self.generated += 1;
         let customer = rng.under(self.customers);
         let order = self.orders.entry(customer).or_insert(0);
         *order += 1;
         let fails = rng.chance(self.fails.numerator.into(), self.fails.denominator.into());
         let ticket = Ticket {
-            id: format!("t{}", self.made),
+            id: format!("t{}", self.generated),
             order_id: *order,
             data: "one seat".into(),
             fails: u32::from(fails),

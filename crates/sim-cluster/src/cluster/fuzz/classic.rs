@@ -15,7 +15,7 @@ use seedlog::time::Duration;
 use super::{Fuzzer, Member};
 
 /// The protocol types that the first member of a group picks from.
-const FIRST_TYPES: [&str; 6] =
+const PROTOCOL_TYPES: [&str; 6] =
     ["consumer", "consumer", "consumer", "consumer", "consumer", "connect"];
 
 /// Assignors, each with the member's subscription.
@@ -42,8 +42,8 @@ impl<'a> Fuzzer<'a> {
         match (self.rng.below(16), state) {
             (0, _) => self.leave(group, member),
             (1, _) if is_crowded => self.leave(group, member),
-            (1, _) => self.newcomer(group),
-            (2..=9, _) if members.is_empty() && !is_crowded => self.newcomer(group),
+            (1, _) => self.first_join(group),
+            (2..=9, _) if members.is_empty() && !is_crowded => self.first_join(group),
             (2 | 3, _) | (4..=12, Some(State::PreparingRebalance | State::Empty)) => {
                 self.join(group, member)
             }
@@ -75,10 +75,10 @@ impl<'a> Fuzzer<'a> {
         }
     }
 
-    fn newcomer(&mut self, group: Arc<str>) -> Request {
+    fn first_join(&mut self, group: Arc<str>) -> Request {
         let instance = self.instance();
         // A KIP-848 group does not remember the member ids that it has issued.
-        let id = self.mostly("", &["late"]).into();
+        let id = self.or_invalid("", &["late"]).into();
         self.join(group, Member { id, instance, generation: -1 })
     }
 
@@ -93,28 +93,28 @@ impl<'a> Fuzzer<'a> {
         let (min, max) = (config.group_min_session_timeout, config.group_max_session_timeout);
         let session = (min + self.millis(&[0, 300, 1_000])).min(max);
         let moment = Duration::from_millis(1);
-        let usual =
+        let common =
             known.filter(|it| !it.members.is_empty()).and_then(|it| it.protocol_type.clone());
         // The first member sets the protocol type for the lifetime of the group.
-        let usual = usual.unwrap_or_else(|| self.rng.pick(&FIRST_TYPES).into());
+        let common = common.unwrap_or_else(|| self.rng.pick(&PROTOCOL_TYPES).into());
         Request::JoinGroup(JoinGroupRequest {
             group,
             member: member.id,
             instance: member.instance,
             client_id: self.rng.pick(&["s1", "s2"]).into(),
             client_host: "here".into(),
-            session_timeout: self.mostly(session, &[min - moment, max + moment]),
+            session_timeout: self.or_invalid(session, &[min - moment, max + moment]),
             rebalance_timeout: self.millis(&[100, 250, 600]),
-            protocol_type: self.mostly(usual, &["connect".into(), "".into()]),
+            protocol_type: self.or_invalid(common, &["connect".into(), "".into()]),
             protocols,
             knows_member_id_required: self.rng.chance(1, 2),
         })
     }
 
     fn protocols(&mut self, generation: i32) -> Protocols {
-        let usual: [&[&str]; 3] = [&["range"], &["range", "sticky"], &["sticky", "range"]];
-        let usual = self.rng.pick(&usual);
-        let names = self.mostly(usual, &[&["sticky"], &[]]);
+        let common: [&[&str]; 3] = [&["range"], &["range", "sticky"], &["sticky", "range"]];
+        let common = self.rng.pick(&common);
+        let names = self.or_invalid(common, &[&["sticky"], &[]]);
         let subscription = self.embedded_subscription(generation);
         names.iter().map(|name| (Arc::from(*name), subscription.clone())).collect()
     }
@@ -154,7 +154,7 @@ impl<'a> Fuzzer<'a> {
             let mut out = Writer::new();
             out.i16(0);
             write_partitions(&mut out, &self.topics().map(|topic| (topic, index)));
-            out.blob(self.mostly("", &["", "own"]).as_bytes());
+            out.blob(self.or_invalid("", &["", "own"]).as_bytes());
             (id, out.finish().into())
         });
         let assignments = assignments.collect();

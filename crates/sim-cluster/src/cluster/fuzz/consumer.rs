@@ -38,8 +38,8 @@ impl Fuzzer<'_> {
             member: member.id,
             member_epoch: member.generation,
             instance: member.instance,
-            rack: self.mostly(None, &[Some("east".into())]),
-            client_id: self.mostly("s1", &["s2"]).into(),
+            rack: self.or_invalid(None, &[Some("east".into())]),
+            client_id: self.or_invalid("s1", &["s2"]).into(),
             client_host: "here".into(),
             rebalance_timeout: has_timeout.then(|| self.millis(&[100, 250, 600])),
             subscribed_topics: has_topics.then(|| self.subscription()),
@@ -64,7 +64,7 @@ impl Fuzzer<'_> {
     /// none.
     fn owned(&mut self, current: &CurrentValue) -> TopicPartitions {
         let kept = current.revoking.keys().take(self.rng.pick(&[0, 1, usize::MAX]));
-        let all = current.assigned.keys().chain(kept).take(self.mostly(usize::MAX, &[0]));
+        let all = current.assigned.keys().chain(kept).take(self.or_invalid(usize::MAX, &[0]));
         all.map(|(topic, index)| (*topic, vec![*index])).collect()
     }
 

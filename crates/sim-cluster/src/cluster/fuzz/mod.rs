@@ -78,7 +78,7 @@ struct Member {
 }
 
 impl<'a> Fuzzer<'a> {
-    fn mostly<T: Clone>(&mut self, valid: T, invalid: &[T]) -> T {
+    fn or_invalid<T: Clone>(&mut self, valid: T, invalid: &[T]) -> T {
         if self.rng.chance(1, 12) { self.rng.pick(invalid) } else { valid }
     }
 
@@ -152,7 +152,7 @@ impl<'a> Fuzzer<'a> {
         let topic = self.rng.pick(&self.topics());
         let count = i32::try_from(self.view.partitions_of(&topic).len()).unwrap_or(0);
         let index = self.rng.pick(&[0, 1]);
-        (topic, self.mostly(index, &[-1, count]))
+        (topic, self.or_invalid(index, &[-1, count]))
     }
 
     /// Creates, grows or deletes the fuzzing topic, or lists groups.

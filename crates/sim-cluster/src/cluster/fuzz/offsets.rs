@@ -16,13 +16,13 @@ use super::{Fuzzer, GROUPS};
 impl Fuzzer<'_> {
     pub(super) fn offsets(&mut self, group: Arc<str>) -> Request {
         match self.rng.below(12) {
-            0 => Request::DeleteGroups(DeleteGroupsRequest { groups: self.with_others(group) }),
+            0 => Request::DeleteGroups(DeleteGroupsRequest { groups: self.group_list(group) }),
             1 | 2 => {
                 let partitions = vec![self.partition(), self.partition()];
                 Request::OffsetDelete(OffsetDeleteRequest { group, partitions })
             }
             3..=5 => {
-                let groups = self.with_others(group).into_iter().map(|it| self.fetch(it)).collect();
+                let groups = self.group_list(group).into_iter().map(|it| self.fetch(it)).collect();
                 let require_stable = self.rng.chance(1, 2);
                 Request::OffsetFetch(OffsetFetchRequest { groups, require_stable })
             }
@@ -33,7 +33,7 @@ impl Fuzzer<'_> {
         }
     }
 
-    fn with_others(&mut self, group: Arc<str>) -> Vec<Arc<str>> {
+    fn group_list(&mut self, group: Arc<str>) -> Vec<Arc<str>> {
         let others = GROUPS.into_iter().filter(|other| **other != *group).map(Arc::from);
         let others: Vec<_> = others.take(self.rng.pick(&[0, 0, 1, 2])).collect();
         [group].into_iter().chain(others).collect()
@@ -71,7 +71,7 @@ impl Fuzzer<'_> {
         let limit = usize::try_from(limit).unwrap_or(0);
         let positions = (0..=self.rng.below(2)).map(|_| {
             let (topic, partition) = self.named_partition();
-            let length = self.mostly(None, &[Some(limit), Some(limit + 1)]);
+            let length = self.or_invalid(None, &[Some(limit), Some(limit + 1)]);
             CommittedPartition {
                 topic,
                 partition,
@@ -84,7 +84,7 @@ impl Fuzzer<'_> {
     }
 
     pub(super) fn describe(&mut self, group: Arc<str>) -> Request {
-        let groups = self.with_others(group);
+        let groups = self.group_list(group);
         self.rng.pick(&[
             Request::DescribeGroups(DescribeGroupsRequest { groups: groups.clone() }),
             Request::ConsumerGroupDescribe(ConsumerGroupDescribeRequest { groups }),

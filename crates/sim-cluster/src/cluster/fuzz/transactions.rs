@@ -23,8 +23,8 @@ const IDS: [&str; 3] = ["stray.old\u{fdd0}", "stray.new\u{fdd0}", "stray.seldom\
 
 impl<'a> Fuzzer<'a> {
     pub(super) fn producer(&mut self) -> Request {
-        let usual = self.rng.pick(&IDS[..2]);
-        let id = self.mostly(usual, &[IDS[2], IDS[2], ""]);
+        let common = self.rng.pick(&IDS[..2]);
+        let id = self.or_invalid(common, &[IDS[2], IDS[2], ""]);
         let version = if id == IDS[0] { TransactionVersion::V1 } else { TransactionVersion::V2 };
         let (producer_id, producer_epoch) = self.session(id);
         let (transactional_id, group) = (Arc::from(id), Arc::from(self.rng.pick(&GROUPS)));
@@ -95,11 +95,11 @@ impl<'a> Fuzzer<'a> {
             self.rng.pick(&[session, session, (ProducerId::NONE, ProducerEpoch::NONE)]);
         // No transaction may stay open longer than those of the scenario's producers.
         let longest = self.view.scenario.producer.transaction_timeout;
-        let usual = self.millis(&[50, 300, 60_000]).min(longest);
+        let common = self.millis(&[50, 300, 60_000]).min(longest);
         let beyond = self.view.scenario.broker.transaction_max_timeout + Duration::from_millis(1);
         Request::InitProducerId(InitProducerIdRequest {
             transactional_id: Some(id.into()),
-            transaction_timeout: self.mostly(usual, &[Duration::ZERO, beyond]),
+            transaction_timeout: self.or_invalid(common, &[Duration::ZERO, beyond]),
             producer_id,
             producer_epoch,
         })

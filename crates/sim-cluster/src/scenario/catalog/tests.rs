@@ -5,7 +5,7 @@ fn parse(text: &str) -> Result<Scenario, String> {
 }
 
 /// Returns everything that determines a run.
-fn meaning(text: &str) -> String {
+fn fingerprint(text: &str) -> String {
     let scenario = parse(text).unwrap_or_else(|error| panic!("{text}: {error}"));
     format!("{:?}", Scenario { notes: Default::default(), ..scenario })
 }
@@ -50,7 +50,7 @@ fn other_spellings_mean_the_same() {
         ),
     ];
     for (given, plain) in table {
-        assert_eq!(meaning(given), meaning(plain), "{given}");
+        assert_eq!(fingerprint(given), fingerprint(plain), "{given}");
     }
 }
 
@@ -66,7 +66,7 @@ fn librdkafka_names_mean_the_same() {
         ("consumer.enable.auto.offset.store = 0", "consumer.auto.commit.in.background = false"),
     ];
     for (given, plain) in table {
-        let librdkafka = |text| meaning(&format!("client = \"librdkafka\"\n{text}"));
+        let librdkafka = |text| fingerprint(&format!("client = \"librdkafka\"\n{text}"));
         assert_eq!(librdkafka(given), librdkafka(plain), "{given}");
         assert_ne!(librdkafka(given), librdkafka(""), "{given}");
     }
@@ -126,7 +126,7 @@ fn a_server_setting_without_effect_still_reaches_the_core() {
         ),
         ("topic.compression.gzip.level = 1", "topic.compression.gzip.level=10"),
     ] {
-        assert_ne!(meaning(text), meaning(""), "{text}");
+        assert_ne!(fingerprint(text), fingerprint(""), "{text}");
         assert!(Scenario::parse("s.toml", "", &[invalid.into()]).is_err(), "{invalid}");
     }
 }

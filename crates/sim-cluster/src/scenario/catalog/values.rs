@@ -9,7 +9,7 @@ use crate::scenario::client::Client;
 const UNLIMITED: &str = "2147483647";
 
 /// The longest time that a client setting can have in a run: ten years, in milliseconds.
-const LONGEST: u64 = 315_360_000_000;
+const MAX_MS: u64 = 315_360_000_000;
 
 /// Broker settings that can be zero in Kafka, but not in the core.
 const AT_LEAST_ONE: [&str; 5] = [
@@ -48,7 +48,7 @@ pub(super) fn translate(
     if target.ends_with(".id") || target == "client.rack" {
         return if value.is_empty() { Resolved::default() } else { set(value) };
     }
-    let instead = |value: &str, reason: &str| Resolved {
+    let replace = |value: &str, reason: &str| Resolved {
         warning: Some(format!("{reason}; {target}={value} is simulated instead")),
         ..set(value)
     };
@@ -59,27 +59,27 @@ pub(super) fn translate(
         ("auto.offset.reset", "smallest" | "beginning") => set("earliest"),
         ("auto.offset.reset", "largest" | "end") => set("latest"),
         ("auto.offset.reset", "none" | "error") => {
-            instead("earliest", "a consumer that fails without a committed offset is not simulated")
+            replace("earliest", "a consumer that fails without a committed offset is not simulated")
         }
         ("auto.offset.reset", by) if by.starts_with("by_duration:") => {
-            instead("earliest", "by_duration is not simulated")
+            replace("earliest", "by_duration is not simulated")
         }
         ("partition.assignment.strategy", list) => assignor(list).map_or_else(
             || match list.contains('.') {
-                true => instead("range", "a custom assignor is not simulated"),
+                true => replace("range", "a custom assignor is not simulated"),
                 false => set(list),
             },
             set,
         ),
-        ("partitioner", how) => match (name, class_name(how)) {
+        ("partitioner", partitioner) => match (name, class_name(partitioner)) {
             ("partitioner.ignore.keys", "false") | ("partitioner.class", "") => Resolved::default(),
             ("partitioner.ignore.keys", "true") | (_, "uniformstickypartitioner") => set("sticky"),
             (_, "roundrobinpartitioner" | "random") => set("roundrobin"),
             // The choice of a hash function does not affect delivery.
             (_, "defaultpartitioner" | "consistent" | "consistent_random" | "murmur2_random")
             | (_, "fnv1a" | "fnv1a_random") => set("murmur2"),
-            ("partitioner.class", _) => instead("murmur2", "a custom partitioner is not simulated"),
-            _ => set(how),
+            ("partitioner.class", _) => replace("murmur2", "a custom partitioner is not simulated"),
+            _ => set(partitioner),
         },
         ("processing.guarantee", "exactly_once" | "exactly_once_beta") => set("exactly_once_v2"),
         ("buffer.memory", size) if name != target => match size.parse::<u64>() {
@@ -104,11 +104,11 @@ fn is_boolean(name: &str) -> bool {
     name.starts_with("enable.") || matches!(name, "check.crcs" | "auto.commit.in.background")
 }
 
-/// Parses a time, and limits it to [`LONGEST`]. librdkafka accepts a fraction, which is rounded up.
+/// Parses a time, and limits it to [`MAX_MS`]. librdkafka accepts a fraction, which is rounded up.
 fn milliseconds(text: &str, has_fraction: bool) -> Option<u64> {
     let (whole, fraction) = text.split_once('.').filter(|_| has_fraction).unwrap_or((text, "0"));
     let rounding = u64::from(fraction.parse::<u64>().ok()? > 0);
-    Some(whole.parse::<u64>().ok()?.saturating_add(rounding).min(LONGEST))
+    Some(whole.parse::<u64>().ok()?.saturating_add(rounding).min(MAX_MS))
 }
 
 /// Returns a Java class name without its package.

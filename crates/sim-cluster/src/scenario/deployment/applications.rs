@@ -4,11 +4,11 @@ use seedlog_config_files::Scope;
 
 use super::{Deployment, File};
 
-const PLAIN: [Scope; 3] = [Scope::Producer, Scope::Consumer, Scope::Listener];
+const CLIENT_SCOPES: [Scope; 3] = [Scope::Producer, Scope::Consumer, Scope::Listener];
 
 impl File {
     pub(super) fn has_client(&self) -> bool {
-        self.scopes.iter().any(|scope| PLAIN.contains(scope) || *scope == Scope::Streams)
+        self.scopes.iter().any(|scope| CLIENT_SCOPES.contains(scope) || *scope == Scope::Streams)
     }
 
     fn without(&self, omitted: &[Scope]) -> Option<File> {
@@ -30,7 +30,7 @@ impl Deployment {
             clients.into_iter().partition(|file| file.content.part.is_some());
         let mut parts: Vec<Vec<File>> = Vec::new();
         for files in [&merged[..]].into_iter().chain(named.chunks(1)) {
-            for omitted in [&[Scope::Streams][..], &PLAIN] {
+            for omitted in [&[Scope::Streams][..], &CLIENT_SCOPES] {
                 parts.push(files.iter().filter_map(|file| file.without(omitted)).collect());
             }
         }
@@ -69,7 +69,7 @@ impl Deployment {
     }
 
     pub(in crate::scenario) fn mixes_streams_and_clients(&self) -> bool {
-        self.configures(&Scope::Streams) && PLAIN.iter().any(|scope| self.configures(scope))
+        self.configures(&Scope::Streams) && CLIENT_SCOPES.iter().any(|scope| self.configures(scope))
     }
 
     /// Returns the topics that its only channel uses, if the others need no check.

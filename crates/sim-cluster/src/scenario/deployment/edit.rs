@@ -42,7 +42,7 @@ pub(super) fn edited(Edit { file, line, text, under }: Edit) -> Change {
 }
 
 /// Returns a change to something that is not one of the files.
-fn elsewhere(target: &str, text: String) -> Change {
+fn external(target: &str, text: String) -> Change {
     Change { file: target.into(), line: None, text, under: None }
 }
 
@@ -71,13 +71,13 @@ impl Deployment {
         for (key, value) in set.iter().filter_map(|set| set.split_once('=')) {
             let value = value.trim_matches('"');
             let change = match key.rsplit_once('.')? {
-                ("cluster", "brokers") => elsewhere("cluster", format!("run {value} brokers")),
+                ("cluster", "brokers") => external("cluster", format!("run {value} brokers")),
                 ("group", "workers") if value == "1" => {
-                    elsewhere(CODE, "process the records of a partition in one thread".into())
+                    external(CODE, "process the records of a partition in one thread".into())
                 }
                 ("group", "position") if value == "done" => {
                     changes.extend(self.changes(topic, &["group.commit=sync".into()])?);
-                    elsewhere(CODE, "commit only up to the first unfinished record".into())
+                    external(CODE, "commit only up to the first unfinished record".into())
                 }
                 (_, "replication-factor") => {
                     self.replicas(topic, value.parse().ok()?, &mut changes)
@@ -93,7 +93,7 @@ impl Deployment {
                         "auto.commit.in.background",
                         value,
                     )?);
-                    elsewhere(CODE, "store the offset of each record after processing it".into())
+                    external(CODE, "store the offset of each record after processing it".into())
                 }
                 _ => {
                     let (scope, name) = setting(topic, key)?;
@@ -142,7 +142,7 @@ impl Deployment {
             && known::of_broker(name).is_some_and(known::Known::is_read_only)
         {
             // kafka-configs cannot change this setting.
-            return Some(elsewhere("broker configuration", format!("{name}={value}")));
+            return Some(external("broker configuration", format!("{name}={value}")));
         }
         if let Some(Given { file, entry, .. }) = origin {
             let edit = self.files[*file].content.edit(&entry.scope, &entry.name, value);
@@ -163,7 +163,7 @@ impl Deployment {
         });
         let Some((file, scope, name)) = target else {
             let file = format!("{} configuration", super::section(scope)?.name());
-            return Some(elsewhere(&file, format!("{name}={value}")));
+            return Some(external(&file, format!("{name}={value}")));
         };
         let content = &self.files[file].content;
         let is_plain = content.entries.iter().all(|entry| entry.scope == Scope::Flat);
@@ -194,7 +194,7 @@ impl Deployment {
         }
         let name = "default.replication.factor";
         changes.extend(self.change(&Scope::Broker, name, &replicas.to_string()));
-        elsewhere("existing topics", "add replicas with kafka-reassign-partitions".into())
+        external("existing topics", "add replicas with kafka-reassign-partitions".into())
     }
 
     /// Returns the entry that conflicts with the default of a scenario key.

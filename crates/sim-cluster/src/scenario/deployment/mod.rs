@@ -193,9 +193,9 @@ impl Deployment {
     fn expect_settings(&self) -> Result<(), Error> {
         for File { content, scopes, .. } in &self.files {
             let is_plain = content.format == Format::Properties;
-            if is_plain && let Some((entry, meant)) = plain::misspelled(content) {
+            if is_plain && let Some((entry, suggestion)) = plain::misspelled(content) {
                 let error = at(entry, "Kafka ignores a name that is spelled this way");
-                return Err(Error { cure: format!("write {meant}"), ..error });
+                return Err(Error { cure: format!("write {suggestion}"), ..error });
             } else if scopes.is_empty() && (is_plain || !self.configures_anything()) {
                 let file = &content.names[0];
                 let message =

@@ -63,14 +63,15 @@ pub(super) fn ends_with_setting(name: &str) -> bool {
 
 /// Detects the client library from the names that only one library has, or else from the file name.
 pub(super) fn client(file: &ConfigFile) -> Client {
-    let knows = |client, name| CLIENTS.iter().any(|it| it.class(Some(client), name).is_some());
+    let is_known = |client, name| CLIENTS.iter().any(|it| it.class(Some(client), name).is_some());
     let names = || file.entries.iter().map(|entry| prefix(&entry.name).1);
     let is_java_only = |name: &&str| {
         name.ends_with("serializer")
             || name.starts_with("ssl.truststore.")
             || *name == "sasl.jaas.config"
     };
-    let is_librdkafka_only = |name| knows(Client::Librdkafka, name) && !knows(Client::Java, name);
+    let is_librdkafka_only =
+        |name| is_known(Client::Librdkafka, name) && !is_known(Client::Java, name);
     let base_name = file_name(file);
     let is_named =
         ["rdkafka", "kcat", "kafkacat", ".ini"].iter().any(|word| base_name.contains(word));

@@ -88,11 +88,11 @@ fn normalized(path: &Path) -> PathBuf {
 
 /// Returns the items whose paths share the most directories with a path.
 fn nearest(path: &Path, groups: &[Group<'_>]) -> impl Iterator<Item = usize> + use<> {
-    let closeness = |group: &Group| {
+    let proximity = |group: &Group| {
         let shared = path.iter().zip(&group.path).take_while(|(one, other)| one == other).count();
         (shared, group.path.parent().is_some_and(|parent| path.starts_with(parent)))
     };
-    let all: Vec<_> = groups.iter().map(closeness).collect();
+    let all: Vec<_> = groups.iter().map(proximity).collect();
     let best = all.iter().max().copied();
     (0..groups.len()).filter(move |index| Some(all[*index]) == best)
 }

@@ -8,7 +8,7 @@ use crate::scenario::client::Client;
 use crate::scenario::{CommitMode, Scenario};
 
 const ASSUMED: &str = "assumed";
-const OF_KAFKA: &str = "default of Kafka";
+const KAFKA_DEFAULT: &str = "default of Kafka";
 
 /// A simulated value with its origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ impl Deployment {
             }
         };
         let of_topic = &Scope::Topic(topic.into());
-        let of_servers = if self.describes_servers() { OF_KAFKA } else { ASSUMED };
+        let of_servers = if self.describes_servers() { KAFKA_DEFAULT } else { ASSUMED };
         add(
             of_topic,
             "min.insync.replicas",
@@ -76,7 +76,7 @@ impl Deployment {
                 add(&Scope::Consumer, "auto.offset.reset", reset, consumer);
             }
             Some(_) => {}
-            None => add(&Scope::Streams, "processing.guarantee", "at_least_once", OF_KAFKA),
+            None => add(&Scope::Streams, "processing.guarantee", "at_least_once", KAFKA_DEFAULT),
         }
         for (scope, name) in self.settings.keys() {
             let is_shown = match scope {
@@ -107,7 +107,7 @@ impl Deployment {
         let origin = match (described, self.given(&Scope::Broker, "default.replication.factor")) {
             (Some(topic), _) => topic.origin.to_string(),
             (None, Some(given)) => given.entry.origin.to_string(),
-            (None, None) if self.creates_single_replicas() => OF_KAFKA.into(),
+            (None, None) if self.creates_single_replicas() => KAFKA_DEFAULT.into(),
             (None, None) => ASSUMED.into(),
         };
         let value = scenario.topics[0].replication_factor.to_string();

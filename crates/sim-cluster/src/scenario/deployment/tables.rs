@@ -292,11 +292,11 @@ impl Builder<'_> {
         }
         let default = self.deployment.value(&Scope::Broker, "default.replication.factor");
         if topic.replicas.is_none() {
-            let (name, usual) = (&topic.name, brokers.min(3).to_string());
+            let (name, typical) = (&topic.name, brokers.min(3).to_string());
             self.assume(match default {
                 Some(default) => format!("{name} has default.replication.factor={default}"),
                 None => {
-                    format!("{name} has {usual} replicas; add a topic description to check this")
+                    format!("{name} has {typical} replicas; add a topic description to check this")
                 }
             });
         }

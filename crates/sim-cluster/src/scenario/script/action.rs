@@ -437,14 +437,14 @@ fn duration(cursor: &mut Cursor) -> Result<Duration, String> {
 
 fn power(names: &Names, cursor: &mut Cursor) -> Result<Action, String> {
     let group = names.group(cursor)?;
-    let fate = match () {
+    let loss = match () {
         () if cursor.keyword("lost") => Unflushed::Lost,
         () if cursor.keyword("kept") => Unflushed::Kept,
         () if cursor.keyword("torn") => Unflushed::Torn,
         () if cursor.at_end() || cursor.keyword("some") => Unflushed::Some,
         () => return Err(cursor.expected("lost, kept, torn or some")),
     };
-    Ok(Action::Power(group, fate))
+    Ok(Action::Power(group, loss))
 }
 
 fn link(names: &Names, cursor: &mut Cursor, act: LinkAct) -> Result<Action, String> {

@@ -9,7 +9,7 @@ pub enum Token {
     Sign(&'static str),
 }
 
-const SIGNS: [&str; 15] =
+const SYMBOLS: [&str; 15] =
     ["<->", "->", "==", "!=", ">=", "<=", ">", "<", "(", ")", "[", "]", ",", "+", "="];
 
 /// Splits a line into tokens.
@@ -20,7 +20,7 @@ pub fn tokens(line: &str) -> Result<Vec<Token>, String> {
     let mut tokens = Vec::new();
     let mut rest = line.trim_start();
     while let Some(first) = rest.chars().next() {
-        if let Some(sign) = SIGNS.iter().find(|sign| rest.starts_with(**sign)) {
+        if let Some(sign) = SYMBOLS.iter().find(|sign| rest.starts_with(**sign)) {
             tokens.push(Token::Sign(sign));
             rest = &rest[sign.len()..];
         } else if is_word(first) || first == '-' {

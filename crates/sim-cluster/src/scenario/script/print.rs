@@ -127,14 +127,14 @@ impl fmt::Display for Action {
                 write!(f, "{} {group} with {}", act.verb(), Settings(settings))
             }
             Action::Unregister(group) => write!(f, "unregister {group}"),
-            Action::Power(group, fate) => {
-                let fate = match fate {
+            Action::Power(group, loss) => {
+                let loss = match loss {
                     Unflushed::Some => "some",
                     Unflushed::Lost => "lost",
                     Unflushed::Kept => "kept",
                     Unflushed::Torn => "torn",
                 };
-                write!(f, "power {group} {fate}")
+                write!(f, "power {group} {loss}")
             }
             Action::Link(act, from, to, both) => link(f, act, from, to, *both),
             Action::HealAll => f.write_str("heal everything"),

@@ -14,7 +14,7 @@ use crate::app::ledger::posted::{LedgerReader, Posted};
 
 /// How many past states of a partition are kept for comparison with restored state. It exceeds the
 /// number of changes during one restore.
-const REMEMBERED: usize = 1 << 14;
+const MAX_DIGESTS: usize = 1 << 14;
 
 /// The state that results from one changelog partition.
 #[derive(Clone, Debug, Default)]
@@ -25,7 +25,7 @@ struct Folded {
     /// For each change, the next offset and the resulting digest.
     digests: VecDeque<(Offset, u64)>,
     /// Whether older digests were discarded.
-    is_cut: bool,
+    is_truncated: bool,
 }
 
 impl Folded {
@@ -41,9 +41,9 @@ impl Folded {
             self.digest = self.digest.wrapping_sub(entry_digest(key, &before));
         }
         self.digests.push_back((offset.next(), self.digest));
-        if self.digests.len() > REMEMBERED {
+        if self.digests.len() > MAX_DIGESTS {
             self.digests.pop_front();
-            self.is_cut = true;
+            self.is_truncated = true;
         }
     }
 
@@ -52,7 +52,7 @@ impl Folded {
         let after = self.digests.partition_point(|(offset, _)| *offset <= end);
         match after.checked_sub(1) {
             Some(last) => Some(self.digests[last].1),
-            None => (!self.is_cut).then_some(0),
+            None => (!self.is_truncated).then_some(0),
         }
     }
 }
@@ -82,7 +82,7 @@ impl DeterministicFold {
         }
     }
 
-    fn posted(&mut self, posted: &Posted) -> Result<(), String> {
+    fn on_posting(&mut self, posted: &Posted) -> Result<(), String> {
         let Some(left) = posted.left else { return Ok(()) };
         self.judged += 1;
         let sum = self.balances.entry(Arc::clone(&posted.account)).or_insert(0);
@@ -129,7 +129,7 @@ impl Invariant for DeterministicFold {
             let folded = self.folded.entry(partition).or_default();
             folded.change(record.offset, key, record.value.as_ref());
         }
-        self.reader.visible(visible).map_or(Ok(()), |posted| self.posted(&posted))
+        self.reader.visible(visible).map_or(Ok(()), |posted| self.on_posting(&posted))
     }
 
     fn noted(&mut self, event: &Event, _: Instant) -> Result<(), String> {
@@ -150,7 +150,7 @@ mod tests {
     fn l4_balance_differs_from_the_sum_of_postings() {
         let mut fold = DeterministicFold::new(reader(), None);
         let mut post = |delta: i64, left: Option<i64>| {
-            fold.posted(&Posted { left, ..posting("x", "a", delta) })
+            fold.on_posting(&Posted { left, ..posting("x", "a", delta) })
         };
         assert_eq!(post(5, Some(5)), Ok(()));
         assert_eq!(post(-3, Some(2)), Ok(()));
@@ -191,7 +191,7 @@ mod tests {
     fn old_states_are_discarded_and_not_checked() {
         let mut folded = Folded::default();
         let (key, value) = (Bytes::from_static(b"k"), Bytes::from_static(b"v"));
-        for offset in 0..=i64::try_from(REMEMBERED).unwrap() {
+        for offset in 0..=i64::try_from(MAX_DIGESTS).unwrap() {
             folded.change(Offset(offset), &key, Some(&value));
         }
         assert_eq!(folded.below(Offset(1)), None);

@@ -11,7 +11,7 @@ use seedlog_sim_check::{Invariant, Visible};
 use crate::app::ledger::posted::{LedgerReader, Posted, claim};
 
 /// The minimum number of recent changes per account that are kept for violation messages.
-const REMEMBERED: usize = 64;
+const MIN_HISTORY: usize = 64;
 
 /// Sums the changes of each account, independently of the balance in the store.
 #[derive(Clone)]
@@ -39,11 +39,11 @@ impl LedgerAccount {
             (Some(_), None) => (None, &self.posted[..]),
             (None, _) => (self.posted.last(), &[][..]),
         };
-        let had = read.unwrap_or(self.balance - last.delta);
+        let previous = read.unwrap_or(self.balance - last.delta);
         let left = seen.map_or_else(String::new, |seen| format!(", written by {seen}"));
         let changes: Vec<String> = unseen.iter().map(ToString::to_string).collect();
         let missed = if changes.is_empty() { "" } else { ", and missed " };
-        format!("it acted on a balance of {had}{left}{missed}{}", changes.join(" and "))
+        format!("it acted on a balance of {previous}{left}{missed}{}", changes.join(" and "))
     }
 }
 
@@ -62,8 +62,8 @@ impl NoOverdraft {
         let (balance, lowest) = (account.balance, -self.limit);
         let holds = balance >= lowest || posted.delta > 0;
         let explanation = if holds { String::new() } else { account.explain(posted) };
-        if account.posted.len() >= 2 * REMEMBERED {
-            account.posted.drain(..REMEMBERED);
+        if account.posted.len() >= 2 * MIN_HISTORY {
+            account.posted.drain(..MIN_HISTORY);
         }
         account.posted.push(posted.clone());
         if holds {

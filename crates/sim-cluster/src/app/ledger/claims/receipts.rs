@@ -33,7 +33,7 @@ pub struct Receipts {
     requests: Values<LedgerRequest>,
     receipts: Values<Receipt>,
     guarantees: ReceiptGuarantees,
-    by_id: BTreeMap<Arc<str>, RequestSeen>,
+    by_id: BTreeMap<Arc<str>, RequestState>,
     balances: BTreeMap<Arc<str>, i64>,
     /// The remaining amount of each funding, by account and request id.
     left: BTreeMap<(Arc<str>, Arc<str>), i64>,
@@ -42,7 +42,7 @@ pub struct Receipts {
     payable: BTreeMap<Arc<str>, BTreeSet<Arc<str>>>,
     /// Requests with new receipts. They are checked at the next consistent cut (see
     /// [`Invariant::cut`]), when their postings are visible.
-    fresh: BTreeSet<Arc<str>>,
+    unchecked: BTreeSet<Arc<str>>,
     /// The committed offset of each request partition.
     committed: BTreeMap<i32, Offset>,
     judged: u64,
@@ -50,7 +50,7 @@ pub struct Receipts {
 
 /// A request and its observed outcome.
 #[derive(Clone)]
-struct RequestSeen {
+struct RequestState {
     action: Action,
     /// The partition and offset of its latest copy.
     at: (i32, Offset),
@@ -96,7 +96,7 @@ impl Receipts {
             balances: BTreeMap::new(),
             left: BTreeMap::new(),
             payable: BTreeMap::new(),
-            fresh: BTreeSet::new(),
+            unchecked: BTreeSet::new(),
             committed: BTreeMap::new(),
             judged: 0,
         }
@@ -114,7 +114,7 @@ impl Receipts {
         is_valid(action) && is_covered && left.is_none_or(|left| left >= amount)
     }
 
-    fn requested(&mut self, request: LedgerRequest, at: (i32, Offset)) {
+    fn on_request(&mut self, request: LedgerRequest, at: (i32, Offset)) {
         // The second half of a transfer is an internal request, and gets no receipt.
         if matches!(request.action, Action::Credit { .. }) {
             return;
@@ -130,7 +130,7 @@ impl Receipts {
         }
         let (is_done, accepted, rejected) = (false, 0, 0);
         let action = request.action;
-        self.by_id.insert(id, RequestSeen { action, at, is_payable, is_done, accepted, rejected });
+        self.by_id.insert(id, RequestState { action, at, is_payable, is_done, accepted, rejected });
     }
 
     fn on_posting(&mut self, posted: &Posted) {
@@ -151,18 +151,18 @@ impl Receipts {
         let Some(mut payable) = self.payable.remove(account) else { return };
         payable.remove(request);
         payable.retain(|id| {
-            let still = self.can_pay(&self.by_id[id].action);
-            if !still && let Some(seen) = self.by_id.get_mut(id) {
+            let still_payable = self.can_pay(&self.by_id[id].action);
+            if !still_payable && let Some(seen) = self.by_id.get_mut(id) {
                 seen.is_payable = false;
             }
-            still
+            still_payable
         });
         self.payable.insert(Arc::clone(account), payable);
     }
 
-    fn received(&mut self, receipt: Receipt, visible: &Visible<'_>) -> Result<(), String> {
+    fn on_receipt(&mut self, receipt: Receipt, visible: &Visible<'_>) -> Result<(), String> {
         let id: Arc<str> = receipt.request.into();
-        self.fresh.insert(Arc::clone(&id));
+        self.unchecked.insert(Arc::clone(&id));
         let Some(seen) = self.by_id.get_mut(&id) else { return Ok(()) };
         if !receipt.accepted {
             seen.rejected += 1;
@@ -184,7 +184,7 @@ impl Receipts {
         let Some(seen) = self.by_id.get(id) else {
             return Err(format!("there is a receipt for request {id}, which was never sent"));
         };
-        let RequestSeen { ref action, is_payable, is_done, accepted, rejected, .. } = *seen;
+        let RequestState { ref action, is_payable, is_done, accepted, rejected, .. } = *seen;
         if accepted > 0 && !is_done {
             return Err(format!("request {id} has an accepting receipt, but was not applied"));
         }
@@ -217,10 +217,10 @@ impl Invariant for Receipts {
             self.on_posting(&posted);
         }
         if let Some(Ok(request)) = self.requests.read(visible) {
-            self.requested(request, (visible.partition, visible.record.offset));
+            self.on_request(request, (visible.partition, visible.record.offset));
         }
         match self.receipts.expect(visible)? {
-            Some(receipt) => self.received(receipt, visible),
+            Some(receipt) => self.on_receipt(receipt, visible),
             None => Ok(()),
         }
     }
@@ -239,8 +239,8 @@ impl Invariant for Receipts {
 
     /// Checks the requests that received a receipt since the last cut.
     fn cut(&mut self) -> Result<(), String> {
-        let fresh = std::mem::take(&mut self.fresh);
-        fresh.iter().try_for_each(|id| self.judge(id))
+        let unchecked = std::mem::take(&mut self.unchecked);
+        unchecked.iter().try_for_each(|id| self.judge(id))
     }
 
     fn ended(&mut self) -> Result<(), String> {
@@ -251,7 +251,7 @@ impl Invariant for Receipts {
                 continue;
             }
             self.judged += 1;
-            let RequestSeen { is_done, accepted, rejected, .. } = *seen;
+            let RequestState { is_done, accepted, rejected, .. } = *seen;
             if is_done && accepted == 0 {
                 return Err(format!("request {id} was applied, but has no accepting receipt"));
             }

@@ -21,7 +21,7 @@ use seedlog_sim_check::{Cycle, Dependency, Graph, Invariant, Visible};
 use crate::app::ledger::posted::{LedgerReader, Posted};
 
 /// How many past balances per account are kept, to find the one that a request read.
-const REMEMBERED: usize = 64;
+const MAX_VERSIONS: usize = 64;
 /// The number of operations after which the dependency graph is reset.
 const WINDOW: usize = 1 << 12;
 const KINDS: [Dependency; 3] =
@@ -117,8 +117,8 @@ impl LedgerCycles {
         }
         let seen = at.and_then(|at| versions[at].writer.clone());
         versions.push(Version { value: left, writer: Some((operation, posted.clone())) });
-        if versions.len() > 2 * REMEMBERED {
-            versions.drain(..REMEMBERED);
+        if versions.len() > 2 * MAX_VERSIONS {
+            versions.drain(..MAX_VERSIONS);
         }
         // Only a stale read closes a cycle.
         let Some(Version { value, writer: Some((_, unseen)) }) = replaced else { return };

@@ -23,7 +23,7 @@ pub struct WholeUnits {
     /// The postings of requests that are only partly posted.
     open: BTreeMap<Arc<str>, Vec<Posted>>,
     /// Requests with postings since the last consistent cut.
-    fresh: BTreeSet<Arc<str>>,
+    unchecked: BTreeSet<Arc<str>>,
     judged: u64,
 }
 
@@ -65,7 +65,7 @@ fn describe(done: &[Posted]) -> String {
 
 impl WholeUnits {
     pub fn new(reader: LedgerReader) -> Self {
-        WholeUnits { reader, open: BTreeMap::new(), fresh: BTreeSet::new(), judged: 0 }
+        WholeUnits { reader, open: BTreeMap::new(), unchecked: BTreeSet::new(), judged: 0 }
     }
 
     fn judge(&mut self, id: &str) -> Result<(), String> {
@@ -98,15 +98,15 @@ impl Invariant for WholeUnits {
 
     fn visible(&mut self, visible: &Visible<'_>) -> Result<(), String> {
         if let Some(posted) = self.reader.visible(visible) {
-            self.fresh.insert(Arc::clone(&posted.request));
+            self.unchecked.insert(Arc::clone(&posted.request));
             self.open.entry(Arc::clone(&posted.request)).or_default().push(posted);
         }
         Ok(())
     }
 
     fn cut(&mut self) -> Result<(), String> {
-        let fresh = std::mem::take(&mut self.fresh);
-        fresh.iter().try_for_each(|id| self.judge(id))
+        let unchecked = std::mem::take(&mut self.unchecked);
+        unchecked.iter().try_for_each(|id| self.judge(id))
     }
 
     fn ended(&mut self) -> Result<(), String> {
@@ -137,14 +137,14 @@ mod tests {
         harness
     }
 
-    const TAKEN: [(&str, i64); 2] = [("a", -10), (TRANSIT, 10)];
-    const GIVEN: [(&str, i64); 2] = [(TRANSIT, -10), ("b", 10)];
+    const DEBIT: [(&str, i64); 2] = [("a", -10), (TRANSIT, 10)];
+    const CREDIT: [(&str, i64); 2] = [(TRANSIT, -10), ("b", 10)];
 
     #[test]
     fn a_transfer_in_two_transactions_is_whole() {
-        let mut harness = harness(&TAKEN);
+        let mut harness = harness(&DEBIT);
         assert_eq!(harness.invariant.cut(), Ok(()));
-        for (account, delta) in GIVEN {
+        for (account, delta) in CREDIT {
             assert_eq!(harness.posts("t", account, delta), Ok(()));
         }
         assert_eq!(harness.invariant.ended(), Ok(()));
@@ -169,7 +169,7 @@ mod tests {
         let expected = "request t moves 10 from a to b, but its second half is still missing at \
                         the end: its postings are -10 on a at postings-0 offset 1, visible since \
                         2.000s, +10 on transit at postings-0 offset 2, visible since 3.000s";
-        assert_eq!(harness(&TAKEN).invariant.ended(), Err(expected.into()));
+        assert_eq!(harness(&DEBIT).invariant.ended(), Err(expected.into()));
     }
 
     #[test]
@@ -183,15 +183,15 @@ mod tests {
             &[(TRANSIT, -10), ("b", 10), (TRANSIT, -10), ("b", 10)],
         ];
         for given in invalid.iter().copied() {
-            let mut harness = harness(&[&TAKEN[..], given].concat());
+            let mut harness = harness(&[&DEBIT[..], given].concat());
             let found = harness.invariant.cut().expect_err("the credit is wrong");
             assert!(
                 found.starts_with("request t moves 10 from a to b, but its postings"),
                 "{found}"
             );
         }
-        assert!(harness(&GIVEN).invariant.cut().is_err());
-        assert!(harness(&TAKEN[..1]).invariant.cut().is_err());
+        assert!(harness(&CREDIT).invariant.cut().is_err());
+        assert!(harness(&DEBIT[..1]).invariant.cut().is_err());
     }
 
     #[test]
