@@ -81,9 +81,9 @@ pub fn panicked(run: &Run, payload: &(dyn Any + Send)) -> Report {
     report.verdict = Verdict::Panicked;
     report.why.clear();
     let message = why_panicked(payload);
-    let [ours, users] = Finding::PANICS;
+    let [internal, users] = Finding::PANICS;
     let (name, claim, detail) = match take_panic_source() {
-        None => (ours, "neither the core nor the simulator panics", message),
+        None => (internal, "neither the core nor the simulator panics", message),
         Some(source) => (
             users,
             "no application, feed or invariant panics",
@@ -203,9 +203,9 @@ pub const STORY: usize = 20;
 /// reported run.
 #[must_use]
 pub fn events_before(mut run: Run, report: &Report) -> Vec<String> {
-    const BEFORE: u64 = 12;
+    const CONTEXT_EVENTS: u64 = 12;
     let Some(finding) = report.findings.first() else { return Vec::new() };
-    let from = finding.event.saturating_sub(BEFORE);
+    let from = finding.event.saturating_sub(CONTEXT_EVENTS);
     let format = Format::Text;
     run.watch.trace = Some(Trace::new(from, finding.event, format, Vec::new()));
     let _ = caught(|| run.finish_all());

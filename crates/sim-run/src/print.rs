@@ -16,7 +16,7 @@ use crate::run::{Finding, Report, Verdict, known_issues};
 pub const USAGE: u8 = 2;
 
 /// How many events before a violation the suggested `sim trace` command starts.
-const TRACED: u64 = 100;
+const TRACE_CONTEXT: u64 = 100;
 /// Maximum number of violations in a verbose report.
 const VIOLATIONS: usize = 5;
 
@@ -165,7 +165,7 @@ fn commands(report: &Report) -> String {
     let next = next.map(|(run, finding)| {
         let from = match finding.is_of_claims() {
             true => String::new(),
-            false => format!(" --from {}", finding.event.saturating_sub(TRACED)),
+            false => format!(" --from {}", finding.event.saturating_sub(TRACE_CONTEXT)),
         };
         format!(
             "To investigate:\nsim explain {run} --html why.html\n\
@@ -361,7 +361,7 @@ pub fn delivery_report(report: &Report) -> String {
         let others = counted(u64::try_from(others).unwrap_or(u64::MAX), "shorter wait");
         text += &row("blocked", &format!("{others} not shown; --json lists all waits"));
     }
-    text.extend(report.notes.iter().map(|note| match Note::OF_A_PASS.contains(&note.kind) {
+    text.extend(report.notes.iter().map(|note| match Note::CAVEATS.contains(&note.kind) {
         true => unwrapped_row(note.kind, &note.text),
         false => row(note.kind, &note.text),
     }));

@@ -98,7 +98,7 @@ const fn row(software: Software, causes: &'static [Cause], fix: &'static str) ->
 #[rustfmt::skip]
 const SPECIFIC_FIXES: &[SpecificFix] = {
     use Cause::*;
-    const EARLY: &[Cause] = &[CommitBeforeProcessing, CommitBeforeAck, HighestOffset];
+    const EARLY_COMMITS: &[Cause] = &[CommitBeforeProcessing, CommitBeforeAck, HighestOffset];
     &[
         row(
             Streams, &[Reprocessing, Zombie, Resend, StateUpdatedTwice],
@@ -109,9 +109,9 @@ const SPECIFIC_FIXES: &[SpecificFix] = {
             "let the production exception handler return FAIL, also for retriable errors",
         ),
         row(Streams, &[Acks], "set producer.acks=all"),
-        row(Streams, EARLY, "finish the work for a record before process() returns"),
+        row(Streams, EARLY_COMMITS, "finish the work for a record before process() returns"),
         row(
-            Connect, EARLY,
+            Connect, EARLY_COMMITS,
             "implement flush() in the SinkTask so that it returns only when all records are \
              written, or return only written offsets from preCommit()",
         ),
@@ -146,7 +146,7 @@ const SPECIFIC_FIXES: &[SpecificFix] = {
         ),
         row(KafkaGo, &[Acks], "set RequiredAcks: kafka.RequireAll in the Writer"),
         row(
-            KafkaGo, EARLY,
+            KafkaGo, EARLY_COMMITS,
             "use FetchMessage instead of ReadMessage, and call CommitMessages only when the output \
              of all earlier messages is written",
         ),

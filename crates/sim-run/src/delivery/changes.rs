@@ -9,17 +9,17 @@ use super::EndOfRun;
 use super::reason::Change;
 
 /// The number of replicas that production clusters use.
-pub(super) const USUAL_REPLICAS: u32 = 3;
+pub(super) const TYPICAL_REPLICAS: u32 = 3;
 
 /// The mitigation for partitions whose brokers were removed.
 pub(super) const MOVE_FIRST: &str =
     "move the replicas first (kafka-reassign-partitions), then remove the brokers";
 
 /// The longest value that is suggested for a timeout that detects failures.
-const SHORT: Duration = Duration::from_secs(10);
+const MAX_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns twice a duration in milliseconds, rounded up to whole seconds.
-pub(super) fn twice(time: Duration) -> u128 {
+pub(super) fn double_ms(time: Duration) -> u128 {
     (time.as_millis() * 2).next_multiple_of(1_000).min(i32::MAX.unsigned_abs().into())
 }
 
@@ -85,7 +85,7 @@ impl EndOfRun<'_> {
         let cost = "sends are rejected while only one replica is in sync";
         let is_low = |_: &Topic, config: &TopicConfig| config.min_insync_replicas < 2;
         Change::all([
-            if is_single { self.more_replicas(USUAL_REPLICAS) } else { None },
+            if is_single { self.more_replicas(TYPICAL_REPLICAS) } else { None },
             Change::when(acks != AcksSetting::All, "producer.acks=all", "sends wait for followers"),
             self.topic_setting("min.insync.replicas", "2", is_low, cost),
         ])
@@ -93,9 +93,9 @@ impl EndOfRun<'_> {
 
     pub(super) fn replicated_offsets(&self) -> Option<Change> {
         let is_single = self.scenario.broker.offsets_topic_replication_factor == 1;
-        let set = format!("broker.offsets.topic.replication.factor={USUAL_REPLICAS}");
+        let set = format!("broker.offsets.topic.replication.factor={TYPICAL_REPLICAS}");
         let cost = "an existing offsets topic needs kafka-reassign-partitions";
-        Change::all([Some(Change::when(is_single, set, cost)?), self.brokers(USUAL_REPLICAS)])
+        Change::all([Some(Change::when(is_single, set, cost)?), self.brokers(TYPICAL_REPLICAS)])
     }
 
     /// Makes the controller fence a failed broker sooner.
@@ -115,7 +115,7 @@ impl EndOfRun<'_> {
     }
 
     fn short_timeout(&self) -> Duration {
-        (self.least / 2).clamp(Duration::from_secs(1), SHORT)
+        (self.least / 2).clamp(Duration::from_secs(1), MAX_TIMEOUT)
     }
 }
 

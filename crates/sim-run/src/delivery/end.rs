@@ -132,7 +132,7 @@ impl DeliveryReport {
             }
         }
         let mut report = Cow::Borrowed(self);
-        if self.written.parts.values().any(|part| !part.blind.is_empty()) {
+        if self.written.parts.values().any(|part| !part.unlocated.is_empty()) {
             report.to_mut().written.locate_blind(&logs);
         }
         report.summarize(end, &logs)
@@ -156,7 +156,7 @@ impl DeliveryReport {
             notes: self.notes(end, &statements),
             statements,
             longest_stall,
-            unjudged: self.unjudged(end, logs),
+            unjudged: self.undecided_reason(end, logs),
             group_stall: self.group_stall(end),
         }
     }

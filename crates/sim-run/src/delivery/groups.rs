@@ -12,11 +12,11 @@ use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_cluster::scenario::{CommitMode, CommitPosition, MemberDelivery, Topic};
 use seedlog_sim_world::value::Span;
 
-use super::absences::AbsenceCause;
-use super::changes::twice;
+use super::changes::double_ms;
 use super::end::Logs;
 use super::latency::Period;
 use super::losses::unclean_election;
+use super::outages::OutageCause;
 use super::readers::{Group, LateStart, OwnerChange, Poison, ReprocessCause};
 use super::reason::Change;
 use super::statement::group_label;
@@ -25,14 +25,14 @@ use super::{DeliveryReport, EndOfRun, Reason, Statement, TopicPartition, counted
 use crate::cause::Cause;
 
 /// A partition counts as new if it is first assigned more than this long after the group started.
-const SOON: Duration = Duration::from_secs(10);
+const STARTUP_WINDOW: Duration = Duration::from_secs(10);
 
 const IDEMPOTENT: &str = "make processing idempotent: deduplicate by ID, or store results and \
                           offsets in one transaction";
 
 /// Why a group never processed a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Missed {
+enum SkipCause {
     /// The group started after the record, at the end of the log.
     BeganLate(LateStart),
     /// The group had no committed offset in a partition that the members discovered later.
@@ -53,7 +53,7 @@ impl DeliveryReport {
         let mut statements = Vec::new();
         for (name, group) in &self.groups {
             // The count, the topics and the first partition of each cause.
-            let mut causes: BTreeMap<Missed, (u64, BTreeSet<&TopicName>, &TopicPartition)> =
+            let mut causes: BTreeMap<SkipCause, (u64, BTreeSet<&TopicName>, &TopicPartition)> =
                 BTreeMap::new();
             for (missed, tp, count) in self.missed(end, logs, group) {
                 let (sum, topics, _) = causes.entry(missed).or_insert((0, BTreeSet::new(), tp));
@@ -77,11 +77,11 @@ impl DeliveryReport {
         end: &EndOfRun<'_>,
         logs: &Logs,
         group: &'a Group,
-    ) -> Vec<(Missed, &'a TopicPartition, u64)> {
+    ) -> Vec<(SkipCause, &'a TopicPartition, u64)> {
         let mut missed = Vec::new();
         for (tp, reader) in &group.parts {
-            missed.push((Missed::Deleted, tp, reader.deleted));
-            missed.push((Missed::Poison, tp, reader.discarded));
+            missed.push((SkipCause::Deleted, tp, reader.deleted));
+            missed.push((SkipCause::Poison, tp, reader.discarded));
         }
         let parts = self.written.parts.iter().filter(|(it, _)| group.topics.contains(&it.0));
         for (tp, part) in parts {
@@ -93,9 +93,10 @@ impl DeliveryReport {
             let passed = part.acked.iter().filter(|acked| acked.offset < end_offset);
             for acked in passed.filter(|acked| group.has_missed(tp, acked)) {
                 if acked.offset < log.start {
-                    missed.push((Missed::Deleted, tp, 1));
+                    missed.push((SkipCause::Deleted, tp, 1));
                 // One replica may have compacted away what another one still has.
-                } else if is_there(end, log, acked) && !end.checkers.is_compacted(id, acked.offset)
+                } else if is_readable(end, log, acked)
+                    && !end.checkers.is_compacted(id, acked.offset)
                 {
                     missed.push((classify_miss(group, tp, acked), tp, 1));
                 }
@@ -109,15 +110,15 @@ impl DeliveryReport {
         &self,
         end: &EndOfRun<'_>,
         group: &Group,
-        missed: Missed,
+        missed: SkipCause,
         tp: &TopicPartition,
     ) -> Reason {
         let name = &*group.name;
         let latest = |cause, text: &str| Reason::new(cause, text).fix(end.earliest());
         match missed {
-            Missed::BeganLate(LateStart::NoOffset) => without_offset(end, None),
-            Missed::BeganLate(LateStart::Removed) => without_offset(end, too_slow(end, name)),
-            Missed::BeganLate(LateStart::Invalid) => match lost_offsets(end, name) {
+            SkipCause::BeganLate(LateStart::NoOffset) => without_offset(end, None),
+            SkipCause::BeganLate(LateStart::Removed) => without_offset(end, too_slow(end, name)),
+            SkipCause::BeganLate(LateStart::Invalid) => match lost_offsets(end, name) {
                 Some(reason) => reason
                     .reworded(|text| {
                         format!("{text}, and auto.offset.reset=latest skips to the end")
@@ -129,7 +130,7 @@ impl DeliveryReport {
                      auto.offset.reset=latest skips to the end",
                 ),
             },
-            Missed::BeganLate(LateStart::Expired) => {
+            SkipCause::BeganLate(LateStart::Expired) => {
                 let minutes = end.scenario.broker.offsets_retention_minutes;
                 let text = format!(
                     "its offsets expired after offsets.retention.minutes={minutes} without a \
@@ -142,7 +143,7 @@ impl DeliveryReport {
                     .fix(Change::when(true, longer, ""))
                     .fix(end.earliest())
             }
-            Missed::NewPartition => {
+            SkipCause::NewPartition => {
                 let time = end.consumer_of(name).metadata_max_age.as_millis();
                 let text = format!(
                     "members discover new partitions only every metadata.max.age.ms={time}, and \
@@ -150,8 +151,8 @@ impl DeliveryReport {
                 );
                 latest(Cause::NewPartition, &text)
             }
-            Missed::Deleted => self.explain_deletion(end, name, tp),
-            Missed::OffsetReused => {
+            SkipCause::Deleted => self.explain_deletion(end, name, tp),
+            SkipCause::OffsetReused => {
                 let text = "the partition lost records that the group had read, and wrote these at \
                            the same offsets";
                 let id = self.id(tp).filter(|id| end.checkers.had_unclean_election(*id));
@@ -163,8 +164,8 @@ impl DeliveryReport {
                     Some(_) | None => Reason::new(Cause::OffsetsReused, text).fix(end.two_copies()),
                 }
             }
-            Missed::CommittedFirst => committed_first(end, name, group),
-            Missed::Poison => {
+            SkipCause::CommittedFirst => committed_first(end, name, group),
+            SkipCause::Poison => {
                 let keep = Change::when(true, "group.on-poison=dead-letter", "");
                 Reason::new(
                     Cause::PoisonSkipped,
@@ -219,8 +220,8 @@ impl DeliveryReport {
         let mut causes: BTreeMap<ReprocessCause, (u64, Option<&OwnerChange>)> = BTreeMap::new();
         let mut topics: BTreeSet<&TopicName> = BTreeSet::new();
         for ((topic, _), reader) in &group.parts {
-            for (how, (count, change)) in &reader.again {
-                causes.entry(*how).or_insert((0, change.as_ref())).0 += count;
+            for (cause, (count, change)) in &reader.reprocessed {
+                causes.entry(*cause).or_insert((0, change.as_ref())).0 += count;
                 topics.insert(topic);
             }
         }
@@ -242,7 +243,8 @@ impl DeliveryReport {
     /// Explains why a member went back in a partition, if the partition lost records.
     fn explain_truncation(&self, end: &EndOfRun<'_>, group: &Group) -> Option<Reason> {
         let (id, (topic, partition)) = group.parts.iter().find_map(|(tp, reader)| {
-            let went_back = reader.again.contains_key(&ReprocessCause::Return) && !reader.was_reset;
+            let went_back =
+                reader.reprocessed.contains_key(&ReprocessCause::Return) && !reader.was_reset;
             let id = self.id(tp).filter(|id| went_back && end.checkers.has_lost_records(*id))?;
             Some((id, tp))
         })?;
@@ -271,15 +273,15 @@ impl DeliveryReport {
         if end.work_of(name).is_some_and(|work| work.automatic && work.commit == CommitMode::None) {
             return commit(Reason::new(Cause::NoCommit, "its members never commit offsets"));
         }
-        match change.how {
+        match change.cause {
             ReprocessCause::Poison => poison_fixes(format!(
                 "{member} crashed at {when} on a record that it cannot process, before committing \
                  the earlier records of the poll"
             )),
             ReprocessCause::Crash => {
                 let moment = Period::new(change.at, change.at);
-                match self.absences.during(moment, |it| Some(it) == group.coordinator) {
-                    Some(outage) => uncoordinated(end, &outage.describe()).reworded(|text| {
+                match self.outages.during(moment, |it| Some(it) == group.coordinator) {
+                    Some(outage) => coordinator_outage(end, &outage.describe()).reworded(|text| {
                         format!("{member} crashed at {when} and had been unable to commit: {text}")
                     }),
                     None => commit(Reason::new(
@@ -330,9 +332,9 @@ impl DeliveryReport {
         let silent = format!("no heartbeat arrived within {setting}={}", session.as_millis());
         let from = Instant::ZERO + change.at.since(Instant::ZERO).saturating_sub(session * 2);
         let before = Period::new(from, change.at);
-        let outage = self.absences.of(&change.member, before);
+        let outage = self.outages.of(&change.member, before);
         if let Some(outage) =
-            outage.filter(|it| matches!(it.how, AbsenceCause::Paused | AbsenceCause::CutOff))
+            outage.filter(|it| matches!(it.cause, OutageCause::Paused | OutageCause::CutOff))
         {
             let silence = outage.within(Period::new(outage.from, end.now));
             let text = format!("{silent}, because {}", outage.describe());
@@ -345,12 +347,12 @@ impl DeliveryReport {
         }
         let former = || {
             let shard = shard_of(end.checkers.image(), CoordinatorKind::Group, name)?;
-            let mut outage = self.absences.all_during(before, end.is_server).into_iter();
+            let mut outage = self.outages.all_during(before, end.is_server).into_iter();
             let outage = outage.find(|it| self.leader_at(shard, it.from) == Some(it.process))?;
             Some(format!(" after the previous coordinator {}", outage.describe()))
         };
-        match self.absences.during(before, |it| Some(it) == group.coordinator) {
-            Some(outage) => uncoordinated(end, &outage.describe()).advise(IDEMPOTENT),
+        match self.outages.during(before, |it| Some(it) == group.coordinator) {
+            Some(outage) => coordinator_outage(end, &outage.describe()).advise(IDEMPOTENT),
             // No session can time out this early.
             None if change.at < Instant::ZERO + session => {
                 Reason::from(Cause::GroupRecreated).advise(IDEMPOTENT)
@@ -378,7 +380,7 @@ impl DeliveryReport {
 }
 
 /// Returns whether consumers can read a record with their `isolation.level`.
-pub(super) fn is_there(end: &EndOfRun<'_>, found: &ReadableRecords, acked: &Acked) -> bool {
+pub(super) fn is_readable(end: &EndOfRun<'_>, found: &ReadableRecords, acked: &Acked) -> bool {
     match found.fate(acked.offset, acked.tag) {
         Some(TransactionOutcome::Visible) => true,
         Some(TransactionOutcome::Aborted | TransactionOutcome::Undecided) => {
@@ -388,14 +390,14 @@ pub(super) fn is_there(end: &EndOfRun<'_>, found: &ReadableRecords, acked: &Acke
     }
 }
 
-fn classify_miss(group: &Group, tp: &TopicPartition, acked: &Acked) -> Missed {
-    let Some(reader) = group.parts.get(tp) else { return Missed::CommittedFirst };
-    let is_new = || reader.taken > group.since.map(|since| since + SOON);
+fn classify_miss(group: &Group, tp: &TopicPartition, acked: &Acked) -> SkipCause {
+    let Some(reader) = group.parts.get(tp) else { return SkipCause::CommittedFirst };
+    let is_new = || reader.taken > group.since.map(|since| since + STARTUP_WINDOW);
     match reader.late.iter().find(|(began, _)| acked.offset < *began) {
-        Some((_, LateStart::NoOffset)) if is_new() => Missed::NewPartition,
-        Some((_, start)) => Missed::BeganLate(*start),
-        None if reader.done.has_some(acked.offset) => Missed::OffsetReused,
-        None => Missed::CommittedFirst,
+        Some((_, LateStart::NoOffset)) if is_new() => SkipCause::NewPartition,
+        Some((_, start)) => SkipCause::BeganLate(*start),
+        None if reader.done.has_some(acked.offset) => SkipCause::OffsetReused,
+        None => SkipCause::CommittedFirst,
     }
 }
 
@@ -457,7 +459,7 @@ fn committed_first(end: &EndOfRun<'_>, name: &str, group: &Group) -> Reason {
     };
     let changes = group.parts.values().filter_map(|reader| reader.change.as_ref());
     let crashes =
-        changes.filter(|it| matches!(it.how, ReprocessCause::Crash | ReprocessCause::Poison));
+        changes.filter(|it| matches!(it.cause, ReprocessCause::Crash | ReprocessCause::Poison));
     match crashes.min_by_key(|it| it.at) {
         Some(it) => {
             reason.reworded(|text| format!("{text}; {} crashed at {}", it.member, super::at(it.at)))
@@ -497,13 +499,15 @@ pub(super) fn truncated(end: &EndOfRun<'_>) -> Reason {
 }
 
 /// Explains a problem by the outage of a group's coordinator.
-pub(super) fn uncoordinated(end: &EndOfRun<'_>, outage: &str) -> Reason {
+pub(super) fn coordinator_outage(end: &EndOfRun<'_>, outage: &str) -> Reason {
     let text = format!("the group's coordinator {outage}");
     match end.replicated_offsets() {
         None => Reason::new(Cause::CoordinatorDown, text).fix(end.faster_fencing()),
         replicated => {
-            let alone = "with offsets.topic.replication.factor=1 no other broker can take over";
-            Reason::new(Cause::UnreplicatedOffsets, format!("{text}, and {alone}")).fix(replicated)
+            let no_failover =
+                "with offsets.topic.replication.factor=1 no other broker can take over";
+            Reason::new(Cause::UnreplicatedOffsets, format!("{text}, and {no_failover}"))
+                .fix(replicated)
         }
     }
 }
@@ -563,7 +567,7 @@ fn too_slow(end: &EndOfRun<'_>, name: &str) -> Option<Reason> {
     if !work.work_per_record.is_zero() {
         text = format!("{text} for a poll of {}", counted(poll_records, "record"));
     }
-    let longer = format!("consumer.{setting}={}", twice(busy));
+    let longer = format!("consumer.{setting}={}", double_ms(busy));
     let longer = Change::when(true, longer, "stuck members are detected later");
     let reason = Reason::new(cause, text).fix(longer);
     // Only with a time for each record does a smaller poll take less time in the simulation.

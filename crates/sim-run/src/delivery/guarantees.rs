@@ -11,7 +11,7 @@ use seedlog_sim_cluster::scenario::{
     CommitPosition, FaultKind, FaultSource, GroupWork, MemberDelivery, Scenario, Target, Topic,
 };
 
-use super::records::{SOME_RETRIES, without_idempotence};
+use super::records::{UNLIMITED_RETRIES, without_idempotence};
 use super::{DeliveryReport, EndOfRun, Note, counted};
 use crate::fault::aim::longest_delay;
 use crate::fault::atlas_on;
@@ -36,7 +36,7 @@ impl DeliveryReport {
     pub(super) fn unguaranteed(&self, end: &EndOfRun<'_>) -> Vec<Note> {
         let mut notes = Vec::new();
         for claim in &end.scenario.claims {
-            let Some(Weakness { setting, effect, limit }) = self.weakness(end, claim) else {
+            let Some(Weakness { setting, effect, limit }) = self.unsafe_setting(end, claim) else {
                 continue;
             };
             let text = format!("{claim} held, but is not guaranteed: with {setting}, {effect}");
@@ -49,7 +49,7 @@ impl DeliveryReport {
         notes
     }
 
-    fn weakness(&self, end: &EndOfRun<'_>, claim: &Claim) -> Option<Weakness> {
+    fn unsafe_setting(&self, end: &EndOfRun<'_>, claim: &Claim) -> Option<Weakness> {
         let scenario = end.scenario;
         let mut topics = scenario
             .topics
@@ -69,7 +69,7 @@ impl DeliveryReport {
             ClaimKind::Failed => {
                 let retries = scenario.producer.retries;
                 let effect = "a send can fail during a leader change";
-                (retries < SOME_RETRIES)
+                (retries < UNLIMITED_RETRIES)
                     .then(|| Weakness::new(format!("retries={retries}"), effect))
             }
             // No setting guarantees these. They depend on the faults.
@@ -102,7 +102,7 @@ impl DeliveryReport {
     fn without_failover(&self, end: &EndOfRun<'_>) -> Option<String> {
         let scenario = end.scenario;
         let last = self.written.parts.values().filter_map(|it| Some(it.acked.back()?.at)).max()?;
-        let outages = self.absences.all_during((Instant::ZERO, last), end.is_server);
+        let outages = self.outages.all_during((Instant::ZERO, last), end.is_server);
         if scenario.workload.records > 0 && outages.is_empty() {
             return Some("no server failed before the last send; raise workload.records".into());
         }

@@ -14,10 +14,10 @@ use super::{DeliveryReport, EndOfRun, Note, Period, Reason, at, ms, recent, seco
 use crate::cause::Cause;
 
 /// How many throttle periods of a client are remembered.
-const REMEMBERED: usize = 1 << 10;
+const MAX_PERIODS: usize = 1 << 10;
 
 /// A suggested quota is this many times the current one.
-const RAISE: u64 = 10;
+const QUOTA_FACTOR: u64 = 10;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Limits {
@@ -60,7 +60,7 @@ impl Limits {
         *longest = time.max(*longest);
         let ongoing = periods.pop_back_if(|last| now <= last.to);
         let Period { from, to } = ongoing.unwrap_or(Period::new(now, now));
-        super::push_bounded(periods, Period::new(from, to.max(now + time)), REMEMBERED);
+        super::push_bounded(periods, Period::new(from, to.max(now + time)), MAX_PERIODS);
     }
 
     /// Returns when the last throttle time of a quota ends.
@@ -88,7 +88,7 @@ impl Limits {
             return None;
         }
         let higher = limit(end, quota).map(|limit| {
-            let higher = limit.saturating_mul(RAISE).min(i64::MAX.unsigned_abs());
+            let higher = limit.saturating_mul(QUOTA_FACTOR).min(i64::MAX.unsigned_abs());
             format!("quota.{}={higher}", quota.name())
         });
         let reason = Reason::new(Cause::Quota, describe(end, quota, client, throttle))

@@ -9,9 +9,9 @@ use seedlog_sim_check::{ReadableRecords, Tag};
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_cluster::scenario::{FaultKind, Target, Topic};
 
-use super::absences::{Absence, AbsenceCause, describe_all};
 use super::changes::MOVE_FIRST;
 use super::end::Logs;
+use super::outages::{Outage, OutageCause, describe_all};
 use super::reason::Change;
 use super::written::Acked;
 use super::{DeliveryReport, EndOfRun, Reason, Statement, TopicPartition, counted, length, were};
@@ -44,8 +44,9 @@ impl DeliveryReport {
             // With acks=0 the offset is unknown, so a missing record may have been deleted.
             let arrives = end.scenario.network.delay.high() * 2 + APPEND;
             let is_settled = log.is_whole && !self.has_muted_sends(end.now);
-            let blind = part.blind.iter().filter(|it| is_settled && it.at + arrives < end.now);
-            records.extend(blind);
+            let unlocated =
+                part.unlocated.iter().filter(|it| is_settled && it.at + arrives < end.now);
+            records.extend(unlocated);
             if let Some(first) = records.iter().map(|acked| acked.at).min() {
                 topics.entry(&tp.0).or_default().push(LostRecords { id, tp, records, first });
             }
@@ -84,8 +85,8 @@ impl DeliveryReport {
             return None;
         }
         let replicas = (end.replicas)(loss.id);
-        let outages = replicas.iter().filter_map(|broker| self.absences.before(end.now, *broker));
-        let outages: Vec<&Absence> = outages.collect();
+        let outages = replicas.iter().filter_map(|broker| self.outages.before(end.now, *broker));
+        let outages: Vec<&Outage> = outages.collect();
         let (topic, partition) = loss.tp;
         let text = format!(
             "every replica of {topic}-{partition} was on a broker that never came back: {}",
@@ -95,7 +96,7 @@ impl DeliveryReport {
         let reason = Reason::new(Cause::ReplicasRemoved, text)
             .advise(MOVE_FIRST)
             .fix(end.more_replicas(count).filter(|_| count <= end.scenario.cluster.brokers));
-        Some((reason, outages.iter().map(|absence| absence.from).max()))
+        Some((reason, outages.iter().map(|outage| outage.from).max()))
     }
 
     /// Returns the setting and the event that caused a loss, and the time of that event.
@@ -105,7 +106,7 @@ impl DeliveryReport {
         loss: &LostRecords<'_>,
     ) -> (Reason, Option<Instant>) {
         let replicas = (end.replicas)(loss.id);
-        let damaged = self.absences.data_losses(loss.first, |broker| replicas.contains(&broker));
+        let damaged = self.outages.data_losses(loss.first, |broker| replicas.contains(&broker));
         let is_alone = |at| self.in_sync_at(loss.id, at).is_some_and(|isr| isr.maximal == 1);
         let was_alone = loss.records.iter().any(|acked| is_alone(acked.at));
         let acks = end.scenario.producer.acks;
@@ -136,7 +137,7 @@ impl DeliveryReport {
             return with_event(reason.fix(end.two_copies()), event);
         }
         let only_copy = damaged.iter().find(|it| {
-            it.how == AbsenceCause::Wiped
+            it.cause == OutageCause::Wiped
                 && is_alone(it.from)
                 && self.leader_at(loss.id, it.from) == Some(it.process)
         });
@@ -147,7 +148,7 @@ impl DeliveryReport {
         }
         // If the eligible replicas have lost their disks, an operator has to elect another one.
         let is_last_resort = !end.config(&loss.tp.0).unclean_leader_election
-            && damaged.iter().any(|it| it.how == AbsenceCause::Wiped);
+            && damaged.iter().any(|it| it.cause == OutageCause::Wiped);
         if end.unclean && end.checkers.had_unclean_election(loss.id) && !is_last_resort {
             return with_event(unclean_election(end, loss.id), self.leader_event(end, loss));
         }
@@ -165,7 +166,7 @@ impl DeliveryReport {
 
     /// Describes the power losses and wipes of a partition's leaders, as the end of a cause.
     pub(super) fn data_losses_of_leaders(&self, id: PartitionId) -> String {
-        let mut outages = self.absences.data_losses(Instant::ZERO, |_| true);
+        let mut outages = self.outages.data_losses(Instant::ZERO, |_| true);
         outages.retain(|it| self.leader_at(id, it.from) == Some(it.process));
         if outages.is_empty() { String::new() } else { format!("; {}", describe_all(&outages)) }
     }
@@ -180,8 +181,8 @@ impl DeliveryReport {
         let mut leaders = self.leaders.get(&loss.id)?.iter();
         let next = leaders.find(|(since, broker)| *since > loss.first && *broker != old);
         let until = next.map_or(end.now, |(since, _)| *since);
-        if let Some(absence) = self.absences.first(super::Period::new(loss.first, until), old) {
-            return Some((absence.describe(), absence.from));
+        if let Some(outage) = self.outages.first(super::Period::new(loss.first, until), old) {
+            return Some((outage.describe(), outage.from));
         }
         let ((since, _), (topic, partition)) = (next?, loss.tp);
         let when = super::at(*since);
@@ -252,8 +253,8 @@ pub(super) fn unclean_election(end: &EndOfRun<'_>, id: PartitionId) -> Reason {
 }
 
 /// Explains a loss of records that enough replicas had acknowledged.
-fn all_copies_lost(end: &EndOfRun<'_>, damaged: &[&Absence], replicas: usize) -> Reason {
-    if damaged.iter().any(|absence| absence.how == AbsenceCause::PowerLost) {
+fn all_copies_lost(end: &EndOfRun<'_>, damaged: &[&Outage], replicas: usize) -> Reason {
+    if damaged.iter().any(|outage| outage.cause == OutageCause::PowerLost) {
         let text =
             "the next leader had lost them in a power failure before they were flushed to disk";
         let is_lazy = |_: &Topic, config: &TopicConfig| config.flush_messages > 1;

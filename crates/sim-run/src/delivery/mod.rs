@@ -6,11 +6,10 @@
 //! `[claims]`.
 //!
 //! During the run, `written` tracks acknowledgments, `readers` what groups have processed,
-//! `standalone` what other consumers have read, and `absences`, `leaders` and `limits` the state of
+//! `standalone` what other consumers have read, and `outages`, `leaders` and `limits` the state of
 //! the cluster. At the `end`, `losses`, `records`, `groups`, `processing` and `waits` turn this
 //! data into statements. Each has a `reason`, whose mitigations come from `changes`.
 
-mod absences;
 mod changes;
 mod end;
 mod groups;
@@ -20,6 +19,7 @@ mod leaders;
 mod limits;
 mod losses;
 mod notes;
+mod outages;
 mod processing;
 mod readers;
 mod reason;
@@ -62,10 +62,10 @@ pub use notes::Note;
 pub use reason::Reason;
 pub use statement::{Fix, Statement, broken, worst};
 
-use absences::{AbsenceCause, Absences};
 use latency::{Latency, Period};
 use leaders::InSync;
 use limits::Limits;
+use outages::{OutageCause, Outages};
 use readers::{Group, Member, ReprocessCause};
 use standalone::StandaloneConsumer;
 use transactions::LongTransactions;
@@ -92,7 +92,7 @@ pub struct DeliveryReport {
     standalone: Vec<StandaloneConsumer>,
     /// The producer names, by number.
     producers: Vec<Arc<str>>,
-    absences: Absences,
+    outages: Outages,
     limits: Limits,
     transactions: LongTransactions,
     /// The recent leaders of each partition, with their start times.
@@ -104,7 +104,7 @@ pub struct DeliveryReport {
     /// The topic IDs in the latest metadata.
     topics: BTreeMap<TopicName, TopicId>,
     /// When deleted records were last pruned.
-    tidied: Instant,
+    pruned_at: Instant,
 }
 
 /// Appends an item, and drops the oldest one if there would be more than `max`.
@@ -120,10 +120,10 @@ fn recent(scenario: &Scenario) -> Duration {
     (scenario.phases.liveness / 2).clamp(Duration::from_secs(1), Duration::from_secs(15))
 }
 
-const TIDY: Duration = Duration::from_secs(1);
+const PRUNE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a deleted record stays tracked, because a consumer may still be processing it.
-const DONE: Duration = Duration::from_secs(60);
+const PRUNE_DELAY: Duration = Duration::from_secs(60);
 
 /// Formats an instant as `12.3 s`.
 fn at(instant: Instant) -> String {
@@ -206,7 +206,7 @@ impl DeliveryReport {
             consumers,
             standalone,
             producers: cluster.all(Role::Producer).map(name).collect(),
-            absences: Absences::default(),
+            outages: Outages::default(),
             limits: Limits::default(),
             transactions: LongTransactions::default(),
             leaders: BTreeMap::new(),
@@ -216,7 +216,7 @@ impl DeliveryReport {
                 .iter()
                 .any(|claim| matches!(claim.harm, ClaimKind::Misordered | ClaimKind::Reordered)),
             topics: BTreeMap::new(),
-            tidied: Instant::ZERO,
+            pruned_at: Instant::ZERO,
         }
     }
 
@@ -273,7 +273,7 @@ impl DeliveryReport {
             }
             ClientEvent::Left { consumer } => {
                 if let Some((member, group)) = self.consumer(*consumer) {
-                    group.gone(member, ReprocessCause::Rebalance, now);
+                    group.on_exit(member, ReprocessCause::Rebalance, now);
                 }
             }
             // The group commits offsets in transactions, so reprocessing a record has no visible
@@ -435,38 +435,38 @@ impl DeliveryReport {
         now: Instant,
     ) {
         let standalone = self.standalone.iter_mut().find(|it| it.process == process);
-        let Some(cause) = AbsenceCause::of(change) else {
-            self.absences.ends(process, false, now);
+        let Some(cause) = OutageCause::of(change) else {
+            self.outages.ends(process, false, now);
             self.limits.started(process, now);
             if let Some(consumer) = standalone {
                 consumer.started(now);
             }
             return;
         };
-        self.absences.begins(process, name, cause, now);
-        if cause == AbsenceCause::Paused {
+        self.outages.begins(process, name, cause, now);
+        if cause == OutageCause::Paused {
             return;
         }
-        self.written.gone(name);
+        self.written.on_exit(name);
         if let Some(consumer) = standalone {
-            consumer.gone();
+            consumer.on_exit();
         }
         if let Some((member, group)) = self.member(process) {
-            group.gone(member, ReprocessCause::Crash, now);
+            group.on_exit(member, ReprocessCause::Crash, now);
         }
     }
 
     /// Records that a process was isolated from all others, or was reconnected.
     pub fn cut_off(&mut self, process: (ProcessId, &Arc<str>), is_cut: bool, now: Instant) {
         match is_cut {
-            true => self.absences.begins(process.0, process.1, AbsenceCause::CutOff, now),
-            false => self.absences.ends(process.0, true, now),
+            true => self.outages.begins(process.0, process.1, OutageCause::CutOff, now),
+            false => self.outages.ends(process.0, true, now),
         }
     }
 
     /// Records that all network partitions have healed.
     pub fn healed(&mut self, now: Instant) {
-        self.absences.all_connected(now);
+        self.outages.all_connected(now);
     }
 
     /// Applies newer metadata. Resets the data of a topic that was deleted and recreated.
@@ -489,20 +489,20 @@ impl DeliveryReport {
 
     /// Prunes records some time after their deletion, to bound memory use in long runs.
     pub fn tidy(&mut self, checkers: &Checkers, now: Instant) {
-        if now < self.tidied + TIDY {
+        if now < self.pruned_at + PRUNE_INTERVAL {
             return;
         }
-        self.tidied = now;
+        self.pruned_at = now;
         for abandoned in self.written.abandoned.values_mut() {
             // Their requests may still arrive, and retention may delete them before the run ends.
-            abandoned.retain(|it| it.at + DONE < now || !checkers.is_committed(it.record));
+            abandoned.retain(|it| it.at + PRUNE_DELAY < now || !checkers.is_committed(it.record));
         }
         for (tp, part) in &mut self.written.parts {
             let Some(topic) = self.topics.get(tp.0.as_ref()) else { continue };
             let id = PartitionId { topic: *topic, partition: tp.1 };
             let below = checkers.deleted(id);
             part.note_deleted(below, now);
-            let is_over = |acked: &Acked| acked.offset < below && acked.at + DONE < now;
+            let is_over = |acked: &Acked| acked.offset < below && acked.at + PRUNE_DELAY < now;
             let count = part.acked.iter().take_while(|acked| is_over(acked)).count();
             if count == 0 {
                 continue;
@@ -548,7 +548,7 @@ impl DeliveryReport {
     /// Returns whether a process is down, paused or isolated.
     #[must_use]
     pub fn is_unavailable(&self, process: ProcessId, now: Instant) -> bool {
-        self.absences.during(Period::new(now, now), |name| name == process).is_some()
+        self.outages.during(Period::new(now, now), |name| name == process).is_some()
     }
 
     /// Returns the send latency and the end-to-end latency from producer to consumer.

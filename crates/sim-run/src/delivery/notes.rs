@@ -23,7 +23,7 @@ impl Note {
     pub const UNSAFE: &'static str = "unsafe";
     /// The kind of a note on the limit that keeps the faults from violating such a claim.
     pub const LIMIT: &'static str = "limit";
-    pub(crate) const OF_A_PASS: [&'static str; 2] = [Note::UNSAFE, Note::LIMIT];
+    pub(crate) const CAVEATS: [&'static str; 2] = [Note::UNSAFE, Note::LIMIT];
 }
 
 /// A group lags if a record has waited this long to be processed.

@@ -31,10 +31,10 @@ pub struct Processed {
 
 /// Marks an offset as processed when the record is unknown, because applications report only
 /// offsets.
-const SOME: u32 = 1;
+const UNKNOWN_RECORD: u32 = 1;
 
 fn fingerprint(tag: Tag) -> u32 {
-    tag.mixed().max(SOME + 1)
+    tag.mixed().max(UNKNOWN_RECORD + 1)
 }
 
 impl Processed {
@@ -45,7 +45,7 @@ impl Processed {
 
     /// Returns whether this exact record was processed at this offset.
     pub fn has(&self, offset: Offset, tag: Tag) -> bool {
-        [SOME, fingerprint(tag)].contains(&self.get(offset))
+        [UNKNOWN_RECORD, fingerprint(tag)].contains(&self.get(offset))
     }
 
     /// Returns whether any record was processed at this offset.
@@ -67,7 +67,7 @@ impl Processed {
         if self.fingerprints.len() <= index {
             self.fingerprints.resize(index + 1, 0);
         }
-        let new = tag.map_or(SOME, fingerprint);
+        let new = tag.map_or(UNKNOWN_RECORD, fingerprint);
         std::mem::replace(&mut self.fingerprints[index], new) == new
     }
 
@@ -80,7 +80,7 @@ impl Processed {
 
 /// Where a record was, relative to the later record of its key that was processed before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Disorder {
+enum ReorderKind {
     /// Before it in the same partition, so the reader changed the order.
     Reader,
     /// In another partition.
@@ -104,7 +104,7 @@ pub struct KeyOrder {
     /// The latest record of each topic and key, by a hash of both.
     latest: IndexMap<u64, Position, FxBuildHasher>,
     /// The number of records that were out of order, with the time and position of the first.
-    found: BTreeMap<(TopicName, Disorder), (u64, Instant, Position)>,
+    found: BTreeMap<(TopicName, ReorderKind), (u64, Instant, Position)>,
 }
 
 /// The maximum number of keys that are tracked at once, to bound memory use.
@@ -128,16 +128,16 @@ impl KeyOrder {
         let latest =
             self.latest.entry(FxBuildHasher.hash_one((&record.topic, key))).or_insert(this);
         let disorder = match partition == latest.partition {
-            true if offset < latest.offset => Disorder::Reader,
-            true => Disorder::Log,
-            false => Disorder::Partitions,
+            true if offset < latest.offset => ReorderKind::Reader,
+            true => ReorderKind::Log,
+            false => ReorderKind::Partitions,
         };
         let is_older = match (id.zip(latest.id), disorder) {
             // Kafka defines no order between the sends of two incarnations of a producer.
-            (Some((id, later)), Disorder::Log) => id.source == later.source && id < later,
+            (Some((id, later)), ReorderKind::Log) => id.source == later.source && id < later,
             (Some((id, later)), _) => id < later,
-            (None, Disorder::Partitions) => timestamp < latest.timestamp,
-            (None, _) => disorder == Disorder::Reader,
+            (None, ReorderKind::Partitions) => timestamp < latest.timestamp,
+            (None, _) => disorder == ReorderKind::Reader,
         };
         if is_older {
             self.found.entry((record.topic.clone(), disorder)).or_insert((0, now, this)).0 += 1;
@@ -194,8 +194,8 @@ impl DeliveryReport {
             let mut topics: BTreeMap<&TopicName, u64> = BTreeMap::new();
             for (tp, done) in &reader.parts {
                 let records = logs.get(*tp).into_iter().flat_map(|log| log.records());
-                let aborted = records.filter(|(offset, tag, fate)| {
-                    *fate == TransactionOutcome::Aborted && done.has(*offset, *tag)
+                let aborted = records.filter(|(offset, tag, outcome)| {
+                    *outcome == TransactionOutcome::Aborted && done.has(*offset, *tag)
                 });
                 *topics.entry(&tp.0).or_default() += length(aborted.count());
             }
@@ -221,12 +221,12 @@ impl DeliveryReport {
         for reader in self.readers() {
             for ((topic, disorder), (count, at, first)) in &reader.order.found {
                 let reason = match disorder {
-                    Disorder::Reader => concurrent(end, reader.group.unwrap_or_default()),
-                    Disorder::Partitions => moved(end, topic),
-                    Disorder::Log if end.scenario.workload.topics.contains(topic) => {
+                    ReorderKind::Reader => concurrent(end, reader.group.unwrap_or_default()),
+                    ReorderKind::Partitions => moved(end, topic),
+                    ReorderKind::Log if end.scenario.workload.topics.contains(topic) => {
                         retried(end, ClaimKind::Reordered, false)
                     }
-                    Disorder::Log => Reason::new(
+                    ReorderKind::Log => Reason::new(
                         Cause::ApplicationOutput,
                         "the application that writes the topic wrote them again or out of order",
                     ),

@@ -53,7 +53,7 @@ pub struct Poison {
 /// How the last owner of a partition lost it.
 #[derive(Clone, Debug)]
 pub struct OwnerChange {
-    pub how: ReprocessCause,
+    pub cause: ReprocessCause,
     pub member: Arc<str>,
     pub at: Instant,
 }
@@ -87,7 +87,7 @@ pub struct GroupPosition {
     pub stalled_by: Option<OwnerChange>,
     /// The number of reprocessed records by cause, with the ownership change that preceded the
     /// first.
-    pub again: BTreeMap<ReprocessCause, (u64, Option<OwnerChange>)>,
+    pub reprocessed: BTreeMap<ReprocessCause, (u64, Option<OwnerChange>)>,
     /// Where and why the group started at the end of the log (`auto.offset.reset=latest`).
     pub late: Vec<(Offset, LateStart)>,
     /// The last committed offset, which is [`Offset::NONE`] if it has expired.
@@ -114,7 +114,7 @@ impl GroupPosition {
         let old = self.owner.replace(member.clone());
         if let Some(old) = old.filter(|old| old.process != member.process) {
             self.change =
-                Some(OwnerChange { how: ReprocessCause::Timeout, member: old.name, at: now });
+                Some(OwnerChange { cause: ReprocessCause::Timeout, member: old.name, at: now });
             return true;
         }
         false
@@ -124,14 +124,14 @@ impl GroupPosition {
         // Only a removed member can receive a record after it has lost the partition.
         let is_earlier = offset < self.received_before;
         let change =
-            self.change.clone().filter(|it| is_earlier || it.how == ReprocessCause::Timeout);
-        let how = change.as_ref().map_or(ReprocessCause::Return, |change| change.how);
-        self.again.entry(how).or_insert((0, change)).0 += 1;
+            self.change.clone().filter(|it| is_earlier || it.cause == ReprocessCause::Timeout);
+        let cause = change.as_ref().map_or(ReprocessCause::Return, |change| change.cause);
+        self.reprocessed.entry(cause).or_insert((0, change)).0 += 1;
     }
 
     /// Records a read of data that had been available from `since` on. `began` is the time of
     /// the group's first assignment.
-    fn got(&mut self, since: Instant, began: Option<Instant>, now: Instant) {
+    fn record_read(&mut self, since: Instant, began: Option<Instant>, now: Instant) {
         self.waited_running.keep_longer(since.max(self.last).max(began.unwrap_or(now)), now);
         let before = self.waited;
         self.waited.keep_longer(since.max(self.last), now);
@@ -183,7 +183,7 @@ pub struct Group {
 }
 
 /// Records written during this initial assignment period do not count as skipped.
-const SETTLING: Duration = Duration::from_secs(5);
+const STARTUP_WINDOW: Duration = Duration::from_secs(5);
 
 impl Group {
     #[must_use]
@@ -220,7 +220,7 @@ impl Group {
         &mut self,
         member: &Member,
         partitions: &[TopicPartition],
-        how: ReprocessCause,
+        cause: ReprocessCause,
         now: Instant,
     ) {
         for tp in partitions {
@@ -229,8 +229,8 @@ impl Group {
             if reader.is_of(member.process) {
                 reader.owner = None;
                 reader.received_before = reader.received;
-                reader.change = Some(OwnerChange { how, member: member.name.clone(), at: now });
-                if how == ReprocessCause::Timeout {
+                reader.change = Some(OwnerChange { cause, member: member.name.clone(), at: now });
+                if cause == ReprocessCause::Timeout {
                     self.removals.insert(now);
                 }
             }
@@ -238,11 +238,11 @@ impl Group {
     }
 
     /// Records that a member crashed or left the group.
-    pub fn gone(&mut self, member: &Member, how: ReprocessCause, now: Instant) {
+    pub fn on_exit(&mut self, member: &Member, cause: ReprocessCause, now: Instant) {
         self.in_progress.remove(&member.process);
         let partitions = self.parts.iter().filter(|(_, reader)| reader.is_of(member.process));
         let partitions: Vec<TopicPartition> = partitions.map(|(tp, _)| tp.clone()).collect();
-        self.lost(member, &partitions, how, now);
+        self.lost(member, &partitions, cause, now);
     }
 
     /// Records the result of a member's poll.
@@ -261,12 +261,12 @@ impl Group {
         polled.retain(|(tp, offset)| self.piles_up && is_open(tp, *offset));
         for record in records {
             let tp = (record.topic.clone(), record.partition);
-            let made = written.made_at(record).min(now);
-            self.latency.took(super::ms(now.since(made)));
+            let created = written.created_at(record).min(now);
+            self.latency.took(super::ms(now.since(created)));
             let since = written.readable_since(record, now);
             let reader = self.parts.entry(tp.clone()).or_default();
             if reader.poison.is_none() {
-                reader.got(since, self.began, now);
+                reader.record_read(since, self.began, now);
             }
             if record.offset >= reader.received {
                 reader.received = record.offset.next();
@@ -312,7 +312,7 @@ impl Group {
                         .get_or_insert(Poison { offset: record.offset, crashes: 0 })
                         .crashes += 1;
                 }
-                self.gone(member, ReprocessCause::Poison, now);
+                self.on_exit(member, ReprocessCause::Poison, now);
             }
         }
     }
@@ -328,7 +328,7 @@ impl Group {
     ) -> bool {
         let reader = self.parts.entry(tp).or_default();
         match since {
-            Some(since) => reader.got(since, self.began, now),
+            Some(since) => reader.record_read(since, self.began, now),
             None => reader.last = now,
         }
         reader.received = reader.received.max(offset.next());
@@ -346,13 +346,13 @@ impl Group {
         if note.offset == Offset::NONE {
             return;
         }
-        if self.began.is_some_and(|began| now.since(began) <= SETTLING) {
+        if self.began.is_some_and(|began| now.since(began) <= STARTUP_WINDOW) {
             self.since = Some(now);
         }
         let reader = self.reader((note.topic.clone(), note.partition));
         reader.poison.take_if(|poison| poison.offset < note.offset);
         let was_removed =
-            reader.change.as_ref().is_some_and(|it| it.how == ReprocessCause::Timeout);
+            reader.change.as_ref().is_some_and(|it| it.cause == ReprocessCause::Timeout);
         let start = match reader.committed {
             None if was_removed => LateStart::Removed,
             None => LateStart::NoOffset,

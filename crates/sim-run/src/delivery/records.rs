@@ -11,7 +11,7 @@ use seedlog_sim_check::{Misplaced, ReadableRecords, Tag};
 use seedlog_sim_cluster::scenario::Topic;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 
-use super::changes::twice;
+use super::changes::double_ms;
 use super::end::Logs;
 use super::reason::Change;
 use super::written::{Failure, Records};
@@ -19,10 +19,10 @@ use super::{DeliveryReport, EndOfRun, Period, Reason, Statement, counted, length
 use crate::cause::Cause;
 
 /// A `retries` value of at least this counts as unlimited.
-pub(super) const SOME_RETRIES: u32 = 1_000;
+pub(super) const UNLIMITED_RETRIES: u32 = 1_000;
 
 /// How long after its timeout a send may be reported as failed.
-const LATE: Duration = Duration::from_secs(1);
+const TIMEOUT_SLACK: Duration = Duration::from_secs(1);
 
 /// An upper bound on the bytes that a record and its batch need besides the padding.
 const OVERHEAD: u64 = 1 << 10;
@@ -55,15 +55,17 @@ impl DeliveryReport {
         let early = if has_expired { None } else { failed_early(end, failure) };
         let reason = early.unwrap_or_else(|| {
             let config = &end.scenario.producer;
-            let blocked = config.max_block..config.delivery_timeout.min(config.max_block + LATE);
+            let blocked =
+                config.max_block..config.delivery_timeout.min(config.max_block + TIMEOUT_SLACK);
             let (name, time) = match blocked.contains(&failure.after) {
                 true => ("max.block.ms", config.max_block),
                 false => ("delivery.timeout.ms", config.delivery_timeout),
             };
             let expired =
                 format!("{name}={} expired; last error: {}", time.as_millis(), failure.error);
-            let longer = format!("producer.{name}={}", twice(time.max(stall)));
-            let longer = Change::when(twice(time) > time.as_millis(), longer, "sends wait longer");
+            let longer = format!("producer.{name}={}", double_ms(time.max(stall)));
+            let longer =
+                Change::when(double_ms(time) > time.as_millis(), longer, "sends wait longer");
             match limited.or_else(|| self.without_replicas(end, failure.at)) {
                 Some(reason) => reason.reworded(|text| format!("{text}; {expired}")).fix(longer),
                 None => Reason::new(Cause::SendTimeout, expired).fix(longer).advise(RESEND),
@@ -77,11 +79,11 @@ impl DeliveryReport {
             }
             Some(_) | None => reason,
         };
-        let there = match uncertain {
+        let maybe_written = match uncertain {
             0 => String::new(),
             _ => format!(" ({uncertain} may have been written)"),
         };
-        let summary = format!("{} failed{there}", counted(count, "send"));
+        let summary = format!("{} failed{maybe_written}", counted(count, "send"));
         Some(reason.statement(ClaimKind::Failed, count, summary))
     }
 
@@ -105,9 +107,9 @@ impl DeliveryReport {
         let mut statements = Vec::new();
         for (kind, found) in [ClaimKind::Doubled, ClaimKind::Reordered].into_iter().zip(&all) {
             for (topic, id) in &self.topics {
-                let mine: Vec<_> = found.iter().filter(|(it, _)| it.topic == *id).collect();
-                let Some((first, misplaced)) = mine.first() else { continue };
-                let count: u64 = mine.iter().map(|(_, misplaced)| misplaced.count).sum();
+                let matching: Vec<_> = found.iter().filter(|(it, _)| it.topic == *id).collect();
+                let Some((first, misplaced)) = matching.first() else { continue };
+                let count: u64 = matching.iter().map(|(_, misplaced)| misplaced.count).sum();
                 let reason = retried(end, kind, end.checkers.has_lost_records(**first));
                 let records =
                     Records { count, partition: first.partition, offset: misplaced.first };
@@ -194,11 +196,11 @@ fn misplaced_in(log: &ReadableRecords) -> [Option<Misplaced>; 2] {
 
 fn written(reason: Reason, kind: ClaimKind, topic: &TopicName, records: Records) -> Statement {
     let Records { count, partition, offset } = records;
-    let how = match kind == ClaimKind::Doubled {
+    let verb = match kind == ClaimKind::Doubled {
         true => "more than once",
         false => "after later records of the same producer",
     };
-    let summary = format!("{} of {topic} {} written {how}", counted(count, "record"), were(count));
+    let summary = format!("{} of {topic} {} written {verb}", counted(count, "record"), were(count));
     let reason =
         reason.reworded(|text| format!("{text}; the first is {topic}-{partition} offset {offset}"));
     Statement { topic: Some(topic.to_string()), ..reason.statement(kind, count, summary) }
@@ -273,7 +275,7 @@ fn failed_early(end: &EndOfRun<'_>, Failure { error, after, .. }: Failure) -> Op
     let is_early = after < config.delivery_timeout;
     let text = if config.retries == 0 && is_early {
         format!("with retries=0, a send fails at the first error; last error: {error}")
-    } else if is_early && config.retries < SOME_RETRIES {
+    } else if is_early && config.retries < UNLIMITED_RETRIES {
         format!("retries={} was exhausted; last error: {error}", config.retries)
     } else if is_early && error != ErrorCode::RequestTimedOut {
         let after = super::seconds(super::ms(after));

@@ -11,7 +11,7 @@ use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_world::ProcessId;
 
 use super::end::Logs;
-use super::groups::is_there;
+use super::groups::is_readable;
 use super::latency::{Latency, Period};
 use super::processing::{KeyOrder, Processed};
 use super::reason::Change;
@@ -83,8 +83,8 @@ impl StandaloneConsumer {
         };
         for records in records.chunk_by(is_same) {
             for record in records {
-                let made = written.made_at(record).min(now);
-                self.latency.took(super::ms(now.since(made)));
+                let created = written.created_at(record).min(now);
+                self.latency.took(super::ms(now.since(created)));
             }
             let (first, last) = (&records[0], &records[records.len() - 1]);
             let tp = (first.topic.clone(), first.partition);
@@ -126,7 +126,7 @@ impl StandaloneConsumer {
         }
     }
 
-    pub fn gone(&mut self) {
+    pub fn on_exit(&mut self) {
         self.up = None;
     }
 
@@ -167,7 +167,7 @@ impl DeliveryReport {
         let left_out = |(tp, from, to): &(TopicPartition, Offset, Offset)| {
             let (part, found) = (self.written.parts.get(tp)?, found.get(tp)?);
             let acked = part.acked.iter().filter(|acked| (*from..*to).contains(&acked.offset));
-            Some(acked.filter(|acked| is_there(end, found, acked)).count())
+            Some(acked.filter(|acked| is_readable(end, found, acked)).count())
         };
         let mut statements = Vec::new();
         for consumer in &self.standalone {
@@ -180,7 +180,7 @@ impl DeliveryReport {
                 let reason = Reason::new(Cause::ResetLatest, text).fix(end.earliest());
                 statements.push(reason.statement(ClaimKind::Skipped, skipped, summary));
             }
-            let mut again = |count, reason: Reason| {
+            let mut push = |count, reason: Reason| {
                 let summary = format!("{name} read {} again", counted(count, "record"));
                 statements.push(reason.statement(ClaimKind::Repeated, count, summary));
             };
@@ -190,10 +190,10 @@ impl DeliveryReport {
                 let members = format!("group.members={}", end.scenario.workload.consumers);
                 let group = Change::new([members, "group.commit=sync".into()], "");
                 let reason = Reason::new(Cause::NoGroup, text);
-                again(consumer.repeated, reason.fix_as("set a group.id and commit offsets", group));
+                push(consumer.repeated, reason.fix_as("set a group.id and commit offsets", group));
             }
             if consumer.rewound > 0 {
-                again(consumer.rewound, super::groups::truncated(end));
+                push(consumer.rewound, super::groups::truncated(end));
             }
         }
         statements

@@ -4,7 +4,7 @@ use seedlog::time::Instant;
 use seedlog_sim_cluster::scenario::claims::{Claim, ClaimKind, Scope};
 use serde_json::{Value, json};
 
-use super::absences::AbsenceCause;
+use super::outages::OutageCause;
 use super::{ms, seconds, thousands};
 
 /// One delivery problem, with its cause and its mitigation.
@@ -58,7 +58,7 @@ impl Statement {
     /// Replaces the words with which the cause says that a disk was erased.
     #[doc(hidden)]
     pub fn describe_wipe_as(&mut self, words: &str) {
-        self.why = self.why.replace(AbsenceCause::Wiped.words(), words);
+        self.why = self.why.replace(OutageCause::Wiped.words(), words);
     }
 
     #[must_use]
@@ -78,8 +78,8 @@ impl Statement {
         })
     }
 
-    fn is_of(&self, whose: &Scope) -> bool {
-        match whose {
+    fn is_of(&self, scope: &Scope) -> bool {
+        match scope {
             Scope::Everybodys => true,
             Scope::Topic(topic) => self.topic.as_ref() == Some(topic),
             Scope::Group(group) => self.group.as_ref() == Some(group),

@@ -20,12 +20,12 @@ pub struct LongTransaction {
 #[derive(Clone, Debug, Default)]
 pub struct LongTransactions {
     open: BTreeMap<Arc<str>, LongTransaction>,
-    over: VecDeque<LongTransaction>,
+    completed: VecDeque<LongTransaction>,
 }
 
 /// Shorter transactions are dropped when they complete.
-const LONG: Duration = Duration::from_secs(1);
-const REMEMBERED: usize = 1 << 10;
+const MIN_DURATION: Duration = Duration::from_secs(1);
+const MAX_COMPLETED: usize = 1 << 10;
 
 impl LongTransactions {
     /// Records a transaction state change from the coordinator's log.
@@ -43,9 +43,9 @@ impl LongTransactions {
             | TransactionState::Empty
             | TransactionState::Dead => {
                 let Some(open) = self.open.remove(id) else { return };
-                if now.since(open.from) >= LONG {
+                if now.since(open.from) >= MIN_DURATION {
                     let ended = LongTransaction { to: Some(now), ..open };
-                    push_bounded(&mut self.over, ended, REMEMBERED);
+                    push_bounded(&mut self.completed, ended, MAX_COMPLETED);
                 }
             }
             TransactionState::PrepareCommit
@@ -57,8 +57,8 @@ impl LongTransactions {
     /// Returns the transaction that blocked a partition for at least half of the interval.
     pub fn during(&self, tp: &TopicPartition, period: Period) -> Option<&LongTransaction> {
         let share = |open: &LongTransaction| period.overlap(open.from, open.to);
-        let all = self.over.iter().chain(self.open.values());
-        let here = all.filter(|open| open.partitions.contains(tp));
-        here.max_by_key(|open| share(open)).filter(|open| share(open) * 2 >= period.length())
+        let all = self.completed.iter().chain(self.open.values());
+        let matching = all.filter(|open| open.partitions.contains(tp));
+        matching.max_by_key(|open| share(open)).filter(|open| share(open) * 2 >= period.length())
     }
 }

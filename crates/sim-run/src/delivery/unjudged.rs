@@ -4,8 +4,8 @@ use seedlog::config::AcksSetting;
 use seedlog::ids::TopicName;
 use seedlog_sim_cluster::scenario::claims::{Claim, ClaimKind, Scope};
 
-use super::absences::AbsenceCause;
 use super::end::Logs;
+use super::outages::OutageCause;
 use super::processing::Reader;
 use super::{DeliveryReport, EndOfRun, TopicPartition};
 
@@ -14,7 +14,7 @@ const EXTERNAL_CLIENTS: &str = "external clients are judged by lost and duplicat
 
 impl DeliveryReport {
     /// Describes the first claim that cannot be judged, and why.
-    pub(super) fn unjudged(&self, end: &EndOfRun<'_>, logs: &Logs) -> Option<String> {
+    pub(super) fn undecided_reason(&self, end: &EndOfRun<'_>, logs: &Logs) -> Option<String> {
         let scenario = end.scenario;
         let work = scenario.group.as_ref().filter(|work| work.poison.numerator > 0);
         let group = work.and_then(|work| self.groups.get(&work.id));
@@ -82,7 +82,7 @@ impl DeliveryReport {
         let unsent = || (!has_sent && end.waiting.is_empty()).then(|| "nothing was sent".into());
         match claim.harm {
             ClaimKind::Lost => unwritten()
-                .or_else(|| self.uninspected(end, logs, &covers))
+                .or_else(|| self.unverifiable_partition(end, logs, &covers))
                 .or_else(|| self.untracked_output(end, &covers)),
             ClaimKind::Doubled | ClaimKind::Reordered => {
                 unwritten().or_else(|| self.suspended(end, &covers))
@@ -106,7 +106,7 @@ impl DeliveryReport {
     }
 
     /// Describes a partition in which lost records cannot be told from others.
-    fn uninspected(
+    fn unverifiable_partition(
         &self,
         end: &EndOfRun<'_>,
         logs: &Logs,
@@ -130,7 +130,7 @@ impl DeliveryReport {
                 ));
             }
             let is_blind =
-                end.scenario.producer.acks == AcksSetting::None && !part.blind.is_empty();
+                end.scenario.producer.acks == AcksSetting::None && !part.unlocated.is_empty();
             (is_blind && !log.is_whole).then(|| {
                 format!(
                     "with acks=0, records that never reached {topic}-{partition} cannot be told \
@@ -169,9 +169,9 @@ impl DeliveryReport {
     fn is_only_on_damaged_disks(&self, end: &EndOfRun<'_>, tp: &TopicPartition) -> bool {
         let Some(id) = self.id(tp) else { return false };
         let damaged = (end.replicas)(id).into_iter().filter(|broker| {
-            let last = self.absences.before(end.now, *broker);
+            let last = self.outages.before(end.now, *broker);
             !end.view.world.is_up(*broker)
-                && last.is_some_and(|it| it.how == AbsenceCause::PowerLost)
+                && last.is_some_and(|it| it.cause == OutageCause::PowerLost)
         });
         let damaged: Vec<_> = damaged.filter_map(|broker| end.view.cluster.node(broker)).collect();
         if damaged.is_empty() || end.config(&tp.0).flush_messages == 1 {

@@ -11,11 +11,11 @@ use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_world::ProcessId;
 use seedlog_sim_world::value::print_duration;
 
-use super::absences::{Absence, AbsenceCause, describe_all};
-use super::changes::{MOVE_FIRST, USUAL_REPLICAS};
+use super::changes::{MOVE_FIRST, TYPICAL_REPLICAS};
 use super::end::Logs;
-use super::groups::{is_there, poisoned, uncoordinated};
+use super::groups::{coordinator_outage, is_readable, poisoned};
 use super::latency::Period;
+use super::outages::{Outage, OutageCause, describe_all};
 use super::readers::{Group, GroupPosition, ReprocessCause};
 use super::reason::Change;
 use super::standalone::StandaloneConsumer;
@@ -24,7 +24,7 @@ use super::{DeliveryReport, EndOfRun, Reason, Statement, TopicPartition, at, ms,
 use crate::cause::Cause;
 
 /// Shorter waits are not reported, unless a `blocked` claim sets a lower limit.
-const LONG: Duration = Duration::from_secs(10);
+const MIN_REPORTED: Duration = Duration::from_secs(10);
 
 /// An outage that starts at most this long before a wait counts as its cause.
 const MARGIN: Duration = Duration::from_secs(1);
@@ -52,7 +52,7 @@ impl DeliveryReport {
         let parts = self.groups.values().flat_map(|group| group.parts.values());
         let all = others.chain(parts.map(|reader| reader.waited_running));
         let longest = all.map(Period::length).max().unwrap_or_default();
-        waits.retain(|(wait, _)| wait.length() >= end.least.min(LONG));
+        waits.retain(|(wait, _)| wait.length() >= end.least.min(MIN_REPORTED));
         (waits.iter().map(|(wait, waiter)| self.waited(end, *wait, waiter)).collect(), longest)
     }
 
@@ -90,7 +90,7 @@ impl DeliveryReport {
                 let part = self.written.parts.get(tp).zip(logs.get(tp));
                 let left = part.and_then(|(part, log)| {
                     let backlog = group.backlog(tp, &part.acked);
-                    backlog.filter(|acked| is_there(end, log, acked)).map(|acked| acked.at).min()
+                    backlog.filter(|acked| is_readable(end, log, acked)).map(|acked| acked.at).min()
                 });
                 (reader.longest(left, end.now), Waiter::Group(group, tp))
             });
@@ -99,7 +99,7 @@ impl DeliveryReport {
         let left = |tp: &TopicPartition, next| {
             let (part, log) = (self.written.parts.get(tp)?, logs.get(tp)?);
             let behind = part.acked.iter().rev().take_while(|acked| acked.offset >= next);
-            behind.filter(|acked| is_there(end, log, acked)).map(|acked| acked.at).min()
+            behind.filter(|acked| is_readable(end, log, acked)).map(|acked| acked.at).min()
         };
         let standalone = self.standalone.iter().filter_map(|consumer| {
             let (wait, tp) = consumer.longest(logs.keys(), left, end.now)?;
@@ -113,11 +113,11 @@ impl DeliveryReport {
             Waiter::Partition(tp) => {
                 let summary = format!("no send to {}-{} was acknowledged", tp.0, tp.1);
                 let reason = self.explain_unwritten(end, tp, wait);
-                (summary, Some(*tp), None, reason.unwrap_or_else(|| self.absent(end, wait)))
+                (summary, Some(*tp), None, reason.unwrap_or_else(|| self.by_outage(end, wait)))
             }
             Waiter::Sender(name) => {
                 let reason = self.without_replicas(end, wait.from + wait.length() / 2);
-                let outage = || self.absences.of(name, wait).map(Absence::describe);
+                let outage = || self.outages.of(name, wait).map(Outage::describe);
                 let reason = reason
                     .or_else(|| Some(Reason::new(Cause::ClientDown, outage()?)))
                     .or_else(|| {
@@ -127,7 +127,7 @@ impl DeliveryReport {
                         })
                     });
                 let summary = format!("no send by {name} was acknowledged");
-                (summary, None, None, reason.unwrap_or_else(|| self.absent(end, wait)))
+                (summary, None, None, reason.unwrap_or_else(|| self.by_outage(end, wait)))
             }
             Waiter::Group(group, tp) => {
                 let is_poisoned = group.parts.get(*tp).is_some_and(|it| it.poison.is_some());
@@ -137,12 +137,12 @@ impl DeliveryReport {
                 (summary, Some(*tp), Some(group.name.to_string()), reason)
             }
             Waiter::Standalone(consumer, tp) => {
-                let outage = self.absences.of(&consumer.name, wait);
+                let outage = self.outages.of(&consumer.name, wait);
                 let reason = self
                     .explain_uncommitted(end, "", tp, wait)
                     .or_else(|| Some(Reason::new(Cause::ClientDown, outage?.describe())))
                     .or_else(|| self.explain_unserved(end, tp, wait, wait.length() / 8))
-                    .unwrap_or_else(|| self.absent(end, wait));
+                    .unwrap_or_else(|| self.by_outage(end, wait));
                 let summary = format!("{} read nothing from {}-{}", consumer.name, tp.0, tp.1);
                 (summary, Some(tp), None, reason)
             }
@@ -151,7 +151,7 @@ impl DeliveryReport {
         let stall = if is_exact { self.explain_transaction_stall(end, wait) } else { None };
         let reason = stall.unwrap_or(reason);
         // If the last sends fail, the wait continues after its cause has ended.
-        let start = Period { from: wait.from, to: wait.to.min(wait.from + LONG) };
+        let start = Period { from: wait.from, to: wait.to.min(wait.from + MIN_REPORTED) };
         let period = if reason.cause == Cause::Unknown.id() { start } else { wait };
         let limited = |wait| self.explain_limit(end, waiter, tp, wait);
         let reason = limited(wait).or_else(|| limited(period)).unwrap_or(reason);
@@ -205,8 +205,8 @@ impl DeliveryReport {
     }
 
     /// Explains a wait by server outages or, if there were none, by the network.
-    fn absent(&self, end: &EndOfRun<'_>, wait: Period) -> Reason {
-        let outages = self.absences.all_during(wait, end.is_server);
+    fn by_outage(&self, end: &EndOfRun<'_>, wait: Period) -> Reason {
+        let outages = self.outages.all_during(wait, end.is_server);
         let linger = end.scenario.producer.linger;
         if !outages.is_empty() {
             Reason::new(Cause::ServerDown, describe_all(&outages))
@@ -237,10 +237,9 @@ impl DeliveryReport {
         when: Instant,
     ) -> Option<Reason> {
         let replicas = (end.replicas)(self.id(tp)?);
-        let outage_of = |process: &ProcessId| {
-            self.absences.during(Period::new(when, when), |it| it == *process)
-        };
-        let down: Vec<&Absence> = replicas.iter().filter_map(outage_of).collect();
+        let outage_of =
+            |process: &ProcessId| self.outages.during(Period::new(when, when), |it| it == *process);
+        let down: Vec<&Outage> = replicas.iter().filter_map(outage_of).collect();
         let (left, (topic, partition)) = (replicas.len() - down.len(), tp);
         if down.is_empty() {
             return None;
@@ -248,7 +247,7 @@ impl DeliveryReport {
         let outages = describe_all(&down);
         if left == 0 {
             let text = format!("{topic}-{partition} had no available replica: {outages}");
-            let count = u32::try_from(replicas.len() + 1).ok()?.max(USUAL_REPLICAS);
+            let count = u32::try_from(replicas.len() + 1).ok()?.max(TYPICAL_REPLICAS);
             let nodes = replicas.iter().filter_map(|it| end.view.cluster.node(*it));
             let reason = Reason::new(Cause::NoReplica, text);
             return Some(match nodes.filter(|node| end.gone.contains(node)).count() {
@@ -272,9 +271,9 @@ impl DeliveryReport {
     fn explain_min_isr(&self, end: &EndOfRun<'_>, id: PartitionId, wait: Period) -> Option<Reason> {
         let (time, min) = self.below_min_isr(id, wait).filter(|it| it.0 * 4 >= wait.length())?;
         let replicas = (end.replicas)(id);
-        let outage_of = |process: &ProcessId| self.absences.during(wait, |it| it == *process);
-        let mut down: Vec<&Absence> = replicas.iter().filter_map(outage_of).collect();
-        down.sort_by_key(|absence| absence.from);
+        let outage_of = |process: &ProcessId| self.outages.during(wait, |it| it == *process);
+        let mut down: Vec<&Outage> = replicas.iter().filter_map(outage_of).collect();
+        down.sort_by_key(|outage| outage.from);
         let outages = if down.is_empty() { "followers lagged".into() } else { describe_all(&down) };
         let text = format!(
             "for {}, fewer than min.insync.replicas={min} of its {} replicas were in sync: \
@@ -302,20 +301,20 @@ impl DeliveryReport {
             return Some(reason);
         }
         let replicas = (end.replicas)(id);
-        let has_led = |absence: &Absence| self.leader_at(id, absence.from) == Some(absence.process);
-        let mut outages = self.absences.all_during(wait, |it| replicas.contains(&it));
-        outages.retain(|absence| waits_for_all || has_led(absence));
+        let has_led = |outage: &Outage| self.leader_at(id, outage.from) == Some(outage.process);
+        let mut outages = self.outages.all_during(wait, |it| replicas.contains(&it));
+        outages.retain(|outage| waits_for_all || has_led(outage));
         Some(match outages[..] {
             [] => return None,
             [one] if !has_led(one) => {
                 let text = format!("the leader waited for a replica: {}", one.describe());
                 let lag = end.scenario.broker.replica_lag_time_max;
                 let cost = "slow replicas leave the ISR sooner";
-                let sooner = end.shorter("broker.replica.lag.time.max.ms", lag, cost);
+                let shorter_lag = end.shorter("broker.replica.lag.time.max.ms", lag, cost);
                 let reason = Reason::new(Cause::FollowerDown, text);
                 // The controller also removes a replica from the ISR when it fences its broker.
                 if wait.length() >= lag {
-                    reason.fix(sooner)
+                    reason.fix(shorter_lag)
                 } else {
                     reason.fix(end.faster_fencing())
                 }
@@ -339,19 +338,19 @@ impl DeliveryReport {
         &self,
         end: &EndOfRun<'_>,
         id: PartitionId,
-        gone: &Absence,
+        outage: &Outage,
         wait: Period,
         key: &str,
         timeout: Duration,
     ) -> Reason {
-        let text = format!("its leader {}", gone.describe());
+        let text = format!("its leader {}", outage.describe());
         let mut leaders = self.leaders.get(&id).into_iter().flatten();
-        let next = leaders.find(|(since, it)| *since > gone.from && *it != gone.process);
+        let next = leaders.find(|(since, it)| *since > outage.from && *it != outage.process);
         let elected = next.map(|(since, _)| *since).filter(|since| *since <= wait.to);
         // Clients notice at once when a process ends, because its connections close.
         let is_silent = !matches!(
-            gone.how,
-            AbsenceCause::Crashed | AbsenceCause::Stopped | AbsenceCause::Wiped
+            outage.cause,
+            OutageCause::Crashed | OutageCause::Stopped | OutageCause::Wiped
         );
         let session = end.scenario.controller.broker_session_timeout;
         match elected {
@@ -370,12 +369,12 @@ impl DeliveryReport {
                     at(since),
                     timeout.as_millis()
                 );
-                let sooner = end.shorter(key, timeout, "causes more retries to slow brokers");
-                Reason::new(Cause::RequestTimeout, text).fix(sooner)
+                let shorter_lag = end.shorter(key, timeout, "causes more retries to slow brokers");
+                Reason::new(Cause::RequestTimeout, text).fix(shorter_lag)
             }
-            None if gone.from + session * 2 < wait.to || (end.replicas)(id).len() == 1 => {
+            None if outage.from + session * 2 < wait.to || (end.replicas)(id).len() == 1 => {
                 let text = format!("{text}, and no other replica could be elected");
-                Reason::new(Cause::NoLeader, text).fix(end.more_replicas(USUAL_REPLICAS))
+                Reason::new(Cause::NoLeader, text).fix(end.more_replicas(TYPICAL_REPLICAS))
             }
             Some(_) | None => Reason::new(Cause::LeaderDown, text).fix(end.faster_fencing()),
         }
@@ -439,13 +438,15 @@ impl DeliveryReport {
             at(open.from)
         );
         let timeout = end.scenario.producer.transaction_timeout;
-        let sooner = end.shorter(
+        let shorter_lag = end.shorter(
             "producer.transaction.timeout.ms",
             timeout,
             "longer transactions are aborted",
         );
         Some(
-            Reason::new(Cause::OpenTransaction, text).advise("keep transactions short").fix(sooner),
+            Reason::new(Cause::OpenTransaction, text)
+                .advise("keep transactions short")
+                .fix(shorter_lag),
         )
     }
 
@@ -464,10 +465,10 @@ impl DeliveryReport {
             return Some(reason);
         }
         let leader = self.leader_at(id, wait.from)?;
-        let gone = self.absences.during(wait, |it| it == leader)?;
+        let outage = self.outages.during(wait, |it| it == leader)?;
         let (key, timeout) = ("consumer.request.timeout.ms", end.scenario.consumer.request_timeout);
-        (gone.within(wait) >= least)
-            .then(|| self.explain_leaderless(end, id, gone, wait, key, timeout))
+        (outage.within(wait) >= least)
+            .then(|| self.explain_leaderless(end, id, outage, wait, key, timeout))
     }
 
     /// Returns the first cause that explains most of a group's wait or, failing that, part of it.
@@ -481,11 +482,11 @@ impl DeliveryReport {
         let name = &*group.name;
         let reader = group.parts.get(tp);
         let server = |least: Duration| {
-            let coordinator = self.absences.during(wait, |it| Some(it) == group.coordinator);
-            let coordinator = coordinator.filter(|absence| absence.within(wait) >= least);
+            let coordinator = self.outages.during(wait, |it| Some(it) == group.coordinator);
+            let coordinator = coordinator.filter(|outage| outage.within(wait) >= least);
             let coordinator = coordinator.or_else(|| self.wiped_coordinator(end, name, wait.from));
             let unserved = self.explain_unserved(end, tp, wait, least);
-            let coordinator = coordinator.map(|it| uncoordinated(end, &it.describe()));
+            let coordinator = coordinator.map(|it| coordinator_outage(end, &it.describe()));
             // A group keeps reading while its coordinator fails over.
             match coordinator {
                 Some(reason) if reason.cause == Cause::UnreplicatedOffsets.id() => Some(reason),
@@ -504,21 +505,16 @@ impl DeliveryReport {
             .or_else(|| explain_joining(end, group, wait))
             .or_else(|| explain_undiscovered(end, group, reader, wait))
             .or_else(|| explain_slow(end, name))
-            .unwrap_or_else(|| self.absent(end, wait))
+            .unwrap_or_else(|| self.by_outage(end, wait))
     }
 
     /// Returns the loss of the only disk with a group's offsets, if they are still offline `when`.
-    fn wiped_coordinator(
-        &self,
-        end: &EndOfRun<'_>,
-        group: &str,
-        when: Instant,
-    ) -> Option<&Absence> {
+    fn wiped_coordinator(&self, end: &EndOfRun<'_>, group: &str, when: Instant) -> Option<&Outage> {
         let id = shard_of(end.checkers.image(), CoordinatorKind::Group, group)?;
         let (since, leader) = self.leaders.get(&id)?.iter().rfind(|(since, _)| *since <= when)?;
-        let last = self.absences.before(when, *leader);
+        let last = self.outages.before(when, *leader);
         let is_unreplicated = (end.replicas)(id).len() == 1;
-        last.filter(|it| is_unreplicated && it.how == AbsenceCause::Wiped && it.from > *since)
+        last.filter(|it| is_unreplicated && it.cause == OutageCause::Wiped && it.from > *since)
     }
 
     fn is_member(&self, group: &str, it: ProcessId) -> bool {
@@ -535,10 +531,10 @@ impl DeliveryReport {
         wait: Period,
     ) -> Option<Reason> {
         let change = reader.stalled_by.as_ref().or(reader.change.as_ref());
-        let change = change.filter(|it| it.how == ReprocessCause::Crash && it.at <= wait.to)?;
+        let change = change.filter(|it| it.cause == ReprocessCause::Crash && it.at <= wait.to)?;
         let (member, when) = (&change.member, at(change.at));
         let is_alone = self.members.values().filter(|it| &*it.group == group).count() == 1;
-        let outages = self.absences.during(wait, |process| self.is_member(group, process));
+        let outages = self.outages.during(wait, |process| self.is_member(group, process));
         if is_alone && outages.is_some_and(|outages| outages.within(wait) * 2 >= wait.length()) {
             let text = format!("{member} crashed at {when}, and the group has no other member");
             let consumers = end.scenario.workload.consumers + 1;
@@ -565,7 +561,7 @@ impl DeliveryReport {
 
     /// Explains a wait by several stopped members, each of which cost a session timeout.
     fn explain_shrinking(&self, end: &EndOfRun<'_>, group: &str, wait: Period) -> Option<Reason> {
-        let times = self.absences.ended(wait, |it| self.is_member(group, it));
+        let times = self.outages.ended(wait, |it| self.is_member(group, it));
         let (name, time) = end.session(group);
         let time = print_duration(time);
         let text = format!(
@@ -578,12 +574,12 @@ impl DeliveryReport {
 
     /// Explains a wait by any outage of the group's members.
     fn explain_member_down(&self, end: &EndOfRun<'_>, group: &str, wait: Period) -> Option<Reason> {
-        let outages = self.absences.all_during(wait, |it| self.is_member(group, it));
+        let outages = self.outages.all_during(wait, |it| self.is_member(group, it));
         // A member that shuts down leaves its group at once.
-        let is_abrupt = outages.iter().any(|absence| absence.how != AbsenceCause::Stopped);
-        let sooner = if is_abrupt { end.shorter_session(group) } else { None };
+        let is_abrupt = outages.iter().any(|outage| outage.cause != OutageCause::Stopped);
+        let shorter_lag = if is_abrupt { end.shorter_session(group) } else { None };
         (!outages.is_empty())
-            .then(|| Reason::new(Cause::MemberDown, describe_all(&outages)).fix(sooner))
+            .then(|| Reason::new(Cause::MemberDown, describe_all(&outages)).fix(shorter_lag))
     }
 
     /// Explains a wait by a rebalance that ended with the session of a member that failed earlier.
@@ -591,15 +587,15 @@ impl DeliveryReport {
         let (name, time) = end.session(group);
         let slack = end.consumer_of(group).heartbeat_interval + MARGIN;
         let failed = Instant::ZERO + wait.to.since(Instant::ZERO).checked_sub(time + slack)?;
-        let absence = self
-            .absences
+        let outage = self
+            .outages
             .during(Period::new(failed, failed + slack * 2), |it| self.is_member(group, it))?;
         let time = print_duration(time);
         let text = format!(
             "{}, and a rebalance waited for it until {name} ({time}) expired",
-            absence.describe()
+            outage.describe()
         );
-        (absence.how != AbsenceCause::Stopped)
+        (outage.cause != OutageCause::Stopped)
             .then(|| Reason::new(Cause::MemberCrash, text).fix(end.shorter_session(group)))
     }
 

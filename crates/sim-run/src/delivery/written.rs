@@ -31,7 +31,7 @@ pub struct WrittenPartition {
     /// In order of acknowledgment.
     pub acked: VecDeque<Acked>,
     /// The records sent with acks=0, whose offsets are unknown.
-    pub blind: Vec<Acked>,
+    pub unlocated: Vec<Acked>,
     /// When the first record was acknowledged.
     pub first: Option<Instant>,
     /// The offset below which records are deleted.
@@ -105,7 +105,7 @@ pub struct Written {
 
 impl Written {
     /// Converts a record's timestamp to simulated time. Client clocks have no skew.
-    pub fn made_at(&self, record: &ConsumedRecord) -> Instant {
+    pub fn created_at(&self, record: &ConsumedRecord) -> Instant {
         let epoch = self.epoch_ms.unwrap_or(seedlog_sim_world::EPOCH_MS);
         let ms = u32::try_from(record.timestamp.0.saturating_sub(epoch).max(0)).unwrap_or(u32::MAX);
         Instant::ZERO + Duration::from_millis(ms.into())
@@ -122,7 +122,7 @@ impl Written {
         let part = self.parts.entry(tp).or_default();
         part.first.get_or_insert(now);
         if acked.offset == Offset::NONE {
-            return part.blind.push(acked);
+            return part.unlocated.push(acked);
         }
         part.waited.keep_longer(since.max(part.last), now);
         part.last = now;
@@ -166,7 +166,7 @@ impl Written {
         for (tp, part) in &mut self.parts {
             let records = logs.get(tp).into_iter().flat_map(|log| log.records());
             let offsets: BTreeMap<Tag, Offset> = records.map(|(at, tag, _)| (tag, at)).collect();
-            let located = part.blind.extract_if(.., |it| offsets.contains_key(&it.tag));
+            let located = part.unlocated.extract_if(.., |it| offsets.contains_key(&it.tag));
             part.acked.extend(located.map(|it| Acked { offset: offsets[&it.tag], ..it }));
         }
     }
@@ -176,14 +176,15 @@ impl Written {
     #[must_use]
     pub fn readable_since(&self, record: &ConsumedRecord, now: Instant) -> Instant {
         let part = self.parts.get(&(record.topic.clone(), record.partition));
-        let sent = |part: &WrittenPartition| (!part.blind.is_empty()).then(|| self.made_at(record));
+        let sent =
+            |part: &WrittenPartition| (!part.unlocated.is_empty()).then(|| self.created_at(record));
         // A record that is not acknowledged yet counts as readable only from now on.
         let since = part.and_then(|part| part.since(record.offset).or_else(|| sent(part)));
         since.unwrap_or(now).min(now)
     }
 
     /// Records that a sender's process died, which ends its wait.
-    pub fn gone(&mut self, by: &str) {
+    pub fn on_exit(&mut self, by: &str) {
         if let Some(sender) = self.senders.get_mut(by) {
             (sender.failing, sender.ending) = (None, None);
         }

@@ -90,33 +90,38 @@ impl Survivors<'_> {
 
     /// Returns whether this disk may lose its data, which requires another leader candidate for
     /// each of its partitions.
-    pub(super) fn may_lose(&self, process: ProcessId) -> bool {
-        self.may_go(process, |_, others| others)
+    pub(super) fn may_lose_data(&self, process: ProcessId) -> bool {
+        self.all_allow(process, |_, others| others)
     }
 
     /// Returns whether this process may crash without losing disk data. Its restart counts as
     /// unclean, so it leaves the ISR and ELR (KIP-966). The controller may then elect the last
     /// known leader, which must not be a broker that has lost data.
-    pub(super) fn may_die(&self, process: ProcessId) -> bool {
-        self.may_go(process, |partition, others| {
-            let has_lost = |node: &NodeId| self.has_lost(*node, partition);
-            others || !partition.replicas.iter().any(has_lost)
+    pub(super) fn may_crash(&self, process: ProcessId) -> bool {
+        self.all_allow(process, |partition, others| {
+            let has_lost_data = |node: &NodeId| self.has_lost_data(*node, partition);
+            others || !partition.replicas.iter().any(has_lost_data)
         })
     }
 
     /// Returns whether the cluster must survive a crash that no source planned.
     #[must_use]
     pub fn survive(&self, crashed: &Crashed) -> bool {
-        self.may_die(crashed.process) && (!crashed.has_lost_power || self.may_lose(crashed.process))
+        self.may_crash(crashed.process)
+            && (!crashed.has_lost_power || self.may_lose_data(crashed.process))
     }
 
-    fn has_lost(&self, node: NodeId, partition: &PartitionImage) -> bool {
+    fn has_lost_data(&self, node: NodeId, partition: &PartitionImage) -> bool {
         self.faults.data_loss.affects(node, partition, self.view.image)
     }
 
     /// Returns whether `allows` accepts every partition of this broker. Its second argument is
     /// whether another leader candidate is registered and has lost no data.
-    fn may_go(&self, process: ProcessId, allows: impl Fn(&PartitionImage, bool) -> bool) -> bool {
+    fn all_allow(
+        &self,
+        process: ProcessId,
+        allows: impl Fn(&PartitionImage, bool) -> bool,
+    ) -> bool {
         if !self.faults.atlas_on {
             return true;
         }
@@ -129,7 +134,7 @@ impl Survivors<'_> {
             let mut candidates = partition.isr.iter().chain(partition.elr.iter());
             let others = candidates.any(|other| {
                 *other != node
-                    && !self.has_lost(*other, partition)
+                    && !self.has_lost_data(*other, partition)
                     && self.view.is_registered(*other)
             });
             allows(partition, others)

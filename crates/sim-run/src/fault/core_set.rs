@@ -41,13 +41,13 @@ impl Survivors<'_> {
         // Permanently failed brokers come first, because they are omitted in any case.
         brokers.sort_by_key(|broker| !faults.is_gone(*broker));
         let lost = &faults.data_loss.lost_voters;
-        let is_there = |voter: &ProcessId| !lost.contains(voter) && !faults.is_gone(*voter);
+        let is_present = |voter: &ProcessId| !lost.contains(voter) && !faults.is_gone(*voter);
         let gone =
             faults.gone.iter().filter(|one| controllers.contains(one) && !lost.contains(one));
         let spare = usize::try_from(budget.controllers).expect("the controller count fits usize");
         let spare = spare.saturating_sub(lost.len() + gone.count());
         let dropped: Vec<ProcessId> =
-            controllers.iter().copied().filter(is_there).take(spare).collect();
+            controllers.iter().copied().filter(is_present).take(spare).collect();
         let gone = brokers.iter().filter(|broker| faults.is_gone(**broker)).count();
         let limit = usize::try_from(budget.brokers).expect("the broker count fits usize");
         let limit = limit.min(brokers.len() - 1).max(gone);

@@ -14,7 +14,7 @@ impl Survivors<'_> {
 
     /// Like [`Self::target_disk`], if the fault budget lets that server stop and lose data.
     fn expendable_disk(&self, source: &mut Source) -> Option<ProcessId> {
-        self.target_disk(source).filter(|it| self.may_take_down(*it) && self.may_lose(*it))
+        self.target_disk(source).filter(|it| self.may_take_down(*it) && self.may_lose_data(*it))
     }
 
     pub(super) fn slow_disk(&self, source: &mut Source) -> Option<PlannedFault> {
@@ -65,7 +65,7 @@ impl Survivors<'_> {
 
     /// Plans a crash and a bit flip in one of the process's logs. Log recovery finds it at the next
     /// start.
-    pub(super) fn rot_disk(&self, source: &mut Source) -> Option<PlannedFault> {
+    pub(super) fn corrupt_disk(&self, source: &mut Source) -> Option<PlannedFault> {
         let process = self.expendable_disk(source)?;
         let group = self.view.cluster.only(process);
         let crash = Action::Process(ProcessAct::Crash, group.clone());

@@ -65,7 +65,7 @@ impl Survivors<'_> {
     pub(super) fn cut_off(&self, source: &mut Source) -> Option<PlannedFault> {
         let process = self.target(source)?;
         let is_permanent = source.settings.lasts.is_none();
-        if !self.may_take_down(process) || (is_permanent && !self.may_lose(process)) {
+        if !self.may_take_down(process) || (is_permanent && !self.may_lose_data(process)) {
             return None;
         }
         let (one, all) = (self.view.cluster.only(process), ProcessSet::Everybody);
@@ -79,7 +79,7 @@ impl Survivors<'_> {
 
     /// Plans to cut a server off from the brokers, the controllers, or both. Clients can still
     /// reach it.
-    pub(super) fn strand(&self, source: &mut Source) -> Option<PlannedFault> {
+    pub(super) fn cut_from_servers(&self, source: &mut Source) -> Option<PlannedFault> {
         let process = self.target(source).filter(|process| self.may_take_down(*process))?;
         let others = [ProcessSet::Servers, ProcessSet::Brokers, ProcessSet::Controllers];
         let others = source.rng.pick(&others);
@@ -89,7 +89,7 @@ impl Survivors<'_> {
 
     /// Plans a fault in one direction of a link that is in use. A fault on an unused link would
     /// have no effect.
-    pub(super) fn disturb_link(&self, source: &mut Source, act: LinkAct) -> Option<PlannedFault> {
+    pub(super) fn link_fault(&self, source: &mut Source, act: LinkAct) -> Option<PlannedFault> {
         let from = self.target(source)?;
         let peers = self.view.world.peers(from, PEER_WINDOW);
         if peers.is_empty() {

@@ -7,7 +7,7 @@ use seedlog_sim_world::MessageKind;
 
 use super::{PlannedFault, Source, Survivors};
 
-const OF_THE_QUORUM: &[Api] = &[
+const QUORUM_APIS: &[Api] = &[
     Api::Vote,
     Api::BeginQuorumEpoch,
     Api::QuorumFetch,
@@ -17,7 +17,7 @@ const OF_THE_QUORUM: &[Api] = &[
     Api::AlterPartition,
     Api::AllocateProducerIds,
 ];
-const OF_PARTITIONS: &[Api] = &[
+const PARTITION_APIS: &[Api] = &[
     Api::Produce,
     Api::Fetch,
     Api::Metadata,
@@ -25,7 +25,7 @@ const OF_PARTITIONS: &[Api] = &[
     Api::OffsetForLeaderEpoch,
     Api::InitProducerId,
 ];
-const OF_GROUPS: &[Api] = &[
+const GROUP_APIS: &[Api] = &[
     Api::FindCoordinator,
     Api::JoinGroup,
     Api::SyncGroup,
@@ -35,7 +35,7 @@ const OF_GROUPS: &[Api] = &[
     Api::OffsetCommit,
     Api::OffsetFetch,
 ];
-const OF_TRANSACTIONS: &[Api] =
+const TRANSACTION_APIS: &[Api] =
     &[Api::AddPartitionsToTxn, Api::TxnOffsetCommit, Api::EndTxn, Api::WriteTxnMarkers];
 
 /// Returns the APIs that the processes of a scenario use.
@@ -44,10 +44,10 @@ fn apis_in_use(scenario: &Scenario) -> Vec<Api> {
     let transacts =
         scenario.transactions.is_some() || scenario.apps.iter().any(|app| app.is_exactly_once());
     let lists = [
-        (true, OF_THE_QUORUM),
-        (true, OF_PARTITIONS),
-        (has_groups, OF_GROUPS),
-        (transacts, OF_TRANSACTIONS),
+        (true, QUORUM_APIS),
+        (true, PARTITION_APIS),
+        (has_groups, GROUP_APIS),
+        (transacts, TRANSACTION_APIS),
     ];
     lists.iter().filter(|(is_used, _)| *is_used).flat_map(|(_, apis)| *apis).copied().collect()
 }

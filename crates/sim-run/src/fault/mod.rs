@@ -20,7 +20,7 @@ pub use aim::{DELAY_PREFIX, Risk};
 pub use budget::{DataLoss, atlas_on};
 pub use core_set::draw_order;
 pub use source::Source;
-pub(crate) use topics::done_with;
+pub(crate) use topics::deletable_offset;
 
 use seedlog_sim_cluster::cluster::{Process, Timer, Transition, View};
 use seedlog_sim_cluster::scenario::script::{Action, ProcessAct, ProcessSet};
@@ -183,9 +183,9 @@ impl Faults {
 
     /// Triggers the sources that wait for this event. Half of the time the fault begins
     /// immediately, and otherwise while the resulting messages are in flight.
-    pub fn cue(&mut self, cue: Trigger, process: ProcessId, world: &mut World<Process>) {
+    pub fn cue(&mut self, trigger: Trigger, process: ProcessId, world: &mut World<Process>) {
         for (index, source) in self.sources.iter_mut().enumerate() {
-            if self.are_active && source.waits_for_state && source.settings.cue == Some(cue) {
+            if self.are_active && source.waits_for_state && source.settings.cue == Some(trigger) {
                 source.waits_for_state = false;
                 source.coordinator = Some(process);
                 let later = source.rng.below(2) * source.rng.below(ROUND_TRIPS_NANOS);

@@ -24,11 +24,11 @@ impl Survivors<'_> {
             F::Shutdown | F::Roll => self.stop(source, ProcessAct::Shutdown, ProcessAct::Restart),
             F::Split => self.split(&mut source.rng),
             F::Isolate | F::Deafen | F::Mute => self.cut_off(source),
-            F::Strand => self.strand(source),
+            F::Strand => self.cut_from_servers(source),
             F::Hold | F::Lose => self.hold(number, source),
-            F::Cut => self.disturb_link(source, LinkAct::Cut),
-            F::Clog => self.disturb_link(source, LinkAct::Clog),
-            F::Lag => self.disturb_link(source, LinkAct::Lag(source.settings.amount)),
+            F::Cut => self.link_fault(source, LinkAct::Cut),
+            F::Clog => self.link_fault(source, LinkAct::Clog),
+            F::Lag => self.link_fault(source, LinkAct::Lag(source.settings.amount)),
             F::Reset => {
                 let process = self.view.cluster.only(self.target(source)?);
                 Some(PlannedFault::of(Action::Process(ProcessAct::Reset, process)))
@@ -37,7 +37,7 @@ impl Survivors<'_> {
             F::DiskStall => self.stall_disk(source),
             F::DiskError => self.fail_disk(source, DiskAct::Error),
             F::DiskFull => self.fail_disk(source, DiskAct::Full),
-            F::DiskRot => self.rot_disk(source),
+            F::DiskRot => self.corrupt_disk(source),
             F::DiskCut => self.damage_log(source, DiskAct::Cut(None)),
             F::DiskUnlink => self.damage_log(source, DiskAct::Unlink(None)),
             F::ClockJump => self.jump_clock(source),
@@ -95,7 +95,7 @@ impl Survivors<'_> {
             (role != Role::Store || target == Target::Store)
                 // The admin client never fails permanently, because unclean elections need it.
                 && (role != Role::Admin || comes_back)
-                && source.coordinator.is_none_or(|cued| cued == *process)
+                && source.coordinator.is_none_or(|triggered| triggered == *process)
                 && view.world.is_up(*process)
                 && !view.world.is_paused(*process)
                 && !self.faults.is_affected(*process)
@@ -128,8 +128,8 @@ impl Survivors<'_> {
         let is_permanent = source.settings.lasts.is_none();
         let loses = matches!(kind, FaultKind::Power | FaultKind::Wipe) || is_permanent;
         if !self.may_take_down(process)
-            || (loses && !self.may_lose(process))
-            || (begin != ProcessAct::Pause && !self.may_die(process))
+            || (loses && !self.may_lose_data(process))
+            || (begin != ProcessAct::Pause && !self.may_crash(process))
         {
             source.held_back += u64::from(is_permanent);
             return None;
@@ -156,8 +156,8 @@ impl Survivors<'_> {
         let view = self.view;
         let count = view.cluster.brokers + view.cluster.controllers;
         let from = source.next_server;
-        let is_there = |next: &u32| !self.faults.is_out(ProcessId(next % count));
-        let next = (from..from + count).find(is_there)?;
+        let is_present = |next: &u32| !self.faults.is_out(ProcessId(next % count));
+        let next = (from..from + count).find(is_present)?;
         let process = ProcessId(next % count);
         let is_whole = |part: &Part| {
             view.partition(part).is_some_and(|state| {

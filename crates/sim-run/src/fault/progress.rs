@@ -58,7 +58,7 @@ impl Survivors<'_> {
     }
 
     /// Returns whether a partition has enough replicas for acks=all.
-    fn takes_records(&self, id: PartitionId) -> bool {
+    fn is_writable(&self, id: PartitionId) -> bool {
         let image = self.view.image;
         let Some(partition) = image.partition(id) else { return true };
         let needed = self.min_isr(id, partition);
@@ -71,7 +71,7 @@ impl Survivors<'_> {
     pub fn acknowledge(&self, part: &Part) -> bool {
         let view = self.view;
         match view.scenario.producer.acks {
-            AcksSetting::All => view.id(part).is_none_or(|id| self.takes_records(id)),
+            AcksSetting::All => view.id(part).is_none_or(|id| self.is_writable(id)),
             AcksSetting::Leader | AcksSetting::None => {
                 view.partition(part).is_none_or(|partition| self.can_lead(partition))
             }
@@ -85,7 +85,7 @@ impl Survivors<'_> {
         let Some(id) = image.names.get(topic) else { return true };
         let partitions = image.topics.get(id).map_or(0, |topic| topic.partitions.len());
         let mut partitions = 0..i32::try_from(partitions).expect("the partition count fits i32");
-        partitions.all(|partition| self.takes_records(PartitionId { topic: *id, partition }))
+        partitions.all(|partition| self.is_writable(PartitionId { topic: *id, partition }))
     }
 
     /// Returns whether every transaction can end. A transaction may have written to any topic.
@@ -102,7 +102,7 @@ impl Survivors<'_> {
     #[must_use]
     pub fn can_coordinate(&self, group: &str) -> bool {
         let shard = shard_of(self.view.image, CoordinatorKind::Group, group);
-        shard.is_none_or(|shard| self.takes_records(shard))
+        shard.is_none_or(|shard| self.is_writable(shard))
     }
 
     /// Returns whether an application can make progress. It needs one of its processes, its store,
@@ -114,8 +114,8 @@ impl Survivors<'_> {
         }
         let cluster = self.view.cluster;
         let is_its = |process: &ProcessId| {
-            let cast = self.view.scenario.cast(cluster.who(*process));
-            cast.is_some_and(|(table, _)| table.group == app.group)
+            let instance = self.view.scenario.cast(cluster.who(*process));
+            instance.is_some_and(|(table, _)| table.group == app.group)
         };
         let mut processes = cluster.all(Role::App).filter(is_its);
         let mut stores = cluster.all(Role::Store);

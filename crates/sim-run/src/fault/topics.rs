@@ -16,7 +16,7 @@ use super::{PlannedFault, Source, Survivors};
 pub(super) const MIN_ISR: &str = "min.insync.replicas";
 
 /// The name and value of a randomly chosen setting.
-type Drawn = (&'static str, String);
+type RandomSetting = (&'static str, String);
 
 /// Returns the name of the source's private topic.
 fn scratch_topic(number: usize) -> TopicName {
@@ -87,10 +87,10 @@ impl Survivors<'_> {
     /// Plans to change a topic setting and later restore it.
     pub(super) fn configure(&self, source: &mut Source) -> Option<PlannedFault> {
         let (topic, rng) = (self.random_partition(source)?.topic, &mut source.rng);
-        let (name, value) = match self.keeps_all(&topic) {
-            true => harmless(rng),
-            false if rng.chance(1, 2) => harmless(rng),
-            false => self.shortening(rng),
+        let (name, value) = match self.needs_all_records(&topic) {
+            true => retaining_setting(rng),
+            false if rng.chance(1, 2) => retaining_setting(rng),
+            false => self.deleting_setting(rng),
         };
         let known = self.view.image.configs.get(&ConfigResource::Topic(topic.clone()));
         let before = known.and_then(|known| known.get(name)).cloned();
@@ -104,14 +104,14 @@ impl Survivors<'_> {
 
     /// Returns whether every record of a topic is needed: it is internal, or the input or changelog
     /// of an application.
-    fn keeps_all(&self, topic: &TopicName) -> bool {
+    fn needs_all_records(&self, topic: &TopicName) -> bool {
         let mut apps = self.view.scenario.apps.iter();
         is_internal(topic)
             || apps.any(|app| app.input.contains(topic) || app.changelog.as_ref() == Some(topic))
     }
 
     /// Draws a setting that deletes records.
-    fn shortening(&self, rng: &mut Rng) -> Drawn {
+    fn deleting_setting(&self, rng: &mut Rng) -> RandomSetting {
         // A compacted topic rejects records without a key.
         let policies = ["delete", "compact", "compact,delete"];
         let policies =
@@ -130,7 +130,7 @@ impl Survivors<'_> {
         let view = self.view;
         let leader = view.process(view.partition(&part)?.leader)?;
         let replica = view.replica(leader, view.id(&part)?)?;
-        let (start, end) = (replica.start, done_with(view, &part, replica.high_watermark));
+        let (start, end) = (replica.start, deletable_offset(view, &part, replica.high_watermark));
         let length = u64::try_from(end - start).ok().filter(|length| *length > 0)?;
         let less = if rng.chance(1, 2) { 0 } else { rng.below(length) };
         let to = end.0 - i64::try_from(less).expect("the distance fits i64");
@@ -139,7 +139,7 @@ impl Survivors<'_> {
 }
 
 /// Returns the offset, at most `end`, below which no application needs the records.
-pub(crate) fn done_with(view: View<'_>, part: &Part, end: Offset) -> Offset {
+pub(crate) fn deletable_offset(view: View<'_>, part: &Part, end: Offset) -> Offset {
     if is_internal(&part.topic) {
         return Offset::ZERO;
     }
@@ -166,7 +166,7 @@ pub(super) fn leaves_no_candidate(view: View<'_>, action: &Action) -> bool {
 }
 
 /// Draws a setting that deletes no records.
-fn harmless(rng: &mut Rng) -> Drawn {
+fn retaining_setting(rng: &mut Rng) -> RandomSetting {
     match rng.below(6) {
         0 => ("segment.bytes", (2_000 + rng.below(1_000_000)).to_string()),
         1 => ("segment.ms", (500 + rng.below(10_000)).to_string()),

@@ -12,7 +12,7 @@ use seedlog_sim_world::{Fault, PowerLoss, ProcessId};
 
 use super::script::StepDue;
 use super::{Run, links, processes};
-use crate::fault::{DELAY_PREFIX, Task, done_with};
+use crate::fault::{DELAY_PREFIX, Task, deletable_offset};
 use crate::workload::Due;
 
 /// Decisions of fault sources, of the workload and of scripts.
@@ -31,7 +31,7 @@ impl Run {
         self.refresh_metadata();
         let view = self.metadata.view(&self.scenario, &self.world, &self.watch);
         let task = self.faults.begin_next(source, view);
-        self.carry_out(task, &[]);
+        self.run_task(task, &[]);
     }
 
     /// Ends the current fault of a source when its duration has elapsed.
@@ -40,12 +40,12 @@ impl Run {
         let view = self.metadata.view(&self.scenario, &self.world, &self.watch);
         let recovering = self.faults.sources[source].away.clone();
         if let Some(task) = self.faults.end_last(source, view) {
-            self.carry_out(task, &recovering);
+            self.run_task(task, &recovering);
         }
     }
 
     /// Executes the task of a source. `recovering` has the targets of the fault that it ends.
-    pub(super) fn carry_out(&mut self, task: Task, recovering: &[ProcessId]) {
+    pub(super) fn run_task(&mut self, task: Task, recovering: &[ProcessId]) {
         for action in &task.actions {
             self.decided(action);
         }
@@ -98,10 +98,10 @@ impl Run {
             let Some(step) = steps.get(at) else { break };
             let holds = match self.script.due(step, &self.evaluator()) {
                 StepDue::Nothing => return,
-                StepDue::Act => self.step_acts(step),
+                StepDue::Act => self.execute_step(step),
                 StepDue::Skip => Ok(true),
                 StepDue::End => return self.script.end(),
-                StepDue::GiveUp(_) if self.action_filter.has_spared => self.step_acts(step),
+                StepDue::GiveUp(_) if self.action_filter.has_spared => self.execute_step(step),
                 StepDue::GiveUp(text) => Err(format!("timed out waiting for {text:?}")),
             };
             match holds {
@@ -121,7 +121,7 @@ impl Run {
     /// # Errors
     /// Fails if an `expect` does not hold, or an expression matches no process (for example, a
     /// partition has no leader). The script then did not reach the state that it tests.
-    fn step_acts(&mut self, step: &Step) -> Result<bool, String> {
+    fn execute_step(&mut self, step: &Step) -> Result<bool, String> {
         for (name, binding) in &step.bind {
             let value = self.evaluator().bind(binding);
             let value = value
@@ -160,7 +160,7 @@ impl Run {
     /// any run, so clients finish their work once the cluster heals.
     fn is_recorded(&self) -> bool {
         self.decisions.is_replaying()
-            && (self.faults.are_active || !self.decisions.have_ended(self.world.now()))
+            && (self.faults.are_active || !self.decisions.is_exhausted(self.world.now()))
     }
 
     /// Returns whether recorded faults are still pending. This happens at the end of the safety
@@ -185,7 +185,7 @@ impl Run {
             // The recorded trim kept the records that applications had not read. They may have read
             // fewer in this replay.
             if let Action::Trim(part, Number::Literal(to)) = &mut action {
-                *to = done_with(self.view(), part, Offset(*to)).0;
+                *to = deletable_offset(self.view(), part, Offset(*to)).0;
             }
             self.perform(&action);
         }

@@ -18,7 +18,7 @@ const OFFSET: Duration = Duration::from_nanos(7);
 pub(super) struct Aimed {
     aim: Aim,
     /// When its timer fires next. Earlier settings of the timer are ignored.
-    alarm: Option<Instant>,
+    wakes_at: Option<Instant>,
 }
 
 impl Run {
@@ -28,7 +28,7 @@ impl Run {
             return self.faults.begin(&mut self.world);
         }
         let aim = Aim::new(&self.scenario, self.world.seed());
-        self.aimed = Some(Box::new(Aimed { aim, alarm: None }));
+        self.aimed = Some(Box::new(Aimed { aim, wakes_at: None }));
         self.watch.risks = Some(RiskMonitor::new(self.view()));
         for source in 0..self.faults.sources.len() {
             let pause = self.faults.sources[source].pause();
@@ -66,7 +66,7 @@ impl Run {
 
     pub(super) fn wake_aim(&mut self) {
         let now = self.world.now();
-        if self.aimed.as_mut().and_then(|it| it.alarm.take_if(|at| *at <= now)).is_none() {
+        if self.aimed.as_mut().and_then(|it| it.wakes_at.take_if(|at| *at <= now)).is_none() {
             return;
         }
         self.refresh_metadata();
@@ -74,7 +74,7 @@ impl Run {
             if !self.has_served_all_faults() {
                 let view = self.metadata.view(&self.scenario, &self.world, &self.watch);
                 let task = self.faults.begin_aimed(&fault, view);
-                self.carry_out(task, &[]);
+                self.run_task(task, &[]);
             }
         }
     }
@@ -101,9 +101,9 @@ impl Run {
         }
         let next = aimed.aim.deadline().filter(|at| *at < Instant::FAR);
         if let Some(at) = next.map(|at| at.max(now) + OFFSET)
-            && aimed.alarm.is_none_or(|alarm| at < alarm)
+            && aimed.wakes_at.is_none_or(|wakes_at| at < wakes_at)
         {
-            aimed.alarm = Some(at);
+            aimed.wakes_at = Some(at);
             self.aim_timer().set(&mut self.world, at);
         }
         self.aimed = Some(aimed);

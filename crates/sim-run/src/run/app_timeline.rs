@@ -163,7 +163,7 @@ impl AppTimeline {
                 self.leads(world, process, *partition);
             }
             if let Event::Application(note) = event {
-                self.noted(world, process, note);
+                self.on_event(world, process, note);
             } else if let Event::OffsetCommitted(note) = event {
                 self.committed(world, process, note);
             } else if let Event::Transaction(note) = event {
@@ -208,11 +208,11 @@ impl AppTimeline {
         self.push(world, process, &offset_committed(note), Kind::Commit { past });
     }
 
-    fn noted(&mut self, world: &World<Process>, process: ProcessId, note: &ApplicationNote) {
+    fn on_event(&mut self, world: &World<Process>, process: ProcessId, note: &ApplicationNote) {
         let named =
             |id: &Arc<str>| Kind::Record { input: Work::Request(Arc::clone(id)), keys: Vec::new() };
         let (text, kind) = match note {
-            ApplicationNote::Worked(note) => (worked(note), entry_kind(note)),
+            ApplicationNote::Worked(note) => (describe_work(note), entry_kind(note)),
             ApplicationNote::Unsent(note) => {
                 let text =
                     format!("{} {} {}", world.name(process), note.to, failure(&note.outcome));
@@ -262,7 +262,7 @@ impl AppTimeline {
         if is_stuck {
             // Show the record that blocks progress, and the records after it.
             shown.extend(newest(&named, RECORDS / 4));
-            shown.extend(self.beyond(&finding.subject, RECORDS - shown.len()));
+            shown.extend(self.later_records(&finding.subject, RECORDS - shown.len()));
         } else {
             shown.extend(newest(&named, RECORDS / 2));
             shown.extend(newest(&others, RECORDS - shown.len()));
@@ -296,7 +296,7 @@ impl AppTimeline {
     /// Returns the lines about the subject's records, and the lines about other records with the
     /// same keys.
     fn records(&self, subject: &Subject, key: Option<&Bytes>) -> (Vec<&Entry>, Vec<&Entry>) {
-        let mut sought: BTreeSet<&Bytes> = key.into_iter().collect();
+        let mut needles: BTreeSet<&Bytes> = key.into_iter().collect();
         let (mut named, mut others) = (Vec::new(), Vec::new());
         let mut passed = BTreeSet::new();
         for line in &self.entries {
@@ -304,7 +304,7 @@ impl AppTimeline {
                 Kind::Record { input, keys } => {
                     let is_named = input.is_in(subject);
                     let has_key = |key: &&Bytes| key.len() > 1 && subject.has_key(key);
-                    sought.extend(keys.iter().filter(|key| is_named || has_key(key)));
+                    needles.extend(keys.iter().filter(|key| is_named || has_key(key)));
                     if is_named {
                         named.push(line);
                     } else {
@@ -325,13 +325,13 @@ impl AppTimeline {
                 | Kind::Error { .. } => {}
             }
         }
-        let concerns = |keys: &[Bytes]| keys.iter().any(|key| sought.contains(key));
+        let concerns = |keys: &[Bytes]| keys.iter().any(|key| needles.contains(key));
         others.retain(|(_, keys)| concerns(keys));
         (named, others.into_iter().map(|(line, _)| line).collect())
     }
 
     /// Returns the latest line about each record after the subject's offset, nearest first.
-    fn beyond(&self, subject: &Subject, max: usize) -> Vec<&Entry> {
+    fn later_records(&self, subject: &Subject, max: usize) -> Vec<&Entry> {
         let mut last: BTreeMap<Offset, &Entry> = BTreeMap::new();
         for line in &self.entries {
             if let Kind::Record { input: Work::Record(partition, offset), .. } = &line.kind
@@ -364,9 +364,10 @@ impl AppTimeline {
     /// Returns lines of one kind: the last few before a range of events, those within it, and then
     /// those after it.
     fn around(&self, first: u64, last: u64, max: usize, is: impl Fn(&Kind) -> bool) -> Vec<&Entry> {
-        const LED: usize = 3;
+        const LEADER_LINES: usize = 3;
         let lines: Vec<&Entry> = self.entries.iter().filter(|line| is(&line.kind)).collect();
-        let from = lines.partition_point(|line| line.line.at.event < first).saturating_sub(LED);
+        let from =
+            lines.partition_point(|line| line.line.at.event < first).saturating_sub(LEADER_LINES);
         let to = lines.partition_point(|line| line.line.at.event <= last);
         let between = newest(&lines[from..to], max);
         let after = lines[to..].iter().take(max - between.len());
@@ -381,14 +382,14 @@ fn newest<'l, 's>(lines: &'s [&'l Entry], max: usize) -> &'s [&'l Entry] {
 
 /// Returns the bytes as quoted text, shortened if they are long.
 fn quote(bytes: &Bytes) -> String {
-    const LONGEST: usize = 60;
+    const MAX_LENGTH: usize = 60;
     let text = format!("{bytes:?}");
     let text = text.strip_prefix('b').unwrap_or(&text);
-    if text.len() <= LONGEST {
+    if text.len() <= MAX_LENGTH {
         return text.to_owned();
     }
     // `Bytes` prints only ASCII, so the cut is never inside a character.
-    format!("{}..\" ({} bytes)", &text[..LONGEST], bytes.len())
+    format!("{}..\" ({} bytes)", &text[..MAX_LENGTH], bytes.len())
 }
 
 fn text_of(bytes: Option<&Bytes>) -> String {
@@ -397,7 +398,7 @@ fn text_of(bytes: Option<&Bytes>) -> String {
     bytes.map_or("none".into(), text)
 }
 
-fn worked(note: &WorkedNote) -> String {
+fn describe_work(note: &WorkedNote) -> String {
     let WorkedNote { topic, partition, offset, key, attempt, emitted, again_after, .. } = note;
     let mut text =
         format!("processes {topic}-{partition} offset {offset} ({})", text_of(key.as_ref()));

@@ -30,7 +30,7 @@ impl Decisions {
 
     /// Returns whether `now` is strictly after the last recorded decision. At the time of that
     /// decision, the timer that made it still fires.
-    pub(super) fn have_ended(&self, now: Instant) -> bool {
+    pub(super) fn is_exhausted(&self, now: Instant) -> bool {
         let last = self.replay.as_ref().and_then(|recording| recording.decisions.last());
         last.is_none_or(|(at, _)| *at < now)
     }

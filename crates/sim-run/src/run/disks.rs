@@ -11,14 +11,14 @@ use super::{Watch, processes};
 /// The default disk settings, and how often each disk has been formatted.
 #[derive(Clone, Debug)]
 pub struct Disks {
-    usual: DiskFaults,
+    baseline: DiskFaults,
     formatted: Vec<u64>,
 }
 
 impl Disks {
     #[must_use]
-    pub fn new(usual: DiskFaults, cluster: &Cluster) -> Self {
-        Disks { usual, formatted: vec![0; cluster.everybody().count()] }
+    pub fn new(baseline: DiskFaults, cluster: &Cluster) -> Self {
+        Disks { baseline, formatted: vec![0; cluster.everybody().count()] }
     }
 
     pub fn act(
@@ -39,7 +39,7 @@ impl Disks {
             }
             DiskAct::Slow(time) => {
                 let (flush, save, load) = (*time, *time, *time);
-                world.set_disk(process, DiskFaults { flush, save, load, ..self.usual.clone() });
+                world.set_disk(process, DiskFaults { flush, save, load, ..self.baseline.clone() });
             }
             DiskAct::Rot(part) => {
                 if let Some(log) = log_with_records(process, part.as_ref(), world) {
@@ -71,7 +71,7 @@ impl Disks {
         }
         world.fill_disk(process, false);
         world.stall_disk(process, false);
-        world.set_disk(process, self.usual.clone());
+        world.set_disk(process, self.baseline.clone());
     }
 
     /// Replaces a disk with an empty one. It gets a new directory ID, so the quorum treats the

@@ -97,10 +97,11 @@ impl Evaluator<'_> {
                 };
                 Some(self.view.cluster.all(Role::Broker).filter(is_in_rack).collect())
             }
-            ProcessSet::Except(group, but) => {
-                let but: Option<Vec<ProcessId>> = but.iter().map(|node| self.node(node)).collect();
-                let (mut all, but) = (self.group(group)?, but?);
-                all.retain(|process| !but.contains(process));
+            ProcessSet::Except(group, excluded) => {
+                let excluded: Option<Vec<ProcessId>> =
+                    excluded.iter().map(|node| self.node(node)).collect();
+                let (mut all, excluded) = (self.group(group)?, excluded?);
+                all.retain(|process| !excluded.contains(process));
                 Some(all)
             }
         }

@@ -12,7 +12,7 @@ pub type End = (ProcessId, ConnId, CorrelationId);
 
 /// The rows at which a request and its response were sent and received.
 #[derive(Clone, Debug)]
-struct Flight {
+struct Exchange {
     api: &'static str,
     sent: usize,
     received: Option<usize>,
@@ -23,7 +23,7 @@ struct Flight {
 /// All messages of a run.
 #[derive(Clone, Debug, Default)]
 pub struct Flights {
-    all: Vec<Flight>,
+    all: Vec<Exchange>,
     /// Requests by memory address, which is the same at both ends. The `Weak` prevents reuse of the
     /// address.
     requests: BTreeMap<usize, (Weak<Request>, usize)>,
@@ -38,7 +38,7 @@ fn address(request: &Arc<Request>) -> usize {
 impl Flights {
     pub fn sent(&mut self, row: usize, end: End, request: &Arc<Request>) {
         let api = request.api().name();
-        let flight = Flight { api, sent: row, received: None, responded: None, returned: None };
+        let flight = Exchange { api, sent: row, received: None, responded: None, returned: None };
         self.senders.insert(end, self.all.len());
         self.requests.insert(address(request), (Arc::downgrade(request), self.all.len()));
         self.all.push(flight);

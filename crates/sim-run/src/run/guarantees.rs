@@ -84,8 +84,8 @@ fn check_settings(scenario: &Scenario, cluster: &Cluster) -> CheckSettings {
     let in_order = scenario.defects.has(Defect::ReorderInflight);
     let voters = cluster.all(Role::Controller).filter_map(|process| cluster.node(process));
     let pipelines = scenario.apps.iter().flat_map(|app| {
-        let promised = app.kind.pipelines(app).into_iter();
-        promised.map(|pipeline| achievable(pipeline, &scenario.producer, &app.producer))
+        let declared = app.kind.pipelines(app).into_iter();
+        declared.map(|pipeline| achievable(pipeline, &scenario.producer, &app.producer))
     });
     let pipelines = pipelines.chain(readers(scenario));
     CheckSettings {

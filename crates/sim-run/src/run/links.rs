@@ -12,26 +12,26 @@ type Link = (ProcessId, ProcessId);
 /// The default link settings, and the links that have extra latency.
 #[derive(Clone, Debug)]
 pub struct LinkFaults {
-    usual: NetworkFaults,
+    baseline: NetworkFaults,
     lagging: Vec<Link>,
 }
 
 impl LinkFaults {
     #[must_use]
-    pub fn new(usual: NetworkFaults) -> Self {
-        LinkFaults { usual, lagging: Vec::new() }
+    pub fn new(baseline: NetworkFaults) -> Self {
+        LinkFaults { baseline, lagging: Vec::new() }
     }
 
     /// Sets the faults of all links that have no settings of their own.
-    pub fn set_usual(&mut self, usual: NetworkFaults, world: &mut World<Process>) {
-        world.set_network(usual.clone());
-        self.usual = usual;
+    pub fn set_baseline(&mut self, baseline: NetworkFaults, world: &mut World<Process>) {
+        world.set_network(baseline.clone());
+        self.baseline = baseline;
     }
 
     /// Ends all random network faults. The normal latency remains.
-    pub fn calm(&mut self, world: &mut World<Process>) {
-        let latency = self.usual.latency;
-        self.set_usual(NetworkFaults { latency, ..NetworkFaults::default() }, world);
+    pub fn disable_faults(&mut self, world: &mut World<Process>) {
+        let latency = self.baseline.latency;
+        self.set_baseline(NetworkFaults { latency, ..NetworkFaults::default() }, world);
     }
 
     /// Applies an action to links. Links of permanently failed processes are not healed.
@@ -47,7 +47,7 @@ impl LinkFaults {
                 LinkAct::Cut => world.block(from, to),
                 LinkAct::Clog => world.clog(from, to),
                 LinkAct::Lag(latency) => {
-                    let faults = NetworkFaults { latency: *latency, ..self.usual.clone() };
+                    let faults = NetworkFaults { latency: *latency, ..self.baseline.clone() };
                     world.set_link(from, to, Some(faults));
                     self.lagging.push((from, to));
                 }
@@ -87,11 +87,11 @@ impl LinkFaults {
     /// core) receive its heartbeats, while clients or followers in the core cannot reach it.
     pub fn connect(&mut self, core: &[ProcessId], world: &mut World<Process>, watch: &mut Watch) {
         self.end_lags(world);
-        let everybody: Vec<ProcessId> = watch.cluster.everybody().collect();
+        let processes: Vec<ProcessId> = watch.cluster.everybody().collect();
         let (unavailable, connected): (Vec<ProcessId>, Vec<ProcessId>) =
-            everybody.iter().copied().partition(|one| is_cut_off(*one, core, world));
+            processes.iter().copied().partition(|one| is_cut_off(*one, core, world));
         watch.cut_off(&connected, false, world);
-        for (one, other) in between(&everybody, &everybody, false) {
+        for (one, other) in between(&processes, &processes, false) {
             world.unclog(one, other);
             if unavailable.contains(&one) || unavailable.contains(&other) {
                 world.block(one, other);

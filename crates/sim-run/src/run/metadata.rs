@@ -113,7 +113,7 @@ impl Metadata {
             replicas.sort_unstable();
             replicas
         };
-        for (id, old, new) in side_by_side(&self.counted, image) {
+        for (id, old, new) in paired_partitions(&self.counted, image) {
             if old.replicas == new.replicas && old.is_reassigning() == new.is_reassigning() {
                 continue;
             }
@@ -151,7 +151,7 @@ impl Metadata {
 }
 
 /// Returns the old and new state of each partition that is in both images.
-fn side_by_side<'a>(
+fn paired_partitions<'a>(
     old: &'a Image,
     new: &'a Image,
 ) -> impl Iterator<Item = (PartitionId, &'a PartitionImage, &'a PartitionImage)> {

@@ -257,14 +257,14 @@ impl Run {
     #[must_use]
     pub fn spared(mut self, spare: SuppressedFaults) -> Run {
         self.action_filter.spare = spare;
-        self.spare_messages();
+        self.suppress_message_faults();
         self
     }
 
     /// Disables message faults if all remaining faults are suppressed.
-    fn spare_messages(&mut self) {
+    fn suppress_message_faults(&mut self) {
         if self.action_filter.spare == SuppressedFaults::Rest {
-            self.links.calm(&mut self.world);
+            self.links.disable_faults(&mut self.world);
         }
     }
 
@@ -377,15 +377,15 @@ impl Run {
             Stepped::Control(timer) => self.timer(Timer::decode(timer)),
             Stepped::Idle => self.give_up("the event queue is empty".into()),
         }
-        self.react();
+        self.update_workload();
         if self.watch.coordinators.has_news() || !self.watch.cues.is_empty() {
-            self.cue_faults();
+            self.trigger_faults();
         }
         if self.watch.risks.as_ref().is_some_and(RiskMonitor::has_news) {
             self.observe_risks();
         }
         if self.watch.apps.astray.is_some() {
-            self.judge_undeliverable();
+            self.check_output_topics();
         }
         self.shutdowns.go_on(&mut self.world, &mut self.watch);
         if self.script.is_running() {
@@ -398,12 +398,12 @@ impl Run {
 
     /// Notifies the faults that wait for a trigger of the state changes in the last step.
     #[cold]
-    fn cue_faults(&mut self) {
+    fn trigger_faults(&mut self) {
         for transition in self.watch.coordinators.take_transitions(&self.metadata.image) {
             self.faults.transition(transition, &mut self.world);
         }
-        while let Some((cue, process)) = self.watch.cues.pop() {
-            self.faults.cue(cue, process, &mut self.world);
+        while let Some((trigger, process)) = self.watch.cues.pop() {
+            self.faults.cue(trigger, process, &mut self.world);
         }
     }
 
@@ -411,7 +411,7 @@ impl Run {
     fn follow_script(&mut self) {
         self.refresh_metadata();
         self.advance_script();
-        self.react();
+        self.update_workload();
         if !self.script.is_running() {
             let now = self.world.now();
             Timer::Tick.set(&mut self.world, now);
@@ -443,7 +443,7 @@ impl Run {
 
     /// Notifies the workload of the process changes and call results of the last step.
     #[inline]
-    fn react(&mut self) {
+    fn update_workload(&mut self) {
         while !self.watch.changes.is_empty() || !self.watch.returned.is_empty() {
             self.notify_workload();
         }

@@ -25,7 +25,7 @@ pub struct RunView<'a> {
 }
 
 /// This many acknowledged sends to a partition count as progress, regardless of their offsets.
-const ENOUGH: i64 = 10;
+const MIN_ACKED: i64 = 10;
 
 impl RunView<'_> {
     fn is_gone(&self, process: ProcessId) -> bool {
@@ -72,7 +72,7 @@ impl RunView<'_> {
         let is_stuck = |topic: usize, partition: usize| {
             // A log that has lost all its data restarts at a low offset.
             let acks = responses[topic][partition] - probes.responses[topic][partition];
-            after[topic][partition] <= probes.before[topic][partition] && acks < ENOUGH
+            after[topic][partition] <= probes.before[topic][partition] && acks < MIN_ACKED
         };
         let topics = scenario.topics.iter().enumerate();
         let topics = topics.filter(|(_, topic)| written.contains(&topic.name));

@@ -159,8 +159,8 @@ impl Run {
         }
         let network = draw_network(&self.scenario, &mut self.world);
         let duplicates = network.duplicate.numerator > 0;
-        self.links.set_usual(network, &mut self.world);
-        self.spare_messages();
+        self.links.set_baseline(network, &mut self.world);
+        self.suppress_message_faults();
         if duplicates
             && self.scenario.producer.max_in_flight > 1
             && let Some(checkers) = &mut self.watch.checkers
@@ -217,7 +217,7 @@ impl Run {
     pub(super) fn heal_core(&mut self) {
         let order = draw_order(&mut self.world, &self.cluster);
         self.faults.core = self.survivors().choose_core(order);
-        self.links.calm(&mut self.world);
+        self.links.disable_faults(&mut self.world);
         self.held.release_all(&mut self.world);
         self.links.connect(&self.faults.core, &mut self.world, &mut self.watch);
         for process in self.cluster.servers() {
@@ -241,13 +241,13 @@ impl Run {
             return self.begin_stabilization();
         };
         if now >= until {
-            return self.stuck(missing);
+            return self.report_stall(missing);
         }
         self.widen_core(until);
         if now >= probes.next {
             // Producers may be blocked on a leaderless partition, so elect a leader even if no
             // producer is free.
-            let (has_probed, has_elected) = (self.send_probes(), self.lead_abandoned(until));
+            let (has_probed, has_elected) = (self.send_probes(), self.elect_unclean(until));
             if has_probed || has_elected {
                 probes.next = now + PROBE;
             }
@@ -288,17 +288,17 @@ impl Run {
         let last =
             self.watch.conformance.as_ref().and_then(|conformance| conformance.unrest.clone());
         let last = last.filter(|(at, _)| now.since(*at) < phases.calm).map(|(_, text)| text);
-        let unrest = last.or_else(|| unsettled(self.view()));
-        if unrest.is_some() && now < until {
+        let instability = last.or_else(|| unsettled(self.view()));
+        if instability.is_some() && now < until {
             return;
         }
         if let Some(checkers) = &mut self.watch.checkers {
             let (calm, within) = (print_duration(phases.calm), print_duration(phases.liveness));
-            checkers.expect(Check::Calm, unrest.is_none(), || {
+            checkers.expect(Check::Calm, instability.is_none(), || {
                 format!(
                     "the cluster was not stable for {calm} at any time within {within}; last \
                      problem: {}",
-                    unrest.unwrap_or_default()
+                    instability.unwrap_or_default()
                 )
             });
         }
@@ -334,7 +334,7 @@ impl Run {
     /// Triggers an unclean election, as an operator would, for each partition without a leader, ISR
     /// or ELR. A change of `min.insync.replicas` clears the ELR (KIP-966). Returns false if there
     /// is no such partition.
-    fn lead_abandoned(&mut self, until: Instant) -> bool {
+    fn elect_unclean(&mut self, until: Instant) -> bool {
         // After a log was damaged, the controller gets half of the phase to elect the longest log.
         let faults = self.world.delivered_faults();
         let is_damaged = faults.get(Fault::CutLog) + faults.get(Fault::LostLog) > 0;
@@ -361,14 +361,14 @@ impl Run {
 
     /// Reports a lack of progress. If a transaction is hanging, reports that instead, because it is
     /// the cause. A backlog behind a quota violates nothing, and ends the run.
-    fn stuck(&mut self, mut missing: String) {
+    fn report_stall(&mut self, mut missing: String) {
         if self
             .watch
             .account
             .as_ref()
             .is_some_and(|it| it.is_throttling(&self.scenario, self.world.now()))
         {
-            return self.check_the_end(false);
+            return self.final_checks(false);
         }
         let (lasts, needed) = (self.scenario.phases.liveness, self.scenario.recovery_time());
         if lasts < needed {
@@ -393,7 +393,7 @@ impl Run {
     /// Reports an application that emits to a topic that does not exist, because it would wait
     /// forever.
     #[cold]
-    pub(super) fn judge_undeliverable(&mut self) {
+    pub(super) fn check_output_topics(&mut self) {
         let Some(note) = self.watch.apps.astray.take() else { return };
         self.refresh_metadata();
         if self.metadata.image.names.contains_key(&note.to) {
@@ -417,25 +417,25 @@ impl Run {
         let missing = missing.or_else(|| judge.poisoned()).or_else(|| judge.unfinished());
         let is_over = self.world.now() >= until;
         if is_over && pending == 0 && judge.unfinished().is_none() && judge.is_only_lagging() {
-            return self.check_the_end(false);
+            return self.final_checks(false);
         }
         // Sends with acks=0 are complete even if the broker has not read them yet.
         let delivery = self.watch.account.as_ref();
         if delivery.is_some_and(|it| it.has_muted_sends(self.world.now())) {
             if is_over {
-                self.check_the_end(false);
+                self.final_checks(false);
             }
             return;
         }
         if pending == 0 && missing.is_none() {
             if is_over || !judge.is_any_member_behind() {
-                self.check_the_end(true);
+                self.final_checks(true);
             }
             return;
         }
         if is_over {
             let pending = || format!("{pending} sends are still pending");
-            return self.stuck(missing.unwrap_or_else(pending));
+            return self.report_stall(missing.unwrap_or_else(pending));
         }
         // Probes need no group coordinator, so a missing coordinator shows only in this phase.
         self.widen_core(until);
@@ -443,7 +443,7 @@ impl Run {
 
     /// Ends the run with the checks that hold only at the end. `is_drained` is whether readers had
     /// the time to get all records.
-    fn check_the_end(&mut self, is_drained: bool) {
+    fn final_checks(&mut self, is_drained: bool) {
         self.phase = Phase::Over;
         let can_do_everything = is_drained && self.survivors().can_do_everything();
         let gone = self.cluster.all(Role::Consumer).filter(|one| self.faults.is_gone(*one));

@@ -76,7 +76,7 @@ impl Recording {
             format!("{:>4}.{:03} s  {act}", ms / 1_000, ms % 1_000)
         });
         let mut chances = (*self.chances).clone();
-        chances.retain(|occasion, _| occasion.subject.is_of_messages());
+        chances.retain(|key, _| key.subject.is_of_messages());
         decisions.chain(chance::lines(&chances, &self.cluster())).collect()
     }
 

@@ -228,7 +228,7 @@ impl RunView<'_> {
         }
         self.judge(ending, &summary, &mut report);
         if report.verdict != Verdict::Held || self.watch.is_served() {
-            report.notes.retain(|note| !Note::OF_A_PASS.contains(&note.kind));
+            report.notes.retain(|note| !Note::CAVEATS.contains(&note.kind));
         }
         report.diagnosis = self.diagnose(&summary, &report);
         let named = |text| self.watch.names.apply(self.view.name_topics(text));
@@ -266,7 +266,7 @@ impl RunView<'_> {
     }
 
     /// Returns the violated claims and limits of the scenario.
-    fn broken_claims(&self, report: &Report) -> Vec<Finding> {
+    fn violated_claims(&self, report: &Report) -> Vec<Finding> {
         let Scenario { claims, limits, .. } = self.view.scenario;
         let finding = |claim: String, detail: String, at: Option<Instant>| Finding {
             code: RUN_INVARIANTS[2].into(),
@@ -315,7 +315,7 @@ impl RunView<'_> {
         // group that blocks itself better than the lack of progress does.
         let is_stall = |it| summary.group_stall.is_some() && cause::is_liveness(it);
         if report.findings.iter().all(is_stall) {
-            let broken = self.broken_claims(report);
+            let broken = self.violated_claims(report);
             if !broken.is_empty() {
                 report.findings = broken;
             }

@@ -77,7 +77,7 @@ impl Run {
     /// Completes a step or an action of the driver. Afterward the run can be inspected without
     /// changing it, so inspections need not be recorded.
     pub fn settle(&mut self) {
-        self.react();
+        self.update_workload();
         self.refresh_metadata();
         if self.ending.stop.is_some() && self.script.is_running() {
             self.script.end();

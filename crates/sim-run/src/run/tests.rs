@@ -180,14 +180,14 @@ fn a_process_cut_off_from_the_core_is_fully_isolated() {
         assert!(run.step(), "the cluster boots");
     }
     run.heal_core();
-    let everybody: Vec<ProcessId> = run.cluster.everybody().collect();
+    let processes: Vec<ProcessId> = run.cluster.everybody().collect();
     let outside: Vec<ProcessId> =
-        everybody.iter().copied().filter(|process| !run.faults.core.contains(process)).collect();
+        processes.iter().copied().filter(|process| !run.faults.core.contains(process)).collect();
     let [down, healthy, ..] = *outside else { panic!("a broker and a controller are left out") };
     run.world.block(run.faults.core[0], down);
     run.heal_core();
-    for one in everybody.iter().copied() {
-        for other in everybody.iter().copied().filter(|other| *other != one) {
+    for one in processes.iter().copied() {
+        for other in processes.iter().copied().filter(|other| *other != one) {
             assert_eq!(run.world.is_blocked(one, other), one == down || other == down);
         }
     }

@@ -182,8 +182,8 @@ impl Observer<Process> for Watch {
         }
         for effect in effects {
             self.names.learn(world.name(process), effect);
-            if let Some(cue) = Trigger::of(effect) {
-                self.cues.push((cue, process));
+            if let Some(trigger) = Trigger::of(effect) {
+                self.cues.push((trigger, process));
             }
             if let Effect::Note(event) = effect {
                 self.marks.count(event);

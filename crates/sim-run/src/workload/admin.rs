@@ -113,8 +113,9 @@ pub fn created(outcome: &Outcome) -> Result<(), String> {
             let Response::CreateTopics(response) = &**response else {
                 return Err(format!("expected a CreateTopics response, got {:?}", response.api()));
             };
-            let made = |error| matches!(error, ErrorCode::None | ErrorCode::TopicAlreadyExists);
-            match response.topics.iter().find(|topic| !made(topic.error)) {
+            let is_created =
+                |error| matches!(error, ErrorCode::None | ErrorCode::TopicAlreadyExists);
+            match response.topics.iter().find(|topic| !is_created(topic.error)) {
                 Some(topic) => Err(format!("{}: {:?}", topic.name, topic.error)),
                 None => Ok(()),
             }

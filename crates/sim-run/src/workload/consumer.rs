@@ -99,7 +99,7 @@ impl ConsumerClient {
         if self.polling != Some(call) {
             return None;
         }
-        if let Some(seek) = super::read_again(world, self.process) {
+        if let Some(seek) = super::retry_seek(world, self.process) {
             self.call(world, seek);
         }
         self.poll(world);

@@ -26,7 +26,7 @@ pub struct Feeder {
     /// The pending sends and their start times.
     pending: BTreeMap<CallId, (Outgoing, Instant)>,
     /// The records to resend before any new record.
-    again: VecDeque<Outgoing>,
+    resends: VecDeque<Outgoing>,
     /// Draws the records.
     rng: Rng,
     /// Draws the send times.
@@ -66,7 +66,7 @@ impl Feeder {
             incarnation: 0,
             calls: 0,
             pending: BTreeMap::new(),
-            again: VecDeque::new(),
+            resends: VecDeque::new(),
             rng: seed.stream("feed", u64::from(number), 0),
             pace: seed.stream("feed pace", u64::from(number), 0),
             repeats: seed.stream("feed repeats", u64::from(number), 0),
@@ -90,7 +90,7 @@ impl Feeder {
     /// Returns the number of sends that are pending or waiting to be resent.
     #[must_use]
     pub fn pending(&self) -> u64 {
-        u64::try_from(self.pending.len() + self.again.len()).expect("a length fits u64")
+        u64::try_from(self.pending.len() + self.resends.len()).expect("a length fits u64")
     }
 
     /// Returns whether there is a record to send now. New records count only if `wants_new` is set.
@@ -98,12 +98,12 @@ impl Feeder {
     pub fn wants(&self, wants_new: bool) -> bool {
         let open = u64::try_from(self.pending.len()).expect("a length fits u64");
         let has_more = self.table.records == 0 || self.made < self.table.records;
-        open < self.table.pending && (!self.again.is_empty() || (wants_new && has_more))
+        open < self.table.pending && (!self.resends.is_empty() || (wants_new && has_more))
     }
 
     /// Resends the oldest waiting record, or sends a new one.
     pub fn send(&mut self, world: &mut World<Process>) {
-        if let Some(record) = self.again.pop_front() {
+        if let Some(record) = self.resends.pop_front() {
             self.repeated += 1;
             return self.call(world, record);
         }
@@ -123,7 +123,7 @@ impl Feeder {
     fn call(&mut self, world: &mut World<Process>, record: Outgoing) {
         // A call to a process that is down never returns.
         if !world.is_up(self.process) {
-            return self.again.push_back(record);
+            return self.resends.push_back(record);
         }
         self.calls += 1;
         let call = CallId(self.incarnation * CALLS_PER_INCARNATION + self.calls);
@@ -138,7 +138,7 @@ impl Feeder {
         self.incarnation += 1;
         self.calls = 0;
         let count = u64::try_from(lost.len()).expect("a length fits u64");
-        self.again.extend(lost.into_values().map(|(record, _)| record));
+        self.resends.extend(lost.into_values().map(|(record, _)| record));
         count
     }
 
@@ -151,10 +151,10 @@ impl Feeder {
         if let Outcome::Sent { .. } = outcome {
             self.acked += 1;
             if self.table.repeat.draw(&mut self.repeats) {
-                self.again.push_back((record, true));
+                self.resends.push_back((record, true));
             }
         } else {
-            self.again.push_back((record, is_repeat));
+            self.resends.push_back((record, is_repeat));
         }
         Some(FeedSend { by, topic, tag, outcome: outcome.clone(), since, is_repeat })
     }

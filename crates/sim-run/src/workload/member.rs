@@ -122,7 +122,7 @@ impl MemberClient {
             next_commit: Instant::ZERO,
             commits_before_rejoin: scenario.consumer.commit_before_rejoin,
             owned: Vec::new(),
-            metadata: outside(&work.id),
+            metadata: unjoined_metadata(&work.id),
             leaves_at: None,
             closing: false,
             has_failed: false,
@@ -198,7 +198,7 @@ impl MemberClient {
         if let Some(pool) = &mut self.pool {
             pool.leave();
         }
-        self.metadata = outside(&self.work.id);
+        self.metadata = unjoined_metadata(&self.work.id);
         call
     }
 
@@ -254,7 +254,7 @@ impl MemberClient {
         self.events.push(ClientEvent::Left { consumer: self.number });
         self.stage = MemberStage::Close(self.call(world, Op::Close));
         self.owned.clear();
-        self.metadata = outside(&self.work.id);
+        self.metadata = unjoined_metadata(&self.work.id);
     }
 
     /// Handles the death of the process.
@@ -269,7 +269,7 @@ impl MemberClient {
         self.done.clear();
         self.pool = self.work.workers.map(Pool::new);
         self.owned.clear();
-        self.metadata = outside(&self.work.id);
+        self.metadata = unjoined_metadata(&self.work.id);
     }
 
     /// Handles the member's timer, which may end a backoff or processing. Returns when to call this
@@ -303,10 +303,10 @@ impl MemberClient {
     fn run_pool(&mut self, world: &mut World<Process>) -> Option<Instant> {
         let (now, by_client) = (world.now(), self.work.is_client_to_commit());
         let pool = self.pool.as_mut()?;
-        let finished = pool.turn(now, self.work.work, &mut self.rng);
+        let finished = pool.advance(now, self.work.work, &mut self.rng);
         let wake = pool.wake(now);
         if !by_client {
-            self.done.extend(pool.news());
+            self.done.extend(pool.new_positions());
         }
         if !finished.is_empty() && !self.process_records(world.seed(), &finished.into()) {
             return None;
@@ -436,7 +436,7 @@ impl MemberClient {
             }
             Outcome::Failed(_) | Outcome::Unknown(_) => {
                 self.note_fencing(outcome);
-                if let Some(seek) = super::read_again(world, self.process) {
+                if let Some(seek) = super::retry_seek(world, self.process) {
                     self.call(world, seek);
                 }
                 // These errors are fatal for Kafka's client, so its application creates a new one.
@@ -495,7 +495,7 @@ impl MemberClient {
                 self.proceed(world)
             }
             Rebalance::Lost(partitions) => {
-                self.give_up(partitions);
+                self.release(partitions);
                 self.proceed(world)
             }
             // The member owns them until its next poll, so it can still commit the processed
@@ -510,21 +510,21 @@ impl MemberClient {
                 self.owned.retain(|owned| !partitions.contains(owned));
                 if commits && self.work.automatic && !self.done.is_empty() {
                     if let Some(pool) = &mut self.pool {
-                        pool.give_up(partitions);
+                        pool.release(partitions);
                     }
                     return self.commit_and_wait(world, After::Poll);
                 }
-                self.give_up(partitions);
+                self.release(partitions);
                 self.proceed(world)
             }
         }
     }
 
-    fn give_up(&mut self, partitions: &[(TopicName, i32)]) {
+    fn release(&mut self, partitions: &[(TopicName, i32)]) {
         self.owned.retain(|owned| !partitions.contains(owned));
         self.done.retain(|partition, _| !partitions.contains(partition));
         if let Some(pool) = &mut self.pool {
-            pool.give_up(partitions);
+            pool.release(partitions);
         }
     }
 
@@ -634,7 +634,7 @@ impl MemberClient {
 }
 
 /// Returns the metadata of a consumer that has not joined its group.
-fn outside(group: &Arc<str>) -> GroupMetadata {
+fn unjoined_metadata(group: &Arc<str>) -> GroupMetadata {
     GroupMetadata { group: Arc::clone(group), member: "".into(), instance: None, generation: -1 }
 }
 

@@ -117,7 +117,7 @@ pub(crate) fn error_of(outcome: &Outcome) -> Option<ErrorCode> {
 }
 
 /// Returns the seek that retries a batch, if a poll failed because the batch was unreadable.
-fn read_again(world: &World<Process>, process: ProcessId) -> Option<Op> {
+fn retry_seek(world: &World<Process>, process: ProcessId) -> Option<Op> {
     let Some(Process::Consumer(consumer)) = world.node(process) else { return None };
     let (topic, partition, offset) = consumer.unreadable()?;
     Some(Op::Seek { topic, partition, to: SeekTo::Offset(offset) })
@@ -235,7 +235,7 @@ impl Workload {
                 let Some(fed) = self.feeders[index].returned(&by, call, outcome) else { return };
                 self.count(outcome);
                 if let Outcome::Sent { partition, offset, .. } = outcome {
-                    self.note_placed(&fed.topic, *partition, offset.0);
+                    self.note_offset(&fed.topic, *partition, offset.0);
                 }
                 self.events.push(ClientEvent::Fed(fed));
             }
@@ -254,7 +254,7 @@ impl Workload {
         if producer.is_closed_by(call) && !self.closing.contains(&process) {
             return self.closing.push(process);
         }
-        let next = match producer.controlled(call, outcome, &mut self.events) {
+        let next = match producer.on_control_result(call, outcome, &mut self.events) {
             Some(next) => {
                 self.note_ended(index);
                 next
@@ -265,7 +265,7 @@ impl Workload {
                 if producer.transactor.is_none()
                     && let Outcome::Sent { partition, offset, .. } = sent.outcome
                 {
-                    self.note_placed(&sent.topic, partition, offset.0);
+                    self.note_offset(&sent.topic, partition, offset.0);
                 }
                 self.events.push(ClientEvent::Sent(sent));
                 next
@@ -291,8 +291,8 @@ impl Workload {
                 if transaction.source == self.producers[index].source()
         );
         if committed && let Some(transactor) = &mut self.producers[index].transactor {
-            for (topic, partition, offset) in transactor.take_placed() {
-                self.note_placed(&topic, partition, offset);
+            for (topic, partition, offset) in transactor.take_offsets() {
+                self.note_offset(&topic, partition, offset);
             }
         }
     }
@@ -365,7 +365,7 @@ impl Workload {
         &self.responses
     }
 
-    fn note_placed(&mut self, topic: &TopicName, partition: i32, offset: i64) {
+    fn note_offset(&mut self, topic: &TopicName, partition: i32, offset: i64) {
         let Ok(partition) = usize::try_from(partition) else { return };
         let Some(topic) = self.topics.iter().position(|name| name == topic) else { return };
         let Some(highest) = self.acked[topic].get_mut(partition) else { return };

@@ -75,7 +75,7 @@ impl Pool {
     }
 
     /// Assigns records to free workers, and returns the records that are finished by `now`.
-    pub fn turn(&mut self, now: Instant, work: Span, rng: &mut Rng) -> Vec<ConsumedRecord> {
+    pub fn advance(&mut self, now: Instant, work: Span, rng: &mut Rng) -> Vec<ConsumedRecord> {
         let mut finished = Vec::new();
         loop {
             let free = self.workers.count - self.working.len();
@@ -101,19 +101,19 @@ impl Pool {
     }
 
     /// Returns the offsets to commit that have advanced since the last call.
-    pub fn news(&mut self) -> Vec<(Partition, Offset)> {
-        let mut news = Vec::new();
+    pub fn new_positions(&mut self) -> Vec<(Partition, Offset)> {
+        let mut changed = Vec::new();
         for (partition, progress) in &mut self.partitions {
             let position = progress.position(self.workers.position);
             if position > progress.reported {
                 progress.reported = position;
-                news.push((partition.clone(), position));
+                changed.push((partition.clone(), position));
             }
         }
-        news
+        changed
     }
 
-    /// Returns when to call [`Pool::turn`] next, or `None` if no new timer is needed.
+    /// Returns when to call [`Pool::advance`] next, or `None` if no new timer is needed.
     pub fn wake(&mut self, now: Instant) -> Option<Instant> {
         let next = self.working.iter().map(|(until, _)| *until).min()?;
         if self.wakes_at.is_some_and(|at| now < at && at <= next) {
@@ -137,7 +137,7 @@ impl Pool {
     }
 
     /// Releases these partitions, and drops their queued records.
-    pub fn give_up(&mut self, partitions: &[Partition]) {
+    pub fn release(&mut self, partitions: &[Partition]) {
         self.partitions.retain(|partition, _| !partitions.contains(partition));
         let Pool { waiting, partitions, .. } = self;
         waiting.retain(|record| partitions.contains_key(&(record.topic.clone(), record.partition)));
@@ -182,16 +182,17 @@ mod tests {
     fn reported(position: CommitPosition) -> Vec<i64> {
         let (mut pool, mut rng) = (Pool::new(Workers { count: 2, position }), Rng::new([1; 32]));
         let mut reported = Vec::new();
-        let mut note = |pool: &mut Pool| reported.extend(pool.news().iter().map(|(_, at)| at.0));
+        let mut note =
+            |pool: &mut Pool| reported.extend(pool.new_positions().iter().map(|(_, at)| at.0));
         pool.take(&records(5..6));
-        assert_eq!(pool.turn(at(0), seconds(60), &mut rng), []);
+        assert_eq!(pool.advance(at(0), seconds(60), &mut rng), []);
         pool.take(&records(6..9));
-        assert_eq!(pool.turn(at(0), seconds(2), &mut rng), []);
+        assert_eq!(pool.advance(at(0), seconds(2), &mut rng), []);
         assert!(pool.is_full(), "there is one queued record per worker");
         note(&mut pool);
         assert_eq!(pool.wake(at(0)), Some(at(2)));
         assert_eq!(pool.wake(at(1)), None, "a timer is already set");
-        assert_eq!(pool.turn(at(2), seconds(2), &mut rng), records(6..7));
+        assert_eq!(pool.advance(at(2), seconds(2), &mut rng), records(6..7));
         note(&mut pool);
         assert!(!pool.is_full() && !pool.is_idle());
         reported
@@ -209,14 +210,14 @@ mod tests {
         let workers = Workers { count: 1, position: CommitPosition::Highest };
         let (mut pool, mut rng) = (Pool::new(workers), Rng::new([1; 32]));
         pool.take(&records(5..8));
-        pool.turn(at(0), seconds(2), &mut rng);
-        pool.give_up(&[("orders".into(), 0)]);
+        pool.advance(at(0), seconds(2), &mut rng);
+        pool.release(&[("orders".into(), 0)]);
         assert_eq!(
-            pool.turn(at(9), seconds(2), &mut rng),
+            pool.advance(at(9), seconds(2), &mut rng),
             records(5..6),
             "6 and 7 belong to another member"
         );
-        assert_eq!(pool.news(), []);
+        assert_eq!(pool.new_positions(), []);
         assert!(pool.is_idle());
     }
 
@@ -225,8 +226,8 @@ mod tests {
         let workers = Workers { count: 2, position: CommitPosition::Done };
         let (mut pool, mut rng) = (Pool::new(workers), Rng::new([1; 32]));
         pool.take(&records(5..12));
-        assert_eq!(pool.turn(at(0), seconds(0), &mut rng), records(5..12));
-        assert_eq!(pool.news(), [(("orders".into(), 0), Offset(12))]);
+        assert_eq!(pool.advance(at(0), seconds(0), &mut rng), records(5..12));
+        assert_eq!(pool.new_positions(), [(("orders".into(), 0), Offset(12))]);
         assert_eq!(pool.wake(at(0)), None);
     }
 }

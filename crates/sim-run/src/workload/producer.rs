@@ -254,7 +254,7 @@ impl ProducerClient {
     /// Handles the death of the process. Returns the number of pending sends, whose results stay
     /// unknown.
     pub fn gone(&mut self, events: &mut Vec<ClientEvent>) -> u64 {
-        self.transactor_gone(events);
+        self.on_transactor_exit(events);
         let lost = self.pending();
         self.totals.unknown += lost;
         for Pending { number, topic, since } in std::mem::take(&mut self.pending) {

@@ -15,7 +15,7 @@ const LARGE: usize = 1_500;
 /// Generates the rare calls of one client.
 #[derive(Clone, Debug)]
 pub struct RareCalls {
-    often: Ratio,
+    ratio: Ratio,
     /// Rare calls stop when the faults stop.
     until: Instant,
     rng: Rng,
@@ -37,7 +37,7 @@ impl RareCalls {
     #[must_use]
     pub fn new(scenario: &Scenario, seed: Seed, process: ProcessId) -> Self {
         RareCalls {
-            often: scenario.workload.whims,
+            ratio: scenario.workload.whims,
             until: Instant::ZERO + scenario.phases.safety,
             rng: seed.stream("whims", u64::from(process.0), 0),
             undo: None,
@@ -45,7 +45,7 @@ impl RareCalls {
     }
 
     fn is_ready(&mut self, now: Instant) -> bool {
-        self.often != Ratio::NEVER && now < self.until && self.often.draw(&mut self.rng)
+        self.ratio != Ratio::NEVER && now < self.until && self.ratio.draw(&mut self.rng)
     }
 
     /// Drops the pending undo call, because the client was reset.

@@ -29,7 +29,7 @@ pub struct Transactor {
     /// The call that the stage waits for.
     awaited: Option<CallId>,
     /// The topic, partition and offset of each acknowledged record in the open transaction.
-    placed: Vec<(TopicName, i32, i64)>,
+    offsets: Vec<(TopicName, i32, i64)>,
     /// Whether this client has received a fencing error.
     fenced: bool,
     pub totals: TransactionTotals,
@@ -59,7 +59,7 @@ enum TransactionStage {
         /// Whether the application will abort it.
         aborts: bool,
         /// Whether a call failed, so that it can only be aborted.
-        doomed: bool,
+        must_abort: bool,
     },
     Ending(Decision),
     /// The client is unusable, and the application must create a new one.
@@ -96,7 +96,7 @@ impl Transactor {
             begun: 0,
             calls: 0,
             awaited: None,
-            placed: Vec::new(),
+            offsets: Vec::new(),
             fenced: false,
             totals: TransactionTotals::default(),
         })
@@ -135,7 +135,7 @@ impl Transactor {
             | TransactionStage::Over => Due::Nothing,
             TransactionStage::Idle if sending => Due::Begin,
             TransactionStage::Idle => Due::Nothing,
-            TransactionStage::Open { doomed: true, .. }
+            TransactionStage::Open { must_abort: true, .. }
             | TransactionStage::Open { left: 0, aborts: true, .. } => Due::End(Decision::Abort),
             TransactionStage::Open { left: 0, .. } => Due::End(Decision::Commit),
             TransactionStage::Open { .. } if !sending => Due::End(Decision::Commit),
@@ -191,10 +191,10 @@ impl ProducerClient {
         let Some(transactor) = &mut self.transactor else { return false };
         let left = transactor.size.draw(&mut transactor.rng);
         let aborts = transactor.aborts.draw(&mut transactor.rng);
-        transactor.stage = TransactionStage::Open { left, aborts, doomed: false };
+        transactor.stage = TransactionStage::Open { left, aborts, must_abort: false };
         transactor.begun += 1;
         transactor.totals.begun += 1;
-        transactor.placed.clear();
+        transactor.offsets.clear();
         true
     }
 
@@ -240,13 +240,13 @@ impl ProducerClient {
     pub(super) fn sent_in_transaction(&mut self, sent: &Sent) -> Next {
         let Some(transactor) = &mut self.transactor else { return Next::Nothing };
         if let Outcome::Sent { partition, offset, .. } = sent.outcome {
-            transactor.placed.push((sent.topic.clone(), partition, offset.0));
+            transactor.offsets.push((sent.topic.clone(), partition, offset.0));
         }
         error_of(&sent.outcome).map_or(Next::Nothing, |error| transactor.failed(error))
     }
 
     /// Handles the result of a transactional call. Returns `None` for any other call.
-    pub(super) fn controlled(
+    pub(super) fn on_control_result(
         &mut self,
         call: CallId,
         outcome: &Outcome,
@@ -284,7 +284,7 @@ impl ProducerClient {
     }
 
     /// Handles the death of the process. The result of its open transaction is unknown.
-    pub(super) fn transactor_gone(&mut self, events: &mut Vec<ClientEvent>) {
+    pub(super) fn on_transactor_exit(&mut self, events: &mut Vec<ClientEvent>) {
         let source = self.source();
         let Some(transactor) = &mut self.transactor else { return };
         let decision = match transactor.stage {
@@ -305,7 +305,7 @@ impl ProducerClient {
         transactor.begun = 0;
         transactor.calls = 0;
         transactor.awaited = None;
-        transactor.placed.clear();
+        transactor.offsets.clear();
         transactor.fenced = false;
     }
 }
@@ -320,8 +320,8 @@ impl Transactor {
     /// Handles a failed call within a transaction.
     fn failed(&mut self, error: ErrorCode) -> Next {
         self.note_fencing(error);
-        if let TransactionStage::Open { doomed, .. } = &mut self.stage {
-            *doomed = true;
+        if let TransactionStage::Open { must_abort, .. } = &mut self.stage {
+            *must_abort = true;
         }
         // If the transaction is ending, the result of that call decides how to continue.
         if is_fatal(error)
@@ -345,7 +345,7 @@ impl Transactor {
         let is_failed_commit =
             decision == Decision::Commit && matches!(outcome, Outcome::Failed(_));
         if is_failed_commit && !is_fatal(error) {
-            self.stage = TransactionStage::Open { left: 0, aborts: true, doomed: true };
+            self.stage = TransactionStage::Open { left: 0, aborts: true, must_abort: true };
             return Next::Nothing;
         }
         self.totals.unknown += u64::from(!is_failed_commit);
@@ -354,8 +354,8 @@ impl Transactor {
     }
 
     /// Removes and returns the positions of the records in the transaction that just committed.
-    pub(super) fn take_placed(&mut self) -> Vec<(TopicName, i32, i64)> {
-        std::mem::take(&mut self.placed)
+    pub(super) fn take_offsets(&mut self) -> Vec<(TopicName, i32, i64)> {
+        std::mem::take(&mut self.offsets)
     }
 }
 
@@ -375,14 +375,14 @@ mod tests {
             begun: 1,
             calls: 0,
             awaited: None,
-            placed: Vec::new(),
+            offsets: Vec::new(),
             fenced: false,
             totals: TransactionTotals::default(),
         }
     }
 
-    fn open(left: u64, aborts: bool, doomed: bool) -> TransactionStage {
-        TransactionStage::Open { left, aborts, doomed }
+    fn open(left: u64, aborts: bool, must_abort: bool) -> TransactionStage {
+        TransactionStage::Open { left, aborts, must_abort }
     }
 
     #[test]
@@ -410,14 +410,14 @@ mod tests {
     #[test]
     fn a_failed_commit_aborts_and_an_unknown_result_replaces_the_client() {
         let (commit, abort) = (Decision::Commit, Decision::Abort);
-        let doomed = open(0, true, true);
+        let must_abort = open(0, true, true);
         let (abortable, fenced) = (ErrorCode::TransactionAbortable, ErrorCode::ProducerFenced);
         let rotated = ErrorCode::InvalidProducerIdMapping;
         let table = [
             // committed, aborted, unknown, fenced
             (commit, Outcome::Done, TransactionStage::Idle, Next::Nothing, [1, 0, 0, 0]),
             (abort, Outcome::Done, TransactionStage::Idle, Next::Nothing, [0, 1, 0, 0]),
-            (commit, FAILS(abortable), doomed, Next::Nothing, [0; 4]),
+            (commit, FAILS(abortable), must_abort, Next::Nothing, [0; 4]),
             (abort, FAILS(abortable), TransactionStage::Over, Next::NewLife, [0, 0, 1, 0]),
             (commit, FAILS(fenced), TransactionStage::Over, Next::NewLife, [0, 0, 0, 1]),
             (commit, FAILS(rotated), TransactionStage::Over, Next::NewLife, [0, 0, 0, 1]),

@@ -11,9 +11,9 @@ use super::Context;
 use super::risk::{DELAY_PREFIX, delay};
 
 /// The longest delay of a recovery: four TCP retransmissions, at 0.2, 0.6, 1.4 and 3 seconds.
-const LONG: Duration = Duration::from_secs(3);
+const MAX_RECOVERY_DELAY: Duration = Duration::from_secs(3);
 /// The longest delay before a fault, and after it: one TCP retransmission.
-const SHORT: Duration = Duration::from_millis(200);
+const MAX_FAULT_DELAY: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct DelayId(u64);
@@ -57,13 +57,17 @@ pub(crate) fn longest_delay(scenario: &Scenario) -> Duration {
     }
     let stalls = scenario.claims.iter().filter(|claim| claim.harm == ClaimKind::Blocked);
     let stalls = stalls.map(|claim| Duration::from_millis(claim.most) / 20);
-    timeouts.into_iter().map(|timeout| timeout / 3).chain(stalls).fold(LONG, Duration::min)
+    timeouts
+        .into_iter()
+        .map(|timeout| timeout / 3)
+        .chain(stalls)
+        .fold(MAX_RECOVERY_DELAY, Duration::min)
 }
 
 impl Delays {
     pub fn new(scenario: &Scenario) -> Self {
         let long = longest_delay(scenario).max(Duration::from_millis(1));
-        Delays { long, short: SHORT.min(long / 5), last_id: 0, active: Vec::new() }
+        Delays { long, short: MAX_FAULT_DELAY.min(long / 5), last_id: 0, active: Vec::new() }
     }
 
     pub fn begin(&mut self, hold: MessageHold, until: Instant, cx: &mut Context<'_>) -> DelayId {

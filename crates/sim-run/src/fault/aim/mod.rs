@@ -32,7 +32,7 @@ pub use self::risk::{DELAY_PREFIX, Risk};
 use super::Survivors;
 
 /// An exposure is rare until it has occurred this often.
-const RARE: u64 = 8;
+const RARE_THRESHOLD: u64 = 8;
 /// How much more often a risk is selected if it threatens a claim of the scenario.
 const CLAIM_WEIGHT: usize = 6;
 
@@ -93,7 +93,7 @@ pub(crate) struct Context<'a> {
 impl Context<'_> {
     /// Returns whether a risk threatens a claim of the scenario.
     fn is_claimed(&self, risk: Risk) -> bool {
-        self.survivors.view.scenario.claims.iter().any(|claim| risk.threatens(claim.harm))
+        self.survivors.view.scenario.claims.iter().any(|claim| risk.can_violate(claim.harm))
     }
 }
 
@@ -142,7 +142,7 @@ impl Aim {
                     State::Awaits(awaited) => awaited == exposure,
                     State::AwaitsRareRisk if fault.earliest <= cx.now => {
                         let count = *count.get_or_insert_with(|| cx.risks.count(exposure));
-                        count < RARE
+                        count < RARE_THRESHOLD
                             && exposure.risk != Risk::Unflushed
                             && self.rng.chance(1, count + 1)
                             && cx.survivors.can_hit(fault.source, exposure)

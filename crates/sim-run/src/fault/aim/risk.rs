@@ -68,7 +68,7 @@ impl Risk {
     }
 
     /// Returns whether a fault at this risk is the usual way to violate a claim.
-    pub(super) fn threatens(self, claim: ClaimKind) -> bool {
+    pub(super) fn can_violate(self, claim: ClaimKind) -> bool {
         use ClaimKind::{Doubled, Failed, Lost, Reordered, Repeated, Skipped, Unflushed};
         matches!(
             (self, claim),

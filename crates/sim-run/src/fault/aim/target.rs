@@ -53,11 +53,11 @@ impl Survivors<'_> {
 
     /// Returns whether a source's target and the fault budget allow a fault at an exposure.
     pub(super) fn can_hit(&self, source: usize, exposure: Exposure) -> bool {
-        self.directed(source, exposure).is_some()
+        self.targeted(source, exposure).is_some()
     }
 
     /// Returns a copy of a source whose next fault hits the exposed process.
-    fn directed(&self, index: usize, Exposure { risk, process }: Exposure) -> Option<Source> {
+    fn targeted(&self, index: usize, Exposure { risk, process }: Exposure) -> Option<Source> {
         /// Some faults draw their processes themselves, and need several attempts.
         const ATTEMPTS: usize = 8;
         let (view, mut source) = (self.view, self.faults.sources[index].clone());
@@ -93,8 +93,8 @@ impl Faults {
     pub(crate) fn begin_aimed(&mut self, fault: &ReadyFault, view: View<'_>) -> Task {
         let (index, survivors) = (fault.source, Survivors { view, faults: self });
         let settings = self.sources[index].settings.clone();
-        if let Some(directed) = fault.exposure.and_then(|it| survivors.directed(index, it)) {
-            self.sources[index] = directed;
+        if let Some(targeted) = fault.exposure.and_then(|it| survivors.targeted(index, it)) {
+            self.sources[index] = targeted;
         }
         let task = self.begin_next(index, view);
         self.sources[index].settings = settings;

@@ -134,7 +134,7 @@ impl Diagram {
             Input::Lost { .. } | Input::LostFile { .. } => {
                 (Kind::Disk, "a write has failed".into())
             }
-            Input::Call { op, .. } => (Kind::Timer, called(op)),
+            Input::Call { op, .. } => (Kind::Timer, describe_call(op)),
         };
         self.row(world, Some(process), kind, &text);
     }
@@ -187,7 +187,7 @@ fn relayed(effect: &Effect) -> String {
 }
 
 /// Describes a call from an application to its client.
-fn called(op: &Op) -> String {
+fn describe_call(op: &Op) -> String {
     let text = format!("{op:?}");
     let word = text.split(|c: char| !c.is_ascii_alphanumeric()).next().unwrap_or_default();
     format!("its application calls {}", word.to_lowercase())

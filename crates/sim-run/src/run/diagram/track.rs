@@ -140,7 +140,7 @@ impl Tracks {
             {
                 self.replica(id, process).cut(at, to.0);
             } else if let Effect::Note(event) = effect {
-                self.noted(at, process, event, cluster);
+                self.on_event(at, process, event, cluster);
                 if is_voter {
                     self.replica(None, process).voted(at, event);
                 }
@@ -148,7 +148,7 @@ impl Tracks {
         }
     }
 
-    fn noted(&mut self, at: usize, process: ProcessId, event: &Event, cluster: &Cluster) {
+    fn on_event(&mut self, at: usize, process: ProcessId, event: &Event, cluster: &Cluster) {
         let name = |node: &NodeId| match cluster.of_node(*node) {
             Some(process) => cluster.who(process).to_string(),
             None => node.to_string(),

@@ -48,8 +48,8 @@ fn the_cluster_survives_a_permanent_broker_failure() {
                 panic!("{kind} {seed}: {:?}", run.faults.gone)
             };
             assert!(is_down(&run, gone), "{kind} {seed}");
-            let there = run.cluster.everybody().filter(|process| *process != gone);
-            assert!(there.into_iter().all(|process| !is_down(&run, process)), "{kind} {seed}");
+            let remaining = run.cluster.everybody().filter(|process| *process != gone);
+            assert!(remaining.into_iter().all(|process| !is_down(&run, process)), "{kind} {seed}");
         }
     }
 }

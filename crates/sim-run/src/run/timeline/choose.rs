@@ -60,7 +60,7 @@ impl<'a> Query<'a> {
 /// The score difference between two adjacent weights.
 const STEP: i64 = 16;
 /// The score of a line that is always shown.
-const ALWAYS: i64 = 100 * STEP;
+const REQUIRED_SCORE: i64 = 100 * STEP;
 
 impl Timeline {
     /// Returns at most `max` lines that led to a finding with this code and free-form message.
@@ -89,7 +89,7 @@ impl Timeline {
         finding: &Finding,
         named: &dyn Fn(String) -> String,
     ) -> BTreeSet<u64> {
-        let entries = self.concerning(&Query::of(Some(finding)), named).into_iter();
+        let entries = self.relevant_entries(&Query::of(Some(finding)), named).into_iter();
         let entries = entries.filter(|(entry, _)| entry.process.is_some());
         entries.map(|(entry, _)| entry.line.at.event).collect()
     }
@@ -100,7 +100,7 @@ impl Timeline {
         max: usize,
         named: &dyn Fn(String) -> String,
     ) -> Vec<Line> {
-        let mut lines = join(scored(self.concerning(query, named), query).into_iter());
+        let mut lines = join(scored(self.relevant_entries(query, named), query).into_iter());
         lines.dedup_by(|next, line| {
             next.is_routine() && next.line().sentence() == line.line().sentence()
         });
@@ -128,7 +128,7 @@ fn scored(entries: Vec<(Entry, Relevance)>, query: &Query<'_>) -> Vec<(Entry, i6
     let actors = entries.iter().filter(|(entry, _)| entry.entity != Entity::Everything);
     let actors = actors.map(|(entry, _)| &entry.line).chain(query.of_apps.iter().map(|it| &it.0));
     let actors: BTreeSet<String> = actors.map(|line| line.who.clone()).collect();
-    let clues = query.subject.map(clues).unwrap_or_default();
+    let search_terms = query.subject.map(search_terms).unwrap_or_default();
     let score = |Entry { line, entity, weight, .. }: &Entry, concern| {
         let sentence = line.sentence();
         let is_of_others =
@@ -142,8 +142,8 @@ fn scored(entries: Vec<(Entry, Relevance)>, query: &Query<'_>) -> Vec<(Entry, i6
             Weight::Anomaly => 3 * STEP,
         };
         let more = [
-            (line.fault.is_some_and(|fault| query.needed.contains(&fault)), ALWAYS),
-            (clues.iter().any(|clue| mentions(&line.what, clue)), 2 * STEP),
+            (line.fault.is_some_and(|fault| query.needed.contains(&fault)), REQUIRED_SCORE),
+            (search_terms.iter().any(|clue| mentions(&line.what, clue)), 2 * STEP),
             (query.concerns(|it| it.has_process(&line.who)), 3 * STEP / 4),
             (is_near_apps, STEP),
             (*entity == Entity::Everything && weight == 2 * STEP, STEP / 2),
@@ -169,7 +169,7 @@ fn scored(entries: Vec<(Entry, Relevance)>, query: &Query<'_>) -> Vec<(Entry, i6
 }
 
 /// Returns the subject's records and offsets as timeline lines spell them: `p1 #3`, `offset 5`.
-fn clues(subject: &Subject) -> Vec<String> {
+fn search_terms(subject: &Subject) -> Vec<String> {
     let offsets = subject.offsets.iter();
     let offsets = offsets.flat_map(|at| [format!("offset {at}"), format!("offsets {at}")]);
     offsets.chain(subject.records.iter().cloned()).collect()
@@ -191,15 +191,15 @@ fn weigh_distance(lines: &mut [Joined], focus: usize) {
             && near.any(|it| it.fault.is_some() && it.at.ms().abs_diff(ms) <= 5);
         let line = &mut lines[at];
         let words = line.first.line.what.replace(|c: char| c.is_ascii_digit(), "");
-        let likes = seen.entry(format!("{} {words}", line.first.line.who)).or_default();
-        line.score -= changes.min(2 * STEP) + (*likes * STEP / 4).min(2 * STEP);
-        *likes += 1;
+        let similar = seen.entry(format!("{} {words}", line.first.line.who)).or_default();
+        line.score -= changes.min(2 * STEP) + (*similar * STEP / 4).min(2 * STEP);
+        *similar += 1;
         let same = seen.entry(line.first.line.sentence() + "\n").or_default();
         line.score -= (*same * STEP / 2).min(2 * STEP);
         *same += 1;
         changes += i64::from(!line.is_routine());
         line.score += match at.abs_diff(focus) {
-            0 => ALWAYS,
+            0 => REQUIRED_SCORE,
             1 | 2 => STEP,
             _ if is_faulted => STEP,
             _ => 0,

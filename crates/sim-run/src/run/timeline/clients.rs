@@ -44,8 +44,8 @@ pub fn describe_event(event: &ClientEvent) -> (Option<ProcessName>, Vec<Descript
         }
         ClientEvent::Ended(transaction, decided, outcome) => {
             let (kind, number) = (decision(*decided == Decision::Commit), transaction.number);
-            let how = failure(outcome).unwrap_or_else(|| "has succeeded".into());
-            let text = format!("reports that the {kind} of its transaction {number} {how}");
+            let result = failure(outcome).unwrap_or_else(|| "has succeeded".into());
+            let text = format!("reports that the {kind} of its transaction {number} {result}");
             transacts(transaction.source, Weight::Routine, text)
         }
         ClientEvent::Rebalanced { consumer, group, change } => {

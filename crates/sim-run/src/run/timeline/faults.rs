@@ -107,13 +107,13 @@ fn disk(act: &DiskAct) -> String {
 }
 
 fn link(act: LinkAct, from: &ProcessSet, to: &ProcessSet, both: bool) -> String {
-    let way =
+    let direction =
         if both { format!("between {from} and {to}") } else { format!("from {from} to {to}") };
     match act {
-        LinkAct::Cut => format!("the network is cut {way}"),
-        LinkAct::Clog => format!("the network holds back everything {way}"),
-        LinkAct::Lag(_) => format!("the network is slow {way}"),
-        LinkAct::Heal => format!("the network is healed {way}"),
+        LinkAct::Cut => format!("the network is cut {direction}"),
+        LinkAct::Clog => format!("the network holds back everything {direction}"),
+        LinkAct::Lag(_) => format!("the network is slow {direction}"),
+        LinkAct::Heal => format!("the network is healed {direction}"),
     }
 }
 

@@ -8,7 +8,7 @@ use super::description::{Detail, Entity, Extent, Shape, Verb, Weight};
 use crate::run::line::Line;
 
 /// The maximum length of a line that merges entries of one step.
-const LONG: usize = 130;
+const MAX_LENGTH: usize = 130;
 
 /// One line of a timeline.
 pub struct Joined {
@@ -32,7 +32,7 @@ pub fn join(entries: impl Iterator<Item = (Entry, i64)>) -> Vec<Joined> {
         match lines
             .iter_mut()
             .rev()
-            .take_while(|line| line.may_be_passed(&entry))
+            .take_while(|line| line.can_merge_past(&entry))
             .find(|line| line.first.entity == entry.entity)
         {
             Some(line) => line.follow(entry, score),
@@ -50,13 +50,13 @@ pub fn join(entries: impl Iterator<Item = (Entry, i64)>) -> Vec<Joined> {
 impl Joined {
     /// Returns whether a consequence may be merged into this line or an earlier one. It must not
     /// appear before a fault, change or long wait that preceded it.
-    fn may_be_passed(&self, entry: &Entry) -> bool {
+    fn can_merge_past(&self, entry: &Entry) -> bool {
         // The line would imply that the record was replicated before it was acknowledged.
-        let misleads = matches!(self.first.shape, Shape::FollowUp(Verb::Acknowledged, _))
+        let is_misleading = matches!(self.first.shape, Shape::FollowUp(Verb::Acknowledged, _))
             && matches!(entry.shape, Shape::FollowUp(Verb::Copied, _));
         matches!(entry.shape, Shape::FollowUp(..))
             && matches!(self.first.shape, Shape::Write(_) | Shape::FollowUp(..))
-            && !misleads
+            && !is_misleading
             && entry.line.at.ms() - self.first.line.at.ms() < super::LATE_MS
     }
 
@@ -83,7 +83,7 @@ impl Joined {
             && self.follow_ups.is_empty()
             && (line.fault.is_none() || entry.entity == Entity::Everything)
             && !(self.first.weight == Weight::Change && matches!(entry.shape, Shape::FollowUp(..)))
-            && line.what.len() + other.what.len() <= LONG
+            && line.what.len() + other.what.len() <= MAX_LENGTH
     }
 
     fn extend(&mut self, entry: Entry, score: i64) {

@@ -75,8 +75,8 @@ impl Logs {
         let Some(log) = server.log(*log) else { return Vec::new() };
         let end = self.ends.insert((server.process, log), *to).filter(|end| end > to);
         let cut = end.map(|end| {
-            let gone = offsets(*to, Offset(end.0 - 1));
-            let text = format!("truncates its log: drops {} {gone}", name(log));
+            let removed = offsets(*to, Offset(end.0 - 1));
+            let text = format!("truncates its log: drops {} {removed}", name(log));
             entity(log, Entity::Replicas)
                 .describe(Weight::Anomaly, text)
                 .with_detail(Some(Detail::Truncation))
@@ -118,14 +118,14 @@ impl Logs {
         let missed = ends.filter_map(|((_, log), end)| {
             let id = disk.logs().map(|(id, _)| id).find(|id| server.log(*id) == Some(*log));
             let batches = || id.into_iter().flat_map(|id| disk.batches(id));
-            let sound = batches().map_while(|(_, batch)| verify(batch).ok());
-            let left = sound.last().map_or(Offset::ZERO, |last| Offset(last.last_offset().0 + 1));
+            let valid = batches().map_while(|(_, batch)| verify(batch).ok());
+            let left = valid.last().map_or(Offset::ZERO, |last| Offset(last.last_offset().0 + 1));
             let damaged = batches().find(|(_, batch)| verify(batch).is_err());
             let text = match damaged {
                 Some((at, _)) => format!("has a damaged batch at {} offset {at}", name(*log)),
                 None if left < *end => {
-                    let gone = offsets(left, Offset(std::mem::replace(end, left).0 - 1));
-                    format!("no longer has {} {gone}", name(*log))
+                    let removed = offsets(left, Offset(std::mem::replace(end, left).0 - 1));
+                    format!("no longer has {} {removed}", name(*log))
                 }
                 None => return None,
             };
@@ -187,8 +187,9 @@ fn decision(record: &MetadataRecord, cluster: &Cluster) -> Option<Description> {
         let sets =
             sets.filter_map(|(set, all)| Some(format!("{set} {}", nodes(all.as_ref()?, cluster))));
         let leader = leader.map(|leader| format!("leader {}", node(leader, cluster)));
-        let news = Some(list(leader.into_iter().chain(sets), "")).filter(|it| !it.is_empty())?;
-        Entity::Replicas(id.to_string()).describe(Weight::Change, format!("updates {id}: {news}"))
+        let changes = Some(list(leader.into_iter().chain(sets), "")).filter(|it| !it.is_empty())?;
+        Entity::Replicas(id.to_string())
+            .describe(Weight::Change, format!("updates {id}: {changes}"))
     } else if let MetadataRecord::ProducerIds { node: broker, next, .. } = record {
         let text =
             format!("allocates {} a block of producer IDs below {next}", node(*broker, cluster));

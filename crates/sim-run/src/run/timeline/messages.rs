@@ -123,10 +123,10 @@ fn stored(request: &StoreRequest) -> Option<String> {
     })
 }
 
-fn offsets(by: &Committer, all: &[CommittedPartition], how: &str) -> Purpose {
+fn offsets(by: &Committer, all: &[CommittedPartition], suffix: &str) -> Purpose {
     let all =
         all.iter().map(|it| format!("{} offset {}", partition(&it.topic, it.partition), it.offset));
-    let text = format!("to commit {}{how} (generation {})", list(all, "nothing"), by.generation);
+    let text = format!("to commit {}{suffix} (generation {})", list(all, "nothing"), by.generation);
     Purpose::new(Entity::Group(by.group.to_string()), text)
 }
 

@@ -17,11 +17,11 @@ pub fn noted(event: &Event, server: Server<'_>) -> Option<Description> {
         Some(Entity::Group(note.group.to_string()).describe(Weight::Change, text))
     } else if let Event::OffsetCommitted(note) = event {
         let OffsetNote { group, offset, producer, .. } = &**note;
-        let (how, extent) = match producer {
+        let (suffix, extent) = match producer {
             Some(_) => (", in a transaction", Extent::TransactionalOffset(*offset)),
             None => ("", Extent::GroupOffset(*offset)),
         };
-        let text = offset_committed(note) + how;
+        let text = offset_committed(note) + suffix;
         let described = Entity::Group(group.to_string()).describe(Weight::Routine, text);
         Some(described.follow_up(Verb::Stored, extent))
     } else if let Event::Snapshot { point, loaded: true } = event {

@@ -20,12 +20,12 @@ pub enum Relevance {
 
 impl Timeline {
     /// Returns the entries that concern a query, with IDs replaced by names.
-    pub(super) fn concerning(
+    pub(super) fn relevant_entries(
         &self,
         query: &Query<'_>,
         named: &dyn Fn(String) -> String,
     ) -> Vec<(Entry, Relevance)> {
-        let past = self.past(query);
+        let past = self.causal_past(query);
         let is_past = |entry: &Entry| {
             let is_end = entry.entity == Entity::Everything || query.code.is_empty();
             is_end || entry.process.is_none_or(|it| past.get(&it) >= Some(&entry.line.at))
@@ -37,7 +37,7 @@ impl Timeline {
         let entries = self.since_boot(query).filter(|entry| is_past(entry));
         let entries = entries.filter_map(|entry| {
             let entity = entities[&entry.entity].clone();
-            let concern = scope.concern(&entity, entry)?;
+            let relevance = scope.relevance_of(&entity, entry)?;
             let mut entry = Entry { entity, ..entry.clone() };
             // Only some invariants concern producer IDs, epochs and sequence numbers.
             if let Some(Detail::Producer(numbers)) = &entry.detail
@@ -52,7 +52,7 @@ impl Timeline {
             {
                 *verb = Verb::HighWatermarkRaised;
             }
-            Some((entry, concern))
+            Some((entry, relevance))
         });
         entries.collect()
     }
@@ -63,12 +63,12 @@ impl Timeline {
         // Metadata that was written during startup may be what is lost later.
         let shows_quorum = query.code.starts_with('K');
         let mut known = BTreeSet::new();
-        let stands = boot.iter().rev().filter(|entry| match entry.entity == Entity::Quorum {
+        let current = boot.iter().rev().filter(|entry| match entry.entity == Entity::Quorum {
             true => shows_quorum || entry.weight == Weight::Anomaly,
             false => entry.shape == Shape::State && known.insert(&entry.entity),
         });
-        let stands: Vec<&Entry> = stands.collect();
-        stands.into_iter().rev().chain(served.iter().filter(|entry| entry.shape != Shape::State))
+        let current: Vec<&Entry> = current.collect();
+        current.into_iter().rev().chain(served.iter().filter(|entry| entry.shape != Shape::State))
     }
 
     /// Returns the last moment of each process that is in the causal past of a finding.
@@ -76,7 +76,7 @@ impl Timeline {
     /// A check compares what several processes observed. So the search starts from the process of
     /// the last step, the subject's processes, all clients, and every process with a fault, because
     /// other processes react to its missing messages.
-    fn past(&self, query: &Query<'_>) -> BTreeMap<ProcessId, Moment> {
+    fn causal_past(&self, query: &Query<'_>) -> BTreeMap<ProcessId, Moment> {
         let Some((last, _)) = self.steps.last() else { return BTreeMap::new() };
         let end = Moment { event: u64::MAX, ..Moment::START };
         let witnesses = self.cluster.everybody().filter(|process| {
@@ -155,7 +155,7 @@ impl<'a> Scope<'a> {
         self.family.is_some_and(|family| families.contains(family))
     }
 
-    fn concern(&self, entity: &Entity, entry: &Entry) -> Option<Relevance> {
+    fn relevance_of(&self, entity: &Entity, entry: &Entry) -> Option<Relevance> {
         let (Entity::Records(part) | Entity::Replicas(part)) = entity else {
             return self.beside_partitions(entity);
         };
@@ -164,11 +164,11 @@ impl<'a> Scope<'a> {
         if part.starts_with("__") && !(is_named && self.is("R")) {
             // Coordinator writes have their own entries, and the first leader is not informative.
             let mut kept = self.shards.iter().filter(|(_, shard)| *shard == part);
-            let matters =
+            let is_relevant =
                 is_named || kept.any(|(entity, _)| self.beside_partitions(entity).is_some());
             let least = if is_of_records { Weight::Anomaly } else { Weight::Change };
             let is_news = entry.weight >= least && entry.detail != Some(Detail::FirstLeader);
-            return (matters && is_news).then_some(Relevance::Background);
+            return (is_relevant && is_news).then_some(Relevance::Background);
         }
         let names_other =
             self.partitions.iter().any(|part| !part.starts_with("__")) || self.is("R");

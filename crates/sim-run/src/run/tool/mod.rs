@@ -22,7 +22,7 @@ pub fn request(number: u64, view: View<'_>) -> Request {
     match tool.rng.below(12) {
         0 | 1 => tool.create(),
         2..=4 => tool.change(),
-        5 => tool.oversee(),
+        5 => tool.cluster_request(),
         6 | 7 => tool.offsets(),
         8 => tool.look_up(),
         9 | 10 => tool.produce(),
@@ -32,7 +32,7 @@ pub fn request(number: u64, view: View<'_>) -> Request {
 
 impl Tool<'_> {
     /// Picks a value from `valid`, or one time in eight from `invalid`.
-    fn mostly<T: Clone>(&mut self, valid: &[T], invalid: &[T]) -> T {
+    fn or_invalid<T: Clone>(&mut self, valid: &[T], invalid: &[T]) -> T {
         let is_invalid = self.rng.chance(1, 8);
         self.rng.pick(if is_invalid { invalid } else { valid })
     }

@@ -42,15 +42,15 @@ impl Tool<'_> {
         let now = self.view.world.clock(self.view.cluster.admin()).wall;
         let parts = TOPICS.map(|topic| self.view.partitions_of(&topic.into())).concat();
         let partitions = parts.into_iter().map(|Part { topic, partition }| {
-            let flaw = self.rng.below(10);
-            let mut batch = match flaw {
+            let variant = self.rng.below(10);
+            let mut batch = match variant {
                 0 => Builder::new().at(Offset(7), LeaderEpoch::NONE),
                 1 => Builder::new().producer(ProducerId(i64::MAX), ProducerEpoch(0), -1),
                 _ => Builder::new(),
             };
-            let ahead = Duration::from_secs(if flaw == 2 { 86_400 } else { 0 });
-            batch.append(now.saturating_add(ahead), (flaw != 3).then_some(b"key"), None);
-            let records = Records::Inline(vec![batch.build(); 1 + usize::from(flaw == 4)]);
+            let ahead = Duration::from_secs(if variant == 2 { 86_400 } else { 0 });
+            batch.append(now.saturating_add(ahead), (variant != 3).then_some(b"key"), None);
+            let records = Records::Inline(vec![batch.build(); 1 + usize::from(variant == 4)]);
             produce::ProducePartition { topic: TopicRef::Name(topic), partition, records }
         });
         Request::Produce(produce::ProduceRequest {

@@ -14,7 +14,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Tool<'_> {
     fn scratch_topic(&mut self) -> TopicName {
-        self.mostly(&TOPICS, &["tool_a", "", "tool?"]).into()
+        self.or_invalid(&TOPICS, &["tool_a", "", "tool?"]).into()
     }
 
     /// Picks two or three replicas, so that they survive a fault. Sometimes picks an invalid list:
@@ -24,13 +24,13 @@ impl Tool<'_> {
         let (first, count) = (self.rng.index(brokers.len().max(1)), self.rng.pick(&[3, 3, 3, 2]));
         let right =
             brokers.iter().cycle().skip(first).take(count.min(brokers.len())).copied().collect();
-        self.mostly(&[right], &[vec![], vec![NodeId(1); 2], vec![NodeId(1), NodeId(100)]])
+        self.or_invalid(&[right], &[vec![], vec![NodeId(1); 2], vec![NodeId(1), NodeId(100)]])
     }
 
     fn setting(&mut self) -> (Arc<str>, Arc<str>) {
         let right =
             [("retention.ms", "5000"), ("min.insync.replicas", "2"), ("cleanup.policy", "compact")];
-        let (name, value) = self.mostly(&right, &[("retention.ms", "soon"), ("colour", "red")]);
+        let (name, value) = self.or_invalid(&right, &[("retention.ms", "soon"), ("colour", "red")]);
         (name.into(), value.into())
     }
 
@@ -38,15 +38,15 @@ impl Tool<'_> {
         let (name, value) = self.setting();
         let mut topic = admin::CreatableTopic {
             name: self.scratch_topic(),
-            num_partitions: self.mostly(&[1, 2, -1], &[0, -2]),
-            replication_factor: self.mostly(&[3], &[0, 100]),
+            num_partitions: self.or_invalid(&[1, 2, -1], &[0, -2]),
+            replication_factor: self.or_invalid(&[3], &[0, 100]),
             assignments: Vec::new(),
-            configs: vec![(name, self.mostly(&[Some(value)], &[None]))],
+            configs: vec![(name, self.or_invalid(&[Some(value)], &[None]))],
         };
         if self.rng.chance(1, 2) {
             (topic.num_partitions, topic.replication_factor) =
-                self.mostly(&[(-1, -1)], &[(1, -1), (-1, 3)]);
-            let indexes = self.mostly::<&[i32]>(&[&[0], &[1, 0]], &[&[1], &[0, 0]]);
+                self.or_invalid(&[(-1, -1)], &[(1, -1), (-1, 3)]);
+            let indexes = self.or_invalid::<&[i32]>(&[&[0], &[1, 0]], &[&[1], &[0, 0]]);
             topic.assignments = indexes.iter().map(|index| (*index, self.replicas())).collect();
         }
         let validate_only = self.rng.chance(1, 4);
@@ -59,7 +59,7 @@ impl Tool<'_> {
 
     /// Describes the quorum, lists reassignments, elects leaders, or sets a cluster-wide limit that
     /// is too high to affect the workload.
-    pub(super) fn oversee(&mut self) -> Request {
+    pub(super) fn cluster_request(&mut self) -> Request {
         let partitions = Some(vec![(self.scratch_topic(), 0)]);
         let (name, value) = self
             .rng
@@ -106,7 +106,7 @@ impl Tool<'_> {
             }
             2 => {
                 let (key, value) = self.setting();
-                let change = self.mostly(
+                let change = self.or_invalid(
                     &[ConfigChange::Set(value), ConfigChange::Delete],
                     &[ConfigChange::Invalid],
                 );
@@ -122,7 +122,7 @@ impl Tool<'_> {
             _ => {
                 let to = self.rng.chance(2, 3).then(|| self.replicas());
                 let (allow_factor_change, partitions) =
-                    (!validate_only, vec![(name, self.mostly(&[0], &[9]), to)]);
+                    (!validate_only, vec![(name, self.or_invalid(&[0], &[9]), to)]);
                 Request::AlterPartitionReassignments(admin::AlterReassignmentsRequest {
                     timeout,
                     allow_factor_change,

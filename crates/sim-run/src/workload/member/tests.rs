@@ -75,7 +75,7 @@ fn a_member_commits_processed_offsets_in_manual_modes() {
 
 #[test]
 fn a_closing_member_processes_and_commits_its_last_poll() {
-    for (commit, way) in [
+    for (commit, expected) in [
         ("auto", &["close", "nothing"][..]),
         ("sync", &["commit", "close", "nothing"]),
         ("async", &["close", "nothing"]),
@@ -85,7 +85,7 @@ fn a_closing_member_processes_and_commits_its_last_poll() {
         member.close(&mut world);
         assert_eq!(awaited(&member).0, "poll", "{commit}: the pending poll finishes first");
         let mut outcome = records(&[4, 5]);
-        for next in way {
+        for next in expected {
             assert_eq!(complete(&mut member, &mut world, outcome), *next, "{commit}");
             outcome = Outcome::Done;
         }
@@ -146,7 +146,7 @@ fn fencing_is_counted_once_per_membership() {
         member.note_fencing(&Outcome::Failed(error));
         member.note_fencing(&Outcome::Failed(error));
         assert_eq!(member.fenced, fenced, "{error:?}");
-        let again = Rebalance::Assigned(vec![("orders".into(), 0)], outside(&"g".into()));
+        let again = Rebalance::Assigned(vec![("orders".into(), 0)], unjoined_metadata(&"g".into()));
         complete(&mut member, &mut world, Outcome::Rebalanced(again.into()));
         member.note_fencing(&Outcome::Failed(error));
         assert_eq!(member.fenced, fenced * 2, "{error:?}");
