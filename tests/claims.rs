@@ -272,7 +272,7 @@ fn run(name: &str, cause: Cause, seed: u64) -> Report {
     execute(&Arc::new(scenario), seed)
 }
 
-fn breaks(name: &str, kinds: &[ClaimKind], cause: Cause, seed: u64) -> bool {
+fn is_violated(name: &str, kinds: &[ClaimKind], cause: Cause, seed: u64) -> bool {
     let report = run(name, cause, seed);
     let is_broken = |kind: &ClaimKind| {
         let claimed = format!("{} = ", kind.key());
@@ -284,7 +284,8 @@ fn breaks(name: &str, kinds: &[ClaimKind], cause: Cause, seed: u64) -> bool {
 /// Checks one quarter of [`CLAIMS`]. Only the first quarter runs by default.
 fn assert_claims_can_fail(part: usize) {
     for (name, kinds, cause, seed) in CLAIMS.iter().skip(part).step_by(4) {
-        let found = [*seed].into_iter().chain(0..SEEDS).any(|it| breaks(name, kinds, cause, it));
+        let found =
+            [*seed].into_iter().chain(0..SEEDS).any(|it| is_violated(name, kinds, cause, it));
         assert!(found, "{name}: {kinds:?} not violated with {cause:?}");
     }
 }

@@ -9,9 +9,9 @@ use seedlog_sim::scenario::Scenario;
 
 /// The start of the steady state. By then, retention deletes records as fast as they arrive, and
 /// the first crashes have shown how much is kept for offline replicas.
-const SETTLED: Duration = Duration::from_secs(180);
+const STEADY_STATE: Duration = Duration::from_secs(180);
 
-/// Returns the peak footprint before and after [`SETTLED`].
+/// Returns the peak footprint before and after [`STEADY_STATE`].
 fn peaks(overrides: &[&str]) -> (Footprint, Footprint) {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/broker_failover.toml");
     let overrides: Vec<String> = overrides.iter().copied().map(String::from).collect();
@@ -23,7 +23,7 @@ fn peaks(overrides: &[&str]) -> (Footprint, Footprint) {
         let now = run.world.now();
         if now >= next {
             next = now + Duration::from_secs(1);
-            let peak = if now < Instant::ZERO + SETTLED { &mut early } else { &mut late };
+            let peak = if now < Instant::ZERO + STEADY_STATE { &mut early } else { &mut late };
             *peak = peak.max(Footprint::of(&run));
         }
     }

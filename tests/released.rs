@@ -332,8 +332,8 @@ fn junit_report_keeps_its_elements_and_attributes() {
     sim(&format!("sweep {line} --junit OUT/junit.xml"));
     let now = read(&Path::new(env!("CARGO_TARGET_TMPDIR")).join("junit.xml"));
     let (now, then) = (tags(&now), read(&released("junit.xml")));
-    let gone = tags(&then).into_iter().filter(|name| !now.contains(name));
-    report(&gone.map(str::to_owned).collect::<Vec<String>>());
+    let removed = tags(&then).into_iter().filter(|name| !now.contains(name));
+    report(&removed.map(str::to_owned).collect::<Vec<String>>());
 }
 
 /// Only resolves the dependencies, because building the crate would rebuild all of seedlog. Its

@@ -35,7 +35,7 @@ fn recorded(file: &Path) -> (Report, Recording) {
 }
 
 /// Records a full run of a scenario without overrides.
-fn whole(name: &str, seed: u64) -> Recording {
+fn record_run(name: &str, seed: u64) -> Recording {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("scenarios/{name}.toml"));
     let scenario = Scenario::load(&file, &[]).unwrap_or_else(|error| panic!("{error}"));
     let text = std::fs::read_to_string(&file).expect("the scenario was just loaded");
@@ -98,7 +98,7 @@ fn a_recording_of_an_earlier_release_exits_with_its_verdict_unless_it_must_be_ex
 fn unfinished_client_work_at_the_end_of_a_recording_is_not_a_violation() {
     // The recordings end with an open transaction, or with a record that the feed must resend.
     for name in ["swarm_transactions", "swarm_store"] {
-        let whole = whole(name, 2);
+        let whole = record_run(name, 2);
         for quarters in 1..4 {
             let mut cut = whole.clone();
             cut.decisions.truncate(whole.decisions.len() * quarters / 4);
@@ -114,7 +114,7 @@ fn decisions_keep_their_order_among_simultaneous_events() {
     // Covers a send at the same instant as a consumer's timer, and two simultaneous producer
     // restarts.
     for (name, seed) in [("consumer_crash", 3), ("swarm_zombies", 8)] {
-        let recording = whole(name, seed);
+        let recording = record_run(name, seed);
         assert_eq!(replay(run(&recording, None), &recording).parted, None, "{name}");
     }
 }
@@ -129,7 +129,7 @@ fn different_delays_leave_no_process_down_or_blocked() {
         // The cluster boots earlier, so a broker is paused when the fault phase ends.
         ("swarm_applications", 20),
     ] {
-        let recording = whole(name, seed);
+        let recording = record_run(name, seed);
         let again = replay(run(&recording, Some(7)), &recording);
         assert_eq!(again.exit_code(), 3, "{name}: {:?}", again.report.findings);
     }
@@ -137,7 +137,7 @@ fn different_delays_leave_no_process_down_or_blocked() {
 
 #[test]
 fn with_different_delays_a_replayed_deletion_keeps_unread_records() {
-    let recording = whole("ledger_transfers", 901);
+    let recording = record_run("ledger_transfers", 901);
     assert!(
         recording.print().contains(" trim requests-"),
         "this seed must delete records from `requests`"

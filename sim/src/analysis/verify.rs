@@ -17,11 +17,11 @@ const DEPTH: usize = 3;
 /// The maximum number of fixes that one search tests.
 const ATTEMPTS: usize = 24;
 /// If fewer fresh seeds than this fail without a fix, they can all pass with it by chance.
-const RARE: usize = 5;
+const RARE_THRESHOLD: usize = 5;
 /// The number of timings with which the shrunk run of a rare failure is tested.
 const TIMINGS: usize = 16;
 /// The number of fresh seeds that a fix must have passed when its test is stopped early.
-const FEWEST_SEEDS: usize = 10;
+const MIN_SEEDS: usize = 10;
 
 /// A failure of a scenario, and the seeds on which fixes for it are tested.
 pub struct Experiment<'a> {
@@ -64,7 +64,7 @@ impl Experiment<'_> {
     /// Returns the first fix that prevents the failure of `report` on all seeds. If a run still
     /// fails with a candidate, the candidates for that run are combined with it.
     pub fn first_fix(&self, report: &Report, runner: Option<Runner<'_>>) -> Option<Verified> {
-        let mut search = Search { fewest_seeds: 0, runner, ..Search::new(self, report, None)? };
+        let mut search = Search { min_seeds: 0, runner, ..Search::new(self, report, None)? };
         let Passed { fix, seeds, .. } = search.find()?;
         (!search.was_canceled).then_some(Verified {
             fix,
@@ -158,7 +158,7 @@ pub struct Search<'a> {
     /// The results without a fix, by seed.
     baseline: BTreeMap<u64, Sample>,
     /// Once a test has begun, only Ctrl-C stops it before this many fresh seeds.
-    fewest_seeds: usize,
+    min_seeds: usize,
     runner: Option<Runner<'a>>,
     pub rejected: Vec<(Fix, Rejection)>,
     pub was_canceled: bool,
@@ -180,7 +180,7 @@ impl<'a> Search<'a> {
             original: experiment.scenario(&[])?,
             seeds: std::iter::once(experiment.seed).chain(fresh).collect(),
             baseline: BTreeMap::from([(experiment.seed, experiment.sample(report))]),
-            fewest_seeds: FEWEST_SEEDS,
+            min_seeds: MIN_SEEDS,
             runner: None,
             rejected: Vec::new(),
             was_canceled: false,
@@ -219,13 +219,13 @@ impl<'a> Search<'a> {
     /// without it. Tests only the last few fixes with which the failing seed passed.
     pub fn best_rejected(&mut self) -> Option<(Fix, Tally)> {
         const MAX_FIXES: usize = 2;
-        let helped = self.rejected.iter().rev().filter(|(_, rejection)| {
+        let partial = self.rejected.iter().rev().filter(|(_, rejection)| {
             matches!(rejection, Rejection::Fails(failed) if failed.seed != self.experiment.seed)
         });
-        let fixes: Vec<Fix> = helped.map(|(fix, _)| fix.clone()).take(MAX_FIXES).collect();
+        let fixes: Vec<Fix> = partial.map(|(fix, _)| fix.clone()).take(MAX_FIXES).collect();
         let tallies = fixes.into_iter().rev().filter_map(|fix| {
             let (tally, _) = self.tally(&self.experiment.scenario(&fix.set)?, false);
-            let helps = tally.without >= RARE && tally.with * 2 <= tally.without;
+            let helps = tally.without >= RARE_THRESHOLD && tally.with * 2 <= tally.without;
             (helps && tally.is_conclusive()).then_some((fix, tally))
         });
         tallies.min_by_key(|(_, tally)| tally.with * 1_000 / tally.runs)
@@ -240,13 +240,13 @@ impl<'a> Search<'a> {
             }
             return Err(Rejection::Fails(Box::new(failed)));
         }
-        if self.was_canceled && seeds.runs < FEWEST_SEEDS {
+        if self.was_canceled && seeds.runs < MIN_SEEDS {
             return Err(Rejection::Canceled);
         }
         if !seeds.is_conclusive() {
             return Err(Rejection::Inconclusive(seeds));
         }
-        let is_rare = seeds.without < RARE && seeds.without < seeds.runs;
+        let is_rare = seeds.without < RARE_THRESHOLD && seeds.without < seeds.runs;
         let timings = match self.shrunk {
             Some(shrunk) if is_rare => self.retime(shrunk, fix)?,
             Some(_) | None => None,
@@ -257,10 +257,10 @@ impl<'a> Search<'a> {
     /// Runs the seeds with a fix and without it. Returns the results of the fresh seeds, and the
     /// first run that fails with the fix. With `stops`, that run is the last one.
     fn tally(&mut self, scenario: &Arc<Scenario>, stops: bool) -> (Tally, Option<Report>) {
-        let Search { experiment, original, seeds, baseline, fewest_seeds, runner, .. } = &*self;
+        let Search { experiment, original, seeds, baseline, min_seeds, runner, .. } = &*self;
         let run = |at: usize| {
             let run = |scenario: &Arc<Scenario>| {
-                let is_needed = (1..=*fewest_seeds).contains(&at) && !is_interrupted();
+                let is_needed = (1..=*min_seeds).contains(&at) && !is_interrupted();
                 (!(experiment.is_canceled)() || is_needed).then(|| {
                     if let Some(runner) = runner {
                         return runner(scenario, seeds[at]);

@@ -14,11 +14,11 @@ const SCENARIO: &str = include_str!("broker_failover.toml");
 const SEED: u64 = 42;
 
 /// When the world is forked: in the middle of the safety phase.
-const MIDDLE: Duration = Duration::from_secs(30);
+const FORK_AT: Duration = Duration::from_secs(30);
 const FORKS: u32 = 1_000;
 
 pub(super) const WITH_CHECKERS: &str = "broker_failover/all-checkers";
-pub(super) const WITHOUT: &str = "broker_failover/no-checkers";
+pub(super) const NO_CHECKERS: &str = "broker_failover/no-checkers";
 pub(super) const FORK: &str = "broker_failover/1000-forks";
 
 /// Runs of increasing length with all checkers, whose topics retain less than 30 seconds of
@@ -34,7 +34,7 @@ fn begin(with_checkers: bool, overrides: &[String]) -> Run {
 
 /// Measures one complete run.
 pub(super) fn run(with_checkers: bool) -> Measure {
-    let name = if with_checkers { WITH_CHECKERS } else { WITHOUT };
+    let name = if with_checkers { WITH_CHECKERS } else { NO_CHECKERS };
     Measure::of_run(name, &mut begin(with_checkers, &[]))
 }
 
@@ -58,7 +58,7 @@ pub(super) fn long(name: &str) -> Measure {
 /// Measures the time per fork and the total memory of many forks of a running world.
 pub(super) fn fork() -> Measure {
     let mut run = begin(false, &[]);
-    while run.world.now() < Instant::ZERO + MIDDLE && run.step() {}
+    while run.world.now() < Instant::ZERO + FORK_AT && run.step() {}
     let batches = Footprint::of(&run).stored_batches;
     let before = measure::rss_mib();
     let mut forks = Vec::new();

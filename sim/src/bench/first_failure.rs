@@ -109,7 +109,7 @@ pub(super) fn run(
                 searches = [true, false].map(|aims| case.search(aims)).into();
                 searches.iter().map(|it| it.events).sum()
             });
-            let measure = compared(measure, &searches);
+            let measure = with_searches(measure, &searches);
             results.push(searches);
             print(&measure)
         });
@@ -127,14 +127,14 @@ pub(super) fn run(
             seconds: times.get(times.len() / 2).copied().unwrap_or_default(),
         }
     });
-    Ok(compared(total, &medians))
+    Ok(with_searches(total, &medians))
 }
 
-const SIDES: [&str; 2] = ["aimed", "unaimed"];
+const MODES: [&str; 2] = ["aimed", "unaimed"];
 
 /// Adds the results of the aimed and the unaimed search.
-fn compared(mut measure: Measure, searches: &[Search]) -> Measure {
-    for (side, search) in SIDES.iter().zip(searches) {
+fn with_searches(mut measure: Measure, searches: &[Search]) -> Measure {
+    for (side, search) in MODES.iter().zip(searches) {
         measure = measure
             .with(&format!("{side}_cpu_s"), rounded(search.seconds))
             .with(&format!("{side}_failed"), search.failures)
@@ -146,7 +146,7 @@ fn compared(mut measure: Measure, searches: &[Search]) -> Measure {
 /// Formats a measurement of this module. Returns `None` for any other.
 pub(super) fn line(measure: &Measure) -> Option<String> {
     let mut text = format!("{:56}", measure.workload);
-    for side in SIDES {
+    for side in MODES {
         let value = |key| measure.more.get(&format!("{side}_{key}"))?.as_f64();
         let (seconds, failed, of) = (value("cpu_s")?, value("failed")?, value("of")?);
         let bound = if failed > 0.0 { ' ' } else { '>' };

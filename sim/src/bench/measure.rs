@@ -39,7 +39,7 @@ impl Measure {
         reason = "it measures real time"
     )]
     pub(super) fn of(workload: &str, run: impl FnOnce() -> u64) -> Self {
-        forget_peak();
+        reset_peak();
         let (cpu, wall) = (cpu_seconds(), std::time::Instant::now());
         let events = run();
         let (wall_s, cpu_s) = (wall.elapsed().as_secs_f64(), cpu_seconds() - cpu);
@@ -145,7 +145,7 @@ fn cpu_seconds() -> f64 {
 
 /// Resets the peak memory counter (see `clear_refs` in Linux `proc(5)`). If that fails, the peak
 /// covers the whole process so far.
-fn forget_peak() {
+fn reset_peak() {
     drop(std::fs::write("/proc/self/clear_refs", "5"));
 }
 

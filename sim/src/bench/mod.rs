@@ -40,7 +40,7 @@ const TOYS: [Toy; 8] = [
 
 /// Returns the names of all workloads, in the order in which they run.
 pub fn workloads() -> impl Iterator<Item = &'static str> {
-    let real = [failover::WITH_CHECKERS, failover::WITHOUT, failover::FORK];
+    let real = [failover::WITH_CHECKERS, failover::NO_CHECKERS, failover::FORK];
     let real = real.into_iter().chain(failover::LONG).chain([everything::NAME]);
     TOYS.iter().map(|toy| toy.name).chain(real).chain(scale::NAMES).chain(first_failure::NAMES)
 }

@@ -14,7 +14,7 @@ use crate::world::{self, Seed, World, WorldConfig};
 /// The number of brokers that a request is copied to before the response.
 const COPIES: usize = 2;
 /// The number of brokers that a client connects to.
-const FAN: u32 = 5;
+const FAN_OUT: u32 = 5;
 
 #[derive(Clone)]
 pub(super) enum Config {
@@ -205,7 +205,7 @@ pub(super) fn world(brokers: u32, clients: u32, in_flight: u32) -> World<Node> {
         world.add(&format!("b{broker}"), Config::Broker { followers });
     }
     for client in 0..clients {
-        let servers = (0..FAN.min(brokers)).map(|next| endpoint(client + next)).collect();
+        let servers = (0..FAN_OUT.min(brokers)).map(|next| endpoint(client + next)).collect();
         world.add(&format!("k{client}"), Config::Client { servers, in_flight });
     }
     for process in world.processes() {

@@ -228,7 +228,7 @@ pub struct RunSelector {
 #[derive(Args, Debug)]
 pub struct RunArgs {
     #[command(flatten)]
-    pub which: RunSelector,
+    pub selector: RunSelector,
     /// Print the result as one JSON object.
     #[arg(long)]
     pub json: bool,
@@ -335,7 +335,7 @@ pub struct MergeArgs {
 #[derive(Args, Debug)]
 pub struct CrashesArgs {
     #[command(flatten)]
-    pub which: RunSelector,
+    pub selector: RunSelector,
     /// Test only the first N writes, or a range of writes: `100`, `700..800`.
     #[arg(long, value_parser = count_or_range)]
     pub writes: Option<Seeds>,
@@ -356,7 +356,7 @@ pub struct CrashesArgs {
 #[derive(Args, Debug)]
 pub struct TraceArgs {
     #[command(flatten)]
-    pub which: RunSelector,
+    pub selector: RunSelector,
     /// The output format.
     #[arg(long, default_value = "text")]
     pub format: TraceFormat,
@@ -462,7 +462,7 @@ pub struct ReplayArgs {
 pub struct ShrinkArgs {
     /// The run. The scenario may also be a file written by `sim run --record`.
     #[command(flatten)]
-    pub which: RunSelector,
+    pub selector: RunSelector,
     /// The time limit for the search, such as `60s` or `5m`.
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = duration)]
     pub budget: Duration,
@@ -483,7 +483,7 @@ pub struct ShrinkArgs {
 pub struct ExplainArgs {
     /// The run. The scenario may also be a file written by `sim run --record`.
     #[command(flatten)]
-    pub which: RunSelector,
+    pub selector: RunSelector,
     /// Write a self-contained HTML page, which works offline.
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
@@ -563,7 +563,7 @@ pub struct CheckArgs {
 #[derive(Args, Debug)]
 pub struct ForkArgs {
     #[command(flatten)]
-    pub which: RunSelector,
+    pub selector: RunSelector,
     /// Fork before this event.
     #[arg(long, value_name = "EVENT", value_parser = number, required_unless_present = "when")]
     #[arg(default_value_t = 0, conflicts_with = "when")]

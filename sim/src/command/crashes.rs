@@ -43,7 +43,7 @@ struct Recovery {
 /// # Errors
 /// Returns a one-line message for the user.
 pub fn command(args: &CrashesArgs) -> Result<u8, String> {
-    let (scenario, seed) = execute::load(&args.which)?;
+    let (scenario, seed) = execute::load(&args.selector)?;
     let mut run = Run::new(&scenario, seed, true);
     let steps = writes_by_step(run.clone())?;
     let all = steps.last().copied().unwrap_or(0);
@@ -162,9 +162,9 @@ fn describe(run: &Run, crashed: &Crashed) -> String {
         Effect::Delete { file } => format!("deletes its file {file:?}"),
         _ => "creates a log".into(),
     };
-    let how = if crashed.has_lost_power { "loses power" } else { "crashes" };
+    let verb = if crashed.has_lost_power { "loses power" } else { "crashes" };
     let (process, at) = (run.world.name(crashed.process), print::seconds(run.simulated_ms()));
-    format!("at {at} {process} {how} before it {write}")
+    format!("at {at} {process} {verb} before it {write}")
 }
 
 impl Tally {

@@ -37,14 +37,14 @@ pub fn command(args: &DiffArgs) -> Result<u8, String> {
 }
 
 /// The number of events shown before the divergence.
-const BEFORE: u64 = 5;
+const CONTEXT_EVENTS: u64 = 5;
 /// How many events to search for a difference in the traces after the digests differ.
-const SHOWS_WITHIN: u64 = 10_000;
+const SEARCH_EVENTS: u64 = 10_000;
 
 /// Returns the first event at which the traces differ, and the end of both traces. The digests can
 /// differ earlier, because a trace omits details of each event.
 fn first_trace_difference(runs: [(&Arc<Scenario>, u64); 2], event: u64) -> (u64, [Vec<String>; 2]) {
-    let from = event.saturating_sub(BEFORE);
+    let from = event.saturating_sub(CONTEXT_EVENTS);
     let mut runs = runs.map(|(scenario, seed)| {
         let mut run = Run::new(scenario, seed, true);
         run.watch.trace = Some(Trace::new(from, u64::MAX, Format::Text, Vec::new()));
@@ -58,14 +58,14 @@ fn first_trace_difference(runs: [(&Arc<Scenario>, u64); 2], event: u64) -> (u64,
             let trace = run.watch.trace.as_mut();
             trace.map(|trace| std::mem::take(&mut trace.lines)).unwrap_or_default()
         });
-        let diverged = traces[0] != traces[1] || more != [true, true] || at > event + SHOWS_WITHIN;
+        let diverged = traces[0] != traces[1] || more != [true, true] || at > event + SEARCH_EVENTS;
         recent.push_back(traces);
         if diverged {
             let lines =
                 |side: usize| recent.iter().flat_map(|traces| traces[side].clone()).collect();
             return (at, [lines(0), lines(1)]);
         }
-        if recent.len() > usize::try_from(BEFORE).expect("the constant fits usize") {
+        if recent.len() > usize::try_from(CONTEXT_EVENTS).expect("the constant fits usize") {
             recent.pop_front();
         }
     }

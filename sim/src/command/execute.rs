@@ -21,8 +21,8 @@ use crate::scenario::text::read_file;
 ///
 /// # Errors
 /// Returns a one-line message for the user.
-pub fn load(which: &RunSelector) -> Result<(Arc<Scenario>, u64), String> {
-    load_file(&which.scenario, &which.set, which.seed)
+pub fn load(selector: &RunSelector) -> Result<(Arc<Scenario>, u64), String> {
+    load_file(&selector.scenario, &selector.set, selector.seed)
 }
 
 /// Loads a scenario with overrides, and returns it with the seed.
@@ -105,10 +105,10 @@ pub fn unwritable(path: &Path, error: &std::io::Error) -> String {
 /// # Errors
 /// Returns a one-line message for the user.
 pub fn command(args: &RunArgs) -> Result<u8, String> {
-    let (scenario, seed) = load(&args.which)?;
+    let (scenario, seed) = load(&args.selector)?;
     let report = match &args.record {
         Some(path) => {
-            let text = read_scenario(&args.which.scenario).map_err(|error| error.to_string())?;
+            let text = read_scenario(&args.selector.scenario).map_err(|error| error.to_string())?;
             let mut file = create(path)?;
             let (report, recording) = record(&scenario, text, seed);
             let written = file.write_all(recording.print().as_bytes());

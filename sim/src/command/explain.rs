@@ -22,15 +22,15 @@ const SEEDS: u64 = 40;
 /// # Errors
 /// Returns a one-line message for the user.
 pub fn command(args: &ExplainArgs) -> Result<u8, String> {
-    if seedlog_sim_live::recording::is_recording(&args.which.scenario) {
-        let file = word(&args.which.scenario);
+    if seedlog_sim_live::recording::is_recording(&args.selector.scenario) {
+        let file = word(&args.selector.scenario);
         return Err(format!(
             "{file} is a recording of `sim serve`; run `sim replay {file} --html FILE`"
         ));
     }
-    let whole = shrink::whole(&args.which)?;
+    let whole = shrink::load_or_record(&args.selector)?;
     let output = Output { html: args.html.as_deref(), ..Output::default() };
-    output.check(&[&args.which.scenario])?;
+    output.check(&[&args.selector.scenario])?;
     catch_ctrl_c();
     let explained = explain(
         &whole,
@@ -52,9 +52,9 @@ pub fn command(args: &ExplainArgs) -> Result<u8, String> {
 
 /// Returns the command that reproduces this explanation.
 fn command_of(args: &ExplainArgs) -> String {
-    let mut line = format!("sim explain {}", word(&args.which.scenario));
-    line.extend(args.which.seed.map(|seed| format!(" --seed {seed}")));
-    line.extend(args.which.set.iter().map(|set| format!(" --set {}", shell_word(set))));
+    let mut line = format!("sim explain {}", word(&args.selector.scenario));
+    line.extend(args.selector.seed.map(|seed| format!(" --seed {seed}")));
+    line.extend(args.selector.set.iter().map(|set| format!(" --set {}", shell_word(set))));
     line.extend(args.seeds.map(|Seeds { first, end }| format!(" --seeds {first}..{end}")));
     line + if args.no_shrink { " --no-shrink" } else { "" }
 }

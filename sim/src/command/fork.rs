@@ -16,14 +16,14 @@ use crate::world::Seed;
 /// # Errors
 /// Returns a one-line message for the user.
 pub fn command(args: &ForkArgs) -> Result<u8, String> {
-    let path = &args.which.scenario;
+    let path = &args.selector.scenario;
     if path.is_file() && execute::read(path, "").is_ok_and(|text| Recording::is_one(&text)) {
         return Err(format!(
             "{}: is a recording; pass its scenario and --seed instead",
             path.display()
         ));
     }
-    let (scenario, seed) = execute::load(&args.which)?;
+    let (scenario, seed) = execute::load(&args.selector)?;
     let mut run = Run::new(&scenario, seed, true);
     if args.branches.end - args.branches.first == 1 {
         run.narrate();

@@ -208,7 +208,7 @@ mod tests {
 
     #[test]
     fn an_unknown_scenario_gets_a_suggestion() {
-        let there = file("there.toml", b"# A claim.\n");
+        let existing = file("there.toml", b"# A claim.\n");
         let unknown = "no such file or built-in scenario";
         let missing = "cannot be read: No such file or directory (os error 2)";
         let table = [
@@ -231,8 +231,8 @@ mod tests {
                 format!("full-disk.toml: {missing}; create it with `sim new full-disk`"),
             ),
             (
-                format!("new consumer-crash {there}"),
-                format!("{there}: already exists; pass a different file name"),
+                format!("new consumer-crash {existing}"),
+                format!("{existing}: already exists; pass a different file name"),
             ),
         ];
         for (line, expected) in table {

@@ -93,7 +93,7 @@ fn replay_incarnation<R: Read>(
             Err(payload) => {
                 incarnation.verdict = Verdict::Panicked;
                 incarnation.divergence =
-                    format!("{}panic: {}\n", position.given(&step), why_panicked(&*payload));
+                    format!("{}panic: {}\n", position.input_text(&step), why_panicked(&*payload));
                 continue;
             }
         };
@@ -104,7 +104,8 @@ fn replay_incarnation<R: Read>(
             None => incarnation.as_recorded += 1,
             Some(at) => {
                 incarnation.verdict = Verdict::Undecided;
-                incarnation.divergence = position.given(&step) + &position.did(replay.effects());
+                incarnation.divergence =
+                    position.input_text(&step) + &position.effects_text(replay.effects());
                 incarnation.divergence += &recorded(&step, at);
             }
         }
@@ -116,13 +117,13 @@ impl Incarnation {
     fn text(&self) -> String {
         let Incarnation { node, release, started, steps, as_recorded, divergence, .. } = self;
         let started = started.as_deref().unwrap_or("and stopped immediately");
-        let went = match self.verdict {
+        let outcome = match self.verdict {
             Verdict::Held => format!("{steps} steps, all as recorded"),
             Verdict::Undecided | Verdict::Violated | Verdict::Panicked => {
                 format!("{as_recorded} of {steps} steps as recorded, and then\n{divergence}")
             }
         };
-        format!("{node}, started {started} by seedlog {release}: {}\n", went.trim_end())
+        format!("{node}, started {started} by seedlog {release}: {}\n", outcome.trim_end())
     }
 
     fn json(&self) -> Value {
@@ -145,20 +146,20 @@ impl StepPosition<'_> {
     /// Formats the parts of a step that the flags select.
     fn shown(&self, args: &ReplayArgs, step: &Step, effects: &[Effect]) -> String {
         if args.trace {
-            return self.given(step) + &self.did(effects);
+            return self.input_text(step) + &self.effects_text(effects);
         }
         let noted = |effect: &&Effect| args.state_changes && matches!(effect, Effect::Note(_));
-        self.did(effects.iter().filter(noted))
+        self.effects_text(effects.iter().filter(noted))
     }
 
-    fn given(&self, step: &Step) -> String {
+    fn input_text(&self, step: &Step) -> String {
         match &step.input {
             Some(input) => self.line(">", format!("{input:?}")),
             None => self.line("!", "Started".to_owned()),
         }
     }
 
-    fn did<'a>(&self, effects: impl IntoIterator<Item = &'a Effect>) -> String {
+    fn effects_text<'a>(&self, effects: impl IntoIterator<Item = &'a Effect>) -> String {
         effects.into_iter().map(|effect| self.line("    <", format!("{effect:?}"))).collect()
     }
 

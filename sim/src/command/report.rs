@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::cli::{ReportArgs, RunSelector};
-use super::shrink::{self, ENOUGH, Failure, PROOF};
+use super::shrink::{self, Failure, MIN_REPRODUCED, VALIDATION_SEEDS};
 use super::{execute, parallel, print};
 use crate::run::{Report, Size};
 
@@ -138,34 +138,36 @@ fn found_as(report: &Report) -> String {
 /// Generates the table of the minimal reproductions that `sim shrink` produced for the zoo.
 fn repros(folder: &Path) -> Result<String, String> {
     let rows = rows(folder, |path| {
-        let which = RunSelector { scenario: path.into(), seed: None, set: Vec::new() };
-        let recording = shrink::whole(&which)?;
+        let selector = RunSelector { scenario: path.into(), seed: None, set: Vec::new() };
+        let recording = shrink::load_or_record(&selector)?;
         let (report, size) = shrink::measure(&recording);
         let scenario = Arc::new(recording.scenario().map_err(|error| error.to_string())?);
         let failure = Failure::of(&report).filter(|_| Path::new(&recording.file) == path);
-        let breaks = failure.map(|failure| shrink::breaks(&scenario, &failure, 1));
+        let repro_count = failure.map(|failure| shrink::repro_count(&scenario, &failure, 1));
         let row = format!(
             "| {} | {} | {} | {} | {} |\n",
             path.file_stem().unwrap_or_default().display(),
             found_as(&report),
             size.faults,
             size.operations,
-            breaks.map_or("n/a (recording)".into(), |breaks| breaks.to_string()),
+            repro_count.map_or("n/a (recording)".into(), |repro_count| repro_count.to_string()),
         );
-        Ok((row, size, breaks))
+        Ok((row, size, repro_count))
     })?;
     let median = |of: fn(&Size) -> u64| {
         let mut all: Vec<u64> = rows.iter().map(|(_, size, _)| of(size)).collect();
         all.sort_unstable();
         all.get(all.len() / 2).copied().unwrap_or_default()
     };
-    let reliable = rows.iter().filter(|(.., breaks)| *breaks >= Some(ENOUGH)).count();
+    let reliable =
+        rows.iter().filter(|(.., repro_count)| *repro_count >= Some(MIN_REPRODUCED)).count();
     Ok(format!(
         "\n## Minimal reproductions\n\n`scenarios/repros/ID.toml` is the output of `sim shrink` \
          for a failing run with each bug. The file names the original run. Median number of \
          faults: {}. Median number of client operations: {}. {reliable} of {} are scripted \
-         scenarios that violate the same invariant with at least {ENOUGH} of the seeds \
-         {PROOF:?}.\n\n| bug | detected as | faults | client operations | failing seeds |\n\
+         scenarios that violate the same invariant with at least {MIN_REPRODUCED} of the seeds \
+         {VALIDATION_SEEDS:?}.\n\n\
+         | bug | detected as | faults | client operations | failing seeds |\n\
          |---|---|---:|---:|---:|\n{}",
         median(|size| size.faults),
         median(|size| size.operations),

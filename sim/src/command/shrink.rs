@@ -5,8 +5,10 @@ use std::fmt::Write as _;
 use super::cli::{RunSelector, ShrinkArgs};
 use super::progress::{INTERRUPTED, catch_ctrl_c, is_interrupted};
 use super::{execute, print};
-use crate::analysis::shrink::{Changes, Effort, Smallest, left, replay, smallest};
-pub use crate::analysis::shrink::{ENOUGH, Failure, PROOF, breaks, measure, word};
+use crate::analysis::shrink::{Changes, Effort, Shrunk, left, replay, smallest};
+pub use crate::analysis::shrink::{
+    Failure, MIN_REPRODUCED, VALIDATION_SEEDS, measure, repro_count, word,
+};
 use crate::run::{Recording, Size};
 use crate::scenario::starter::read_scenario;
 
@@ -18,7 +20,7 @@ const LINES: usize = 60;
 /// # Errors
 /// Returns a one-line message for the user.
 pub fn command(args: &ShrinkArgs) -> Result<u8, String> {
-    let whole = whole(&args.which)?;
+    let whole = load_or_record(&args.selector)?;
     args.record.iter().chain(&args.script).try_for_each(|path| execute::may_write(path))?;
     let (report, size) = measure(&whole);
     let Some(failure) = Failure::of(&report) else {
@@ -60,7 +62,7 @@ pub fn command(args: &ShrinkArgs) -> Result<u8, String> {
     Ok(if is_interrupted() { INTERRUPTED } else { small.report.verdict.exit_code() })
 }
 
-fn describe(small: &Smallest, whole: Size, changes: &Changes) -> String {
+fn describe(small: &Shrunk, whole: Size, changes: &Changes) -> String {
     let mut text = format!("shrunk to {}\n", left(measure(&small.recording).1, whole, changes));
     text += &print::list_row("changed", changes.list());
     if let Some(reason) = small.cut_short {
@@ -70,7 +72,7 @@ fn describe(small: &Smallest, whole: Size, changes: &Changes) -> String {
         text.push('\n');
         text.extend(script.lines().map(|line| format!("    {line}").trim_end().to_owned() + "\n"));
     } else {
-        let (max, of) = (small.breaks, PROOF.count());
+        let (max, of) = (small.repro_count, VALIDATION_SEEDS.count());
         let _ = writeln!(
             text,
             "no script reproduces this with most seeds (best: {max} of {of}), so the result is \
@@ -93,11 +95,11 @@ fn describe(small: &Smallest, whole: Size, changes: &Changes) -> String {
 ///
 /// # Errors
 /// Returns a one-line message for the user.
-pub fn whole(which: &RunSelector) -> Result<Recording, String> {
-    let path = &which.scenario;
+pub fn load_or_record(selector: &RunSelector) -> Result<Recording, String> {
+    let path = &selector.scenario;
     let text = read_scenario(path).map_err(|error| error.to_string())?;
     if Recording::is_one(&text) {
-        if which.seed.is_some() || !which.set.is_empty() {
+        if selector.seed.is_some() || !selector.set.is_empty() {
             let path = path.display();
             return Err(format!(
                 "{path}: is a recording, which fixes the seed and settings; omit --seed and --set"
@@ -107,6 +109,6 @@ pub fn whole(which: &RunSelector) -> Result<Recording, String> {
         let recording = recording.and_then(|it| it.scenario().map(|_| it));
         return recording.map_err(|error| error.to_string());
     }
-    let (scenario, seed) = execute::load(which)?;
+    let (scenario, seed) = execute::load(selector)?;
     Ok(execute::record(&scenario, text, seed).1)
 }

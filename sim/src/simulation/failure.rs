@@ -7,7 +7,7 @@ use seedlog_sim_run::execute::record;
 use seedlog_sim_run::print::unwrapped_row as row;
 
 use super::Simulation;
-use super::reproduce::{again, env_var, output_path};
+use super::reproduce::{env_var, output_path, rerun_command};
 use crate::analysis::explain::{LINES, Options, explain, page};
 use crate::analysis::shrink::{Effort, Failure, pinned};
 use crate::app::duration;
@@ -30,7 +30,7 @@ pub fn describe(
     let text = read_scenario(&simulation.file).map_err(|error| error.to_string())?;
     let (_, whole) = record(scenario, text, report.seed);
     let mut effort = Effort::new(None, time);
-    effort.enough = 1;
+    effort.threshold = 1;
     let (shrinks, lines) = (!time.is_zero(), LINES - FOOTER_LINES);
     let options =
         Options { effort, shrinks, has_page: true, fixes: None, lines, budget_option: "SHRINK" };
@@ -38,7 +38,7 @@ pub fn describe(
     let failure = Failure::of(report).expect("a failed run has a finding");
     let scenario = explained.script.clone();
     let scenario = scenario.map_or_else(|| pinned(&whole, &failure, &options.effort), Ok)?;
-    let (mut text, rerun) = (explained.print(), again(report.seed));
+    let (mut text, rerun) = (explained.print(), rerun_command(report.seed));
     for (label, extension, content) in
         [("page", "html", page(&explained, &rerun)), ("scenario", "toml", scenario)]
     {

@@ -24,7 +24,7 @@ use crate::scenario::Scenario;
 use seedlog_sim_run::execute::{finish, trace};
 use seedlog_sim_run::print::{out as print_out, report as print_report};
 
-use reproduce::{again, env_var};
+use reproduce::{env_var, rerun_command};
 
 /// A scenario together with your own processors, feeds and invariants. See
 /// `docs/how-to/test-a-processor.md`.
@@ -243,7 +243,7 @@ impl Simulation {
     fn finish(&self, run: Run) -> Report {
         let mut report = finish(run);
         if self.has_user_code {
-            report.repro = again(report.seed);
+            report.repro = rerun_command(report.seed);
         }
         report
     }
@@ -344,7 +344,7 @@ impl Simulation {
         }
         let mut text = print_report(&report, &[]);
         if !self.has_user_code {
-            let _ = writeln!(text, "{}", again(report.seed));
+            let _ = writeln!(text, "{}", rerun_command(report.seed));
         }
         panic!("{}", text.trim_end());
     }
@@ -371,7 +371,7 @@ impl Simulation {
                 report.seed,
                 describe(report),
                 describe(&other),
-                again(report.seed)
+                rerun_command(report.seed)
             )
         })
     }

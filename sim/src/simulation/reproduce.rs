@@ -14,7 +14,7 @@ pub(super) fn env_var(name: &str) -> Option<String> {
 
 /// Returns the command that reruns only the calling test, with only this seed.
 #[expect(clippy::disallowed_methods, reason = "the path of the test does not affect any run")]
-pub(super) fn again(seed: u64) -> String {
+pub(super) fn rerun_command(seed: u64) -> String {
     let program = std::env::current_exe().ok();
     command(seed, env_var("CARGO_PKG_NAME").as_deref(), program.as_deref(), test_name().as_deref())
 }

@@ -37,7 +37,7 @@ fn simulation(kind: &str) -> (Simulation, PathBuf) {
     (Simulation::of(&path), path)
 }
 
-const AGAIN: &str = "SEED=7 cargo test -p seedlog-sim \
+const RERUN: &str = "SEED=7 cargo test -p seedlog-sim \
      simulation::tests::a_run_with_user_code_is_reproduced_by_its_test -- --exact";
 
 #[test]
@@ -47,15 +47,15 @@ fn a_run_with_user_code_is_reproduced_by_its_test() {
         .processor("mine", |setup| Tickets { output: setup.output(), format: setup.format() });
     let report = custom.run(7);
     assert!(report.count("processed") > 0 && report.count("malformed") == 0, "{report:?}");
-    assert_eq!(report.repro, AGAIN);
+    assert_eq!(report.repro, RERUN);
     let text = panic_of(|| custom.check(7..8));
     assert!(
-        text.ends_with(&format!("\nTo reproduce:\n{AGAIN}")) && !text.contains("sim run"),
+        text.ends_with(&format!("\nTo reproduce:\n{RERUN}")) && !text.contains("sim run"),
         "{text}"
     );
 
     let (known, path) = simulation("tickets");
-    let both = format!("\nTo reproduce:\nsim run {} --seed 7\n{AGAIN}", path.display());
+    let both = format!("\nTo reproduce:\nsim run {} --seed 7\n{RERUN}", path.display());
     let text = panic_of(|| known.check(7..8));
     assert!(text.ends_with(&both), "{text}");
 }
@@ -97,7 +97,7 @@ fn a_setup_that_would_test_nothing_is_rejected() {
     let twice = "an application named \"copy\" already exists: choose another name";
     assert_eq!(panic_of(|| drop(lost().processor("copy", |_| Lost))), twice);
     let twice = "a feed named \"tickets\" already exists: choose another name";
-    assert_eq!(panic_of(|| drop(lost().feed("tickets", Clocked))), twice);
+    assert_eq!(panic_of(|| drop(lost().feed("tickets", Unseeded))), twice);
     let unnamed = |word: &str, table: &str| {
         format!(
             "{word}(\"clerk\"): no [[{table}]] in the scenario has this kind, so it would not be \
@@ -108,7 +108,7 @@ fn a_setup_that_would_test_nothing_is_rejected() {
     assert_eq!(panic_of(|| drop(expecting().run(7))), unnamed("expect_output", "app"));
     assert_eq!(panic_of(|| lost().processor("clerk", |_| Lost).check(7..8)), unnamed("app", "app"));
     assert_eq!(panic_of(|| lost().key("clerk", "queue").check(7..8)), unnamed("key", "app"));
-    assert_eq!(panic_of(|| lost().feed("clerk", Clocked).check(7..8)), unnamed("feed", "feed"));
+    assert_eq!(panic_of(|| lost().feed("clerk", Unseeded).check(7..8)), unnamed("feed", "feed"));
     let known = simulation("tickets").0.expect_output("tickets", |_| Vec::new());
     let other = "expect_output(\"tickets\"): this kind was not registered with processor(), and \
                  defines its own expected output";
@@ -153,7 +153,7 @@ fn copied(record: &ConsumedRecord) -> SendRecord {
 }
 
 /// Returns a simulation with application crashes, whose processor must copy each record.
-fn copying(delivery: &str, does: fn(&ConsumedRecord, &mut Context<'_>)) -> Simulation {
+fn copying(delivery: &str, process: fn(&ConsumedRecord, &mut Context<'_>)) -> Simulation {
     let text = format!(
         "# Each is copied.\nrequire = [\"processed >= 20\"]\n\
          [workload]\nproducers = 0\nconsumers = 0\n[phases]\nsafety = \"15s\"\n\
@@ -166,7 +166,7 @@ fn copying(delivery: &str, does: fn(&ConsumedRecord, &mut Context<'_>)) -> Simul
          for = \"100ms..2s\"\n"
     );
     Simulation::of(scenario_file(delivery, &text))
-        .processor("mine", move |_| FnProcessor(does))
+        .processor("mine", move |_| FnProcessor(process))
         .expect_output("mine", |record| vec![SendRecord { topic: "".into(), ..copied(record) }])
 }
 
@@ -278,11 +278,11 @@ fn a_panic_in_user_code_names_the_application() {
 
 /// A feed whose records do not depend on the seed alone.
 #[derive(Clone)]
-struct Clocked;
+struct Unseeded;
 
 static MADE: std::sync::atomic::AtomicU64 = std::sync::atomic::AtomicU64::new(0);
 
-impl Feed for Clocked {
+impl Feed for Unseeded {
     fn next(&mut self, _: &mut dyn crate::world::Draw) -> Option<SendRecord> {
         let made = MADE.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
         Some(keyed("key", made.to_string()))
@@ -292,7 +292,7 @@ impl Feed for Clocked {
 #[test]
 fn nondeterminism_is_found_even_if_every_run_holds() {
     let clocked = copying("at-least-once", |record, context| context.emit(copied(record)))
-        .feed("clocked", Clocked)
+        .feed("clocked", Unseeded)
         .set("feed.0.kind=clocked")
         .set("phases.safety=3s");
     let text = panic_of(|| clocked.check(1..2));
@@ -326,7 +326,7 @@ fn a_changelog_must_be_removed_with_the_mode_that_needs_it() {
 }
 
 /// Assigns all partitions to one member.
-fn to_one(members: &[Member], counts: &Counts) -> Assignments {
+fn assign_to_one(members: &[Member], counts: &Counts) -> Assignments {
     let all = counts.iter();
     let all = all.flat_map(|(topic, count)| (0..*count).map(|at| (topic.clone(), at)));
     let mut all = Some(all.collect());
@@ -345,7 +345,7 @@ fn members_use_a_custom_assignor() {
     let path = scenario_file("assignor", text);
     let known = Simulation::of(&path).run(7);
     assert_eq!(known.verdict, Verdict::Undecided, "{known:?}");
-    let custom = Simulation::of(&path).assignor(to_one).run(7);
+    let custom = Simulation::of(&path).assignor(assign_to_one).run(7);
     assert_eq!(custom.verdict, Verdict::Held, "{custom:?}");
 }
 

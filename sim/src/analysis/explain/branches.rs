@@ -63,7 +63,7 @@ impl Curve {
     }
 
     /// Returns the first point from which at least seven in eight branches always fail.
-    pub fn turn(&self) -> Option<usize> {
+    pub fn turning_point(&self) -> Option<usize> {
         let last_good = self.points.iter().rposition(|(_, held)| held * 8 > BRANCHES);
         Some(last_good.map_or(0, |at| at + 1)).filter(|turn| *turn < self.points.len())
     }
@@ -72,14 +72,14 @@ impl Curve {
 /// Runs the selected branches to the end, each with different network and disk delays.
 pub fn run_branches(
     run: &Run,
-    which: Range<u64>,
+    indexes: Range<u64>,
     threads: usize,
     bar: &ProgressBar,
 ) -> Vec<(u64, Report)> {
     // `Run` is `Send` but not `Sync`.
     let run = Mutex::new(run.clone());
     let attempt = |at: usize| {
-        let branch = which.start + u64::try_from(at).expect("a count fits");
+        let branch = indexes.start + u64::try_from(at).expect("a count fits");
         let mut fork = run.lock().expect("the lock is not poisoned").clone();
         fork.world.part_ways(Seed(branch));
         fork.world.skip_digest();
@@ -87,6 +87,6 @@ pub fn run_branches(
         bar.inc(1);
         Some((branch, report))
     };
-    let count = usize::try_from(which.end - which.start).unwrap_or(usize::MAX);
+    let count = usize::try_from(indexes.end - indexes.start).unwrap_or(usize::MAX);
     parallel::until(threads, count, attempt, Option::is_none).into_iter().flatten().collect()
 }

@@ -24,9 +24,9 @@ const FALLBACK: [(&str, &str); 8] = [
     ("app.0.design=atomic-apply", "L"),
 ];
 /// The number of runs that must fail without a fix for its test to mean anything.
-const FEWEST_FAILURES: usize = 3;
+const MIN_FAILURES: usize = 3;
 /// The maximum number of rejected fixes that are listed.
-const LISTED: usize = 4;
+const MAX_LISTED: usize = 4;
 
 /// A failed run, and the limits of the search for its fix.
 pub struct Mitigation<'a> {
@@ -96,7 +96,7 @@ impl Mitigation<'_> {
         let (Passed { fix, seeds, timings }, stopped) = (&passed, stopped(&search));
         let tested = evidence(&passed) + &stopped;
         let failures = seeds.without + timings.map_or(0, |it| it.without);
-        if failures < FEWEST_FAILURES && seeds.without < seeds.runs {
+        if failures < MIN_FAILURES && seeds.without < seeds.runs {
             let reason = "none verified: the failure is too rare; test more seeds with --seeds";
             let tried = format!("{}: {tested}", settings(fix));
             return (vec![("mitigation", reason.into()), ("tried", tried)], false);
@@ -129,15 +129,15 @@ fn candidates(report: &Report, finding: &Finding) -> Vec<Fix> {
 
 /// Describes the runs that a fix has passed.
 fn evidence(Passed { seeds, timings, .. }: &Passed) -> String {
-    let Some(timings) = timings else { return compared(seeds, "seeds") };
+    let Some(timings) = timings else { return compare(seeds, "seeds") };
     format!(
         "{}; the failure is rare, so the shrunk run was also tested: {}",
-        compared(seeds, "seeds"),
-        compared(timings, "timings")
+        compare(seeds, "seeds"),
+        compare(timings, "timings")
     )
 }
 
-fn compared(Tally { runs, with, without, inconclusive, .. }: &Tally, noun: &str) -> String {
+fn compare(Tally { runs, with, without, inconclusive, .. }: &Tally, noun: &str) -> String {
     let text = format!("{with} of {runs} {noun} fail with it, {without} without");
     match inconclusive {
         0 => text,
@@ -168,14 +168,14 @@ fn not_found(search: &mut Search<'_>, report: &Report) -> Vec<Row> {
         0 => "none found: no candidate setting applies to this failure",
         _ => "none found",
     };
-    if let Some(more @ 2..) = tried.len().checked_sub(LISTED) {
-        tried.truncate(LISTED);
+    if let Some(more @ 2..) = tried.len().checked_sub(MAX_LISTED) {
+        tried.truncate(MAX_LISTED);
         tried.push(("tried", format!("{more} other settings and combinations")));
     }
     let partial = partial.map(|(fix, tally)| {
         (
             "partial",
-            format!("{} helps, but is not enough: {}", settings(&fix), compared(&tally, "seeds")),
+            format!("{} helps, but is not enough: {}", settings(&fix), compare(&tally, "seeds")),
         )
     });
     let summary = ("mitigation", format!("{summary}{}", stopped(search)));

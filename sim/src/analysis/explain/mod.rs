@@ -228,7 +228,7 @@ impl Explained {
     /// Describes the point from which the run fails with almost any delays and no further faults.
     fn inevitable_from(&self) -> Option<String> {
         let curve = self.curve.as_ref().filter(|_| !is_interrupted())?;
-        let Some(turn) = curve.turn() else {
+        let Some(turn) = curve.turning_point() else {
             return Some(
                 "at no point of this timeline: different delays could still have avoided the \
                  failure"

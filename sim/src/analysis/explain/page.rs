@@ -73,7 +73,7 @@ pub fn page(explained: &Explained, command: &str) -> String {
         let points = curve.points.iter();
         let points =
             points.map(|(at, held)| Point { event: data.row(*at), ms: at.ms(), held: *held });
-        Branches { of: BRANCHES, points: points.collect(), turn: curve.turn() }
+        Branches { of: BRANCHES, points: points.collect(), turn: curve.turning_point() }
     });
     let others = faults.iter().map(|fault| {
         let mut other =

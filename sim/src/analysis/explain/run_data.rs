@@ -211,13 +211,13 @@ impl RunData {
             self.facts.truncate(self.facts.len() * 3 / 4);
         }
         while size(self) > bytes && self.events.len() > 2 * self.story.len() + 2 {
-            self.thin_out(self.events.len() * 2 / 3);
+            self.downsample(self.events.len() * 2 / 3);
         }
     }
 
     /// Keeps `max` rows. Prefers the timeline, then faults and lifecycle changes, then relevant or
     /// annotated rows, and then the rows nearest to the timeline.
-    fn thin_out(&mut self, max: usize) {
+    fn downsample(&mut self, max: usize) {
         let pinned: BTreeSet<usize> =
             self.story.iter().map(|it| it.event).chain(self.end).collect();
         let mut kept: Vec<usize> = (0..self.events.len()).collect();

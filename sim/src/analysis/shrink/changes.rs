@@ -10,14 +10,14 @@ use crate::scenario::Error;
 use crate::scenario::script::ActionClass;
 
 /// The tables that describe the test instead of the system under test.
-const OF_THE_TEST: [&str; 6] = ["workload", "network", "disk", "clock", "phases", "fault-budget"];
+const TEST_TABLES: [&str; 6] = ["workload", "network", "disk", "clock", "phases", "fault-budget"];
 
 /// Returns whether two drafts have the same cluster, topics, clients, settings and claims.
 pub fn have_same_settings(one: &Draft, other: &Draft) -> bool {
     let settings = |draft: &Draft| {
         let mut tables = draft.tables.clone();
         tables[0].remove(&["require", "conformance"]);
-        tables.retain(|table| !OF_THE_TEST.contains(&&*table.name));
+        tables.retain(|table| !TEST_TABLES.contains(&&*table.name));
         // The first is Kafka's `max.poll.records`. The second decides whether the cluster heals.
         let keys = [draft.get("workload", "poll-records"), draft.get("fault-budget", "on")];
         (tables, keys.map(|value| value.map(str::to_owned)))
@@ -56,7 +56,7 @@ impl Changes {
         let mut keys = Vec::new();
         for (name, old) in &before {
             let Some(new) = after.get(name) else {
-                if !old.keys.is_empty() || !OF_THE_TEST.contains(&&**name) {
+                if !old.keys.is_empty() || !TEST_TABLES.contains(&&**name) {
                     keys.push(format!("removed [{name}]"));
                 }
                 continue;
@@ -100,7 +100,7 @@ fn tables(recording: &Recording) -> Result<BTreeMap<String, Table>, Error> {
             "workload" => table.remove(&["automatic"]),
             _ => {}
         }
-        let label = table.get("name").or(table.get("kind")).filter(|_| table.is_one_of_many);
+        let label = table.get("name").or(table.get("kind")).filter(|_| table.is_array_item);
         let name = match label {
             Some(label) => dotted(&table.name, label.trim_matches('"')),
             None => table.name.clone(),

@@ -20,7 +20,7 @@ pub struct Draft {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Table {
     pub name: String,
-    pub is_one_of_many: bool,
+    pub is_array_item: bool,
     /// Dotted key names with their values as TOML text.
     pub keys: Vec<(String, String)>,
 }
@@ -57,7 +57,7 @@ impl Draft {
             } else if !tables.is_empty() {
                 draft.tables.extend(tables.into_iter().map(|table| Table {
                     name: name.clone(),
-                    is_one_of_many: matches!(value.kind, Kind::Array(_)),
+                    is_array_item: matches!(value.kind, Kind::Array(_)),
                     keys: keys("", table),
                 }));
             } else if !HEADING.contains(&name.as_str()) {
@@ -72,7 +72,7 @@ impl Draft {
     pub fn with(&self, change: impl FnOnce(&mut Draft)) -> Draft {
         let mut other = self.clone();
         change(&mut other);
-        other.tidy();
+        other.normalize();
         other
     }
 
@@ -106,7 +106,7 @@ impl Draft {
     }
 
     /// Removes unused bindings, and merges steps where that does not change behavior.
-    fn tidy(&mut self) {
+    fn normalize(&mut self) {
         let lines = self.steps.iter_mut().flat_map(Step::lines_mut);
         let text: String = lines.map(|line| format!("{line}\n")).collect();
         for mut step in std::mem::take(&mut self.steps) {
@@ -131,8 +131,8 @@ impl Draft {
     /// Returns the TOML text, without the heading keys.
     pub fn print(&self) -> String {
         let mut text = String::new();
-        for Table { name, is_one_of_many, keys } in &self.tables {
-            let _ = match is_one_of_many {
+        for Table { name, is_array_item, keys } in &self.tables {
+            let _ = match is_array_item {
                 true => write!(text, "\n[[{name}]]\n"),
                 false if name.is_empty() => Ok(()),
                 false => write!(text, "\n[{name}]\n"),

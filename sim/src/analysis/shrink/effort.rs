@@ -13,7 +13,7 @@ use crate::run::Run;
 pub struct Effort {
     pub threads: usize,
     /// How many of the validation seeds must reproduce the violation for a script to be kept.
-    pub enough: usize,
+    pub threshold: usize,
     budget: Budget,
     was_cut_short: AtomicBool,
     bar: ProgressBar,
@@ -23,7 +23,7 @@ impl Effort {
     pub fn new(jobs: Option<u16>, time: Duration) -> Self {
         Effort {
             threads: jobs.map_or_else(parallel::cores, usize::from),
-            enough: super::ENOUGH,
+            threshold: super::MIN_REPRODUCED,
             budget: Budget::of(time),
             was_cut_short: AtomicBool::new(false),
             bar: bar(0, "{spinner} {pos} runs tried: {msg}"),
@@ -47,20 +47,20 @@ impl Effort {
         self.was_cut_short.load(Ordering::Relaxed).then_some(reason)
     }
 
-    /// Continues a run while `may_yet` returns true and the budget lasts. Returns whether it has
+    /// Continues a run while `may_fail` returns true and the budget lasts. Returns whether it has
     /// `failure`.
-    pub fn breaks(
+    pub fn reproduces(
         &self,
         run: &mut Run,
         failure: &Failure,
-        mut may_yet: impl FnMut(&Run) -> bool,
+        mut may_fail: impl FnMut(&Run) -> bool,
     ) -> bool {
         let finding = &failure.finding;
         self.bar.inc(1);
         run.world.skip_digest();
         let report = execute::advance(run, |run| {
             let is_late = run.world.events().is_multiple_of(1_024) && self.is_spent();
-            !is_late && (may_yet(run) || finding.is_of_claims())
+            !is_late && (may_fail(run) || finding.is_of_claims())
         });
         // Claims can only be evaluated at the end of a run.
         let is_judged = run.is_over() || !finding.is_of_claims();

@@ -40,7 +40,7 @@ struct Plan {
 }
 
 /// Uses few trials while runs are long, and more once they are short.
-const BOLD: Plan = Plan {
+const FAST: Plan = Plan {
     first_seed: 1_000,
     seeds: 3,
     simpler: 2_400_000,
@@ -49,7 +49,7 @@ const BOLD: Plan = Plan {
     all: 8_500_000,
 };
 /// Uses more trials from the start, because few trials can remove what made a script reliable.
-const CAREFUL: Plan = Plan {
+const THOROUGH: Plan = Plan {
     first_seed: 50_000,
     seeds: 12,
     simpler: 1_500_000,
@@ -59,11 +59,11 @@ const CAREFUL: Plan = Plan {
 };
 /// The event budget for each of: finding a first failing trial, the first drafts, and rounding
 /// times.
-const BEGINNING: u64 = 700_000;
+const SETUP_EVENTS: u64 = 700_000;
 /// How much later than before a violation may occur before the trial is abandoned.
-const LATER: Duration = Duration::from_secs(5);
+const TIME_SLACK: Duration = Duration::from_secs(5);
 /// A draft is abandoned if it still passes with this many of the seeds that passed before.
-const CHANCES: usize = 3;
+const MAX_PASSES: usize = 3;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Objective {
@@ -81,7 +81,7 @@ struct HillClimb<'a> {
     seen: OnceCell<Observations>,
     /// Whether the draft holds without the injected bug. Once true, every later draft must hold
     /// too.
-    is_held_without: bool,
+    holds_without_bug: bool,
     /// Whether a draft may have faults that the previous one does not have.
     may_add_faults: bool,
     /// The drafts already tested with the current trials.
@@ -93,13 +93,13 @@ struct HillClimb<'a> {
 
 /// Returns the best draft reachable from `first`, or `None` if `first` fails with no seed.
 pub fn best(goal: &Goal<'_>, first: &Draft) -> Option<Draft> {
-    let mut climb = HillClimb::begin(goal, first, &BOLD)?;
+    let mut climb = HillClimb::begin(goal, first, &FAST)?;
     // Prefer a script that has only the scenario's own faults.
     climb.may_add_faults =
         goal.has_defect() || !fails_with_other_delays(goal.recording, goal.failure, goal.effort);
     climb.run();
     if climb.percent() < 85
-        && let Some(mut other) = HillClimb::begin(goal, first, &CAREFUL)
+        && let Some(mut other) = HillClimb::begin(goal, first, &THOROUGH)
     {
         other.run();
         if other.percent() > climb.percent() && other.trials() >= SEEDS {
@@ -115,26 +115,27 @@ impl<'a> HillClimb<'a> {
             .take(SEEDS)
             .flat_map(|it| [RunVariant::Delays(it), RunVariant::Seed(it)]);
         let trials: Vec<RunVariant> = std::iter::once(RunVariant::Recorded).chain(others).collect();
-        let can_succeed = |score: &Score| score.failing.is_empty() && score.events < BEGINNING;
-        let mut drafts =
-            std::iter::once(first.clone()).chain(reliable::busy(first).into_iter().take(1));
+        let can_succeed = |score: &Score| score.failing.is_empty() && score.events < SETUP_EVENTS;
+        let mut drafts = std::iter::once(first.clone())
+            .chain(reliable::constant_traffic(first).into_iter().take(1));
         drafts.find_map(|draft| {
             let score = goal.score(&draft, &trials, Duration::MAX, can_succeed);
-            let witness = *score.failing.first()?;
-            let is_held_without = goal.has_defect() && goal.is_held_without(&draft, witness);
+            let first_failing = *score.failing.first()?;
+            let holds_without_bug =
+                goal.has_defect() && goal.holds_without_bug(&draft, first_failing);
             let (seen, tried, events) = (OnceCell::new(), BTreeSet::new(), score.events);
             Some(HillClimb {
                 goal,
                 draft,
                 score,
                 seen,
-                is_held_without,
+                holds_without_bug,
                 may_add_faults: true,
                 tried,
                 events,
                 plan,
                 first_seed: plan.first_seed,
-                limit: events + BEGINNING,
+                limit: events + SETUP_EVENTS,
             })
         })
     }
@@ -142,7 +143,7 @@ impl<'a> HillClimb<'a> {
     fn run(&mut self) {
         self.widen(1, self.plan.seeds);
         self.improve(roles::placed);
-        self.improve(reliable::endings);
+        self.improve(reliable::last_faults);
         self.limit = self.events + self.plan.simpler;
         self.simplify(self.score.failing.len().min(self.trials() - 1));
         self.limit = self.plan.small_steps;
@@ -206,8 +207,8 @@ impl<'a> HillClimb<'a> {
     }
 
     /// Simplifies the draft, starting with edits that shorten runs. Returns whether it changed.
-    fn simplify(&mut self, enough: usize) -> bool {
-        let (aim, first) = (Objective::Simpler(enough), self.draft.clone());
+    fn simplify(&mut self, threshold: usize) -> bool {
+        let (aim, first) = (Objective::Simpler(threshold), self.draft.clone());
         loop {
             let before = self.draft.clone();
             self.pass(aim, |it| simpler::quiet(&it.draft, it.seen()));
@@ -218,7 +219,7 @@ impl<'a> HillClimb<'a> {
             self.pass(aim, |it| simpler::first_clients(&it.draft));
             self.pass(aim, |it| simpler::fewer_tables(&it.draft));
             for size in halves(self.draft.acts().count()) {
-                self.pass(aim, |it| simpler::fewer_acts(&it.draft, size));
+                self.pass(aim, |it| simpler::fewer_actions(&it.draft, size));
             }
             self.pass(aim, |it| simpler::fewer_steps(&it.draft));
             self.pass(aim, |it| simpler::fewer_keys(&it.draft));
@@ -240,7 +241,7 @@ impl<'a> HillClimb<'a> {
         self.limit = self.plan.all;
         self.pass(aim, |it| simpler::states_for_waits(&it.draft, it.seen()));
         self.simplify(self.trials());
-        self.limit = self.events + BEGINNING;
+        self.limit = self.events + SETUP_EVENTS;
         self.pass(Objective::Simpler(self.score.failing.len().max(2) - 1), |it| {
             simpler::round_waits(&it.draft)
         });
@@ -251,8 +252,8 @@ impl<'a> HillClimb<'a> {
     fn enlarge(&mut self) -> bool {
         self.improve(reliable::more_records)
             || self.improve(reliable::slower)
-            || self.pass(Objective::MoreReliable, |it| reliable::again(&it.draft))
-            || self.pass(Objective::MoreReliable, |it| reliable::busy(&it.draft))
+            || self.pass(Objective::MoreReliable, |it| reliable::repeat_steps(&it.draft))
+            || self.pass(Objective::MoreReliable, |it| reliable::constant_traffic(&it.draft))
     }
 
     /// Makes the draft more reliable. Edits that enlarge the script are tried last.
@@ -289,7 +290,7 @@ impl<'a> HillClimb<'a> {
     /// whether any did.
     fn pass(&mut self, aim: Objective, drafts: impl Fn(&Self) -> Vec<Draft>) -> bool {
         /// The number of drafts tested between two checks of the limit.
-        const AT_ONCE: usize = 16;
+        const BATCH_SIZE: usize = 16;
         let (goal, mut from, mut has_changed) = (self.goal, 0, false);
         while self.events < self.limit
             && !(aim == Objective::MoreReliable && self.is_reliable())
@@ -301,11 +302,11 @@ impl<'a> HillClimb<'a> {
             let all = all.filter(|(_, it)| self.may_add_faults || !adds_fault(&self.draft, it));
             let all =
                 all.filter(|(_, it)| !self.tried.contains(&it.print()) && texts.insert(it.print()));
-            let next: Vec<(usize, Draft)> = all.take(AT_ONCE).collect();
+            let next: Vec<(usize, Draft)> = all.take(BATCH_SIZE).collect();
             if next.is_empty() {
                 break;
             }
-            let (before, old, must_hold) = (&self.draft, &self.score, self.is_held_without);
+            let (before, old, must_hold) = (&self.draft, &self.score, self.holds_without_bug);
             let attempt = |at: usize| judge(goal, &next[at].1, aim, before, old, must_hold);
             let judged =
                 until(goal.effort.threads, next.len(), attempt, |(is_accepted, _)| *is_accepted);
@@ -324,8 +325,8 @@ impl<'a> HillClimb<'a> {
 
     fn keep(&mut self, draft: Draft, score: Score) {
         let goal = self.goal;
-        self.is_held_without = self.is_held_without
-            || (goal.has_defect() && goal.is_held_without(&draft, score.failing[0]));
+        self.holds_without_bug = self.holds_without_bug
+            || (goal.has_defect() && goal.holds_without_bug(&draft, score.failing[0]));
         (self.draft, self.score, self.seen) = (draft, score, OnceCell::new());
         let (acts, failing) = (self.draft.acts().count(), self.score.failing.len());
         goal.effort
@@ -349,13 +350,13 @@ fn judge(
         return (false, Score::default());
     }
     let (trials, needed, chances) = match aim {
-        Objective::Simpler(enough) => {
-            ([&old.failing[..], &old.passing], old.failing.len().min(enough), 3)
+        Objective::Simpler(threshold) => {
+            ([&old.failing[..], &old.passing], old.failing.len().min(threshold), 3)
         }
         Objective::MoreReliable => (
             [&old.passing[..], &old.failing],
             old.failing.len() + 1,
-            CHANCES.min(old.passing.len()),
+            MAX_PASSES.min(old.passing.len()),
         ),
     };
     let mut trials = trials.concat();
@@ -369,10 +370,10 @@ fn judge(
         !is_vain && score.passing.len() + needed <= trials.len()
     };
     let waits = |draft: &Draft| draft.steps.iter().map(|step| step.after).sum::<Duration>();
-    let time = old.latest + waits(draft).saturating_sub(waits(before)) + LATER;
+    let time = old.latest + waits(draft).saturating_sub(waits(before)) + TIME_SLACK;
     let score = goal.score(draft, &trials, time, can_succeed);
     let is_accepted = score.failing.len() >= needed
         && !goal.effort.is_spent()
-        && (!must_hold || goal.is_held_without(draft, score.failing[0]));
+        && (!must_hold || goal.holds_without_bug(draft, score.failing[0]));
     (is_accepted, score)
 }

@@ -44,23 +44,23 @@ use crate::run::{Recording, Report, Size, shell_word};
 use crate::scenario::Scenario;
 
 /// The seeds that validate a script. The search never uses them.
-pub const PROOF: Range<u64> = 100..120;
+pub const VALIDATION_SEEDS: Range<u64> = 100..120;
 /// How many of the validation seeds must reproduce the violation for a script to be kept.
-pub const ENOUGH: usize = 15;
+pub const MIN_REPRODUCED: usize = 15;
 
 /// The smallest run that was found.
-pub struct Smallest {
+pub struct Shrunk {
     /// If a script was found, it is the text of this recording.
     pub recording: Recording,
     pub report: Report,
     /// The number of validation seeds with which the best script reproduces the violation.
-    pub breaks: usize,
+    pub repro_count: usize,
     is_script: bool,
     /// What stopped the search early, if anything did.
     pub cut_short: Option<&'static str>,
 }
 
-impl Smallest {
+impl Shrunk {
     /// Returns the scenario file, if a script was found that also fails with other seeds.
     pub fn script(&self) -> Option<&str> {
         self.is_script.then_some(&self.recording.text)
@@ -98,7 +98,7 @@ pub fn left(small: Size, whole: Size, changes: &Changes) -> String {
 ///
 /// # Errors
 /// Fails if the recorded scenario cannot be parsed.
-pub fn smallest(whole: &Recording, failure: &Failure, effort: &Effort) -> Result<Smallest, String> {
+pub fn smallest(whole: &Recording, failure: &Failure, effort: &Effort) -> Result<Shrunk, String> {
     let message = |error: crate::scenario::Error| error.to_string();
     let is_scripted = !whole.scenario().map_err(message)?.steps.is_empty();
     let small =
@@ -112,7 +112,8 @@ pub fn smallest(whole: &Recording, failure: &Failure, effort: &Effort) -> Result
     let best = if may_change { hill_climb::best(&goal, &first) } else { Some(first.clone()) };
     let cut_short = effort.end();
     let best = best.or(cut_short.map(|_| first));
-    let (breaks, script) = best.map(|best| validate(&goal, &goal.ended(&best))).unwrap_or_default();
+    let (repro_count, script) =
+        best.map(|best| validate(&goal, &goal.ended(&best))).unwrap_or_default();
     let is_script = script.is_some();
     let (report, recording) = match script {
         Some(text) => {
@@ -121,7 +122,7 @@ pub fn smallest(whole: &Recording, failure: &Failure, effort: &Effort) -> Result
         }
         None => execute::observe_again(small)?,
     };
-    Ok(Smallest { recording, report, breaks, is_script, cut_short })
+    Ok(Shrunk { recording, report, repro_count, is_script, cut_short })
 }
 
 /// Returns the scenario of a run as one file, with the run's seed and overrides.
@@ -135,8 +136,8 @@ pub fn pinned(whole: &Recording, failure: &Failure, effort: &Effort) -> Result<S
 }
 
 /// Counts the validation seeds with which a scenario has `failure`.
-pub fn breaks(scenario: &Arc<Scenario>, failure: &Failure, threads: usize) -> usize {
-    let seeds: Vec<u64> = PROOF.collect();
+pub fn repro_count(scenario: &Arc<Scenario>, failure: &Failure, threads: usize) -> usize {
+    let seeds: Vec<u64> = VALIDATION_SEEDS.collect();
     let attempt = |at: usize| failure.is_in(&execute(scenario, seeds[at]));
     parallel::until(threads, seeds.len(), attempt, |_| false).into_iter().filter(|is| *is).count()
 }
@@ -145,14 +146,19 @@ pub fn breaks(scenario: &Arc<Scenario>, failure: &Failure, threads: usize) -> us
 /// Ignores the time budget, because an unvalidated draft is useless.
 fn validate(goal: &Goal<'_>, draft: &Draft) -> (usize, Option<String>) {
     let Some(scenario) = goal.scenario(draft, &[]) else { return (0, None) };
-    let breaks = breaks(&scenario, goal.failure, goal.effort.threads);
-    if breaks < goal.effort.enough {
-        return (breaks, None);
+    let repro_count = repro_count(&scenario, goal.failure, goal.effort.threads);
+    if repro_count < goal.effort.threshold {
+        return (repro_count, None);
     }
-    let failing = (0..PROOF.end).filter(|seed| goal.failure.is_in(&execute(&scenario, *seed)));
+    let failing =
+        (0..VALIDATION_SEEDS.end).filter(|seed| goal.failure.is_in(&execute(&scenario, *seed)));
     let is_held =
-        |seed: &u64| !goal.has_defect() || goal.is_held_without(draft, RunVariant::Seed(*seed));
-    let seed = failing.clone().take(ENOUGH).find(is_held).or_else(|| failing.clone().next());
-    let note = format!("The same violation occurs with {breaks} of {} other seeds.", PROOF.count());
-    (breaks, seed.map(|seed| goal.text(draft, seed, &note)))
+        |seed: &u64| !goal.has_defect() || goal.holds_without_bug(draft, RunVariant::Seed(*seed));
+    let seed =
+        failing.clone().take(MIN_REPRODUCED).find(is_held).or_else(|| failing.clone().next());
+    let note = format!(
+        "The same violation occurs with {repro_count} of {} other seeds.",
+        VALIDATION_SEEDS.count()
+    );
+    (repro_count, seed.map(|seed| goal.text(draft, seed, &note)))
 }

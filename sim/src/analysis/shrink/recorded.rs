@@ -8,7 +8,7 @@ use super::draft::unmatched_ends;
 use super::effort::Effort;
 use super::failure::Failure;
 use super::parts::{Kind, Part, ended_delay, only, parts};
-use super::search::leave_out;
+use super::search::remove_parts;
 use crate::analysis::execute;
 use crate::analysis::parallel::until;
 use crate::cluster::Cluster;
@@ -20,7 +20,7 @@ use crate::world::{Chance, DecisionId, Subject};
 /// events.
 const DELAYS: (u64, u64) = (200, 1_000_000);
 /// The approximate event budget of one pass. It determines how many parts are removed at a time.
-const EVENTS_OF_A_PASS: u64 = 1_000_000;
+const EVENTS_PER_PASS: u64 = 1_000_000;
 /// With at most this many message faults left, each is converted to a script action if possible.
 const FEW_MESSAGES: usize = 12;
 /// The number of forks that are kept of one run, and the fewest events between two of them.
@@ -35,26 +35,26 @@ pub fn smallest(whole: &Recording, failure: &Failure, effort: &Effort) -> Record
     let is_robust = !has_defect && fails_with_other_delays(whole, failure, effort);
     let (small, cluster) = (whole.clone(), whole.cluster());
     let forks = Mutex::default();
-    let mut shrinking = Shrinking { small, cluster, failure, effort, is_robust, forks };
-    shrinking.keep_records_at_risk();
-    shrinking.fix_delays();
-    if shrinking.small.delays.is_none() {
+    let mut shrinker = Shrinker { small, cluster, failure, effort, is_robust, forks };
+    shrinker.keep_records_at_risk();
+    shrinker.fix_delays();
+    if shrinker.small.delays.is_none() {
         // This run provides the first forks.
-        shrinking.breaks(shrinking.small.clone());
+        shrinker.reproduces(shrinker.small.clone());
     }
     let mut before = usize::MAX;
     // Removing operations can make faults unnecessary, and vice versa.
-    while parts(&shrinking.small).len() < before - before / 10 && !effort.is_spent() {
-        before = parts(&shrinking.small).len();
+    while parts(&shrinker.small).len() < before - before / 10 && !effort.is_spent() {
+        before = parts(&shrinker.small).len();
         for kind in Kind::ALL {
-            shrinking.leave_out(kind, true);
-            shrinking.leave_out(kind, false);
+            shrinker.remove_parts(kind, true);
+            shrinker.remove_parts(kind, false);
             if kind == Kind::Message {
-                shrinking.hold_messages();
+                shrinker.hold_messages();
             }
         }
     }
-    shrinking.small
+    shrinker.small
 }
 
 /// Returns whether a run also has the failure with two other sets of delays. If it does not, the
@@ -62,11 +62,11 @@ pub fn smallest(whole: &Recording, failure: &Failure, effort: &Effort) -> Record
 pub fn fails_with_other_delays(recording: &Recording, failure: &Failure, effort: &Effort) -> bool {
     (1..=2).all(|delays| {
         let run = Run::replaying(recording.clone(), Some(delays));
-        run.is_ok_and(|mut run| effort.breaks(&mut run, failure, |_| true))
+        run.is_ok_and(|mut run| effort.reproduces(&mut run, failure, |_| true))
     })
 }
 
-struct Shrinking<'a> {
+struct Shrinker<'a> {
     small: Recording,
     cluster: Cluster,
     failure: &'a Failure,
@@ -79,7 +79,7 @@ struct Shrinking<'a> {
     forks: Mutex<Vec<Run>>,
 }
 
-impl Shrinking<'_> {
+impl Shrinker<'_> {
     /// Tries to remove all sends that are far from the delays of an aimed run. That makes every
     /// later attempt several times shorter.
     fn keep_records_at_risk(&mut self) {
@@ -94,7 +94,7 @@ impl Shrinking<'_> {
                 || ends.iter().any(|end| (*at..*at + AT_RISK).contains(end))
         });
         let smaller = only(&self.small, &self.cluster, &kept);
-        if !ends.is_empty() && self.breaks(smaller.clone()) {
+        if !ends.is_empty() && self.reproduces(smaller.clone()) {
             self.small = smaller;
         }
     }
@@ -108,13 +108,13 @@ impl Shrinking<'_> {
         let seeds: Vec<u64> = (0..DELAYS.0.min(DELAYS.1 / self.small.events.max(1))).collect();
         let with = |at: usize| {
             let delays = Some(seeds[at]);
-            self.breaks(Recording { delays, ..self.small.clone() }).then_some(seeds[at])
+            self.reproduces(Recording { delays, ..self.small.clone() }).then_some(seeds[at])
         };
         self.small.delays =
             until(self.effort.threads, seeds.len(), with, Option::is_some).pop().flatten();
     }
 
-    fn leave_out(&mut self, kind: Kind, by_family: bool) {
+    fn remove_parts(&mut self, kind: Kind, by_family: bool) {
         let small = &self.small;
         let (mut of_kind, others): (Vec<Part>, Vec<Part>) =
             parts(small).iter().partition(|part| part.kind(small) == kind);
@@ -123,12 +123,12 @@ impl Shrinking<'_> {
             of_kind.sort_by_cached_key(|part| part.family(small));
             of_kind.chunk_by(|a, b| a.family(small) == b.family(small)).map(<[_]>::to_vec).collect()
         } else {
-            let max = usize::try_from(EVENTS_OF_A_PASS / small.events.max(1)).unwrap_or(0).max(8);
+            let max = usize::try_from(EVENTS_PER_PASS / small.events.max(1)).unwrap_or(0).max(8);
             of_kind.chunks(of_kind.len().div_ceil(max).max(1)).map(<[_]>::to_vec).collect()
         };
         let with = |some: &[Part]| only(small, &self.cluster, &[some, &others].concat());
-        leave_out(self.effort.threads, &mut groups, |some| {
-            !self.effort.is_spent() && self.breaks(with(some))
+        remove_parts(self.effort.threads, &mut groups, |some| {
+            !self.effort.is_spent() && self.reproduces(with(some))
         });
         self.small = with(&groups.concat());
         self.cut_tail();
@@ -137,7 +137,7 @@ impl Shrinking<'_> {
     /// Removes the decisions after the violation.
     fn cut_tail(&mut self) {
         let mut run = replay(self.small.clone());
-        if self.effort.breaks(&mut run, self.failure, |_| true) {
+        if self.effort.reproduces(&mut run, self.failure, |_| true) {
             self.small.decisions.retain(|(at, _)| *at <= run.world.now());
             self.small.events = run.world.events();
         }
@@ -152,15 +152,15 @@ impl Shrinking<'_> {
         if waiting.is_empty() || waiting.len() > FEW_MESSAGES {
             return;
         }
-        let mut met = Vec::new();
+        let mut seen = Vec::new();
         let _ = execute::advance(&mut replay(self.small.clone()), |run| {
             let now = waiting.extract_if(.., |id| run.world.has_met(*id));
-            met.extend(now.map(|id| (id, run.world.now())));
+            seen.extend(now.map(|id| (id, run.world.now())));
             !waiting.is_empty()
         });
         // Go backwards, because a held message no longer has a number.
-        for (id, at) in met.into_iter().rev() {
-            if let Some(held) = self.held(id, at).filter(|held| self.breaks(held.clone())) {
+        for (id, at) in seen.into_iter().rev() {
+            if let Some(held) = self.held(id, at).filter(|held| self.reproduces(held.clone())) {
                 self.small = held;
             }
         }
@@ -171,29 +171,29 @@ impl Shrinking<'_> {
     fn held(&self, id: DecisionId, at: Instant) -> Option<Recording> {
         let mut held = self.small.clone();
         let chance = Arc::make_mut(&mut held.chances).remove(&id)?;
-        let (Subject::Message(from, to, api, kind), Chance::MessageFaults(trouble)) =
+        let (Subject::Message(from, to, api, kind), Chance::MessageFaults(faults)) =
             (id.subject, chance)
         else {
             return None;
         };
         let name = format!("{}{}", api.name().to_lowercase(), id.number);
         let (from, to) = (self.cluster.only(from), self.cluster.only(to));
-        let later = at + Duration::from_nanos(trouble.late) + NANOSECOND;
-        if trouble.copy_after.is_some() {
+        let later = at + Duration::from_nanos(faults.late) + NANOSECOND;
+        if faults.copy_after.is_some() {
             return None;
-        } else if trouble.resets {
+        } else if faults.resets {
             held.decisions.push((later, Action::Process(ProcessAct::Reset, to.clone())));
-        } else if trouble.late > 0 {
+        } else if faults.late > 0 {
             held.decisions.push((later, Action::Release(name.clone(), 0)));
         }
-        let in_order = trouble.breaks.is_some() || (trouble.is_delayed && !trouble.is_loose);
+        let in_order = faults.breaks.is_some() || (faults.is_delayed && !faults.is_loose);
         let hold = MessageHold { name, api: Some(api), kind, from, to, nth: 1, count: 1, in_order };
         held.decisions.push((Instant::from_nanos(at.as_nanos() - 1), Action::Hold(hold)));
         held.decisions.sort_by_key(|(at, _)| *at);
         Some(held)
     }
 
-    fn breaks(&self, recording: Recording) -> bool {
+    fn reproduces(&self, recording: Recording) -> bool {
         let unmatched = |of: &Recording| {
             let acts = of.decisions.iter().filter(|(_, act)| matches!(act, Action::Transact(..)));
             unmatched_ends(&acts.map(|(_, act)| act.to_string()).collect::<Vec<String>>())
@@ -208,21 +208,21 @@ impl Shrinking<'_> {
         let mut run = fork.unwrap_or_else(|| replay(recording.clone()));
         let (first, interval) = (run.world.events(), (self.small.events / FORKS.0).max(FORKS.1));
         let (mut forks, mut next) = (Vec::new(), first + interval);
-        let breaks = self.effort.breaks(&mut run, self.failure, |run| {
+        let fails = self.effort.reproduces(&mut run, self.failure, |run| {
             if run.world.events() >= next {
                 forks.push(run.clone());
                 next += interval;
             }
             run.world.now() < end
         });
-        let breaks = breaks
+        let fails = fails
             && (!self.is_robust || fails_with_other_delays(&recording, self.failure, self.effort));
-        if breaks {
+        if fails {
             let mut kept = self.forks();
             kept.retain(|fork| fork.world.events() <= first);
             kept.append(&mut forks);
         }
-        breaks
+        fails
     }
 
     fn forks(&self) -> MutexGuard<'_, Vec<Run>> {

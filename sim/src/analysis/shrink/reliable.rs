@@ -162,9 +162,9 @@ pub fn pairs(draft: &Draft, seen: &Observations, round: u64) -> Vec<Draft> {
             0 | 1 => other_times(draft),
             2 | 3 => slower(draft, seen),
             4 => less_randomness(draft, seen),
-            5 => busy(draft),
+            5 => constant_traffic(draft),
             7 => more_records(draft, seen),
-            6 => again(draft),
+            6 => repeat_steps(draft),
             _ => fewer_steps(draft),
         };
         (!drafts.is_empty()).then(|| drafts.swap_remove(rng.index(drafts.len())))
@@ -174,7 +174,7 @@ pub fn pairs(draft: &Draft, seen: &Observations, round: u64) -> Vec<Draft> {
 
 /// Makes clients send continuously, so that a fault cannot miss their traffic. They start at the
 /// first operation, the last operation, or the first step.
-pub fn busy(draft: &Draft) -> Vec<Draft> {
+pub fn constant_traffic(draft: &Draft) -> Vec<Draft> {
     let is_operation = |act: &String| OPERATIONS.contains(&verb(act));
     let steps = 0..draft.steps.len();
     let mut starts = steps.filter(|at| draft.steps[*at].acts.iter().any(is_operation));
@@ -197,7 +197,7 @@ pub fn busy(draft: &Draft) -> Vec<Draft> {
 
 /// Keeps only the last faults, and replaces the earlier ones with traffic or stalled replication.
 /// Earlier faults often only set up a rare coincidence.
-pub fn endings(draft: &Draft, seen: &Observations) -> Vec<Draft> {
+pub fn last_faults(draft: &Draft, seen: &Observations) -> Vec<Draft> {
     let faults =
         (0..seen.steps.len()).filter(|at| draft.steps[*at].acts.iter().any(|act| is_fault(act)));
     let ends = faults.rev().skip(1).take(3).flat_map(|last_gone| {
@@ -209,7 +209,7 @@ pub fn endings(draft: &Draft, seen: &Observations) -> Vec<Draft> {
         roles::all(&end, seen).pop()
     });
     let drafts = ends.flat_map(|end| {
-        let busy = busy(&end).swap_remove(0);
+        let busy = constant_traffic(&end).swap_remove(0);
         let slower = [&end, &busy].map(|it| {
             let held = it.with(|it| it.steps[0].acts.push(UNREPLICATED.into()));
             [it.clone(), held]
@@ -234,7 +234,7 @@ pub fn more_records(draft: &Draft, seen: &Observations) -> Vec<Draft> {
 
 /// Repeats the last steps, with or without healing in between, so that a mistimed fault gets a
 /// second chance.
-pub fn again(draft: &Draft) -> Vec<Draft> {
+pub fn repeat_steps(draft: &Draft) -> Vec<Draft> {
     let count = draft.steps.len();
     let starts = (0..count.saturating_sub(1)).rev().filter(|_| count <= FEW_STEPS);
     let drafts = starts.flat_map(|from| {

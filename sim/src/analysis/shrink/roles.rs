@@ -11,7 +11,7 @@ use crate::scenario::script::NodeExpr;
 /// Returns drafts in which all servers are named by role. The roles are bound at the start or at
 /// first use, and prefer either replicas or coordinators.
 pub fn all(draft: &Draft, seen: &Observations) -> Vec<Draft> {
-    let ways = [(false, false), (true, true), (true, false)].map(|(is_late, coordinates)| {
+    let variants = [(false, false), (true, true), (true, false)].map(|(is_late, coordinates)| {
         draft.with(|draft| {
             for (at, state) in seen.steps.iter().enumerate() {
                 let mut roles: Vec<&ServerRole> = state.roles.iter().collect();
@@ -24,7 +24,7 @@ pub fn all(draft: &Draft, seen: &Observations) -> Vec<Draft> {
             }
         })
     });
-    ways.into()
+    variants.into()
 }
 
 /// Like [`all`], but also pins the replica assignment, so that a broker that is still named

@@ -14,7 +14,7 @@ use crate::scenario::script::{Action, NodeExpr};
 use crate::world::{Chance, DecisionId, Subject};
 
 /// Extra time at the end of the script, because other seeds can fail slightly later.
-const LATER: Duration = Duration::from_secs(10);
+const EXTRA_TIME: Duration = Duration::from_secs(10);
 
 /// Returns the scenario of a recorded run, with the values that its seed drew written out.
 ///
@@ -45,13 +45,14 @@ pub fn scripted(small: &Recording) -> Result<Draft, Error> {
     let _ = execute::advance(&mut run, |run| matches!(run.phase(), Phase::Safety { .. }));
     let end = run.world.now();
     for (at, action) in small.decisions.iter().filter(|(at, _)| *at <= end) {
-        let acts = vec![placed(action, small, &run, &mut sends).to_string()];
+        let acts = vec![routed(action, small, &run, &mut sends).to_string()];
         draft.steps.push(Step { acts, ..Step::waiting(at.since(since)) });
         since = *at;
     }
     // The end of a script heals all faults. If the violation occurs only after healing, end on
     // time.
-    let more = if matches!(run.phase(), Phase::Liveness { .. }) { Duration::ZERO } else { LATER };
+    let more =
+        if matches!(run.phase(), Phase::Liveness { .. }) { Duration::ZERO } else { EXTRA_TIME };
     Ok(draft.with(|draft| draft.steps.push(Step::waiting(end.since(since) + more))))
 }
 
@@ -89,7 +90,7 @@ fn remove_randomness(draft: &mut Draft, small: &Recording, run: &Run) {
 }
 
 /// Adds to a send the partition that its key mapped to.
-fn placed(action: &Action, small: &Recording, run: &Run, sends: &mut BTreeMap<u32, u64>) -> Action {
+fn routed(action: &Action, small: &Recording, run: &Run, sends: &mut BTreeMap<u32, u64>) -> Action {
     let Action::Send(NodeExpr::Who(process), topic, None, records) = action else {
         return action.clone();
     };

@@ -9,7 +9,7 @@ pub fn halves(count: usize) -> impl Iterator<Item = usize> {
 }
 
 /// Removes parts for as long as `suffices` accepts the rest.
-pub fn leave_out<T: Clone + Sync>(
+pub fn remove_parts<T: Clone + Sync>(
     threads: usize,
     parts: &mut Vec<Vec<T>>,
     suffices: impl Fn(&[T]) -> bool + Sync,
@@ -40,7 +40,7 @@ mod tests {
 
     fn left(threads: usize, count: u32, needed: &[u32]) -> Vec<u32> {
         let mut parts: Vec<Vec<u32>> = (0..count).map(|one| vec![one]).collect();
-        leave_out(threads, &mut parts, |some| needed.iter().all(|one| some.contains(one)));
+        remove_parts(threads, &mut parts, |some| needed.iter().all(|one| some.contains(one)));
         parts.into_iter().flatten().collect()
     }
 
@@ -57,7 +57,7 @@ mod tests {
     #[test]
     fn parts_go_whole() {
         let mut parts = vec![vec![0, 1], vec![2, 3]];
-        leave_out(2, &mut parts, |some| some.contains(&2));
+        remove_parts(2, &mut parts, |some| some.contains(&2));
         assert_eq!(parts, [[2, 3]]);
     }
 }

@@ -25,15 +25,15 @@ const QUIET: [&str; 3] = ["automatic", "records", "workload off"];
 const CONDITIONS: usize = 4;
 
 /// Removes `size` consecutive actions.
-pub fn fewer_acts(draft: &Draft, size: usize) -> Vec<Draft> {
+pub fn fewer_actions(draft: &Draft, size: usize) -> Vec<Draft> {
     let without = |from: usize| {
         draft.with(|draft| {
             let mut indexes = 0..;
-            let mut stays = |act: &String| {
+            let mut is_kept = |act: &String| {
                 let index = indexes.next().unwrap_or_default();
                 !(from..from + size).contains(&index) || QUIET.contains(&act.as_str())
             };
-            draft.steps.iter_mut().for_each(|step| step.acts.retain(&mut stays));
+            draft.steps.iter_mut().for_each(|step| step.acts.retain(&mut is_kept));
         })
     };
     (0..draft.acts().count()).step_by(size).map(without).collect()

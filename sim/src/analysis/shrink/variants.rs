@@ -14,7 +14,7 @@ use crate::run::{Finding, Phase, Recording, Run, Verdict};
 use crate::scenario::Scenario;
 use crate::world::Seed;
 
-const USUAL_PROCESSES: u64 = 9;
+const TYPICAL_PROCESSES: u64 = 9;
 
 /// One way to run a draft. Each variant has less in common with the recorded run than the previous
 /// one, so a search can generalize step by step.
@@ -128,13 +128,13 @@ impl<'a> Goal<'a> {
         let mut score = Score::default();
         let Some(scenario) = self.scenario(draft, &[]) else { return score };
         let age = |run: &Run| run.world.now().since(Instant::ZERO);
-        let may_yet = |run: &Run| age(run) < time && (is_in_script(run) || !self.is_in_script);
+        let may_fail = |run: &Run| age(run) < time && (is_in_script(run) || !self.is_in_script);
         for trial in trials {
             if !can_succeed(&score) {
                 break;
             }
             let mut run = self.begin(&scenario, *trial);
-            if self.effort.breaks(&mut run, self.failure, may_yet) {
+            if self.effort.reproduces(&mut run, self.failure, may_fail) {
                 score.failing.push(*trial);
                 score.latest = score.latest.max(age(&run));
             } else {
@@ -142,7 +142,7 @@ impl<'a> Goal<'a> {
             }
             let processes = run.cluster.everybody().map(|_| 1).sum::<u64>();
             score.events +=
-                run.world.events() * (processes + USUAL_PROCESSES) / (2 * USUAL_PROCESSES);
+                run.world.events() * (processes + TYPICAL_PROCESSES) / (2 * TYPICAL_PROCESSES);
         }
         score
     }
@@ -168,7 +168,7 @@ impl<'a> Goal<'a> {
     }
 
     /// Returns whether a trial holds without the injected bug.
-    pub fn is_held_without(&self, draft: &Draft, trial: RunVariant) -> bool {
+    pub fn holds_without_bug(&self, draft: &Draft, trial: RunVariant) -> bool {
         let scenario = self.scenario(&self.ended(draft), &["defects=none".to_owned()]);
         scenario.is_some_and(|it| execute::finish(self.begin(&it, trial)).verdict == Verdict::Held)
     }

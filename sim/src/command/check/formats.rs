@@ -36,7 +36,7 @@ fn blocks(summary: &Summary<'_>) -> Vec<Block> {
 /// which has the results as its output and passes.
 fn suites(summary: &Summary<'_>) -> Vec<Suite> {
     let suite = |analysis: &Analysis| {
-        let judged = summary.judgments(analysis).into_iter().map(|it| Case {
+        let judged = summary.claim_results(analysis).into_iter().map(|it| Case {
             name: format!("{}: {}", it.failure, it.claim),
             verdict: it.verdict,
             message: it.reason,
@@ -64,7 +64,7 @@ fn json(summary: &Summary<'_>) -> Value {
     let files = summary.deployment.files().into_iter();
     let topic = |analysis: &Analysis| {
         let rows = analysis.rows.iter().filter(|row| !row.reports.is_empty());
-        let claims = summary.judgments(analysis).into_iter().map(|it| {
+        let claims = summary.claim_results(analysis).into_iter().map(|it| {
             let verdict = it.verdict.name();
             json!({"claim": it.claim, "failure": it.failure, "verdict": verdict, "why": it.reason})
         });

@@ -9,7 +9,7 @@ use seedlog_sim_run::cause::Cause;
 use super::cache::Cache;
 use super::clients::Clients;
 use super::failures::Needs;
-use super::results::{Remedy, Risk, Row, SEVERITY, incomplete_reason};
+use super::results::{Risk, Row, SEVERITY, VerifiedFix, incomplete_reason};
 use crate::command::parallel;
 use crate::command::verify::{Experiment, Verified, combined, key};
 use crate::delivery::{Fix, Statement, seconds, thousands};
@@ -22,7 +22,7 @@ use crate::scenario::deployment::Deployment;
 pub const FILE: &str = "check.toml";
 
 /// The seeds with which a difference between two configurations is confirmed.
-const CONFIRMING: Range<u64> = 1..5;
+const CONFIRM_SEEDS: Range<u64> = 1..5;
 
 /// Runs the failures of one topic, with and without fixes.
 pub struct Trials<'a> {
@@ -130,11 +130,11 @@ impl Trials<'_> {
     }
 
     fn all_seeds(&self) -> Range<u64> {
-        1..CONFIRMING.end.max(self.seeds + 1)
+        1..CONFIRM_SEEDS.end.max(self.seeds + 1)
     }
 
     /// Returns a verified fix. Prefers one that causes no other finding, or a less serious one.
-    pub fn remedy(&self, risk: &Risk) -> Option<Remedy> {
+    pub fn remedy(&self, risk: &Risk) -> Option<VerifiedFix> {
         if let Some(remedy) = self.persistent_storage(risk) {
             return Some(remedy);
         }
@@ -155,11 +155,11 @@ impl Trials<'_> {
         let (effects, verified) = better.unwrap_or(first);
         let mut changes = self.deployment.changes(&self.base.topics[0].name, &verified.fix.set)?;
         changes.extend(self.clients.code_changes(&verified.fix));
-        Some(Remedy { verified, changes, side_effects: effects.texts })
+        Some(VerifiedFix { verified, changes, side_effects: effects.texts })
     }
 
     /// Verifies persistent storage as the fix, if the storage is the cause.
-    fn persistent_storage(&self, risk: &Risk) -> Option<Remedy> {
+    fn persistent_storage(&self, risk: &Risk) -> Option<VerifiedFix> {
         let Statement { harm: kind, cause, .. } = risk.statement;
         let change = self
             .deployment
@@ -175,7 +175,7 @@ impl Trials<'_> {
             verified.without += worse_runs(&run(&self.rows)?, &with, kind);
         }
         let side_effects = self.side_effects(&self.persistent, &[])?.texts;
-        Some(Remedy { verified, changes: vec![change], side_effects })
+        Some(VerifiedFix { verified, changes: vec![change], side_effects })
     }
 
     /// Runs every failure with a fix and one seed, and confirms a worse result with more seeds.
@@ -192,7 +192,7 @@ impl Trials<'_> {
                 continue;
             }
             let without = self.run_one(without, &[], self.all_seeds())?;
-            let with = self.run_one(with, set, CONFIRMING)?;
+            let with = self.run_one(with, set, CONFIRM_SEEDS)?;
             let mut texts = Vec::new();
             let kinds = SEVERITY.into_iter().enumerate();
             for (rank, kind) in kinds.filter(|(_, kind)| worse_runs(&with, &without, *kind) > 1) {

@@ -33,12 +33,12 @@ pub struct Risk {
     pub statement: Statement,
     /// The index of each row that has the problem, with its first such seed.
     pub seen: Vec<(usize, u64)>,
-    pub fix: Option<Remedy>,
+    pub fix: Option<VerifiedFix>,
 }
 
 /// A fix that removed a problem from every failure that had it.
 #[derive(Clone)]
-pub struct Remedy {
+pub struct VerifiedFix {
     pub verified: Verified,
     pub changes: Vec<Change>,
     /// The results that the fix makes worse, one for each failure.
@@ -73,8 +73,8 @@ impl Row {
         let limits = claims.iter().filter(|claim| claim.harm == ClaimKind::Blocked);
         let limit = limits.map(|claim| Duration::from_millis(claim.most)).min();
         let lacks_coordinator = statement.cause == Cause::UnreplicatedOffsets.id();
-        let usual = |stall| if lacks_coordinator { WITHOUT_COORDINATOR } else { stall };
-        let limit = limit.or(self.failure.usual_stall.map(usual));
+        let expected = |stall| if lacks_coordinator { WITHOUT_COORDINATOR } else { stall };
+        let limit = limit.or(self.failure.expected_stall.map(expected));
         statement.harm != ClaimKind::Blocked
             || limit.is_some_and(|limit| Duration::from_millis(statement.count) > limit)
     }

@@ -34,7 +34,7 @@ pub struct Summary<'a> {
 }
 
 /// The result of one claim for one failure.
-pub struct Judgment {
+pub struct ClaimResult {
     pub claim: String,
     pub failure: &'static str,
     pub verdict: Verdict,
@@ -67,8 +67,9 @@ impl<'a> Summary<'a> {
     pub fn undecided_rows(&self) -> Vec<Labeled> {
         let mut rows: Vec<Labeled> = self.unread_rows().collect();
         if self.unread().iter().all(|unread| self.is_ignored(unread)) {
-            let judgments = self.analyses.iter().flat_map(|analysis| self.judgments(analysis));
-            let first = judgments.filter(|it| it.verdict == Verdict::Undecided).take(1);
+            let claim_results =
+                self.analyses.iter().flat_map(|analysis| self.claim_results(analysis));
+            let first = claim_results.filter(|it| it.verdict == Verdict::Undecided).take(1);
             rows.extend(first.map(|it| ("undecided", format!("{}: {}", it.claim, it.reason))));
         }
         rows
@@ -154,7 +155,7 @@ impl<'a> Summary<'a> {
             ("broker", pairs(settings.get("broker"))),
             ("producer", pairs(settings.get("producer"))),
             ("consumer", consumer),
-            ("Streams", pairs(first("app")).into_iter().filter(|it| is_of_streams(it)).collect()),
+            ("Streams", pairs(first("app")).into_iter().filter(|it| is_streams_key(it)).collect()),
         ];
         let lists = lists.into_iter().filter(|(_, list)| !list.is_empty());
         let assumptions = self.assumptions(analysis).into_iter().map(|it| ("assumed", it));
@@ -252,7 +253,7 @@ impl<'a> Summary<'a> {
     }
 
     fn judge(&self, claim: &Claim, row: &Row, analysis: &Analysis) -> (Verdict, String) {
-        let is_of_consumers = OF_CONSUMERS.contains(&claim.harm);
+        let is_of_consumers = CONSUMER_CLAIMS.contains(&claim.harm);
         let reads = is_of_consumers
             || claim.harm == ClaimKind::Blocked
             || analysis.settings.contains_key("app");
@@ -279,8 +280,8 @@ impl<'a> Summary<'a> {
     }
 
     /// Returns the result of every claim for every failure.
-    pub fn judgments(&self, analysis: &Analysis) -> Vec<Judgment> {
-        let mut judgments = Vec::new();
+    pub fn claim_results(&self, analysis: &Analysis) -> Vec<ClaimResult> {
+        let mut claim_results = Vec::new();
         for claim in &analysis.claims {
             for row in analysis.rows.iter().filter(|row| !row.reports.is_empty()) {
                 let (mut verdict, mut reason) = self.judge(claim, row, analysis);
@@ -290,7 +291,7 @@ impl<'a> Summary<'a> {
                     verdict = Verdict::Undecided;
                     reason = format!("it depends on {key}, whose value is not known");
                 }
-                judgments.push(Judgment {
+                claim_results.push(ClaimResult {
                     claim: claim.to_string(),
                     failure: row.failure.name,
                     verdict,
@@ -298,7 +299,7 @@ impl<'a> Summary<'a> {
                 });
             }
         }
-        judgments
+        claim_results
     }
 
     /// Returns a key with an unknown value, if changing only that key prevents every violation.
@@ -327,17 +328,17 @@ impl<'a> Summary<'a> {
 
     /// Returns the worst result of any claim, or `None` if there are no claims.
     pub fn verdict(&self) -> Option<Verdict> {
-        worst(self.analyses.iter().flat_map(|it| self.judgments(it)).map(|it| it.verdict))
+        worst(self.analyses.iter().flat_map(|it| self.claim_results(it)).map(|it| it.verdict))
     }
 
     /// Returns one row for each claim.
     pub fn claims(&self, analysis: &Analysis) -> Vec<Labeled> {
-        let judgments = self.judgments(analysis);
-        let row = |judgments: &[Judgment]| {
+        let claim_results = self.claim_results(analysis);
+        let row = |claim_results: &[ClaimResult]| {
             let verdict =
-                worst(judgments.iter().map(|it| it.verdict)).expect("a chunk is not empty");
+                worst(claim_results.iter().map(|it| it.verdict)).expect("a chunk is not empty");
             let (claim, mut same) =
-                (&judgments[0].claim, judgments.iter().filter(|it| it.verdict == verdict));
+                (&claim_results[0].claim, claim_results.iter().filter(|it| it.verdict == verdict));
             let text = match verdict {
                 Verdict::Held => claim.clone(),
                 Verdict::Undecided => {
@@ -352,7 +353,7 @@ impl<'a> Summary<'a> {
             };
             (verdict.name(), text)
         };
-        judgments.chunk_by(|one, other| one.claim == other.claim).map(row).collect()
+        claim_results.chunk_by(|one, other| one.claim == other.claim).map(row).collect()
     }
 
     /// Returns the last rows: what to do next.
@@ -384,7 +385,7 @@ pub fn slug(text: &str) -> String {
     words.map(|word| format!("{word}-")).collect()
 }
 
-const OF_CONSUMERS: [ClaimKind; 4] =
+const CONSUMER_CLAIMS: [ClaimKind; 4] =
     [ClaimKind::Skipped, ClaimKind::Repeated, ClaimKind::Aborted, ClaimKind::Misordered];
 
 /// Returns a higher number for a worse verdict.
@@ -401,7 +402,7 @@ pub fn worst(verdicts: impl Iterator<Item = Verdict>) -> Option<Verdict> {
 }
 
 /// Returns whether a key of the simulated application comes from a Kafka Streams setting.
-fn is_of_streams(pair: &str) -> bool {
+fn is_streams_key(pair: &str) -> bool {
     ["delivery=", "group=", "commit.interval.ms="].iter().any(|key| pair.starts_with(key))
 }
 

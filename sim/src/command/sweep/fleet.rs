@@ -3,7 +3,7 @@
 use crate::command::cli::{Shard, ShardChoice};
 
 /// The variables in which a system passes the job index and the number of jobs.
-struct System {
+struct Scheduler {
     index: &'static str,
     /// The index of the first job.
     first: u64,
@@ -14,19 +14,19 @@ const SLURM: &str = "SLURM_ARRAY_TASK_ID";
 
 /// Schedulers come first, because their jobs can inherit the variables of the CI job that submitted
 /// them.
-const SYSTEMS: [System; 6] = [
-    System { index: SLURM, first: 0, total: Some("SLURM_ARRAY_TASK_COUNT") },
+const SCHEDULERS: [Scheduler; 6] = [
+    Scheduler { index: SLURM, first: 0, total: Some("SLURM_ARRAY_TASK_COUNT") },
     // Kubernetes, with `completionMode: Indexed`.
-    System { index: "JOB_COMPLETION_INDEX", first: 0, total: None },
-    System { index: "AWS_BATCH_JOB_ARRAY_INDEX", first: 0, total: None },
-    System { index: "CIRCLE_NODE_INDEX", first: 0, total: Some("CIRCLE_NODE_TOTAL") },
-    System {
+    Scheduler { index: "JOB_COMPLETION_INDEX", first: 0, total: None },
+    Scheduler { index: "AWS_BATCH_JOB_ARRAY_INDEX", first: 0, total: None },
+    Scheduler { index: "CIRCLE_NODE_INDEX", first: 0, total: Some("CIRCLE_NODE_TOTAL") },
+    Scheduler {
         index: "BUILDKITE_PARALLEL_JOB",
         first: 0,
         total: Some("BUILDKITE_PARALLEL_JOB_COUNT"),
     },
     // GitLab.
-    System { index: "CI_NODE_INDEX", first: 1, total: Some("CI_NODE_TOTAL") },
+    Scheduler { index: "CI_NODE_INDEX", first: 1, total: Some("CI_NODE_TOTAL") },
 ];
 
 /// Resolves the value of `--shard`.
@@ -58,8 +58,8 @@ fn of_environment(
         };
         get(name).map(parse).transpose()
     };
-    let Some(system) = SYSTEMS.iter().find(|system| get(system.index).is_some()) else {
-        let names = SYSTEMS.map(|system| system.index).join(", ");
+    let Some(system) = SCHEDULERS.iter().find(|system| get(system.index).is_some()) else {
+        let names = SCHEDULERS.map(|system| system.index).join(", ");
         return Err(format!(
             "none of {names} is set; pass the shard explicitly, such as --shard 1/8"
         ));

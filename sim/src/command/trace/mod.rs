@@ -11,7 +11,7 @@ use crate::run::{Format, Run, Trace};
 /// # Errors
 /// Returns a one-line message for the user.
 pub fn command(args: &TraceArgs) -> Result<u8, String> {
-    let (scenario, seed) = execute::load(&args.which)?;
+    let (scenario, seed) = execute::load(&args.selector)?;
     if args.from > args.to {
         return Err(format!("--from {} is after --to {}: nothing to print", args.from, args.to));
     }

@@ -13,12 +13,12 @@ use crate::Simulation;
 use crate::run::Verdict;
 
 /// Returns a simulation with one application `mine`, configured by these lines.
-fn mine(name: &str, lines: &str) -> Simulation {
+fn custom_app(name: &str, lines: &str) -> Simulation {
     scenario(name, "processed >= 20", true, 2, lines)
 }
 
-/// Like `mine`, but also sets the requirement, whether the feed is automatic, and the partition
-/// count.
+/// Like `custom_app`, but also sets the requirement, whether the feed is automatic, and the
+/// partition count.
 fn scenario(
     name: &str,
     require: &str,
@@ -60,7 +60,7 @@ fn an_abort_rolls_back_state_without_a_changelog() {
     let lines = "delivery = \"exactly-once\"\ntransaction.timeout.ms = 1000\n\
                  [[fault]]\nkind = \"pause\"\ntarget = \"app\"\nevery = \"500ms..2s\"\n\
                  for = \"2s..4s\"\n";
-    mine("remembering", lines)
+    custom_app("remembering", lines)
         .processor("mine", |_| Deduplicating)
         .expect_output("mine", |record| vec![copied(record)])
         .check(0..30);
@@ -102,7 +102,7 @@ fn querying(delivery: &str, store: &str) -> Simulation {
          [[fault]]\nkind = \"crash\"\ntarget = \"app\"\nevery = \"2s..4s\"\n\
          for = \"100ms..1s\"\n"
     );
-    mine(&format!("asking-{delivery}-{}", store.len()), &lines)
+    custom_app(&format!("asking-{delivery}-{}", store.len()), &lines)
         .processor("mine", |_| StoreCounter)
         .expect_output("mine", |record| vec![copied(record)])
 }
@@ -149,7 +149,8 @@ impl Processor for ZeroDelay {
 fn time_advances_when_a_record_is_deferred_by_zero() {
     for mode in MODES {
         let lines = format!("delivery = \"{mode}\"\n");
-        let report = mine(&format!("hasty-{mode}"), &lines).processor("mine", |_| ZeroDelay).run(0);
+        let report =
+            custom_app(&format!("hasty-{mode}"), &lines).processor("mine", |_| ZeroDelay).run(0);
         assert_ne!(report.verdict, Verdict::Panicked, "{mode}: {report:?}");
     }
 }
