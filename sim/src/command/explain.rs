@@ -63,7 +63,7 @@ fn command_of(args: &ExplainArgs) -> String {
 pub fn page_of_served(run: Run, result: &SessionReport, command: &str) -> String {
     let SessionReport { report, json: result, .. } = result;
     let data = RunData::of_ended(run, report, None, report.findings.first());
-    let mut summary = violations(report);
+    let mut summary = violations(report, true);
     if !report.why.is_empty() {
         summary.push(("reason", report.why.clone()));
     }

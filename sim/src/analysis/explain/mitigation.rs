@@ -36,6 +36,8 @@ pub struct Mitigation<'a> {
     pub fresh: Range<u64>,
     pub threads: usize,
     pub budget: Duration,
+    /// Whether to list the fixes that were tested but not verified.
+    pub lists_rejected: bool,
 }
 
 impl Mitigation<'_> {
@@ -92,14 +94,19 @@ impl Mitigation<'_> {
         let shrunk =
             self.shrunk.filter(|_| report.findings.first() == self.report.findings.first());
         let mut search = Search::new(&experiment, report, shrunk).expect("the scenario has run");
-        let Some(passed) = search.find() else { return (not_found(&mut search, report), false) };
+        let Some(passed) = search.find() else {
+            return (not_found(&mut search, report, self.lists_rejected), false);
+        };
         let (Passed { fix, seeds, timings }, stopped) = (&passed, stopped(&search));
         let tested = evidence(&passed) + &stopped;
         let failures = seeds.without + timings.map_or(0, |it| it.without);
         if failures < MIN_FAILURES && seeds.without < seeds.runs {
             let reason = "none verified: the failure is too rare; test more seeds with --seeds";
-            let tried = format!("{}: {tested}", settings(fix));
-            return (vec![("mitigation", reason.into()), ("tried", tried)], false);
+            let mut rows = vec![("mitigation", reason.to_owned())];
+            if self.lists_rejected {
+                rows.push(("tried", format!("{}: {tested}", settings(fix))));
+            }
+            return (rows, false);
         }
         let flags: Vec<String> =
             fix.set.iter().map(|it| format!("--set {}", shell_word(it))).collect();
@@ -146,7 +153,7 @@ fn compare(Tally { runs, with, without, inconclusive, .. }: &Tally, noun: &str) 
 }
 
 /// Describes a search that found no fix: what it tested, and the best partial result.
-fn not_found(search: &mut Search<'_>, report: &Report) -> Vec<Row> {
+fn not_found(search: &mut Search<'_>, report: &Report, lists_rejected: bool) -> Vec<Row> {
     let partial = if search.was_canceled { None } else { search.best_rejected() };
     let tried = search.rejected.iter().filter_map(|(fix, rejection)| {
         let result = match rejection {
@@ -168,7 +175,9 @@ fn not_found(search: &mut Search<'_>, report: &Report) -> Vec<Row> {
         0 => "none found: no candidate setting applies to this failure",
         _ => "none found",
     };
-    if let Some(more @ 2..) = tried.len().checked_sub(MAX_LISTED) {
+    if !lists_rejected {
+        tried.clear();
+    } else if let Some(more @ 2..) = tried.len().checked_sub(MAX_LISTED) {
         tried.truncate(MAX_LISTED);
         tried.push(("tried", format!("{more} other settings and combinations")));
     }

@@ -81,11 +81,12 @@ fn fresh_seeds(seeds: &Range<u64>, failing: u64) -> Range<u64> {
     seeds.start..seeds.end.saturating_add(seeds.contains(&failing).into())
 }
 
-/// Describes the first violation of a run with its cause, and every other violated claim.
-pub fn violations(report: &Report) -> Vec<Row> {
+/// Describes the first violation of a run, optionally with its cause, and every other violated
+/// claim.
+pub fn violations(report: &Report, with_cause: bool) -> Vec<Row> {
     let rows = report.main_findings().flat_map(|finding| {
         // The detail of a violated claim includes its cause.
-        let cause = if finding.is_of_claims() { None } else { report.cause() };
+        let cause = if with_cause && !finding.is_of_claims() { report.cause() } else { None };
         let rows =
             [(finding.label(), print::property(finding)), ("observed", finding.detail.clone())];
         rows.into_iter().chain(cause.map(|cause| ("cause", cause)))
@@ -99,7 +100,7 @@ pub fn violations(report: &Report) -> Vec<Row> {
 /// Fails if the recorded scenario cannot be parsed.
 pub fn explain(whole: &Recording, options: &Options) -> Result<Explained, String> {
     let (original, size) = shrink::measure(whole);
-    let (failure, mut summary) = (Failure::of(&original), violations(&original));
+    let (failure, mut details) = (Failure::of(&original), Vec::<Row>::new());
     let mut heading =
         format!("{} seed {}: {}", original.scenario, original.seed, original.verdict.name());
     let (effort, mut script) = (&options.effort, None);
@@ -116,11 +117,11 @@ pub fn explain(whole: &Recording, options: &Options) -> Result<Explained, String
             let _ = write!(heading, " ({limit} stopped the search)");
         }
         let detail = report.findings.first().map(|it| it.detail.clone());
-        summary
+        details
             .extend(detail.filter(|it| *it != failure.finding.detail).map(|it| ("shrunk run", it)));
         let changes = changes.list();
         if !changes.is_empty() {
-            summary.push(("changed", changes.join(", ")));
+            details.push(("changed", changes.join(", ")));
         }
         script = small.script().map(str::to_owned);
         shrunk = Some(small.recording);
@@ -130,7 +131,8 @@ pub fn explain(whole: &Recording, options: &Options) -> Result<Explained, String
     let needs_faults = (failure.is_some() || options.has_page) && !is_interrupted();
     let faults = if needs_faults { faults(&run, &ended, failure.as_ref()) } else { Vec::new() };
     let rule = failure.as_ref().and(run.scenario.defects.iter().next()).map(rule);
-    summary.retain(|(label, _)| rule.is_none() || *label != "cause");
+    // An injected bug is the cause, so other causes and rejected fixes are of no interest.
+    let summary = [violations(&original, rule.is_none()), details].concat();
     let search = options.fixes.as_ref().map(|(seeds, budget)| Mitigation {
         whole,
         report: &original,
@@ -138,10 +140,9 @@ pub fn explain(whole: &Recording, options: &Options) -> Result<Explained, String
         fresh: fresh_seeds(seeds, whole.seed),
         threads: effort.threads,
         budget: *budget,
+        lists_rejected: rule.is_none(),
     });
-    let mut mitigation = failure.as_ref().and(search).map(|it| it.rows()).unwrap_or_default();
-    // The cause is the injected bug, so settings that do not help are of no interest.
-    mitigation.retain(|(label, _)| rule.is_none() || *label != "tried");
+    let mitigation = failure.as_ref().and(search).map(|it| it.rows()).unwrap_or_default();
     let (timeline, curve) = (Vec::new(), None);
     let mut explained = Explained {
         run,
