@@ -85,10 +85,10 @@ const SLOT: u16 = 10;
 /// Returns the first of `count` consecutive free ports. The ports must stay free until they are
 /// bound, so each process starts at a different block, and concurrent calls never try the same one.
 fn free(count: u16) -> Result<u16, String> {
-    static TAKEN: AtomicU32 = AtomicU32::new(0);
+    static NEXT_PORT: AtomicU32 = AtomicU32::new(0);
     let slots = u32::from((PORTS.end - PORTS.start) / SLOT);
     let next_block = |_| {
-        let taken = TAKEN.fetch_add(count.div_ceil(SLOT).into(), Ordering::Relaxed);
+        let taken = NEXT_PORT.fetch_add(count.div_ceil(SLOT).into(), Ordering::Relaxed);
         let slot = (std::process::id() % slots + taken) % slots;
         PORTS.start + SLOT * u16::try_from(slot).expect("the slot number should fit")
     };

@@ -114,7 +114,7 @@ impl Child {
 /// Why a child process exited.
 enum End {
     Requested,
-    Died { status: ExitStatus, was_ready: bool },
+    Exited { status: ExitStatus, was_ready: bool },
 }
 
 /// Keeps a program running until it receives `Quit` or the channel closes.
@@ -134,7 +134,7 @@ async fn supervise(
             Err(error) => return warn(format_args!("{name}: {error}")),
         };
         let end = relay(&program, process, &mut started, &mut requests).await;
-        let End::Died { status, was_ready } = end else { return };
+        let End::Exited { status, was_ready } = end else { return };
         // A startup error, such as a bad directory or a port in use, would only repeat.
         if !was_ready && started.is_some() && status.code().is_some() {
             return;
@@ -211,7 +211,7 @@ async fn relay(
             },
             status = process.wait(), if !open => {
                 let status = status.expect("waiting for a child should succeed");
-                return End::Died { status, was_ready };
+                return End::Exited { status, was_ready };
             }
             () = &mut unresponsive, if was_ready && !is_unresponsive => {
                 is_unresponsive = true;

@@ -197,8 +197,8 @@ impl Cluster {
     ) -> Result<Cluster, String> {
         let BrokerOptions { config, settings, racks } = options;
         if let Some(dir) = &record {
-            let made = std::fs::create_dir_all(dir);
-            made.map_err(|error| format!("{}: {error}", dir.display()))?;
+            let created = std::fs::create_dir_all(dir);
+            created.map_err(|error| format!("{}: {error}", dir.display()))?;
         }
         let ports = match hosting {
             Hosting::Shared => vec![0; controllers.into()],
@@ -491,7 +491,7 @@ impl Cluster {
     pub async fn end(mut self, graceful: bool) {
         let graceful = graceful && self.data.is_some() && !self.is_temporary();
         self.services.end(graceful).await;
-        let mut ending = JoinSet::new();
+        let mut shutdowns = JoinSet::new();
         for slot in std::mem::take(&mut self.brokers) {
             match slot {
                 Slot::Up { broker, listeners } => {
@@ -501,15 +501,15 @@ impl Cluster {
                     } else {
                         broker.stop()
                     }
-                    ending.spawn(async { drop(broker.stopped().await) });
+                    shutdowns.spawn(async { drop(broker.stopped().await) });
                 }
                 Slot::Down { .. } => {}
                 Slot::Process(mut broker) => {
-                    ending.spawn(async move { broker.stop(graceful).await });
+                    shutdowns.spawn(async move { broker.stop(graceful).await });
                 }
             }
         }
-        ending.join_all().await;
+        shutdowns.join_all().await;
         for mut controller in std::mem::take(&mut self.controllers) {
             controller.stop(graceful).await;
         }
@@ -616,10 +616,10 @@ fn check_controllers(data: &Path, controllers: u16) -> Result<(), String> {
         Err(error) => return Err(failed(error)),
     };
     let log = |number| data.join(format!("controller-{number}/__cluster_metadata-0"));
-    let there = (1..=controllers).filter(|number| log(*number).exists()).count();
-    if has_records(data) && there <= usize::from(controllers / 2) {
+    let stored = (1..=controllers).filter(|number| log(*number).exists()).count();
+    if has_records(data) && stored <= usize::from(controllers / 2) {
         return Err(format!(
-            "{shown}: the brokers have records, but only {there} of {controllers} controller \
+            "{shown}: the brokers have records, but only {stored} of {controllers} controller \
              directories (controller-1, ..) exist, so starting would delete the records; restore \
              those directories, or use another --data directory"
         ));
@@ -633,12 +633,12 @@ fn check_controllers(data: &Path, controllers: u16) -> Result<(), String> {
 
 /// Checks that no existing broker is left out, because any of them may hold replicas.
 fn check_brokers(data: &Path, brokers: u16) -> Result<(), String> {
-    let there = (1..).take_while(|number| data.join(format!("broker-{number}")).exists()).count();
-    if there <= usize::from(brokers) {
+    let stored = (1..).take_while(|number| data.join(format!("broker-{number}")).exists()).count();
+    if stored <= usize::from(brokers) {
         return Ok(());
     }
     Err(format!(
-        "{} contains the data of {there} brokers; start it with --brokers {there} or more, or \
+        "{} contains the data of {stored} brokers; start it with --brokers {stored} or more, or \
          use another --data directory",
         data.display()
     ))

@@ -193,23 +193,23 @@ impl Resolved {
 
     fn set_client(&mut self, name: &str, value: &str) -> Result<(), String> {
         let strip = |prefix: &str| name.strip_prefix(prefix).filter(|_| !is_known(name));
-        let (names, bare) = match (strip("producer."), strip("consumer.")) {
+        let (names, base_name) = match (strip("producer."), strip("consumer.")) {
             (Some(suffix), _) => (ProducerConfig::NAMES.to_vec(), suffix),
             (None, Some(suffix)) => (ConsumerConfig::NAMES.to_vec(), suffix),
             (None, None) => (known().collect(), name),
         };
-        if !names.contains(&bare) {
-            return Err(format!("{name}: unknown setting; {}", suggestion(bare, &names)));
+        if !names.contains(&base_name) {
+            return Err(format!("{name}: unknown setting; {}", suggestion(base_name, &names)));
         }
-        let is_for = |client: &str| name == bare || name.starts_with(client);
-        if is_for("producer.") && ProducerConfig::NAMES.contains(&bare) {
-            self.producer.set(bare, value)?;
+        let is_for = |client: &str| name == base_name || name.starts_with(client);
+        if is_for("producer.") && ProducerConfig::NAMES.contains(&base_name) {
+            self.producer.set(base_name, value)?;
         }
-        if is_for("consumer.") && ConsumerConfig::NAMES.contains(&bare) {
-            self.consumer.set(bare, value)?;
+        if is_for("consumer.") && ConsumerConfig::NAMES.contains(&base_name) {
+            self.consumer.set(base_name, value)?;
         }
-        if name == bare && AppConfig::NAMES.contains(&bare) {
-            self.app.set(bare, value)?;
+        if name == base_name && AppConfig::NAMES.contains(&base_name) {
+            self.app.set(base_name, value)?;
         }
         Ok(())
     }

@@ -43,7 +43,7 @@ pub fn limit_reached() -> String {
 
 /// Returns whether an accepted connection may stay open. The highest eighth of the descriptors is
 /// reserved for files. The kernel assigns those last.
-pub fn may_keep(connection: &impl AsRawFd) -> bool {
+pub fn is_within_limit(connection: &impl AsRawFd) -> bool {
     usize::try_from(connection.as_raw_fd()).is_ok_and(|number| number < *LIMIT - *LIMIT / 8)
 }
 

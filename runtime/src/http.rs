@@ -49,7 +49,7 @@ impl Listener for LimitedListener {
     async fn accept(&mut self) -> (TcpStream, SocketAddr) {
         loop {
             let accepted = Listener::accept(&mut self.0).await;
-            if descriptors::may_keep(&accepted.0) {
+            if descriptors::is_within_limit(&accepted.0) {
                 return accepted;
             }
         }
@@ -142,6 +142,6 @@ async fn metrics(
     State(node): State<Handle>,
 ) -> Result<([(HeaderName, &'static str); 1], String), StatusCode> {
     let metrics =
-        query(&node, NodeMessage::Measure).await.ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
+        query(&node, NodeMessage::GetMetrics).await.ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
     Ok(([(header::CONTENT_TYPE, OPENMETRICS)], metrics.page()))
 }

@@ -22,7 +22,7 @@ pub enum NodeMessage {
     /// Requests the node's status.
     Inspect(oneshot::Sender<Status>),
     /// Requests the node's metrics.
-    Measure(oneshot::Sender<Metrics>),
+    GetMetrics(oneshot::Sender<Metrics>),
     /// Requests a user's SCRAM credential.
     Credential(String, ScramMechanism, oneshot::Sender<Option<ScramCredential>>),
     /// Stops the node immediately, like a crash.
@@ -38,7 +38,7 @@ pub enum Peer {
     /// An inbound socket. It receives responses, or `None` for a request that has no response.
     Accepted(mpsc::UnboundedSender<(CorrelationId, Option<Arc<Response>>)>),
     /// An outbound socket. It receives requests.
-    Dialled(mpsc::UnboundedSender<(CorrelationId, Arc<Request>)>),
+    Outbound(mpsc::UnboundedSender<(CorrelationId, Arc<Request>)>),
 }
 
 /// A handle for sending messages to a node in this process.

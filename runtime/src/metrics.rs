@@ -70,7 +70,7 @@ impl Metrics {
     }
 
     /// Merges another node's metrics, summing the samples that both have.
-    pub fn absorb(&mut self, other: Metrics) {
+    pub fn merge(&mut self, other: Metrics) {
         for family in other.0 {
             let Some(existing) = self.0.iter_mut().find(|existing| existing.name == family.name)
             else {

@@ -48,7 +48,7 @@ pub struct Node<M> {
     pub clock: Clock,
     pub view: View<M>,
     /// Receives the outcomes of calls.
-    pub returns: mpsc::UnboundedSender<(CallId, Outcome)>,
+    pub outcome_tx: mpsc::UnboundedSender<(CallId, Outcome)>,
     pub recorder: Recorder,
     peers: BTreeMap<ConnId, Peer>,
     local: VecDeque<Input>,
@@ -64,7 +64,7 @@ impl<M: Machine> Node<M> {
         network: Network,
         clock: Clock,
         view: View<M>,
-        returns: mpsc::UnboundedSender<(CallId, Outcome)>,
+        outcome_tx: mpsc::UnboundedSender<(CallId, Outcome)>,
     ) -> Self {
         Node {
             mailbox,
@@ -72,7 +72,7 @@ impl<M: Machine> Node<M> {
             network,
             clock,
             view,
-            returns,
+            outcome_tx,
             recorder: Recorder::default(),
             peers: BTreeMap::new(),
             local: VecDeque::new(),
@@ -91,8 +91,8 @@ impl<M: Machine> Node<M> {
         let now = self.clock.now();
         self.recorder.given(now, None);
         let mut machine = start(now, &mut out);
-        self.recorder.did(&out);
-        self.carry_out(&mut out);
+        self.recorder.record_effects(&out);
+        self.execute(&mut out);
         self.local.push_back(Input::Wake);
         while !self.halted {
             if let Some(input) = self.local.pop_front() {
@@ -104,8 +104,8 @@ impl<M: Machine> Node<M> {
                 let now = self.clock.now();
                 self.recorder.given(now, Some(&input));
                 machine.step(now, input, &mut out);
-                self.recorder.did(&out);
-                self.carry_out(&mut out);
+                self.recorder.record_effects(&out);
+                self.execute(&mut out);
                 continue;
             }
             let deadline = machine.deadline();
@@ -124,7 +124,7 @@ impl<M: Machine> Node<M> {
                     Some(NodeMessage::Inspect(reply)) => {
                         let _ = reply.send((self.view.status)(&machine));
                     }
-                    Some(NodeMessage::Measure(reply)) => {
+                    Some(NodeMessage::GetMetrics(reply)) => {
                         let mut metrics = (self.view.metrics)(&machine);
                         metrics.add_traffic(self.peers.len(), &self.requests);
                         let _ = reply.send(metrics);
@@ -143,17 +143,17 @@ impl<M: Machine> Node<M> {
         (self.disk, machine)
     }
 
-    fn carry_out(&mut self, out: &mut Effects) {
+    fn execute(&mut self, out: &mut Effects) {
         for effect in out.drain() {
-            match self.disk.carry_out(effect) {
+            match self.disk.execute(effect) {
                 Ok(input) => self.local.extend(input),
-                Err(effect) => self.carry_out_elsewhere(effect),
+                Err(effect) => self.execute_non_disk(effect),
             }
         }
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "the disk handles all other effects")]
-    fn carry_out_elsewhere(&mut self, effect: Effect) {
+    fn execute_non_disk(&mut self, effect: Effect) {
         match effect {
             Effect::Connect { conn, to } => self.connect(conn, to),
             Effect::Close { conn } => {
@@ -167,7 +167,7 @@ impl<M: Machine> Node<M> {
                         let input = Input::Request { from: *from, correlation, request };
                         mailbox.send(NodeMessage::Input(input)).is_ok()
                     }
-                    Some(Peer::Dialled(requests)) => requests.send((correlation, request)).is_ok(),
+                    Some(Peer::Outbound(requests)) => requests.send((correlation, request)).is_ok(),
                     Some(Peer::Accepted(_)) | None => false,
                 };
                 if !sent {
@@ -183,7 +183,7 @@ impl<M: Machine> Node<M> {
                 }
             }
             Effect::Return { call, outcome } => {
-                let _ = self.returns.send((call, outcome));
+                let _ = self.outcome_tx.send((call, outcome));
             }
             Effect::Note(Event::SettingWithoutEffect { name }) => log::warn_no_effect(&name, None),
             Effect::Note(Event::Damaged { what: message }) => warn(format_args!(
@@ -218,11 +218,11 @@ impl<M: Machine> Node<M> {
             }
             Network::Sockets(context) => {
                 let (requests, taken) = mpsc::unbounded_channel();
-                self.peers.insert(conn, Peer::Dialled(requests));
+                self.peers.insert(conn, Peer::Outbound(requests));
                 let mailbox = self.mailbox.clone();
                 match context.store.as_ref().filter(|_| to == store::endpoint()) {
                     Some(store) => {
-                        tokio::spawn(store::carry(Arc::clone(store), conn, taken, mailbox));
+                        tokio::spawn(store::forward(Arc::clone(store), conn, taken, mailbox));
                     }
                     None => {
                         tokio::spawn(socket::dial(to, conn, Arc::clone(context), taken, mailbox));
@@ -242,7 +242,7 @@ impl<M: Machine> Node<M> {
             Some(Peer::Accepted(responses)) => {
                 let _ = responses.send((correlation, Some(response)));
             }
-            Some(Peer::Dialled(_)) | None => {}
+            Some(Peer::Outbound(_)) | None => {}
         }
     }
 

@@ -97,7 +97,7 @@ impl Recorder {
     }
 
     /// Records the effects of the current step.
-    pub fn did(&mut self, effects: &Effects) {
+    pub fn record_effects(&mut self, effects: &Effects) {
         if self.given.is_some() {
             let notes = |effect: &&Effect| !matches!(effect, Effect::Note(_));
             self.pass(Some(effects.as_slice().iter().filter(notes).cloned().collect()));
@@ -111,8 +111,8 @@ impl Recorder {
             .flatten()
             .map(|effect| if let Effect::Append { batch, .. } = effect { batch.len() } else { 0 });
         let size = STEP + appended.sum::<usize>();
-        let is_over = || self.thread.as_ref().is_none_or(JoinHandle::is_finished);
-        while self.waiting.load(Ordering::Relaxed) > MAX_QUEUED_BYTES && !is_over() {
+        let is_done = || self.thread.as_ref().is_none_or(JoinHandle::is_finished);
+        while self.waiting.load(Ordering::Relaxed) > MAX_QUEUED_BYTES && !is_done() {
             sleep(PAUSE);
         }
         self.waiting.fetch_add(size, Ordering::Relaxed);
@@ -202,7 +202,7 @@ mod tests {
         let mut recorder = Recorder::to(Path::new("full.rec"), Full, start());
         for _ in 0..=MAX_QUEUED_BYTES / STEP + 1 {
             recorder.given(Now::default(), Some(&Input::Wake));
-            recorder.did(&Effects::new());
+            recorder.record_effects(&Effects::new());
         }
         assert!(recorder.steps.is_none());
     }

@@ -103,9 +103,9 @@ impl NodeContext {
     /// Checks that an authorizer has super users. Nodes that connect over sockets need to be
     /// authorized before any ACL can exist.
     fn check_access(&self) -> Result<(), String> {
-        let alone =
+        let is_only_node =
             matches!(self.network, Network::Sockets(_)) && self.config.authorizer().is_some();
-        if alone && self.config.super_users.0.is_empty() {
+        if is_only_node && self.config.super_users.0.is_empty() {
             return Err(
                 "authorizer.class.name requires super.users; list the nodes' own principals as \
                  User:NAME, or User:ANONYMOUS if they do not authenticate"
@@ -160,7 +160,7 @@ impl NodeContext {
         if disk_state.file(FileKey::MetaProperties).is_none() {
             let properties = MetaProperties { cluster_id: CLUSTER_ID.into(), node, directory };
             let (file, value) = (FileKey::MetaProperties, properties.encode());
-            disk.carry_out(Effect::Save { file, value: value.clone() })
+            disk.execute(Effect::Save { file, value: value.clone() })
                 .expect("saving a file is a disk effect");
             disk_state.files.insert(0, (file, value));
         }
@@ -177,7 +177,7 @@ impl NodeContext {
         let setup = Arc::new(ControllerSetup { server, controller, with_brokers });
         let seed = seed();
         let recorder = self.recorder(Setup::Controller(Arc::clone(&setup)), seed, &disk_state)?;
-        let (returns, _) = mpsc::unbounded_channel();
+        let (outcome_tx, _) = mpsc::unbounded_channel();
         let handle = Handle::new(mailbox.clone());
         let view = View {
             name: format!("controller {node}"),
@@ -185,7 +185,7 @@ impl NodeContext {
             metrics: Metrics::of_controller,
             credential: |_, _, _| None,
         };
-        let mut node = Node::new(mailbox, disk, self.network, self.clock, view, returns);
+        let mut node = Node::new(mailbox, disk, self.network, self.clock, view, outcome_tx);
         node.recorder = recorder;
         let start = move |now, out: &mut _| Controller::start(&setup, seed, now, disk_state, out);
         let ended = async { Ended { disk: node.run(start, inbox).await.0, is_replaced: false } };
@@ -215,7 +215,7 @@ impl NodeContext {
         let seed = seed();
         let recorder = self.recorder(Setup::Broker(Arc::clone(&setup)), seed, &disk_state)?;
         let disk = std::mem::take(disk);
-        let (returns, _) = mpsc::unbounded_channel();
+        let (outcome_tx, _) = mpsc::unbounded_channel();
         let handle = Handle::new(mailbox.clone());
         let view = View {
             name: format!("broker {node}"),
@@ -223,7 +223,7 @@ impl NodeContext {
             metrics: Metrics::of_broker,
             credential: |broker, user, mechanism| broker.scram_credential(user, mechanism).cloned(),
         };
-        let mut node = Node::new(mailbox, disk, self.network, self.clock, view, returns);
+        let mut node = Node::new(mailbox, disk, self.network, self.clock, view, outcome_tx);
         node.recorder = recorder;
         let start = move |now, out: &mut _| {
             Broker::start(&setup, seed, now, disk_state, out).with_codecs(CODECS)

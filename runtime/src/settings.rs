@@ -53,7 +53,7 @@ pub fn variable(name: &str) -> String {
 const LISTENER_PREFIX: &str = "listener.name.";
 
 /// Returns a setting name without its listener and mechanism prefix.
-pub fn bare(name: &str) -> &str {
+pub fn base_name(name: &str) -> &str {
     let Some(rest) = name.strip_prefix(LISTENER_PREFIX) else { return name };
     let rest = rest.split_once('.').map_or("", |(_, setting)| setting);
     let behind = |mechanism: Mechanism| {
@@ -88,8 +88,8 @@ const SECURITY_WORDS: [&str; 12] = [
 /// must not be ignored.
 fn may_ignore(name: &str) -> bool {
     let plain = name.to_lowercase().replace(['_', '-'], ".");
-    BrokerConfig::default().get(bare(name)).is_none()
-        && known::of_broker(bare(name)).is_none()
+    BrokerConfig::default().get(base_name(name)).is_none()
+        && known::of_broker(base_name(name)).is_none()
         && !plain.split('.').any(|word| SECURITY_WORDS.contains(&word))
         && !["ssl", "sasl", "listener", "advertised.listener", "allow.everyone"]
             .iter()
@@ -101,10 +101,10 @@ fn may_ignore(name: &str) -> bool {
 fn pair(text: &str) -> Result<Pair, String> {
     let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
     let name = name.trim();
-    if bare(name).is_empty() {
+    if base_name(name).is_empty() {
         return Err(format!("expected {LISTENER_PREFIX}NAME.SETTING"));
     }
-    let (_, value) = BrokerConfig::pair(&format!("{}={value}", bare(name)))?;
+    let (_, value) = BrokerConfig::pair(&format!("{}={value}", base_name(name)))?;
     // Kafka uses lower-case listener names in these prefixes.
     let key = if name.starts_with(LISTENER_PREFIX) { name.to_lowercase() } else { name.to_owned() };
     Ok((key, value))
@@ -112,7 +112,7 @@ fn pair(text: &str) -> Result<Pair, String> {
 
 /// Returns whether errors must omit the value of a `--set` argument, whose name may be misspelled.
 fn must_hide(name: &str, value: &str) -> bool {
-    known::of_broker(bare(name)).is_some_and(Known::is_secret)
+    known::of_broker(base_name(name)).is_some_and(Known::is_secret)
         || name.contains("password")
         || value.contains("password")
 }
@@ -204,7 +204,7 @@ pub struct Settings {
 
 impl Settings {
     /// Merges the file, the environment and the `--set` arguments. Later sources take precedence.
-    pub fn gather(file: Option<&Path>, arguments: &[Pair]) -> Result<Settings, String> {
+    pub fn load(file: Option<&Path>, arguments: &[Pair]) -> Result<Settings, String> {
         let mut others = from_variables(environment_variables());
         others.extend(arguments.iter().map(|(name, value)| {
             let shown = if must_hide(name, value) { String::new() } else { format!("={value}") };
@@ -298,8 +298,8 @@ pub fn lines(path: &Path) -> Result<Vec<Entry>, String> {
     let is_toml = path.extension().is_some_and(|kind| kind.eq_ignore_ascii_case("toml"));
     let items = if is_toml { from_toml(bytes) } else { from_properties(bytes) };
     let items = items.map_err(|(line, reason)| format!("{shown}:{line}: {reason}"))?;
-    let placed = |(line, name, value)| (name, value, format!("{shown}:{line}"));
-    Ok(items.into_iter().map(placed).collect())
+    let with_source = |(line, name, value)| (name, value, format!("{shown}:{line}"));
+    Ok(items.into_iter().map(with_source).collect())
 }
 
 /// The line number, name and value of each setting, or the first error with its line number.
@@ -391,7 +391,7 @@ mod tests {
     #[test]
     fn the_value_of_a_misspelled_password_is_not_shown() {
         let pair = argument("ssl.kye.password=hunter2").expect("the error should be deferred");
-        let error = Settings::gather(None, &[pair]).expect_err("the name is unknown");
+        let error = Settings::load(None, &[pair]).expect_err("the name is unknown");
         assert!(!error.contains("hunter2"), "{error}");
     }
 

@@ -41,7 +41,7 @@ pub async fn accept(from: TcpListener, node: Handle, acceptor: Acceptor) {
     loop {
         let free = if acceptor.inter_node { None } else { Some(acceptor.limits.free().await) };
         match from.accept().await {
-            Ok((stream, address)) if !descriptors::may_keep(&stream) => {
+            Ok((stream, address)) if !descriptors::is_within_limit(&stream) => {
                 acceptor.warn(address.ip().to_canonical(), &descriptors::limit_reached());
             }
             Ok((stream, address)) => {
@@ -117,10 +117,10 @@ async fn handle_requests(
     tokio::pin!(idle_timer);
     loop {
         tokio::select! {
-            frame = frames.next(), if pending.has_room() => {
+            frame = frames.next(), if pending.has_capacity() => {
                 let Some(frame) = frame else { return frames.error().map_or(Ok(()), Err) };
                 let size = frame.len();
-                let incoming = match login.as_mut().filter(|login| login.wants(&frame)) {
+                let incoming = match login.as_mut().filter(|login| login.handles(&frame)) {
                     Some(login) => acceptor.reauthenticate(login, frame, node, &mut write).await?,
                     None => wire::decode_request(frame, &acceptor.server, &host, random_bytes)
                         .map_err(|error| error.to_string())?,
@@ -231,7 +231,7 @@ struct Established {
     /// The API versions that the server supports.
     versions: Versions,
     /// When to re-authenticate.
-    again: Option<Instant>,
+    reauth_at: Option<Instant>,
 }
 
 /// Connects and negotiates versions. Returns `None` if the server closes the connection.
@@ -240,7 +240,7 @@ async fn establish(
     context: &ConnectionContext,
 ) -> Result<Option<Established>, Failure> {
     let controllers = context.controllers.as_ref().filter(|known| known.has(to));
-    let (mut frames, mut write, again) = context.connectors.to(to).open(to).await?;
+    let (mut frames, mut write, reauth_at) = context.connectors.to(to).open(to).await?;
     write.write_all(&wire::encode_versions_request(controllers.is_some())?).await?;
     write.flush().await?;
     let Some(frame) = frames.next().await else { return Ok(None) };
@@ -248,7 +248,7 @@ async fn establish(
     if let (Some(known), Some(directory)) = (controllers, &versions.directory) {
         known.verify(to, directory)?;
     }
-    Ok(Some(Established { frames, write, versions, again }))
+    Ok(Some(Established { frames, write, versions, reauth_at }))
 }
 
 /// Sends one request on a new connection, and returns its response.
@@ -287,7 +287,7 @@ async fn forward_requests(
     let connector = context.connectors.to(to);
     let established = tokio::time::timeout(SETUP_TIMEOUT, establish(to, context)).await;
     let established = established.map_err(|_| "timed out while connecting")??;
-    let Some(Established { mut frames, mut write, versions, mut again }) = established else {
+    let Some(Established { mut frames, mut write, versions, mut reauth_at }) = established else {
         // Between nodes, this is normal during a restart and is not reported.
         return if context.compression.is_some() {
             Err(CLOSED_AT_FIRST_REQUEST.into())
@@ -300,13 +300,13 @@ async fn forward_requests(
     let mut next: i32 = 0;
     loop {
         // Re-authentication must wait until no request is in flight.
-        let must_reauthenticate = again.is_some_and(|again| again <= Instant::now());
+        let must_reauthenticate = reauth_at.is_some_and(|reauth_at| reauth_at <= Instant::now());
         if must_reauthenticate && in_flight.is_empty() {
-            again = connector.log_in(&mut frames, &mut write).await?;
+            reauth_at = connector.log_in(&mut frames, &mut write).await?;
             continue;
         }
         tokio::select! {
-            () = until(again), if !must_reauthenticate => {}
+            () = until(reauth_at), if !must_reauthenticate => {}
             request = requests.recv(), if !must_reauthenticate => {
                 let Some((correlation, request)) = request else { return Ok(()) };
                 let request = match context.compression {

@@ -60,7 +60,7 @@ pub fn endpoint() -> Endpoint {
 }
 
 /// Forwards requests to the store. Closes the connection when one fails.
-pub async fn carry(
+pub async fn forward(
     store: Arc<dyn Store>,
     conn: ConnId,
     mut requests: mpsc::UnboundedReceiver<(CorrelationId, Arc<Request>)>,

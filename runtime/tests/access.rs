@@ -9,7 +9,7 @@ const STANDARD: &str =
 
 /// Encodes a CreateAcls version 1 request that lets anonymous clients write to topics with a
 /// prefix.
-fn let_write(prefix: &str) -> Vec<u8> {
+fn allow_write_request(prefix: &str) -> Vec<u8> {
     let text = |text: &str| {
         let length = i16::try_from(text.len()).expect("short");
         [&length.to_be_bytes()[..], text.as_bytes()].concat()
@@ -36,7 +36,7 @@ fn an_acl_survives_a_crash() {
     };
     let (mut cluster, bootstrap) = start("super.users=User:ANONYMOUS");
     run_client(&bootstrap, "topic create orders stock", "");
-    let response = exchange(&bootstrap, &let_write("or"));
+    let response = exchange(&bootstrap, &allow_write_request("or"));
     // After the correlation ID: no throttling, one result, no error.
     assert_eq!(response[4..14], [0, 0, 0, 0, 0, 0, 0, 1, 0, 0]);
     cluster.kill();

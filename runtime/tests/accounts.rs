@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use seedlog::client::app::ledger::format::{Action, LedgerRequest, Receipt};
 
-use crate::applications::{Replace, create, member, on_seedlog, storm};
+use crate::applications::{Replace, create, kill_repeatedly, member, on_seedlog};
 use crate::broker_kills::random_index;
 use crate::data::{Directory, seedlog};
 use crate::pages::try_request;
@@ -146,7 +146,7 @@ pub fn balances_match_accepted_requests(bootstrap: &str, replace: Replace<'_>) {
             })
         };
         let users: Vec<_> = (0..USERS).map(work).collect();
-        let kills = storm(replace, &mut ledgers, start);
+        let kills = kill_repeatedly(replace, &mut ledgers, start);
         drop(until);
         let done =
             users.into_iter().flat_map(|user| user.join().expect("no user thread should panic"));

@@ -49,15 +49,15 @@ pub fn create(bootstrap: &str, topics: &[&str]) {
 
 /// Kills brokers and group members, one of each at a time, for the duration of the test. Returns
 /// how many of each were killed.
-pub fn storm(
+pub fn kill_repeatedly(
     replace: Replace<'_>,
     members: &mut [TestProcess],
     start: impl Fn(usize) -> TestProcess,
 ) -> [usize; 2] {
-    let (started, storm) = (Instant::now(), duration(SECONDS));
+    let (started, kill_phase) = (Instant::now(), duration(SECONDS));
     let each = |of: usize, seed: u32, replace: &mut dyn FnMut(usize)| {
         let (mut kills, mut rng) = (0, std::process::id() ^ seed);
-        while started.elapsed() < storm {
+        while started.elapsed() < kill_phase {
             thread::sleep(PACE);
             replace(random_index(&mut rng, of));
             kills += 1;
@@ -121,7 +121,7 @@ fn read(
 }
 
 /// Waits for all records, and a little longer for any duplicates.
-fn settle(seen: &AtomicUsize, sent: usize) {
+fn await_records(seen: &AtomicUsize, sent: usize) {
     let (mut last, mut since) = (0, Instant::now());
     while last < sent && since.elapsed() < TIMEOUT {
         thread::sleep(Duration::from_millis(100));
@@ -153,10 +153,10 @@ pub fn each_record_has_one_copy(bootstrap: &str, replace: Replace<'_>) {
         let reading = scope.spawn(|| read(lines, started, &seen));
         let until = SetOnDrop(&over);
         let sender = scope.spawn(|| send(bootstrap, started, &over));
-        let kills = storm(replace, &mut copiers, start);
+        let kills = kill_repeatedly(replace, &mut copiers, start);
         drop(until);
         let sent = sender.join().expect("the sender should not panic");
-        settle(&seen, sent);
+        await_records(&seen, sent);
         drop(reader);
         (kills, sent, reading.join().expect("the reader should not panic"))
     });

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use seedlog::ids::Offset;
 
-use crate::duplicates::{headers, sent_again};
+use crate::duplicates::{find_resends, headers};
 use crate::peers::ClientProgram;
 use crate::processes::Nodes;
 use crate::support::TestProcess;
@@ -50,7 +50,7 @@ fn check_duplicates(nodes: &Nodes, duplicates: &str) {
     let logs = nodes.replicas(partition).map(|dir| headers(&dir));
     // Use the most advanced replica, because the others may be lagging.
     let log = logs.max_by_key(|log| log.last().map(|last| (last.leader_epoch, last.base_offset)));
-    match sent_again(&log.expect("the partition should have a replica"), &duplicates) {
+    match find_resends(&log.expect("the partition should have a replica"), &duplicates) {
         Ok(batches) => {
             batches.iter().for_each(|copies| println!("{partition}, sent again: {copies:?}"));
         }
@@ -61,14 +61,14 @@ fn check_duplicates(nodes: &Nodes, duplicates: &str) {
 #[test]
 fn process_kills_cause_no_loss_duplicates_or_partial_transactions() {
     let Some(program) = ClientProgram::confluent("storm.py") else { return };
-    let storm = duration(SECONDS);
+    let kill_phase = duration(SECONDS);
     let nodes = Nodes::of(BROKERS, "stock-storm");
     let mut controller = nodes.controller(SETTINGS);
     let mut brokers = nodes.brokers(SETTINGS);
     let mut client = program.start(&nodes.bootstrap(), "", &[]);
     assert_eq!(client.next(), "writing");
     let (started, mut turn, mut rng) = (Instant::now(), 0, std::process::id());
-    while started.elapsed() < storm {
+    while started.elapsed() < kill_phase {
         thread::sleep(PACE);
         turn += 1;
         if turn % ALL == 0 {

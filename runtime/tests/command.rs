@@ -101,8 +101,8 @@ fn a_closed_stdout_stops_the_cluster_and_a_full_disk_is_an_error() {
     let full = File::options().write(true).open("/dev/full").expect("/dev/full should exist");
     let (code, message) = run_briefly(up_command(1).stdout(full));
     assert_eq!(code, Some(2));
-    let trouble = message.strip_prefix(IN_MEMORY).expect("the storage notice should come first");
-    assert!(trouble.starts_with("seedlog: cannot write to stdout: "), "{message}");
+    let error = message.strip_prefix(IN_MEMORY).expect("the storage notice should come first");
+    assert!(error.starts_with("seedlog: cannot write to stdout: "), "{message}");
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::fs;
 use crate::peers::{ClientProgram, scratch_dir};
 use crate::support::{fast_cluster, free_ports};
 
-pub fn carries_once(program: &ClientProgram, bootstrap: &str) {
+pub fn copies_exactly_once(program: &ClientProgram, bootstrap: &str) {
     let port = free_ports(1).to_string();
     let folder = scratch_dir().join(format!("connect-{port}"));
     fs::create_dir_all(&folder).expect("the directory should be writable");
@@ -17,5 +17,5 @@ pub fn carries_once(program: &ClientProgram, bootstrap: &str) {
 fn a_connect_worker_carries_each_line_once() {
     let Some(program) = ClientProgram::java("Connect") else { return };
     let (_cluster, bootstrap) = fast_cluster();
-    carries_once(&program, &bootstrap);
+    copies_exactly_once(&program, &bootstrap);
 }

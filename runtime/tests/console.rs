@@ -81,8 +81,8 @@ fn a_broker_with_a_failed_disk_suggests_a_restart() {
     let (mut cluster, at) =
         single_broker(&["--data", data.0.to_str().expect("valid UTF-8")], Stdio::piped());
     // A file blocks the path of the partition directory.
-    let obstacle = data.0.join("broker-1/orders-0");
-    File::create(&obstacle).expect("the broker's directory should exist");
+    let blocker = data.0.join("broker-1/orders-0");
+    File::create(&blocker).expect("the broker's directory should exist");
     let mut producer = seedlog();
     producer.args(["produce", "--topic", "orders", "--bootstrap", &at]);
     let mut producer = TestProcess::start(producer.stderr(Stdio::null()));
@@ -96,7 +96,7 @@ fn a_broker_with_a_failed_disk_suggests_a_restart() {
         ("broker start 1", "broker 1 started".to_owned()),
     ] {
         assert_eq!(cluster.request(words), response);
-        let _ = remove_file(&obstacle);
+        let _ = remove_file(&blocker);
     }
     assert!(producer.close().success(), "the record was not acknowledged");
 }

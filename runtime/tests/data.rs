@@ -65,9 +65,10 @@ fn acknowledged_records_survive_any_shutdown() {
     let port = free_ports(3);
     let mut sent: Vec<String> = Vec::new();
     // In-process and multi-process clusters take turns with the same directory.
-    let apart = &["--processes"][..];
+    let multi_process = &["--processes"][..];
     let ends = ["kill", "quit", "terminate", "kill", "kill"];
-    for (end, more) in ends.into_iter().zip([&[], apart, apart, apart, &[]]) {
+    for (end, more) in ends.into_iter().zip([&[], multi_process, multi_process, multi_process, &[]])
+    {
         let (mut cluster, bootstrap) = up(&data.0, port, more);
         if !sent.is_empty() {
             assert_eq!(consumed(&bootstrap, sent.len()), sent, "before {end}");

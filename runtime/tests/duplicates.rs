@@ -51,7 +51,7 @@ fn wrongly_accepted(log: &[BatchHeader]) -> Option<Vec<BatchHeader>> {
 ///
 /// # Errors
 /// Returns the batches that show a broker bug.
-pub fn sent_again(
+pub fn find_resends(
     log: &[BatchHeader],
     duplicates: &[Vec<Offset>],
 ) -> Result<Vec<Vec<BatchHeader>>, Vec<BatchHeader>> {
@@ -91,7 +91,7 @@ fn a_client_may_send_again_under_a_new_epoch_or_id() {
     for again in [(7, 1, 0), (8, 0, 0)] {
         let log = log(&[(7, 0, 0), (7, 0, 2), again]);
         let duplicates = [vec![Offset(2), Offset(4)], vec![Offset(3), Offset(5)]];
-        assert_eq!(sent_again(&log, &duplicates), Ok(vec![vec![log[1], log[2]]]));
+        assert_eq!(find_resends(&log, &duplicates), Ok(vec![vec![log[1], log[2]]]));
     }
 }
 
@@ -100,6 +100,6 @@ fn a_broker_must_reject_duplicates_and_sequence_gaps() {
     for again in [(7, 1, 2), (7, 1, 0), (7, 1, 4), (7, 1, 5), (7, 0, 0), (7, 2, 2)] {
         let log = log(&[(7, 1, 0), (7, 1, 2), again]);
         let duplicates = [vec![Offset(2), Offset(4)]];
-        assert_eq!(sent_again(&log, &duplicates), Err(log[1..].to_vec()), "{again:?}");
+        assert_eq!(find_resends(&log, &duplicates), Err(log[1..].to_vec()), "{again:?}");
     }
 }

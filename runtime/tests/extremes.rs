@@ -29,7 +29,7 @@ use crate::support::{SEEDLOG, TestProcess, free_ports, run_client, start_cluster
 enum Action {
     /// Creates a topic with this many partitions and one setting, and writes to it.
     Create(String, i32, (&'static str, &'static str)),
-    Grow(String, i32),
+    AddPartitions(String, i32),
     Delete(String),
     /// Uses a string of this length as group, member, client and transactional ID, and as a value.
     LongStrings(usize),
@@ -55,7 +55,7 @@ fn action() -> impl Strategy<Value = Action> {
     ]);
     prop_oneof![
         6 => (name(), count(), setting).prop_map(|it| Action::Create(it.0, it.1, it.2)),
-        2 => (name(), count()).prop_map(|(name, count)| Action::Grow(name, count)),
+        2 => (name(), count()).prop_map(|(name, count)| Action::AddPartitions(name, count)),
         4 => name().prop_map(Action::Delete),
         1 => select(vec![256, 32_767, 32_768, 70_000]).prop_map(Action::LongStrings),
         1 => any::<bool>().prop_map(|is_clean| Action::Restart { is_clean }),
@@ -98,7 +98,7 @@ impl Harness {
                 }
                 self.write(name);
             }
-            Action::Grow(name, count) => {
+            Action::AddPartitions(name, count) => {
                 let topic = CreatePartitionsTopic::default().with_name(text(name).into());
                 let topic = topic.with_count(*count).with_assignments(None);
                 // Up to 10,000 further partitions are valid, but would make the test slow.

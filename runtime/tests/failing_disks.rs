@@ -12,7 +12,7 @@ use crate::support::{FAST_SETTINGS, TestProcess, skipped, up_command, wait_until
 
 const DISK: &str = "40m";
 /// The size of the file that initially occupies most of the disk.
-const TAKEN: usize = 36 << 20;
+const FILLER_BYTES: usize = 36 << 20;
 /// The number of 1 kB records per round, which is more than the remaining space.
 const ROUND: usize = 6_000;
 
@@ -33,22 +33,22 @@ fn has_all(bootstrap: &str, count: usize) {
     assert!(found.iter().copied().eq(0..count), "found {} of {count} records", found.len());
 }
 
-fn fills_up(nodes: &Nodes) {
+fn check_full_disk(nodes: &Nodes) {
     let dir = nodes.data.0.join("1");
     if let Err(reason) = mount_small(&dir, DISK) {
         return skipped(&reason);
     }
     let taken = dir.join("taken");
-    fs::write(&taken, vec![0; TAKEN]).expect("the disk should have space");
+    fs::write(&taken, vec![0; FILLER_BYTES]).expect("the disk should have space");
     let settings = [FAST_SETTINGS, REPLICAS].concat();
     let _controller = nodes.controller(&settings);
     let log = nodes.data.0.join("log");
     let stderr = File::create(&log).expect("the directory is there");
     let mut full = TestProcess::start(nodes.command("broker", 0, &settings).stderr(stderr));
     let others = [1, 2].map(|index| (index, nodes.start("broker", index, &settings)));
-    nodes.serves(0, &mut full);
+    nodes.await_serving(0, &mut full);
     let mut others = others.map(|(index, mut broker)| {
-        nodes.serves(index, &mut broker);
+        nodes.await_serving(index, &mut broker);
         broker
     });
 
@@ -78,7 +78,7 @@ fn a_broker_stops_on_a_full_disk_and_catches_up_later() {
     let nodes = Nodes::new("full");
     // The mount is private to the thread and its child processes.
     thread::scope(|scope| {
-        scope.spawn(|| fills_up(&nodes)).join().expect("the test thread should not panic")
+        scope.spawn(|| check_full_disk(&nodes)).join().expect("the test thread should not panic")
     });
 }
 
@@ -87,8 +87,8 @@ fn a_broker_stops_on_a_full_disk_and_catches_up_later() {
 fn a_controller_reports_a_failed_disk() {
     let data = Directory::new("voiceless");
     // Block the file in which the controller stores its vote.
-    let obstacle = data.0.join("controller-1/quorum-state.new");
-    fs::create_dir_all(obstacle).expect("the directory should be created");
+    let blocker = data.0.join("controller-1/quorum-state.new");
+    fs::create_dir_all(blocker).expect("the directory should be created");
     let mut cluster =
         TestProcess::start(up_command(1).arg("--data").arg(&data.0).stderr(Stdio::piped()));
     let stderr = BufReader::new(cluster.process.stderr.take().expect("piped"));

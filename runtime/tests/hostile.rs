@@ -70,7 +70,7 @@ fn served(bootstrap: &str) -> Vec<(i16, i16, i16)> {
 }
 
 /// Sends garbage in every version of every API, and checks the server's health after each API.
-fn bombard(at: &str, mut check_health: impl FnMut()) {
+fn send_garbage(at: &str, mut check_health: impl FnMut()) {
     let apis = served(at);
     assert!(apis.len() >= 12, "{apis:?}");
     for (key, from, to) in apis {
@@ -94,7 +94,7 @@ fn bombard(at: &str, mut check_health: impl FnMut()) {
 #[test]
 fn garbage_in_any_api_version_affects_only_its_connection() {
     let (mut cluster, bootstrap) = cluster_with(Stdio::null());
-    bombard(&bootstrap, || cluster.assert_serving(3));
+    send_garbage(&bootstrap, || cluster.assert_serving(3));
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn garbage_sent_to_a_controller_affects_only_its_connection() {
     // The controller becomes leader only after it has stored its own vote.
     let mut is_leader = || controller.request("status") == "leads the quorum";
     wait_until(20, "the controller did not become leader", &mut is_leader);
-    bombard(&nodes.at(3), || assert!(is_leader()));
+    send_garbage(&nodes.at(3), || assert!(is_leader()));
     let _broker = nodes.broker(0, FAST_SETTINGS);
     let of_controllers: Vec<i16> = [52, 53, 54, 56, 59, 62, 63, 67].into();
     let offered = |at: &str| served(at).into_iter().map(|(key, ..)| key).collect::<Vec<_>>();

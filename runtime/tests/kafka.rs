@@ -199,9 +199,9 @@ fn apache_kafka_carries_the_same_applications() {
         }
     };
     thread::scope(|scope| {
-        scope.spawn(|| try_with("Load", load::is_carried));
+        scope.spawn(|| try_with("Load", load::sustains_load));
         scope.spawn(|| try_with("Streams", streams::counts_once));
-        scope.spawn(|| try_with("Connect", connect::carries_once));
+        scope.spawn(|| try_with("Connect", connect::copies_exactly_once));
     });
 }
 
@@ -209,11 +209,11 @@ fn apache_kafka_carries_the_same_applications() {
 #[test]
 #[ignore = "takes minutes because Kafka starts slowly; run it after changing the services"]
 fn apache_kafka_and_services_may_be_killed_too() {
-    for survives in
+    for check_failover in
         [applications::each_record_has_one_copy, accounts::balances_match_accepted_requests]
     {
         let Some(mut kafka) = Kafka::start(3) else { return };
         let bootstrap = kafka.bootstrap.clone();
-        survives(&bootstrap, &mut |index| kafka.replace(index));
+        check_failover(&bootstrap, &mut |index| kafka.replace(index));
     }
 }

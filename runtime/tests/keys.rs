@@ -52,8 +52,8 @@ fn keys_that_kafka_accepts_work_or_the_error_names_an_alternative() {
         return skipped_without("openssl");
     }
     let dir = Directory::create("keys");
-    let made = Command::new("sh").args(["-c", SCRIPT]).current_dir(&dir.0).output();
-    assert!(made.as_ref().is_ok_and(|output| output.status.success()), "{made:?}");
+    let created = Command::new("sh").args(["-c", SCRIPT]).current_dir(&dir.0).output();
+    assert!(created.as_ref().is_ok_and(|output| output.status.success()), "{created:?}");
     let store = |name: &str| format!("ssl.keystore.location={name}.pem\n");
     let folded =
         |name| fs::read_to_string(dir.0.join(name)).expect("a file").trim().replace('\n', " \\\n");

@@ -3,7 +3,7 @@
 use crate::peers::ClientProgram;
 use crate::support::fast_cluster;
 
-pub fn is_carried(program: &ClientProgram, bootstrap: &str) {
+pub fn sustains_load(program: &ClientProgram, bootstrap: &str) {
     program.assert_succeeds(bootstrap, "load-", &[]);
 }
 
@@ -11,5 +11,5 @@ pub fn is_carried(program: &ClientProgram, bootstrap: &str) {
 fn transactions_of_a_fast_producer_are_read_whole_and_in_order() {
     let Some(program) = ClientProgram::java("Load") else { return };
     let (_cluster, bootstrap) = fast_cluster();
-    is_carried(&program, &bootstrap);
+    sustains_load(&program, &bootstrap);
 }

@@ -18,7 +18,7 @@ use crate::support::{
 };
 
 /// How long the test keeps killing brokers.
-const STORM: Duration = Duration::from_secs(24);
+const KILL_PHASE: Duration = Duration::from_secs(24);
 pub const REPLICAS: &[&str] =
     &["default.replication.factor=3", "min.insync.replicas=2", "num.partitions=3"];
 
@@ -82,14 +82,14 @@ impl Nodes {
     }
 
     /// Waits until a broker is serving.
-    pub fn serves(&self, index: u16, broker: &mut TestProcess) {
+    pub fn await_serving(&self, index: u16, broker: &mut TestProcess) {
         assert_eq!(broker.next(), format!("bootstrap: {}", self.at(index)));
     }
 
     /// Starts a broker, and waits until it is serving.
     pub fn broker(&self, index: u16, settings: &[&str]) -> TestProcess {
         let mut broker = self.start("broker", index, settings);
-        self.serves(index, &mut broker);
+        self.await_serving(index, &mut broker);
         broker
     }
 
@@ -102,7 +102,7 @@ impl Nodes {
     pub fn brokers(&self, settings: &[&str]) -> Vec<TestProcess> {
         let mut brokers: Vec<TestProcess> =
             (0..self.brokers).map(|index| self.start("broker", index, settings)).collect();
-        (0..).zip(&mut brokers).for_each(|(index, broker)| self.serves(index, broker));
+        (0..).zip(&mut brokers).for_each(|(index, broker)| self.await_serving(index, broker));
         brokers
     }
 }
@@ -148,7 +148,7 @@ fn acknowledged_records_survive_broker_kills_exactly_once() {
             sent
         });
         let (started, mut killed, mut rng) = (Instant::now(), Vec::new(), std::process::id());
-        while started.elapsed() < STORM {
+        while started.elapsed() < KILL_PHASE {
             let index = random_index(&mut rng, brokers.len());
             nodes.replace(index, &mut brokers[index], &settings);
             killed.push(index + 1);
@@ -210,12 +210,12 @@ fn a_broker_stops_when_another_registers_with_its_id() {
     let mut first = TestProcess::start(
         first.stderr(File::create(&message).expect("the directory should be writable")),
     );
-    nodes.serves(0, &mut first);
+    nodes.await_serving(0, &mut first);
     let id = first.process.id().to_string();
     signal("-STOP", &id);
-    let mut twin = nodes.command_as(1, "broker", 1, FAST_SETTINGS);
-    let mut twin = TestProcess::start(twin.stderr(Stdio::null()));
-    nodes.serves(1, &mut twin);
+    let mut duplicate = nodes.command_as(1, "broker", 1, FAST_SETTINGS);
+    let mut duplicate = TestProcess::start(duplicate.stderr(Stdio::null()));
+    nodes.await_serving(1, &mut duplicate);
     signal("-CONT", &id);
     wait_until(30, "the broker did not stop", || {
         first.process.try_wait().expect("the child should be waitable").is_some()

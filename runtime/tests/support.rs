@@ -14,7 +14,7 @@ use crate::served::Served;
 pub const SEEDLOG: &str = env!("CARGO_BIN_EXE_seedlog");
 
 /// Much longer than any process of a test should run.
-const STUCK: Duration = Duration::from_secs(600);
+const PROCESS_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Kills a stuck process, so that its test fails instead of hanging. Drop it after the process
 /// exits.
@@ -26,7 +26,7 @@ impl Watchdog {
     fn of(process: &Child) -> Watchdog {
         let (id, (alive, dropped)) = (process.id().to_string(), mpsc::channel());
         thread::spawn(move || {
-            if dropped.recv_timeout(STUCK) == Err(RecvTimeoutError::Timeout) {
+            if dropped.recv_timeout(PROCESS_TIMEOUT) == Err(RecvTimeoutError::Timeout) {
                 succeeds("kill", &["-KILL", &id]);
             }
         });
@@ -212,7 +212,7 @@ impl Drop for TestProcess {
     }
 }
 
-static TURN: AtomicU16 = AtomicU16::new(0);
+static NEXT_RANGE: AtomicU16 = AtomicU16::new(0);
 
 /// Settings that shorten timeouts and delays, to keep tests fast.
 pub const FAST_SETTINGS: &[&str] = &[
@@ -233,7 +233,7 @@ pub fn cluster_with(stderr: Stdio) -> (TestProcess, String) {
 pub fn free_ports(count: u16) -> u16 {
     let free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
     let first = u16::try_from(std::process::id() % 1_000).expect("the value should fit") * 10;
-    let turn = TURN.fetch_add(1, Ordering::Relaxed);
+    let turn = NEXT_RANGE.fetch_add(1, Ordering::Relaxed);
     (0..100)
         .map(|step| 20_000 + (first + turn * 10 + step * 100) % 10_000)
         .find(|port| (0..count).all(|next| free(port + next)))

@@ -21,7 +21,7 @@ impl Workers<'_> {
         let _ = self.running[which].lock().expect("no thread should panic").process.kill();
     }
 
-    fn keep_up(&self) {
+    fn await_progress(&self) {
         while !self.over.load(Ordering::Relaxed) {
             for (which, worker) in self.running.iter().enumerate() {
                 let mut worker = worker.lock().expect("no thread should panic");
@@ -42,42 +42,42 @@ pub struct Load {
 }
 
 /// Writes the input at full speed.
-const WHOLE: Load = Load { records: "100000", per_second: "0", batch: "250" };
+const FULL_SPEED: Load = Load { records: "100000", per_second: "0", batch: "250" };
 /// Writes the input slowly enough to outlast the restarts of slow brokers.
 pub const PACED: Load = Load { records: "6000", per_second: "80", batch: "10" };
 
 /// Runs a pipeline to completion. As output arrives, each turn either kills a worker or calls
-/// `disturb` with the turn's number. `disturb(None)` is called once all output has arrived.
+/// `inject_fault` with the turn's number. It is called with `None` once all output has arrived.
 pub fn each_output_once(
     program: &ClientProgram,
     bootstrap: &str,
     prefix: &str,
     load: &Load,
-    mut disturb: impl FnMut(Option<usize>),
+    mut inject_fault: impl FnMut(Option<usize>),
 ) {
-    let talk = |more: &[&str]| program.start(bootstrap, prefix, more);
-    let mut filler = talk(&["fill", load.records, load.per_second]);
+    let start_client = |more: &[&str]| program.start(bootstrap, prefix, more);
+    let mut filler = start_client(&["fill", load.records, load.per_second]);
     assert_eq!(filler.next(), "created");
-    let start = |which: usize| talk(&["copy", load.batch, &format!("worker-{which}")]);
+    let start = |which: usize| start_client(&["copy", load.batch, &format!("worker-{which}")]);
     let running = [Mutex::new(start(0)), Mutex::new(start(1))];
     let workers = Workers { start: &start, running, over: AtomicBool::new(false) };
-    let mut watcher = talk(&["watch", load.records]);
+    let mut watcher = start_client(&["watch", load.records]);
     let (mut turns, mut kills) = (0, 0);
     thread::scope(|scope| {
-        scope.spawn(|| workers.keep_up());
+        scope.spawn(|| workers.await_progress());
         // Stops the other thread even if this one panics.
         let over = SetOnDrop(&workers.over);
         loop {
             match &*watcher.next() {
                 "end" => break,
-                "all seen" => disturb(None),
+                "all seen" => inject_fault(None),
                 _ if turns % 3 == 1 => {
                     workers.kill(turns / 3 % 2);
                     kills += 1;
                     turns += 1;
                 }
                 _ => {
-                    disturb(Some(turns));
+                    inject_fault(Some(turns));
                     turns += 1;
                 }
             }
@@ -95,7 +95,7 @@ fn while_brokers_stop(program: Option<ClientProgram>, start: fn() -> (TestProces
     let Some(program) = program else { return };
     let (mut cluster, bootstrap) = start();
     let mut down = None;
-    each_output_once(&program, &bootstrap, "", &WHOLE, |turn| {
+    each_output_once(&program, &bootstrap, "", &FULL_SPEED, |turn| {
         if let Some(broker) = down.take() {
             cluster.start(broker);
         } else if let Some(turn) = turn {

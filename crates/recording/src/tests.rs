@@ -24,11 +24,11 @@ fn written(value: &impl Recordable, format: u32) -> Bytes {
 }
 
 /// Generates a random message of the given variant, with small numbers and short lists.
-fn drawn<M: Recordable>(number: u8, rng: &mut Rng) -> Option<M> {
+fn random_message<M: Recordable>(number: u8, rng: &mut Rng) -> Option<M> {
     // An odd byte decodes to a negative number, which is not a valid length.
     const BYTES: [u8; 7] = [0, 0, 2, 2, 2, 4, 1];
-    let drawn = (0..4_000).map(|_| BYTES[rng.index(BYTES.len())]);
-    let bytes: Vec<u8> = [number].into_iter().chain(drawn).collect();
+    let body = (0..4_000).map(|_| BYTES[rng.index(BYTES.len())]);
+    let bytes: Vec<u8> = [number].into_iter().chain(body).collect();
     M::read(&mut Source::new(bytes.into(), FORMAT)).ok()
 }
 
@@ -44,11 +44,11 @@ fn every_message_round_trips() {
     let mut seen = (Vec::new(), Vec::new());
     for number in 0..u8::try_from(Api::ALL.len()).expect("the count should fit in u8") {
         for _ in 0..200 {
-            if let Some(request) = drawn::<Request>(number, &mut rng) {
+            if let Some(request) = random_message::<Request>(number, &mut rng) {
                 round_trips(&request);
                 seen.0.push(request.api());
             }
-            if let Some(response) = drawn::<Response>(number, &mut rng) {
+            if let Some(response) = random_message::<Response>(number, &mut rng) {
                 round_trips(&response);
                 seen.1.push(response.api());
             }
@@ -61,23 +61,23 @@ fn every_message_round_trips() {
 }
 
 #[derive(Debug, PartialEq)]
-struct Grown {
+struct Extended {
     old: u32,
     new: u32,
 }
 
 structs! {
-    Grown { old, new [2] }
+    Extended { old, new [2] }
 }
 
 #[test]
 fn fields_missing_from_an_older_recording_get_defaults() {
-    let grown = Grown { old: 7, new: 8 };
-    let mut from = Source::new(written(&grown, 1), 1);
-    assert_eq!(Grown::read(&mut from), Ok(Grown { old: 7, new: 0 }));
+    let extended = Extended { old: 7, new: 8 };
+    let mut from = Source::new(written(&extended, 1), 1);
+    assert_eq!(Extended::read(&mut from), Ok(Extended { old: 7, new: 0 }));
     assert!(from.is_empty());
-    let mut from = Source::new(written(&grown, 2), 2);
-    assert_eq!(Grown::read(&mut from), Ok(grown));
+    let mut from = Source::new(written(&extended, 2), 2);
+    assert_eq!(Extended::read(&mut from), Ok(extended));
 }
 
 fn start() -> Start {

@@ -16,9 +16,9 @@ use std::sync::atomic::{AtomicU16, Ordering};
 /// Returns a free port that no other test gets. It is above the ports of `Brokers` and below the
 /// ephemeral range, so no connection takes it before a child process has bound it.
 fn free_port() -> u16 {
-    static TAKEN: AtomicU16 = AtomicU16::new(0);
+    static NEXT_PORT: AtomicU16 = AtomicU16::new(0);
     let first = 30_000 + u16::try_from(std::process::id() % 200).expect("the value fits") * 10;
-    let mut ports = (0..100).map(|_| first + TAKEN.fetch_add(1, Ordering::Relaxed));
+    let mut ports = (0..100).map(|_| first + NEXT_PORT.fetch_add(1, Ordering::Relaxed));
     ports.find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).expect("a port is free")
 }
 

@@ -71,9 +71,9 @@ fn the_config_option_replaces_its_variable_and_other_variables_override_the_file
 
 /// Waits until a response contains `text`.
 async fn expect(address: &str, path: &str, text: &str) {
-    let (began, mut response) = (Instant::now(), String::new());
+    let (started, mut response) = (Instant::now(), String::new());
     while !response.contains(text) {
-        assert!(began.elapsed() < Duration::from_secs(40), "{path} lacks {text:?}: {response}");
+        assert!(started.elapsed() < Duration::from_secs(40), "{path} lacks {text:?}: {response}");
         tokio::time::sleep(Duration::from_millis(50)).await;
         if let Ok(mut stream) = TcpStream::connect(address) {
             let request =

@@ -110,11 +110,11 @@ fn describe_tokens(
 
 /// Accepts only an update that keeps `transaction.version` at its current level.
 fn update_features(request: wire::UpdateFeaturesRequest) -> wire::UpdateFeaturesResponse {
-    let stays = |update: &wire::update_features_request::FeatureUpdateKey| {
+    let is_unchanged = |update: &wire::update_features_request::FeatureUpdateKey| {
         &*update.feature == "transaction.version" && update.max_version_level == TRANSACTION_VERSION
     };
     let out = wire::UpdateFeaturesResponse::default();
-    let Some(rejected) = request.feature_updates.iter().find(|update| !stays(update)) else {
+    let Some(rejected) = request.feature_updates.iter().find(|update| !is_unchanged(update)) else {
         return out;
     };
     let level = rejected.max_version_level;

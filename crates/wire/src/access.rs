@@ -47,34 +47,34 @@ const FILTER: Shape = &[I8, TEXT, I8, TEXT, TEXT, I8, I8];
 macro_rules! filters {
     ($($wire:ty),*) => {$(
         impl Wire<$wire> for Option<AclFilter> {
-            fn out(&self, version: i16) -> $wire {
+            fn to_wire(&self, version: i16) -> $wire {
                 let mut out = <$wire>::default();
                 // An invalid filter keeps all its codes at zero, so that it stays invalid.
                 let Some(filter) = self else { return out };
                 out.resource_type_filter = filter.kind.map_or(ANY, ResourceType::code);
-                out.resource_name_filter = filter.name.out(version);
+                out.resource_name_filter = filter.name.to_wire(version);
                 out.pattern_type_filter = match filter.how {
                     PatternFilter::Any => ANY,
                     PatternFilter::Match => MATCH,
                     PatternFilter::Only(how) => how.code(),
                 };
-                out.principal_filter = filter.principal.out(version);
-                out.host_filter = filter.host.out(version);
+                out.principal_filter = filter.principal.to_wire(version);
+                out.host_filter = filter.host.to_wire(version);
                 out.operation = filter.operation.map_or(ANY, Operation::code);
                 out.permission_type = filter.permission.map_or(ANY, Permission::code);
                 out
             }
-            fn back(wire: $wire, version: i16) -> Self {
+            fn from_wire(wire: $wire, version: i16) -> Self {
                 Some(AclFilter {
                     kind: one_or_any(wire.resource_type_filter, ResourceType::from_code)?,
-                    name: Wire::back(wire.resource_name_filter, version),
+                    name: Wire::from_wire(wire.resource_name_filter, version),
                     how: match wire.pattern_type_filter {
                         ANY => PatternFilter::Any,
                         MATCH => PatternFilter::Match,
                         code => PatternFilter::Only(PatternType::from_code(code)?),
                     },
-                    principal: Wire::back(wire.principal_filter, version),
-                    host: Wire::back(wire.host_filter, version),
+                    principal: Wire::from_wire(wire.principal_filter, version),
+                    host: Wire::from_wire(wire.host_filter, version),
                     operation: one_or_any(wire.operation, Operation::from_code)?,
                     permission: one_or_any(wire.permission_type, Permission::from_code)?,
                 })
@@ -91,11 +91,11 @@ fn one_or_any<T>(code: i8, known: fn(i8) -> Option<T>) -> Option<Option<T>> {
 
 pub const DESCRIBE_ACLS: Shape = FILTER;
 impl Wire<wire::DescribeAclsRequest> for DescribeAclsRequest {
-    fn out(&self, version: i16) -> wire::DescribeAclsRequest {
-        self.filter.out(version)
+    fn to_wire(&self, version: i16) -> wire::DescribeAclsRequest {
+        self.filter.to_wire(version)
     }
-    fn back(wire: wire::DescribeAclsRequest, version: i16) -> Self {
-        DescribeAclsRequest { filter: Wire::back(wire, version) }
+    fn from_wire(wire: wire::DescribeAclsRequest, version: i16) -> Self {
+        DescribeAclsRequest { filter: Wire::from_wire(wire, version) }
     }
 }
 fields!(DescribeAclsResponse = wire::DescribeAclsResponse {
@@ -103,32 +103,33 @@ fields!(DescribeAclsResponse = wire::DescribeAclsResponse {
 });
 /// The wire format groups ACLs by resource pattern.
 impl Wire<Vec<DescribeAclsResource>> for Vec<Acl> {
-    fn out(&self, version: i16) -> Vec<DescribeAclsResource> {
-        let alike = self.chunk_by(|one, other| one.pattern == other.pattern);
+    fn to_wire(&self, version: i16) -> Vec<DescribeAclsResource> {
+        let by_pattern = self.chunk_by(|one, other| one.pattern == other.pattern);
         let resource = |acls: &[Acl]| {
             let Pattern { kind, name, how } = &acls[0].pattern;
             let described = acls.iter().map(|acl| {
                 AclDescription::default()
-                    .with_principal(acl.principal.out(version))
-                    .with_host(acl.host.out(version))
+                    .with_principal(acl.principal.to_wire(version))
+                    .with_host(acl.host.to_wire(version))
                     .with_operation(acl.operation.code())
                     .with_permission_type(acl.permission.code())
             });
             DescribeAclsResource::default()
                 .with_resource_type(kind.code())
-                .with_resource_name(name.out(version))
+                .with_resource_name(name.to_wire(version))
                 .with_pattern_type(how.code())
                 .with_acls(described.collect())
         };
-        alike.map(resource).collect()
+        by_pattern.map(resource).collect()
     }
-    fn back(wire: Vec<DescribeAclsResource>, version: i16) -> Self {
+    fn from_wire(wire: Vec<DescribeAclsResource>, version: i16) -> Self {
         let mut acls = Vec::new();
         for resource in wire {
             let (kind, pattern_type) = (resource.resource_type, resource.pattern_type);
             acls.extend(resource.acls.into_iter().filter_map(|acl| {
                 let name = resource.resource_name.clone();
-                let texts = [name, acl.principal, acl.host].map(|text| Wire::back(text, version));
+                let texts =
+                    [name, acl.principal, acl.host].map(|text| Wire::from_wire(text, version));
                 read(kind, pattern_type, acl.operation, acl.permission_type, texts)
             }));
         }
@@ -158,21 +159,21 @@ fn read(
 macro_rules! rules {
     ($($wire:ty: $how:ident),*) => {$(
         impl Wire<$wire> for Option<Acl> {
-            fn out(&self, version: i16) -> $wire {
+            fn to_wire(&self, version: i16) -> $wire {
                 let mut out = <$wire>::default();
                 let Some(acl) = self else { return out };
                 out.resource_type = acl.pattern.kind.code();
-                out.resource_name = acl.pattern.name.out(version);
+                out.resource_name = acl.pattern.name.to_wire(version);
                 out.$how = acl.pattern.how.code();
-                out.principal = acl.principal.out(version);
-                out.host = acl.host.out(version);
+                out.principal = acl.principal.to_wire(version);
+                out.host = acl.host.to_wire(version);
                 out.operation = acl.operation.code();
                 out.permission_type = acl.permission.code();
                 out
             }
-            fn back(wire: $wire, version: i16) -> Self {
+            fn from_wire(wire: $wire, version: i16) -> Self {
                 let texts = [wire.resource_name, wire.principal, wire.host];
-                let texts = texts.map(|text| Wire::back(text, version));
+                let texts = texts.map(|text| Wire::from_wire(text, version));
                 read(wire.resource_type, wire.$how, wire.operation, wire.permission_type, texts)
             }
         }
@@ -188,11 +189,11 @@ pub const DELETE_ACLS: Shape = &[list(FILTER)];
 fields!(DeleteAclsRequest = wire::DeleteAclsRequest { filters = filters });
 fields!(DeleteAclsResponse = wire::DeleteAclsResponse { filters = filter_results });
 impl Wire<Vec<DeleteAclsMatchingAcl>> for Vec<Acl> {
-    fn out(&self, version: i16) -> Vec<DeleteAclsMatchingAcl> {
-        self.iter().map(|acl| Some(acl.clone()).out(version)).collect()
+    fn to_wire(&self, version: i16) -> Vec<DeleteAclsMatchingAcl> {
+        self.iter().map(|acl| Some(acl.clone()).to_wire(version)).collect()
     }
-    fn back(wire: Vec<DeleteAclsMatchingAcl>, version: i16) -> Self {
-        wire.into_iter().filter_map(|acl| Wire::back(acl, version)).collect()
+    fn from_wire(wire: Vec<DeleteAclsMatchingAcl>, version: i16) -> Self {
+        wire.into_iter().filter_map(|acl| Wire::from_wire(acl, version)).collect()
     }
 }
 
@@ -201,11 +202,11 @@ fields!(DescribeUserScramCredentialsRequest = wire::DescribeUserScramCredentials
     users = users,
 });
 impl Wire<UserName> for Arc<str> {
-    fn out(&self, version: i16) -> UserName {
-        UserName::default().with_name(self.out(version))
+    fn to_wire(&self, version: i16) -> UserName {
+        UserName::default().with_name(self.to_wire(version))
     }
-    fn back(wire: UserName, version: i16) -> Self {
-        Wire::back(wire.name, version)
+    fn from_wire(wire: UserName, version: i16) -> Self {
+        Wire::from_wire(wire.name, version)
     }
 }
 fields!(DescribeUserScramCredentialsResponse = wire::DescribeUserScramCredentialsResponse {
@@ -236,14 +237,14 @@ tuple! {
     };
 }
 impl Wire<i8> for Option<ScramMechanism> {
-    fn out(&self, _version: i16) -> i8 {
+    fn to_wire(&self, _version: i16) -> i8 {
         match self {
             None => 0,
             Some(ScramMechanism::Sha256) => 1,
             Some(ScramMechanism::Sha512) => 2,
         }
     }
-    fn back(wire: i8, _version: i16) -> Self {
+    fn from_wire(wire: i8, _version: i16) -> Self {
         match wire {
             1 => Some(ScramMechanism::Sha256),
             2 => Some(ScramMechanism::Sha512),
@@ -254,19 +255,19 @@ impl Wire<i8> for Option<ScramMechanism> {
 /// A client sends the salted password, which would be enough to authenticate. The broker forwards
 /// only the derived keys to the controller, in a seedlog-specific tagged field.
 impl Wire<ScramCredentialUpsertion> for ScramUpsertion {
-    fn out(&self, version: i16) -> ScramCredentialUpsertion {
+    fn to_wire(&self, version: i16) -> ScramCredentialUpsertion {
         let ScramCredential { salt, stored_key, server_key, iterations } = &self.credential;
         let mut out = ScramCredentialUpsertion::default()
-            .with_name(self.user.out(version))
-            .with_mechanism(self.mechanism.out(version))
+            .with_name(self.user.to_wire(version))
+            .with_mechanism(self.mechanism.to_wire(version))
             .with_iterations(*iterations)
             .with_salt(salt.clone());
         let keys = [&stored_key[..], &server_key[..]].concat();
         out.unknown_tagged_fields.insert(SEEDLOG_TAG, keys.into());
         out
     }
-    fn back(wire: ScramCredentialUpsertion, version: i16) -> Self {
-        let mechanism = Wire::back(wire.mechanism, version);
+    fn from_wire(wire: ScramCredentialUpsertion, version: i16) -> Self {
+        let mechanism = Wire::from_wire(wire.mechanism, version);
         let (stored_key, server_key) = match wire.unknown_tagged_fields.get(&SEEDLOG_TAG) {
             Some(keys) => {
                 let half = keys.len() / 2;
@@ -276,7 +277,7 @@ impl Wire<ScramCredentialUpsertion> for ScramUpsertion {
         };
         let (salt, iterations) = (wire.salt, wire.iterations);
         let credential = ScramCredential { salt, stored_key, server_key, iterations };
-        ScramUpsertion { user: Wire::back(wire.name, version), mechanism, credential }
+        ScramUpsertion { user: Wire::from_wire(wire.name, version), mechanism, credential }
     }
 }
 

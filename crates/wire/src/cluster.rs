@@ -34,38 +34,39 @@ pub const BROKER_REGISTRATION: Shape = &[
 ];
 /// The first listener is the inter-broker listener.
 impl Wire<wire::BrokerRegistrationRequest> for BrokerRegistrationRequest {
-    fn out(&self, version: i16) -> wire::BrokerRegistrationRequest {
+    fn to_wire(&self, version: i16) -> wire::BrokerRegistrationRequest {
         let listener = |name: &str, at: &Endpoint| {
             let listener = Listener::default().with_name(string(name));
-            listener.with_host(at.host.out(version)).with_port(at.port)
+            listener.with_host(at.host.to_wire(version)).with_port(at.port)
         };
         let primary = listener("PLAINTEXT", &self.endpoint);
         let others = self.listeners.0.iter().map(|(name, at)| listener(name, at));
         wire::BrokerRegistrationRequest::default()
-            .with_broker_id(self.node.out(version))
-            .with_cluster_id(self.cluster_id.out(version))
-            .with_incarnation_id(self.incarnation.out(version))
+            .with_broker_id(self.node.to_wire(version))
+            .with_cluster_id(self.cluster_id.to_wire(version))
+            .with_incarnation_id(self.incarnation.to_wire(version))
             .with_listeners([primary].into_iter().chain(others).collect())
-            .with_rack(self.rack.out(version))
-            .with_log_dirs(vec![self.directory.out(version)])
-            .with_previous_broker_epoch(self.previous_epoch.out(version))
+            .with_rack(self.rack.to_wire(version))
+            .with_log_dirs(vec![self.directory.to_wire(version)])
+            .with_previous_broker_epoch(self.previous_epoch.to_wire(version))
     }
-    fn back(wire: wire::BrokerRegistrationRequest, version: i16) -> Self {
+    fn from_wire(wire: wire::BrokerRegistrationRequest, version: i16) -> Self {
         let mut listeners = wire.listeners.into_iter().map(|listener| {
-            let at = Endpoint { host: Wire::back(listener.host, version), port: listener.port };
-            (Wire::back(listener.name, version), at)
+            let at =
+                Endpoint { host: Wire::from_wire(listener.host, version), port: listener.port };
+            (Wire::from_wire(listener.name, version), at)
         });
         let none = || Endpoint { host: "".into(), port: 0 };
         BrokerRegistrationRequest {
-            node: Wire::back(wire.broker_id, version),
-            cluster_id: Wire::back(wire.cluster_id, version),
-            incarnation: Wire::back(wire.incarnation_id, version),
+            node: Wire::from_wire(wire.broker_id, version),
+            cluster_id: Wire::from_wire(wire.cluster_id, version),
+            incarnation: Wire::from_wire(wire.incarnation_id, version),
             // A broker has one directory.
-            directory: wire.log_dirs.first().map_or(Uuid::ZERO, |id| Wire::back(*id, version)),
+            directory: wire.log_dirs.first().map_or(Uuid::ZERO, |id| Wire::from_wire(*id, version)),
             endpoint: listeners.next().map_or_else(none, |(_, at)| at),
             listeners: Listeners(listeners.collect()),
-            rack: Wire::back(wire.rack, version),
-            previous_epoch: Wire::back(wire.previous_broker_epoch, version),
+            rack: Wire::from_wire(wire.rack, version),
+            previous_epoch: Wire::from_wire(wire.previous_broker_epoch, version),
         }
     }
 }
@@ -79,9 +80,9 @@ pub const BROKER_HEARTBEAT: Shape = &[I32, I64, I64, I8, I8];
 const LOG_REPORT_BYTES: usize = 45;
 
 impl Wire<wire::BrokerHeartbeatRequest> for BrokerHeartbeatRequest {
-    fn out(&self, version: i16) -> wire::BrokerHeartbeatRequest {
+    fn to_wire(&self, version: i16) -> wire::BrokerHeartbeatRequest {
         let mut out = wire::BrokerHeartbeatRequest::default()
-            .with_broker_id(self.node.out(version))
+            .with_broker_id(self.node.to_wire(version))
             .with_broker_epoch(self.epoch.0)
             .with_current_metadata_offset(self.metadata_offset.0)
             .with_want_fence(self.want_fence)
@@ -102,7 +103,7 @@ impl Wire<wire::BrokerHeartbeatRequest> for BrokerHeartbeatRequest {
         out
     }
 
-    fn back(mut wire: wire::BrokerHeartbeatRequest, version: i16) -> Self {
+    fn from_wire(mut wire: wire::BrokerHeartbeatRequest, version: i16) -> Self {
         let logs = wire.unknown_tagged_fields.remove(&SEEDLOG_TAG).unwrap_or_default();
         let logs = logs.chunks_exact(LOG_REPORT_BYTES).map(|mut log| {
             let topic = Uuid::from_bytes(log.get_u128().to_be_bytes());
@@ -112,7 +113,7 @@ impl Wire<wire::BrokerHeartbeatRequest> for BrokerHeartbeatRequest {
             (id, LogReport { leader_epoch, start, end, is_incomplete: log.get_u8() != 0 })
         });
         BrokerHeartbeatRequest {
-            node: Wire::back(wire.broker_id, version),
+            node: Wire::from_wire(wire.broker_id, version),
             epoch: BrokerEpoch(wire.broker_epoch),
             metadata_offset: Offset(wire.current_metadata_offset),
             want_fence: wire.want_fence,
@@ -147,10 +148,10 @@ tuple! {
     (NodeId, BrokerEpoch) = requested::BrokerState { 0 = broker_id, 1 = broker_epoch };
 }
 impl Wire<i8> for LeaderRecovery {
-    fn out(&self, _version: i16) -> i8 {
+    fn to_wire(&self, _version: i16) -> i8 {
         i8::from(*self == LeaderRecovery::Recovering)
     }
-    fn back(wire: i8, _version: i16) -> Self {
+    fn from_wire(wire: i8, _version: i16) -> Self {
         if wire == 1 { LeaderRecovery::Recovering } else { LeaderRecovery::Recovered }
     }
 }
@@ -159,25 +160,25 @@ impl Wire<i8> for LeaderRecovery {
 macro_rules! partitions {
     ($($core:ident = $wire:ident { $($ours:ident = $theirs:ident),* $(,)? };)*) => {$(
         impl Wire<Vec<$wire::TopicData>> for Vec<$core> {
-            fn out(&self, version: i16) -> Vec<$wire::TopicData> {
+            fn to_wire(&self, version: i16) -> Vec<$wire::TopicData> {
                 by_topic(self, |item| &item.partition.topic, |topic, items| {
                     let parts = items.into_iter().map(|item| {
                         let mut part = $wire::PartitionData::default();
                         part.partition_index = item.partition.partition;
-                        $(part.$theirs = item.$ours.out(version);)*
+                        $(part.$theirs = item.$ours.to_wire(version);)*
                         part
                     });
-                    let out = $wire::TopicData::default().with_topic_id(topic.out(version));
+                    let out = $wire::TopicData::default().with_topic_id(topic.to_wire(version));
                     out.with_partitions(parts.collect())
                 })
             }
-            fn back(wire: Vec<$wire::TopicData>, version: i16) -> Self {
+            fn from_wire(wire: Vec<$wire::TopicData>, version: i16) -> Self {
                 let mut items = Vec::new();
                 for topic in wire {
-                    let id: Uuid = Wire::back(topic.topic_id, version);
+                    let id: Uuid = Wire::from_wire(topic.topic_id, version);
                     items.extend(topic.partitions.into_iter().map(|part| $core {
                         partition: PartitionId { topic: id, partition: part.partition_index },
-                        $($ours: Wire::back(part.$theirs, version),)*
+                        $($ours: Wire::from_wire(part.$theirs, version),)*
                     }));
                 }
                 items

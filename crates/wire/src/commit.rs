@@ -10,7 +10,7 @@ use seedlog::message::commit::{
 };
 use seedlog::message::transaction::TransactionVersion;
 
-use super::convert::{Wire, fields, numbers, older, rows, topics};
+use super::convert::{Wire, downgrade_error, fields, numbers, rows, topics};
 use super::shape::{I8, I16, I32, I32S, I64, Shape, TEXT, list, since, until};
 
 pub const OFFSET_COMMIT: Shape = &[
@@ -22,23 +22,23 @@ pub const OFFSET_COMMIT: Shape = &[
     list(&[TEXT, list(&[I32, I64, since(6, I32), TEXT])]),
 ];
 impl Wire<wire::OffsetCommitRequest> for OffsetCommitRequest {
-    fn out(&self, version: i16) -> wire::OffsetCommitRequest {
+    fn to_wire(&self, version: i16) -> wire::OffsetCommitRequest {
         let by = &self.committer;
         let out = wire::OffsetCommitRequest::default()
-            .with_group_id(by.group.out(version))
+            .with_group_id(by.group.to_wire(version))
             .with_generation_id_or_member_epoch(by.generation)
-            .with_member_id(by.member.out(version))
-            .with_topics(self.partitions.out(version));
-        if version >= 7 { out.with_group_instance_id(by.instance.out(version)) } else { out }
+            .with_member_id(by.member.to_wire(version))
+            .with_topics(self.partitions.to_wire(version));
+        if version >= 7 { out.with_group_instance_id(by.instance.to_wire(version)) } else { out }
     }
-    fn back(wire: wire::OffsetCommitRequest, version: i16) -> Self {
+    fn from_wire(wire: wire::OffsetCommitRequest, version: i16) -> Self {
         let committer = Committer {
-            group: Wire::back(wire.group_id, version),
-            member: Wire::back(wire.member_id, version),
-            instance: Wire::back(wire.group_instance_id, version),
+            group: Wire::from_wire(wire.group_id, version),
+            member: Wire::from_wire(wire.member_id, version),
+            instance: Wire::from_wire(wire.group_instance_id, version),
             generation: wire.generation_id_or_member_epoch,
         };
-        OffsetCommitRequest { committer, partitions: Wire::back(wire.topics, version) }
+        OffsetCommitRequest { committer, partitions: Wire::from_wire(wire.topics, version) }
     }
 }
 topics!(CommittedPartition =
@@ -53,7 +53,7 @@ fields!(OffsetCommitResponse = wire::OffsetCommitResponse {
     // KIP-848: before version 9, an unknown group is reported as ILLEGAL_GENERATION.
     for partition in out.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
         let (error, old) = (&mut partition.error_code, ErrorCode::IllegalGeneration);
-        older(error, version >= 9, ErrorCode::GroupIdNotFound, old);
+        downgrade_error(error, version >= 9, ErrorCode::GroupIdNotFound, old);
     }
 });
 
@@ -68,33 +68,33 @@ pub const TXN_OFFSET_COMMIT: Shape = &[
     list(&[TEXT, list(&[I32, I64, since(2, I32), TEXT])]),
 ];
 impl Wire<wire::TxnOffsetCommitRequest> for TxnOffsetCommitRequest {
-    fn out(&self, version: i16) -> wire::TxnOffsetCommitRequest {
+    fn to_wire(&self, version: i16) -> wire::TxnOffsetCommitRequest {
         let by = &self.committer;
         let out = wire::TxnOffsetCommitRequest::default()
-            .with_transactional_id(self.transactional_id.out(version))
-            .with_group_id(by.group.out(version))
-            .with_producer_id(self.producer_id.out(version))
-            .with_producer_epoch(self.producer_epoch.out(version))
-            .with_topics(self.partitions.out(version));
+            .with_transactional_id(self.transactional_id.to_wire(version))
+            .with_group_id(by.group.to_wire(version))
+            .with_producer_id(self.producer_id.to_wire(version))
+            .with_producer_epoch(self.producer_epoch.to_wire(version))
+            .with_topics(self.partitions.to_wire(version));
         if version < 3 {
             return out;
         }
         out.with_generation_id(by.generation)
-            .with_member_id(by.member.out(version))
-            .with_group_instance_id(by.instance.out(version))
+            .with_member_id(by.member.to_wire(version))
+            .with_group_instance_id(by.instance.to_wire(version))
     }
-    fn back(wire: wire::TxnOffsetCommitRequest, version: i16) -> Self {
+    fn from_wire(wire: wire::TxnOffsetCommitRequest, version: i16) -> Self {
         TxnOffsetCommitRequest {
-            transactional_id: Wire::back(wire.transactional_id, version),
-            producer_id: Wire::back(wire.producer_id, version),
-            producer_epoch: Wire::back(wire.producer_epoch, version),
+            transactional_id: Wire::from_wire(wire.transactional_id, version),
+            producer_id: Wire::from_wire(wire.producer_id, version),
+            producer_epoch: Wire::from_wire(wire.producer_epoch, version),
             committer: Committer {
-                group: Wire::back(wire.group_id, version),
-                member: Wire::back(wire.member_id, version),
-                instance: Wire::back(wire.group_instance_id, version),
+                group: Wire::from_wire(wire.group_id, version),
+                member: Wire::from_wire(wire.member_id, version),
+                instance: Wire::from_wire(wire.group_instance_id, version),
                 generation: wire.generation_id,
             },
-            partitions: Wire::back(wire.topics, version),
+            partitions: Wire::from_wire(wire.topics, version),
             // KIP-890
             version: if version >= 5 { TransactionVersion::V2 } else { TransactionVersion::V1 },
         }
@@ -112,7 +112,7 @@ fields!(TxnOffsetCommitResponse = wire::TxnOffsetCommitResponse {
     // KAFKA-7296: clients of versions 0 and 1 do not retry COORDINATOR_LOAD_IN_PROGRESS.
     let codes = (ErrorCode::CoordinatorLoadInProgress, ErrorCode::CoordinatorNotAvailable);
     for partition in out.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
-        older(&mut partition.error_code, version >= 2, codes.0, codes.1);
+        downgrade_error(&mut partition.error_code, version >= 2, codes.0, codes.1);
     }
 });
 
@@ -124,75 +124,75 @@ pub const OFFSET_FETCH: Shape = &[
     since(7, I8),
 ];
 impl Wire<wire::OffsetFetchRequest> for OffsetFetchRequest {
-    fn out(&self, version: i16) -> wire::OffsetFetchRequest {
+    fn to_wire(&self, version: i16) -> wire::OffsetFetchRequest {
         let mut out = wire::OffsetFetchRequest::default();
         if version >= 7 {
             out.require_stable = self.require_stable;
         }
         if version >= 8 {
-            out.groups = self.groups.out(version);
+            out.groups = self.groups.to_wire(version);
         } else if let [only] = &self.groups[..] {
-            out.group_id = only.group.out(version);
-            out.topics = only.partitions.out(version);
+            out.group_id = only.group.to_wire(version);
+            out.topics = only.partitions.to_wire(version);
         }
         out
     }
-    fn back(wire: wire::OffsetFetchRequest, version: i16) -> Self {
+    fn from_wire(wire: wire::OffsetFetchRequest, version: i16) -> Self {
         let require_stable = wire.require_stable;
         let groups = if version >= 8 {
-            Wire::back(wire.groups, version)
+            Wire::from_wire(wire.groups, version)
         } else {
-            let group = Wire::back(wire.group_id, version);
-            let partitions = Wire::back(wire.topics, version);
+            let group = Wire::from_wire(wire.group_id, version);
+            let partitions = Wire::from_wire(wire.topics, version);
             vec![OffsetFetchGroup { group, member: None, partitions }]
         };
         OffsetFetchRequest { groups, require_stable }
     }
 }
 impl Wire<wire::offset_fetch_request::OffsetFetchRequestGroup> for OffsetFetchGroup {
-    fn out(&self, version: i16) -> wire::offset_fetch_request::OffsetFetchRequestGroup {
+    fn to_wire(&self, version: i16) -> wire::offset_fetch_request::OffsetFetchRequestGroup {
         let mut out = wire::offset_fetch_request::OffsetFetchRequestGroup::default()
-            .with_group_id(self.group.out(version))
-            .with_topics(self.partitions.out(version));
+            .with_group_id(self.group.to_wire(version))
+            .with_topics(self.partitions.to_wire(version));
         if let Some((member, epoch)) = &self.member
             && version >= 9
         {
-            (out.member_id, out.member_epoch) = (Some(member.out(version)), *epoch);
+            (out.member_id, out.member_epoch) = (Some(member.to_wire(version)), *epoch);
         }
         out
     }
-    fn back(wire: wire::offset_fetch_request::OffsetFetchRequestGroup, version: i16) -> Self {
+    fn from_wire(wire: wire::offset_fetch_request::OffsetFetchRequestGroup, version: i16) -> Self {
         let epoch = wire.member_epoch;
         OffsetFetchGroup {
-            group: Wire::back(wire.group_id, version),
-            member: wire.member_id.map(|member| (Wire::back(member, version), epoch)),
-            partitions: Wire::back(wire.topics, version),
+            group: Wire::from_wire(wire.group_id, version),
+            member: wire.member_id.map(|member| (Wire::from_wire(member, version), epoch)),
+            partitions: Wire::from_wire(wire.topics, version),
         }
     }
 }
 impl Wire<wire::OffsetFetchResponse> for OffsetFetchResponse {
-    fn out(&self, version: i16) -> wire::OffsetFetchResponse {
+    fn to_wire(&self, version: i16) -> wire::OffsetFetchResponse {
         let mut out = wire::OffsetFetchResponse::default();
         if version >= 8 {
-            out.groups = self.groups.out(version);
+            out.groups = self.groups.to_wire(version);
         } else if let [only] = &self.groups[..] {
             // Version 1 has only per-partition errors.
             if version < 2 || only.error.is_ok() {
-                out.topics = only.partitions.out(version);
+                out.topics = only.partitions.to_wire(version);
             }
             if version >= 2 {
-                out.error_code = only.error.out(version);
+                out.error_code = only.error.to_wire(version);
             }
         }
         out
     }
-    fn back(wire: wire::OffsetFetchResponse, version: i16) -> Self {
+    fn from_wire(wire: wire::OffsetFetchResponse, version: i16) -> Self {
         if version >= 8 {
-            return OffsetFetchResponse { groups: Wire::back(wire.groups, version) };
+            return OffsetFetchResponse { groups: Wire::from_wire(wire.groups, version) };
         }
         // These versions omit the group ID, because the request has only one group.
         let (error, partitions) =
-            (Wire::back(wire.error_code, version), Wire::back(wire.topics, version));
+            (Wire::from_wire(wire.error_code, version), Wire::from_wire(wire.topics, version));
         OffsetFetchResponse { groups: vec![FetchedGroup { group: "".into(), error, partitions }] }
     }
 }

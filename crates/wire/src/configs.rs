@@ -60,15 +60,16 @@ fields!(DescribeConfigsRequest = wire::DescribeConfigsRequest {
 });
 type RequestedConfigs = (ConfigResource, Option<Vec<Arc<str>>>);
 impl Wire<DescribeConfigsResource> for RequestedConfigs {
-    fn out(&self, version: i16) -> DescribeConfigsResource {
+    fn to_wire(&self, version: i16) -> DescribeConfigsResource {
         let (kind, name) = type_and_name(&self.0);
-        let keys = |keys: &Vec<Arc<str>>| keys.iter().map(|key| key.out(version)).collect();
+        let keys = |keys: &Vec<Arc<str>>| keys.iter().map(|key| key.to_wire(version)).collect();
         let out = DescribeConfigsResource::default().with_resource_type(kind);
         out.with_resource_name(name).with_configuration_keys(self.1.as_ref().map(keys))
     }
-    fn back(wire: DescribeConfigsResource, version: i16) -> Self {
-        let keys =
-            |keys: Vec<StrBytes>| keys.into_iter().map(|key| Wire::back(key, version)).collect();
+    fn from_wire(wire: DescribeConfigsResource, version: i16) -> Self {
+        let keys = |keys: Vec<StrBytes>| {
+            keys.into_iter().map(|key| Wire::from_wire(key, version)).collect()
+        };
         let resource = resource(wire.resource_type, &wire.resource_name);
         (resource, wire.configuration_keys.map(keys))
     }
@@ -84,55 +85,55 @@ fields!(DescribeConfigsResponse = wire::DescribeConfigsResponse {
     }
 });
 impl Wire<DescribeConfigsResult> for DescribedConfigs {
-    fn out(&self, version: i16) -> DescribeConfigsResult {
+    fn to_wire(&self, version: i16) -> DescribeConfigsResult {
         let (kind, name) = type_and_name(&self.resource);
         DescribeConfigsResult::default()
             .with_resource_type(kind)
             .with_resource_name(name)
-            .with_error_code(self.error.out(version))
-            .with_error_message(self.message.out(version))
-            .with_configs(self.configs.out(version))
+            .with_error_code(self.error.to_wire(version))
+            .with_error_message(self.message.to_wire(version))
+            .with_configs(self.configs.to_wire(version))
     }
-    fn back(wire: DescribeConfigsResult, version: i16) -> Self {
+    fn from_wire(wire: DescribeConfigsResult, version: i16) -> Self {
         DescribedConfigs {
             resource: resource(wire.resource_type, &wire.resource_name),
-            error: Wire::back(wire.error_code, version),
-            message: Wire::back(wire.error_message, version),
-            configs: Wire::back(wire.configs, version),
+            error: Wire::from_wire(wire.error_code, version),
+            message: Wire::from_wire(wire.error_message, version),
+            configs: Wire::from_wire(wire.configs, version),
         }
     }
 }
 impl Wire<DescribeConfigsResourceResult> for ConfigEntry {
-    fn out(&self, version: i16) -> DescribeConfigsResourceResult {
+    fn to_wire(&self, version: i16) -> DescribeConfigsResourceResult {
         let ConfigDetail { is_null, read_only, sensitive, kind, synonyms, documentation } =
             &self.detail;
         let mut out = DescribeConfigsResourceResult::default()
-            .with_name(self.name.out(version))
-            .with_value((!is_null).then(|| self.value.out(version)))
+            .with_name(self.name.to_wire(version))
+            .with_value((!is_null).then(|| self.value.to_wire(version)))
             .with_read_only(*read_only)
-            .with_config_source(self.source.out(version))
+            .with_config_source(self.source.to_wire(version))
             .with_is_sensitive(*sensitive)
-            .with_synonyms(synonyms.out(version));
+            .with_synonyms(synonyms.to_wire(version));
         if version >= 3 {
             out.config_type = kind.map_or(0, number);
-            out.documentation = documentation.as_ref().map(|text| text.out(version));
+            out.documentation = documentation.as_ref().map(|text| text.to_wire(version));
         }
         out
     }
-    fn back(wire: DescribeConfigsResourceResult, version: i16) -> Self {
+    fn from_wire(wire: DescribeConfigsResourceResult, version: i16) -> Self {
         ConfigEntry {
-            name: Wire::back(wire.name, version),
-            source: Wire::back(wire.config_source, version),
+            name: Wire::from_wire(wire.name, version),
+            source: Wire::from_wire(wire.config_source, version),
             detail: ConfigDetail {
                 is_null: wire.value.is_none(),
                 read_only: wire.read_only,
                 sensitive: wire.is_sensitive,
                 kind: KINDS.iter().copied().find(|kind| number(*kind) == wire.config_type),
-                synonyms: Wire::back(wire.synonyms, version),
+                synonyms: Wire::from_wire(wire.synonyms, version),
                 documentation: (wire.documentation.filter(|_| version >= 3))
-                    .map(|text| Wire::back(text, version)),
+                    .map(|text| Wire::from_wire(text, version)),
             },
-            value: Wire::back(wire.value, version),
+            value: Wire::from_wire(wire.value, version),
         }
     }
 }
@@ -159,18 +160,18 @@ fields!(AlterConfigsRequest = wire::IncrementalAlterConfigsRequest {
     resources = resources, validate_only = validate_only,
 });
 impl Wire<AlterConfigsResource> for (ConfigResource, Vec<AlterConfig>) {
-    fn out(&self, version: i16) -> AlterConfigsResource {
+    fn to_wire(&self, version: i16) -> AlterConfigsResource {
         let (kind, name) = type_and_name(&self.0);
         let out = AlterConfigsResource::default().with_resource_type(kind);
-        out.with_resource_name(name).with_configs(self.1.out(version))
+        out.with_resource_name(name).with_configs(self.1.to_wire(version))
     }
-    fn back(wire: AlterConfigsResource, version: i16) -> Self {
+    fn from_wire(wire: AlterConfigsResource, version: i16) -> Self {
         let resource = resource(wire.resource_type, &wire.resource_name);
-        (resource, Wire::back(wire.configs, version))
+        (resource, Wire::from_wire(wire.configs, version))
     }
 }
 impl Wire<AlterableConfig> for AlterConfig {
-    fn out(&self, version: i16) -> AlterableConfig {
+    fn to_wire(&self, version: i16) -> AlterableConfig {
         let (operation, value) = match &self.change {
             ConfigChange::Set(value) => (0, Some(value)),
             ConfigChange::Delete => (1, None),
@@ -179,18 +180,18 @@ impl Wire<AlterableConfig> for AlterConfig {
             ConfigChange::DeleteOthers | ConfigChange::Invalid => (-1, None),
         };
         let mut out = AlterableConfig::default()
-            .with_name(self.name.out(version))
+            .with_name(self.name.to_wire(version))
             .with_config_operation(operation)
-            .with_value(value.map(|value| value.out(version)));
+            .with_value(value.map(|value| value.to_wire(version)));
         // Marks an AlterConfigs request that a broker converted and forwards to the controller.
         if self.change == ConfigChange::DeleteOthers {
             out.unknown_tagged_fields.insert(SEEDLOG_TAG, Bytes::new());
         }
         out
     }
-    fn back(wire: AlterableConfig, version: i16) -> Self {
+    fn from_wire(wire: AlterableConfig, version: i16) -> Self {
         let has_value = wire.value.is_some();
-        let value: Arc<str> = Wire::back(wire.value, version);
+        let value: Arc<str> = Wire::from_wire(wire.value, version);
         let change = match wire.config_operation {
             1 => ConfigChange::Delete,
             0 if has_value => ConfigChange::Set(value),
@@ -201,35 +202,35 @@ impl Wire<AlterableConfig> for AlterConfig {
             }
             _ => ConfigChange::Invalid,
         };
-        AlterConfig { name: Wire::back(wire.name, version), change }
+        AlterConfig { name: Wire::from_wire(wire.name, version), change }
     }
 }
 /// The API key, highest version and shape of AlterConfigs. Its responses in versions 1 and 2 are
 /// byte-identical to those of IncrementalAlterConfigs in versions 0 and 1.
 pub const ALTER_CONFIGS: (i16, i16, Shape) = (33, 2, &[list(&[I8, TEXT, list(&[TEXT, TEXT])]), I8]);
-pub fn altered(wire: wire::AlterConfigsRequest, version: i16) -> AlterConfigsRequest {
+pub fn from_legacy_alter(wire: wire::AlterConfigsRequest, version: i16) -> AlterConfigsRequest {
     let resources = wire.resources.into_iter().map(|wire| {
         let resource = resource(wire.resource_type, &wire.resource_name);
         let named = wire.configs.into_iter();
-        let named =
-            named.map(|set| (Wire::back(set.name, version), Wire::back(set.value, version)));
+        let named = named
+            .map(|set| (Wire::from_wire(set.name, version), Wire::from_wire(set.value, version)));
         replacing(resource, named.collect())
     });
     AlterConfigsRequest { resources: resources.collect(), validate_only: wire.validate_only }
 }
 fields!(AlterConfigsResponse = wire::IncrementalAlterConfigsResponse { resources = responses });
 impl Wire<AlterConfigsResourceResponse> for (ConfigResource, ErrorCode, Option<String>) {
-    fn out(&self, version: i16) -> AlterConfigsResourceResponse {
+    fn to_wire(&self, version: i16) -> AlterConfigsResourceResponse {
         let (kind, name) = type_and_name(&self.0);
         AlterConfigsResourceResponse::default()
             .with_resource_type(kind)
             .with_resource_name(name)
-            .with_error_code(self.1.out(version))
-            .with_error_message(self.2.out(version))
+            .with_error_code(self.1.to_wire(version))
+            .with_error_message(self.2.to_wire(version))
     }
-    fn back(wire: AlterConfigsResourceResponse, version: i16) -> Self {
+    fn from_wire(wire: AlterConfigsResourceResponse, version: i16) -> Self {
         let resource = resource(wire.resource_type, &wire.resource_name);
-        let error = Wire::back(wire.error_code, version);
-        (resource, error, Wire::back(wire.error_message, version))
+        let error = Wire::from_wire(wire.error_code, version);
+        (resource, error, Wire::from_wire(wire.error_message, version))
     }
 }

@@ -27,10 +27,10 @@ fields!(ConsumerGroupHeartbeatRequest = wire::ConsumerGroupHeartbeatRequest {
     client_host: "".into(),
 });
 impl Wire<i32> for Option<Duration> {
-    fn out(&self, version: i16) -> i32 {
-        self.map_or(-1, |time| time.out(version))
+    fn to_wire(&self, version: i16) -> i32 {
+        self.map_or(-1, |time| time.to_wire(version))
     }
-    fn back(wire: i32, _version: i16) -> Self {
+    fn from_wire(wire: i32, _version: i16) -> Self {
         u64::try_from(wire).ok().map(Duration::from_millis)
     }
 }
@@ -38,13 +38,13 @@ fields!(ConsumerGroupHeartbeatResponse = wire::ConsumerGroupHeartbeatResponse {
     error = error_code, message = error_message, member = member_id, member_epoch = member_epoch,
     heartbeat_interval = heartbeat_interval_ms, assignment = assignment,
 } then |out, _version| {
-    let known = EXPLAINED.iter().find(|(error, _)| error.code() == out.error_code);
+    let known = ERROR_MESSAGES.iter().find(|(error, _)| error.code() == out.error_code);
     let text = known.map(|(_, text)| StrBytes::from_static_str(text));
     out.error_message = out.error_message.take().or(text);
 });
 
 /// The default error messages, which clients show to users.
-const EXPLAINED: [(ErrorCode, &str); 9] = [
+const ERROR_MESSAGES: [(ErrorCode, &str); 9] = [
     (ErrorCode::InvalidRequest, "The heartbeat has missing or conflicting fields."),
     (ErrorCode::UnknownMemberId, "The group has no such member."),
     (ErrorCode::FencedMemberEpoch, "The member epoch is fenced. Rejoin the group."),
@@ -82,10 +82,10 @@ fields!(DescribedConsumerMember = wire::consumer_group_describe_response::Member
 
 /// KIP-1099: the member type, where 0 is the classic protocol.
 impl Wire<i8> for bool {
-    fn out(&self, version: i16) -> i8 {
+    fn to_wire(&self, version: i16) -> i8 {
         if version >= 1 { i8::from(!*self) } else { -1 }
     }
-    fn back(wire: i8, _version: i16) -> Self {
+    fn from_wire(wire: i8, _version: i16) -> Self {
         wire == 0
     }
 }
@@ -93,11 +93,11 @@ impl Wire<i8> for bool {
 macro_rules! assignment {
     ($($core:ty = $wire:path;)*) => {$(
         impl Wire<$wire> for $core {
-            fn out(&self, version: i16) -> $wire {
-                <$wire>::default().with_topic_partitions(self.out(version))
+            fn to_wire(&self, version: i16) -> $wire {
+                <$wire>::default().with_topic_partitions(self.to_wire(version))
             }
-            fn back(wire: $wire, version: i16) -> Self {
-                Wire::back(wire.topic_partitions, version)
+            fn from_wire(wire: $wire, version: i16) -> Self {
+                Wire::from_wire(wire.topic_partitions, version)
             }
         }
     )*};

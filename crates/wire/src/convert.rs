@@ -19,7 +19,7 @@ use seedlog::message::produce::Acks;
 use seedlog::time::{Duration, Timestamp};
 
 /// Replaces the error `new` with `old` if the client's version does not support `new`.
-pub fn older(error: &mut i16, supported: bool, new: ErrorCode, old: ErrorCode) {
+pub fn downgrade_error(error: &mut i16, supported: bool, new: ErrorCode, old: ErrorCode) {
     if !supported && *error == new.code() {
         *error = old.code();
     }
@@ -27,25 +27,25 @@ pub fn older(error: &mut i16, supported: bool, new: ErrorCode, old: ErrorCode) {
 
 /// KIP-588: older versions report a fenced producer as INVALID_PRODUCER_EPOCH.
 pub fn fence(error: &mut i16, supported: bool) {
-    older(error, supported, ErrorCode::ProducerFenced, ErrorCode::InvalidProducerEpoch);
+    downgrade_error(error, supported, ErrorCode::ProducerFenced, ErrorCode::InvalidProducerEpoch);
 }
 
 macro_rules! wire {
-    ($($core:ty = $wire:ty: |$ours:ident| $out:expr, |$theirs:ident| $back:expr;)*) => {$(
+    ($($core:ty = $wire:ty: |$ours:ident| $to_wire:expr, |$theirs:ident| $from_wire:expr;)*) => {$(
         impl Wire<$wire> for $core {
-            fn out(&self, _version: i16) -> $wire {
+            fn to_wire(&self, _version: i16) -> $wire {
                 let $ours = self;
-                $out
+                $to_wire
             }
-            fn back($theirs: $wire, _version: i16) -> Self {
-                $back
+            fn from_wire($theirs: $wire, _version: i16) -> Self {
+                $from_wire
             }
         }
     )*};
 }
 
 wire! {
-    bool = bool: |value| *value, |truth| truth;
+    bool = bool: |value| *value, |flag| flag;
     i16 = i16: |value| *value, |number| number;
     i32 = i32: |value| *value, |number| number;
     u32 = i32: |value| i32::try_from(*value).unwrap_or(i32::MAX), |n| u32::try_from(n).unwrap_or(0);
@@ -122,21 +122,21 @@ wire! {
 
 /// Null on the wire is `None`.
 impl<T: Wire<W>, W> Wire<Option<W>> for Option<T> {
-    fn out(&self, version: i16) -> Option<W> {
-        self.as_ref().map(|value| value.out(version))
+    fn to_wire(&self, version: i16) -> Option<W> {
+        self.as_ref().map(|value| value.to_wire(version))
     }
-    fn back(wire: Option<W>, version: i16) -> Self {
-        wire.map(|wire| T::back(wire, version))
+    fn from_wire(wire: Option<W>, version: i16) -> Self {
+        wire.map(|wire| T::from_wire(wire, version))
     }
 }
 
 /// Lists are converted item by item.
 impl<T: Wire<W>, W> Wire<Vec<W>> for Vec<T> {
-    fn out(&self, version: i16) -> Vec<W> {
-        self.iter().map(|value| value.out(version)).collect()
+    fn to_wire(&self, version: i16) -> Vec<W> {
+        self.iter().map(|value| value.to_wire(version)).collect()
     }
-    fn back(wire: Vec<W>, version: i16) -> Self {
-        wire.into_iter().map(|wire| T::back(wire, version)).collect()
+    fn from_wire(wire: Vec<W>, version: i16) -> Self {
+        wire.into_iter().map(|wire| T::from_wire(wire, version)).collect()
     }
 }
 
@@ -144,14 +144,14 @@ impl<T: Wire<W>, W> Wire<Vec<W>> for Vec<T> {
 macro_rules! leader {
     ($($wire:ty),*) => {$(
         impl Wire<$wire> for Option<(NodeId, LeaderEpoch)> {
-            fn out(&self, _version: i16) -> $wire {
+            fn to_wire(&self, _version: i16) -> $wire {
                 let mut out = <$wire>::default();
                 if let Some((node, epoch)) = self {
                     (out.leader_id, out.leader_epoch) = (node.0.into(), epoch.0);
                 }
                 out
             }
-            fn back(wire: $wire, _version: i16) -> Self {
+            fn from_wire(wire: $wire, _version: i16) -> Self {
                 let known = (NodeId(wire.leader_id.0), LeaderEpoch(wire.leader_epoch));
                 (known.0.0 >= 0).then_some(known)
             }
@@ -164,21 +164,21 @@ leader!(wire::produce_response::LeaderIdAndEpoch, wire::fetch_response::LeaderId
 macro_rules! points {
     ($($wire:ty),* $(,)?) => {$(
         impl Wire<$wire> for LogPoint {
-            fn out(&self, _version: i16) -> $wire {
+            fn to_wire(&self, _version: i16) -> $wire {
                 let mut out = <$wire>::default();
                 (out.epoch, out.end_offset) = (self.epoch.0, self.offset.0);
                 out
             }
-            fn back(wire: $wire, _version: i16) -> Self {
+            fn from_wire(wire: $wire, _version: i16) -> Self {
                 LogPoint { epoch: LeaderEpoch(wire.epoch), offset: Offset(wire.end_offset) }
             }
         }
         impl Wire<$wire> for Option<LogPoint> {
-            fn out(&self, version: i16) -> $wire {
-                self.map_or_else(Default::default, |point| point.out(version))
+            fn to_wire(&self, version: i16) -> $wire {
+                self.map_or_else(Default::default, |point| point.to_wire(version))
             }
-            fn back(wire: $wire, version: i16) -> Self {
-                Some(LogPoint::back(wire, version)).filter(|point| point.offset >= Offset::ZERO)
+            fn from_wire(wire: $wire, version: i16) -> Self {
+                Some(LogPoint::from_wire(wire, version)).filter(|it| it.offset >= Offset::ZERO)
             }
         }
     )*};
@@ -193,11 +193,11 @@ points!(
 /// Sets a field if the version supports it.
 macro_rules! set_field {
     ($slot:expr, $value:expr, $version:expr) => {
-        $slot = $crate::convert::Wire::out($value, $version)
+        $slot = $crate::convert::Wire::to_wire($value, $version)
     };
     ($slot:expr, $value:expr, $version:expr, $since:expr) => {
         if $version >= $since {
-            $slot = $crate::convert::Wire::out($value, $version)
+            $slot = $crate::convert::Wire::to_wire($value, $version)
         }
     };
 }
@@ -218,7 +218,7 @@ macro_rules! fields {
         $(fills |$o:ident, $requested:ident| $fill:block)?
     ) => {
         impl $crate::convert::Wire<$wire> for $core {
-            fn out(&self, version: i16) -> $wire {
+            fn to_wire(&self, version: i16) -> $wire {
                 let mut out = <$wire>::default();
                 $($crate::convert::set_field!(
                     out.$theirs, &self.$ours, version $(, $since)?
@@ -233,10 +233,10 @@ macro_rules! fields {
                 )?
                 out
             }
-            fn back(wire: $wire, version: i16) -> Self {
+            fn from_wire(wire: $wire, version: i16) -> Self {
                 $(let $c = version;)?
                 $core {
-                    $($ours: $crate::convert::Wire::back(wire.$theirs, version),)*
+                    $($ours: $crate::convert::Wire::from_wire(wire.$theirs, version),)*
                     $($($extra: $none,)*)?
                 }
             }
@@ -251,13 +251,13 @@ pub(super) use fields;
 macro_rules! tuple {
     ($($core:ty = $wire:path { $($ours:tt = $theirs:ident),* $(,)? };)*) => {$(
         impl $crate::convert::Wire<$wire> for $core {
-            fn out(&self, version: i16) -> $wire {
+            fn to_wire(&self, version: i16) -> $wire {
                 let mut out = <$wire>::default();
-                $(out.$theirs = $crate::convert::Wire::out(&self.$ours, version);)*
+                $(out.$theirs = $crate::convert::Wire::to_wire(&self.$ours, version);)*
                 out
             }
-            fn back(wire: $wire, version: i16) -> Self {
-                ($($crate::convert::Wire::back(wire.$theirs, version),)*)
+            fn from_wire(wire: $wire, version: i16) -> Self {
+                ($($crate::convert::Wire::from_wire(wire.$theirs, version),)*)
             }
         }
     )*};
@@ -270,7 +270,7 @@ macro_rules! topics {
         $($ours:ident = $wire:ident $([$since:expr])?),* $(,)?
     }) => {
         impl $crate::convert::Wire<Vec<$topic>> for Vec<$core> {
-            fn out(&self, version: i16) -> Vec<$topic> {
+            fn to_wire(&self, version: i16) -> Vec<$topic> {
                 $crate::convert::by_topic(self, |item| &item.topic, |topic, items| {
                     let mut group = <$topic>::default();
                     group.$name = $crate::convert::Topic::name(topic);
@@ -285,7 +285,7 @@ macro_rules! topics {
                     group
                 })
             }
-            fn back(topics: Vec<$topic>, version: i16) -> Self {
+            fn from_wire(topics: Vec<$topic>, version: i16) -> Self {
                 let mut items = Vec::new();
                 for topic in topics {
                     let name = $crate::convert::Topic::of(
@@ -293,7 +293,7 @@ macro_rules! topics {
                     );
                     items.extend(topic.$parts.into_iter().map(|part| $core {
                         topic: Clone::clone(&name),
-                        $($ours: $crate::convert::Wire::back(part.$wire, version),)*
+                        $($ours: $crate::convert::Wire::from_wire(part.$wire, version),)*
                     }));
                 }
                 items
@@ -309,20 +309,20 @@ macro_rules! rows {
         $($ours:tt = $wire:ident),* $(,)?
     };)*) => {$(
         impl $crate::convert::Wire<Vec<$topic>> for Vec<$core> {
-            fn out(&self, version: i16) -> Vec<$topic> {
+            fn to_wire(&self, version: i16) -> Vec<$topic> {
                 $crate::convert::by_topic(self, |item| &item.0, |topic, items| {
                     let mut group = <$topic>::default();
                     group.$name = $crate::convert::Topic::name(topic);
                     $(group.$id = $crate::convert::Topic::id(topic);)?
                     group.$parts.extend(items.into_iter().map(|item| {
                         let mut part = <$part>::default();
-                        $(part.$wire = $crate::convert::Wire::out(&item.$ours, version);)*
+                        $(part.$wire = $crate::convert::Wire::to_wire(&item.$ours, version);)*
                         part
                     }));
                     group
                 })
             }
-            fn back(topics: Vec<$topic>, version: i16) -> Self {
+            fn from_wire(topics: Vec<$topic>, version: i16) -> Self {
                 let mut items: Self = Vec::new();
                 for topic in topics {
                     let name = $crate::convert::Topic::of(
@@ -330,7 +330,7 @@ macro_rules! rows {
                     );
                     items.extend(topic.$parts.into_iter().map(|part| (
                         Clone::clone(&name),
-                        $($crate::convert::Wire::back(part.$wire, version),)*
+                        $($crate::convert::Wire::from_wire(part.$wire, version),)*
                     )));
                 }
                 items
@@ -344,7 +344,7 @@ pub(super) use rows;
 macro_rules! numbers {
     ($($core:ty = $topic:path { $name:ident, $parts:ident $(, $id:ident)? };)*) => {$(
         impl $crate::convert::Wire<Vec<$topic>> for Vec<$core> {
-            fn out(&self, _version: i16) -> Vec<$topic> {
+            fn to_wire(&self, _version: i16) -> Vec<$topic> {
                 $crate::convert::by_topic(self, |item| &item.0, |topic, items| {
                     let mut group = <$topic>::default();
                     group.$name = $crate::convert::Topic::name(topic);
@@ -353,7 +353,7 @@ macro_rules! numbers {
                     group
                 })
             }
-            fn back(topics: Vec<$topic>, _version: i16) -> Self {
+            fn from_wire(topics: Vec<$topic>, _version: i16) -> Self {
                 let mut items: Self = Vec::new();
                 for topic in topics {
                     let name = $crate::convert::Topic::of(
@@ -442,10 +442,10 @@ pub fn string(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-/// Converts a core value to (`out`) and from (`back`) its wire type `W` in a given version.
+/// Converts a core value to and from its wire type `W` in a given version.
 pub trait Wire<W> {
-    fn out(&self, version: i16) -> W;
-    fn back(wire: W, version: i16) -> Self;
+    fn to_wire(&self, version: i16) -> W;
+    fn from_wire(wire: W, version: i16) -> Self;
     fn extras(_wire: &W) -> Extras {
         Extras::default()
     }

@@ -27,36 +27,36 @@ pub const FETCH: Shape = &[
 ];
 /// The defaults of the session fields, which older versions lack, mean that there is no session.
 impl Wire<wire::FetchRequest> for FetchRequest {
-    fn out(&self, version: i16) -> wire::FetchRequest {
+    fn to_wire(&self, version: i16) -> wire::FetchRequest {
         let mut out = wire::FetchRequest::default()
-            .with_max_wait_ms(self.max_wait.out(version))
-            .with_min_bytes(self.min_bytes.out(version))
-            .with_max_bytes(self.max_bytes.out(version))
-            .with_isolation_level(self.isolation.out(version))
-            .with_topics(self.partitions.out(version));
+            .with_max_wait_ms(self.max_wait.to_wire(version))
+            .with_min_bytes(self.min_bytes.to_wire(version))
+            .with_max_bytes(self.max_bytes.to_wire(version))
+            .with_isolation_level(self.isolation.to_wire(version))
+            .with_topics(self.partitions.to_wire(version));
         set_field!(out.replica_state, &self.replica, version, 15);
         set_field!(out.rack_id, &self.rack, version, 11);
         if let Some(session) = &self.session
             && version >= 7
         {
             (out.session_id, out.session_epoch) = (session.id, session.epoch);
-            out.forgotten_topics_data = session.forgotten.out(version);
+            out.forgotten_topics_data = session.forgotten.to_wire(version);
         }
         out
     }
 
-    fn back(wire: wire::FetchRequest, version: i16) -> Self {
+    fn from_wire(wire: wire::FetchRequest, version: i16) -> Self {
         let (id, epoch) = (wire.session_id, wire.session_epoch);
-        let forgotten = Wire::back(wire.forgotten_topics_data, version);
+        let forgotten = Wire::from_wire(wire.forgotten_topics_data, version);
         let has_session = (id, epoch) != (0, FetchSession::CLOSE);
         FetchRequest {
-            replica: Wire::back(wire.replica_state, version),
-            max_wait: Wire::back(wire.max_wait_ms, version),
-            min_bytes: Wire::back(wire.min_bytes, version),
-            max_bytes: Wire::back(wire.max_bytes, version),
-            isolation: Wire::back(wire.isolation_level, version),
-            partitions: Wire::back(wire.topics, version),
-            rack: Wire::back(wire.rack_id, version),
+            replica: Wire::from_wire(wire.replica_state, version),
+            max_wait: Wire::from_wire(wire.max_wait_ms, version),
+            min_bytes: Wire::from_wire(wire.min_bytes, version),
+            max_bytes: Wire::from_wire(wire.max_bytes, version),
+            isolation: Wire::from_wire(wire.isolation_level, version),
+            partitions: Wire::from_wire(wire.topics, version),
+            rack: Wire::from_wire(wire.rack_id, version),
             client_id: None,
             session: has_session.then_some(FetchSession { id, epoch, forgotten }),
         }
@@ -69,23 +69,23 @@ numbers! {
 
 /// KIP-392. An empty rack ID means that the client has no rack.
 impl Wire<StrBytes> for Option<Arc<str>> {
-    fn out(&self, _version: i16) -> StrBytes {
+    fn to_wire(&self, _version: i16) -> StrBytes {
         string(self.as_deref().unwrap_or_default())
     }
 
-    fn back(wire: StrBytes, _version: i16) -> Self {
+    fn from_wire(wire: StrBytes, _version: i16) -> Self {
         (!wire.is_empty()).then(|| wire.as_str().into())
     }
 }
 /// KIP-903. Replicas use the latest version, so a replica ID in an older one counts as a client.
 impl Wire<wire::fetch_request::ReplicaState> for Option<(NodeId, BrokerEpoch)> {
-    fn out(&self, version: i16) -> wire::fetch_request::ReplicaState {
+    fn to_wire(&self, version: i16) -> wire::fetch_request::ReplicaState {
         let out = wire::fetch_request::ReplicaState::default();
         let Some((node, epoch)) = self else { return out };
-        out.with_replica_id(node.out(version)).with_replica_epoch(epoch.out(version))
+        out.with_replica_id(node.to_wire(version)).with_replica_epoch(epoch.to_wire(version))
     }
-    fn back(wire: wire::fetch_request::ReplicaState, version: i16) -> Self {
-        let node: Option<NodeId> = Wire::back(wire.replica_id, version);
+    fn from_wire(wire: wire::fetch_request::ReplicaState, version: i16) -> Self {
+        let node: Option<NodeId> = Wire::from_wire(wire.replica_id, version);
         node.map(|node| (node, BrokerEpoch(wire.replica_epoch)))
     }
 }
@@ -115,10 +115,13 @@ fields!(AbortedTransaction = wire::fetch_response::AbortedTransaction {
 });
 // Clients treat null and an empty list the same.
 impl Wire<Option<Vec<wire::fetch_response::AbortedTransaction>>> for Vec<AbortedTransaction> {
-    fn out(&self, version: i16) -> Option<Vec<wire::fetch_response::AbortedTransaction>> {
-        Some(self.out(version))
+    fn to_wire(&self, version: i16) -> Option<Vec<wire::fetch_response::AbortedTransaction>> {
+        Some(self.to_wire(version))
     }
-    fn back(wire: Option<Vec<wire::fetch_response::AbortedTransaction>>, version: i16) -> Self {
-        Wire::back(wire.unwrap_or_default(), version)
+    fn from_wire(
+        wire: Option<Vec<wire::fetch_response::AbortedTransaction>>,
+        version: i16,
+    ) -> Self {
+        Wire::from_wire(wire.unwrap_or_default(), version)
     }
 }

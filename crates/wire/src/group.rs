@@ -73,20 +73,21 @@ fields!(HeartbeatResponse = wire::HeartbeatResponse { error = error_code });
 pub const LEAVE_GROUP: Shape =
     &[TEXT, until(2, TEXT), since(3, list(&[TEXT, TEXT, since(5, TEXT)]))];
 impl Wire<wire::LeaveGroupRequest> for LeaveGroupRequest {
-    fn out(&self, version: i16) -> wire::LeaveGroupRequest {
-        let mut out = wire::LeaveGroupRequest::default().with_group_id(self.group.out(version));
+    fn to_wire(&self, version: i16) -> wire::LeaveGroupRequest {
+        let mut out = wire::LeaveGroupRequest::default().with_group_id(self.group.to_wire(version));
         if version >= 3 {
-            out.members = self.members.out(version);
+            out.members = self.members.to_wire(version);
         } else if let [only] = &self.members[..] {
-            out.member_id = only.member.out(version);
+            out.member_id = only.member.to_wire(version);
         }
         out
     }
-    fn back(wire: wire::LeaveGroupRequest, version: i16) -> Self {
-        let only =
-            || vec![LeavingMember { member: Wire::back(wire.member_id, version), instance: None }];
-        let members = if version >= 3 { Wire::back(wire.members, version) } else { only() };
-        LeaveGroupRequest { group: Wire::back(wire.group_id, version), members }
+    fn from_wire(wire: wire::LeaveGroupRequest, version: i16) -> Self {
+        let only = || {
+            vec![LeavingMember { member: Wire::from_wire(wire.member_id, version), instance: None }]
+        };
+        let members = if version >= 3 { Wire::from_wire(wire.members, version) } else { only() };
+        LeaveGroupRequest { group: Wire::from_wire(wire.group_id, version), members }
     }
 }
 fields!(LeavingMember = wire::leave_group_request::MemberIdentity {
@@ -103,16 +104,16 @@ fields!(LeaveGroupResponse = wire::LeaveGroupResponse {
     }
 });
 impl Wire<wire::leave_group_response::MemberResponse> for (LeavingMember, ErrorCode) {
-    fn out(&self, version: i16) -> wire::leave_group_response::MemberResponse {
+    fn to_wire(&self, version: i16) -> wire::leave_group_response::MemberResponse {
         wire::leave_group_response::MemberResponse::default()
-            .with_member_id(self.0.member.out(version))
-            .with_group_instance_id(self.0.instance.out(version))
-            .with_error_code(self.1.out(version))
+            .with_member_id(self.0.member.to_wire(version))
+            .with_group_instance_id(self.0.instance.to_wire(version))
+            .with_error_code(self.1.to_wire(version))
     }
-    fn back(wire: wire::leave_group_response::MemberResponse, version: i16) -> Self {
-        let member = Wire::back(wire.member_id, version);
-        let instance = Wire::back(wire.group_instance_id, version);
-        (LeavingMember { member, instance }, Wire::back(wire.error_code, version))
+    fn from_wire(wire: wire::leave_group_response::MemberResponse, version: i16) -> Self {
+        let member = Wire::from_wire(wire.member_id, version);
+        let instance = Wire::from_wire(wire.group_instance_id, version);
+        (LeavingMember { member, instance }, Wire::from_wire(wire.error_code, version))
     }
 }
 

@@ -78,7 +78,7 @@ pub type Result<T> = std::result::Result<T, CodecError>;
 /// The API key, highest version and request shape (since version 3) of ApiVersions. This crate
 /// handles that API, so it never reaches the core.
 const API_VERSIONS: i16 = 18;
-const API_VERSIONS_TO: i16 = 4;
+const API_VERSIONS_MAX: i16 = 4;
 const API_VERSIONS_SHAPE: Shape = &[TEXT, TEXT];
 
 /// The level of the `transaction.version` feature (KIP-890). At level 2, brokers add partitions and
@@ -177,7 +177,7 @@ pub fn decode_request(
             let header = wire::AlterConfigsRequest::header_version(version);
             walk(&frame, version, header, shape)?;
             decode::<wire::RequestHeader>(&mut frame, header)?;
-            let request = configs::altered(decode(&mut frame, version)?, version);
+            let request = configs::from_legacy_alter(decode(&mut frame, version)?, version);
             let body = Body::Request(Arc::new(Request::IncrementalAlterConfigs(request)));
             return Ok(Incoming { head: Head { version: version / 2, ..head }, body });
         }
@@ -249,7 +249,7 @@ fn decode<T: Decodable>(frame: &mut Bytes, version: i16) -> Result<T> {
 }
 
 fn handle_api_versions(head: Head, server: &ServerContext, mut frame: Bytes) -> Result<Bytes> {
-    if !(0..=API_VERSIONS_TO).contains(&head.version) {
+    if !(0..=API_VERSIONS_MAX).contains(&head.version) {
         // KIP-511: for an unknown version, list the supported versions in version 0.
         return api_versions(Head { version: 0, ..head }, server, ErrorCode::UnsupportedVersion);
     }
@@ -276,7 +276,7 @@ fn is_software_name(name: &str) -> bool {
 
 fn supported_apis(role: Role) -> Vec<ApiVersion> {
     let rows = role.rows().map(|row| (row.key, row.advertised, row.to));
-    let rows = rows.chain([(API_VERSIONS, 0, API_VERSIONS_TO)]).chain(sasl::SASL);
+    let rows = rows.chain([(API_VERSIONS, 0, API_VERSIONS_MAX)]).chain(sasl::SASL);
     let (alter_configs, altered_to, _) = configs::ALTER_CONFIGS;
     let absent = absent::ABSENT.iter().map(|row| (row.key, row.from, row.to));
     let of_brokers = absent.chain([(alter_configs, 0, altered_to)]);

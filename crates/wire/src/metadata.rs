@@ -23,7 +23,7 @@ fields!(MetadataRequest = wire::MetadataRequest {
     Extras { cluster, each: wire.include_topic_authorized_operations, ..Extras::default() }
 });
 impl Wire<Option<Vec<wire::metadata_request::MetadataRequestTopic>>> for Option<Vec<TopicRef>> {
-    fn out(&self, version: i16) -> Option<Vec<wire::metadata_request::MetadataRequestTopic>> {
+    fn to_wire(&self, version: i16) -> Option<Vec<wire::metadata_request::MetadataRequestTopic>> {
         let topic = |topic: &TopicRef| {
             let name = matches!(topic, TopicRef::Name(_)).then(|| topic.name());
             let out = wire::metadata_request::MetadataRequestTopic::default();
@@ -32,7 +32,10 @@ impl Wire<Option<Vec<wire::metadata_request::MetadataRequestTopic>>> for Option<
         let all = (version == 0).then(Vec::new);
         self.as_ref().map(|topics| topics.iter().map(topic).collect()).or(all)
     }
-    fn back(wire: Option<Vec<wire::metadata_request::MetadataRequestTopic>>, version: i16) -> Self {
+    fn from_wire(
+        wire: Option<Vec<wire::metadata_request::MetadataRequestTopic>>,
+        version: i16,
+    ) -> Self {
         // With a topic ID, the Java client sends an empty name, and other clients send null.
         let topic = |topic: wire::metadata_request::MetadataRequestTopic| {
             TopicRef::of(&topic.name.unwrap_or_default(), &[topic.topic_id])
@@ -55,23 +58,23 @@ fields!(MetadataResponse = wire::MetadataResponse {
     }
 });
 impl Wire<Vec<wire::metadata_response::MetadataResponseBroker>> for Vec<BrokerInfo> {
-    fn out(&self, version: i16) -> Vec<wire::metadata_response::MetadataResponseBroker> {
+    fn to_wire(&self, version: i16) -> Vec<wire::metadata_response::MetadataResponseBroker> {
         // Omit fenced brokers, because clients connect to every broker in the list.
         let live = self.iter().filter(|broker| !broker.fenced);
         let out = live.map(|broker| {
             wire::metadata_response::MetadataResponseBroker::default()
-                .with_node_id(broker.node.out(version))
-                .with_host(broker.endpoint.host.out(version))
-                .with_port(broker.endpoint.port.out(version))
-                .with_rack(broker.rack.out(version))
+                .with_node_id(broker.node.to_wire(version))
+                .with_host(broker.endpoint.host.to_wire(version))
+                .with_port(broker.endpoint.port.to_wire(version))
+                .with_rack(broker.rack.to_wire(version))
         });
         out.collect()
     }
-    fn back(wire: Vec<wire::metadata_response::MetadataResponseBroker>, version: i16) -> Self {
+    fn from_wire(wire: Vec<wire::metadata_response::MetadataResponseBroker>, version: i16) -> Self {
         let broker = |broker: wire::metadata_response::MetadataResponseBroker| BrokerInfo {
-            node: Wire::back(broker.node_id, version),
+            node: Wire::from_wire(broker.node_id, version),
             endpoint: endpoint(broker.host, broker.port),
-            rack: Wire::back(broker.rack, version),
+            rack: Wire::from_wire(broker.rack, version),
             fenced: false,
         };
         wire.into_iter().map(broker).collect()
@@ -91,7 +94,7 @@ fields!(PartitionInfo = wire::metadata_response::MetadataResponsePartition {
 });
 
 fn endpoint(host: kafka_protocol::protocol::StrBytes, port: i32) -> Endpoint {
-    Endpoint { host: Wire::back(host, 0), port: Wire::back(port, 0) }
+    Endpoint { host: Wire::from_wire(host, 0), port: Wire::from_wire(port, 0) }
 }
 
 pub const DESCRIBE_CLUSTER: Shape = &[I8, since(1, I8), since(2, I8)];
@@ -108,19 +111,22 @@ fields!(DescribeClusterResponse = wire::DescribeClusterResponse {
     }
 });
 impl Wire<wire::describe_cluster_response::DescribeClusterBroker> for BrokerInfo {
-    fn out(&self, version: i16) -> wire::describe_cluster_response::DescribeClusterBroker {
+    fn to_wire(&self, version: i16) -> wire::describe_cluster_response::DescribeClusterBroker {
         wire::describe_cluster_response::DescribeClusterBroker::default()
-            .with_broker_id(self.node.out(version))
-            .with_host(self.endpoint.host.out(version))
-            .with_port(self.endpoint.port.out(version))
-            .with_rack(self.rack.out(version))
+            .with_broker_id(self.node.to_wire(version))
+            .with_host(self.endpoint.host.to_wire(version))
+            .with_port(self.endpoint.port.to_wire(version))
+            .with_rack(self.rack.to_wire(version))
             .with_is_fenced(self.fenced && version >= 2)
     }
-    fn back(wire: wire::describe_cluster_response::DescribeClusterBroker, version: i16) -> Self {
+    fn from_wire(
+        wire: wire::describe_cluster_response::DescribeClusterBroker,
+        version: i16,
+    ) -> Self {
         BrokerInfo {
-            node: Wire::back(wire.broker_id, version),
+            node: Wire::from_wire(wire.broker_id, version),
             endpoint: endpoint(wire.host, wire.port),
-            rack: Wire::back(wire.rack, version),
+            rack: Wire::from_wire(wire.rack, version),
             fenced: wire.is_fenced,
         }
     }
@@ -129,36 +135,36 @@ impl Wire<wire::describe_cluster_response::DescribeClusterBroker> for BrokerInfo
 /// Version 4 and later can look up several keys (KIP-699).
 pub const FIND_COORDINATOR: Shape = &[until(3, TEXT), since(1, I8), since(4, TEXTS)];
 impl Wire<wire::FindCoordinatorRequest> for FindCoordinatorRequest {
-    fn out(&self, version: i16) -> wire::FindCoordinatorRequest {
+    fn to_wire(&self, version: i16) -> wire::FindCoordinatorRequest {
         let mut out = wire::FindCoordinatorRequest::default();
-        out.key_type = self.kind.out(version);
+        out.key_type = self.kind.to_wire(version);
         if version >= 4 {
-            out.coordinator_keys = self.keys.iter().map(|key| key.out(version)).collect();
+            out.coordinator_keys = self.keys.iter().map(|key| key.to_wire(version)).collect();
         } else if let [key] = &self.keys[..] {
-            out.key = key.out(version);
+            out.key = key.to_wire(version);
         }
         out
     }
-    fn back(wire: wire::FindCoordinatorRequest, version: i16) -> Self {
+    fn from_wire(wire: wire::FindCoordinatorRequest, version: i16) -> Self {
         let keys = if version >= 4 { wire.coordinator_keys } else { vec![wire.key] };
         FindCoordinatorRequest {
-            kind: Wire::back(wire.key_type, version),
-            keys: keys.into_iter().map(|key| Wire::back(key, version)).collect(),
+            kind: Wire::from_wire(wire.key_type, version),
+            keys: keys.into_iter().map(|key| Wire::from_wire(key, version)).collect(),
         }
     }
 }
 impl Wire<wire::FindCoordinatorResponse> for FindCoordinatorResponse {
-    fn out(&self, version: i16) -> wire::FindCoordinatorResponse {
+    fn to_wire(&self, version: i16) -> wire::FindCoordinatorResponse {
         let mut out = wire::FindCoordinatorResponse::default();
         let found = self.coordinators.iter().map(|found| {
             let (host, port) = match &found.endpoint {
-                Some(endpoint) => (endpoint.host.out(version), endpoint.port.out(version)),
+                Some(endpoint) => (endpoint.host.to_wire(version), endpoint.port.to_wire(version)),
                 None => Default::default(),
             };
             wire::find_coordinator_response::Coordinator::default()
-                .with_key(found.key.out(version))
-                .with_error_code(found.error.out(version))
-                .with_node_id(found.node.out(version))
+                .with_key(found.key.to_wire(version))
+                .with_error_code(found.error.to_wire(version))
+                .with_node_id(found.node.to_wire(version))
                 .with_host(host)
                 .with_port(if found.endpoint.is_some() { port } else { -1 })
         });
@@ -171,7 +177,7 @@ impl Wire<wire::FindCoordinatorResponse> for FindCoordinatorResponse {
         }
         out
     }
-    fn back(wire: wire::FindCoordinatorResponse, version: i16) -> Self {
+    fn from_wire(wire: wire::FindCoordinatorResponse, version: i16) -> Self {
         let found = |key, error, node: wire::BrokerId, host, port| FoundCoordinator {
             key,
             error: ErrorCode::from_code(error),
@@ -180,7 +186,7 @@ impl Wire<wire::FindCoordinatorResponse> for FindCoordinatorResponse {
         };
         let coordinators = if version >= 4 {
             let each = wire.coordinators.into_iter().map(|one| {
-                let key = Wire::back(one.key, version);
+                let key = Wire::from_wire(one.key, version);
                 found(key, one.error_code, one.node_id, one.host, one.port)
             });
             each.collect()

@@ -14,7 +14,7 @@ use super::shape::{I8, I32, I64, Shape, TEXT, list, since};
 pub const LIST_OFFSETS: Shape =
     &[I32, since(2, I8), list(&[TEXT, list(&[I32, since(4, I32), I64])]), since(10, I32)];
 impl Wire<i64> for OffsetSpec {
-    fn out(&self, _version: i16) -> i64 {
+    fn to_wire(&self, _version: i16) -> i64 {
         match self {
             OffsetSpec::Latest => -1,
             OffsetSpec::Earliest => -2,
@@ -24,7 +24,7 @@ impl Wire<i64> for OffsetSpec {
             OffsetSpec::Unknown => i64::MIN,
         }
     }
-    fn back(wire: i64, version: i16) -> Self {
+    fn from_wire(wire: i64, version: i16) -> Self {
         match wire {
             0.. => OffsetSpec::At(Timestamp(wire)),
             -1 => OffsetSpec::Latest,

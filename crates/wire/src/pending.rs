@@ -49,7 +49,7 @@ impl<G> Default for Pending<G> {
 
 impl<G> Pending<G> {
     /// Returns whether the caller may read another request from the connection.
-    pub fn has_room(&self) -> bool {
+    pub fn has_capacity(&self) -> bool {
         self.all.len() < MAX_REQUESTS && self.bytes < MAX_BYTES
     }
 

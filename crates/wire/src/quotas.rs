@@ -20,19 +20,19 @@ use super::shape::{F64, I8, Shape, TEXT, list};
 macro_rules! entities {
     ($($part:path),*) => {$(
         impl Wire<Vec<$part>> for QuotaEntity {
-            fn out(&self, version: i16) -> Vec<$part> {
+            fn to_wire(&self, version: i16) -> Vec<$part> {
                 let part = |(kind, name): (&Arc<str>, &Option<Arc<str>>)| {
                     let mut part = <$part>::default();
-                    part.entity_type = kind.out(version);
-                    part.entity_name = name.as_ref().map(|name| name.out(version));
+                    part.entity_type = kind.to_wire(version);
+                    part.entity_name = name.as_ref().map(|name| name.to_wire(version));
                     part
                 };
                 self.iter().map(part).collect()
             }
-            fn back(wire: Vec<$part>, version: i16) -> Self {
+            fn from_wire(wire: Vec<$part>, version: i16) -> Self {
                 let part = |part: $part| {
-                    let name = part.entity_name.map(|name| Wire::back(name, version));
-                    (Wire::back(part.entity_type, version), name)
+                    let name = part.entity_name.map(|name| Wire::from_wire(name, version));
+                    (Wire::from_wire(part.entity_type, version), name)
                 };
                 wire.into_iter().map(part).collect()
             }
@@ -50,35 +50,35 @@ fields!(DescribeClientQuotasRequest = wire::DescribeClientQuotasRequest {
     filters = components, strict = strict,
 });
 impl Wire<ComponentData> for QuotaFilter {
-    fn out(&self, version: i16) -> ComponentData {
+    fn to_wire(&self, version: i16) -> ComponentData {
         let (kind, name) = match &self.names {
-            QuotaNames::One(name) => (0, Some(name.out(version))),
+            QuotaNames::One(name) => (0, Some(name.to_wire(version))),
             QuotaNames::Default => (1, None),
             QuotaNames::Any => (2, None),
             QuotaNames::Invalid => (-1, None),
         };
-        let out = ComponentData::default().with_entity_type(self.kind.out(version));
+        let out = ComponentData::default().with_entity_type(self.kind.to_wire(version));
         out.with_match_type(kind).with_match(name)
     }
-    fn back(wire: ComponentData, version: i16) -> Self {
+    fn from_wire(wire: ComponentData, version: i16) -> Self {
         let names = match (wire.match_type, wire._match) {
-            (0, Some(name)) => QuotaNames::One(Wire::back(name, version)),
+            (0, Some(name)) => QuotaNames::One(Wire::from_wire(name, version)),
             (1, None) => QuotaNames::Default,
             (2, None) => QuotaNames::Any,
             _ => QuotaNames::Invalid,
         };
-        QuotaFilter { kind: Wire::back(wire.entity_type, version), names }
+        QuotaFilter { kind: Wire::from_wire(wire.entity_type, version), names }
     }
 }
 fields!(DescribeClientQuotasResponse = wire::DescribeClientQuotasResponse {
     error = error_code, message = error_message, entries = entries,
 });
 impl Wire<Option<Vec<EntryData>>> for Vec<(QuotaEntity, Quotas)> {
-    fn out(&self, version: i16) -> Option<Vec<EntryData>> {
-        Some(self.out(version))
+    fn to_wire(&self, version: i16) -> Option<Vec<EntryData>> {
+        Some(self.to_wire(version))
     }
-    fn back(wire: Option<Vec<EntryData>>, version: i16) -> Self {
-        Wire::back(wire.unwrap_or_default(), version)
+    fn from_wire(wire: Option<Vec<EntryData>>, version: i16) -> Self {
+        Wire::from_wire(wire.unwrap_or_default(), version)
     }
 }
 tuple! {
@@ -87,10 +87,10 @@ tuple! {
 }
 /// The core has no floating point, so it stores the exact decimal representation.
 impl Wire<f64> for Arc<str> {
-    fn out(&self, _version: i16) -> f64 {
+    fn to_wire(&self, _version: i16) -> f64 {
         self.parse().unwrap_or(f64::NAN)
     }
-    fn back(wire: f64, _version: i16) -> Self {
+    fn from_wire(wire: f64, _version: i16) -> Self {
         wire.to_string().into()
     }
 }
@@ -106,14 +106,14 @@ tuple! {
     };
 }
 impl Wire<OpData> for QuotaChange {
-    fn out(&self, version: i16) -> OpData {
-        let out = OpData::default().with_key(self.name.out(version));
-        let value = self.value.as_ref().map_or(0.0, |value| value.out(version));
+    fn to_wire(&self, version: i16) -> OpData {
+        let out = OpData::default().with_key(self.name.to_wire(version));
+        let value = self.value.as_ref().map_or(0.0, |value| value.to_wire(version));
         out.with_value(value).with_remove(self.value.is_none())
     }
-    fn back(wire: OpData, version: i16) -> Self {
-        let value = (!wire.remove).then(|| Wire::back(wire.value, version));
-        QuotaChange { name: Wire::back(wire.key, version), value }
+    fn from_wire(wire: OpData, version: i16) -> Self {
+        let value = (!wire.remove).then(|| Wire::from_wire(wire.value, version));
+        QuotaChange { name: Wire::from_wire(wire.key, version), value }
     }
 }
 fields!(AlterClientQuotasResponse = wire::AlterClientQuotasResponse { entries = entries });

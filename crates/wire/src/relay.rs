@@ -5,8 +5,8 @@ use kafka_protocol::messages as wire;
 use seedlog::message::{Request, Response};
 
 use super::{
-    API_VERSIONS, API_VERSIONS_TO, CodecError, Head, Result, Role, decode, head_of, response_frame,
-    supported_apis, table,
+    API_VERSIONS, API_VERSIONS_MAX, CodecError, Head, Result, Role, decode, head_of,
+    response_frame, supported_apis, table,
 };
 
 /// Puts the length prefix before a frame.
@@ -19,7 +19,7 @@ pub fn with_length(frame: &[u8]) -> Result<Bytes> {
 
 /// Returns whether a frame is an ApiVersions request whose response [`limit_versions`] can read.
 pub fn is_versions_request(frame: &Bytes) -> bool {
-    head_of(frame).is_ok_and(|(key, head)| key == API_VERSIONS && head.version <= API_VERSIONS_TO)
+    head_of(frame).is_ok_and(|(key, head)| key == API_VERSIONS && head.version <= API_VERSIONS_MAX)
 }
 
 /// Removes the APIs and versions that this crate cannot decode from an ApiVersions response.

@@ -19,17 +19,17 @@ use super::shape::{I8, I32, I32S, Shape, TEXT, list, since};
 pub const ALTER_PARTITION_REASSIGNMENTS: Shape =
     &[I32, since(1, I8), list(&[TEXT, list(&[I32, I32S])])];
 impl Wire<wire::AlterPartitionReassignmentsRequest> for AlterReassignmentsRequest {
-    fn out(&self, version: i16) -> wire::AlterPartitionReassignmentsRequest {
+    fn to_wire(&self, version: i16) -> wire::AlterPartitionReassignmentsRequest {
         wire::AlterPartitionReassignmentsRequest::default()
-            .with_timeout_ms(self.timeout.out(version))
+            .with_timeout_ms(self.timeout.to_wire(version))
             .with_allow_replication_factor_change(version < 1 || self.allow_factor_change)
-            .with_topics(self.partitions.out(version))
+            .with_topics(self.partitions.to_wire(version))
     }
-    fn back(wire: wire::AlterPartitionReassignmentsRequest, version: i16) -> Self {
+    fn from_wire(wire: wire::AlterPartitionReassignmentsRequest, version: i16) -> Self {
         AlterReassignmentsRequest {
-            timeout: Wire::back(wire.timeout_ms, version),
+            timeout: Wire::from_wire(wire.timeout_ms, version),
             allow_factor_change: wire.allow_replication_factor_change,
-            partitions: Wire::back(wire.topics, version),
+            partitions: Wire::from_wire(wire.topics, version),
         }
     }
 }

@@ -11,13 +11,13 @@ use super::{API_VERSIONS, CodecError, Head, Result, ServerContext};
 use super::{decode, handle_api_versions, head_of, request_frame, response_frame, walk};
 
 const HANDSHAKE: i16 = 17;
-const HANDSHAKE_TO: i16 = 1;
+const MAX_HANDSHAKE_VERSION: i16 = 1;
 const AUTHENTICATE: i16 = 36;
-const AUTHENTICATE_TO: i16 = 2;
+const MAX_AUTHENTICATE_VERSION: i16 = 2;
 
 /// The key and version range of both APIs. Every listener advertises them, as in Kafka.
 pub(crate) const SASL: [(i16, i16, i16); 2] =
-    [(HANDSHAKE, 0, HANDSHAKE_TO), (AUTHENTICATE, 0, AUTHENTICATE_TO)];
+    [(HANDSHAKE, 0, MAX_HANDSHAKE_VERSION), (AUTHENTICATE, 0, MAX_AUTHENTICATE_VERSION)];
 
 const UNSUPPORTED_MECHANISM: i16 = 33;
 const ILLEGAL_STATE: i16 = 34;
@@ -123,13 +123,13 @@ fn header(key: i16, version: i16, client_id: &str) -> wire::RequestHeader {
 /// Encodes a SaslHandshake request for a mechanism.
 pub fn encode_handshake_request(client_id: &str, name: &str) -> Result<Bytes> {
     let body = wire::SaslHandshakeRequest::default().with_mechanism(string(name));
-    request_frame(&header(HANDSHAKE, HANDSHAKE_TO, client_id), &body)
+    request_frame(&header(HANDSHAKE, MAX_HANDSHAKE_VERSION, client_id), &body)
 }
 
 /// Returns `None` if the mechanism was accepted, and otherwise the server's mechanisms.
 pub fn decode_handshake_response(mut frame: Bytes) -> Result<Option<Vec<String>>> {
     decode::<wire::ResponseHeader>(&mut frame, 0)?;
-    let response: wire::SaslHandshakeResponse = decode(&mut frame, HANDSHAKE_TO)?;
+    let response: wire::SaslHandshakeResponse = decode(&mut frame, MAX_HANDSHAKE_VERSION)?;
     let names = response.mechanisms.iter().map(ToString::to_string);
     Ok((response.error_code != 0).then(|| names.collect()))
 }

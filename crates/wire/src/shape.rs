@@ -126,9 +126,9 @@ impl<'a> Walk<'a> {
                 }
                 Kind::Struct(shape) => self.body(shape)?,
                 Kind::Option(shape) => {
-                    let [there] = *self.fixed()?;
+                    let [is_present] = *self.fixed()?;
                     // Null is -1.
-                    if there < 0x80 {
+                    if is_present < 0x80 {
                         self.body(shape)?;
                     }
                 }

@@ -88,11 +88,11 @@ pub fn by_api(api: Api) -> Result<&'static Row> {
 fn read<W: Decodable, T: Wire<W>>(frame: &mut Bytes, version: i16) -> Result<(T, Extras)> {
     let wire = decode::<W>(frame, version)?;
     let extras = T::extras(&wire);
-    Ok((T::back(wire, version), extras))
+    Ok((T::from_wire(wire, version), extras))
 }
 
 fn write<W: Encodable + HeaderVersion, T: Wire<W>>(head: Head, response: &T) -> Result<Bytes> {
-    let mut wire = response.out(head.version);
+    let mut wire = response.to_wire(head.version);
     T::fill(&mut wire, head.extras);
     response_frame(head, &wire)
 }
@@ -118,12 +118,13 @@ macro_rules! table {
             },
             write_request: |header, request| {
                 let Request::$api(request) = request else { panic!("wrong API for this row") };
-                request_frame::<wire::$request>(header, &request.out(header.request_api_version))
+                let version = header.request_api_version;
+                request_frame::<wire::$request>(header, &request.to_wire(version))
             },
             read_response: |frame, version| {
                 decode::<wire::ResponseHeader>(frame, wire::$response::header_version(version))?;
                 let wire = decode::<wire::$response>(frame, version)?;
-                Ok(Response::$api(Wire::back(wire, version)))
+                Ok(Response::$api(Wire::from_wire(wire, version)))
             },
             write_response: |head, response| {
                 let Response::$api(response) = response else { panic!("wrong API for this row") };

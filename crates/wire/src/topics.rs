@@ -43,34 +43,34 @@ fields!(CreatedTopic = wire::create_topics_response::CreatableTopicResult {
 });
 // Never null, which would crash the Java admin client.
 impl Wire<Option<Vec<CreatableTopicConfigs>>> for Vec<ConfigEntry> {
-    fn out(&self, version: i16) -> Option<Vec<CreatableTopicConfigs>> {
-        Some(self.out(version))
+    fn to_wire(&self, version: i16) -> Option<Vec<CreatableTopicConfigs>> {
+        Some(self.to_wire(version))
     }
-    fn back(wire: Option<Vec<CreatableTopicConfigs>>, version: i16) -> Self {
-        Wire::back(wire.unwrap_or_default(), version)
+    fn from_wire(wire: Option<Vec<CreatableTopicConfigs>>, version: i16) -> Self {
+        Wire::from_wire(wire.unwrap_or_default(), version)
     }
 }
 impl Wire<CreatableTopicConfigs> for ConfigEntry {
-    fn out(&self, version: i16) -> CreatableTopicConfigs {
+    fn to_wire(&self, version: i16) -> CreatableTopicConfigs {
         CreatableTopicConfigs::default()
-            .with_name(self.name.out(version))
-            .with_value((!self.detail.is_null).then(|| self.value.out(version)))
-            .with_config_source(self.source.out(version))
+            .with_name(self.name.to_wire(version))
+            .with_value((!self.detail.is_null).then(|| self.value.to_wire(version)))
+            .with_config_source(self.source.to_wire(version))
     }
-    fn back(wire: CreatableTopicConfigs, version: i16) -> Self {
+    fn from_wire(wire: CreatableTopicConfigs, version: i16) -> Self {
         ConfigEntry {
-            name: Wire::back(wire.name, version),
-            source: Wire::back(wire.config_source, version),
+            name: Wire::from_wire(wire.name, version),
+            source: Wire::from_wire(wire.config_source, version),
             detail: ConfigDetail { is_null: wire.value.is_none(), ..ConfigDetail::default() },
-            value: Wire::back(wire.value, version),
+            value: Wire::from_wire(wire.value, version),
         }
     }
 }
 pub const DELETE_TOPICS: Shape = &[since(6, list(&[TEXT, UUID])), until(5, TEXTS), I32];
 impl Wire<wire::DeleteTopicsRequest> for DeleteTopicsRequest {
-    fn out(&self, version: i16) -> wire::DeleteTopicsRequest {
+    fn to_wire(&self, version: i16) -> wire::DeleteTopicsRequest {
         let mut out =
-            wire::DeleteTopicsRequest::default().with_timeout_ms(self.timeout.out(version));
+            wire::DeleteTopicsRequest::default().with_timeout_ms(self.timeout.to_wire(version));
         if version >= 6 {
             let topics = self.topics.iter().map(|topic| {
                 let name = matches!(topic, TopicRef::Name(_)).then(|| topic.name());
@@ -82,7 +82,7 @@ impl Wire<wire::DeleteTopicsRequest> for DeleteTopicsRequest {
         }
         out
     }
-    fn back(wire: wire::DeleteTopicsRequest, version: i16) -> Self {
+    fn from_wire(wire: wire::DeleteTopicsRequest, version: i16) -> Self {
         let named = wire.topic_names.iter().map(|name| TopicRef::of(name, &[]));
         let stated = wire.topics.into_iter();
         let stated = stated.map(|topic| match (&topic.name, topic.topic_id.is_nil()) {
@@ -90,25 +90,25 @@ impl Wire<wire::DeleteTopicsRequest> for DeleteTopicsRequest {
             (None, true) | (Some(_), false) => TopicRef::Name("".into()),
             (name, _) => TopicRef::of(&name.clone().unwrap_or_default(), &[topic.topic_id]),
         });
-        let timeout = Wire::back(wire.timeout_ms, version);
+        let timeout = Wire::from_wire(wire.timeout_ms, version);
         DeleteTopicsRequest { timeout, topics: named.chain(stated).collect() }
     }
 }
 fields!(DeleteTopicsResponse = wire::DeleteTopicsResponse { topics = responses });
 impl Wire<wire::delete_topics_response::DeletableTopicResult> for DeletedTopic {
-    fn out(&self, version: i16) -> wire::delete_topics_response::DeletableTopicResult {
+    fn to_wire(&self, version: i16) -> wire::delete_topics_response::DeletableTopicResult {
         let out = wire::delete_topics_response::DeletableTopicResult::default();
-        let name = self.name.as_ref().map(|name| name.out(version));
+        let name = self.name.as_ref().map(|name| name.to_wire(version));
         // The name is nullable only from version 6, which added deletion by ID.
         let name = if version < 6 { Some(name.unwrap_or_default()) } else { name };
-        let out = out.with_name(name).with_error_code(self.error.out(version));
-        if version < 6 { out } else { out.with_topic_id(self.id.out(version)) }
+        let out = out.with_name(name).with_error_code(self.error.to_wire(version));
+        if version < 6 { out } else { out.with_topic_id(self.id.to_wire(version)) }
     }
-    fn back(wire: wire::delete_topics_response::DeletableTopicResult, version: i16) -> Self {
+    fn from_wire(wire: wire::delete_topics_response::DeletableTopicResult, version: i16) -> Self {
         DeletedTopic {
-            name: wire.name.map(|name| Wire::back(name, version)),
-            id: Wire::back(wire.topic_id, version),
-            error: Wire::back(wire.error_code, version),
+            name: wire.name.map(|name| Wire::from_wire(name, version)),
+            id: Wire::from_wire(wire.topic_id, version),
+            error: Wire::from_wire(wire.error_code, version),
         }
     }
 }
@@ -121,11 +121,11 @@ fields!(CreatePartitionsTopic = wire::create_partitions_request::CreatePartition
     name = name, count = count, assignments = assignments,
 });
 impl Wire<CreatePartitionsAssignment> for Vec<NodeId> {
-    fn out(&self, version: i16) -> CreatePartitionsAssignment {
-        CreatePartitionsAssignment::default().with_broker_ids(self.out(version))
+    fn to_wire(&self, version: i16) -> CreatePartitionsAssignment {
+        CreatePartitionsAssignment::default().with_broker_ids(self.to_wire(version))
     }
-    fn back(wire: CreatePartitionsAssignment, version: i16) -> Self {
-        Wire::back(wire.broker_ids, version)
+    fn from_wire(wire: CreatePartitionsAssignment, version: i16) -> Self {
+        Wire::from_wire(wire.broker_ids, version)
     }
 }
 fields!(CreatePartitionsResponse = wire::CreatePartitionsResponse { topics = results });
@@ -141,10 +141,10 @@ fields!(ElectLeadersRequest = wire::ElectLeadersRequest {
     election = election_type [1], partitions = topic_partitions, timeout = timeout_ms,
 });
 impl Wire<i8> for Election {
-    fn out(&self, _version: i16) -> i8 {
+    fn to_wire(&self, _version: i16) -> i8 {
         i8::from(*self == Election::Unclean)
     }
-    fn back(wire: i8, _version: i16) -> Self {
+    fn from_wire(wire: i8, _version: i16) -> Self {
         if wire == 1 { Election::Unclean } else { Election::Preferred }
     }
 }

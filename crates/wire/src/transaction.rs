@@ -32,29 +32,29 @@ pub const ADD_PARTITIONS_TO_TXN: Shape = &[
 /// The highest version that clients use. Later versions are for brokers only (KIP-890).
 pub const ADDED_BY_CLIENTS: i16 = 3;
 impl Wire<wire::AddPartitionsToTxnRequest> for AddPartitionsToTxnRequest {
-    fn out(&self, version: i16) -> wire::AddPartitionsToTxnRequest {
+    fn to_wire(&self, version: i16) -> wire::AddPartitionsToTxnRequest {
         let out = wire::AddPartitionsToTxnRequest::default();
         if version > ADDED_BY_CLIENTS {
-            return out.with_transactions(self.transactions.out(version));
+            return out.with_transactions(self.transactions.to_wire(version));
         }
         let [only] = &self.transactions[..] else { return out };
-        out.with_v3_and_below_transactional_id(only.transactional_id.out(version))
-            .with_v3_and_below_producer_id(only.producer_id.out(version))
-            .with_v3_and_below_producer_epoch(only.producer_epoch.out(version))
-            .with_v3_and_below_topics(only.partitions.out(version))
+        out.with_v3_and_below_transactional_id(only.transactional_id.to_wire(version))
+            .with_v3_and_below_producer_id(only.producer_id.to_wire(version))
+            .with_v3_and_below_producer_epoch(only.producer_epoch.to_wire(version))
+            .with_v3_and_below_topics(only.partitions.to_wire(version))
     }
-    fn back(wire: wire::AddPartitionsToTxnRequest, version: i16) -> Self {
+    fn from_wire(wire: wire::AddPartitionsToTxnRequest, version: i16) -> Self {
         if version > ADDED_BY_CLIENTS {
-            let transactions = Wire::back(wire.transactions, version);
+            let transactions = Wire::from_wire(wire.transactions, version);
             return AddPartitionsToTxnRequest { transactions };
         }
         let only = AddedTransaction {
-            transactional_id: Wire::back(wire.v3_and_below_transactional_id, version),
-            producer_id: Wire::back(wire.v3_and_below_producer_id, version),
-            producer_epoch: Wire::back(wire.v3_and_below_producer_epoch, version),
+            transactional_id: Wire::from_wire(wire.v3_and_below_transactional_id, version),
+            producer_id: Wire::from_wire(wire.v3_and_below_producer_id, version),
+            producer_epoch: Wire::from_wire(wire.v3_and_below_producer_epoch, version),
             verify_only: false,
             by_client: true,
-            partitions: Wire::back(wire.v3_and_below_topics, version),
+            partitions: Wire::from_wire(wire.v3_and_below_topics, version),
         };
         AddPartitionsToTxnRequest { transactions: vec![only] }
     }
@@ -64,30 +64,30 @@ fields!(AddedTransaction = wire::add_partitions_to_txn_request::AddPartitionsToT
     producer_epoch = producer_epoch, verify_only = verify_only, partitions = topics,
 } core |_version| { by_client: false });
 impl Wire<wire::AddPartitionsToTxnResponse> for AddPartitionsToTxnResponse {
-    fn out(&self, version: i16) -> wire::AddPartitionsToTxnResponse {
+    fn to_wire(&self, version: i16) -> wire::AddPartitionsToTxnResponse {
         let out = wire::AddPartitionsToTxnResponse::default();
         if version > ADDED_BY_CLIENTS {
             return out
-                .with_error_code(self.error.out(version))
-                .with_results_by_transaction(self.transactions.out(version));
+                .with_error_code(self.error.to_wire(version))
+                .with_results_by_transaction(self.transactions.to_wire(version));
         }
         let [(_, partitions)] = &self.transactions[..] else { return out };
-        let mut out = out.with_results_by_topic_v3_and_below(partitions.out(version));
+        let mut out = out.with_results_by_topic_v3_and_below(partitions.to_wire(version));
         let topics = out.results_by_topic_v3_and_below.iter_mut();
         for partition in topics.flat_map(|topic| &mut topic.results_by_partition) {
             fence(&mut partition.partition_error_code, version >= 2);
         }
         out
     }
-    fn back(wire: wire::AddPartitionsToTxnResponse, version: i16) -> Self {
+    fn from_wire(wire: wire::AddPartitionsToTxnResponse, version: i16) -> Self {
         if version > ADDED_BY_CLIENTS {
             return AddPartitionsToTxnResponse {
-                error: Wire::back(wire.error_code, version),
-                transactions: Wire::back(wire.results_by_transaction, version),
+                error: Wire::from_wire(wire.error_code, version),
+                transactions: Wire::from_wire(wire.results_by_transaction, version),
             };
         }
         // These versions omit the transactional ID, because the request has only one.
-        let partitions = Wire::back(wire.results_by_topic_v3_and_below, version);
+        let partitions = Wire::from_wire(wire.results_by_topic_v3_and_below, version);
         let (error, transactions) = (ErrorCode::None, vec![("".into(), partitions)]);
         AddPartitionsToTxnResponse { error, transactions }
     }
@@ -123,11 +123,11 @@ fields!(TxnMarker = wire::write_txn_markers_request::WritableTxnMarker {
 /// KIP-1228 adds this field in a version that [`kafka_protocol`] does not support, so brokers send
 /// it as a tagged field. A marker without it belongs to a version 1 transaction.
 impl Wire<BTreeMap<i32, Bytes>> for TransactionVersion {
-    fn out(&self, _version: i16) -> BTreeMap<i32, Bytes> {
+    fn to_wire(&self, _version: i16) -> BTreeMap<i32, Bytes> {
         let tagged = (SEEDLOG_TAG, Bytes::from_static(&[2]));
         if *self == TransactionVersion::V2 { [tagged].into() } else { BTreeMap::new() }
     }
-    fn back(wire: BTreeMap<i32, Bytes>, _version: i16) -> Self {
+    fn from_wire(wire: BTreeMap<i32, Bytes>, _version: i16) -> Self {
         let is_new = wire.get(&SEEDLOG_TAG).is_some_and(|value| value[..] == [2]);
         if is_new { TransactionVersion::V2 } else { TransactionVersion::V1 }
     }
@@ -141,24 +141,24 @@ pub const DESCRIBE_PRODUCERS: Shape = &[list(&[TEXT, I32S])];
 fields!(DescribeProducersRequest = wire::DescribeProducersRequest { partitions = topics });
 fields!(DescribeProducersResponse = wire::DescribeProducersResponse { partitions = topics });
 impl Wire<wire::describe_producers_response::ProducerState> for ActiveProducer {
-    fn out(&self, version: i16) -> wire::describe_producers_response::ProducerState {
+    fn to_wire(&self, version: i16) -> wire::describe_producers_response::ProducerState {
         wire::describe_producers_response::ProducerState::default()
-            .with_producer_id(self.producer_id.out(version))
+            .with_producer_id(self.producer_id.to_wire(version))
             .with_producer_epoch(i32::from(self.producer_epoch.0))
             .with_last_sequence(self.last_sequence)
-            .with_last_timestamp(self.last_timestamp.out(version))
+            .with_last_timestamp(self.last_timestamp.to_wire(version))
             .with_coordinator_epoch(self.coordinator_epoch)
-            .with_current_txn_start_offset(self.transaction_start.out(version))
+            .with_current_txn_start_offset(self.transaction_start.to_wire(version))
     }
-    fn back(wire: wire::describe_producers_response::ProducerState, version: i16) -> Self {
+    fn from_wire(wire: wire::describe_producers_response::ProducerState, version: i16) -> Self {
         let epoch = i16::try_from(wire.producer_epoch).unwrap_or(-1);
         ActiveProducer {
-            producer_id: Wire::back(wire.producer_id, version),
-            producer_epoch: Wire::back(epoch, version),
+            producer_id: Wire::from_wire(wire.producer_id, version),
+            producer_epoch: Wire::from_wire(epoch, version),
             last_sequence: wire.last_sequence,
-            last_timestamp: Wire::back(wire.last_timestamp, version),
+            last_timestamp: Wire::from_wire(wire.last_timestamp, version),
             coordinator_epoch: wire.coordinator_epoch,
-            transaction_start: Wire::back(wire.current_txn_start_offset, version),
+            transaction_start: Wire::from_wire(wire.current_txn_start_offset, version),
         }
     }
 }
@@ -182,11 +182,11 @@ fields!(ListTransactionsRequest = wire::ListTransactionsRequest {
     longer_than = duration_filter [1], pattern = transactional_id_pattern [2],
 });
 impl Wire<i64> for Option<Duration> {
-    fn out(&self, _version: i16) -> i64 {
+    fn to_wire(&self, _version: i16) -> i64 {
         let millis = |time: &Duration| i64::try_from(time.as_millis()).unwrap_or(i64::MAX);
         self.as_ref().map_or(-1, millis)
     }
-    fn back(wire: i64, _version: i16) -> Self {
+    fn from_wire(wire: i64, _version: i16) -> Self {
         u64::try_from(wire).ok().map(Duration::from_millis)
     }
 }

@@ -29,7 +29,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use self::monitor::Monitor;
-use self::topics::{Ends, ServiceTopics};
+use self::topics::{EndOffsets, ServiceTopics};
 use self::worker::Worker;
 use crate::client::topics::Topics;
 use crate::config::{self, Config};
@@ -201,7 +201,7 @@ impl<P: Processor + Send + 'static> Service<P> {
             topics: Topics::of(&self.config)?.in_background(),
             inputs: self.inputs.clone(),
             changelog: self.changelog.clone(),
-            ends: Ends::default(),
+            ends: EndOffsets::default(),
         };
         let mut preparing = JoinSet::new();
         preparing.spawn(service_topics.clone().prepare());
@@ -209,7 +209,7 @@ impl<P: Processor + Send + 'static> Service<P> {
         let (clock, mut members, mut nodes) = (Clock::start(), Vec::new(), JoinSet::new());
         for setup in self.setups(&resolved) {
             let (mailbox, inbox) = mpsc::unbounded_channel();
-            let (returns, closed) = mpsc::unbounded_channel();
+            let (outcome_tx, closed) = mpsc::unbounded_channel();
             let view = View {
                 name: setup.client_id.to_string(),
                 status: Worker::status,
@@ -217,7 +217,8 @@ impl<P: Processor + Send + 'static> Service<P> {
                 credential: |_, _, _| None,
             };
             let network = Network::Sockets(Arc::clone(&context));
-            let node = Node::new(mailbox.clone(), Disk::default(), network, clock, view, returns);
+            let node =
+                Node::new(mailbox.clone(), Disk::default(), network, clock, view, outcome_tx);
             let processor = self.processor.clone();
             let (times, ends) = (times.clone(), service_topics.ends.clone());
             let start = move |now, out: &mut _| {

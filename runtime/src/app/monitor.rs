@@ -29,7 +29,7 @@ impl Monitor {
     pub async fn respond(self, request: NodeMessage) {
         if let NodeMessage::Inspect(reply) = request {
             let _ = reply.send(self.status().await);
-        } else if let NodeMessage::Measure(reply) = request {
+        } else if let NodeMessage::GetMetrics(reply) = request {
             let _ = reply.send(self.metrics().await);
         }
     }
@@ -57,7 +57,7 @@ impl Monitor {
         self.topics.refresh(TIMEOUT).await;
         let mut all = Metrics::default();
         for member in &*self.members {
-            all.absorb(http::query(member, NodeMessage::Measure).await.unwrap_or_default());
+            all.merge(http::query(member, NodeMessage::GetMetrics).await.unwrap_or_default());
         }
         let help = "Time from a record's first attempt until it is processed, sampled 1 in 16";
         all.observe("service_record_time_seconds", help, self.times.clone());

@@ -16,9 +16,9 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// The end offsets of the input partitions. They are fetched separately, because a member with a
 /// full buffer stops fetching and would report a stale lag.
 #[derive(Clone, Debug, Default)]
-pub struct Ends(Arc<Mutex<BTreeMap<(TopicName, i32), Offset>>>);
+pub struct EndOffsets(Arc<Mutex<BTreeMap<(TopicName, i32), Offset>>>);
 
-impl Ends {
+impl EndOffsets {
     pub fn of(&self, topic: &TopicName, partition: i32) -> Option<Offset> {
         let ends = self.0.lock().expect("the lock should not be poisoned");
         ends.get(&(topic.clone(), partition)).copied()
@@ -30,7 +30,7 @@ pub struct ServiceTopics {
     pub topics: Topics,
     pub inputs: Vec<TopicName>,
     pub changelog: Option<TopicName>,
-    pub ends: Ends,
+    pub ends: EndOffsets,
 }
 
 impl ServiceTopics {
@@ -54,8 +54,8 @@ impl ServiceTopics {
             let found = match self.topics.find(changelog).await {
                 Ok(found) => found.partitions,
                 Err(ErrorCode::UnknownTopicOrPartition) => {
-                    let made = self.topics.create_compacted(changelog, input.partitions).await;
-                    made.map_err(|error| format!("changelog {changelog:?}: {error}"))?;
+                    let created = self.topics.create_compacted(changelog, input.partitions).await;
+                    created.map_err(|error| format!("changelog {changelog:?}: {error}"))?;
                     input.partitions
                 }
                 Err(error) => return Err(format!("changelog {changelog:?}: {error}")),

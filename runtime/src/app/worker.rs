@@ -12,7 +12,7 @@ use seedlog::message::store::{StoreRequest, StoreResponse};
 use seedlog::op::ConsumedRecord;
 use seedlog::time::{Instant, Now};
 
-use super::topics::Ends;
+use super::topics::EndOffsets;
 use crate::log::warn;
 use crate::metrics::Metrics;
 use crate::status::Status;
@@ -25,17 +25,17 @@ type StartTimes = Arc<Mutex<BTreeMap<(TopicName, i32, Offset), Instant>>>;
 
 /// Wraps the user's processor to record start times.
 #[derive(Clone)]
-struct Timed<P> {
+struct TimedProcessor<P> {
     processor: P,
-    begun: StartTimes,
+    started: StartTimes,
 }
 
-impl<P: Processor> Processor for Timed<P> {
+impl<P: Processor> Processor for TimedProcessor<P> {
     fn process(&mut self, record: &ConsumedRecord, context: &mut Context<'_>) {
         if record.offset.0 % SAMPLE_INTERVAL == 0 {
             let record = (record.topic.clone(), record.partition, record.offset);
-            let mut begun = self.begun.lock().expect("the lock should not be poisoned");
-            begun.entry(record).or_insert(context.now().mono);
+            let mut started = self.started.lock().expect("the lock should not be poisoned");
+            started.entry(record).or_insert(context.now().mono);
         }
         self.processor.process(record, context);
     }
@@ -55,7 +55,7 @@ impl<P: Processor> Processor for Timed<P> {
     }
 
     fn revoked(&mut self, partitions: &[(TopicName, i32)]) {
-        self.begun.lock().expect("the lock should not be poisoned").retain(
+        self.started.lock().expect("the lock should not be poisoned").retain(
             |(topic, partition, _), _| {
                 !partitions.iter().any(|(of, number)| (of, number) == (topic, partition))
             },
@@ -75,12 +75,12 @@ impl<P: Processor> Processor for Timed<P> {
 /// The application state machine that the simulator also runs, with counters added.
 #[derive(Clone)]
 pub struct Worker<P> {
-    app: App<Timed<P>>,
-    begun: StartTimes,
+    app: App<TimedProcessor<P>>,
+    started: StartTimes,
     counters: Counters,
     malformed: u64,
     times: Histogram,
-    ends: Ends,
+    ends: EndOffsets,
 }
 
 impl<P: Processor> Worker<P> {
@@ -89,14 +89,14 @@ impl<P: Processor> Worker<P> {
         processor: P,
         seed: [u8; 32],
         times: Histogram,
-        ends: Ends,
+        ends: EndOffsets,
         now: Now,
         out: &mut Effects,
     ) -> Self {
-        let begun = StartTimes::default();
-        let timed = Timed { processor, begun: Arc::clone(&begun) };
+        let started = StartTimes::default();
+        let timed = TimedProcessor { processor, started: Arc::clone(&started) };
         let app = App::start(setup, timed, seed, now, out);
-        Worker { app, begun, counters: Counters::default(), malformed: 0, times, ends }
+        Worker { app, started, counters: Counters::default(), malformed: 0, times, ends }
     }
 
     fn count(&mut self, now: Instant, note: &ApplicationNote) {
@@ -106,9 +106,10 @@ impl<P: Processor> Worker<P> {
             && offset.0 % SAMPLE_INTERVAL == 0
         {
             let record = (topic.clone(), *partition, *offset);
-            let begun = self.begun.lock().expect("the lock should not be poisoned").remove(&record);
-            if let Some(begun) = begun {
-                self.times.observe(now.since(begun).as_secs_f64());
+            let started =
+                self.started.lock().expect("the lock should not be poisoned").remove(&record);
+            if let Some(started) = started {
+                self.times.observe(now.since(started).as_secs_f64());
             }
         } else if let ApplicationNote::Malformed(note) = note {
             self.malformed += 1;

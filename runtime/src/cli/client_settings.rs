@@ -36,7 +36,7 @@ pub fn help(extra: &[&str]) -> String {
 impl FileArgs {
     /// Returns a connector built from the security settings, and the client's other settings.
     /// Settings in the file are returned only if `extra` lists them.
-    pub fn gather(
+    pub fn load(
         &self,
         arguments: &[Pair],
         extra: &[&str],

@@ -79,7 +79,7 @@ pub async fn consume(args: ConsumeArgs) -> Result<(), Error> {
     if args.from_beginning {
         config.auto_offset_reset = OffsetReset::Earliest;
     }
-    let (connector, settings) = args.file.gather(&args.settings, ConsumerConfig::NAMES)?;
+    let (connector, settings) = args.file.load(&args.settings, ConsumerConfig::NAMES)?;
     config.set_pairs(&settings)?;
     let begins_at_the_end = config.auto_offset_reset == OffsetReset::Latest;
     let topic: TopicName = args.topic.as_str().into();

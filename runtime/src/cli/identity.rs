@@ -73,7 +73,7 @@ pub struct Identity {
 
 impl NodeArgs {
     pub fn identity(&self, role: Role) -> Result<Identity, String> {
-        let mut settings = self.settings.gather()?;
+        let mut settings = self.settings.load()?;
         let ids = (settings.take("node.id"), settings.take("broker.id"));
         let id = ids.0.or(ids.1).map(|given| given.parse(number)).transpose()?;
         let listed = settings.take(VOTERS).filter(|given| !given.value.is_empty());

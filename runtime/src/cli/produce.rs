@@ -55,7 +55,7 @@ pub struct ProduceArgs {
 
 fn start(args: &ProduceArgs) -> Result<Client, Error> {
     let mut config = ProducerConfig::default();
-    let (connector, settings) = args.file.gather(&args.settings, ProducerConfig::NAMES)?;
+    let (connector, settings) = args.file.load(&args.settings, ProducerConfig::NAMES)?;
     config.set_pairs(&settings)?;
     if let Some(compression) = &args.compression {
         config.set("compression.type", compression)?;

@@ -22,8 +22,8 @@ pub struct SettingsArgs {
 
 impl SettingsArgs {
     /// Returns the settings from the file, the environment and the command line.
-    pub fn gather(&self) -> Result<Settings, String> {
-        Settings::gather(self.config.as_deref(), &self.settings)
+    pub fn load(&self) -> Result<Settings, String> {
+        Settings::load(self.config.as_deref(), &self.settings)
     }
 }
 

@@ -77,7 +77,7 @@ pub async fn up(args: UpArgs) -> Result<(), Error> {
     // Liveness checks need the brokers' HTTP endpoints. These use the ports after the services.
     let http = http.or(services.then_some(port + brokers + 2));
     let ports = Ports { host: args.host, first: port, http };
-    let given = settings.gather().and_then(|settings| {
+    let given = settings.load().and_then(|settings| {
         settings.apply(&mut config)?;
         let allow_unauthenticated = args.allow_unauthenticated;
         let options = cluster::ListenerOptions { processes, services, allow_unauthenticated };
@@ -143,8 +143,8 @@ fn warn_about_listeners(settings: &Settings, listener: Listener) {
 fn temporary() -> Result<PathBuf, String> {
     let name = format!("seedlog-{:08x}", u32::from_be_bytes(random_bytes()));
     let dir = std::env::temp_dir().join(name);
-    let made = std::fs::DirBuilder::new().mode(0o700).create(&dir);
-    made.map_err(|error| format!("{}: {error}", dir.display()))?;
+    let created = std::fs::DirBuilder::new().mode(0o700).create(&dir);
+    created.map_err(|error| format!("{}: {error}", dir.display()))?;
     Ok(dir)
 }
 

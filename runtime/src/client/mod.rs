@@ -48,7 +48,7 @@ impl Client {
         start: impl FnOnce(Now, &mut Effects) -> M + Send + 'static,
     ) -> Self {
         let (mailbox, inbox) = mpsc::unbounded_channel();
-        let (returns, outcomes) = mpsc::unbounded_channel();
+        let (outcome_tx, outcomes) = mpsc::unbounded_channel();
         let context = Arc::new(context);
         let (network, clock) = (Network::Sockets(Arc::clone(&context)), Clock::start());
         let view = View {
@@ -57,7 +57,7 @@ impl Client {
             metrics: |_| Metrics::default(),
             credential: |_, _, _| None,
         };
-        let node = Node::new(mailbox.clone(), Disk::default(), network, clock, view, returns);
+        let node = Node::new(mailbox.clone(), Disk::default(), network, clock, view, outcome_tx);
         tokio::spawn(node.run(start, inbox));
         Client { mailbox, outcomes, calls: 0, context }
     }

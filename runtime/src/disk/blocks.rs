@@ -9,7 +9,7 @@ pub type Magic = [u8; 4];
 const BLOCK_HEAD: usize = 8;
 
 /// Converts a length to a file position.
-pub fn wide(length: usize) -> u64 {
+pub fn to_u64(length: usize) -> u64 {
     u64::try_from(length).expect("a length should fit in u64")
 }
 
@@ -34,5 +34,5 @@ pub fn decode(magic: Magic, bytes: &[u8]) -> (Vec<u8>, u64) {
         payload.extend_from_slice(block);
         rest = behind;
     }
-    (payload, wide(bytes.len() - rest.len()))
+    (payload, to_u64(bytes.len() - rest.len()))
 }

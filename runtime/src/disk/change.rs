@@ -30,7 +30,7 @@ pub struct Rewrite {
     pub clean: Arc<SegmentFile>,
     pub base: Offset,
     /// The previous size of the compacted segment, or `None` if it is new.
-    pub grows: Option<u64>,
+    pub previous_size: Option<u64>,
     pub size: u64,
     pub source: Arc<SegmentFile>,
     /// The base offset of the source segment.
@@ -87,8 +87,8 @@ impl LogDir {
     }
 
     fn rewrite(&self, rewrite: &Rewrite) -> io::Result<()> {
-        let Rewrite { clean, base, grows, size, source, old, rest } = rewrite;
-        if let Some(before) = grows {
+        let Rewrite { clean, base, previous_size, size, source, old, rest } = rewrite;
+        if let Some(before) = previous_size {
             let name = format!("{:020}-{:020}-{before}.grows", base.0, old.0);
             self.with_durable(|dir| retrying(|| File::create(dir.join(&name))).map(drop))?;
             clean.write(*size)?;
@@ -101,7 +101,7 @@ impl LogDir {
             clean.write(*size)?;
             let (source_names, rest) = (rest.map(file_names), rest.unwrap_or(*base));
             let name = format!("{:020}-{:020}.swap", base.0, rest.0);
-            let [index, cleaned] = CLEANED.map(|ending| file_name(*base, ending));
+            let [index, cleaned] = CLEANED.map(|suffix| file_name(*base, suffix));
             self.with_durable(|dir| {
                 std::fs::rename(dir.join(cleaned), dir.join(&name))?;
                 *clean.names() = Some([index, name.clone()]);
@@ -123,10 +123,10 @@ pub fn finish(dir: &Path) -> io::Result<()> {
     for entry in retrying(|| std::fs::read_dir(dir))? {
         let path = entry?.path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        let Some((name, ending)) = name.rsplit_once('.') else { continue };
+        let Some((name, suffix)) = name.rsplit_once('.') else { continue };
         let number = |text: &str| text.parse().map_err(io::Error::other);
         let log = |base| dir.join(file_name(base, "log"));
-        match (ending, &name.split('-').collect::<Vec<_>>()[..]) {
+        match (suffix, &name.split('-').collect::<Vec<_>>()[..]) {
             ("swap", [base, rest]) => {
                 swap(dir, &path, Offset(number(base)?), Offset(number(rest)?))?;
             }
@@ -152,7 +152,7 @@ pub fn finish(dir: &Path) -> io::Result<()> {
 
 /// Moves a compacted segment into place.
 fn swap(dir: &Path, clean: &Path, base: Offset, rest: Offset) -> io::Result<()> {
-    let path = |ending| dir.join(file_name(base, ending));
+    let path = |suffix| dir.join(file_name(base, suffix));
     if rest != base && path("log").exists() {
         rename(dir, base, rest)?;
     }

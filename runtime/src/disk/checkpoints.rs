@@ -15,14 +15,14 @@ use bytes::{Buf, BufMut, Bytes};
 use seedlog::ids::LogId;
 use seedlog::machine::FileKey;
 
-use super::blocks::{self, Magic, wide};
+use super::blocks::{self, Magic, to_u64};
 use super::sync::{read_if_exists, save};
 use crate::descriptors::retrying;
 
 const MAGIC: Magic = *b"SLC\x01";
 
 /// The file is rewritten when it has this many bytes more than twice its current values.
-const SLACK: u64 = 1 << 20;
+const REWRITE_MARGIN: u64 = 1 << 20;
 
 /// Identifies a log directory, and differs from that of an earlier log with the same name.
 pub type LogKey = u128;
@@ -87,7 +87,7 @@ impl Checkpoints {
                 None => self.values.remove(&(log, Kind(kind))),
             };
         }
-        Ok(end == wide(bytes.len()))
+        Ok(end == to_u64(bytes.len()))
     }
 
     /// Adds the values that format 1 stores in a log's directory.
@@ -139,12 +139,13 @@ impl Checkpoints {
             return Ok(());
         }
         // After a failure, the end of the file is unknown.
-        if let Some(end) = self.end.take().filter(|end| *end < 2 * self.compacted + SLACK) {
+        if let Some(end) = self.end.take().filter(|end| *end < 2 * self.compacted + REWRITE_MARGIN)
+        {
             let block = blocks::encode(&self.pending);
             let file = retrying(|| File::options().write(true).open(&self.path))?;
             file.write_all_at(&block, end)?;
             file.sync_data()?;
-            self.end = Some(end + wide(block.len()));
+            self.end = Some(end + to_u64(block.len()));
         } else {
             let mut payload = Vec::new();
             for (&(log, kind), value) in &self.values {
@@ -152,7 +153,7 @@ impl Checkpoints {
             }
             let bytes = [&MAGIC[..], &blocks::encode(&payload)].concat();
             save(&self.path, &bytes)?;
-            self.compacted = wide(bytes.len());
+            self.compacted = to_u64(bytes.len());
             self.end = Some(self.compacted);
         }
         self.pending = Vec::new();

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use seedlog::record::{BatchHeader, batches};
 
 use super::batches::{BatchIndex, Unflushed};
-use super::blocks::wide;
+use super::blocks::to_u64;
 use super::change::LogDir;
 use crate::descriptors::{CachedFile, retrying};
 
@@ -24,7 +24,7 @@ pub struct SegmentFile {
     /// change only under the lock of the directory.
     names: Mutex<Option<[String; 2]>>,
     log: CachedFile,
-    pub known: BatchIndex,
+    pub batch_index: BatchIndex,
     /// The ranges after the end of the file that have not been written yet, in order. A reader
     /// holds the lock, so that the files of their sources stay in place.
     pending: RwLock<Vec<Part>>,
@@ -53,13 +53,13 @@ pub fn whole(bytes: &Bytes) -> usize {
 }
 
 impl SegmentFile {
-    pub fn new(log_dir: &Arc<LogDir>, names: [String; 2], known: BatchIndex) -> Self {
+    pub fn new(log_dir: &Arc<LogDir>, names: [String; 2], batch_index: BatchIndex) -> Self {
         let (log_dir, names) = (Arc::downgrade(log_dir), Mutex::new(Some(names)));
         SegmentFile {
             log_dir,
             names,
             log: CachedFile::default(),
-            known,
+            batch_index,
             pending: RwLock::default(),
         }
     }
@@ -96,7 +96,7 @@ impl SegmentFile {
         if !is_synced {
             self.log()?.sync_data()?;
         }
-        self.known.flushed(batches, || self.open_index())
+        self.batch_index.flushed(batches, || self.open_index())
     }
 
     fn pending(&self) -> RwLockWriteGuard<'_, Vec<Part>> {
@@ -117,7 +117,7 @@ impl SegmentFile {
 
     fn fill(&self, from: u64, bytes: &mut [u8]) -> io::Result<()> {
         let parts = self.pending.read().expect("the lock should not be poisoned");
-        let to = from + wide(bytes.len());
+        let to = from + to_u64(bytes.len());
         let written = parts.first().map_or(to, |part| part.from.clamp(from, to));
         if written > from {
             self.log()?.read_exact_at(&mut bytes[..length(written - from)], from)?;
@@ -141,7 +141,7 @@ impl SegmentFile {
 
     /// Writes the pending ranges up to a position, and syncs the file.
     pub fn write(&self, to: u64) -> io::Result<()> {
-        let mut written = self.known.unflushed();
+        let mut written = self.batch_index.unflushed();
         while written.end() < to {
             let from = written.end();
             let mut block = self.read(from, to.min(from + COPY_BYTES))?;
@@ -149,7 +149,7 @@ impl SegmentFile {
                 // The first batch is larger than the copy size.
                 0 => {
                     let size = BatchHeader::parse_torn(&block).map_err(io::Error::other)?.size();
-                    block = self.read(from, from + wide(size))?;
+                    block = self.read(from, from + to_u64(size))?;
                 }
                 length => block.truncate(length),
             }

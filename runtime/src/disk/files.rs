@@ -139,7 +139,7 @@ impl Files {
         let (mut checkpoints, is_whole) = self.checkpoints(&directories)?;
         let mut is_clean = disk_state.file(FileKey::CleanShutdown).is_some();
         if is_clean && had_file && directories.len() > 1 && checkpoints.is_empty() {
-            distrust(&directories, &mut checkpoints);
+            mark_incomplete(&directories, &mut checkpoints);
         } else if is_clean && !is_whole {
             let path = checkpoints.path.display();
             warn(format_args!("{path}: the file is corrupt; recovering as after a crash"));
@@ -247,7 +247,7 @@ impl Files {
 
 /// Marks every partition's log as incomplete, because nothing shows how long it was. The high
 /// watermark does not: it can lag behind the committed records.
-fn distrust(logs: &[Directory], checkpoints: &mut Checkpoints) {
+fn mark_incomplete(logs: &[Directory], checkpoints: &mut Checkpoints) {
     let path = checkpoints.path.display();
     warn(format_args!("{path}: the file is missing or empty, so any log may be incomplete"));
     let (_, kind) = Kind::of(FileKey::Incomplete(LogId(1))).expect("it is a file of a log");
@@ -269,7 +269,7 @@ impl Files {
     fn wait_for_worker(&self) {
         if self.running.is_some() {
             let (done, reached) = channel();
-            self.job(Job::Reach(done));
+            self.job(Job::Barrier(done));
             let _ = reached.recv();
         }
     }
@@ -304,7 +304,7 @@ impl Files {
         })
     }
 
-    pub fn carry_out(&mut self, effect: Effect) -> Result<Option<Input>, Effect> {
+    pub fn execute(&mut self, effect: Effect) -> Result<Option<Input>, Effect> {
         let (log, done) = match effect {
             Effect::Create { log, name } => (log, self.create(log, name)),
             Effect::Append { log, base, batch } => {
@@ -436,7 +436,7 @@ impl Files {
         }
         let key = naming::write_identity(&dir, &name)?;
         // The key of the metadata log is always the same.
-        self.job(Job::Forget(key));
+        self.job(Job::RemoveCheckpoints(key));
         for path in [dir.join(PARTITION), dir.clone(), self.root.clone()] {
             self.job(Job::Sync(path));
         }
@@ -447,11 +447,11 @@ impl Files {
     fn remove(&mut self, log: LogId) -> io::Result<()> {
         let Some(files) = self.logs.remove(&log) else { return Ok(()) };
         files.log_dir.invalidate();
-        let gone = self.root.join(naming::deleted_name(&files.name));
-        std::fs::rename(&files.dir, &gone)?;
+        let deleted_path = self.root.join(naming::deleted_name(&files.name));
+        std::fs::rename(&files.dir, &deleted_path)?;
         self.job(Job::Sync(self.root.clone()));
-        self.job(Job::Forget(files.key));
-        self.job(Job::Remove(gone));
+        self.job(Job::RemoveCheckpoints(files.key));
+        self.job(Job::Remove(deleted_path));
         Ok(())
     }
 }

@@ -12,7 +12,7 @@ use seedlog::message::LogRange;
 use seedlog::record::{BatchHeader, HEADER_BYTES};
 
 use super::batches::{HEAD, Unflushed};
-use super::blocks::wide;
+use super::blocks::to_u64;
 use super::change::{Change, LogDir, Rewrite, finish};
 use super::checkpoints::LogKey;
 use super::content::{SegmentFile, whole};
@@ -121,8 +121,8 @@ impl LogFiles {
                 damage.push(Damage { message, gap: segment.end() });
             }
             if is_known {
-                headers.extend_from_slice(&found.essences);
-            } else if !found.essences.is_empty() {
+                headers.extend_from_slice(&found.summaries);
+            } else if !found.summaries.is_empty() {
                 // An earlier segment has unindexed batches, so everything after them is validated.
                 let from = base.max(end);
                 let start = segment.find(from, |batch| batch.base_offset >= from)?;
@@ -198,7 +198,7 @@ impl LogFiles {
             }
             let head = segment.read(position, HEADER_BYTES)?;
             let first = BatchHeader::parse_torn(&head).map_err(io::Error::other)?;
-            let to = segment.size().min(position + wide(max_bytes.max(first.size())));
+            let to = segment.size().min(position + to_u64(max_bytes.max(first.size())));
             let (file, log_dir) = (Arc::clone(&segment.file), Arc::clone(&self.log_dir));
             return Ok(Some(Stored {
                 dir: self.dir.clone(),
@@ -248,12 +248,12 @@ impl LogFiles {
         let old = &self.segments[at];
         let (start, end) = (old.start()?, old.find(from, |batch| batch.base_offset >= from)?);
         // The active segment is kept even if it becomes empty.
-        let is_over = at + 1 < self.segments.len()
+        let is_removable = at + 1 < self.segments.len()
             && old.find(to, |batch| batch.base_offset >= to)? == old.size();
         let can_grow = |segment: &Segment| segment.is_clean && segment.size() < MAX_COMPACTED;
         let before = at.checked_sub(1).filter(|before| can_grow(&self.segments[*before]));
-        let grows = before.map(|before| self.segments[before].size());
-        let at = if grows.is_some() {
+        let previous_size = before.map(|before| self.segments[before].size());
+        let at = if previous_size.is_some() {
             at
         } else {
             self.segments.insert(at, Segment::clean(&self.dir, &self.log_dir, old.base)?);
@@ -265,14 +265,14 @@ impl LogFiles {
         let rewrite = Rewrite {
             clean: Arc::clone(&clean.file),
             base: clean.base,
-            grows,
+            previous_size,
             size: clean.size(),
             source: Arc::clone(&old.file),
             old: old.base,
-            rest: (!is_over).then_some(to),
+            rest: (!is_removable).then_some(to),
         };
         old.base = to;
-        if is_over {
+        if is_removable {
             self.segments.remove(at);
         }
         Ok(Change::Rewrite(rewrite))
@@ -302,7 +302,7 @@ fn list_segments(
     let (mut logs, mut indexes) = (BTreeSet::new(), BTreeSet::new());
     for entry in retrying(|| std::fs::read_dir(dir))? {
         let file = entry?.file_name();
-        let base = |ending| file.to_str()?.strip_suffix(ending)?.parse().ok().map(Offset);
+        let base = |suffix| file.to_str()?.strip_suffix(suffix)?.parse().ok().map(Offset);
         logs.extend(base(".log"));
         indexes.extend(base(".batches"));
     }

@@ -45,7 +45,7 @@ impl Memory {
     }
 
     /// Executes a disk effect. Returns any other effect as `Err`.
-    pub fn carry_out(&mut self, effect: Effect) -> Result<Option<Input>, Effect> {
+    pub fn execute(&mut self, effect: Effect) -> Result<Option<Input>, Effect> {
         match effect {
             Effect::Create { log, name } => {
                 self.logs.insert(log, Log { name, batches: BTreeMap::new() });

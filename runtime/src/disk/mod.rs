@@ -74,10 +74,10 @@ impl Disk {
 
     /// Executes a disk effect, and returns its result if that is available immediately. Returns any
     /// other effect as `Err`.
-    pub fn carry_out(&mut self, effect: Effect) -> Result<Option<Input>, Effect> {
+    pub fn execute(&mut self, effect: Effect) -> Result<Option<Input>, Effect> {
         match self {
-            Disk::Memory(memory) => memory.carry_out(effect),
-            Disk::Files(files) => files.carry_out(effect),
+            Disk::Memory(memory) => memory.execute(effect),
+            Disk::Files(files) => files.execute(effect),
         }
     }
 }

@@ -11,7 +11,7 @@ use seedlog::ids::Offset;
 use seedlog::record::{BatchHeader, HEADER_BYTES, batches};
 
 use super::batches::{BatchIndex, Unflushed, headers, since};
-use super::blocks::wide;
+use super::blocks::to_u64;
 use super::change::LogDir;
 use super::content::{SegmentFile, Source, length};
 use crate::descriptors::retrying;
@@ -27,13 +27,13 @@ const EXTENSIONS: [&str; 2] = ["batches", "log"];
 pub const CLEANED: [&str; 2] = ["batches.cleaned", "log.cleaned"];
 
 /// Returns a file name such as `00000000000000000042.log`.
-pub fn file_name(base: Offset, ending: &str) -> String {
-    format!("{:020}.{ending}", base.0)
+pub fn file_name(base: Offset, suffix: &str) -> String {
+    format!("{:020}.{suffix}", base.0)
 }
 
 /// Returns the names of the index and the log file of a segment.
 pub fn file_names(base: Offset) -> [String; 2] {
-    EXTENSIONS.map(|ending| file_name(base, ending))
+    EXTENSIONS.map(|suffix| file_name(base, suffix))
 }
 
 pub struct Segment {
@@ -53,7 +53,7 @@ pub struct Segment {
 /// The contents of a segment at startup.
 pub struct RecoveredSegment {
     /// The summaries of the durable batches.
-    pub essences: Bytes,
+    pub summaries: Bytes,
     /// All bytes after those batches.
     pub rest: Bytes,
     /// The number of flushed bytes that the file lacks.
@@ -68,7 +68,7 @@ impl Segment {
 
     /// Creates a segment for the output of a compaction.
     pub fn clean(dir: &Path, log_dir: &Arc<LogDir>, base: Offset) -> io::Result<Segment> {
-        let names = CLEANED.map(|ending| file_name(base, ending));
+        let names = CLEANED.map(|suffix| file_name(base, suffix));
         if dir.join(&names[1]).exists() {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
@@ -81,15 +81,15 @@ impl Segment {
         base: Offset,
         names: [String; 2],
     ) -> io::Result<Segment> {
-        let known = BatchIndex::create(&dir.join(&names[0]))?;
+        let batch_index = BatchIndex::create(&dir.join(&names[0]))?;
         retrying(|| File::create(dir.join(&names[1])))?;
-        Ok(Segment::new(base, SegmentFile::new(log_dir, names, known)))
+        Ok(Segment::new(base, SegmentFile::new(log_dir, names, batch_index)))
     }
 
     fn new(base: Offset, file: SegmentFile) -> Segment {
         Segment {
             base,
-            unflushed: file.known.unflushed(),
+            unflushed: file.batch_index.unflushed(),
             file: Arc::new(file),
             size: 0,
             end: base,
@@ -108,11 +108,11 @@ impl Segment {
     ) -> io::Result<(Segment, RecoveredSegment)> {
         let names = file_names(base);
         let size = dir.join(&names[1]).metadata()?.len();
-        let (known, covered) = BatchIndex::open(&dir.join(&names[0]), size)?;
+        let (batch_index, covered) = BatchIndex::open(&dir.join(&names[0]), size)?;
         let missing = covered.missing.max(flushed.saturating_sub(size));
-        let mut segment = Segment::new(base, SegmentFile::new(log_dir, names, known));
+        let mut segment = Segment::new(base, SegmentFile::new(log_dir, names, batch_index));
         let rest = segment.file.read(covered.end, size)?;
-        headers(&covered.essences).for_each(|header| segment.count(&header));
+        headers(&covered.summaries).for_each(|header| segment.count(&header));
         let first = base.max(from);
         let mut below = 0;
         // Log recovery removes torn or corrupt batches later.
@@ -121,15 +121,15 @@ impl Segment {
             segment.count(&header);
             below += if header.base_offset < first { batch.len() } else { 0 };
         }
-        let essences = Bytes::copy_from_slice(since(&covered.essences, first));
-        Ok((segment, RecoveredSegment { essences, rest: rest.slice(below..), missing }))
+        let summaries = Bytes::copy_from_slice(since(&covered.summaries, first));
+        Ok((segment, RecoveredSegment { summaries, rest: rest.slice(below..), missing }))
     }
 
     fn count(&mut self, header: &BatchHeader) {
         if self.index.last().is_none_or(|(_, at)| self.size - at >= INDEX_INTERVAL) {
             self.index.push((header.base_offset, self.size));
         }
-        self.size += wide(header.size());
+        self.size += to_u64(header.size());
         self.end = header.last_offset().next();
     }
 
@@ -181,7 +181,7 @@ impl Segment {
         while position < self.size {
             let within = length(position - from);
             if within + HEADER_BYTES > block.len() {
-                let to = self.size.min(position + wide(BLOCK));
+                let to = self.size.min(position + to_u64(BLOCK));
                 (block, from) = (self.file.read(position, to)?, position);
                 continue;
             }
@@ -189,7 +189,7 @@ impl Segment {
             if matches(&header) {
                 break;
             }
-            position += wide(header.size());
+            position += to_u64(header.size());
         }
         Ok(position)
     }
@@ -201,20 +201,20 @@ impl Segment {
 
     /// Reads up to `max_bytes` bytes from a position.
     pub fn read(&self, position: u64, max_bytes: usize) -> io::Result<Bytes> {
-        self.file.read(position, self.size.min(position.saturating_add(wide(max_bytes))))
+        self.file.read(position, self.size.min(position.saturating_add(to_u64(max_bytes))))
     }
 
     /// Truncates the segment at a position.
     pub fn truncate(&mut self, position: u64) -> io::Result<()> {
-        self.file.known.cut(position, || self.file.open_index())?;
+        self.file.batch_index.cut(position, || self.file.open_index())?;
         self.file.log()?.set_len(position)?;
-        self.unflushed = self.file.known.unflushed();
-        let known = self.unflushed.end();
+        self.unflushed = self.file.batch_index.unflushed();
+        let batch_index = self.unflushed.end();
         self.index.retain(|(_, at)| *at < position);
         self.size = position;
         // The segment becomes the active one.
         self.is_clean = false;
-        for (_, batch) in batches(&self.file.read(known, position)?).map_while(Result::ok) {
+        for (_, batch) in batches(&self.file.read(batch_index, position)?).map_while(Result::ok) {
             self.unflushed.add(&batch);
         }
         Ok(())
@@ -223,12 +223,12 @@ impl Segment {
 
 /// Removes the files of a segment.
 pub fn remove(dir: &Path, base: Offset) -> io::Result<()> {
-    EXTENSIONS.iter().try_for_each(|ending| std::fs::remove_file(dir.join(file_name(base, ending))))
+    EXTENSIONS.iter().try_for_each(|suffix| std::fs::remove_file(dir.join(file_name(base, suffix))))
 }
 
 /// Renames the files of a segment. The index may be missing.
 pub fn rename(dir: &Path, old: Offset, new: Offset) -> io::Result<()> {
-    let path = |base, ending| dir.join(file_name(base, ending));
+    let path = |base, suffix| dir.join(file_name(base, suffix));
     match std::fs::rename(path(old, "batches"), path(new, "batches")) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         Ok(()) | Err(_) => {}

@@ -52,9 +52,9 @@ impl Directory {
     }
 
     /// Returns the newest file of the log with this extension.
-    fn newest(&self, ending: &str) -> PathBuf {
+    fn newest(&self, suffix: &str) -> PathBuf {
         let mut files = self.files().into_keys().rev();
-        files.find(|path| path.extension().is_some_and(|found| found == ending)).unwrap()
+        files.find(|path| path.extension().is_some_and(|found| found == suffix)).unwrap()
     }
 
     /// Copies the state that a crash at this moment would leave.
@@ -162,14 +162,14 @@ impl Bench {
             sequence,
             committed,
         };
-        bench.carry_out(&mut out);
+        bench.execute(&mut out);
         bench
     }
 
-    fn carry_out(&mut self, out: &mut Effects) {
+    fn execute(&mut self, out: &mut Effects) {
         for effect in out.drain() {
-            let known = self.memory.carry_out(effect.clone()).unwrap_or_default();
-            let found = self.files.as_mut().unwrap().carry_out(effect).unwrap_or_default();
+            let known = self.memory.execute(effect.clone()).unwrap_or_default();
+            let found = self.files.as_mut().unwrap().execute(effect).unwrap_or_default();
             assert!(found.is_none(), "unexpected disk failure: {found:?}");
             if let Some(Input::Loaded { batches, .. }) = known {
                 self.loading.push_back(batches);
@@ -185,7 +185,7 @@ impl Bench {
             assert!(all.starts_with(&batches) && !batches.is_empty());
             let mut out = Effects::new();
             self.log.loaded(now(), from, &batches, &mut out);
-            self.carry_out(&mut out);
+            self.execute(&mut out);
         }
     }
 
@@ -206,7 +206,7 @@ impl Bench {
         self.sequence += i32::try_from(keys.len()).unwrap();
         let mut out = Effects::new();
         self.log.append_as_leader(now(), LeaderEpoch(1), &batch.build(), &mut out).unwrap();
-        self.carry_out(&mut out);
+        self.execute(&mut out);
     }
 
     /// Returns the offset at the given tenth of the log.
@@ -215,33 +215,33 @@ impl Bench {
         start + (end - start) * i64::from(tenths) / 10
     }
 
-    fn act(&mut self, act: &Act) {
+    fn apply_op(&mut self, op: &Op) {
         if let Ok(message) = self.inbox.try_recv() {
             self.handle(message);
         }
         let mut out = Effects::new();
-        match act {
-            Act::Append(keys) => return self.append(keys),
-            Act::Truncate(tenths) => {
+        match op {
+            Op::Append(keys) => return self.append(keys),
+            Op::Truncate(tenths) => {
                 let to = self.offset(*tenths).max(self.committed);
                 self.log.truncate(to, &mut out);
                 // The producer's last batches are gone, so continue with a new producer.
                 (self.producer, self.sequence) = (ProducerId(self.producer.0 + 1), 0);
             }
-            Act::Trim(tenths) => {
+            Op::Trim(tenths) => {
                 self.committed = self.log.end_offset();
                 self.log.trim(self.offset(*tenths), &mut out);
             }
-            Act::Compact => {
+            Op::Compact => {
                 self.committed = self.log.end_offset();
                 self.log.compact(self.committed, &mut out);
             }
-            Act::Flush => self.log.flush(&mut out),
-            Act::Wait => return self.finish_compaction(),
-            Act::Crash => return self.crash(),
-            Act::Restart => return self.restart(),
+            Op::Flush => self.log.flush(&mut out),
+            Op::Wait => return self.finish_compaction(),
+            Op::Crash => return self.crash(),
+            Op::Restart => return self.restart(),
         }
-        self.carry_out(&mut out);
+        self.execute(&mut out);
     }
 
     /// Checks that a crash now leaves a log without gaps that has every retained record.
@@ -290,7 +290,7 @@ impl Bench {
             assert_eq!(found.producers(), known.producers());
         }
         self.log = found;
-        self.carry_out(&mut out);
+        self.execute(&mut out);
     }
 
     /// Checks that every batch reads back unchanged.
@@ -314,7 +314,7 @@ impl Bench {
 }
 
 #[derive(Clone, Debug)]
-enum Act {
+enum Op {
     Append(Vec<u8>),
     Truncate(u8),
     Trim(u8),
@@ -326,16 +326,16 @@ enum Act {
     Restart,
 }
 
-fn act() -> impl Strategy<Value = Act> {
+fn op() -> impl Strategy<Value = Op> {
     prop_oneof![
-        8 => prop::collection::vec(any::<u8>(), 1..5).prop_map(Act::Append),
-        1 => (0..=10_u8).prop_map(Act::Truncate),
-        1 => (0..=10_u8).prop_map(Act::Trim),
-        1 => Just(Act::Compact),
-        2 => Just(Act::Flush),
-        1 => Just(Act::Wait),
-        2 => Just(Act::Crash),
-        2 => Just(Act::Restart),
+        8 => prop::collection::vec(any::<u8>(), 1..5).prop_map(Op::Append),
+        1 => (0..=10_u8).prop_map(Op::Truncate),
+        1 => (0..=10_u8).prop_map(Op::Trim),
+        1 => Just(Op::Compact),
+        2 => Just(Op::Flush),
+        1 => Just(Op::Wait),
+        2 => Just(Op::Crash),
+        2 => Just(Op::Restart),
     ]
 }
 
@@ -364,7 +364,7 @@ fn recovery_removes_only_the_torn_tail() {
 fn the_index_skips_flushed_batches_and_is_optional() {
     let mut bench = Bench::new();
     (0..20).for_each(|key| bench.append(&[key]));
-    bench.act(&Act::Flush);
+    bench.apply_op(&Op::Flush);
     drop(bench.files.take());
     let found = |bench: &Bench| {
         let mut files = Files::open(&bench.directory.0).unwrap();
@@ -392,7 +392,7 @@ fn a_compaction_that_stops_at_any_step_loses_nothing() {
         let taken = taken.map(|name| bench.directory.log().join(name));
         let taken = taken.filter(|path| !path.exists());
         taken.iter().for_each(|path| std::fs::create_dir_all(path.join("taken")).unwrap());
-        bench.act(&Act::Compact);
+        bench.apply_op(&Op::Compact);
         let (mut names, mut stops) = (BTreeSet::new(), false);
         while bench.log.is_compacting() && !stops {
             let message = bench.inbox.blocking_recv().unwrap();
@@ -426,7 +426,7 @@ fn a_compaction_under_way_leaves_the_next_log_of_that_name_alone() {
     for handled in 1..16 {
         let mut bench = Bench::new();
         (0..30).for_each(|key| bench.append(&[key % 15]));
-        bench.act(&Act::Compact);
+        bench.apply_op(&Op::Compact);
         for _ in 0..handled {
             let message = bench.inbox.blocking_recv().unwrap();
             bench.handle(message);
@@ -434,7 +434,7 @@ fn a_compaction_under_way_leaves_the_next_log_of_that_name_alone() {
         let mut out = Effects::new();
         out.push(Effect::Remove { log: LOG });
         bench.log = Log::create(LOG, name(), config(), &mut out);
-        bench.carry_out(&mut out);
+        bench.execute(&mut out);
         bench.sequence = 0;
         (0..20).for_each(|key| bench.append(&[key]));
         bench.restart();
@@ -458,10 +458,10 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
 
     #[test]
-    fn file_storage_matches_in_memory_storage(acts in prop::collection::vec(act(), 1..60)) {
+    fn file_storage_matches_in_memory_storage(ops in prop::collection::vec(op(), 1..60)) {
         let mut bench = Bench::new();
-        for act in &acts {
-            bench.act(act);
+        for op in &ops {
+            bench.apply_op(op);
             bench.check();
         }
         bench.restart();
@@ -482,19 +482,19 @@ fn a_failed_save_holds_trims_back_until_the_next_start() {
         batch.append(Timestamp(900), Some(b"key"), Some(b"value"));
         log.append_as_leader(now(), LeaderEpoch(1), &batch.build(), &mut out).unwrap();
     }
-    out.drain().for_each(|effect| drop(files.carry_out(effect)));
+    out.drain().for_each(|effect| drop(files.execute(effect)));
     // A file cannot replace a directory, so the save fails.
-    let obstacle = directory.0.join("meta.properties");
+    let blocker = directory.0.join("meta.properties");
     for (fails, first) in [(true, Offset(0)), (false, Offset(7))] {
         if fails {
-            std::fs::create_dir(&obstacle).unwrap();
+            std::fs::create_dir(&blocker).unwrap();
         }
         let save = Effect::Save { file: FileKey::MetaProperties, value: "1".into() };
-        files.carry_out(save).unwrap();
-        files.carry_out(Effect::Trim { log: LOG, to: Offset(7) }).unwrap();
+        files.execute(save).unwrap();
+        files.execute(Effect::Trim { log: LOG, to: Offset(7) }).unwrap();
         if fails {
             files.recover(&mailbox).expect_err("the directory should block the read");
-            std::fs::remove_dir(&obstacle).unwrap();
+            std::fs::remove_dir(&blocker).unwrap();
         }
         let (log, _) = recover(&files.recover(&mailbox).unwrap());
         assert_eq!(log.start_offset(), first);

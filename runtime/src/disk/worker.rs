@@ -45,11 +45,11 @@ pub enum Job {
     /// Syncs a file or a directory.
     Sync(PathBuf),
     /// Removes the checkpoints of a log.
-    Forget(LogKey),
+    RemoveCheckpoints(LogKey),
     /// Removes a directory when there is nothing else to do.
     Remove(PathBuf),
     /// Replies once all earlier jobs have finished, except for removals of directories.
-    Reach(Sender<()>),
+    Barrier(Sender<()>),
 }
 
 /// The worker of one incarnation of a node.
@@ -120,7 +120,7 @@ impl Worker {
                 self.checkpoints.set(log, kind, value);
                 self.saves.extend(file);
             }
-            Job::Forget(log) => self.checkpoints.remove(log),
+            Job::RemoveCheckpoints(log) => self.checkpoints.remove(log),
             Job::Sync(path) => drop(self.syncs.insert(path)),
             Job::Remove(path) => self.removals.push_back(path),
             Job::Load { log, from, stored } => {
@@ -146,7 +146,7 @@ impl Worker {
                 let _ = std::fs::remove_file(&path);
                 let _ = path.parent().map(sync);
             }
-            Job::Reach(done) => {
+            Job::Barrier(done) => {
                 self.commit();
                 let _ = done.send(());
             }

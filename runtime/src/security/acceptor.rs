@@ -18,7 +18,7 @@ use super::mapping::Mapping;
 use super::sasl::{Login, Rejection, Rules};
 use super::stream::{self, Reader, Writer};
 use super::subject::subject;
-use super::tls::{self, explain, is_gone};
+use super::tls::{self, explain, is_disconnect};
 use crate::log::warn;
 use crate::mailbox::Handle;
 use crate::settings::Settings;
@@ -144,7 +144,8 @@ impl Acceptor {
             None => stream::plain(stream),
             Some(tls) => {
                 let stream = tls.accept(stream).await;
-                let stream = stream.map_err(|error| (!is_gone(&error)).then(|| explain(&error)))?;
+                let stream =
+                    stream.map_err(|error| (!is_disconnect(&error)).then(|| explain(&error)))?;
                 let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
                 if let Some(subject) = certificate.and_then(|certificate| subject(certificate)) {
                     let none = || {
@@ -172,13 +173,13 @@ impl Acceptor {
         node: &Handle,
     ) -> Result<AuthenticatedConnection, Option<String>> {
         let mut frames = Frames::new(read, self.limits.login);
-        let gone = |error: std::io::Error| Some(error.to_string());
+        let io_error = |error: std::io::Error| Some(error.to_string());
         loop {
             let Some(frame) = frames.next().await else { return Err(frames.error()) };
             match login.take(frame, node).await {
                 Ok(response) => {
-                    write.write_all(&response).await.map_err(gone)?;
-                    write.flush().await.map_err(gone)?;
+                    write.write_all(&response).await.map_err(io_error)?;
+                    write.flush().await.map_err(io_error)?;
                 }
                 Err(rejection) => return Err(Some(self.reject(rejection, &mut write).await)),
             }

@@ -107,8 +107,8 @@ impl Connector {
             }
         };
         let mut frames = Frames::new(read, MAX_FRAME);
-        let again = self.log_in(&mut frames, &mut write).await?;
-        Ok((frames, write, again))
+        let reauth_at = self.log_in(&mut frames, &mut write).await?;
+        Ok((frames, write, reauth_at))
     }
 
     /// Authenticates with SASL, if configured. No request may be in flight. Returns when to
@@ -120,8 +120,8 @@ impl Connector {
     ) -> Result<Option<Instant>, Failure> {
         let Some(identity) = &self.login else { return Ok(None) };
         let lifetime = identity.log_in(frames, write).await?;
-        let again = || Instant::now() + Duration::from_millis(lifetime / 20 * 17);
-        Ok((lifetime > 0).then(again))
+        let reauth_at = || Instant::now() + Duration::from_millis(lifetime / 20 * 17);
+        Ok((lifetime > 0).then(reauth_at))
     }
 }
 

@@ -85,7 +85,7 @@ enum SaslStage {
     /// Waiting for the client to choose a mechanism.
     Open,
     /// Waiting for the first token. If `wrapped`, tokens arrive in SaslAuthenticate requests.
-    Chosen { mechanism: Mechanism, wrapped: bool },
+    AwaitingToken { mechanism: Mechanism, wrapped: bool },
     /// The SCRAM challenge has been sent.
     Challenge { user: String, challenge: Box<Challenge>, wrapped: bool },
 }
@@ -108,13 +108,13 @@ impl Login {
 
     /// Returns the principal once authentication is complete.
     pub fn principal(&self) -> Option<Principal> {
-        let is_over = matches!(self.stage, SaslStage::Open);
-        self.authenticated.as_ref().filter(|_| is_over).map(|(principal, _)| principal.clone())
+        let is_done = matches!(self.stage, SaslStage::Open);
+        self.authenticated.as_ref().filter(|_| is_done).map(|(principal, _)| principal.clone())
     }
 
     /// Returns whether a frame must be passed to `take`. After the session expires, all frames
     /// must, so that only re-authentication is possible.
-    pub fn wants(&self, frame: &[u8]) -> bool {
+    pub fn handles(&self, frame: &[u8]) -> bool {
         let has_expired = || self.until.is_some_and(|until| Instant::now() > until);
         !matches!(self.stage, SaslStage::Open) || is_step(frame) || has_expired()
     }
@@ -122,9 +122,9 @@ impl Login {
     /// Handles a frame and returns the response.
     pub async fn take(&mut self, frame: Bytes, node: &Handle) -> Result<Bytes, Rejection> {
         let (head, token) = match &self.stage {
-            SaslStage::Chosen { wrapped: false, .. }
+            SaslStage::AwaitingToken { wrapped: false, .. }
             | SaslStage::Challenge { wrapped: false, .. } => (None, frame),
-            SaslStage::Open | SaslStage::Chosen { .. } | SaslStage::Challenge { .. } => {
+            SaslStage::Open | SaslStage::AwaitingToken { .. } | SaslStage::Challenge { .. } => {
                 match decode_step(frame, &self.server)? {
                     Step::Versions(response) => return Ok(response),
                     Step::Mechanism { head, name, wrapped } => {
@@ -136,10 +136,10 @@ impl Login {
         };
         let done = match std::mem::replace(&mut self.stage, SaslStage::Open) {
             SaslStage::Open => Err("received a SASL token before the handshake".into()),
-            SaslStage::Chosen { mechanism: Mechanism::Plain, .. } => {
+            SaslStage::AwaitingToken { mechanism: Mechanism::Plain, .. } => {
                 self.plain(&token).map(|user| (Vec::new(), Some((user, Mechanism::Plain))))
             }
-            SaslStage::Chosen { mechanism: Mechanism::Scram(mechanism), wrapped } => self
+            SaslStage::AwaitingToken { mechanism: Mechanism::Scram(mechanism), wrapped } => self
                 .send_challenge(mechanism, &token, wrapped, node)
                 .await
                 .map(|reply| (reply, None)),
@@ -175,7 +175,7 @@ impl Login {
             );
             return Err(Rejection { response: Some(response), reason });
         };
-        self.stage = SaslStage::Chosen { mechanism, wrapped };
+        self.stage = SaslStage::AwaitingToken { mechanism, wrapped };
         Ok(response)
     }
 
@@ -335,10 +335,10 @@ mod tests {
             .expect("the request should fit")
             .slice(4..);
         assert!(login.take(other, &node()).await.is_err(), "the mechanism must not change");
-        assert!(!login.wants(&[0, 3]) && login.wants(&[0, 17]));
+        assert!(!login.handles(&[0, 3]) && login.handles(&[0, 17]));
         login.until = Some(Instant::now());
         std::thread::sleep(Duration::from_millis(1));
-        assert!(login.wants(&[0, 3]), "an expired session must intercept all requests");
+        assert!(login.handles(&[0, 3]), "an expired session must intercept all requests");
     }
 
     #[tokio::test]

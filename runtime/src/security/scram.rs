@@ -111,14 +111,14 @@ impl Challenge {
 
     /// Verifies the client's proof. Returns the server-final message if it is valid.
     pub fn check(&self, last: &[u8]) -> Option<String> {
-        let (unproved, proof) = std::str::from_utf8(last).ok()?.rsplit_once(",p=")?;
-        let mut parts = unproved.split(',');
+        let (without_proof, proof) = std::str::from_utf8(last).ok()?.rsplit_once(",p=")?;
+        let mut parts = without_proof.split(',');
         part(&mut parts, "c")?;
         if part(&mut parts, "r")? != self.nonce {
             return None;
         }
         let hash = hash(self.mechanism);
-        let transcript = format!("{},{unproved}", self.transcript);
+        let transcript = format!("{},{without_proof}", self.transcript);
         let signature = sign(&hash, &self.credential.stored_key, transcript.as_bytes());
         let proof = BASE64.decode(proof).ok()?;
         if proof.len() != signature.as_ref().len() {
@@ -165,13 +165,13 @@ impl<'a> ClientExchange<'a> {
         let client_key = sign(&hash, &salted, b"Client Key");
         let stored_key = digest::digest(hash.digest, client_key.as_ref());
         // `biws` is base64 for `n,,`, which means no channel binding.
-        let unproved = format!("c=biws,r={nonce}");
-        let transcript = format!("{},{server_first},{unproved}", self.bare);
+        let without_proof = format!("c=biws,r={nonce}");
+        let transcript = format!("{},{server_first},{without_proof}", self.bare);
         let signature = sign(&hash, stored_key.as_ref(), transcript.as_bytes());
         let proof = BASE64.encode(xor(client_key.as_ref(), signature.as_ref()));
         let server_key = sign(&hash, &salted, b"Server Key");
         let server_final = BASE64.encode(sign(&hash, server_key.as_ref(), transcript.as_bytes()));
-        Some((format!("{unproved},p={proof}"), format!("v={server_final}")))
+        Some((format!("{without_proof},p={proof}"), format!("v={server_final}")))
     }
 }
 

@@ -67,7 +67,7 @@ fn versions(settings: &Scope<'_>) -> Result<Vec<&'static SupportedProtocolVersio
     }
 }
 
-fn no_suite(error: Error) -> String {
+fn cipher_suite_error(error: Error) -> String {
     format!("ssl.cipher.suites has no suite for ssl.enabled.protocols ({error})")
 }
 
@@ -108,7 +108,7 @@ pub fn acceptor(settings: &Scope<'_>, clients: ClientAuth) -> Result<TlsAcceptor
     let key_store = certified(key_store, &provider)?;
     let config = ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(&versions(settings)?)
-        .map_err(no_suite)?;
+        .map_err(cipher_suite_error)?;
     let config = if clients == ClientAuth::None {
         config.with_no_client_auth()
     } else {
@@ -139,7 +139,7 @@ pub fn connector(settings: &Scope<'_>) -> Result<TlsConnector, String> {
     let checks_name = algorithm.is_none_or(|given| !given.value.is_empty());
     let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(&versions(settings)?)
-        .map_err(no_suite)?
+        .map_err(cipher_suite_error)?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(ServerVerifier {
             library,
@@ -154,7 +154,7 @@ pub fn connector(settings: &Scope<'_>) -> Result<TlsConnector, String> {
 }
 
 /// Returns whether the error means that the peer closed the connection.
-pub fn is_gone(error: &std::io::Error) -> bool {
+pub fn is_disconnect(error: &std::io::Error) -> bool {
     use std::io::ErrorKind::{ConnectionReset, UnexpectedEof};
     matches!(error.kind(), ConnectionReset | UnexpectedEof)
 }
@@ -162,9 +162,9 @@ pub fn is_gone(error: &std::io::Error) -> bool {
 /// Describes a failed handshake and its likely cause.
 pub fn explain(error: &std::io::Error) -> String {
     let Some(cause) = error.get_ref().and_then(|cause| cause.downcast_ref::<Error>()) else {
-        let gone =
+        let closed =
             "the peer closed the connection during the TLS handshake; check that it uses TLS";
-        return if is_gone(error) { gone.to_owned() } else { error.to_string() };
+        return if is_disconnect(error) { closed.to_owned() } else { error.to_string() };
     };
     if is_library_error(cause, "UnsupportedCertVersion") {
         return "the peer's certificate is X.509 version 1, and the TLS library supports only \

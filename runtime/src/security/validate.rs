@@ -5,7 +5,7 @@ use seedlog_wire::Role;
 
 use super::listeners::{self, Listener, Protocol};
 use crate::log::{warn, warn_no_effect};
-use crate::settings::{Settings, bare, listener_of};
+use crate::settings::{Settings, base_name, listener_of};
 
 /// Kafka's own classes for the settings in [`PLUGINS`], whose behavior seedlog has built in.
 const BUILT_IN: [&str; 4] = [
@@ -37,7 +37,7 @@ pub fn validate(settings: &Settings, role: Role) -> Result<(), String> {
     // A controller may be given the brokers' settings without their listeners.
     let knows_all = role == Role::Broker || settings.get("listeners").is_some();
     for (name, given) in settings.iter() {
-        let (setting, value) = (bare(name), &*given.value);
+        let (setting, value) = (base_name(name), &*given.value);
         if let Some(listener) = listener_of(name).filter(|it| knows_all && !names.contains(it)) {
             let names = names.into_iter().collect::<Vec<_>>().join(", ");
             return Err(
@@ -65,7 +65,7 @@ pub fn warn_about_unused(settings: &Settings, open: &[Listener]) {
     let mut used: Vec<(&str, Protocol)> = open.iter().map(|it| (&*it.name, it.protocol)).collect();
     used.extend(listeners::controller_protocol(settings).map(|it| (&*controllers, it)));
     for (name, given) in settings.iter() {
-        let (setting, listener) = (bare(name), listener_of(name));
+        let (setting, listener) = (base_name(name), listener_of(name));
         let mut protocols =
             used.iter().filter(|(known, _)| listener.as_ref().is_none_or(|it| it == known));
         let is_used = if !known::listeners_heed(setting) {

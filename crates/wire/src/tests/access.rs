@@ -76,7 +76,7 @@ fn passwords(_version: i16) -> Request {
 pub const REQUESTS: &[Sample<Request>] =
     &[(rules, 1), (create, 1), (delete, 1), (users, 0), (passwords, 0)];
 
-fn found(_version: i16) -> Response {
+fn describe_acls_response(_version: i16) -> Response {
     let (error, message) = (ErrorCode::None, None);
     let acls = vec![
         acl("orders", Operation::Read),
@@ -86,17 +86,17 @@ fn found(_version: i16) -> Response {
     Response::DescribeAcls(DescribeAclsResponse { error, message, acls })
 }
 
-fn created(_version: i16) -> Response {
+fn create_acls_response(_version: i16) -> Response {
     let refused = (ErrorCode::InvalidRequest, Some("no name".into()));
     Response::CreateAcls(CreateAclsResponse { results: vec![(ErrorCode::None, None), refused] })
 }
 
-fn deleted(_version: i16) -> Response {
+fn delete_acls_response(_version: i16) -> Response {
     let acls = vec![acl("orders", Operation::Read), acl("stock", Operation::Read)];
     Response::DeleteAcls(DeleteAclsResponse { filters: vec![(ErrorCode::None, None, acls)] })
 }
 
-fn known_users(_version: i16) -> Response {
+fn describe_scram_response(_version: i16) -> Response {
     let credentials = vec![(Some(ScramMechanism::Sha256), 4096), (None, 1)];
     let (error, message) = (ErrorCode::None, None);
     let users = vec![DescribedUser { user: "ann".into(), error, message: None, credentials }];
@@ -104,11 +104,16 @@ fn known_users(_version: i16) -> Response {
     Response::DescribeUserScramCredentials(response)
 }
 
-fn changed(_version: i16) -> Response {
+fn alter_scram_response(_version: i16) -> Response {
     let refused = (ErrorCode::UnacceptableCredential, Some("too few iterations".into()));
     let users = vec![("ann".into(), ErrorCode::None, None), ("bob".into(), refused.0, refused.1)];
     Response::AlterUserScramCredentials(AlterUserScramCredentialsResponse { users })
 }
 
-pub const RESPONSES: &[Sample<Response>] =
-    &[(found, 1), (created, 1), (deleted, 1), (known_users, 0), (changed, 0)];
+pub const RESPONSES: &[Sample<Response>] = &[
+    (describe_acls_response, 1),
+    (create_acls_response, 1),
+    (delete_acls_response, 1),
+    (describe_scram_response, 0),
+    (alter_scram_response, 0),
+];

@@ -29,7 +29,7 @@ fn join(version: i16) -> Request {
     })
 }
 
-fn joined(version: i16) -> Response {
+fn join_group_response(version: i16) -> Response {
     let member = JoinedMember {
         member: "member".into(),
         instance: instance(version, 5),
@@ -59,7 +59,7 @@ fn sync(version: i16) -> Request {
     })
 }
 
-fn synced(version: i16) -> Response {
+fn sync_group_response(version: i16) -> Response {
     Response::SyncGroup(SyncGroupResponse {
         error: ErrorCode::RebalanceInProgress,
         protocol_type: (version >= 5).then(|| "consumer".into()),
@@ -74,7 +74,7 @@ fn classic_heartbeat(version: i16) -> Request {
     Request::Heartbeat(HeartbeatRequest { group, generation: 3, member, instance })
 }
 
-fn beaten(_version: i16) -> Response {
+fn heartbeat_response(_version: i16) -> Response {
     Response::Heartbeat(HeartbeatResponse { error: ErrorCode::IllegalGeneration })
 }
 
@@ -88,7 +88,7 @@ fn leave(version: i16) -> Request {
     Request::LeaveGroup(LeaveGroupRequest { group: "group".into(), members: leaving(version) })
 }
 
-fn left(version: i16) -> Response {
+fn leave_group_response(version: i16) -> Response {
     let error = if version < 3 { ErrorCode::UnknownMemberId } else { ErrorCode::None };
     let members = leaving(version).into_iter().map(|one| (one, ErrorCode::UnknownMemberId));
     let members = if version < 3 { Vec::new() } else { members.collect() };
@@ -100,7 +100,7 @@ fn describe(_version: i16) -> Request {
     Request::DescribeGroups(DescribeGroupsRequest { groups })
 }
 
-fn described(version: i16) -> Response {
+fn describe_groups_response(version: i16) -> Response {
     let member = DescribedMember {
         member: "member".into(),
         instance: instance(version, 4),
@@ -126,7 +126,7 @@ fn list(version: i16) -> Request {
     Request::ListGroups(ListGroupsRequest { states, types })
 }
 
-fn listed(_version: i16) -> Response {
+fn list_groups_response(_version: i16) -> Response {
     let group = ListedGroup {
         group: "group".into(),
         protocol_type: "consumer".into(),
@@ -140,7 +140,7 @@ fn delete(_version: i16) -> Request {
     Request::DeleteGroups(DeleteGroupsRequest { groups: vec!["group".into()] })
 }
 
-fn deleted(_version: i16) -> Response {
+fn delete_groups_response(_version: i16) -> Response {
     let groups = vec![("group".into(), ErrorCode::NonEmptyGroup)];
     Response::DeleteGroups(DeleteGroupsResponse { groups })
 }
@@ -172,7 +172,7 @@ fn outcomes() -> Vec<(TopicRef, i32, ErrorCode)> {
     vec![(topic(0, 1), 1, ErrorCode::None), (topic(0, 1), 2, error)]
 }
 
-fn commit_done(_version: i16) -> Response {
+fn offset_commit_response(_version: i16) -> Response {
     Response::OffsetCommit(OffsetCommitResponse { partitions: outcomes() })
 }
 
@@ -192,7 +192,7 @@ fn commit_in_transaction(version: i16) -> Request {
     })
 }
 
-fn commit_in_transaction_done(_version: i16) -> Response {
+fn txn_offset_commit_response(_version: i16) -> Response {
     Response::TxnOffsetCommit(TxnOffsetCommitResponse { partitions: outcomes() })
 }
 
@@ -207,7 +207,7 @@ fn fetch(version: i16) -> Request {
     Request::OffsetFetch(OffsetFetchRequest { groups, require_stable: version >= 7 })
 }
 
-fn fetched(version: i16) -> Response {
+fn offset_fetch_response(version: i16) -> Response {
     let partition = FetchedOffset {
         topic: topic(0, 1),
         partition: 1,
@@ -229,7 +229,7 @@ fn forget(_version: i16) -> Request {
     Request::OffsetDelete(OffsetDeleteRequest { group: "group".into(), partitions })
 }
 
-fn forgotten(_version: i16) -> Response {
+fn offset_delete_response(_version: i16) -> Response {
     let error = ErrorCode::GroupSubscribedToTopic;
     let partitions = vec![("orders".into(), 1, error)];
     Response::OffsetDelete(OffsetDeleteResponse { error: ErrorCode::None, partitions })
@@ -268,7 +268,7 @@ fn describe_848(_version: i16) -> Request {
     Request::ConsumerGroupDescribe(ConsumerGroupDescribeRequest { groups })
 }
 
-fn described_848(_version: i16) -> Response {
+fn consumer_group_describe_response(_version: i16) -> Response {
     let member = DescribedConsumerMember {
         member: "member".into(),
         instance: Some("instance".into()),
@@ -309,25 +309,27 @@ pub const REQUESTS: &[Sample<Request>] = &[
     (describe_848, 0),
 ];
 pub const RESPONSES: &[Sample<Response>] = &[
-    (joined, 0),
-    (synced, 0),
-    (beaten, 0),
-    (left, 0),
-    (described, 0),
-    (listed, 5),
-    (deleted, 0),
-    (commit_done, 2),
-    (commit_in_transaction_done, 0),
-    (fetched, 1),
-    (forgotten, 0),
+    (join_group_response, 0),
+    (sync_group_response, 0),
+    (heartbeat_response, 0),
+    (leave_group_response, 0),
+    (describe_groups_response, 0),
+    (list_groups_response, 5),
+    (delete_groups_response, 0),
+    (offset_commit_response, 2),
+    (txn_offset_commit_response, 0),
+    (offset_fetch_response, 1),
+    (offset_delete_response, 0),
     (heartbeat_848_response, 0),
-    (described_848, 0),
+    (consumer_group_describe_response, 0),
 ];
 
 #[test]
 fn offset_fetch_errors_use_the_field_that_the_version_has() {
     for version in 1..=9 {
-        let Response::OffsetFetch(mut refused) = fetched(version) else { panic!("wrong API") };
+        let Response::OffsetFetch(mut refused) = offset_fetch_response(version) else {
+            panic!("wrong API")
+        };
         let group = &mut refused.groups[0];
         (group.error, group.partitions[0].error) =
             (ErrorCode::NotCoordinator, ErrorCode::NotCoordinator);
@@ -376,7 +378,7 @@ fn old_versions_map_an_unknown_group_to_illegal_generation() {
 #[test]
 fn an_unknown_group_is_dead_to_older_clients_and_explained_to_newer_ones() {
     for version in 0..=6 {
-        let Response::DescribeGroups(mut response) = described(version) else {
+        let Response::DescribeGroups(mut response) = describe_groups_response(version) else {
             panic!("wrong API")
         };
         response.groups[0].error = ErrorCode::GroupIdNotFound;

@@ -102,8 +102,8 @@ fn every_supported_request_version_validates_and_round_trips() {
         assert!(walk.rest().is_empty(), "{api:?} {version}: {:?} is left", walk.rest());
         let incoming = encoded.read(frame.clone());
         let incoming = incoming.unwrap_or_else(|e| panic!("{api:?} {version}: {e}"));
-        let Body::Request(back) = incoming.body else { panic!("{api:?} should reach the core") };
-        assert!(!whole || *back == *request, "{api:?} {version}: {back:?}");
+        let Body::Request(parsed) = incoming.body else { panic!("{api:?} should reach the core") };
+        assert!(!whole || *parsed == *request, "{api:?} {version}: {parsed:?}");
     }
 }
 
@@ -137,10 +137,10 @@ fn every_supported_response_version_round_trips() {
             let bytes = encode_response(head, &response);
             let mut frame = bytes.unwrap_or_else(|e| panic!("{context}: {e}")).split_off(4);
             assert_eq!(correlation_id(&frame).expect("a header"), 9);
-            let back = (row.read_response)(&mut frame, version);
-            let back = back.unwrap_or_else(|e| panic!("{context}: {e}"));
+            let parsed = (row.read_response)(&mut frame, version);
+            let parsed = parsed.unwrap_or_else(|e| panic!("{context}: {e}"));
             assert!(frame.is_empty(), "{context}");
-            assert!(version < *whole_from || back == response, "{context}: {back:?}");
+            assert!(version < *whole_from || parsed == response, "{context}: {parsed:?}");
         }
     }
 }
@@ -251,8 +251,8 @@ fn forged_lengths_do_not_allocate() {
             for length in lengths {
                 // Overwrite the same number of bytes, or one byte as a varint would.
                 for end in [at + length.len().min(frame.len() - at), at + 1] {
-                    let hostile = [&frame[..at], length, &frame[end..]].concat();
-                    let _ = encoded.read(hostile.into());
+                    let corrupted = [&frame[..at], length, &frame[end..]].concat();
+                    let _ = encoded.read(corrupted.into());
                 }
             }
         }

@@ -118,22 +118,22 @@ pub const REQUESTS: &[Sample<Request>] = &[
 
 const LEADER: Option<NodeId> = Some(NodeId(1));
 
-fn voted(_version: i16) -> Response {
+fn vote_response(_version: i16) -> Response {
     let error = ErrorCode::FencedLeaderEpoch;
     Response::Vote(VoteResponse { error, epoch: EPOCH, leader: LEADER, granted: true })
 }
 
-fn begun(_version: i16) -> Response {
+fn begin_quorum_epoch_response(_version: i16) -> Response {
     let error = ErrorCode::FencedLeaderEpoch;
     Response::BeginQuorumEpoch(BeginQuorumEpochResponse { error, epoch: EPOCH, leader: LEADER })
 }
 
-fn ended(_version: i16) -> Response {
+fn end_quorum_epoch_response(_version: i16) -> Response {
     let error = ErrorCode::None;
     Response::EndQuorumEpoch(EndQuorumEpochResponse { error, epoch: EPOCH, leader: None })
 }
 
-fn fetched(_version: i16) -> Response {
+fn quorum_fetch_response(_version: i16) -> Response {
     Response::QuorumFetch(QuorumFetchResponse {
         error: ErrorCode::None,
         epoch: EPOCH,
@@ -145,7 +145,7 @@ fn fetched(_version: i16) -> Response {
     })
 }
 
-fn loaded(_version: i16) -> Response {
+fn fetch_snapshot_response(_version: i16) -> Response {
     Response::FetchSnapshot(FetchSnapshotResponse {
         error: ErrorCode::SnapshotNotFound,
         epoch: EPOCH,
@@ -157,12 +157,12 @@ fn loaded(_version: i16) -> Response {
     })
 }
 
-fn registered(_version: i16) -> Response {
+fn broker_registration_response(_version: i16) -> Response {
     let error = ErrorCode::DuplicateBrokerRegistration;
     Response::BrokerRegistration(BrokerRegistrationResponse { error, epoch: BrokerEpoch(9) })
 }
 
-fn beaten(_version: i16) -> Response {
+fn broker_heartbeat_response(_version: i16) -> Response {
     Response::BrokerHeartbeat(BrokerHeartbeatResponse {
         error: ErrorCode::StaleBrokerEpoch,
         caught_up: true,
@@ -171,12 +171,12 @@ fn beaten(_version: i16) -> Response {
     })
 }
 
-fn allocated(_version: i16) -> Response {
+fn allocate_producer_ids_response(_version: i16) -> Response {
     let (error, first) = (ErrorCode::None, ProducerId(1_000));
     Response::AllocateProducerIds(AllocateProducerIdsResponse { error, first, count: 7 })
 }
 
-fn altered(_version: i16) -> Response {
+fn alter_partition_response(_version: i16) -> Response {
     let partitions = partitions().map(|partition| AlteredPartition {
         partition,
         error: ErrorCode::InvalidUpdateVersion,
@@ -191,15 +191,15 @@ fn altered(_version: i16) -> Response {
 }
 
 pub const RESPONSES: &[Sample<Response>] = &[
-    (voted, 0),
-    (begun, 0),
-    (ended, 0),
-    (fetched, 0),
-    (loaded, 0),
-    (registered, 0),
-    (beaten, 0),
-    (allocated, 0),
-    (altered, 0),
+    (vote_response, 0),
+    (begin_quorum_epoch_response, 0),
+    (end_quorum_epoch_response, 0),
+    (quorum_fetch_response, 0),
+    (fetch_snapshot_response, 0),
+    (broker_registration_response, 0),
+    (broker_heartbeat_response, 0),
+    (allocate_producer_ids_response, 0),
+    (alter_partition_response, 0),
 ];
 
 #[test]
@@ -220,7 +220,7 @@ fn each_role_accepts_only_its_served_and_forwarded_apis() {
 
 #[test]
 fn an_empty_quorum_fetch_response_has_no_batches() {
-    let Response::QuorumFetch(response) = fetched(18) else { panic!("wrong API") };
+    let Response::QuorumFetch(response) = quorum_fetch_response(18) else { panic!("wrong API") };
     let (batches, diverging, snapshot) = (Vec::new(), None, None);
     let empty = QuorumFetchResponse { batches, diverging, snapshot, leader: None, ..response };
     let empty = Response::QuorumFetch(empty);

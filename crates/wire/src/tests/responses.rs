@@ -27,7 +27,7 @@ const THROTTLE: Duration = Duration::from_secs(1);
 
 const LEADER: Option<(NodeId, LeaderEpoch)> = Some((NodeId(2), LeaderEpoch(7)));
 
-fn produced(version: i16) -> Response {
+fn produce_response(version: i16) -> Response {
     let partition = ProducedPartition {
         topic: topic(version, 13),
         partition: 1,
@@ -40,7 +40,7 @@ fn produced(version: i16) -> Response {
     Response::Produce(ProduceResponse { partitions: vec![partition], throttle_time: THROTTLE })
 }
 
-fn fetched(version: i16) -> Response {
+fn fetch_response(version: i16) -> Response {
     let partition = FetchedPartition {
         topic: topic(version, 13),
         partition: 1,
@@ -57,7 +57,7 @@ fn fetched(version: i16) -> Response {
     Response::Fetch(FetchResponse { throttle_time: THROTTLE, ..FetchResponse::of(vec![partition]) })
 }
 
-fn listed(version: i16) -> Response {
+fn list_offsets_response(version: i16) -> Response {
     let partition = ListedOffset {
         topic: topic(version, i16::MAX),
         partition: 1,
@@ -69,7 +69,7 @@ fn listed(version: i16) -> Response {
     Response::ListOffsets(ListOffsetsResponse { partitions: vec![partition] })
 }
 
-fn metadata(_version: i16) -> Response {
+fn metadata_response(_version: i16) -> Response {
     let (node, replicas) = (NodeId(2), [NodeId(2)]);
     let endpoint = Endpoint { host: "h".into(), port: 9092 };
     let partition = PartitionInfo {
@@ -90,13 +90,13 @@ fn metadata(_version: i16) -> Response {
     })
 }
 
-fn identified(_version: i16) -> Response {
+fn init_producer_id_response(_version: i16) -> Response {
     let (producer_id, producer_epoch) = (ProducerId(4), ProducerEpoch(1));
     let error = ErrorCode::None;
     Response::InitProducerId(InitProducerIdResponse { error, producer_id, producer_epoch })
 }
 
-fn created(_version: i16) -> Response {
+fn create_topics_response(_version: i16) -> Response {
     let (name, value) = ("retention.ms".into(), "5".into());
     let topic = CreatedTopic {
         name: "orders".into(),
@@ -115,14 +115,14 @@ fn created(_version: i16) -> Response {
     Response::CreateTopics(CreateTopicsResponse { topics: vec![topic] })
 }
 
-fn deleted(version: i16) -> Response {
+fn delete_topics_response(version: i16) -> Response {
     let error = ErrorCode::UnknownTopicOrPartition;
     let id = if version < 6 { Uuid::ZERO } else { Uuid([7; 4]) };
     let topics = vec![DeletedTopic { name: Some("orders".into()), id, error }];
     Response::DeleteTopics(DeleteTopicsResponse { topics })
 }
 
-fn trimmed(_version: i16) -> Response {
+fn delete_records_response(_version: i16) -> Response {
     let partition = DeletedRecords {
         topic: topic(0, 1),
         partition: 1,
@@ -132,12 +132,12 @@ fn trimmed(_version: i16) -> Response {
     Response::DeleteRecords(DeleteRecordsResponse { partitions: vec![partition] })
 }
 
-fn grown(_version: i16) -> Response {
+fn create_partitions_response(_version: i16) -> Response {
     let topics = vec![("orders".into(), ErrorCode::InvalidPartitions, Some("why".into()))];
     Response::CreatePartitions(CreatePartitionsResponse { topics })
 }
 
-fn ended(_version: i16) -> Response {
+fn offset_for_leader_epoch_response(_version: i16) -> Response {
     let partition = EpochEnd {
         topic: topic(0, 1),
         partition: 1,
@@ -149,7 +149,7 @@ fn ended(_version: i16) -> Response {
     Response::OffsetForLeaderEpoch(OffsetForLeaderEpochResponse { partitions })
 }
 
-fn coordinated(version: i16) -> Response {
+fn find_coordinator_response(version: i16) -> Response {
     let coordinator = FoundCoordinator {
         key: if version < 4 { "".into() } else { "group".into() },
         error: ErrorCode::None,
@@ -159,7 +159,7 @@ fn coordinated(version: i16) -> Response {
     Response::FindCoordinator(FindCoordinatorResponse { coordinators: vec![coordinator] })
 }
 
-fn described(_version: i16) -> Response {
+fn describe_configs_response(_version: i16) -> Response {
     let (name, value) = ("retention.ms".into(), "5".into());
     let detail = ConfigDetail { read_only: true, ..ConfigDetail::default() };
     let resource = DescribedConfigs {
@@ -171,13 +171,13 @@ fn described(_version: i16) -> Response {
     Response::DescribeConfigs(DescribeConfigsResponse { resources: vec![resource] })
 }
 
-fn altered(_version: i16) -> Response {
+fn incremental_alter_configs_response(_version: i16) -> Response {
     let topic = ConfigResource::Topic("orders".into());
     let resources = vec![(topic, ErrorCode::InvalidConfig, Some("why".into()))];
     Response::IncrementalAlterConfigs(AlterConfigsResponse { resources })
 }
 
-fn cluster(_version: i16) -> Response {
+fn describe_cluster_response(_version: i16) -> Response {
     let (node, endpoint) = (NodeId(2), Endpoint { host: "h".into(), port: 9092 });
     Response::DescribeCluster(DescribeClusterResponse {
         error: ErrorCode::None,
@@ -187,26 +187,26 @@ fn cluster(_version: i16) -> Response {
     })
 }
 
-fn elected(_version: i16) -> Response {
+fn elect_leaders_response(_version: i16) -> Response {
     let partitions = vec![("orders".into(), 1, ErrorCode::ElectionNotNeeded)];
     let error = ErrorCode::NotController;
     Response::ElectLeaders(ElectLeadersResponse { error, partitions })
 }
 
 pub const RESPONSES: &[Sample<Response>] = &[
-    (produced, 10),
-    (fetched, 12),
-    (listed, 4),
-    (metadata, 10),
-    (coordinated, 0),
-    (created, 7),
-    (deleted, 1),
-    (trimmed, 0),
-    (identified, 0),
-    (ended, 2),
-    (grown, 0),
-    (described, 1),
-    (altered, 0),
-    (cluster, 2),
-    (elected, 1),
+    (produce_response, 10),
+    (fetch_response, 12),
+    (list_offsets_response, 4),
+    (metadata_response, 10),
+    (find_coordinator_response, 0),
+    (create_topics_response, 7),
+    (delete_topics_response, 1),
+    (delete_records_response, 0),
+    (init_producer_id_response, 0),
+    (offset_for_leader_epoch_response, 2),
+    (create_partitions_response, 0),
+    (describe_configs_response, 1),
+    (incremental_alter_configs_response, 0),
+    (describe_cluster_response, 2),
+    (elect_leaders_response, 1),
 ];

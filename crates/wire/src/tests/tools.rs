@@ -93,20 +93,20 @@ pub const REQUESTS: &[Sample<Request>] = &[
     (pages, 0),
 ];
 
-fn sizes(version: i16) -> Response {
+fn describe_log_dirs_response(version: i16) -> Response {
     let logs = vec![("orders".into(), 1, 100), ("orders".into(), 2, 0)];
     let directory = LogDirectory { path: "/data".into(), total_bytes: 9, usable_bytes: 4 };
     let directory = (version >= 4).then_some(directory);
     Response::DescribeLogDirs(DescribeLogDirsResponse { error: ErrorCode::None, logs, directory })
 }
 
-fn reassigned(_version: i16) -> Response {
+fn alter_partition_reassignments_response(_version: i16) -> Response {
     let partitions = vec![("orders".into(), 1, ErrorCode::NoReassignmentInProgress)];
     let error = ErrorCode::NotController;
     Response::AlterPartitionReassignments(AlterReassignmentsResponse { error, partitions })
 }
 
-fn ongoing(_version: i16) -> Response {
+fn list_partition_reassignments_response(_version: i16) -> Response {
     let moving = OngoingReassignment {
         topic: "orders".into(),
         partition: 1,
@@ -118,7 +118,7 @@ fn ongoing(_version: i16) -> Response {
     Response::ListPartitionReassignments(ListReassignmentsResponse { error, partitions })
 }
 
-fn found_quotas(_version: i16) -> Response {
+fn describe_client_quotas_response(_version: i16) -> Response {
     let values = vec![("producer_byte_rate".into(), "1024".into())];
     Response::DescribeClientQuotas(DescribeClientQuotasResponse {
         error: ErrorCode::InvalidRequest,
@@ -127,12 +127,12 @@ fn found_quotas(_version: i16) -> Response {
     })
 }
 
-fn altered_quotas(_version: i16) -> Response {
+fn alter_client_quotas_response(_version: i16) -> Response {
     let entries = vec![(entity(), ErrorCode::InvalidRequest, Some("why".into()))];
     Response::AlterClientQuotas(AlterClientQuotasResponse { entries })
 }
 
-fn described_quorum(_version: i16) -> Response {
+fn describe_quorum_response(_version: i16) -> Response {
     let (node, directory) = (NodeId(7), Uuid([7; 4]));
     let replica = QuorumReplica {
         key: ReplicaKey { node, directory },
@@ -151,17 +151,17 @@ fn described_quorum(_version: i16) -> Response {
     })
 }
 
-fn unregistered(_version: i16) -> Response {
+fn unregister_broker_response(_version: i16) -> Response {
     let error = ErrorCode::BrokerIdNotRegistered;
     Response::UnregisterBroker(UnregisterBrokerResponse { error })
 }
 
-fn found_resources(_version: i16) -> Response {
+fn list_config_resources_response(_version: i16) -> Response {
     let resources = vec![ConfigResource::Group("g".into()), ConfigResource::Topic("t".into())];
     Response::ListConfigResources(ListConfigResourcesResponse { error: ErrorCode::None, resources })
 }
 
-fn page(_version: i16) -> Response {
+fn describe_topic_partitions_response(_version: i16) -> Response {
     let info = PartitionInfo {
         error: ErrorCode::None,
         partition: 3,
@@ -187,15 +187,15 @@ fn page(_version: i16) -> Response {
 }
 
 pub const RESPONSES: &[Sample<Response>] = &[
-    (sizes, 1),
-    (reassigned, 0),
-    (ongoing, 0),
-    (found_quotas, 0),
-    (altered_quotas, 0),
-    (described_quorum, 2),
-    (unregistered, 0),
-    (found_resources, 1),
-    (page, 0),
+    (describe_log_dirs_response, 1),
+    (alter_partition_reassignments_response, 0),
+    (list_partition_reassignments_response, 0),
+    (describe_client_quotas_response, 0),
+    (alter_client_quotas_response, 0),
+    (describe_quorum_response, 2),
+    (unregister_broker_response, 0),
+    (list_config_resources_response, 1),
+    (describe_topic_partitions_response, 0),
 ];
 
 #[test]
@@ -214,7 +214,7 @@ fn the_codec_rejects_delegation_tokens() {
 #[test]
 fn special_timestamps_require_a_version_that_supports_them() {
     use seedlog::message::offsets::OffsetSpec;
-    let read = |time: i64, version| <OffsetSpec as convert::Wire<i64>>::back(time, version);
+    let read = |time: i64, version| <OffsetSpec as convert::Wire<i64>>::from_wire(time, version);
     assert_eq!((read(-3, 6), read(-3, 7)), (OffsetSpec::Unknown, OffsetSpec::MaxTimestamp));
     assert_eq!((read(-4, 7), read(-4, 8)), (OffsetSpec::Unknown, OffsetSpec::Earliest));
     assert_eq!((read(-5, 8), read(-5, 9)), (OffsetSpec::Unknown, OffsetSpec::Tiered));

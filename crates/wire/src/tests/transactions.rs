@@ -23,7 +23,7 @@ fn add_partitions(version: i16) -> Request {
     Request::AddPartitionsToTxn(AddPartitionsToTxnRequest { transactions: vec![transaction] })
 }
 
-fn partitions_added(version: i16) -> Response {
+fn add_partitions_to_txn_response(version: i16) -> Response {
     let by_client = version <= transaction::ADDED_BY_CLIENTS;
     let partitions = vec![("orders".into(), 1, ErrorCode::InvalidTxnState)];
     let transactions = vec![(if by_client { "" } else { "id" }.into(), partitions)];
@@ -40,7 +40,7 @@ fn add_offsets(_version: i16) -> Request {
     })
 }
 
-fn offsets_added(_version: i16) -> Response {
+fn add_offsets_to_txn_response(_version: i16) -> Response {
     Response::AddOffsetsToTxn(AddOffsetsToTxnResponse { error: ErrorCode::ProducerFenced })
 }
 
@@ -54,7 +54,7 @@ fn end(version: i16) -> Request {
     })
 }
 
-fn ended(_version: i16) -> Response {
+fn end_txn_response(_version: i16) -> Response {
     let error = ErrorCode::None;
     Response::EndTxn(EndTxnResponse { error, producer_id: ID, producer_epoch: EPOCH })
 }
@@ -72,7 +72,7 @@ fn write_markers(_version: i16) -> Request {
     Request::WriteTxnMarkers(WriteTxnMarkersRequest { markers: vec![marker, newer] })
 }
 
-fn marked(_version: i16) -> Response {
+fn write_txn_markers_response(_version: i16) -> Response {
     let partitions = vec![(topic(0, 1), 1, ErrorCode::None)];
     let markers = vec![WrittenMarker { producer_id: ID, partitions }];
     Response::WriteTxnMarkers(WriteTxnMarkersResponse { markers })
@@ -83,7 +83,7 @@ fn producers(_version: i16) -> Request {
     Request::DescribeProducers(DescribeProducersRequest { partitions })
 }
 
-fn produced(_version: i16) -> Response {
+fn describe_producers_response(_version: i16) -> Response {
     let producer = ActiveProducer {
         producer_id: ID,
         producer_epoch: EPOCH,
@@ -101,7 +101,7 @@ fn describe(_version: i16) -> Request {
     Request::DescribeTransactions(DescribeTransactionsRequest { transactional_ids })
 }
 
-fn described(_version: i16) -> Response {
+fn describe_transactions_response(_version: i16) -> Response {
     let transaction = DescribedTransaction {
         transactional_id: "id".into(),
         error: ErrorCode::None,
@@ -125,7 +125,7 @@ fn list(version: i16) -> Request {
     })
 }
 
-fn listed(_version: i16) -> Response {
+fn list_transactions_response(_version: i16) -> Response {
     let transactions = vec![("id".into(), ID, "Ongoing".into())];
     let (error, unknown_states) = (ErrorCode::None, vec!["Asleep".into()]);
     Response::ListTransactions(ListTransactionsResponse { error, unknown_states, transactions })
@@ -141,13 +141,13 @@ pub const REQUESTS: &[Sample<Request>] = &[
     (list, 0),
 ];
 pub const RESPONSES: &[Sample<Response>] = &[
-    (partitions_added, 0),
-    (offsets_added, 2),
-    (ended, 5),
-    (marked, 1),
-    (produced, 0),
-    (described, 0),
-    (listed, 0),
+    (add_partitions_to_txn_response, 0),
+    (add_offsets_to_txn_response, 2),
+    (end_txn_response, 5),
+    (write_txn_markers_response, 1),
+    (describe_producers_response, 0),
+    (describe_transactions_response, 0),
+    (list_transactions_response, 0),
 ];
 
 #[test]
@@ -157,12 +157,12 @@ fn old_versions_map_producer_fenced_to_invalid_epoch() {
     let transactions = vec![("".into(), partitions)];
     let (producer_id, producer_epoch) = (ProducerId::NONE, ProducerEpoch::NONE);
     let partitions_added = AddPartitionsToTxnResponse { error: ErrorCode::None, transactions };
-    let began = InitProducerIdResponse { error, producer_id, producer_epoch };
+    let init_response = InitProducerIdResponse { error, producer_id, producer_epoch };
     let ended = EndTxnResponse { error, producer_id, producer_epoch };
     for (to, knows_from, response) in [
-        (5, 4, Response::InitProducerId(began)),
+        (5, 4, Response::InitProducerId(init_response)),
         (3, 2, Response::AddPartitionsToTxn(partitions_added)),
-        (4, 2, offsets_added(0)),
+        (4, 2, add_offsets_to_txn_response(0)),
         (5, 2, Response::EndTxn(ended)),
     ] {
         for version in 0..=to {

@@ -75,7 +75,7 @@ struct Completion {
 impl Completion {
     /// Returns the completions of the last word in `line`.
     fn next(&self, line: &str) -> Vec<String> {
-        let (before, begun) = line.rsplit_once(char::is_whitespace).unwrap_or(("", line));
+        let (before, prefix) = line.rsplit_once(char::is_whitespace).unwrap_or(("", line));
         let before: Vec<&str> = before.split_whitespace().collect();
         let follows = |words: &'static str| {
             let words: Vec<&str> = words.split(' ').collect();
@@ -88,7 +88,7 @@ impl Completion {
                 word => next.push(word.to_owned()),
             }
         }
-        next.retain(|word| word.starts_with(begun));
+        next.retain(|word| word.starts_with(prefix));
         next.dedup();
         next
     }

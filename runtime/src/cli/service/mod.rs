@@ -126,7 +126,7 @@ impl ServiceHost {
                     if let NodeMessage::Inspect(reply) = message {
                         let ready = check_readiness(Arc::clone(&self.bootstrap), service.status());
                         tokio::spawn(async { reply.send(ready.await) });
-                    } else if let NodeMessage::Measure(reply) = message {
+                    } else if let NodeMessage::GetMetrics(reply) = message {
                         let _ = reply.send(service.metrics());
                     }
                 }

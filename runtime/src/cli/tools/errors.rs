@@ -6,7 +6,7 @@ use super::table::printable;
 
 /// Formats an error about `subject` on one line. `message` is the broker's error message.
 pub fn explain_error(subject: &str, error: ErrorCode, message: Option<&str>) -> String {
-    let explained = EXPLAINED.iter().find(|(code, ..)| *code == error);
+    let explained = ERROR_HINTS.iter().find(|(code, ..)| *code == error);
     let mut line = format!("{subject}: {error}");
     if let Some((_, meaning, fix)) = explained {
         line += &format!(": {meaning}; {fix}");
@@ -18,7 +18,7 @@ pub fn explain_error(subject: &str, error: ErrorCode, message: Option<&str>) -> 
 }
 
 /// The errors that users are likely to see, each with its meaning and a fix.
-const EXPLAINED: [(ErrorCode, &str, &str); 30] = [
+const ERROR_HINTS: [(ErrorCode, &str, &str); 30] = [
     (
         ErrorCode::UnknownTopicOrPartition,
         "the topic or partition does not exist",

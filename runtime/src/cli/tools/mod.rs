@@ -58,7 +58,7 @@ impl Server {
     fn connect(&self) -> Result<Admin, Error> {
         let timeout = Duration::from_secs(self.timeout);
         let bootstrap: Vec<String> = self.bootstrap.iter().map(ToString::to_string).collect();
-        let (connector, _) = self.file.gather(&[], AdminConfig::NAMES)?;
+        let (connector, _) = self.file.load(&[], AdminConfig::NAMES)?;
         let client = Client::admin(&self.bootstrap, connector, timeout, true);
         Ok(Admin { client, timeout, bootstrap: bootstrap.join(",") })
     }

@@ -133,14 +133,14 @@ async fn selected(
     for part in &args.topics {
         let topic = topics.iter().find(|topic| topic.name.as_deref() == Some(&part.topic));
         let error = topic.map_or(ErrorCode::UnknownTopicOrPartition, |topic| topic.error);
-        let there = topic.map_or(&[][..], |topic| &topic.partitions);
+        let existing = topic.map_or(&[][..], |topic| &topic.partitions);
         if !error.is_ok() {
             return Err(explain_error(&format!("topic {}", printable(&part.topic)), error, None));
         }
-        let all = || there.iter().map(|partition| partition.partition).collect();
+        let all = || existing.iter().map(|partition| partition.partition).collect();
         for index in part.partitions.clone().unwrap_or_else(all) {
-            if !there.iter().any(|partition| partition.partition == index) {
-                let (topic, count) = (&part.topic, there.len());
+            if !existing.iter().any(|partition| partition.partition == index) {
+                let (topic, count) = (&part.topic, existing.len());
                 return Err(format!(
                     "topic {topic} has no partition {index} (partition count: {count}, numbered \
                      from 0)"

@@ -177,8 +177,8 @@ async fn list(admin: &mut Admin, server: &Server) -> Result<(), String> {
 
 async fn describe(admin: &mut Admin, server: &Server, names: Vec<String>) -> Result<(), String> {
     let topics = fetch_topics(admin, Some(names).filter(|names| !names.is_empty())).await?;
-    let there = |topic: &&TopicInfo| topic.error.is_ok() && topic.name.is_some();
-    let names = topics.iter().filter(there).filter_map(|topic| topic.name.clone());
+    let exists = |topic: &&TopicInfo| topic.error.is_ok() && topic.name.is_some();
+    let names = topics.iter().filter(exists).filter_map(|topic| topic.name.clone());
     let resources: Vec<_> = names.map(|name| (ConfigResource::Topic(name), None)).collect();
     let configs = match resources.len() {
         0 => Vec::new(),

@@ -16,7 +16,7 @@ fn stopped(is_clean: bool) -> Bench {
     if is_clean {
         out.push(Effect::Save { file: FileKey::CleanShutdown, value: "1".into() });
     }
-    bench.carry_out(&mut out);
+    bench.execute(&mut out);
     drop(bench.files.take());
     bench
 }
@@ -27,10 +27,10 @@ fn start(bench: &Bench) -> Survived {
 
 /// Removes batches from the end of a segment, or the files with these endings.
 fn damage(bench: &Bench, base: i64, cut: u64, removed: &[&str]) {
-    let path = |ending: &str| bench.directory.log().join(format!("{base:020}.{ending}"));
+    let path = |suffix: &str| bench.directory.log().join(format!("{base:020}.{suffix}"));
     let file = fs::File::options().write(true).open(path("log")).unwrap();
     file.set_len(file.metadata().unwrap().len() / 7 * (7 - cut)).unwrap();
-    removed.iter().for_each(|ending| fs::remove_file(path(ending)).unwrap());
+    removed.iter().for_each(|suffix| fs::remove_file(path(suffix)).unwrap());
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn a_new_log_does_not_inherit_the_checkpoints_of_its_name() {
     let mut out = Effects::new();
     out.push(Effect::Remove { log: LOG });
     Log::create(LOG, name(), config(), &mut out);
-    bench.carry_out(&mut out);
+    bench.execute(&mut out);
     drop(bench.files.take());
     // A crash came before the worker removed them.
     fs::write(bench.directory.0.join("checkpoints"), checkpoints).unwrap();
@@ -131,10 +131,10 @@ fn every_legal_name_can_be_created_recovered_and_removed() {
         let mut files = Files::open(&directory.0).unwrap();
         files.recover(&mailbox).unwrap();
         for (log, name) in [(LogId(0), LogName::Metadata), (LOG, name.clone())] {
-            assert_eq!(files.carry_out(Effect::Create { log, name: Arc::new(name) }), Ok(None));
+            assert_eq!(files.execute(Effect::Create { log, name: Arc::new(name) }), Ok(None));
         }
         assert_eq!(*files.recover(&mailbox).unwrap().logs[1].name, name);
-        assert_eq!(files.carry_out(Effect::Remove { log: LOG }), Ok(None));
+        assert_eq!(files.execute(Effect::Remove { log: LOG }), Ok(None));
         assert_eq!(files.recover(&mailbox).unwrap().logs.len(), 1);
     }
 }

@@ -36,7 +36,7 @@ const READ: CallId = CallId(102);
 /// The size of the first batch of an append, so that a later batch can fit where it does not.
 const LARGE: usize = 16 << 10;
 /// The user ID of `nobody`. Root would bypass file permissions.
-const NOBODY: u32 = 65_534;
+const NOBODY_UID: u32 = 65_534;
 /// The file that fills the disk.
 const FILLER: &str = "filler";
 /// The offset of the batch to corrupt.
@@ -168,11 +168,11 @@ impl Simulated {
         self.world.fail_disk(self.process, None);
     }
 
-    fn tear(&mut self) {
+    fn tear_write(&mut self) {
         self.world.power_loss(self.process, PowerLoss::Torn, &mut ());
     }
 
-    fn rot(&mut self) {
+    fn corrupt(&mut self) {
         assert!(self.world.rot(self.process, LOG, Some(CORRUPTED)));
     }
 }
@@ -196,7 +196,7 @@ impl Bench for Simulated {
     }
 }
 
-struct InFiles<'a> {
+struct FileHarness<'a> {
     directory: &'a Directory,
     observed: Arc<Mutex<Observed>>,
     threads: Runtime,
@@ -209,17 +209,17 @@ struct Running {
     ends: JoinHandle<Disk>,
 }
 
-impl<'a> InFiles<'a> {
+impl<'a> FileHarness<'a> {
     fn new(directory: &'a Directory, observed: &Arc<Mutex<Observed>>) -> Self {
         let threads = Threads::new_current_thread().enable_time().build().unwrap();
-        InFiles { directory, observed: Arc::clone(observed), threads, node: None }
+        FileHarness { directory, observed: Arc::clone(observed), threads, node: None }
     }
 }
 
-impl Bench for InFiles<'_> {
+impl Bench for FileHarness<'_> {
     fn start(&mut self) {
         let (mailbox, inbox) = mpsc::unbounded_channel();
-        let (returns, outcomes) = mpsc::unbounded_channel();
+        let (outcome_tx, outcomes) = mpsc::unbounded_channel();
         let mut disk = Disk::Files(Box::new(Files::open(&self.directory.0).unwrap()));
         let disk_state = disk.recover(&mailbox).unwrap();
         let view = View {
@@ -229,7 +229,7 @@ impl Bench for InFiles<'_> {
             credential: |_, _, _| None,
         };
         let network = Network::Process(Arc::default());
-        let node = Node::new(mailbox.clone(), disk, network, Clock::start(), view, returns);
+        let node = Node::new(mailbox.clone(), disk, network, Clock::start(), view, outcome_tx);
         let observed = Arc::clone(&self.observed);
         let start = move |now, out: &mut _| -> LogProcess {
             world::Node::start(&observed, [0; 32], now, disk_state, out)
@@ -280,7 +280,7 @@ impl Directory {
     }
 
     /// Redirects the next segment and the next small file to a device.
-    fn divert(&self, device: &str) {
+    fn redirect(&self, device: &str) {
         symlink(device, self.0.join("orders-0/00000000000000000007.log")).unwrap();
         symlink(device, self.0.join(".kafka_cleanshutdown.new")).unwrap();
     }
@@ -290,12 +290,12 @@ impl Directory {
         assert_eq!(error.kind(), std::io::ErrorKind::StorageFull);
     }
 
-    fn tear(&self) {
+    fn tear_write(&self) {
         let log = fs::File::options().write(true).open(self.newest("log")).unwrap();
         log.set_len(log.metadata().unwrap().len() - 10).unwrap();
     }
 
-    fn rot(&self) {
+    fn corrupt(&self) {
         let log = self.newest("log");
         let mut bytes = fs::read(&log).unwrap();
         let stored = Bytes::copy_from_slice(&bytes);
@@ -324,8 +324,8 @@ impl Location {
             Location::SmallDisk => mount_small(&directory.0, "256k")?,
             Location::Unprivileged if Uid::effective().is_root() => {
                 fs::create_dir(&directory.0).unwrap();
-                chown(&directory.0, Some(NOBODY), None).unwrap();
-                setfsuid(NOBODY.into());
+                chown(&directory.0, Some(NOBODY_UID), None).unwrap();
+                setfsuid(NOBODY_UID.into());
             }
             Location::Unprivileged => {}
         }
@@ -338,7 +338,7 @@ struct Case {
     location: Location,
     before: &'static [CallId],
     /// Whether the process is killed before the fault.
-    dies: bool,
+    is_killed: bool,
     simulated: fn(&mut Simulated),
     in_files: fn(&Directory),
     then: &'static [CallId],
@@ -347,11 +347,11 @@ struct Case {
 }
 
 /// Seven batches fill a segment, and four of them are flushed.
-const USUAL: Case = Case {
+const DEFAULT_CASE: Case = Case {
     name: "nothing",
     location: Location::Anywhere,
     before: &[CallId(4), FLUSH, CallId(3)],
-    dies: false,
+    is_killed: false,
     simulated: |_| {},
     in_files: |_| {},
     then: &[],
@@ -364,16 +364,16 @@ const LOST_FILE: Option<Input> = Some(Input::LostFile { file: FileKey::CleanShut
 const FULL: Case = Case {
     name: "full",
     simulated: Simulated::fill,
-    in_files: |directory| directory.divert("/dev/full"),
+    in_files: |directory| directory.redirect("/dev/full"),
     then: &[CallId(3)],
     errors: LOST,
-    ..USUAL
+    ..DEFAULT_CASE
 };
 /// Address 0 of a process is not mapped, so reads and writes there fail with EIO.
 const BROKEN: Case = Case {
     name: "EIO",
     simulated: Simulated::fail,
-    in_files: |directory| directory.divert("/proc/self/mem"),
+    in_files: |directory| directory.redirect("/proc/self/mem"),
     ..FULL
 };
 const READ_ONLY: Case = Case {
@@ -382,13 +382,13 @@ const READ_ONLY: Case = Case {
     in_files: |directory| directory.allow(0o555),
     ..FULL
 };
-const ROT: Case = Case {
+const BIT_ROT: Case = Case {
     name: "a flipped bit",
-    dies: true,
-    simulated: Simulated::rot,
-    in_files: Directory::rot,
+    is_killed: true,
+    simulated: Simulated::corrupt,
+    in_files: Directory::corrupt,
     kept: &[0, 1, 2, 3, 4],
-    ..USUAL
+    ..DEFAULT_CASE
 };
 
 const CASES: &[Case] = &[
@@ -408,7 +408,7 @@ const CASES: &[Case] = &[
     Case {
         name: "no flush",
         // `/dev/null` accepts writes but fails `fsync`.
-        in_files: |directory| directory.divert("/dev/null"),
+        in_files: |directory| directory.redirect("/dev/null"),
         then: &[CallId(3), FLUSH],
         ..BROKEN
     },
@@ -417,25 +417,25 @@ const CASES: &[Case] = &[
     Case {
         name: "a torn tail",
         before: &[CallId(4), FLUSH, CallId(1)],
-        dies: true,
-        simulated: Simulated::tear,
-        in_files: Directory::tear,
+        is_killed: true,
+        simulated: Simulated::tear_write,
+        in_files: Directory::tear_write,
         kept: &[0, 1, 2, 3],
-        ..USUAL
+        ..DEFAULT_CASE
     },
-    ROT,
+    BIT_ROT,
     Case {
         // Recovery does not validate flushed batches, so the later ones are kept.
         name: "a flipped bit in what was flushed",
         before: &[CallId(7), FLUSH, SAVE],
         kept: &[0, 1, 2, 3, 4, 6],
-        ..ROT
+        ..BIT_ROT
     },
     Case {
         name: "no index",
-        dies: true,
+        is_killed: true,
         in_files: |directory| fs::remove_file(directory.newest("batches")).unwrap(),
-        ..USUAL
+        ..DEFAULT_CASE
     },
 ];
 
@@ -443,7 +443,7 @@ impl Case {
     fn check<B: Bench>(&self, mut bench: B, fault: impl Fn(&mut B), observed: &Mutex<Observed>) {
         bench.start();
         self.before.iter().for_each(|call| bench.call(*call));
-        if self.dies {
+        if self.is_killed {
             bench.kill();
         }
         fault(&mut bench);
@@ -471,7 +471,7 @@ fn disk_faults_behave_the_same_in_files_and_in_the_simulator() {
                 let _ = writeln!(std::io::stderr(), "skipped: {}: {reason}", case.name);
                 return;
             }
-            let bench = InFiles::new(&directory, &observed);
+            let bench = FileHarness::new(&directory, &observed);
             case.check(bench, |bench| (case.in_files)(bench.directory), &observed);
         };
         // The mount and the user ID apply only to this thread.
@@ -489,7 +489,7 @@ fn read_and_delete_errors_are_reported_as_disk_failures() {
     let mut process_under_test: LogProcess =
         world::Node::start(&Arc::default(), [0; 32], now(), disk_state, &mut out);
     process_under_test.append(now(), 1, &mut out);
-    out.drain().for_each(|effect| assert_eq!(files.carry_out(effect).unwrap_or_default(), None));
+    out.drain().for_each(|effect| assert_eq!(files.execute(effect).unwrap_or_default(), None));
     let (from, to) = (Offset::ZERO, process_under_test.log.end_offset());
     let range =
         LogRange { log: LOG, from, to, bytes: process_under_test.log.size().try_into().unwrap() };
@@ -499,10 +499,10 @@ fn read_and_delete_errors_are_reported_as_disk_failures() {
     assert!(files.read(range).is_empty());
     assert!(matches!(inbox.try_recv(), Ok(NodeMessage::Input(Input::Lost { log: LOG }))));
     let load = Effect::Load { log: LOG, from, max_bytes: 1 };
-    assert_eq!(files.carry_out(load), Ok(LOST));
+    assert_eq!(files.execute(load), Ok(LOST));
     fs::create_dir(directory.0.join(".kafka_cleanshutdown")).unwrap();
     let delete = Effect::Delete { file: FileKey::CleanShutdown };
-    assert_eq!(files.carry_out(delete), Ok(LOST_FILE));
+    assert_eq!(files.execute(delete), Ok(LOST_FILE));
 }
 
 /// On a full disk, creating a file can succeed although writing to it fails.
@@ -512,7 +512,7 @@ fn a_partly_created_log_directory_is_reused() {
     let log = directory.0.join("orders-0");
     fs::create_dir_all(&log).unwrap();
     fs::File::create(log.join("partition.metadata")).unwrap();
-    let mut bench = InFiles::new(&directory, &observed);
+    let mut bench = FileHarness::new(&directory, &observed);
     bench.start();
     bench.call(CallId(2));
     bench.kill();

@@ -158,7 +158,7 @@ async fn read(
             continue;
         }
         let mut acknowledged = 0;
-        let is_gone = loop {
+        let is_disconnected = loop {
             if acknowledged == matching.len() {
                 break false;
             }
@@ -170,7 +170,7 @@ async fn read(
         let done = matching.get(acknowledged).copied().unwrap_or(records.len());
         // If the commit fails after a rebalance, the new owners receive the messages again.
         let _ = consumer.commit(&records[..done]).await;
-        if is_gone {
+        if is_disconnected {
             return None;
         }
     }
