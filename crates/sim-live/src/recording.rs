@@ -148,11 +148,11 @@ impl Entry {
     }
 }
 
-/// Replays a recording. With `narrates`, the run collects the data for an HTML page.
+/// Replays a recording. With `timeline`, the run collects the data for an HTML page.
 ///
 /// # Errors
 /// Returns a one-line message if the file cannot be read or is damaged.
-pub fn replay(path: &Path, narrates: bool) -> Result<Replayed, String> {
+pub fn replay(path: &Path, timeline: bool) -> Result<Replayed, String> {
     // A server writes a checkpoint every second, unless its machine is suspended.
     const LONGEST_GAP: std::time::Duration = std::time::Duration::from_secs(7 * 86_400);
     let name = path.display();
@@ -167,7 +167,7 @@ pub fn replay(path: &Path, narrates: bool) -> Result<Replayed, String> {
         return Err(format!("{name}: the recording has a newer format; upgrade seedlog"));
     }
     let header: Header = serde_json::from_slice(&line()?).map_err(|_| damaged())?;
-    let session = Session::boot(&header.setup, Timestamp(header.booted_ms), narrates)?;
+    let session = Session::boot(&header.setup, Timestamp(header.booted_ms), timeline)?;
     let (booted, mut last, mut matched) = (session.run.world.now(), Instant::ZERO, 0);
     let mut replayed = Replayed { session, divergence: None, is_complete: false };
     while let Some(entry) = read_entry(&mut file).map_err(unreadable)? {

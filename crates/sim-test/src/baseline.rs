@@ -312,10 +312,10 @@ pub fn second_pass(count: usize) -> usize {
 pub fn late_inputs(run: &History, judged: &BTreeSet<Destination>) -> BTreeSet<usize> {
     let mut late = BTreeSet::new();
     for &next in &run.passes {
-        let Some(began) = run.inputs.get(next).map(|trace| trace.written) else { continue };
+        let Some(started_at) = run.inputs.get(next).map(|trace| trace.written) else { continue };
         late.extend((0..next).filter(|input| {
             let trace = &run.inputs[*input];
-            judged.iter().any(|it| trace.arrivals(it).first().is_some_and(|at| *at > began))
+            judged.iter().any(|it| trace.arrivals(it).first().is_some_and(|at| *at > started_at))
         }));
     }
     late

@@ -108,7 +108,7 @@ pub fn blind_spots_of_trial(
             !trace.arrivals(&table).is_empty()
                 && trace.fetches.len() <= 1
                 && history.calls_of(*input).all(|call| call.failure.is_none())
-                && missing(baseline, history, *input).iter().all(|it| trace.has_vanished(it))
+                && missing(baseline, history, *input).iter().all(|it| trace.has_deleted_row(it))
         };
         if 2 * (0..history.inputs.len()).filter(is_normal).count() > history.inputs.len() {
             all.push(format!(
@@ -124,8 +124,8 @@ pub fn blind_spots_of_trial(
                 && call.inputs.len() == 1
         };
         let repeated = (0..history.inputs.len()).find_map(|input| {
-            let usual = baseline.history.calls_of(input % baseline.count()).filter(adds).count();
-            history.calls_of(input).filter(adds).nth(usual)
+            let normal = baseline.history.calls_of(input % baseline.count()).filter(adds).count();
+            history.calls_of(input).filter(adds).nth(normal)
         });
         all.extend(repeated.map(|Call { operation, .. }| {
             format!(

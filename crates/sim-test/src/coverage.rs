@@ -15,7 +15,7 @@ use crate::fault::{Fault, Target};
 use crate::history::{RequestKind, process_of};
 use crate::plan::{Case, Plan};
 use crate::trial::{End, Finished, Job, Miss, Round, State};
-use crate::verdict::{Fate, Judgment, Problem, Reason, Violation, detours, unusual_tables};
+use crate::verdict::{Delivery, Judgment, Problem, Reason, Violation, diversions, extra_tables};
 
 /// How often a case is tried until it has its effect.
 const ESSENTIAL_ATTEMPTS: u32 = 3;
@@ -109,8 +109,9 @@ impl Example {
     }
 
     pub fn time(&self) -> Range<Instant> {
-        let began = |index: usize| self.trial.rounds.get(index).map(|round| round.began);
-        began(self.round).unwrap_or(Instant::ZERO)..began(self.round + 1).unwrap_or(Instant::FAR)
+        let started_at = |index: usize| self.trial.rounds.get(index).map(|round| round.started_at);
+        started_at(self.round).unwrap_or(Instant::ZERO)
+            ..started_at(self.round + 1).unwrap_or(Instant::FAR)
     }
 }
 
@@ -127,7 +128,7 @@ pub struct Coverage {
     /// What the search leaves out, and why.
     pub omitted: Vec<String>,
     /// Whether only the essential cases are handed out.
-    pub is_overtime: bool,
+    pub essential_only: bool,
     pub trials: u64,
     pub stalled_trials: u64,
     pub stalled: Option<Example>,
@@ -139,7 +140,7 @@ pub struct Coverage {
     pub occurrences: BTreeMap<Kind, Occurrences>,
     pub diverted: u64,
     /// The topics and tables that got diverted inputs.
-    pub diversions: BTreeSet<String>,
+    pub diverted_to: BTreeSet<String>,
     /// What trials have shown to be beyond the verdict.
     pub blind_spots: BTreeSet<String>,
     pub dead_end: Option<DeadEnd>,
@@ -153,7 +154,7 @@ pub struct Coverage {
 
 /// Returns the index of the round in which something happened.
 pub fn round_at(rounds: &[Round], at: Instant) -> usize {
-    rounds.iter().rposition(|round| round.began <= at).unwrap_or(0)
+    rounds.iter().rposition(|round| round.started_at <= at).unwrap_or(0)
 }
 
 /// Returns the round whose faults most likely caused a violation.
@@ -199,7 +200,7 @@ impl Coverage {
         let pending = || self.entries.iter().enumerate().filter(|(_, entry)| entry.needs_run());
         let has_essential = pending().any(|(_, entry)| entry.case.is_essential);
         let candidates = pending().filter(|(_, entry)| {
-            (entry.case.is_essential || !(has_essential || self.is_overtime))
+            (entry.case.is_essential || !(has_essential || self.essential_only))
                 && state.is_none_or(|state| entry.fits(state))
         });
         // A new trial is the only chance for the cases that need one.
@@ -209,7 +210,7 @@ impl Coverage {
         });
         let id = match best.map(|(id, _)| id) {
             Some(id) => id,
-            None if self.is_overtime || pending().next().is_some() => return None,
+            None if self.essential_only || pending().next().is_some() => return None,
             None => {
                 let pair = self.plan.as_mut()?.pair()?;
                 self.entries.push(Entry::new(pair, true));
@@ -230,18 +231,20 @@ impl Coverage {
     ) {
         self.count(trial, judgment);
         self.blind_spots.extend(blind_spots_of_trial(baseline, &trial.history, claims));
-        for (input, _) in judgment.fates.iter().enumerate().filter(|it| *it.1 == Fate::Diverted) {
-            let topics =
-                detours(baseline, &trial.history, input).map(|it| it.partition.topic.to_string());
-            let tables = unusual_tables(baseline, &trial.history, input);
-            self.diversions.extend(topics.chain(tables.map(|table| format!("table {table}"))));
+        for (input, _) in
+            judgment.results.iter().enumerate().filter(|it| *it.1 == Delivery::Diverted)
+        {
+            let topics = diversions(baseline, &trial.history, input)
+                .map(|it| it.partition.topic.to_string());
+            let tables = extra_tables(baseline, &trial.history, input);
+            self.diverted_to.extend(topics.chain(tables.map(|table| format!("table {table}"))));
         }
         let violations = judgment.violations(claims).into_iter();
-        let culprit = violations.map(|it| round_of(trial, judgment, it)).min();
+        let violating_round = violations.map(|it| round_of(trial, judgment, it)).min();
         for (index, round) in trial.rounds.iter().enumerate() {
-            let status = match culprit {
-                Some(culprit) if index == culprit => Status::Violated,
-                Some(culprit) if index > culprit => Status::Waiting,
+            let status = match violating_round {
+                Some(violating_round) if index == violating_round => Status::Violated,
+                Some(violating_round) if index > violating_round => Status::Waiting,
                 Some(_) | None => self.status_of(trial, judgment, index),
             };
             let example = || Example { trial: trial.clone(), round: index };
@@ -266,9 +269,9 @@ impl Coverage {
             }
         }
         let consumed =
-            judgment.fates.iter().position(|it| *it == Fate::NotJudged(Reason::Consumed));
+            judgment.results.iter().position(|it| *it == Delivery::NotJudged(Reason::Consumed));
         if let (Some(input), None) = (consumed, &self.dead_end)
-            && let Some(record) = detours(baseline, &trial.history, input).last()
+            && let Some(record) = diversions(baseline, &trial.history, input).last()
         {
             let round = round_at(&trial.rounds, trial.history.inputs[input].written);
             let example = Example { trial: trial.clone(), round };
@@ -285,9 +288,9 @@ impl Coverage {
         }
         let has_result = trial.rounds.iter().any(|round| round.is_complete);
         self.trials += u64::from(has_result || !matches!(trial.end, End::Aborted(_)));
-        for fate in &judgment.fates {
+        for delivery in &judgment.results {
             self.inputs += 1;
-            if let Fate::NotJudged(reason) = fate {
+            if let Delivery::NotJudged(reason) = delivery {
                 *self.not_judged.entry(*reason).or_default() += 1;
             }
         }
@@ -299,11 +302,11 @@ impl Coverage {
     /// Returns the result of a round that violated no claim.
     fn status_of(&mut self, trial: &Finished, judgment: &Judgment, index: usize) -> Status {
         let round = &trial.rounds[index];
-        let is_undecided = |fate: &Fate| {
-            let Fate::NotJudged(reason) = *fate else { return false };
+        let is_undecided = |delivery: &Delivery| {
+            let Delivery::NotJudged(reason) = *delivery else { return false };
             reason.is_open() || reason == Reason::Buffered
         };
-        if !round.is_complete || judgment.fates[round.inputs.clone()].iter().any(is_undecided) {
+        if !round.is_complete || judgment.results[round.inputs.clone()].iter().any(is_undecided) {
             return match &trial.end {
                 End::Aborted(_) => Status::Waiting,
                 End::Stalled(reason) => Status::Stalled(reason.clone()),
@@ -321,12 +324,13 @@ impl Coverage {
                 allowed.push(format!("{count} {}", kind.key()));
             }
         }
-        let end = trial.rounds.get(index + 1).map_or(judgment.fates.len(), |it| it.inputs.start);
-        let fates = judgment.fates[round.inputs.start..end].iter();
-        if fates.clone().any(|fate| *fate == Fate::NotJudged(Reason::Consumed)) {
+        let end = trial.rounds.get(index + 1).map_or(judgment.results.len(), |it| it.inputs.start);
+        let results = judgment.results[round.inputs.start..end].iter();
+        if results.clone().any(|delivery| *delivery == Delivery::NotJudged(Reason::Consumed)) {
             return Status::Missed(Miss::Unjudged);
         }
-        if let diverted @ 1.. = fates.filter(|fate| **fate == Fate::Diverted).count() {
+        if let diverted @ 1.. = results.filter(|delivery| **delivery == Delivery::Diverted).count()
+        {
             self.diverted += 1;
             allowed.push(format!("{diverted} diverted"));
         }

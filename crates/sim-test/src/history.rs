@@ -496,7 +496,7 @@ impl Trace {
     }
 
     /// Returns whether a destination had a row with its token that is gone.
-    pub fn has_vanished(&self, destination: &Destination) -> bool {
+    pub fn has_deleted_row(&self, destination: &Destination) -> bool {
         self.rows.get(destination).is_some_and(|rows| rows.max > rows.seen.len())
     }
 }

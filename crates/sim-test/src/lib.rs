@@ -6,7 +6,7 @@
 //!
 //! The other half consists of pure functions of histories. Two runs without faults give the
 //! `baseline` and the `roles` of tables, from which the `plan` and the `pace` follow. `verdict`
-//! decides the fate of each input, `content` compares the fields of outputs, `diagnosis` explains
+//! classifies each input, `content` compares the fields of outputs, `diagnosis` explains
 //! the violation of a `claim`, `coverage` keeps the result of each fault, and `report` words them.
 //! `blind_spots` keeps a test from holding where the verdict cannot see.
 //!

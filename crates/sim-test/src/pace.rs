@@ -25,15 +25,15 @@ impl Pace {
 
     pub fn of(baseline: &Baseline) -> Pace {
         let Timing { per_input, commit_delay, .. } = baseline.timing;
-        let fitting = BURST_WORK.as_micros() / per_input.as_micros().max(1);
-        let fitting = usize::try_from(fitting).unwrap_or(MAX_BURST).clamp(4, MAX_BURST);
+        let max_burst = BURST_WORK.as_micros() / per_input.as_micros().max(1);
+        let max_burst = usize::try_from(max_burst).unwrap_or(MAX_BURST).clamp(4, MAX_BURST);
         if !baseline.can_repeat {
             // Three quarters of the inputs must last until a commit that comes from a timer.
             let burst = Pace::initial(baseline.count()).burst;
             return Pace { burst, interval: MIN_INTERVAL.max(commit_delay / 7) };
         }
-        let work = per_input * u32::try_from(fitting).unwrap_or(1);
-        Pace { burst: fitting, interval: MIN_INTERVAL.max(work * 4 / 5).max(commit_delay / 100) }
+        let work = per_input * u32::try_from(max_burst).unwrap_or(1);
+        Pace { burst: max_burst, interval: MIN_INTERVAL.max(work * 4 / 5).max(commit_delay / 100) }
     }
 
     /// Returns the number of inputs after which a fault in the middle of a round is due.

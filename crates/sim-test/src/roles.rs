@@ -31,7 +31,7 @@ fn role_of(history: &History, name: &Name) -> Role {
         let mut calls = history.calls_of(input);
         if !trace.arrivals(&table).is_empty() {
             kept += 1;
-        } else if trace.has_vanished(&table)
+        } else if trace.has_deleted_row(&table)
             || (has_deletes && calls.any(|call| call.operation.is_on_table(name)))
         {
             vanished += 1;

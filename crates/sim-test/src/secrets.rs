@@ -20,7 +20,7 @@ const MIN_LENGTH_IN_WORD: usize = 8;
 /// A user name of this length in a URL without a password is an access token.
 const MIN_ACCESS_TOKEN: usize = 20;
 /// Names with these endings say where a secret is, or only resemble the name of one.
-const PUBLIC_ENDINGS: [&str; 9] =
+const PUBLIC_SUFFIXES: [&str; 9] =
     ["file", "path", "dir", "field", "stdin", "endpoint", "location", "oldpwd", "toolchain"];
 const PUBLIC_VALUES: [&str; 8] = ["true", "false", "yes", "no", "on", "off", "none", "null"];
 
@@ -84,7 +84,7 @@ pub fn names_secret(name: &str) -> bool {
     is_secret_name(name)
         && name != "PWD"
         && !lower.starts_with("--no-")
-        && !PUBLIC_ENDINGS.iter().any(|ending| lower.ends_with(ending))
+        && !PUBLIC_SUFFIXES.iter().any(|suffix| lower.ends_with(suffix))
 }
 
 /// Returns the secret of an argument that is the value of an option, as in `--password x`.

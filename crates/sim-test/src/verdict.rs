@@ -15,7 +15,7 @@ use crate::roles::Role;
 
 /// How an input ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum Delivery {
     Delivered,
     Lost,
     Duplicated,
@@ -103,8 +103,8 @@ pub enum Violation {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Judgment {
-    /// The fate of each input, from the first one that was judged.
-    pub fates: Vec<Fate>,
+    /// The delivery result of each input, from the first one that was judged.
+    pub results: Vec<Delivery>,
     pub problems: Vec<Problem>,
     /// The changed outputs. Those of an input are also among the problems.
     pub changes: Vec<Change>,
@@ -153,7 +153,9 @@ impl Judgment {
 
     /// Returns whether an input may still get its output.
     pub fn is_open(&self) -> bool {
-        self.fates.iter().any(|fate| matches!(fate, Fate::NotJudged(reason) if reason.is_open()))
+        self.results
+            .iter()
+            .any(|delivery| matches!(delivery, Delivery::NotJudged(reason) if reason.is_open()))
     }
 }
 
@@ -163,8 +165,8 @@ pub fn judge(baseline: &Baseline, history: &History, first: usize, settled: usiz
     let judge = Judge { baseline, history, settled, relays: relays(baseline, history, first) };
     let mut judgment = Judgment::default();
     for input in first..history.inputs.len() {
-        let fate = judge.fate(input, &mut judgment.problems);
-        judgment.fates.push(fate);
+        let delivery = judge.delivery(input, &mut judgment.problems);
+        judgment.results.push(delivery);
     }
     judgment.problems.extend(reordered(baseline, history, first));
     judge.compare_content(first, &mut judgment);
@@ -174,8 +176,8 @@ pub fn judge(baseline: &Baseline, history: &History, first: usize, settled: usiz
         if !judgment.has_check_failed {
             let reason = if is_committed { Reason::StillRunning } else { Reason::Uncommitted };
             let open = settled.min(last_pass(history));
-            let fates = judgment.fates.iter_mut().skip(open.saturating_sub(first));
-            fates.for_each(|fate| *fate = Fate::NotJudged(reason));
+            let results = judgment.results.iter_mut().skip(open.saturating_sub(first));
+            results.for_each(|delivery| *delivery = Delivery::NotJudged(reason));
             judgment.problems.retain(|problem| problem.input < open);
         } else if history.inputs.iter().any(|trace| trace.failure().is_some())
             && !history.has_tokens_in_tables()
@@ -239,11 +241,11 @@ impl Judge<'_> {
             pairs.all(|(one, other)| one.failure().is_some() == other.failure().is_some());
         judgment.is_state_unknown = !has_same_inputs && content.is_stateful();
         for (input, trace) in history.inputs.iter().enumerate().skip(first) {
-            let (usual, max) = match input < normal.len() && has_same_inputs {
+            let (index, max) = match input < normal.len() && has_same_inputs {
                 true => (input, Stability::Stateful),
                 false => (input % baseline.count(), Stability::Constant),
             };
-            if let Some(change) = content.of_input(usual, &normal[usual], input, trace, max) {
+            if let Some(change) = content.of_input(index, &normal[index], input, trace, max) {
                 judgment.add_change(change);
             }
         }
@@ -265,8 +267,8 @@ impl Judge<'_> {
         } else {
             return changes.into_iter().for_each(|change| judgment.add_change(change));
         };
-        if let Some(fate) = judgment.fates.last_mut() {
-            *fate = Fate::NotJudged(reason);
+        if let Some(delivery) = judgment.results.last_mut() {
+            *delivery = Delivery::NotJudged(reason);
         }
     }
 
@@ -286,35 +288,35 @@ impl Judge<'_> {
                 || history.inputs[input + 1..].iter().any(is_delivered))
     }
 
-    fn fate(&self, input: usize, problems: &mut Vec<Problem>) -> Fate {
+    fn delivery(&self, input: usize, problems: &mut Vec<Problem>) -> Delivery {
         let Judge { baseline, history, .. } = self;
         let trace = &history.inputs[input];
         if !baseline.has_output(input) {
             let reason = if baseline.is_check_only() { Reason::NoToken } else { Reason::Filtered };
-            return Fate::NotJudged(reason);
+            return Delivery::NotJudged(reason);
         } else if baseline.has_windows() && input >= baseline.count() {
-            return Fate::NotJudged(Reason::OpenWindow);
+            return Delivery::NotJudged(Reason::OpenWindow);
         }
-        let mut fate = Fate::Delivered;
+        let mut delivery = Delivery::Delivered;
         for destination in excess(baseline, history, input) {
             if baseline.judged.contains(&destination) {
                 let at = trace.arrivals(&destination).into_iter().max().unwrap_or(trace.written);
                 problems.push(Problem { kind: Kind::Duplicated, input, destination, at });
-                fate = Fate::Duplicated;
+                delivery = Delivery::Duplicated;
             }
         }
         let mut missing = missing(baseline, history, input);
         missing.retain(|destination| baseline.judged.contains(destination));
         if missing.is_empty() {
-            return fate;
+            return delivery;
         }
-        let fate = self.fate_without_output(input);
-        if fate == Fate::Lost {
+        let delivery = self.classify_missing(input);
+        if delivery == Delivery::Lost {
             let (kind, at) = (Kind::Lost, trace.written);
             let lost = |destination| Problem { kind, input, destination, at };
             problems.extend(missing.into_iter().map(lost));
         }
-        fate
+        delivery
     }
 
     /// Returns whether the application takes work from a table.
@@ -328,7 +330,7 @@ impl Judge<'_> {
 
     /// Returns whether an input that goes to a table has some of its outputs. Even a failed request
     /// must then have all, unless the application has recorded the failure.
-    fn is_half_done(&self, input: usize) -> bool {
+    fn has_partial_output(&self, input: usize) -> bool {
         let Judge { baseline, history, .. } = self;
         let mut expected =
             baseline.expected(input).keys().filter(|it| baseline.judged.contains(it));
@@ -342,9 +344,9 @@ impl Judge<'_> {
             && expected.any(|destination| !history.inputs[input].arrivals(destination).is_empty())
     }
 
-    fn fate_without_output(&self, input: usize) -> Fate {
+    fn classify_missing(&self, input: usize) -> Delivery {
         let Judge { baseline, history, .. } = self;
-        let detours = || detours(baseline, history, input);
+        let diversions = || diversions(baseline, history, input);
         let is_read = |record: &Record| history.is_read(&record.partition.topic);
         let is_final = |record: &&Record| !self.relays.contains(&record.partition.topic);
         let is_dead_letter = |record: &Record| {
@@ -353,42 +355,42 @@ impl Judge<'_> {
                 || is_dead_letter_name(topic)
                 || baseline.judged.contains(&Destination::Topic(topic.clone()))
         };
-        let tables = || unusual_tables(baseline, history, input);
+        let tables = || extra_tables(baseline, history, input);
         let trace = &history.inputs[input];
         let is_moved =
-            tables().next().is_some() && baseline.judged.iter().any(|it| trace.has_vanished(it));
-        if detours().filter(is_final).any(is_dead_letter)
+            tables().next().is_some() && baseline.judged.iter().any(|it| trace.has_deleted_row(it));
+        if diversions().filter(is_final).any(is_dead_letter)
             || tables()
-                .any(|it| !self.is_queue(it) && !is_moved && is_set_aside(history, input, it))
+                .any(|it| !self.is_queue(it) && !is_moved && is_dead_lettered(history, input, it))
         {
-            Fate::Diverted
+            Delivery::Diverted
         } else if is_moved {
-            Fate::NotJudged(Reason::Consumed)
+            Delivery::NotJudged(Reason::Consumed)
         } else if tables().any(|table| self.is_queue(table)) {
-            Fate::NotJudged(Reason::Queued)
-        } else if history.inputs[input].failure().is_some() && !self.is_half_done(input) {
-            Fate::NotJudged(Reason::NotAccepted)
+            Delivery::NotJudged(Reason::Queued)
+        } else if history.inputs[input].failure().is_some() && !self.has_partial_output(input) {
+            Delivery::NotJudged(Reason::NotAccepted)
         } else if baseline.has_windows() && self.settled < 2 * baseline.count() {
-            Fate::NotJudged(Reason::StillRunning)
+            Delivery::NotJudged(Reason::StillRunning)
         } else if baseline.buffers && history.inputs.len() - input <= baseline.count() {
-            Fate::NotJudged(Reason::Buffered)
+            Delivery::NotJudged(Reason::Buffered)
         } else if history.unreadable.contains(&input) {
-            Fate::NotJudged(Reason::Unreadable)
-        } else if !self.is_passed(input) || detours().any(|it| !history.is_record_passed(it)) {
-            Fate::NotJudged(Reason::Uncommitted)
+            Delivery::NotJudged(Reason::Unreadable)
+        } else if !self.is_passed(input) || diversions().any(|it| !history.is_record_passed(it)) {
+            Delivery::NotJudged(Reason::Uncommitted)
         } else if input >= self.settled {
-            Fate::NotJudged(Reason::StillRunning)
-        } else if detours().any(|record| is_final(&record)) {
-            Fate::NotJudged(Reason::Consumed)
+            Delivery::NotJudged(Reason::StillRunning)
+        } else if diversions().any(|record| is_final(&record)) {
+            Delivery::NotJudged(Reason::Consumed)
         } else {
-            Fate::Lost
+            Delivery::Lost
         }
     }
 }
 
 /// Returns whether an input is in a table because its processing failed. A log of skipped
 /// duplicates has it too, but from an instance that met no failure.
-fn is_set_aside(history: &History, input: usize, table: &Name) -> bool {
+fn is_dead_lettered(history: &History, input: usize, table: &Name) -> bool {
     let destination = Destination::Table(table.clone());
     let write = history.calls_of(input).find(|call| destination.is_written_by(call));
     let Some(write) = write.or(history.calls_of(input).next_back()) else { return false };
@@ -401,7 +403,7 @@ fn is_set_aside(history: &History, input: usize, table: &Name) -> bool {
 }
 
 /// Returns the tables that have an input, and do not keep it without faults.
-pub fn unusual_tables<'a>(
+pub fn extra_tables<'a>(
     baseline: &'a Baseline,
     history: &'a History,
     input: usize,
@@ -417,18 +419,18 @@ pub fn unusual_tables<'a>(
 }
 
 /// Returns the records of an input in the topics where it does not go without faults.
-pub fn detours<'a>(
+pub fn diversions<'a>(
     baseline: &'a Baseline,
     history: &'a History,
     input: usize,
 ) -> impl Iterator<Item = &'a Record> {
     let expected = baseline.expected(input);
-    let is_unusual =
+    let is_unexpected =
         |it: &&Record| !expected.contains_key(&Destination::Topic(it.partition.topic.clone()));
     // Whether the changelog of a window has a token depends on when it was flushed.
     let is_changelog =
         |it: &Record| baseline.has_windows() && it.partition.topic.contains("changelog");
-    history.inputs[input].outputs().filter(is_unusual).filter(move |it| !is_changelog(it))
+    history.inputs[input].outputs().filter(is_unexpected).filter(move |it| !is_changelog(it))
 }
 
 /// Returns whether a name is one that frameworks give to a dead-letter topic. The traffic cannot

@@ -21,21 +21,21 @@ const GROUP: &[&str] = &["group"];
 const COMMIT: &[&str] = &["group", "topic", "partition"];
 const TRANSACTION: &[&str] = &["transactional-id"];
 
-const OF_LEADERS: &[ErrorCode] =
+const LEADER_ERRORS: &[ErrorCode] =
     &[NotLeaderOrFollower, UnknownTopicOrPartition, KafkaStorageError, TopicAuthorizationFailed];
-const OF_READS: &[ErrorCode] = &[ReplicaNotAvailable, FencedLeaderEpoch, UnknownLeaderEpoch];
-const OF_COORDINATORS: &[ErrorCode] =
+const READ_ERRORS: &[ErrorCode] = &[ReplicaNotAvailable, FencedLeaderEpoch, UnknownLeaderEpoch];
+const COORD_ERRORS: &[ErrorCode] =
     &[NotCoordinator, CoordinatorNotAvailable, CoordinatorLoadInProgress];
-const OF_MEMBERS: &[ErrorCode] = &[UnknownMemberId, FencedInstanceId, GroupAuthorizationFailed];
-const OF_GENERATIONS: &[ErrorCode] = &[RebalanceInProgress, IllegalGeneration];
-const OF_COMMITS: &[ErrorCode] = &[
+const MEMBER_ERRORS: &[ErrorCode] = &[UnknownMemberId, FencedInstanceId, GroupAuthorizationFailed];
+const GENERATION_ERRORS: &[ErrorCode] = &[RebalanceInProgress, IllegalGeneration];
+const COMMIT_ERRORS: &[ErrorCode] = &[
     UnknownTopicOrPartition,
     TopicAuthorizationFailed,
     OffsetMetadataTooLarge,
     InvalidCommitOffsetSize,
     GroupIdNotFound,
 ];
-const OF_TRANSACTIONS: &[ErrorCode] = &[
+const TXN_ERRORS: &[ErrorCode] = &[
     InvalidProducerEpoch,
     InvalidTxnState,
     InvalidProducerIdMapping,
@@ -43,7 +43,7 @@ const OF_TRANSACTIONS: &[ErrorCode] = &[
     TransactionAbortable,
     TransactionalIdAuthorizationFailed,
 ];
-const OF_BATCHES: &[ErrorCode] = &[
+const BATCH_ERRORS: &[ErrorCode] = &[
     CorruptMessage,
     MessageTooLarge,
     RecordListTooLarge,
@@ -76,17 +76,17 @@ const ROWS: &[ApiRow] = &[
     row(
         Api::Produce,
         &["topic", "partition", "transactional-id", "key", "value", "contains"],
-        &[OF_LEADERS, OF_BATCHES, OF_TRANSACTIONS],
+        &[LEADER_ERRORS, BATCH_ERRORS, TXN_ERRORS],
         &[RequestTimedOut, NotEnoughReplicasAfterAppend, NotLeaderOrFollower],
     ),
     row(
         Api::Fetch,
         &["topic", "partition", "key", "value", "contains"],
-        &[OF_LEADERS, OF_READS, &[OffsetOutOfRange, CorruptMessage, UnknownTopicId]],
+        &[LEADER_ERRORS, READ_ERRORS, &[OffsetOutOfRange, CorruptMessage, UnknownTopicId]],
         &[],
     ),
-    row(Api::ListOffsets, PARTITION, &[OF_LEADERS, OF_READS, &[OffsetNotAvailable]], &[]),
-    row(Api::OffsetForLeaderEpoch, PARTITION, &[OF_LEADERS, OF_READS], &[]),
+    row(Api::ListOffsets, PARTITION, &[LEADER_ERRORS, READ_ERRORS, &[OffsetNotAvailable]], &[]),
+    row(Api::OffsetForLeaderEpoch, PARTITION, &[LEADER_ERRORS, READ_ERRORS], &[]),
     row(
         Api::Metadata,
         &["topic"],
@@ -105,19 +105,19 @@ const ROWS: &[ApiRow] = &[
     row(
         Api::JoinGroup,
         GROUP,
-        &[OF_COORDINATORS, OF_MEMBERS, &[
+        &[COORD_ERRORS, MEMBER_ERRORS, &[
             RebalanceInProgress, InconsistentGroupProtocol, InvalidSessionTimeout, InvalidGroupId,
             GroupMaxSizeReached,
         ]],
         AMBIGUOUS_WRITE,
     ),
-    row(Api::SyncGroup, GROUP, &[OF_COORDINATORS, OF_MEMBERS, OF_GENERATIONS], AMBIGUOUS_WRITE),
-    row(Api::Heartbeat, GROUP, &[OF_COORDINATORS, OF_MEMBERS, OF_GENERATIONS], &[]),
-    row(Api::LeaveGroup, GROUP, &[OF_COORDINATORS, OF_MEMBERS], AMBIGUOUS_WRITE),
+    row(Api::SyncGroup, GROUP, &[COORD_ERRORS, MEMBER_ERRORS, GENERATION_ERRORS], AMBIGUOUS_WRITE),
+    row(Api::Heartbeat, GROUP, &[COORD_ERRORS, MEMBER_ERRORS, GENERATION_ERRORS], &[]),
+    row(Api::LeaveGroup, GROUP, &[COORD_ERRORS, MEMBER_ERRORS], AMBIGUOUS_WRITE),
     row(
         Api::ConsumerGroupHeartbeat,
         GROUP,
-        &[OF_COORDINATORS, OF_MEMBERS, &[
+        &[COORD_ERRORS, MEMBER_ERRORS, &[
             FencedMemberEpoch, UnsupportedAssignor, UnreleasedInstanceId, GroupMaxSizeReached,
             InvalidRegularExpression, TopicAuthorizationFailed, InvalidRequest,
         ]],
@@ -126,19 +126,19 @@ const ROWS: &[ApiRow] = &[
     row(
         Api::OffsetCommit,
         COMMIT,
-        &[OF_COORDINATORS, OF_MEMBERS, OF_GENERATIONS, OF_COMMITS, &[StaleMemberEpoch]],
+        &[COORD_ERRORS, MEMBER_ERRORS, GENERATION_ERRORS, COMMIT_ERRORS, &[StaleMemberEpoch]],
         &[NotCoordinator, CoordinatorNotAvailable, RequestTimedOut],
     ),
     row(
         Api::OffsetFetch,
         COMMIT,
-        &[OF_COORDINATORS, &[GroupAuthorizationFailed, UnknownMemberId, StaleMemberEpoch]],
+        &[COORD_ERRORS, &[GroupAuthorizationFailed, UnknownMemberId, StaleMemberEpoch]],
         &[],
     ),
     row(
         Api::InitProducerId,
         TRANSACTION,
-        &[OF_COORDINATORS, &[
+        &[COORD_ERRORS, &[
             ConcurrentTransactions, ProducerFenced, InvalidProducerEpoch,
             InvalidTransactionTimeout, TransactionalIdAuthorizationFailed,
             ClusterAuthorizationFailed,
@@ -148,7 +148,7 @@ const ROWS: &[ApiRow] = &[
     row(
         Api::AddPartitionsToTxn,
         &["transactional-id", "topic", "partition"],
-        &[OF_COORDINATORS, OF_TRANSACTIONS, &[
+        &[COORD_ERRORS, TXN_ERRORS, &[
             ProducerFenced, UnknownTopicOrPartition, TopicAuthorizationFailed,
         ]],
         AMBIGUOUS_WRITE,
@@ -156,19 +156,19 @@ const ROWS: &[ApiRow] = &[
     row(
         Api::AddOffsetsToTxn,
         &["transactional-id", "group"],
-        &[OF_COORDINATORS, OF_TRANSACTIONS, &[ProducerFenced, GroupAuthorizationFailed]],
+        &[COORD_ERRORS, TXN_ERRORS, &[ProducerFenced, GroupAuthorizationFailed]],
         AMBIGUOUS_WRITE,
     ),
     row(
         Api::TxnOffsetCommit,
         &["transactional-id", "group", "topic", "partition"],
-        &[OF_COORDINATORS, OF_MEMBERS, OF_COMMITS, OF_TRANSACTIONS, &[IllegalGeneration]],
+        &[COORD_ERRORS, MEMBER_ERRORS, COMMIT_ERRORS, TXN_ERRORS, &[IllegalGeneration]],
         &[NotCoordinator, CoordinatorNotAvailable, RequestTimedOut],
     ),
     row(
         Api::EndTxn,
         TRANSACTION,
-        &[OF_COORDINATORS, OF_TRANSACTIONS, &[ProducerFenced]],
+        &[COORD_ERRORS, TXN_ERRORS, &[ProducerFenced]],
         AMBIGUOUS_WRITE,
     ),
     row(

@@ -56,7 +56,7 @@ pub struct Rule {
     /// The number of matching messages so far.
     pub seen: u64,
     /// How often it has begun to fire. `fired` counts the times that it has taken effect.
-    pub begun: u64,
+    pub triggered: u64,
     pub fired: u64,
     /// When it first fired, and at which message.
     pub first: Option<(Instant, String)>,
@@ -76,7 +76,7 @@ impl Rule {
             times: Some(1),
             effect,
             seen: 0,
-            begun: 0,
+            triggered: 0,
             fired: 0,
             first: None,
             failure: None,
@@ -86,7 +86,9 @@ impl Rule {
 
     /// Returns whether the rule can still fire.
     pub fn is_armed(&self) -> bool {
-        !self.is_removed && self.filter.is_some() && self.times.is_none_or(|max| self.begun < max)
+        !self.is_removed
+            && self.filter.is_some()
+            && self.times.is_none_or(|max| self.triggered < max)
     }
 
     /// Explains why the rule tested nothing, unless it fired or was removed.
@@ -97,7 +99,7 @@ impl Rule {
         }
         match &self.failure {
             Some(failure) => Some(format!("{name} ({text}) could not take effect: {failure}")),
-            None if self.begun > 0 => None,
+            None if self.triggered > 0 => None,
             None if *seen == 0 => Some(format!("{name} ({text}) never fired: no message matched")),
             None => Some(format!(
                 "{name} ({text}) never fired: {seen} of the required {nth} messages matched"

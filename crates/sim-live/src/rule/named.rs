@@ -87,7 +87,7 @@ pub struct NamedFault {
     /// A process expression, such as `b1` or `leader(orders-0)`.
     pub broker: Option<String>,
     /// How long the fault lasts.
-    pub lasts: Duration,
+    pub duration: Duration,
     /// The latency of a slow broker.
     pub by: Duration,
 }
@@ -103,7 +103,7 @@ impl NamedFault {
             transactional_id: None,
             client: None,
             broker: None,
-            lasts: Duration::from_secs(10),
+            duration: Duration::from_secs(10),
             by: Duration::from_secs(1),
         }
     }

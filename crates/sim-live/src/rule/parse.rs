@@ -16,7 +16,7 @@ const MAX_LENGTH: usize = 4_096;
 const CONTENT: [&str; 3] = ["key", "value", "contains"];
 const FILTERS: [&str; 8] =
     ["client", "topic", "partition", "group", "transactional-id", "key", "value", "contains"];
-const COUNTING: [&str; 3] = ["nth", "times", "name"];
+const RULE_OPTIONS: [&str; 3] = ["nth", "times", "name"];
 const EFFECTS: &str = "hold, delay TIME, drop, close, error CODE or do ACTION";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -211,7 +211,7 @@ fn rule(words: &mut Words<'_>) -> Result<Rule, String> {
     }
     let mut is_response = side.as_deref() == Some("response");
     let keys = apis.first().map_or(&FILTERS[1..5], |api| apis::of(*api).keys);
-    let (pairs, effect) = words.pairs(&[&["client"], keys, &COUNTING].concat())?;
+    let (pairs, effect) = words.pairs(&[&["client"], keys, &RULE_OPTIONS].concat())?;
     let effect = match effect.ok_or_else(|| format!("expected {EFFECTS} at the end"))?.as_str() {
         "hold" => RuleEffect::Hold,
         "delay" => RuleEffect::Delay(duration(&words.expect("a duration such as 500ms")?)?),
@@ -257,7 +257,7 @@ fn fault(row: &FaultRow, pairs: &Pairs) -> Result<NamedFault, String> {
         transactional_id: pairs.text("transactional-id"),
         client: pairs.text("client"),
         broker: pairs.text("broker").map(|it| if is_number(&it) { format!("b{it}") } else { it }),
-        lasts: pairs.duration("for", default.lasts)?,
+        duration: pairs.duration("for", default.duration)?,
         by: pairs.duration("by", default.by)?,
     })
 }
@@ -266,7 +266,7 @@ fn fault(row: &FaultRow, pairs: &Pairs) -> Result<NamedFault, String> {
 fn fault_rule(row: &FaultRow, words: &mut Words<'_>) -> Result<Rule, String> {
     let fault_keys = [row.targets, row.options, &["name"]].concat();
     let on: &[&str] = if row.targets.is_empty() { &[] } else { &["on"] };
-    let mut allowed = [&fault_keys[..], &FILTERS, &COUNTING, on].concat();
+    let mut allowed = [&fault_keys[..], &FILTERS, &RULE_OPTIONS, on].concat();
     allowed.sort_unstable();
     allowed.dedup();
     let (pairs, rest) = words.pairs(&allowed)?;

@@ -53,10 +53,10 @@ impl Rebalance {
     #[must_use]
     pub fn new(group: &Arc<str>, mut join: Request, commit: Api) -> Rebalance {
         let mut error = ErrorCode::StaleMemberEpoch;
-        let mut departure = leave(group, TEMPORARY_MEMBER, None);
+        let mut leave_request = leave(group, TEMPORARY_MEMBER, None);
         if let Request::JoinGroup(classic) = &mut join {
             (classic.member, classic.instance) = ("".into(), Some(TEMPORARY_MEMBER.into()));
-            departure = leave(group, "", Some(TEMPORARY_MEMBER));
+            leave_request = leave(group, "", Some(TEMPORARY_MEMBER));
             error = ErrorCode::RebalanceInProgress;
         } else if let Request::ConsumerGroupHeartbeat(heartbeat) = &mut join {
             (heartbeat.member, heartbeat.instance) = (TEMPORARY_MEMBER.into(), None);
@@ -64,6 +64,6 @@ impl Rebalance {
         if commit == Api::TxnOffsetCommit {
             error = ErrorCode::IllegalGeneration;
         }
-        Rebalance { join, leave: departure, error }
+        Rebalance { join, leave: leave_request, error }
     }
 }

@@ -80,7 +80,7 @@ struct Listener {
 pub struct Driver {
     pub session: Session,
     /// The outputs that no socket or message is waiting for, if the session is observed.
-    pub unclaimed: Vec<Output>,
+    pub unhandled: Vec<Output>,
     placement: Placement,
     mailbox: (mpsc::Sender<Message>, mpsc::Receiver<Message>),
     /// The same moment on the real clock and on the simulated one.
@@ -126,15 +126,15 @@ impl Driver {
     }
 
     fn boot(setup: &Setup, placement: Placement) -> Result<Driver, String> {
-        let (wall, began) = (wall_clock(), std::time::Instant::now());
+        let (wall, started) = (wall_clock(), std::time::Instant::now());
         let session = Session::boot(setup, wall, false)?;
         let now = session.run.world.now();
         Ok(Driver {
             session,
-            unclaimed: Vec::new(),
+            unhandled: Vec::new(),
             placement,
             mailbox: mpsc::channel(),
-            origin: (began, now),
+            origin: (started, now),
             booted: wall,
             is_stopped: false,
             now,
@@ -259,14 +259,14 @@ impl Driver {
 
     /// Advances the session to `self.now`, and passes on its outputs.
     fn advance(&mut self) {
-        let (waiters, mut met) = (&mut self.waiters, Vec::new());
+        let (waiters, mut satisfied) = (&mut self.waiters, Vec::new());
         let mut observe = |session: &Session| {
-            met.extend(waiters.extract_if(.., |waiter| session.is_true(&waiter.condition)));
+            satisfied.extend(waiters.extract_if(.., |waiter| session.is_true(&waiter.condition)));
         };
         self.session.advance(self.now, &mut observe);
         observe(&self.session);
         self.update_ports();
-        met.into_iter().for_each(|waiter| drop(waiter.response.send(Ok(true))));
+        satisfied.into_iter().for_each(|waiter| drop(waiter.response.send(Ok(true))));
         let is_over = |it: &mut Waiter| it.deadline <= self.now || it.response.is_closed();
         for waiter in self.waiters.extract_if(.., is_over) {
             let _ = waiter.response.send(Ok(false));
@@ -286,7 +286,7 @@ impl Driver {
                 | Output::Done { .. }
                 | Output::Observed(..) => {
                     if self.session.is_observed {
-                        self.unclaimed.push(output);
+                        self.unhandled.push(output);
                     }
                 }
             }
@@ -402,7 +402,7 @@ impl Driver {
             return;
         }
         if self.session.is_observed {
-            self.unclaimed.push(Output::Notice(text));
+            self.unhandled.push(Output::Notice(text));
         } else {
             // A closed stderr must not stop the cluster.
             let line = format!("sim: {}{text}\n", self.placement.label);

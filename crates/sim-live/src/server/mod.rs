@@ -96,8 +96,8 @@ async fn bind_control(options: &Options) -> Result<TcpListener, String> {
         return bound.map_err(|error| socket::bind_error(address, &error, "--control"));
     }
     let first = options.first.as_ref().map(|(_, port, _)| *port).filter(|port| *port != 0);
-    let usual = first.and_then(|port| port.checked_add(CONTROL_OFFSET)).unwrap_or(0);
-    match TcpListener::bind(("127.0.0.1", usual)).await {
+    let default_port = first.and_then(|port| port.checked_add(CONTROL_OFFSET)).unwrap_or(0);
+    match TcpListener::bind(("127.0.0.1", default_port)).await {
         Ok(listener) => Ok(listener),
         Err(_) => TcpListener::bind(("127.0.0.1", 0))
             .await

@@ -89,7 +89,7 @@ impl Session {
         }
         let (Some(filter), name) = (&rule.filter, &rule.name) else {
             let RuleEffect::Do(job) = rule.effect.clone() else { return Ok(None) };
-            rule.begun = 1;
+            rule.triggered = 1;
             rule.first = Some((self.run.world.now(), "once".into()));
             self.run.note_fault(&format!("an operator injects {}", rule.text));
             self.rules.push(rule);

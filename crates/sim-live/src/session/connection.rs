@@ -57,7 +57,7 @@ pub type Exchange = exchange::Exchange<Tracking>;
 pub struct Tracking {
     floors: Floors,
     /// Whether the traffic report knows that the client gets no response.
-    is_written_off: bool,
+    is_loss_reported: bool,
 }
 
 impl Connection {
@@ -76,7 +76,7 @@ impl Connection {
 
     /// Returns the floors of the requests whose response the client may still get.
     pub fn floors(&self) -> impl Iterator<Item = &Floors> {
-        self.exchanges.iter().filter(|it| !it.context.is_written_off).map(|it| &it.context.floors)
+        self.exchanges.iter().filter(|it| !it.context.is_loss_reported).map(|it| &it.context.floors)
     }
 }
 
@@ -162,7 +162,7 @@ impl Session {
     pub(super) fn client_closed(&mut self, conn: u32) {
         let Some(mut connection) = self.connections.remove(&conn) else { return };
         connection.is_abandoned = true;
-        self.write_off(&mut connection);
+        self.abandon_pending(&mut connection);
         self.connections.insert(conn, connection);
         self.pump(conn);
     }
@@ -303,15 +303,15 @@ impl Session {
     }
 
     /// Tells the traffic report that the client gets no response to its pending requests.
-    pub(super) fn write_off(&mut self, connection: &mut Connection) {
+    pub(super) fn abandon_pending(&mut self, connection: &mut Connection) {
         let Some((client, _)) = &connection.client else { return };
         for Exchange { request, context, .. } in &mut connection.exchanges {
-            if !context.is_written_off
+            if !context.is_loss_reported
                 && let Some(request) = request
             {
                 self.traffic.produced.abandoned(&self.run, client, request, &context.floors);
             }
-            context.is_written_off = true;
+            context.is_loss_reported = true;
         }
     }
 
@@ -323,7 +323,7 @@ impl Session {
     }
 
     fn close(&mut self, conn: u32, mut connection: Connection) {
-        self.write_off(&mut connection);
+        self.abandon_pending(&mut connection);
         let world = &self.run.world;
         let process = connection.process().filter(|it| world.is_up(*it) && !world.is_paused(*it));
         if let (Some(process), true) = (process, connection.is_dialed) {

@@ -16,7 +16,7 @@ use crate::rule::{Rule, Subject};
 
 /// How long a connection that has lost a message stays open. The default `request.timeout.ms` is
 /// shorter, but some clients keep a connection after a timeout.
-pub const BROKEN_FOR: Duration = Duration::from_secs(40);
+pub const CLOSE_DELAY: Duration = Duration::from_secs(40);
 
 /// Whether a message may pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,7 +110,7 @@ impl<T> Exchange<T> {
         }
         let (index, subject) =
             matches.into_iter().min_by_key(|(index, _)| rules[*index].times.is_none())?;
-        rules[index].begun += 1;
+        rules[index].triggered += 1;
         self.subject = subject;
         Some(index)
     }

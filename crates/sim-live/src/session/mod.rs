@@ -41,7 +41,7 @@ use procedure::Procedure;
 pub use report::SessionReport;
 
 /// The time between two comparisons of the traffic with the logs.
-const TIDY: Duration = Duration::from_millis(500);
+const RECONCILE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Something that reaches a session from outside. The caller chooses the numbers of connections
 /// and commands.
@@ -134,26 +134,26 @@ pub struct Session {
     /// The number of requests that procedures have sent.
     calls: u64,
     traffic: Traffic,
-    tidied: Instant,
+    reconciled_at: Instant,
     /// The number of violations that were announced.
-    announced: usize,
+    reported_violations: usize,
     outputs: Vec<Output>,
     /// The report of the panic that ended the session.
     panic: Option<Box<Report>>,
 }
 
 impl Session {
-    /// Boots a cluster as fast as possible. Its wall clocks then show `now`. With `narrates`, the
+    /// Boots a cluster as fast as possible. Its wall clocks then show `now`. With `timeline`, the
     /// run collects the data for a timeline and an HTML page.
     ///
     /// # Errors
     /// Returns a one-line message if the scenario is invalid or the cluster does not boot.
-    pub fn boot(setup: &Setup, now: Timestamp, narrates: bool) -> Result<Session, String> {
+    pub fn boot(setup: &Setup, now: Timestamp, timeline: bool) -> Result<Session, String> {
         let scenario = Arc::new(setup.scenario()?);
         let mut run =
             Run::served(&scenario, setup.seed.unwrap_or(scenario.seed), clients::PROCESSES);
         run.world.set_after_start(with_real_codecs);
-        if narrates {
+        if timeline {
             run.narrate();
             run.watch.diagram = Some(Diagram::new(run.cluster.clone()));
         }
@@ -164,7 +164,7 @@ impl Session {
         run.set_wall_clock(now);
         Ok(Session {
             clients: Clients::new(&run.cluster),
-            tidied: run.world.now(),
+            reconciled_at: run.world.now(),
             run,
             addresses: BTreeMap::new(),
             client_addresses: BTreeMap::new(),
@@ -177,7 +177,7 @@ impl Session {
             procedures: Vec::new(),
             calls: 0,
             traffic: Traffic::default(),
-            announced: 0,
+            reported_violations: 0,
             outputs: Vec::new(),
             panic: None,
         })
@@ -187,7 +187,7 @@ impl Session {
     pub fn advance(&mut self, until: Instant, observe: &mut dyn FnMut(&Session)) {
         self.guarded(|session| {
             while session.run.step_until(until) {
-                session.settle();
+                session.process_pending();
                 observe(session);
             }
         });
@@ -212,7 +212,7 @@ impl Session {
                 Input::Close { conn } => session.client_closed(conn),
                 Input::Command { id, text } => session.command(id, rule::parse(&text)),
             }
-            session.settle();
+            session.process_pending();
         });
     }
 
@@ -222,7 +222,7 @@ impl Session {
         self.guarded(|session| {
             session.run.skip_to(at);
             session.command(id, Ok(control.to_command()));
-            session.settle();
+            session.process_pending();
         });
     }
 
@@ -282,7 +282,7 @@ impl Session {
     }
 
     /// Handles everything that an event or an input has made possible.
-    fn settle(&mut self) {
+    fn process_pending(&mut self) {
         let now = self.run.world.now();
         loop {
             for arrival in self.run.take_arrivals() {
@@ -298,9 +298,9 @@ impl Session {
                 break;
             }
         }
-        if now >= self.tidied + TIDY {
-            self.tidied = now;
-            self.tidy();
+        if now >= self.reconciled_at + RECONCILE_INTERVAL {
+            self.reconciled_at = now;
+            self.reconcile();
         }
     }
 
@@ -337,29 +337,29 @@ impl Session {
     /// Schedules a connection to be pumped.
     fn wake(&mut self, conn: u32, at: Instant) {
         self.wakeups.insert((at, conn));
-        self.alarm(at);
+        self.wake_at(at);
     }
 
     /// Makes sure that there is an event at `at`.
-    fn alarm(&mut self, at: Instant) {
+    fn wake_at(&mut self, at: Instant) {
         if at > self.run.world.now() {
             Timer::Script.set(&mut self.run.world, at);
         }
     }
 
     /// Compares the traffic with the logs, and announces new violations.
-    fn tidy(&mut self) {
+    fn reconcile(&mut self) {
         let mut in_flight = Floors::default();
         self.connections.values().flat_map(Connection::floors).for_each(|it| in_flight.merge(it));
-        self.traffic.tidy(&self.run, &in_flight);
+        self.traffic.reconcile(&self.run, &in_flight);
         let violations = checkers(&self.run).violations();
-        for violation in violations.iter().skip(self.announced) {
+        for violation in violations.iter().skip(self.reported_violations) {
             let (check, detail) =
                 (violation.check, self.run.view().name_topics(violation.detail.clone()));
             self.outputs
                 .push(Output::Notice(format!("check {} is violated: {detail}", check.code())));
         }
-        self.announced = violations.len();
+        self.reported_violations = violations.len();
     }
 }
 

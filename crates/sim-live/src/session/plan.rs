@@ -36,7 +36,7 @@ fn list(nodes: impl IntoIterator<Item = NodeId>) -> String {
 
 fn group_call(group: &Arc<str>, request: Request) -> JobStep {
     let to = (CoordinatorKind::Group, Arc::clone(group));
-    JobStep::Call(Call { to, request: Arc::new(request), awaits: true })
+    JobStep::Call(Call { to, request: Arc::new(request), is_blocking: true })
 }
 
 /// Returns a target that a fault names, or else the one that its trigger names.
@@ -60,17 +60,17 @@ impl Session {
             FaultKind::LeaderElection => self.move_leaders(&self.partitions(fault, trigger)?)?,
             FaultKind::BrokerOutage => {
                 let broker = self.broker(fault, trigger)?;
-                let undo = (fault.lasts, vec![act!("start {broker}")]);
+                let undo = (fault.duration, vec![act!("start {broker}")]);
                 return Ok(Plan { steps: vec![act!("crash {broker}")], undo, subject: None });
             }
             FaultKind::SlowBroker => {
                 let (broker, by) = (self.broker(fault, trigger)?, print_duration(fault.by));
-                let undo = (fault.lasts, vec![act!("heal {broker} -> clients")]);
+                let undo = (fault.duration, vec![act!("heal {broker} -> clients")]);
                 let steps = vec![act!("lag {broker} -> clients by {by}")];
                 return Ok(Plan { steps, undo, subject: Some(format!("slow-broker on {broker}")) });
             }
             FaultKind::NotEnoughReplicas => {
-                return self.shrink_isr(&self.partitions(fault, trigger)?, fault.lasts);
+                return self.shrink_isr(&self.partitions(fault, trigger)?, fault.duration);
             }
             FaultKind::UncleanElection => {
                 return self.lose_write(&self.partitions(fault, trigger)?[0]);
@@ -106,7 +106,7 @@ impl Session {
                     group: group.clone(),
                     partitions: used.map(|(topic, index)| (topic.clone(), index)).collect(),
                 });
-                vec![JobStep::Expel(Arc::clone(&group), None), group_call(&group, delete)]
+                vec![JobStep::RemoveMembers(Arc::clone(&group), None), group_call(&group, delete)]
             }
             // The parser makes these rules that close the connection.
             FaultKind::LostProduceResponse | FaultKind::LostEndTxn => Vec::new(),
@@ -221,7 +221,7 @@ impl Session {
 
     /// Stops one follower, and requires all replicas for a write. The other topics and the
     /// coordinators keep working.
-    fn shrink_isr(&self, parts: &[Part], lasts: Duration) -> Result<Plan, String> {
+    fn shrink_isr(&self, parts: &[Part], duration: Duration) -> Result<Plan, String> {
         const SETTING: &str = "min.insync.replicas";
         let (part, topic) = (&parts[0], &parts[0].topic);
         let (state, followers) = self.replicated(part)?;
@@ -236,7 +236,7 @@ impl Session {
         let undo = vec![act!("set topic {topic} {SETTING} {before}"), act!("start b{follower}")];
         Ok(Plan {
             steps,
-            undo: (lasts, undo),
+            undo: (duration, undo),
             subject: Some(format!("not-enough-replicas on {topic}")),
         })
     }
@@ -279,7 +279,7 @@ impl Session {
         let mut steps = Vec::new();
         if join.api() == Api::JoinGroup {
             let to = (CoordinatorKind::Group, Arc::clone(group));
-            steps.push(JobStep::Call(Call { to, request: Arc::new(join), awaits: false }));
+            steps.push(JobStep::Call(Call { to, request: Arc::new(join), is_blocking: false }));
             steps.push(JobStep::Sleep(Duration::from_millis(5)));
         } else {
             steps.push(group_call(group, join));
@@ -293,15 +293,15 @@ impl Session {
         group: Arc<str>,
         client: Option<Arc<str>>,
     ) -> Result<Vec<JobStep>, String> {
-        if self.leave_calls(&group, client.as_deref()).is_empty() {
+        if self.leave_group_calls(&group, client.as_deref()).is_empty() {
             let of = client.map(|id| format!(" with the client ID {id:?}")).unwrap_or_default();
             return Err(format!("group {group:?} has no member{of}"));
         }
-        Ok(vec![JobStep::Expel(group, client)])
+        Ok(vec![JobStep::RemoveMembers(group, client)])
     }
 
     /// Returns the calls that remove the members of a group, or those of one client.
-    pub(super) fn leave_calls(&self, group: &Arc<str>, client: Option<&str>) -> Vec<JobStep> {
+    pub(super) fn leave_group_calls(&self, group: &Arc<str>, client: Option<&str>) -> Vec<JobStep> {
         let mut members = Vec::new();
         if let Some(client) = client {
             // The coordinator does not report a member until it has finished joining.
@@ -319,7 +319,7 @@ impl Session {
     #[must_use]
     pub fn member_expiries(&self, client: &str) -> Vec<Control> {
         let groups = self.traffic.groups.keys();
-        let groups = groups.filter(|group| !self.leave_calls(group, Some(client)).is_empty());
+        let groups = groups.filter(|group| !self.leave_group_calls(group, Some(client)).is_empty());
         let expire = |group: &Arc<str>| Control::ExpireMember {
             group: group.to_string(),
             client: client.into(),
@@ -338,6 +338,6 @@ impl Session {
         self.shard(CoordinatorKind::Transaction, &id)?;
         let request = init_producer(Some(Arc::clone(&id)));
         let to = (CoordinatorKind::Transaction, id);
-        Ok(vec![JobStep::Call(Call { to, request: Arc::new(request), awaits: true })])
+        Ok(vec![JobStep::Call(Call { to, request: Arc::new(request), is_blocking: true })])
     }
 }

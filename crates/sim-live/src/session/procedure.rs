@@ -40,7 +40,7 @@ pub struct Call {
     pub to: (CoordinatorKind, Arc<str>),
     pub request: Arc<Request>,
     /// Whether the next step waits for the response.
-    pub awaits: bool,
+    pub is_blocking: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -51,7 +51,7 @@ pub enum JobStep {
     Sleep(Duration),
     Call(Call),
     /// Removes the members of a group, or those of one client.
-    Expel(Arc<str>, Option<Arc<str>>),
+    RemoveMembers(Arc<str>, Option<Arc<str>>),
     /// Lets the triggering request pass, and waits until its client has the response.
     Pass,
     /// Answers the triggering request with an error.
@@ -94,7 +94,7 @@ pub struct Procedure {
     command: Option<u32>,
     trigger: Option<Trigger>,
     /// The connections of the calls that were not awaited.
-    loose: Vec<ConnId>,
+    detached: Vec<ConnId>,
 }
 
 impl Session {
@@ -133,7 +133,7 @@ impl Session {
             rule,
             command,
             trigger,
-            loose: Vec::new(),
+            detached: Vec::new(),
         });
     }
 
@@ -142,12 +142,12 @@ impl Session {
         let mut has_moved = false;
         for mut procedure in std::mem::take(&mut self.procedures) {
             let is_over = loop {
-                let Some(result) = self.waited(&procedure) else { break false };
+                let Some(result) = self.poll_step(&procedure) else { break false };
                 has_moved = true;
                 if let Waiting::Call(conn, _) =
                     std::mem::replace(&mut procedure.waiting, Waiting::Nothing)
                 {
-                    procedure.loose.push(conn);
+                    procedure.detached.push(conn);
                 }
                 let step = result.map(|()| procedure.steps.pop_front());
                 match step {
@@ -156,7 +156,7 @@ impl Session {
                         procedure.waiting = waiting.unwrap_or_else(Waiting::Failed);
                     }
                     Ok(None) | Err(_) if procedure.undo.is_some() => {
-                        self.conclude(&mut procedure, step.err())
+                        self.finish_job(&mut procedure, step.err())
                     }
                     Ok(None) => break true,
                     // The other steps may still repair something.
@@ -171,7 +171,7 @@ impl Session {
     }
 
     /// Returns the result of the current step, or `None` if it is still waiting.
-    fn waited(&self, procedure: &Procedure) -> Option<Result<(), String>> {
+    fn poll_step(&self, procedure: &Procedure) -> Option<Result<(), String>> {
         let now = self.run.world.now();
         let (is_done, awaited) = match &procedure.waiting {
             Waiting::Nothing => return Some(Ok(())),
@@ -214,7 +214,7 @@ impl Session {
             }
             JobStep::Wait(line) => Waiting::Condition(self.parse_condition(&line)?, line),
             JobStep::Sleep(time) => {
-                self.alarm(now + time);
+                self.wake_at(now + time);
                 Waiting::Until(now + time)
             }
             JobStep::Call(call) if now >= procedure.deadline => {
@@ -224,8 +224,8 @@ impl Session {
                 ));
             }
             JobStep::Call(call) => self.dial(procedure, call),
-            JobStep::Expel(group, client) => {
-                for call in self.leave_calls(&group, client.as_deref()) {
+            JobStep::RemoveMembers(group, client) => {
+                for call in self.leave_group_calls(&group, client.as_deref()) {
                     procedure.steps.push_front(call);
                 }
                 Waiting::Nothing
@@ -242,11 +242,11 @@ impl Session {
     }
 
     /// Reports that a job has taken effect or has failed, and schedules the end of its fault.
-    fn conclude(&mut self, procedure: &mut Procedure, failure: Option<String>) {
-        let (lasts, undo) = procedure.undo.take().unwrap_or_default();
+    fn finish_job(&mut self, procedure: &mut Procedure, failure: Option<String>) {
+        let (duration, undo) = procedure.undo.take().unwrap_or_default();
         self.open_gate(procedure.trigger.take().as_ref(), None);
-        for conn in std::mem::take(&mut procedure.loose) {
-            self.operate(Effect::Close { conn });
+        for conn in std::mem::take(&mut procedure.detached) {
+            self.apply_admin_effect(Effect::Close { conn });
         }
         let mut result = Ok("done".to_owned());
         if let Some(rule) = procedure.rule.map(|rule| &mut self.rules[rule]) {
@@ -260,8 +260,8 @@ impl Session {
             }
         }
         if failure.is_none() && !undo.is_empty() {
-            let at = self.run.world.now() + lasts;
-            self.alarm(at);
+            let at = self.run.world.now() + duration;
+            self.wake_at(at);
             procedure.waiting = Waiting::End(at);
         }
         let result = failure.map_or(result, Err);
@@ -282,7 +282,7 @@ impl Session {
     }
 
     /// Applies an effect of the process that sends the requests of named faults.
-    fn operate(&mut self, effect: Effect) {
+    fn apply_admin_effect(&mut self, effect: Effect) {
         let operator = self.clients.operator();
         if !self.run.world.is_up(operator) {
             self.run.start_external(operator);
@@ -300,7 +300,7 @@ impl Session {
         };
         self.calls += 1;
         let conn = ConnId::outbound(SPACE + 1, self.calls);
-        self.operate(Effect::Connect { conn, to: self.run.world.endpoint(broker) });
+        self.apply_admin_effect(Effect::Connect { conn, to: self.run.world.endpoint(broker) });
         Waiting::Call(conn, call)
     }
 
@@ -313,8 +313,8 @@ impl Session {
         let call = call.clone();
         let error = if let Input::Opened { .. } = input {
             let request = Arc::clone(&call.request);
-            self.operate(Effect::Send { conn, correlation: CorrelationId(0), request });
-            if call.awaits {
+            self.apply_admin_effect(Effect::Send { conn, correlation: CorrelationId(0), request });
+            if call.is_blocking {
                 return;
             }
             None
@@ -324,7 +324,7 @@ impl Session {
             Some(ErrorCode::NotCoordinator)
         };
         let procedure = &mut self.procedures[index];
-        procedure.loose.push(conn);
+        procedure.detached.push(conn);
         procedure.waiting = Waiting::Nothing;
         match error {
             None | Some(ErrorCode::UnknownMemberId) => {}
@@ -333,7 +333,7 @@ impl Session {
             Some(ErrorCode::NonEmptyGroup | ErrorCode::GroupSubscribedToTopic) => {
                 let group = Arc::clone(&call.to.1);
                 procedure.steps.push_front(JobStep::Call(call));
-                procedure.steps.push_front(JobStep::Expel(group, None));
+                procedure.steps.push_front(JobStep::RemoveMembers(group, None));
                 procedure.steps.push_front(JobStep::Sleep(RETRY_DELAY));
             }
             Some(error) => {

@@ -12,7 +12,7 @@ use super::Session;
 use crate::rule::Rule;
 
 /// The maximum number of clients and of rules in the text.
-const LISTED: usize = 20;
+const MAX_LISTED: usize = 20;
 
 /// The verdict on a cluster and its clients so far.
 #[derive(Clone, Debug)]
@@ -46,7 +46,7 @@ fn describe(rule: &Rule) -> String {
         return format!("{name} ({text}) was removed before it fired");
     };
     let at = print::seconds(i64::try_from(at.as_nanos() / 1_000_000).unwrap_or(i64::MAX));
-    let times = counted(rule.begun, "time");
+    let times = counted(rule.triggered, "time");
     match (&rule.filter, &rule.failure) {
         (_, Some(error)) if rule.fired == 0 => format!("{name} ({text}) failed: {error}"),
         (None, _) => format!("{name} ({text}) began at {at}"),
@@ -59,7 +59,7 @@ impl Session {
     /// session, if it is recorded.
     pub fn report(&mut self, repro: &str) -> SessionReport {
         if self.panic.is_none() {
-            self.tidy();
+            self.reconcile();
         }
         let findings = self.traffic.findings(&self.run, |client| self.connections_of(client) > 0);
         let clients = || self.clients.known.values();
@@ -112,7 +112,7 @@ impl Session {
         text += &list_row("records", SessionReport::totals(report));
         text += &print::delivery_report(report);
         let active = self.clients.known.values().filter(|client| client.acked + client.fetched > 0);
-        for client in active.take(LISTED) {
+        for client in active.take(MAX_LISTED) {
             let (name, id) = (self.run.world.name(client.process), &client.id);
             let (acked, fetched) = (thousands(client.acked), thousands(client.fetched));
             text += &row(
@@ -120,7 +120,7 @@ impl Session {
                 &format!("{id:?} ({name}): {acked} acknowledged, {fetched} fetched"),
             );
         }
-        text.extend(self.rules.iter().take(LISTED).map(|rule| row("rule", &describe(rule))));
+        text.extend(self.rules.iter().take(MAX_LISTED).map(|rule| row("rule", &describe(rule))));
         if self.rules.is_empty() || !report.faults.is_empty() {
             text += &print::faults(&report.faults);
         }

@@ -7,7 +7,7 @@ use seedlog::message::Response;
 use seedlog::message::metadata::{BrokerInfo, MetadataResponse};
 
 use super::connection::{Connection, Exchange};
-use super::exchange::{BROKEN_FOR, Gate, Reply};
+use super::exchange::{CLOSE_DELAY, Gate, Reply};
 use super::procedure::Trigger;
 use super::{Output, Session, Stage};
 use crate::rule::RuleEffect;
@@ -104,11 +104,11 @@ impl Session {
     /// Schedules the close of a connection that has lost a message.
     pub(super) fn break_connection(&mut self, conn: u32, connection: &mut Connection) {
         if connection.broken_at.is_none() {
-            let at = self.run.world.now() + BROKEN_FOR;
+            let at = self.run.world.now() + CLOSE_DELAY;
             connection.broken_at = Some(at);
             self.wake(conn, at);
         }
-        self.write_off(connection);
+        self.abandon_pending(connection);
     }
 
     /// Returns the number of messages that the rules with this name hold.

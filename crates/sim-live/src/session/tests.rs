@@ -28,13 +28,13 @@ struct Client {
 
 /// What a client gets for a write: the offset or error of each partition, or a closed connection.
 #[derive(Debug, PartialEq)]
-enum Seen {
+enum WriteResult {
     Results(Vec<Result<i64, ErrorCode>>),
     Closed,
 }
 
-fn written(offset: i64) -> Seen {
-    Seen::Results(vec![Ok(offset)])
+fn written(offset: i64) -> WriteResult {
+    WriteResult::Results(vec![Ok(offset)])
 }
 
 impl Client {
@@ -80,7 +80,7 @@ impl Client {
         self.session.input(self.now, Input::Frame { conn: self.conn, frame: frame.slice(4..) });
     }
 
-    fn wait(&mut self, millis: u64) -> Vec<Seen> {
+    fn wait(&mut self, millis: u64) -> Vec<WriteResult> {
         self.now += Duration::from_millis(millis);
         self.session.advance(self.now, &mut |_| {});
         let seen = self.session.take_outputs().into_iter().filter_map(|output| match output {
@@ -91,21 +91,21 @@ impl Client {
                 let each = response.partitions.iter();
                 let each =
                     each.map(|it| it.error.is_ok().then_some(it.base_offset.0).ok_or(it.error));
-                Some(Seen::Results(each.collect()))
+                Some(WriteResult::Results(each.collect()))
             }
-            Output::Close { .. } => Some(Seen::Closed),
+            Output::Close { .. } => Some(WriteResult::Closed),
             Output::Done { result, .. } => result.map(|_| None).expect("the command succeeds"),
             Output::Notice(_) | Output::Observed(..) => None,
         });
         seen.collect()
     }
 
-    fn write(&mut self, values: &[&str]) -> Vec<Seen> {
+    fn write(&mut self, values: &[&str]) -> Vec<WriteResult> {
         self.send(Acks::All, values);
         self.wait(1_500)
     }
 
-    fn command(&mut self, text: &str) -> Vec<Seen> {
+    fn command(&mut self, text: &str) -> Vec<WriteResult> {
         self.session.input(self.now, Input::Command { id: 1, text: text.into() });
         self.wait(1_500)
     }
@@ -147,7 +147,7 @@ fn only_a_request_that_took_effect_makes_its_retry_a_duplicate() {
         let mut client = Client::new(&["claims.duplicated=0"]);
         client.command(&format!("on Produce {side} drop"));
         assert_eq!(client.write(&["a"]), []);
-        assert_eq!(client.wait(40_000), [Seen::Closed]);
+        assert_eq!(client.wait(40_000), [WriteResult::Closed]);
         client.connect();
         assert_eq!(client.write(&["a"]), [written(copies)]);
         // An application may send the same value again on purpose.
@@ -161,9 +161,9 @@ fn only_a_request_that_took_effect_makes_its_retry_a_duplicate() {
 fn an_error_rejects_only_the_matching_partition() {
     let mut client = Client::new(&[]);
     client.command("on Produce partition=1 error NOT_ENOUGH_REPLICAS");
-    let rejected = Seen::Results(vec![Ok(0), Err(ErrorCode::NotEnoughReplicas)]);
+    let rejected = WriteResult::Results(vec![Ok(0), Err(ErrorCode::NotEnoughReplicas)]);
     assert_eq!(client.write(&["a", "b"]), [rejected]);
-    assert_eq!(client.write(&["c", "b"]), [Seen::Results(vec![Ok(1), Ok(0)])]);
+    assert_eq!(client.write(&["c", "b"]), [WriteResult::Results(vec![Ok(1), Ok(0)])]);
     assert_eq!((client.total("acknowledged"), client.total("duplicated")), (3.into(), 0.into()));
 }
 
@@ -173,7 +173,7 @@ fn network_faults_apply_to_an_external_client() {
     client.command("lag client(app) -> b1 by 2s");
     assert_eq!(client.write(&["a"]), []);
     assert_eq!(client.wait(5_000), [written(0)]);
-    assert_eq!(client.command("reset client(app)"), [Seen::Closed]);
+    assert_eq!(client.command("reset client(app)"), [WriteResult::Closed]);
 }
 
 #[test]

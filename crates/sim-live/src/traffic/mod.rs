@@ -160,7 +160,7 @@ impl Traffic {
 
     /// Compares the acknowledgments with the logs, and forgets what was deleted. `in_flight` has
     /// the floors of the Produce requests that await a response.
-    pub fn tidy(&mut self, run: &Run, in_flight: &Floors) {
+    pub fn reconcile(&mut self, run: &Run, in_flight: &Floors) {
         self.produced.compare(run, in_flight);
         for (name, group) in self.groups.iter_mut().filter(|(_, it)| it.members.len() > 1_000) {
             let current =
@@ -169,7 +169,7 @@ impl Traffic {
         }
     }
 
-    /// Returns the findings as of the last [`Self::tidy`]. `is_connected` tells whether a client
+    /// Returns the findings as of the last [`Self::reconcile`]. `is_connected` tells if a client
     /// has a connection.
     pub fn findings(&self, run: &Run, is_connected: impl Fn(&str) -> bool) -> Findings {
         let mut statements = self.produced.statements(run);

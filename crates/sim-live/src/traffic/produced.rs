@@ -228,7 +228,7 @@ impl Partition {
     /// Looks for retried records in the batches that no client was told about. The batches from
     /// `in_flight` on may still be acknowledged.
     fn find_duplicates(&mut self, run: &Run, id: PartitionId, in_flight: Option<Offset>) {
-        let Some(from) = self.retries.tidy(run.world.now()) else { return };
+        let Some(from) = self.retries.prune(run.world.now()) else { return };
         let from = from.max(checkers(run).deleted(id));
         let Some((_, batches)) = checkers(run).leader_log(id, from) else { return };
         let end = in_flight.unwrap_or(Offset::MAX).min(checkers(run).committed_end(id));

@@ -124,7 +124,7 @@ impl Retries {
     }
 
     /// Forgets what will not be retried, and returns the offset from which to search the log.
-    pub fn tidy(&mut self, now: Instant) -> Option<Offset> {
+    pub fn prune(&mut self, now: Instant) -> Option<Offset> {
         self.records.retain(|_, it| it.copies.len() > 1 || now.since(it.last) < WINDOW);
         let is_recent =
             |id: &u64| self.records.get(id).is_some_and(|it| now.since(it.last) < WINDOW);

@@ -107,7 +107,7 @@ impl Cluster for SimulatedCluster<'_> {
         self.feeder.poll(&mut self.driver);
         self.driver.turn(longest);
         let mut firings = Vec::new();
-        for output in std::mem::take(&mut self.driver.unclaimed) {
+        for output in std::mem::take(&mut self.driver.unhandled) {
             match output {
                 Output::Reply { conn, bytes } => {
                     self.feeder.finish(&mut self.driver, conn, Some(bytes));

@@ -78,12 +78,12 @@ pub fn field_name(path: &str) -> &str {
     path.strip_prefix("value.").unwrap_or(path)
 }
 
-/// Returns the text of a field, with the token of the input `usual` instead of that of `input`.
-fn text_as(field: &Field, input: usize, usual: usize) -> String {
+/// Returns the text of a field, with the token of the input `base` instead of that of `input`.
+fn text_as(field: &Field, input: usize, base: usize) -> String {
     match field {
         Field::Clock => "the current time".into(),
-        Field::Value { text, .. } if input == usual => text.clone(),
-        Field::Value { text, .. } => text.replace(&token(input), &token(usual)),
+        Field::Value { text, .. } if input == base => text.clone(),
+        Field::Value { text, .. } => text.replace(&token(input), &token(base)),
     }
 }
 
@@ -92,14 +92,10 @@ fn text(field: &Field) -> String {
 }
 
 /// Returns the sorted values that some outputs have for each path.
-fn values<'a>(
-    outputs: &[&'a Fields],
-    input: usize,
-    usual: usize,
-) -> BTreeMap<&'a str, Vec<String>> {
+fn values<'a>(outputs: &[&'a Fields], input: usize, base: usize) -> BTreeMap<&'a str, Vec<String>> {
     let mut all: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for (path, field) in outputs.iter().copied().flatten() {
-        all.entry(path).or_default().push(text_as(field, input, usual));
+        all.entry(path).or_default().push(text_as(field, input, base));
     }
     all.values_mut().for_each(|values| values.sort());
     all
@@ -143,9 +139,9 @@ fn window_paths(updates: &[&Update]) -> Vec<String> {
 
 impl Shape {
     /// Gives the fields that differ between two sets of outputs at least some stability.
-    fn learn(&mut self, usual: (usize, &[&Fields]), other: (usize, &[&Fields]), then: Stability) {
-        let (expected, found) = (values(usual.1, 0, 0), values(other.1, other.0, usual.0));
-        for (path, field) in usual.1.iter().chain(other.1).copied().flatten() {
+    fn widen(&mut self, base: (usize, &[&Fields]), other: (usize, &[&Fields]), then: Stability) {
+        let (expected, found) = (values(base.1, 0, 0), values(other.1, other.0, base.0));
+        for (path, field) in base.1.iter().chain(other.1).copied().flatten() {
             let stability = self.fields.entry(without_indexes(path)).or_default();
             if *field == Field::Clock {
                 *stability = Stability::Unstable;
@@ -193,7 +189,7 @@ impl Shape {
             return Err("their keys differ between two runs without faults");
         }
         for (one, other) in one.values().zip(other.values()) {
-            shape.learn((0, &[&one.fields]), (0, &[&other.fields]), Stability::Unstable);
+            shape.widen((0, &[&one.fields]), (0, &[&other.fields]), Stability::Unstable);
         }
         shape.fields.values_mut().for_each(|it| *it = Stability::Stateful.max(*it));
         shape.is_overwritten = shape.window.is_empty() && !shape.accumulates(runs[1], topic);
@@ -235,9 +231,9 @@ impl Content {
                     continue;
                 }
                 let shape = content.with_tokens.entry(topic.clone()).or_default();
-                shape.learn((input, &one), (input, &other), Stability::Unstable);
+                shape.widen((input, &one), (input, &other), Stability::Unstable);
                 let first = outputs(&runs[1].inputs[input % count], topic);
-                shape.learn((input % count, &first), (input, &other), Stability::Stateful);
+                shape.widen((input % count, &first), (input, &other), Stability::Stateful);
             }
             if runs[1].is_fixed && runs[1].updates_in(topic).next().is_some() {
                 match Shape::of_updates(runs, topic) {
@@ -284,7 +280,7 @@ impl Content {
             }
         }
         for (table, shape) in &self.tables {
-            let ignored = shape.informative.iter().filter(|path| self.is_ignored(path));
+            let ignored = shape.fault_sensitive.iter().filter(|path| self.is_ignored(path));
             let paths = shape.unstable.iter().chain(ignored);
             all.extend(paths.map(|path| format!("{} in table {table}", field_name(path))));
         }
@@ -292,10 +288,10 @@ impl Content {
     }
 
     /// Describes what is compared in a topic without tokens.
-    pub fn describe_aggregates(&self, usual: &History, topic: &str) -> Option<String> {
+    pub fn describe_aggregates(&self, base: &History, topic: &str) -> Option<String> {
         let shape = self.without_tokens.get(topic)?;
         let unit = if shape.window.is_empty() { "keys" } else { "windows" };
-        Some(format!("the last values of {} {unit}", shape.last_values(usual, topic).len()))
+        Some(format!("the last values of {} {unit}", shape.last_values(base, topic).len()))
     }
 
     /// Returns why the claim `changed` cannot be judged in full.
@@ -340,19 +336,19 @@ impl Content {
         all
     }
 
-    /// Returns the paths at which two outputs differ, up to some stability. `as_usual` converts
+    /// Returns the paths at which two outputs differ, up to some stability. `normalized` converts
     /// the fields of `found`.
     fn differences<'a>(
         &self,
         shape: &Shape,
         [expected, found]: [&'a Fields; 2],
         limit: Stability,
-        as_usual: impl Fn(&Field) -> String,
+        normalized: impl Fn(&Field) -> String,
     ) -> Vec<&'a String> {
         let added = found.keys().filter(|path| !expected.contains_key(*path));
         let mut paths: Vec<&String> = expected.keys().chain(added).collect();
         paths.retain(|path| {
-            expected.get(*path).map(text) != found.get(*path).map(&as_usual)
+            expected.get(*path).map(text) != found.get(*path).map(&normalized)
                 && shape.stability(path) <= limit
                 && !self.is_ignored(path)
         });
@@ -361,10 +357,10 @@ impl Content {
         paths
     }
 
-    /// Compares the outputs of an input with those of the input `usual` in a run without faults.
+    /// Compares the outputs of an input with those of the input `base` in a run without faults.
     pub fn of_input(
         &self,
-        usual: usize,
+        base: usize,
         normal: &Trace,
         input: usize,
         trace: &Trace,
@@ -374,8 +370,8 @@ impl Content {
             let (topic, found) = (&record.partition.topic, record.fields.as_deref()?);
             let shape = self.with_tokens.get(topic)?;
             let compared = outputs(normal, topic).into_iter().map(|expected| {
-                let as_usual = |field: &Field| text_as(field, input, usual);
-                (expected, self.differences(shape, [expected, found], limit, as_usual))
+                let normalized = |field: &Field| text_as(field, input, base);
+                (expected, self.differences(shape, [expected, found], limit, normalized))
             });
             let (expected, paths) = compared.min_by_key(|(_, paths)| paths.len())?;
             let path = *paths.first()?;
@@ -384,7 +380,7 @@ impl Content {
                 input: Some(input),
                 key: shape.key_of(found),
                 path: path.clone(),
-                expected: expected.get(path).map(|field| text_as(field, usual, input)),
+                expected: expected.get(path).map(|field| text_as(field, base, input)),
                 found: found.get(path).map(text),
                 stability: shape.stability(path),
                 at: record.at,
@@ -393,10 +389,10 @@ impl Content {
     }
 
     /// Compares the last value of each key, after the same inputs.
-    pub fn of_aggregates(&self, usual: &History, history: &History) -> Vec<Change> {
+    pub fn of_aggregates(&self, base: &History, history: &History) -> Vec<Change> {
         let (mut changes, none) = (Vec::new(), Fields::new());
         for (topic, shape) in &self.without_tokens {
-            let both = [usual, history].map(|it| shape.last_values(it, topic));
+            let both = [base, history].map(|it| shape.last_values(it, topic));
             for key in both.iter().flat_map(BTreeMap::keys).collect::<BTreeSet<&String>>() {
                 let fields =
                     both.each_ref().map(|all| all.get(key).map_or(&none, |it| &*it.fields));

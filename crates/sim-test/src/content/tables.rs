@@ -21,7 +21,7 @@ pub struct TableShape {
     /// Those of them that look like totals.
     pub racing: BTreeSet<String>,
     /// The paths whose values depend on the first pass, in which the faults fire.
-    pub informative: BTreeSet<String>,
+    pub fault_sensitive: BTreeSet<String>,
 }
 
 /// A value in a column, with the input of its row.
@@ -71,7 +71,7 @@ impl TableShape {
                 }
                 shape.unstable.insert(path);
             } else if is_sink || (halfway.get(&path) != Some(&cells) && !texts().any(is_replaced)) {
-                shape.informative.insert(path);
+                shape.fault_sensitive.insert(path);
             }
         }
         Some(shape)
@@ -91,7 +91,7 @@ type Projection<'a> = BTreeMap<&'a str, &'a Field>;
 impl Content {
     pub fn compares_table(&self, name: &str) -> bool {
         let shape = self.tables.get(name);
-        shape.is_some_and(|shape| shape.informative.iter().any(|path| !self.is_ignored(path)))
+        shape.is_some_and(|shape| shape.fault_sensitive.iter().any(|path| !self.is_ignored(path)))
     }
 
     /// Returns the numbers that differ between two runs without faults, such as `sum in table t`.
@@ -128,16 +128,16 @@ impl Content {
         rows.iter().copied().filter(is_unmatched).collect()
     }
 
-    pub fn of_tables(&self, usual: &History, history: &History) -> Vec<Change> {
+    pub fn of_tables(&self, base: &History, history: &History) -> Vec<Change> {
         let mut changes = Vec::new();
         for (name, shape) in &self.tables {
             let mut groups: BTreeMap<Option<usize>, [Vec<&Row>; 2]> = BTreeMap::new();
-            for (side, run) in [usual, history].into_iter().enumerate() {
+            for (side, run) in [base, history].into_iter().enumerate() {
                 for row in run.table(name).iter().flat_map(|table| &table.rows) {
                     groups.entry(shape.input_of(row)).or_default()[side].push(row);
                 }
             }
-            let key = |row: &Row| key_of(&usual.tables[name], row);
+            let key = |row: &Row| key_of(&base.tables[name], row);
             for (input, [expected, found]) in groups {
                 // Too few or too many rows of an input are a loss or a duplicate.
                 let mut pairs: Vec<[Option<&Row>; 2]> = Vec::new();

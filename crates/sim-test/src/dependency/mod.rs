@@ -23,7 +23,7 @@ use seedlog_proxy::{Address, Proxy, Upstream};
 
 pub use self::database::{TableReader, start_server};
 use self::request::Classifier;
-pub use self::rules::Treatment;
+pub use self::rules::ProxyAction;
 use self::session::{Endpoint, Traffic};
 use crate::call::{POSTGRES, Protocol};
 use crate::cluster::Firing;
@@ -151,8 +151,8 @@ impl<'a> Proxies<'a> {
     }
 
     /// Ends a rule, and returns whether it exists.
-    pub fn end_rule(&self, name: &str, ending: Treatment) -> bool {
-        self.traffic.rules.end(Some(name), ending)
+    pub fn end_rule(&self, name: &str, on_release: ProxyAction) -> bool {
+        self.traffic.rules.end(Some(name), on_release)
     }
 
     /// Closes the connections of a process to a dependency.
@@ -214,7 +214,7 @@ impl<'a> Proxies<'a> {
 
 impl Drop for Proxies<'_> {
     fn drop(&mut self) {
-        self.traffic.rules.end(None, Treatment::Discard);
+        self.traffic.rules.end(None, ProxyAction::Discard);
     }
 }
 

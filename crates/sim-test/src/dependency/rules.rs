@@ -13,7 +13,7 @@ use crate::process::lock;
 
 /// What a proxy does with a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Treatment {
+pub enum ProxyAction {
     Deliver,
     Fail(u16),
     Close,
@@ -36,12 +36,12 @@ struct Rule {
     fault: Fault,
     has_fired: bool,
     /// What becomes of the held messages, once the rule has ended.
-    ending: Option<Treatment>,
+    on_release: Option<ProxyAction>,
 }
 
 impl Rule {
     fn is_for(&self, instance: &str, dependency: &str) -> bool {
-        self.ending.is_none()
+        self.on_release.is_none()
             && self.fault.process == process_of(instance)
             && self.fault.call.as_ref().is_some_and(|point| point.dependency == dependency)
     }
@@ -75,16 +75,16 @@ pub struct Rules {
 
 impl Rules {
     pub fn add(&self, name: &str, fault: &Fault) {
-        let rule = Rule { fault: fault.clone(), has_fired: false, ending: None };
+        let rule = Rule { fault: fault.clone(), has_fired: false, on_release: None };
         lock(&self.rules).insert(name.into(), rule);
     }
 
     /// Ends one rule or all, and returns whether there was any.
-    pub fn end(&self, name: Option<&str>, ending: Treatment) -> bool {
+    pub fn end(&self, name: Option<&str>, on_release: ProxyAction) -> bool {
         let mut is_found = false;
         for (other, rule) in lock(&self.rules).iter_mut() {
             if name.is_none_or(|name| name == other) {
-                (rule.ending, is_found) = (rule.ending.or(Some(ending)), true);
+                (rule.on_release, is_found) = (rule.on_release.or(Some(on_release)), true);
             }
         }
         self.ended.notify_all();
@@ -102,10 +102,10 @@ impl Rules {
     }
 
     /// Applies the first matching rule, and blocks while that holds the message.
-    pub fn apply(&self, message: &Message<'_>) -> Treatment {
+    pub fn apply(&self, message: &Message<'_>) -> ProxyAction {
         let mut rules = lock(&self.rules);
         let Some((name, rule)) = rules.iter_mut().find(|(_, rule)| rule.matches(message)) else {
-            return Treatment::Deliver;
+            return ProxyAction::Deliver;
         };
         let (name, instance, at) = (name.clone(), message.instance.clone(), message.at);
         if !std::mem::replace(&mut rule.has_fired, true) {
@@ -113,12 +113,12 @@ impl Rules {
             lock(&self.firings).push(firing);
         }
         match rule.fault.call_effect() {
-            Some(CallEffect::Fail) => Treatment::Fail(rule.fault.status.unwrap_or_default()),
-            Some(CallEffect::Close) => Treatment::Close,
+            Some(CallEffect::Fail) => ProxyAction::Fail(rule.fault.status.unwrap_or_default()),
+            Some(CallEffect::Close) => ProxyAction::Close,
             Some(CallEffect::Hold) | None => {
-                let rules = self.ended.wait_while(rules, |rules| rules[&name].ending.is_none());
+                let rules = self.ended.wait_while(rules, |rules| rules[&name].on_release.is_none());
                 let rules = rules.unwrap_or_else(PoisonError::into_inner);
-                rules[&name].ending.unwrap_or(Treatment::Discard)
+                rules[&name].on_release.unwrap_or(ProxyAction::Discard)
             }
         }
     }

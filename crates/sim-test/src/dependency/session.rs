@@ -7,7 +7,7 @@ use seedlog::time::Instant;
 use seedlog_proxy::{Decision, Interceptor, Request, Response, Session, Transaction};
 
 use super::request::Classifier;
-use super::rules::{Message, Rules, Treatment};
+use super::rules::{Message, ProxyAction, Rules};
 use crate::call::{Access, Call, CallError, Failure, Operation, Protocol};
 use crate::fault::When;
 use crate::history::Name;
@@ -131,12 +131,12 @@ impl Connection {
         state.in_flight -= usize::from(std::mem::replace(&mut self.is_in_flight, is_in_flight));
     }
 
-    fn apply_rules(&mut self, when: When, commits: bool) -> Treatment {
+    fn apply_rules(&mut self, when: When, commits: bool) -> ProxyAction {
         let Endpoint { instance: Some(instance), classifier, traffic } = &self.endpoint else {
-            return Treatment::Deliver;
+            return ProxyAction::Deliver;
         };
         let from = |first: usize| self.open[first..].iter().map(|open| &open.call).collect();
-        let treatment = traffic.rules.apply(&Message {
+        let proxy_action = traffic.rules.apply(&Message {
             at: traffic.now(),
             instance,
             dependency: &classifier.name,
@@ -144,10 +144,10 @@ impl Connection {
             calls: from(self.current),
             commits: from(if commits { 0 } else { self.open.len() }),
         });
-        if treatment == Treatment::Close {
+        if proxy_action == ProxyAction::Close {
             self.fail(&CallError::Disconnected);
         }
-        treatment
+        proxy_action
     }
 
     fn record_results(&mut self, response: &Response) {
@@ -193,14 +193,14 @@ impl Session for Connection {
         }
         self.publish(self.current);
         let commits = matches!(request, Request::Sql { commits: true, .. });
-        let treatment = self.apply_rules(When::Before, commits);
+        let proxy_action = self.apply_rules(When::Before, commits);
         // A TCP request need not have a response.
         let has_tokens = self.open.iter().any(|open| open.call.has_tokens());
         self.set_in_flight(has_tokens && !matches!(request, Request::Tcp(_)));
-        match treatment {
-            Treatment::Deliver => Decision::Forward,
-            Treatment::Fail(status) => Decision::Fail(status),
-            Treatment::Close | Treatment::Discard => Decision::Close,
+        match proxy_action {
+            ProxyAction::Deliver => Decision::Forward,
+            ProxyAction::Fail(status) => Decision::Fail(status),
+            ProxyAction::Close | ProxyAction::Discard => Decision::Close,
         }
     }
 
@@ -231,7 +231,7 @@ impl Session for Connection {
         match error {
             Some(error) => self.fail(&error),
             None => {
-                is_delivered = self.apply_rules(When::After, is_committed) == Treatment::Deliver
+                is_delivered = self.apply_rules(When::After, is_committed) == ProxyAction::Deliver
             }
         }
         self.open.truncate(match transaction {

@@ -31,11 +31,11 @@ impl Evidence<'_> {
 
     pub(super) fn explain_check(&self) -> Option<Explanation> {
         let history = self.history;
-        let Some((first, again)) = history.inputs.iter().find_map(redelivery) else {
+        let Some((first, second)) = history.inputs.iter().find_map(redelivery) else {
             return self.explain_unfinished_work();
         };
         // The check passed while an instance was paused, and failed once it had continued.
-        for fetch in [first, again] {
+        for fetch in [first, second] {
             if let Some(resumed) = self.resumed(&fetch.by)
                 && let Some(check) = self.checks(Instant::ZERO, resumed).last()
                 && check.failure.is_none()
@@ -44,18 +44,18 @@ impl Evidence<'_> {
                 return explained(Cause::Zombie, &fetch.by);
             }
         }
-        if self.has_written_both_times(first, again) {
-            return explained(Cause::Reprocessing, &again.by);
+        if self.has_written_both_times(first, second) {
+            return explained(Cause::Reprocessing, &second.by);
         }
         // The check passed after the first instance had stopped, until its inputs were repeated.
         let stopped = self.stopped(&first.by)?;
-        let is_intact = self.checks(stopped, again.at).any(|check| check.failure.is_none());
-        if is_intact { explained(Cause::NonIdempotentWrite, &again.by) } else { None }
+        let is_intact = self.checks(stopped, second.at).any(|check| check.failure.is_none());
+        if is_intact { explained(Cause::NonIdempotentWrite, &second.by) } else { None }
     }
 
     /// Returns whether both deliveries of an input were followed by writes outside a transaction,
     /// the first without a commit.
-    fn has_written_both_times(&self, first: &Fetch, again: &Fetch) -> bool {
+    fn has_written_both_times(&self, first: &Fetch, second: &Fetch) -> bool {
         let has_written = |by: &Name, from: Instant, to: Instant| {
             self.history.batches.iter().any(|batch| {
                 batch.by == *by
@@ -64,7 +64,8 @@ impl Evidence<'_> {
                     && self.history.logged(batch) == Logged::Readable
             })
         };
-        has_written(&first.by, first.at, again.at) && has_written(&again.by, again.at, Instant::FAR)
+        has_written(&first.by, first.at, second.at)
+            && has_written(&second.by, second.at, Instant::FAR)
     }
 
     /// Explains a check that failed between a stop and the restart, although all inputs were

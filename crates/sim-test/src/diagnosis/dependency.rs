@@ -36,7 +36,7 @@ pub fn outbox_removal(history: &History, input: usize) -> Option<&Call> {
 }
 
 impl<'a> Evidence<'a> {
-    fn usual_calls(&self, input: usize) -> impl DoubleEndedIterator<Item = &'a Call> {
+    fn baseline_calls(&self, input: usize) -> impl DoubleEndedIterator<Item = &'a Call> {
         self.baseline.history.calls_of(input % self.baseline.count())
     }
 
@@ -44,7 +44,7 @@ impl<'a> Evidence<'a> {
     fn writer(&self, input: usize, destination: &Destination) -> Option<&'a str> {
         let mut batches = self.baseline.history.batches_of(input % self.baseline.count());
         let batch = batches.find(|batch| Some(&batch.to.topic) == destination.topic());
-        let call = self.usual_calls(input).find(|call| destination.is_written_by(call));
+        let call = self.baseline_calls(input).find(|call| destination.is_written_by(call));
         batch.map(|it| &it.by).or(call.map(|it| &it.by)).map(|by| process_of(by))
     }
 
@@ -89,7 +89,7 @@ impl<'a> Evidence<'a> {
             history.calls_of(input).filter(|it| is_writer(&it.by)).collect();
         // The application may also log that it skips the input.
         calls.retain(|call| {
-            self.usual_calls(input).any(|it| it.operation.has_same_object(&call.operation))
+            self.baseline_calls(input).any(|it| it.operation.has_same_object(&call.operation))
         });
         if trace.failure().is_some() && sent.is_none_or(|it| is_writer(&it.by)) {
             // Nothing repeats a request that has failed halfway.
@@ -127,7 +127,7 @@ impl<'a> Evidence<'a> {
             _ if destination.topic().is_some() || write.is_some_and(Call::has_effect) => {
                 return None;
             }
-            _ if is_response && self.usual_calls(input).next().is_some() => {
+            _ if is_response && self.baseline_calls(input).next().is_some() => {
                 let is_cut_short = failed.is_some() || self.was_interrupted(done.by);
                 is_cut_short.then_some(Cause::ResponseBeforeAck)?
             }
@@ -139,9 +139,9 @@ impl<'a> Evidence<'a> {
 
     /// Returns whether an output follows a poll of its input without faults.
     fn is_relayed(&self, input: usize, destination: &Destination) -> bool {
-        let usual = input % self.baseline.count();
-        let arrivals = self.baseline.history.inputs[usual].arrivals(destination);
-        let poll = self.usual_calls(input).find(|call| call.has_polled(usual));
+        let normal = input % self.baseline.count();
+        let arrivals = self.baseline.history.inputs[normal].arrivals(destination);
+        let poll = self.baseline_calls(input).find(|call| call.has_polled(normal));
         poll.is_some_and(|poll| arrivals.iter().all(|at| *at >= poll.at))
     }
 
@@ -220,13 +220,13 @@ impl<'a> Evidence<'a> {
         if writes.iter().any(|call| destination.is_written_by(call)) {
             writes.retain(|call| destination.is_written_by(call));
         }
-        let usual = |operation: &Operation| {
-            self.usual_calls(*input).filter(|call| call.operation == *operation).count()
+        let normal = |operation: &Operation| {
+            self.baseline_calls(*input).filter(|call| call.operation == *operation).count()
         };
         let all = writes.clone();
         writes.retain(|call| {
             let same = all.iter().filter(|other| other.operation == call.operation);
-            same.count() > usual(&call.operation)
+            same.count() > normal(&call.operation)
         });
         let last = *writes.iter().max_by_key(|call| call.committed)?;
         let cause = match destination {
@@ -243,8 +243,9 @@ impl<'a> Evidence<'a> {
     /// Explains why the work for an input was done again with a call.
     fn kind_of_repetition(&self, input: usize, last: &Call) -> Cause {
         // Without faults, the application looks for a marker, does the work, and then writes it.
-        let check = self.usual_calls(input).find(|call| call.is_read() && !call.inputs.is_empty());
-        let marker = self.usual_calls(input).rfind(|call| call.has_effect());
+        let check =
+            self.baseline_calls(input).find(|call| call.is_read() && !call.inputs.is_empty());
+        let marker = self.baseline_calls(input).rfind(|call| call.has_effect());
         let is_separate = check.zip(marker).is_some_and(|(check, marker)| {
             let mut calls = self.baseline.history.calls.iter();
             check.operation.has_same_object(&marker.operation)
@@ -311,8 +312,9 @@ impl<'a> Evidence<'a> {
         if let Some(race) = self.race(table) {
             return explained(Cause::LostUpdate, &race.write.by);
         }
-        let (history, usual) = (self.history, &self.baseline.history);
-        let operations: BTreeSet<&Operation> = usual.calls.iter().map(|it| &it.operation).collect();
+        let (history, normal) = (self.history, &self.baseline.history);
+        let operations: BTreeSet<&Operation> =
+            normal.calls.iter().map(|it| &it.operation).collect();
         let mut operations = operations.into_iter().filter(|operation| {
             operation.protocol == Protocol::Postgres
                 && table.is_none_or(|table| operation.is_on_table(table))
@@ -323,8 +325,8 @@ impl<'a> Evidence<'a> {
                 calls.filter(|call| call.operation == *operation && call.has_effect()).count()
             };
             // Only a fixed number of writes for each input shows whether one is missing.
-            let each = Some(count(usual) / usual.inputs.len())
-                .filter(|each| *each > 0 && each * usual.inputs.len() == count(usual))?;
+            let each = Some(count(normal) / normal.inputs.len())
+                .filter(|each| *each > 0 && each * normal.inputs.len() == count(normal))?;
             let destination = Destination::Table(operation.object.clone());
             match count(history).cmp(&(each * history.inputs.len())) {
                 Ordering::Greater => self.explain_extra_write(),
@@ -342,7 +344,7 @@ impl<'a> Evidence<'a> {
     ) -> Option<Explanation> {
         let is_write = |call: &&Call| call.has_effect() && table.is_written_by(call);
         let is_unfinished = self.history.calls_of(input).filter(is_write).count()
-            < self.usual_calls(input).filter(is_write).count();
+            < self.baseline_calls(input).filter(is_write).count();
         if is_unfinished { self.explain_loss_by_calls(input, table) } else { None }
     }
 
@@ -350,7 +352,7 @@ impl<'a> Evidence<'a> {
     fn interrupted_inputs(&self) -> impl Iterator<Item = usize> {
         let evidence = *self;
         (0..self.history.inputs.len()).rev().filter(move |input| {
-            evidence.history.calls_of(*input).count() != evidence.usual_calls(*input).count()
+            evidence.history.calls_of(*input).count() != evidence.baseline_calls(*input).count()
                 || evidence.history.calls_of(*input).any(|call| call.failure.is_some())
         })
     }
@@ -363,8 +365,8 @@ impl<'a> Evidence<'a> {
             return Some(Explanation { input: Some(input), ..explanation });
         }
         let retried = history.calls.iter().find(|it| it.has_effect() && it.failure.is_some());
-        let again = history.inputs.iter().find_map(|trace| trace.fetches.get(1));
-        explained(Cause::NonIdempotentWrite, retried.map(|it| &it.by).or(again.map(|it| &it.by))?)
+        let refetch = history.inputs.iter().find_map(|trace| trace.fetches.get(1));
+        explained(Cause::NonIdempotentWrite, retried.map(|it| &it.by).or(refetch.map(|it| &it.by))?)
     }
 
     fn explain_missing_write(&self, destination: &Destination) -> Option<Explanation> {

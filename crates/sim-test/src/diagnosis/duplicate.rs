@@ -30,10 +30,10 @@ impl<'a> Evidence<'a> {
         let [first, .., last] = written[..] else { return None };
         let fetches: Vec<&Fetch> = history.inputs[input].fetches.iter().collect();
         let is_same_process = |fetch: &&&Fetch| process_of(&fetch.by) == process_of(&first.by);
-        let usual = self.baseline.history.inputs[input % self.baseline.count()].fetches.iter();
-        let usual = usual.filter(|it| process_of(&it.by) == process_of(&first.by)).count();
+        let normal = self.baseline.history.inputs[input % self.baseline.count()].fetches.iter();
+        let normal = normal.filter(|it| process_of(&it.by) == process_of(&first.by)).count();
         let is_refetched =
-            fetches.iter().filter(is_same_process).filter(|it| it.at <= last.at).count() > usual;
+            fetches.iter().filter(is_same_process).filter(|it| it.at <= last.at).count() > normal;
         let mut polls = history.calls_of(input).filter(|call| call.has_polled(input));
         let mut writes = history
             .calls_of(input)

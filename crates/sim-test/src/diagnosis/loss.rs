@@ -17,7 +17,7 @@ use crate::verdict::{Problem, missing};
 /// A producer sends what it has within this time, unless its requests are delayed.
 const LINGER: Duration = Duration::from_millis(50);
 /// The time above which the outputs of one fetch count as produced one by one.
-const SPREAD: Duration = Duration::from_millis(25);
+const MAX_BATCH_SPREAD: Duration = Duration::from_millis(25);
 
 /// The step of a pipeline at which an input was lost.
 struct Loss<'a> {
@@ -35,14 +35,14 @@ struct Loss<'a> {
 
 impl<'a> Evidence<'a> {
     /// Returns the first batch that has a missing output of an input without faults.
-    fn usual_batch(&self, input: usize) -> Option<&'a Batch> {
+    fn baseline_batch(&self, input: usize) -> Option<&'a Batch> {
         let missing = missing(self.baseline, self.history, input);
-        let mut usual = self.baseline.history.batches_of(input % self.baseline.count());
-        usual.find(|it| missing.contains(&Destination::Topic(it.to.topic.clone())))
+        let mut normal = self.baseline.history.batches_of(input % self.baseline.count());
+        normal.find(|it| missing.contains(&Destination::Topic(it.to.topic.clone())))
     }
 
     /// Returns whether the application had an input during an outage of the schema registry.
-    pub(super) fn met_registry_outage(&self, input: usize) -> bool {
+    pub(super) fn during_registry_outage(&self, input: usize) -> bool {
         let trace = &self.history.inputs[input];
         let received = trace.fetches.last().map_or(trace.written, |fetch| fetch.at);
         let mut faults = self.faults(None).peekable();
@@ -56,11 +56,11 @@ impl<'a> Evidence<'a> {
         let (history, input) = (self.history, problem.input);
         let trace = &history.inputs[input];
         let missing = missing(self.baseline, history, input);
-        let usual = self.usual_batch(input);
+        let normal = self.baseline_batch(input);
         let commit = trace.records.iter().rev().find_map(|record| {
             let mut commits = history.commits_past(record);
-            if let Some(usual) = usual {
-                commits.retain(|it| process_of(&it.by) == process_of(&usual.by));
+            if let Some(normal) = normal {
+                commits.retain(|it| process_of(&it.by) == process_of(&normal.by));
             }
             // The traffic does not show which of several groups leads to the output.
             commits.pop()
@@ -69,9 +69,9 @@ impl<'a> Evidence<'a> {
         let attempts = history.batches_of(input).filter(|batch| {
             let topic = Destination::Topic(batch.to.topic.clone());
             // The output may also have been meant for a dead-letter topic.
-            let is_unusual = !self.baseline.expected(input).contains_key(&topic);
+            let is_unexpected = !self.baseline.expected(input).contains_key(&topic);
             is_same_process(&batch.by)
-                && (missing.contains(&topic) || is_unusual)
+                && (missing.contains(&topic) || is_unexpected)
                 && history.logged(batch) != Logged::Readable
         });
         let fetches = trace.fetches.iter();
@@ -81,7 +81,7 @@ impl<'a> Evidence<'a> {
             commit,
             fetches: fetches.filter(|fetch| fetch.at <= commit.at).collect(),
             attempts: attempts.collect(),
-            topic: usual.map(|batch| &batch.to.topic),
+            topic: normal.map(|batch| &batch.to.topic),
             is_in_sink: problem.destination.topic().is_none(),
         })
     }
@@ -89,7 +89,7 @@ impl<'a> Evidence<'a> {
     pub(super) fn explain_loss(&self, problem: &Problem) -> Option<Explanation> {
         // A row that was in the sink and vanished was not lost on its way there.
         let trace = &self.history.inputs[problem.input];
-        if trace.has_vanished(&problem.destination) {
+        if trace.has_deleted_row(&problem.destination) {
             return None;
         } else if !self.history.calls.is_empty()
             && let found @ Some(_) = self.explain_loss_by_calls(problem.input, &problem.destination)
@@ -106,10 +106,10 @@ impl<'a> Evidence<'a> {
             return None;
         }
         let Some(mut loss) = self.loss(problem) else {
-            let usual = self.usual_batch(problem.input);
-            let commits = usual.is_some_and(|it| self.baseline.commits(process_of(&it.by)));
+            let normal = self.baseline_batch(problem.input);
+            let commits = normal.is_some_and(|it| self.baseline.commits(process_of(&it.by)));
             let is_first_step = trace.submission.is_some() && trace.records.is_empty();
-            let explanation = self.explain_loss_without_commit(problem.input, usual);
+            let explanation = self.explain_loss_without_commit(problem.input, normal);
             return if !commits || is_first_step { explanation } else { None };
         };
         let by = &loss.commit.by;
@@ -141,7 +141,7 @@ impl<'a> Evidence<'a> {
     fn missing_dependency(&self, loss: &Loss<'a>) -> Option<Cause> {
         let by = &loss.commit.by;
         let is_alive = self.stopped(by).is_none();
-        if is_alive && self.met_registry_outage(loss.input) {
+        if is_alive && self.during_registry_outage(loss.input) {
             Some(Cause::RegistryErrorSkipped)
         } else if is_alive && self.unread_table(loss.fetches.last()?).is_some() {
             Some(Cause::TableNotLoaded)
@@ -255,8 +255,8 @@ impl<'a> Evidence<'a> {
         // An instance that lives on has dropped the record for a reason that the traffic hides.
         self.stopped(&commit.by)?;
         let is_same_process = |batch: &&Batch| process_of(&batch.by) == process_of(&commit.by);
-        let mut usual = self.baseline.history.batches.iter().filter(is_same_process);
-        let cause = match usual.next_back() {
+        let mut normal = self.baseline.history.batches.iter().filter(is_same_process);
+        let cause = match normal.next_back() {
             _ if self.drops_new_inputs(loss) => return None,
             Some(batch) if batch.transactional_id.is_some() => {
                 commit.transactional_id.is_none().then_some(Cause::CommitOutsideTransaction)?
@@ -313,10 +313,10 @@ impl<'a> Evidence<'a> {
 
     /// Narrows down a commit that came before the acknowledgment of an output.
     fn kind_of_early_commit(&self, loss: &Loss<'a>) -> Cause {
-        let (usual, commit) = (&self.baseline.history, loss.commit);
-        let is_early_without_faults = usual.inputs.iter().enumerate().any(|(input, trace)| {
-            let commit = trace.records.first().and_then(|record| usual.commit_past(record));
-            let times = commit.zip(usual.batches_of(input).next());
+        let (normal, commit) = (&self.baseline.history, loss.commit);
+        let is_early_without_faults = normal.inputs.iter().enumerate().any(|(input, trace)| {
+            let commit = trace.records.first().and_then(|record| normal.commit_past(record));
+            let times = commit.zip(normal.batches_of(input).next());
             times.is_some_and(|(commit, batch)| batch.at.since(commit.at) > LINGER)
         });
         let is_delayed = self
@@ -324,8 +324,8 @@ impl<'a> Evidence<'a> {
             .any(|(_, fault)| fault.action.delays_output() || fault.action == Action::BrokerCrash);
         let had_time = self.stopped(&commit.by).is_some_and(|at| at.since(commit.at) > LINGER);
         let is_unprocessed = loss.attempts.is_empty() && !is_delayed;
-        let is_slow = processes_slowly(usual);
-        if self.commits_after_acks(loss, self.history) && self.commits_after_acks(loss, usual) {
+        let is_slow = processes_slowly(normal);
+        if self.commits_after_acks(loss, self.history) && self.commits_after_acks(loss, normal) {
             Cause::HighestOffset
         } else if (is_early_without_faults && is_slow) || (is_unprocessed && (is_slow || had_time))
         {
@@ -376,7 +376,7 @@ fn processes_slowly(history: &History) -> bool {
     }
     let is_spread = |times: &&Vec<Instant>| {
         let span = times.iter().min().zip(times.iter().max());
-        span.is_some_and(|(first, last)| last.since(*first) > SPREAD)
+        span.is_some_and(|(first, last)| last.since(*first) > MAX_BATCH_SPREAD)
     };
     2 * sends.values().filter(is_spread).count() > sends.len()
 }

@@ -34,9 +34,9 @@ impl<'a> Evidence<'a> {
             _ => return None,
         };
         if is_ahead {
-            let again = self.history.inputs.iter().find_map(|trace| deliveries(trace).nth(1))?;
-            return if again.at <= change.at {
-                explained(Cause::StateUpdatedTwice, &again.by)
+            let refetch = self.history.inputs.iter().find_map(|trace| deliveries(trace).nth(1))?;
+            return if refetch.at <= change.at {
+                explained(Cause::StateUpdatedTwice, &refetch.by)
             } else {
                 None
             };
@@ -78,9 +78,9 @@ impl<'a> Evidence<'a> {
     /// although its process reads that topic.
     pub(super) fn unread_table(&self, fetch: &Fetch) -> Option<&'a str> {
         let loaded = &self.history.clients.get(&fetch.by)?.loaded;
-        let usual = self.baseline.history.clients.iter();
-        let usual = usual.filter(|(name, _)| process_of(name) == process_of(&fetch.by));
-        let mut tables = usual.flat_map(|(_, client)| client.loaded.keys());
+        let normal = self.baseline.history.clients.iter();
+        let normal = normal.filter(|(name, _)| process_of(name) == process_of(&fetch.by));
+        let mut tables = normal.flat_map(|(_, client)| client.loaded.keys());
         tables.find(|topic| loaded.get(*topic).is_none_or(|at| *at > fetch.at)).map(|it| &**it)
     }
 }

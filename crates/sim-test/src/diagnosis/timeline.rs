@@ -213,7 +213,7 @@ fn events(history: &History) -> Vec<Fact> {
                     "{instance} got SIGTERM, to see whether a restart delivers the missing output"
                 ),
             ),
-            EventKind::Exited(how) => (FactKind::Lifecycle, format!("{instance} {how}")),
+            EventKind::Exited(detail) => (FactKind::Lifecycle, format!("{instance} {detail}")),
             EventKind::Started | EventKind::Joined | EventKind::Error(..) => continue,
         };
         facts.push(Fact::new(event.at, kind, instance, text));
@@ -260,7 +260,7 @@ fn fetches(trace: &Trace, input: usize) -> Vec<Fact> {
 
 fn send(history: &History, batch: &Batch) -> Fact {
     let Batch { by, to, .. } = batch;
-    let how = match (batch.acks, &batch.transactional_id) {
+    let detail = match (batch.acks, &batch.transactional_id) {
         (_, Some(_)) => " in a transaction",
         (Acks::None, None) => " with acks=0",
         (Acks::Leader, None) => " with acks=1",
@@ -280,7 +280,7 @@ fn send(history: &History, batch: &Batch) -> Fact {
         Logged::Absent if is_committed => "the transaction committed without it",
         Logged::Absent => "it is not in the log",
     };
-    let text = format!("{by} sent its output to {to}{how}, and {response}; {state}");
+    let text = format!("{by} sent its output to {to}{detail}, and {response}; {state}");
     Fact {
         location: Some(to.topic.clone()),
         is_problem: logged != Logged::Readable,
@@ -303,15 +303,16 @@ fn commits(history: &History, trace: &Trace, record: &Record) -> Vec<Fact> {
     }
     let fact = |commit: &Commit| {
         let Commit { by, offset, of, group, .. } = commit;
-        let how = match (&commit.transactional_id, commit.has_generation) {
+        let detail = match (&commit.transactional_id, commit.has_generation) {
             (None, _) => "",
             (Some(_), true) => " in a transaction",
             (Some(_), false) => " in a transaction, without a generation",
         };
         let group = if has_groups { format!(" for group {group:?}") } else { String::new() };
         let remark = if has_fetched(commit) { "" } else { ", which it had not fetched" };
-        let text =
-            format!("{by} committed offset {offset} of {of}{group}{how}, past that input{remark}");
+        let text = format!(
+            "{by} committed offset {offset} of {of}{group}{detail}, past that input{remark}"
+        );
         Fact {
             location: Some(of.topic.clone()),
             ..Fact::new(commit.at, FactKind::Commit, by, text)
@@ -341,7 +342,7 @@ fn result(history: &History, problem: &Problem, at: Instant) -> Fact {
     let Problem { input, destination, .. } = problem;
     let (trace, token) = (&history.inputs[*input], token(*input));
     let text = match (problem.kind, trace.arrivals(destination).len()) {
-        (Kind::Lost, _) if trace.has_vanished(destination) => {
+        (Kind::Lost, _) if trace.has_deleted_row(destination) => {
             format!("{destination} had the output for input {token}, and later no longer had it")
         }
         (Kind::Lost, 0) if trace.batches.is_empty() && destination.topic().is_some() => {

@@ -13,7 +13,7 @@ use super::codec::Codecs;
 use super::pattern::{Builder, Pattern};
 use super::template::{Template, Values, unknown_placeholder};
 use super::tokens::{Finder, MAX_TOKENS};
-use super::{DAY, Input, Inputs, JUMP, MAX_COUNT, MAX_SIZE, Stream, signed, source, too_large};
+use super::{DAY, Input, Inputs, JUMP, MAX_COUNT, MAX_SIZE, Stream, source, to_i64, too_large};
 use crate::process::Workspace;
 use crate::spec::{Preload, Test, Topic, Transport};
 
@@ -125,7 +125,7 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, String> {
         preloads.map(|it| preload(test, it, codecs.get(&it.topic.name).unwrap_or(&none)));
     let time_step = time_step(test)?;
     // Brokers reject timestamps in the future, and outputs must show which times are from a clock.
-    let first_day = (wall_clock().0 - signed(MAX_TOKENS) * time_step - JUMP - DAY) / DAY;
+    let first_day = (wall_clock().0 - to_i64(MAX_TOKENS) * time_step - JUMP - DAY) / DAY;
     let mut patterns = streams.iter().flat_map(|stream| &stream.patterns);
     let mut inputs = Inputs {
         has_times: patterns
@@ -178,19 +178,19 @@ impl Inputs {
         let capacity = (TRIAL_SIZE / size.div_ceil(self.count)).clamp(2 * self.count, MAX_TOKENS);
         self.capacity = capacity - capacity % self.topics();
         let mut finder = Finder::new(self.capacity);
-        let mut learn = |pattern: &Pattern, values: &Values| {
+        let mut scan = |pattern: &Pattern, values: &Values| {
             let mut templates = pattern.templates().chain([&self.path]);
-            let learned = templates.try_for_each(|it| finder.learn(&it.around_tokens(values)));
-            learned.map_err(|error| format!("{}: {error}", pattern.location))
+            let scanned = templates.try_for_each(|it| finder.scan(&it.around_tokens(values)));
+            scanned.map_err(|error| format!("{}: {error}", pattern.location))
         };
         for values in (0..self.count).map(|number| self.values(number)) {
-            learn(self.stream(values.number).pattern(&values), &values)?;
+            scan(self.stream(values.number).pattern(&values), &values)?;
         }
         let patterns = self.preloads.iter().flat_map(|stream| &stream.patterns);
         for (pattern, record) in patterns.zip(self.preloaded()?) {
             check_record(&record, &Transport::Kafka)
                 .map_err(|error| format!("{}: {error}", pattern.location))?;
-            learn(pattern, &Values::default())?;
+            scan(pattern, &Values::default())?;
         }
         self.finder = finder;
         Ok(())

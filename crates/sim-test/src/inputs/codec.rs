@@ -38,12 +38,12 @@ impl Codecs {
             let schema = Schema::load(path.strip_prefix(".").unwrap_or(&path), name)?;
             let is_kafka = test.transport == Transport::Kafka;
             let is_plain = schema.format() == SchemaFormat::Protobuf || !is_kafka;
-            let usual = if is_plain { Framing::Plain } else { Framing::Registry };
+            let default = if is_plain { Framing::Plain } else { Framing::Registry };
             Ok::<_, String>(Some(Codec {
                 id: registry.register(&format!("{topic}-{part}"), &schema)?,
                 schema,
                 file: argument.clone(),
-                framing: format.framing.unwrap_or(usual),
+                framing: format.framing.unwrap_or(default),
                 is_guessed: format.framing.is_none() && is_kafka,
             }))
         };

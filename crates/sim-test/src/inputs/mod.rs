@@ -90,7 +90,7 @@ pub struct Inputs {
     pub warnings: Vec<String>,
 }
 
-fn signed(number: usize) -> i64 {
+fn to_i64(number: usize) -> i64 {
     number.try_into().unwrap_or(i64::MAX)
 }
 
@@ -134,7 +134,7 @@ impl Inputs {
             number,
             first_number: number - number % self.topics(),
             index: number % self.count / self.topics(),
-            time: self.first_time + signed(number / self.topics()) * self.time_step + jump,
+            time: self.first_time + to_i64(number / self.topics()) * self.time_step + jump,
             now: wall_clock().0,
         }
     }
@@ -181,7 +181,7 @@ impl Inputs {
             Some(values.time)
         } else {
             // Each repetition of the samples follows the one before it.
-            let repetitions = signed(number / self.topics() / stream.patterns.len());
+            let repetitions = to_i64(number / self.topics() / stream.patterns.len());
             let later = stream.span.saturating_mul(repetitions);
             pattern.timestamp.map(|time| time.saturating_add(later).min(values.now))
         };

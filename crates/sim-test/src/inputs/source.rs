@@ -7,7 +7,7 @@ use std::path::Path;
 use seedlog_sim_cluster::scenario::text::decoded;
 
 use super::{MAX_COUNT, MAX_SIZE, too_large};
-use crate::process::{Reading, Workspace};
+use crate::process::{ParsedOutput, Workspace};
 use crate::spec::{Format, Test};
 
 const COMMAND: &str = "input-command";
@@ -52,7 +52,7 @@ pub fn read(test: &Test, format: &Format, workspace: &Workspace) -> Result<Optio
         let lines = workspace.stream(COMMAND, command, test, move |stdout| {
             let value = read_lines(BufReader::new(stdout), COMMAND, count);
             let is_complete = value.as_ref().is_ok_and(|lines| Some(lines.len()) != count);
-            Reading { value, is_complete }
+            ParsedOutput { value, is_complete }
         })??;
         Source::new(COMMAND.into(), lines).map(Some)
     } else {

@@ -7,7 +7,7 @@ use seedlog::config::suggestion;
 use seedlog::ids::TopicName;
 use strum::{EnumString, VariantNames};
 
-use super::signed;
+use super::to_i64;
 use super::tokens::{token_number, uuid};
 
 /// `{key}` has this many values.
@@ -207,9 +207,9 @@ impl Part {
                 return unhex(&uuid(input).replace('-', "")).unwrap_or_default();
             }
             Variable::Uuid => return uuid(input).into(),
-            Variable::Token => signed(token_number(input)),
-            Variable::Index => signed(values.index + 1),
-            Variable::Key => signed(values.index % KEYS),
+            Variable::Token => to_i64(token_number(input)),
+            Variable::Index => to_i64(values.index + 1),
+            Variable::Key => to_i64(values.index % KEYS),
             Variable::Time => values.time,
             Variable::Now => values.now,
         };

@@ -25,20 +25,20 @@ pub fn uuid(number: usize) -> String {
 
 /// The digits around a token that is only a part of a longer number in the user's data.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Lookalike {
+struct FalseMatch {
     before: Vec<u8>,
     after: Vec<u8>,
 }
 
-impl Lookalike {
+impl FalseMatch {
     /// The most digits that are compared on each side.
     const MAX_DIGITS: usize = 20;
 
-    fn around(bytes: &[u8], at: usize) -> Lookalike {
+    fn around(bytes: &[u8], at: usize) -> FalseMatch {
         let is_digit = |byte: &&u8| byte.is_ascii_digit();
         let before = bytes[..at].iter().rev().take(Self::MAX_DIGITS).take_while(is_digit).count();
         let after = bytes[at + TOKEN_LENGTH..].iter().take(Self::MAX_DIGITS).take_while(is_digit);
-        Lookalike { before: bytes[at - before..at].to_vec(), after: after.copied().collect() }
+        FalseMatch { before: bytes[at - before..at].to_vec(), after: after.copied().collect() }
     }
 
     fn is_empty(&self) -> bool {
@@ -80,7 +80,7 @@ pub struct Finder {
     capacity: usize,
     /// Whether a template puts a digit next to its token, as `{token}{index}` does.
     has_joined_tokens: bool,
-    lookalikes: BTreeMap<usize, BTreeSet<Lookalike>>,
+    false_matches: BTreeMap<usize, BTreeSet<FalseMatch>>,
 }
 
 impl Finder {
@@ -89,21 +89,21 @@ impl Finder {
     }
 
     /// Records the numbers that contain a token in the parts of the user's data between its tokens.
-    pub fn learn(&mut self, parts: &[Vec<u8>]) -> Result<(), String> {
+    pub fn scan(&mut self, parts: &[Vec<u8>]) -> Result<(), String> {
         self.has_joined_tokens |= parts
             .windows(2)
             .any(|pair| pair[0].last().into_iter().chain(pair[1].first()).any(u8::is_ascii_digit));
         for part in parts {
             for Match { at, number } in find_matches(part, self.capacity) {
-                let lookalike = Lookalike::around(part, at);
-                if lookalike.is_empty() {
+                let false_match = FalseMatch::around(part, at);
+                if false_match.is_empty() {
                     return Err(format!(
                         "the number {} is also the token of an input; change it, or replace it \
                          with {{token}}",
                         token(number)
                     ));
                 }
-                self.lookalikes.entry(number).or_default().insert(lookalike);
+                self.false_matches.entry(number).or_default().insert(false_match);
             }
         }
         Ok(())
@@ -160,11 +160,11 @@ impl Finder {
     /// it can be a digit, so only the longer numbers of the user's own data are ignored.
     fn find(&self, bytes: &[u8], is_text: bool) -> impl Iterator<Item = usize> {
         find_matches(bytes, self.capacity).filter_map(move |Match { at, number }| {
-            let found = Lookalike::around(bytes, at);
+            let found = FalseMatch::around(bytes, at);
             if is_text && !self.has_joined_tokens {
                 return found.is_empty().then_some(number);
             }
-            let mut known = self.lookalikes.get(&number).into_iter().flatten();
+            let mut known = self.false_matches.get(&number).into_iter().flatten();
             let is_known = known
                 .any(|it| found.before.ends_with(&it.before) && found.after.starts_with(&it.after));
             (!is_known).then_some(number)

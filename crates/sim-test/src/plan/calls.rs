@@ -26,7 +26,7 @@ const fn essential(action: Action, when: When) -> Template {
     Template { action, when, status: None, is_essential: true }
 }
 
-const fn further(action: Action, when: When) -> Template {
+const fn optional(action: Action, when: When) -> Template {
     Template { action, when, status: None, is_essential: false }
 }
 
@@ -53,26 +53,26 @@ const AT_EFFECT: &[Template] = &[
     essential(Outage, Before),
     essential(Outage, Before).status(503),
     essential(SlowResponse, After),
-    further(Pause, After),
-    further(Terminate, Before),
-    further(Terminate, After),
-    further(Outage, Before).status(500),
-    further(Outage, Before).status(429),
+    optional(Pause, After),
+    optional(Terminate, Before),
+    optional(Terminate, After),
+    optional(Outage, Before).status(500),
+    optional(Outage, Before).status(429),
 ];
 const AT_READ: &[Template] = &[
     essential(Disconnect, Before),
     essential(HttpError, Before).status(500),
     essential(Pause, After),
-    further(HttpError, Before).status(429),
-    further(Kill, After),
-    further(Outage, Before),
-    further(Outage, Before).status(503),
-    further(SlowResponse, After),
+    optional(HttpError, Before).status(429),
+    optional(Kill, After),
+    optional(Outage, Before),
+    optional(Outage, Before).status(503),
+    optional(SlowResponse, After),
 ];
 /// The faults at a statement that writes. An application may handle its errors apart from those of
 /// the commit.
 const AT_STATEMENT: &[Template] =
-    &[essential(SerializationFailure, Before), further(Disconnect, Before)];
+    &[essential(SerializationFailure, Before), optional(Disconnect, Before)];
 
 /// The calls of a process at one point.
 struct Group<'a> {
@@ -160,7 +160,7 @@ impl Planner<'_> {
                 (false, _) => &[Position::First],
             };
             for &position in positions {
-                let mut faults = vec![self.placed(fault.clone(), position)];
+                let mut faults = vec![self.at_position(fault.clone(), position)];
                 if matches!(action, Hold | HoldAll) && self.can_commit_early(process) {
                     faults.push(early_kill(process));
                 }

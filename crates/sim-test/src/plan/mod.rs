@@ -327,7 +327,7 @@ impl Planner<'_> {
         }
     }
 
-    fn placed(&self, fault: Fault, position: Position) -> Fault {
+    fn at_position(&self, fault: Fault, position: Position) -> Fault {
         let after_inputs = match position {
             Position::Startup => 0,
             Position::First => 1,
@@ -413,11 +413,11 @@ impl Planner<'_> {
         let has_no_response = kind.api == Api::Produce
             && batches.clone().next().is_some()
             && batches.all(|batch| batch.acks == Acks::None);
-        let moments: &[When] = if has_no_response { &[Before] } else { &[Before, After] };
+        let timings: &[When] = if has_no_response { &[Before] } else { &[Before, After] };
         for &position in self.positions(kind) {
             for (action_order, &action) in self.actions.iter().enumerate() {
-                for &when in moments {
-                    let fault = self.placed(fault_at(kind, action, when), position);
+                for &when in timings {
+                    let fault = self.at_position(fault_at(kind, action, when), position);
                     if fault.effect().is_none() || !self.applies(kind, action, position) {
                         continue;
                     }
@@ -482,7 +482,7 @@ impl Planner<'_> {
             return Vec::new();
         }
         let can_commit_early = self.can_commit_early(&kind.process);
-        let delay = |action| self.placed(fault_at(kind, action, Before), Position::Middle);
+        let delay = |action| self.at_position(fault_at(kind, action, Before), Position::Middle);
         let mut delays = vec![(Tier::EarlyCommit, delay(HoldAll))];
         for partition in self.one_partition_per_leader(kind) {
             let fault = Fault { partition: Some(partition), ..delay(SlowBroker) };

@@ -20,7 +20,7 @@ use nix::unistd::Pid;
 use super::lock;
 
 /// The number of marks of one workspace. They differ in their last seven digits.
-const MARKS: u64 = 10_000_000;
+const MAX_TAGS: u64 = 10_000_000;
 /// The unit of the times in `/proc/PID/stat`.
 const TICK_MILLIS: u64 = 10;
 const TCP_ESTABLISHED: &str = "01";
@@ -31,23 +31,23 @@ const TCP_LISTEN: &str = "0A";
 static SPAWNING: Mutex<()> = Mutex::new(());
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Mark(u64);
+pub struct ProcessTag(u64);
 
-impl Mark {
-    fn of(process: Pid) -> Option<Mark> {
-        Mark::parse(&limits(process).ok()?)
+impl ProcessTag {
+    fn of(process: Pid) -> Option<ProcessTag> {
+        ProcessTag::parse(&limits(process).ok()?)
     }
 
-    fn parse(limits: &str) -> Option<Mark> {
+    fn parse(limits: &str) -> Option<ProcessTag> {
         let values = limits.lines().find_map(|line| line.strip_prefix("Max file locks"))?;
-        values.split_whitespace().next()?.parse().ok().map(Mark)
+        values.split_whitespace().next()?.parse().ok().map(ProcessTag)
     }
 }
 
 pub struct Spawned {
     pub child: Child,
     /// `None` if the system does not support marks.
-    pub mark: Option<Mark>,
+    pub tag: Option<ProcessTag>,
 }
 
 /// A process in `/proc`. The inode distinguishes processes that have had the same ID.
@@ -63,7 +63,7 @@ pub struct Tracker {
     prefix: u64,
     started: AtomicU64,
     /// The marks of all processes at the last search, so that each is read only once.
-    marks: Mutex<BTreeMap<Entry, Option<Mark>>>,
+    tags: Mutex<BTreeMap<Entry, Option<ProcessTag>>>,
 }
 
 impl Tracker {
@@ -72,32 +72,32 @@ impl Tracker {
         static CREATED: AtomicU64 = AtomicU64::new(0);
         let salt = (u64::from(salt) + CREATED.fetch_add(1, Ordering::Relaxed)) % 99_991;
         let prefix = (1_000_000 + u64::from(std::process::id())) * 100_000 + salt;
-        Tracker { prefix, started: AtomicU64::new(0), marks: Mutex::default() }
+        Tracker { prefix, started: AtomicU64::new(0), tags: Mutex::default() }
     }
 
     /// Returns a basic regular expression that matches all marks of this tracker.
     pub fn pattern(&self) -> String {
-        format!("{}[0-9]\\{{{}\\}} ", self.prefix, MARKS.ilog10())
+        format!("{}[0-9]\\{{{}\\}} ", self.prefix, MAX_TAGS.ilog10())
     }
 
     /// Starts a command with a new mark.
     pub fn spawn(&self, command: &mut Command) -> io::Result<Spawned> {
-        let number = self.started.fetch_add(1, Ordering::Relaxed) % MARKS;
-        let mark = Mark(self.prefix * MARKS + number);
+        let number = self.started.fetch_add(1, Ordering::Relaxed) % MAX_TAGS;
+        let tag = ProcessTag(self.prefix * MAX_TAGS + number);
         let _spawning = lock(&SPAWNING);
-        let previous = replace_limit(mark.0);
-        let is_marked = Mark::of(Pid::this()) == Some(mark);
+        let previous = replace_limit(tag.0);
+        let is_marked = ProcessTag::of(Pid::this()) == Some(tag);
         let child = command.spawn();
         if let Some(previous) = previous {
             replace_limit(previous);
         }
-        Ok(Spawned { child: child?, mark: is_marked.then_some(mark) })
+        Ok(Spawned { child: child?, tag: is_marked.then_some(tag) })
     }
 
     /// Returns the live processes that have a mark.
-    pub fn processes(&self, mark: Mark) -> Vec<Process> {
-        let mut known = lock(&self.marks);
-        let mut marks = BTreeMap::new();
+    pub fn processes(&self, tag: ProcessTag) -> Vec<Process> {
+        let mut known = lock(&self.tags);
+        let mut tags = BTreeMap::new();
         let mut candidates = Vec::new();
         let this = Pid::this();
         for entry in entries("/proc") {
@@ -106,26 +106,26 @@ impl Tracker {
             let found = if let Some(found) = known.get(&entry) {
                 *found
             } else if let Ok(limits) = limits(id) {
-                Mark::parse(&limits)
+                ProcessTag::parse(&limits)
             } else {
                 // The error may be temporary, as when there are too many open files.
                 continue;
             };
-            marks.insert(entry, found);
-            if found == Some(mark) && id != this {
+            tags.insert(entry, found);
+            if found == Some(tag) && id != this {
                 candidates.push(id);
             }
         }
-        *known = marks;
+        *known = tags;
         drop(known);
         // The processes may get a signal, so the remembered mark is not enough.
-        candidates.retain(|id| Mark::of(*id) == Some(mark));
+        candidates.retain(|id| ProcessTag::of(*id) == Some(tag));
         candidates.into_iter().filter_map(Process::read).collect()
     }
 }
 
 /// Starts a command that belongs to no group.
-pub fn spawn_unmarked(command: &mut Command) -> io::Result<Child> {
+pub fn spawn_untagged(command: &mut Command) -> io::Result<Child> {
     let _spawning = lock(&SPAWNING);
     command.spawn()
 }

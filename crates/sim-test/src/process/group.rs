@@ -14,7 +14,7 @@ use nix::libc::SIGXFSZ;
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 
-use super::descendants::{self, Mark, Process, Spawned};
+use super::descendants::{self, Process, ProcessTag, Spawned};
 use super::{Log, Workspace, lock};
 use crate::secrets::Secrets;
 
@@ -46,7 +46,7 @@ pub struct Group<'a> {
     /// Once the first process is reaped, its ID may belong to another process.
     is_reaped: bool,
     /// Without a mark, only the process group is known.
-    mark: Option<Mark>,
+    tag: Option<ProcessTag>,
     pub log: Log,
     log_reader: JoinHandle<()>,
     capture: Option<Capture>,
@@ -56,11 +56,11 @@ pub struct Group<'a> {
 impl<'a> Group<'a> {
     pub(super) fn new(
         workspace: &'a Workspace,
-        Spawned { child, mark }: Spawned,
+        Spawned { child, tag }: Spawned,
         output: PipeReader,
         secrets: Secrets,
     ) -> Group<'a> {
-        if mark.is_none() {
+        if tag.is_none() {
             workspace.change_groups(|groups| groups.insert(child.id().cast_signed()));
         }
         let log = Log::default();
@@ -69,7 +69,7 @@ impl<'a> Group<'a> {
             move || log.read(output, &secrets)
         });
         let busy = Mutex::default();
-        Group { workspace, child, is_reaped: false, mark, log, log_reader, capture: None, busy }
+        Group { workspace, child, is_reaped: false, tag, log, log_reader, capture: None, busy }
     }
 
     pub(super) fn take_stdout(&mut self) -> ChildStdout {
@@ -92,12 +92,12 @@ impl<'a> Group<'a> {
     }
 
     fn processes(&self) -> Vec<Process> {
-        self.mark.map(|mark| self.workspace.tracker.processes(mark)).unwrap_or_default()
+        self.tag.map(|tag| self.workspace.tracker.processes(tag)).unwrap_or_default()
     }
 
     /// Sends a signal to all processes, once to each. Returns whether a live process got it.
     pub fn signal(&self, signal: Signal) -> bool {
-        if self.mark.is_none() {
+        if self.tag.is_none() {
             return killpg(self.id(), signal).is_ok();
         }
         let is_group_signaled = !self.is_reaped
@@ -130,7 +130,7 @@ impl<'a> Group<'a> {
 
     /// Returns whether the first process or any of its descendants still runs.
     pub fn has_processes(&self) -> bool {
-        if self.mark.is_none() {
+        if self.tag.is_none() {
             return killpg(self.id(), None).is_ok();
         }
         // One search misses a process that forks and exits between the listing and the reading.
@@ -139,7 +139,7 @@ impl<'a> Group<'a> {
 
     /// Returns the total time that the threads have run or waited for a CPU. It never decreases.
     pub fn busy_time(&self) -> Option<Duration> {
-        self.mark?;
+        self.tag?;
         let mut by_thread = BTreeMap::new();
         for process in self.processes() {
             process.add_busy_times(&mut by_thread);
@@ -201,7 +201,7 @@ impl Drop for Group<'_> {
         self.signal(Signal::SIGKILL);
         let _ = self.child.kill().and_then(|()| self.child.wait());
         self.is_reaped = true;
-        if self.mark.is_some() {
+        if self.tag.is_some() {
             // The next instance may need the ports and the file locks of this one.
             wait_until(EXIT_TIMEOUT, || !self.signal(Signal::SIGKILL) && !self.has_processes());
         }

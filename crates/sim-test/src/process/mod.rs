@@ -94,7 +94,7 @@ impl<'a> Script<'a> {
 }
 
 /// What a function has read from the stdout of a command.
-pub struct Reading<T> {
+pub struct ParsedOutput<T> {
     pub value: T,
     /// Whether it read to the end. Otherwise the command is killed, and its status is ignored.
     pub is_complete: bool,
@@ -115,7 +115,7 @@ impl Workspace {
         let mut command = Command::new("/bin/sh");
         command.args(["-c", CLEANER, "sh"]).arg(&directory).arg(tracker.pattern()).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-        let child = descendants::spawn_unmarked(&mut command)
+        let child = descendants::spawn_untagged(&mut command)
             .map_err(|error| format!("cannot run /bin/sh: {error}"))?;
         let cleaner = Mutex::new(Cleaner { child, groups: BTreeSet::new() });
         Ok(Workspace { directory, cleaner, tracker, is_interrupted })
@@ -198,7 +198,7 @@ impl Workspace {
         name: &str,
         command: &str,
         test: &Test,
-        read: impl FnOnce(&mut ChildStdout) -> Reading<T> + Send + 'static,
+        read: impl FnOnce(&mut ChildStdout) -> ParsedOutput<T> + Send + 'static,
     ) -> Result<T, String> {
         let mut group = self.start_shell(command, test, None)?;
         let mut stdout = group.take_stdout();

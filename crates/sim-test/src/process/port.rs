@@ -10,10 +10,11 @@ const COUNT: u32 = 20_000;
 
 /// Returns a port that is free, and that this process has not returned recently.
 pub fn free() -> Result<u16, String> {
-    static TAKEN: AtomicU32 = AtomicU32::new(0);
+    static NEXT_PORT: AtomicU32 = AtomicU32::new(0);
     // Tests that run at the same time start far apart.
     let start = std::process::id() % COUNT * 7_639;
-    let ports = (0..COUNT).map(|_| FIRST + (start + TAKEN.fetch_add(1, Ordering::Relaxed)) % COUNT);
+    let ports =
+        (0..COUNT).map(|_| FIRST + (start + NEXT_PORT.fetch_add(1, Ordering::Relaxed)) % COUNT);
     let mut ports = ports.filter_map(|port| u16::try_from(port).ok());
     let found = ports.find(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok());
     found.ok_or_else(|| "no port is free for the application".into())

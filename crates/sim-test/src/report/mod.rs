@@ -111,7 +111,7 @@ impl Outcome {
     }
 
     /// Adds the timeline, the log and the replay file of a trial.
-    fn showing(
+    fn with_trial(
         mut self,
         test: &Test,
         trial: &Finished,
@@ -127,10 +127,10 @@ impl Outcome {
         self
     }
 
-    fn showing_round(self, test: &Test, example: &Example) -> Outcome {
+    fn with_round(self, test: &Test, example: &Example) -> Outcome {
         let mut facts = outline(&example.trial.history, example.time());
         facts.truncate(LAST_LINES);
-        self.showing(test, &example.trial, example.faults(), facts)
+        self.with_trial(test, &example.trial, example.faults(), facts)
     }
 
     fn of_finding(test: &Test, finding: &Finding) -> Outcome {
@@ -142,7 +142,7 @@ impl Outcome {
             let _ = write!(summary, "; {without_result} stalled or missed the fault");
         }
         let verdict = if reproduced > 0 { Verdict::Violated } else { Verdict::Undecided };
-        let mut outcome = Outcome::plain(test, verdict, summary + ")").showing(
+        let mut outcome = Outcome::plain(test, verdict, summary + ")").with_trial(
             test,
             trial,
             faults,
@@ -191,7 +191,7 @@ impl Outcome {
             counted(coverage.trials - coverage.stalled_trials.min(coverage.trials), "trial");
         let mut summary = format!("{} in {trials}", claims.join(", "));
         if let Some(example) = sample.as_ref().filter(|_| is_replay) {
-            return Outcome::plain(test, Verdict::Held, summary).showing_round(test, example);
+            return Outcome::plain(test, Verdict::Held, summary).with_round(test, example);
         }
         let faults = coverage.entries.iter().filter(|it| it.status.is_covered()).count();
         let _ = write!(summary, " with {}", counted(number(faults), "fault"));
@@ -202,10 +202,10 @@ impl Outcome {
     }
 
     /// Returns the trials that did not decide the verdict, but need debugging.
-    fn side_notes(test: &Test, coverage: &Coverage, shows_stall: bool) -> Vec<Outcome> {
+    fn debug_outcomes(test: &Test, coverage: &Coverage, shows_stall: bool) -> Vec<Outcome> {
         let note = |label, summary, example| Outcome {
             label,
-            ..Outcome::plain(test, Verdict::Undecided, summary).showing_round(test, example)
+            ..Outcome::plain(test, Verdict::Undecided, summary).with_round(test, example)
         };
         let mut notes = Vec::new();
         if let Some(example) = coverage.stalled.as_ref().filter(|_| shows_stall)
@@ -244,7 +244,7 @@ impl Outcome {
                 outcome.trial_rows = outcome.rows.len();
                 outcome.advice_rows = outcome.rows.len();
                 match &first.example {
-                    Some(example) => (outcome.showing_round(test, example), Some(&example.trial)),
+                    Some(example) => (outcome.with_round(test, example), Some(&example.trial)),
                     None => {
                         let trial = sample.as_ref().map(|it| &it.trial);
                         outcome.replay = trial.map(|_| test.replay_file(&first.faults));
@@ -266,7 +266,7 @@ impl Outcome {
             let is_shown =
                 findings.is_empty() && undecided.first().is_some_and(|it| it.example.is_some());
             if !is_replay || !is_shown {
-                outcome.further.extend(Outcome::side_notes(test, coverage, !is_shown));
+                outcome.further.extend(Outcome::debug_outcomes(test, coverage, !is_shown));
             }
         }
         if let Some(path) = trial.and_then(|trial| trial.recording.as_ref()) {

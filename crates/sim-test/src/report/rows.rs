@@ -104,8 +104,8 @@ pub fn describe_rounds(trial: &Finished, coverage: &Coverage) -> Vec<String> {
             }
             (None, _) => format!("rerun {}", round.miss.map(|it| it.text()).unwrap_or_default()),
         };
-        let end = trial.rounds.get(index + 1).map_or(trial.ended, |next| next.began);
-        let time = seconds(seedlog::time::millis(end.since(round.began)));
+        let end = trial.rounds.get(index + 1).map_or(trial.ended, |next| next.started_at);
+        let time = seconds(seedlog::time::millis(end.since(round.started_at)));
         let faults = describe_all(&round.job.case.faults);
         lines.push(format!("{time:>8} round {}: {faults}: {}", index + 1, result.trim_end()));
     }
@@ -174,14 +174,14 @@ pub fn undecided_by_judgment(coverage: &Coverage) -> Option<Undecided> {
 
 /// The number of planned faults for one kind of request, and of those that are covered.
 #[derive(Clone, Copy, Default)]
-pub struct Share {
+pub struct FaultCounts {
     pub covered: u64,
     pub planned: u64,
 }
 
 /// Returns the share for each process and request.
-pub fn by_request(coverage: &Coverage) -> BTreeMap<(&str, &'static str), Share> {
-    let mut all: BTreeMap<_, Share> = BTreeMap::new();
+pub fn by_request(coverage: &Coverage) -> BTreeMap<(&str, &'static str), FaultCounts> {
+    let mut all: BTreeMap<_, FaultCounts> = BTreeMap::new();
     for Entry { case, status, .. } in coverage.planned() {
         let share =
             all.entry((&*case.faults[0].process, case.faults[0].request.name())).or_default();
@@ -327,7 +327,7 @@ pub fn caveats(test: &Test, coverage: &Coverage) -> Vec<Row> {
         ));
     }
     if coverage.diverted > 0 {
-        let destinations = Vec::from_iter(coverage.diversions.iter().cloned()).join(", ");
+        let destinations = Vec::from_iter(coverage.diverted_to.iter().cloned()).join(", ");
         let faults = counted(coverage.diverted, "fault");
         rows.push((
             "allowed",

@@ -43,7 +43,7 @@ const SYMPTOMS: [(Symptom, &[&str]); 5] = [
 ];
 
 /// Returns the lines that look like errors, and that followed the first input.
-fn complaints(run: &Finished) -> Vec<(Symptom, &str)> {
+fn error_lines(run: &Finished) -> Vec<(Symptom, &str)> {
     let Some(first) = run.history.inputs.first() else { return Vec::new() };
     let lines: Vec<&str> =
         run.log.iter().filter(|it| it.at >= first.written).map(|it| &*it.message).collect();
@@ -69,11 +69,11 @@ fn complaints(run: &Finished) -> Vec<(Symptom, &str)> {
 
 /// Returns the number of lines in which the application rejects an input.
 pub fn rejections(run: &Finished) -> usize {
-    complaints(run).len()
+    error_lines(run).len()
 }
 
 fn log_hint(test: &Test, run: &Finished) -> Option<String> {
-    let (symptom, line) = complaints(run).into_iter().min_by_key(|(symptom, _)| *symptom)?;
+    let (symptom, line) = error_lines(run).into_iter().min_by_key(|(symptom, _)| *symptom)?;
     let option = match symptom {
         Symptom::Header => "if the inputs lack a header, add it with --header NAME=VALUE",
         Symptom::Binary | Symptom::Undecodable if test.spec.has_schema() => {

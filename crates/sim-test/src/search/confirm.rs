@@ -198,9 +198,9 @@ impl Search<'_> {
                 })
             };
             if is_better(&self.evaluate(baseline, &simpler, &once, violation)) {
-                let again = self.attempt(baseline, &simpler, violation, "reducing the failure")?;
-                if is_better(&again) {
-                    best = again;
+                let retry = self.attempt(baseline, &simpler, violation, "reducing the failure")?;
+                if is_better(&retry) {
+                    best = retry;
                     break;
                 }
             }
@@ -232,9 +232,9 @@ impl Search<'_> {
         let trials = self.repeat(baseline, &adapted, RERUNS, "replaying the faults")?;
         if self.context.kafka.is_some() && !has_failure(&trials) {
             if let Some(delayed) = with_delayed_output(baseline, &adapted) {
-                let again = self.repeat(baseline, &delayed, RERUNS, "replaying with a delay")?;
-                if has_failure(&again) {
-                    self.judge_replay(baseline, &delayed, &again, results);
+                let retry = self.repeat(baseline, &delayed, RERUNS, "replaying with a delay")?;
+                if has_failure(&retry) {
+                    self.judge_replay(baseline, &delayed, &retry, results);
                     return Ok(());
                 }
             }

@@ -40,7 +40,7 @@ struct Exploration<'a> {
     coverage: Mutex<Coverage>,
     cores: usize,
     /// When the time is up for the other cases, and for the essential ones.
-    usual_end: Instant,
+    soft_deadline: Instant,
     deadline: Instant,
     failure: Mutex<Option<Failure>>,
     /// The number of rounds that have ended, for the progress display.
@@ -48,16 +48,16 @@ struct Exploration<'a> {
 }
 
 impl Exploration<'_> {
-    fn is_over(&self) -> bool {
+    fn should_stop(&self) -> bool {
         (self.context.workspace.is_interrupted)() || Instant::now() >= self.deadline
     }
 
     fn take(&self, state: Option<State>) -> Option<Job> {
-        if self.is_over() || lock(&self.failure).is_some() {
+        if self.should_stop() || lock(&self.failure).is_some() {
             return None;
         }
         let mut coverage = lock(&self.coverage);
-        coverage.is_overtime = Instant::now() >= self.usual_end;
+        coverage.essential_only = Instant::now() >= self.soft_deadline;
         coverage.take(state)
     }
 
@@ -65,7 +65,7 @@ impl Exploration<'_> {
         let coverage = lock(&self.coverage);
         let started = coverage.planned().filter(|it| it.status != Status::Waiting).count();
         let faults = counted(number(self.rounds.load(Ordering::Relaxed)), "fault");
-        let rest = if coverage.is_overtime { "; finishing the essential ones" } else { "" };
+        let rest = if coverage.essential_only { "; finishing the essential ones" } else { "" };
         format!("{faults}, {started} of {} planned{rest}", coverage.planned().count())
     }
 }
@@ -78,8 +78,8 @@ impl Schedule for Exploration<'_> {
     }
 
     fn is_aborted(&self, current: &Job) -> bool {
-        self.is_over()
-            || (!current.case.is_essential && Instant::now() >= self.usual_end)
+        self.should_stop()
+            || (!current.case.is_essential && Instant::now() >= self.soft_deadline)
             || lock(&self.failure).is_some_and(|it| current.id >= it.id || it.at.elapsed() > GRACE)
     }
 
@@ -219,7 +219,7 @@ impl Search<'_> {
             baseline,
             coverage: Mutex::new(Coverage::new(self.plan(baseline))),
             cores: self.jobs.min,
-            usual_end: self.started + test.budget,
+            soft_deadline: self.started + test.budget,
             deadline: self.deadline,
             failure: Mutex::new(None),
             rounds: AtomicUsize::new(0),

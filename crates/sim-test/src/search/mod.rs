@@ -30,7 +30,7 @@ use crate::trial::{Context, Finished};
 use scheduler::Jobs;
 
 /// Without `--budget`, how long a test may take for its essential faults.
-const MAX_OVERTIME: Duration = Duration::from_secs(20 * 60);
+const MAX_ESSENTIAL_TIME: Duration = Duration::from_secs(20 * 60);
 
 /// The connection of a test to its user.
 pub struct Console<'a> {
@@ -218,7 +218,7 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, St
     std::thread::spawn(move || runtime.block_on(stopped));
     // The budget in a replay file was chosen for a search on served clusters.
     let has_budget = test.spec.budget.is_some() && !(kafka.is_some() && replayed.is_some());
-    let limit = if has_budget { test.budget } else { MAX_OVERTIME };
+    let limit = if has_budget { test.budget } else { MAX_ESSENTIAL_TIME };
     let jobs =
         if test.is_shared() || kafka.is_some() { Jobs::ONE } else { Jobs::new(test.spec.jobs) };
     let search =

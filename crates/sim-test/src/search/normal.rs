@@ -53,19 +53,19 @@ impl Search<'_> {
         let latest_hint: Mutex<Option<Hint>> = Mutex::new(None);
         // When a run is so far behind the other that they must disturb each other.
         let too_late = Mutex::new(deadline);
-        let is_over = || {
+        let should_stop = || {
             (context.workspace.is_interrupted)() || Instant::now() >= deadline.min(*lock(&too_late))
         };
         let trial = |is_aborted: &dyn Fn() -> bool| {
             run_without_faults(context, is_aborted, &|hint| *lock(&latest_hint) = Some(hint))
         };
-        let work = Repetition::new(2, &is_over, &trial);
-        let (mut runs, printed, began) = (Vec::new(), Mutex::new(Vec::new()), Instant::now());
+        let work = Repetition::new(2, &should_stop, &trial);
+        let (mut runs, printed, started_at) = (Vec::new(), Mutex::new(Vec::new()), Instant::now());
         let mut keep = |run: Finished| {
             if self.jobs.min == 1 && run.end != End::Settled {
                 work.cancel();
             } else if self.jobs.min > 1 && run.end == End::Settled {
-                *lock(&too_late) = Instant::now() + began.elapsed().max(MAX_LAG);
+                *lock(&too_late) = Instant::now() + started_at.elapsed().max(MAX_LAG);
             }
             runs.push(run);
         };
@@ -113,7 +113,7 @@ impl Search<'_> {
             let hints = advice::advice(test, run, unused);
             Err(Box::new(Undecided { example, hints, ..Undecided::new(reason) }))
         };
-        let advice = |usual: &str| shared.clone().unwrap_or(usual.into());
+        let advice = |fallback: &str| shared.clone().unwrap_or(fallback.into());
         for run in runs {
             let reason = match (&run.end, &shared) {
                 (End::Settled, _) => continue,

@@ -63,21 +63,21 @@ pub struct Repetition<'a> {
     /// The number of trials that have not started.
     pub left: AtomicUsize,
     is_cancelled: AtomicBool,
-    is_over: &'a (dyn Fn() -> bool + Sync),
+    should_stop: &'a (dyn Fn() -> bool + Sync),
     trial: &'a RunTrial<'a>,
 }
 
 impl<'a> Repetition<'a> {
     pub fn new(
         times: usize,
-        is_over: &'a (dyn Fn() -> bool + Sync),
+        should_stop: &'a (dyn Fn() -> bool + Sync),
         trial: &'a RunTrial<'a>,
     ) -> Self {
-        Repetition { left: times.into(), is_cancelled: false.into(), is_over, trial }
+        Repetition { left: times.into(), is_cancelled: false.into(), should_stop, trial }
     }
 
     fn is_aborted(&self) -> bool {
-        self.is_cancelled.load(Ordering::Relaxed) || (self.is_over)()
+        self.is_cancelled.load(Ordering::Relaxed) || (self.should_stop)()
     }
 }
 

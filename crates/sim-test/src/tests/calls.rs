@@ -195,8 +195,8 @@ pub const CHECKS: &[Row] = &[
     }),
 ];
 
-fn fates(baseline: &Baseline, act: fn(&mut Builder) -> &mut Builder) -> String {
-    letters(&act(Builder::new().inputs(4)).judge(baseline).fates)
+fn results(baseline: &Baseline, act: fn(&mut Builder) -> &mut Builder) -> String {
+    letters(&act(Builder::new().inputs(4)).judge(baseline).results)
 }
 
 #[test]
@@ -204,13 +204,13 @@ fn an_outbox_is_not_an_output_and_an_input_in_it_is_undecided() {
     let baseline = outbox();
     assert_eq!((baseline.role("outbox"), &baseline.judged), (Some(Role::Emptied), &destinations()));
     let found =
-        fates(&baseline, |it| enqueue(it, 0..4).send(0..1, Written).ok("DELETE outbox", 0..2));
+        results(&baseline, |it| enqueue(it, 0..4).send(0..1, Written).ok("DELETE outbox", 0..2));
     assert_eq!(found, ".Lqq");
 }
 
 #[test]
 fn another_table_diverts_a_failed_input_unless_it_is_polled() {
-    let found = fates(&charger(), |it| {
+    let found = results(&charger(), |it| {
         it.fetch(0..4).ok("POST /charges", 0..1).call("POST /charges", 1..2, failed);
         it.ok("INSERT errors", 1..2).ok("INSERT errors", 3..4);
         it.ok("INSERT retries", 2..3).call("SELECT retries", 2..3, polled).commit(4)
@@ -220,9 +220,10 @@ fn another_table_diverts_a_failed_input_unless_it_is_polled() {
 
 #[test]
 fn a_failed_request_must_have_all_of_its_outputs_or_none() {
-    let found = fates(&publisher(), |it| it.reject().ok("INSERT orders", 0..2).send(1..3, Written));
+    let found =
+        results(&publisher(), |it| it.reject().ok("INSERT orders", 0..2).send(1..3, Written));
     assert_eq!(found, "L.La");
-    let found = fates(&caller(&["INSERT orders", "POST /charges"]), |it| {
+    let found = results(&caller(&["INSERT orders", "POST /charges"]), |it| {
         it.reject()
             .ok("INSERT orders", 0..4)
             .call("POST /charges", 0..4, failed)
@@ -265,15 +266,15 @@ fn with_accounts(rows: &[&str]) -> History {
 
 #[test]
 fn rows_without_tokens_are_compared_except_for_generated_keys() {
-    let usual = with_accounts(&["value.id=1 value.sum=5"]);
-    let baseline = |other| Baseline::new([other, &usual], COUNT, [].into()).unwrap();
-    let changes = |rows| baseline(&usual).content.of_tables(&usual, &with_accounts(rows));
+    let normal = with_accounts(&["value.id=1 value.sum=5"]);
+    let baseline = |other| Baseline::new([other, &normal], COUNT, [].into()).unwrap();
+    let changes = |rows| baseline(&normal).content.of_tables(&normal, &with_accounts(rows));
     assert_eq!(changes(&["value.id=7 value.sum=5"]), []);
     assert_eq!(changes(&["value.id=1 value.sum=6"])[0].expected.as_deref(), Some("5"));
     assert_eq!(changes(&["value.id=1 value.sum=5", "value.id=2 value.sum=5"]).len(), 1);
     assert_eq!(changes(&[])[0].found, None);
     let claims = [Claim { kind: Kind::Changed, max: 0 }];
-    assert!(blind_spots(&baseline(&usual), &claims).is_empty());
+    assert!(blind_spots(&baseline(&normal), &claims).is_empty());
     let racing = with_accounts(&["value.id=1 value.sum=4"]);
     assert!(blind_spots(&baseline(&racing), &claims)[0].contains("sum in table accounts differs"));
 }

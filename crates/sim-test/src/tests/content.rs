@@ -86,7 +86,7 @@ fn an_open_window_is_not_a_loss() {
         });
         History { is_fixed: true, ..history }
     };
-    assert_eq!(letters(&judged(&baseline(&run(0)), &run(1)).fates), "L...wwww");
+    assert_eq!(letters(&judged(&baseline(&run(0)), &run(1)).results), "L...wwww");
 }
 
 #[test]

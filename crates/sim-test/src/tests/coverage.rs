@@ -16,10 +16,10 @@ use crate::trial::{End, Finished, Job, Miss, Observations, Round, State};
 /// Counts a trial with one round.
 fn add(coverage: &mut Coverage, job: Job, miss: Option<Miss>, builder: &Builder) {
     let (history, fired) = (builder.history.clone(), job.case.faults.clone());
-    let (began, settled) = (Instant::ZERO, history.inputs.len());
+    let (started_at, settled) = (Instant::ZERO, history.inputs.len());
     let round = Round {
         job,
-        began,
+        started_at,
         inputs: 0..settled,
         fired,
         miss,
@@ -48,7 +48,7 @@ fn correct() -> Builder {
 
 /// Runs the essential cases. The first has no effect for some attempts. Returns its attempts.
 fn run_essential(coverage: &mut Coverage, misses: u32) -> u32 {
-    coverage.is_overtime = true;
+    coverage.essential_only = true;
     let mut attempts = 0;
     while let Some(job) = coverage.take(None) {
         attempts += u32::from(job.id == 0);

@@ -10,7 +10,7 @@ use super::builder::*;
 use crate::claim::Kind;
 use crate::diagnosis::{Cause, diagnose};
 use crate::fault::Action;
-use crate::verdict::{Fate, Reason, Violation, judge};
+use crate::verdict::{Delivery, Reason, Violation, judge};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Design {
@@ -35,7 +35,7 @@ const DESIGNS: [Design; 7] = [
 
 /// What happens while one poll is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Trouble {
+enum PollFault {
     None,
     KillBeforeSend,
     KillAfterSend,
@@ -106,7 +106,7 @@ impl Model {
     }
 
     /// Writes some inputs, and handles all that are not committed.
-    fn poll(&mut self, count: usize, trouble: Trouble) {
+    fn poll(&mut self, count: usize, poll_fault: PollFault) {
         let end = self.builder.inputs(count).history.inputs.len();
         self.outputs.resize(end, 0);
         self.dead_letters.resize(end, 0);
@@ -115,11 +115,11 @@ impl Model {
         if self.design == Design::CommitsFirst {
             self.commit(end);
         }
-        let errors = if let Trouble::Errors(count) = trouble { count } else { 0 };
+        let errors = if let PollFault::Errors(count) = poll_fault { count } else { 0 };
         let sent =
-            if trouble == Trouble::KillBeforeSend { None } else { self.send(inputs, errors) };
+            if poll_fault == PollFault::KillBeforeSend { None } else { self.send(inputs, errors) };
         let Some(written) = sent else { return self.kill() };
-        let is_killed = trouble == Trouble::KillAfterSend;
+        let is_killed = poll_fault == PollFault::KillAfterSend;
         if self.design == Design::Transactional {
             if is_killed {
                 return self.kill();
@@ -138,14 +138,14 @@ impl Model {
         }
     }
 
-    fn expected_fate(&self, input: usize) -> Fate {
+    fn expected_delivery(&self, input: usize) -> Delivery {
         match (self.outputs[input], self.dead_letters[input]) {
-            _ if Some(input % COUNT) == self.filtered => Fate::NotJudged(Reason::Filtered),
-            (1, _) => Fate::Delivered,
-            (2.., _) => Fate::Duplicated,
-            (0, 1..) => Fate::Diverted,
-            (0, 0) if input < self.committed => Fate::Lost,
-            (0, 0) => Fate::NotJudged(Reason::Uncommitted),
+            _ if Some(input % COUNT) == self.filtered => Delivery::NotJudged(Reason::Filtered),
+            (1, _) => Delivery::Delivered,
+            (2.., _) => Delivery::Duplicated,
+            (0, 1..) => Delivery::Diverted,
+            (0, 0) if input < self.committed => Delivery::Lost,
+            (0, 0) => Delivery::NotJudged(Reason::Uncommitted),
         }
     }
 }
@@ -167,12 +167,12 @@ fn causes(design: Design, kind: Kind) -> &'static [Cause] {
     }
 }
 
-fn trouble() -> impl Strategy<Value = Trouble> {
+fn poll_fault() -> impl Strategy<Value = PollFault> {
     prop_oneof![
-        Just(Trouble::None),
-        Just(Trouble::KillBeforeSend),
-        Just(Trouble::KillAfterSend),
-        (1..5_u32).prop_map(Trouble::Errors),
+        Just(PollFault::None),
+        Just(PollFault::KillBeforeSend),
+        Just(PollFault::KillAfterSend),
+        (1..5_u32).prop_map(PollFault::Errors),
     ]
 }
 
@@ -185,18 +185,18 @@ proptest! {
     fn the_verdict_and_the_cause_agree_with_the_model(
         design in proptest::sample::select(&DESIGNS),
         filtered in proptest::option::of(0..COUNT),
-        polls in proptest::collection::vec((1..6_usize, trouble()), 1..8),
+        polls in proptest::collection::vec((1..6_usize, poll_fault()), 1..8),
     ) {
         let mut normal = Model::new(design, filtered);
-        (0..2).for_each(|_| normal.poll(COUNT, Trouble::None));
+        (0..2).for_each(|_| normal.poll(COUNT, PollFault::None));
         let run = &normal.builder.history;
         let baseline = crate::baseline::Baseline::new([run, run], COUNT, destinations()).unwrap();
         let mut model = Model::new(design, filtered);
-        polls.into_iter().for_each(|(count, trouble)| model.poll(count, trouble));
+        polls.into_iter().for_each(|(count, poll_fault)| model.poll(count, poll_fault));
         let (history, judgment) = (&model.builder.history, model.builder.judge(&baseline));
-        let expected: Vec<Fate> =
-            (0..history.inputs.len()).map(|it| model.expected_fate(it)).collect();
-        prop_assert_eq!(&judgment.fates, &expected);
+        let expected: Vec<Delivery> =
+            (0..history.inputs.len()).map(|it| model.expected_delivery(it)).collect();
+        prop_assert_eq!(&judgment.results, &expected);
         prop_assert_eq!(judge(&baseline, history, 0, 0).count(Kind::Lost), 0);
         for kind in Kind::ALL.into_iter().filter(|kind| judgment.count(*kind) > 0) {
             let cause = diagnose(&baseline, history, &judgment, Violation::Claim(kind)).cause;

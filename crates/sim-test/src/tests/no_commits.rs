@@ -10,8 +10,8 @@ use crate::history::Submission;
 fn a_loss_needs_a_later_output_and_a_restart() {
     let mut builder = Builder::new();
     builder.inputs(3).fetch(0..3).send(1..2, Written);
-    assert_eq!(letters(&builder.judge(&producer()).fates), "c.c");
-    assert_eq!(letters(&builder.restart().judge(&producer()).fates), "L.c");
+    assert_eq!(letters(&builder.judge(&producer()).results), "c.c");
+    assert_eq!(letters(&builder.restart().judge(&producer()).results), "L.c");
 }
 
 #[test]
@@ -19,7 +19,7 @@ fn only_an_accepted_request_can_be_lost() {
     let mut builder = Builder::new();
     builder.inputs(2).accept(Some("app#1")).send(0..2, Dropped);
     builder.history.inputs[1].submission = Some(Submission::Failed("got status 503".into()));
-    assert_eq!(letters(&builder.restart().judge(&producer()).fates), "La");
+    assert_eq!(letters(&builder.restart().judge(&producer()).results), "La");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The fate of each input, for tables of histories.
+//! The delivery result of each input, for tables of histories.
 
 use super::builder::Sent::*;
 use super::builder::*;
@@ -6,37 +6,41 @@ use crate::baseline::{Baseline, Unrepeatable, second_pass};
 use crate::blind_spots::{blind_spots, unjudged_order};
 use crate::claim::{Claim, Kind};
 use crate::history::{Destination, Log, Logged, Partition};
-use crate::verdict::{Fate, Reason, judge};
+use crate::verdict::{Delivery, Reason, judge};
 
-/// Writes each fate as one character.
-pub fn letters(fates: &[Fate]) -> String {
-    let letter = |fate: &Fate| match fate {
-        Fate::Delivered => '.',
-        Fate::Lost => 'L',
-        Fate::Duplicated => 'D',
-        Fate::Diverted => 'V',
-        Fate::NotJudged(Reason::Filtered) => 'f',
-        Fate::NotJudged(Reason::NoToken) => 'n',
-        Fate::NotJudged(Reason::Buffered) => 'b',
-        Fate::NotJudged(Reason::OpenWindow) => 'w',
-        Fate::NotJudged(Reason::NotAccepted) => 'a',
-        Fate::NotJudged(Reason::Consumed) => 'r',
-        Fate::NotJudged(Reason::Uncommitted) => 'c',
-        Fate::NotJudged(Reason::Unreadable) => 'u',
-        Fate::NotJudged(Reason::Queued) => 'q',
-        Fate::NotJudged(Reason::StillRunning) => 's',
+/// Writes each result as one character.
+pub fn letters(results: &[Delivery]) -> String {
+    let letter = |delivery: &Delivery| match delivery {
+        Delivery::Delivered => '.',
+        Delivery::Lost => 'L',
+        Delivery::Duplicated => 'D',
+        Delivery::Diverted => 'V',
+        Delivery::NotJudged(Reason::Filtered) => 'f',
+        Delivery::NotJudged(Reason::NoToken) => 'n',
+        Delivery::NotJudged(Reason::Buffered) => 'b',
+        Delivery::NotJudged(Reason::OpenWindow) => 'w',
+        Delivery::NotJudged(Reason::NotAccepted) => 'a',
+        Delivery::NotJudged(Reason::Consumed) => 'r',
+        Delivery::NotJudged(Reason::Uncommitted) => 'c',
+        Delivery::NotJudged(Reason::Unreadable) => 'u',
+        Delivery::NotJudged(Reason::Queued) => 'q',
+        Delivery::NotJudged(Reason::StillRunning) => 's',
     };
-    fates.iter().map(letter).collect()
+    results.iter().map(letter).collect()
 }
 
-fn fates(baseline: &Baseline, count: usize, act: impl Fn(&mut Builder) -> &mut Builder) -> String {
+fn results(
+    baseline: &Baseline,
+    count: usize,
+    act: impl Fn(&mut Builder) -> &mut Builder,
+) -> String {
     let mut builder = Builder::new();
     act(builder.inputs(count).fetch(0..count));
-    letters(&builder.judge(baseline).fates)
+    letters(&builder.judge(baseline).results)
 }
 
 #[test]
-fn every_input_gets_a_fate() {
+fn every_input_is_classified() {
     type Act = fn(&mut Builder) -> &mut Builder;
     let table: [(&str, Act); 9] = [
         ("....", |it| it.send(0..4, Written).commit(4)),
@@ -53,7 +57,7 @@ fn every_input_gets_a_fate() {
         }),
     ];
     for (row, (expected, act)) in table.into_iter().enumerate() {
-        assert_eq!(fates(&copier(), 4, act), expected, "row {row}");
+        assert_eq!(results(&copier(), 4, act), expected, "row {row}");
     }
 }
 
@@ -61,7 +65,7 @@ fn every_input_gets_a_fate() {
 fn an_input_is_not_lost_until_the_application_was_idle() {
     let mut builder = Builder::new();
     builder.inputs(4).fetch(0..4).commit(4);
-    assert_eq!(letters(&judge(&copier(), &builder.history, 0, 1).fates), "Lsss");
+    assert_eq!(letters(&judge(&copier(), &builder.history, 0, 1).results), "Lsss");
 }
 
 #[test]
@@ -70,7 +74,7 @@ fn a_filter_at_the_last_input_exempts_no_other() {
         it.fetch(inputs.clone()).send(inputs.start..inputs.end - 1, Written).commit(inputs.end);
     });
     assert!(!filter.buffers);
-    assert_eq!(fates(&filter, 8, |it| it.send(0..1, Written).commit(8)), ".LLfLLLf");
+    assert_eq!(results(&filter, 8, |it| it.send(0..1, Written).commit(8)), ".LLfLLLf");
 }
 
 #[test]
@@ -80,7 +84,7 @@ fn a_buffer_exempts_at_most_one_pass() {
         it.fetch(inputs.clone()).send(flushed, Written).commit(inputs.end);
     });
     assert!(buffer.buffers && buffer.can_repeat);
-    assert_eq!(fates(&buffer, 8, |it| it.send(0..2, Written).commit(8)), "..LLbbbb");
+    assert_eq!(results(&buffer, 8, |it| it.send(0..2, Written).commit(8)), "..LLbbbb");
 }
 
 #[test]
@@ -102,7 +106,7 @@ fn a_duplicate_does_not_hide_the_loss_of_another_output() {
 #[test]
 fn a_retry_topic_is_not_a_dead_letter_topic() {
     for (commit, expected) in [(1, ".c"), (2, ".L")] {
-        let found = fates(&copier(), 2, |it| {
+        let found = results(&copier(), 2, |it| {
             it.send_to("retry", 0..2, Written).commit(2).fetch_from("retry", 0..2);
             it.send(0..1, Written).commit_in("retry", commit)
         });
@@ -118,7 +122,7 @@ fn a_check_fails_only_when_everything_is_committed() {
     assert!(!judgment.has_check_failed && judgment.is_open());
     assert!(builder.commit(2).judge(&adder()).has_check_failed);
     assert!(!judge(&adder(), &builder.history, 0, 0).has_check_failed);
-    assert_eq!(letters(&builder.check(true).judge(&adder()).fates), "nn");
+    assert_eq!(letters(&builder.check(true).judge(&adder()).results), "nn");
 }
 
 #[test]
@@ -176,7 +180,7 @@ fn the_copy_of_a_retry_is_not_that_of_the_first_attempt() {
 fn a_topic_that_the_application_reads_without_output_is_not_judged_unless_it_has_dead_letters() {
     for (topic, commit, expected) in [("again", 1, "r"), ("again", 0, "c"), ("orders.DLT", 1, "V")]
     {
-        let found = fates(&copier(), 1, |it| {
+        let found = results(&copier(), 1, |it| {
             it.send_to(topic, 0..1, Written).commit(1).fetch_from(topic, 0..1);
             if commit > 0 { it.commit_in(topic, commit) } else { it }
         });
@@ -188,9 +192,9 @@ fn a_topic_that_the_application_reads_without_output_is_not_judged_unless_it_has
 fn every_group_must_pass_an_input_unless_it_replaces_another() {
     let mut builder = Builder::new();
     builder.inputs(2).fetch(0..2).commit(1).group = "metrics";
-    assert_eq!(letters(&builder.commit(2).judge(&copier()).fates), "Lc");
+    assert_eq!(letters(&builder.commit(2).judge(&copier()).results), "Lc");
     builder.history.stable_groups = Some([].into());
-    assert_eq!(letters(&builder.judge(&copier()).fates), "LL");
+    assert_eq!(letters(&builder.judge(&copier()).results), "LL");
 }
 
 #[test]

@@ -117,7 +117,7 @@ impl Injection {
     }
 
     /// Removes the rule of a fault that has not fired, so that it cannot fire in a later round.
-    pub(super) fn give_up(&self, trial: &mut Trial<'_>) {
+    pub(super) fn disarm(&self, trial: &mut Trial<'_>) {
         if self.is_armed && self.victim.is_none() && !self.fault.is_optional() {
             trial.apply(&Control::Release(self.rule.clone()));
             if self.fault.request == Target::Registry {

@@ -23,7 +23,7 @@ use seedlog_sim_live::server::RegistryServer;
 
 use crate::baseline::Baseline;
 use crate::cluster::{Cluster, Firing, Kafka, KafkaCluster, SimulatedCluster};
-use crate::dependency::{Proxies, TableReader, Treatment};
+use crate::dependency::{Proxies, ProxyAction, TableReader};
 use crate::history::{Check, Destination, History, Name, Partition, Submission, Trace, process_of};
 use crate::inputs::Inputs;
 use crate::pace::IdleOption;
@@ -253,11 +253,11 @@ impl<'a> Trial<'a> {
     /// Waits until the cluster is ready, and runs the reset command.
     fn prepare(&mut self, is_aborted: &dyn Fn() -> bool) -> Result<(), Stop> {
         let Context { test, workspace, .. } = self.context;
-        let began = self.now();
+        let started_at = self.now();
         while self.cluster.is_writing() || self.cluster.is_expiring() {
             if is_aborted() {
                 return Err(Stop::Aborted);
-            } else if self.now().since(began) > COMMAND_TIMEOUT {
+            } else if self.now().since(started_at) > COMMAND_TIMEOUT {
                 return Err(Stop::Stalled("the cluster did not get its coordinators".into()));
             }
             self.cluster.poll(&mut self.history, TICK);
@@ -265,14 +265,14 @@ impl<'a> Trial<'a> {
         let Some(reset) = &test.spec.reset else { return Ok(()) };
         let script =
             Script { test, workspace, command: reset, parameters: self.parameters.clone() };
-        let (mut group, began) = (script.start()?, self.now());
+        let (mut group, started_at) = (script.start()?, self.now());
         let reason = loop {
             self.cluster.check()?;
             match group.output() {
                 Some((status, _)) if status.success() => return Ok(()),
                 Some((status, _)) => break describe(status),
                 None if is_aborted() => return Err(Stop::Aborted),
-                None if self.now().since(began) > COMMAND_TIMEOUT => {
+                None if self.now().since(started_at) > COMMAND_TIMEOUT => {
                     break "did not end within 30 s".into();
                 }
                 None => drop(self.cluster.poll(&mut self.history, TICK)),
@@ -328,9 +328,9 @@ impl<'a> Trial<'a> {
 
     /// Applies a step of a fault to the proxies if they have its rule, and else to the cluster.
     fn apply(&mut self, control: &Control) {
-        let end = |rule, ending| self.proxies.end_rule(rule, ending);
-        let is_done = matches!(control, Control::Release(rule) if end(rule, Treatment::Deliver))
-            || matches!(control, Control::Drop(rule) if end(rule, Treatment::Discard));
+        let end = |rule, on_release| self.proxies.end_rule(rule, on_release);
+        let is_done = matches!(control, Control::Release(rule) if end(rule, ProxyAction::Deliver))
+            || matches!(control, Control::Drop(rule) if end(rule, ProxyAction::Discard));
         if !is_done {
             self.cluster.apply(control);
         }
@@ -364,7 +364,7 @@ impl<'a> Trial<'a> {
     }
 
     /// Returns how many inputs can still be written until there are `end`.
-    fn left_until(&self, end: usize) -> usize {
+    fn remaining_inputs(&self, end: usize) -> usize {
         end.min(self.context.inputs.capacity()).saturating_sub(self.history.inputs.len())
     }
 

@@ -198,7 +198,7 @@ impl Run<'_, '_> {
         if first > 0 {
             self.trial.history.passes.push(first);
         }
-        while let left @ 1.. = self.trial.left_until(first + count) {
+        while let left @ 1.. = self.trial.remaining_inputs(first + count) {
             self.trial.write(pace.burst.min(left))?;
             let next = self.trial.now() + pace.interval;
             while self.trial.now() < next {

@@ -21,7 +21,7 @@ use crate::fault::{Fault, Target, When};
 use crate::history::{Batch, Destination, EventKind, Name, Trace, process_of};
 use crate::pace::{Limits, Pace};
 use crate::plan::Case;
-use crate::verdict::{Fate, Judgment, judge, missing, unusual_tables};
+use crate::verdict::{Delivery, Judgment, extra_tables, judge, missing};
 
 /// The bursts that follow a fault, so that work queues up behind it.
 const BURSTS_AFTER: usize = 2;
@@ -30,7 +30,7 @@ const MIN_BURSTS: usize = 8;
 /// The least number of inputs that follow a recovery.
 const MIN_TAIL: usize = 8;
 /// How long an output must be missing after its commit. A shorter wait may be for replication.
-const EARLY_BY: Duration = Duration::from_millis(20);
+const MIN_OUTPUT_LAG: Duration = Duration::from_millis(20);
 /// How long a fault waits for the first acknowledgment of a trial.
 const WARM_UP: Duration = Duration::from_secs(2);
 /// Clients send a heartbeat every 3 s by default.
@@ -69,7 +69,7 @@ pub trait Schedule {
 #[derive(Clone, Debug)]
 pub struct Round {
     pub job: Job,
-    pub began: Instant,
+    pub started_at: Instant,
     /// The inputs that were written until the application had recovered.
     pub inputs: Range<usize>,
     pub fired: Vec<Fault>,
@@ -103,7 +103,7 @@ pub fn run_with_faults(
         finished: Vec::new(),
         injections: Vec::new(),
         settled: 0,
-        began: Duration::ZERO,
+        started_at: Duration::ZERO,
         has_expired_again: false,
     };
     let result = prepared.and_then(|()| run.run());
@@ -115,8 +115,8 @@ pub fn run_with_faults(
 
 fn new_round(job: Job, trial: &Trial<'_>) -> Round {
     let first = trial.history.inputs.len();
-    let (began, inputs, fired) = (trial.now(), first..first, Vec::new());
-    Round { job, began, inputs, fired, miss: None, is_complete: false, was_restarted: false }
+    let (started_at, inputs, fired) = (trial.now(), first..first, Vec::new());
+    Round { job, started_at, inputs, fired, miss: None, is_complete: false, was_restarted: false }
 }
 
 struct Run<'a, 'b> {
@@ -130,7 +130,7 @@ struct Run<'a, 'b> {
     injections: Vec<Injection>,
     settled: usize,
     /// When the round began, or a send last failed in it, on the trial's clock.
-    began: Duration,
+    started_at: Duration,
     has_expired_again: bool,
 }
 
@@ -200,7 +200,7 @@ impl Run<'_, '_> {
         self.injections = faults
             .map(|(index, it)| Injection::new(it.clone(), format!("fault-{number}-{index}")))
             .collect();
-        (self.began, self.has_expired_again) = (self.trial.clock.elapsed(), false);
+        (self.started_at, self.has_expired_again) = (self.trial.clock.elapsed(), false);
         self.arm(0);
         while self.finished.is_empty() && !self.trial.is_ready() {
             self.tick()?;
@@ -208,7 +208,7 @@ impl Run<'_, '_> {
         self.feed()?;
         // The first output of a window or a cache may need the second pass.
         if !self.baseline.has_windows() && !self.baseline.content.has_aggregates() {
-            self.injections.iter().for_each(|injection| injection.give_up(self.trial));
+            self.injections.iter().for_each(|injection| injection.disarm(self.trial));
         }
         self.await_recovery(Duration::ZERO)?;
         self.round.inputs.end = self.trial.history.inputs.len();
@@ -234,7 +234,7 @@ impl Run<'_, '_> {
     /// Writes inputs in large bursts. They wait for a fault that fires meanwhile.
     fn write(&mut self, count: usize, interval: Duration) -> Result<(), Stop> {
         let end = self.trial.history.inputs.len() + count;
-        while let left @ 1.. = self.trial.left_until(end) {
+        while let left @ 1.. = self.trial.remaining_inputs(end) {
             self.trial.write(left.min(self.pace.burst.max(self.baseline.count() / 8)))?;
             let next = self.trial.now() + interval;
             while self.trial.now() <= next || self.is_injecting() {
@@ -258,7 +258,7 @@ impl Run<'_, '_> {
     }
 
     /// Returns the most inputs that the round can write before its last ones.
-    fn allowance(&self) -> usize {
+    fn input_budget(&self) -> usize {
         let (count, capacity) = (self.baseline.count(), self.trial.context.inputs.capacity());
         if self.baseline.can_repeat {
             let reserved = if self.baseline.buffers { count } else { count.min(100) };
@@ -321,7 +321,7 @@ impl Run<'_, '_> {
         let needs_warm_up = fault.after_inputs > 1 && fault.request == Api::Produce && !fault.last;
         let is_ready = written >= fault.after_inputs
             && (!needs_warm_up || history.inputs.first().is_some_and(is_warm));
-        if (is_ready || written >= self.allowance())
+        if (is_ready || written >= self.input_budget())
             && let Some(next) = self.injections.iter_mut().find(|it| it.victim.is_none())
         {
             next.arm(self.trial);
@@ -338,14 +338,14 @@ impl Run<'_, '_> {
             let is_awaited = self.pending().is_some_and(|it| self.is_awaited(it, written));
             let is_joining = self.injections.iter().any(Injection::is_joining);
             let is_last = self.injections.iter().any(|it| it.fault.last && it.is_armed);
-            let may_write = !is_last && written < self.allowance();
+            let may_write = !is_last && written < self.input_budget();
             let wants_input = is_awaited || is_joining || bursts_after < BURSTS_AFTER;
             let is_ready = self.trial.now() >= next_burst && !self.trial.cluster.awaits_timeout();
             if may_write && wants_input && is_ready {
                 // While an instance starts, a few inputs at a time keep the backlog short.
                 let is_starting = is_joining || !self.trial.have_all_started();
                 let burst = if is_starting { self.pace.burst.div_ceil(5) } else { self.pace.burst };
-                let burst = burst.min(self.allowance() - written);
+                let burst = burst.min(self.input_budget() - written);
                 self.arm(written + burst);
                 self.trial.write(burst)?;
                 next_burst = self.trial.now() + self.pace.interval;
@@ -377,7 +377,7 @@ impl Run<'_, '_> {
         let later =
             self.round.inputs.start + written.min(self.pace.burst)..self.trial.history.inputs.len();
         self.injections.len() == 1
-            && (written < (MIN_BURSTS * self.pace.burst).min(self.allowance())
+            && (written < (MIN_BURSTS * self.pace.burst).min(self.input_budget())
                 || !self.trial.history.has_committed(&fault.process, later))
     }
 
@@ -460,11 +460,11 @@ impl Run<'_, '_> {
             }
         });
         let delayed_since = delay.and_then(|it| it.victim.as_ref()).map(|victim| victim.at);
-        let recent = history.commits.iter().rev().take_while(|it| it.at >= self.round.began);
+        let recent = history.commits.iter().rev().take_while(|it| it.at >= self.round.started_at);
         let mut latest = recent.filter(|it| {
             is_same_process(&it.by)
                 && it.transactional_id.is_none()
-                && self.trial.now() >= it.at + EARLY_BY
+                && self.trial.now() >= it.at + MIN_OUTPUT_LAG
         });
         // A client commits its partitions together or one after another.
         let found = latest.by_ref().take(4).find(|commit| {
@@ -479,11 +479,11 @@ impl Run<'_, '_> {
                 is_delayed
                     || (baseline.history.calls_of(input % baseline.count()).any(is_delayed_call)
                         && !history.calls_of(input).any(is_delayed_call))
-                    || baseline.history.batches_of(input % baseline.count()).any(|usual| {
-                        is_same_process(&usual.by)
-                            && history.inputs[input].outputs_in(&usual.to.topic).next().is_none()
+                    || baseline.history.batches_of(input % baseline.count()).any(|normal| {
+                        is_same_process(&normal.by)
+                            && history.inputs[input].outputs_in(&normal.to.topic).next().is_none()
                             && missing(baseline, history, input)
-                                .contains(&Destination::Topic(usual.to.topic.clone()))
+                                .contains(&Destination::Topic(normal.to.topic.clone()))
                     })
             })
         });
@@ -511,10 +511,10 @@ impl Run<'_, '_> {
             .last()
             .and_then(Batch::failure)
             .is_some_and(|failure| trial.now().since(failure.at) < self.limits.short);
-        if is_retrying && trial.now().since(self.round.began) < MAX_RETRY_TIME {
-            self.began = trial.clock.elapsed();
+        if is_retrying && trial.now().since(self.round.started_at) < MAX_RETRY_TIME {
+            self.started_at = trial.clock.elapsed();
         }
-        if trial.clock.elapsed() - self.began > expected * 4 {
+        if trial.clock.elapsed() - self.started_at > expected * 4 {
             let reason = format!("the application did not come to rest: {}", trial.stall_reason());
             return Err(Stop::Stalled(reason));
         } else if trial.clock.idle() < limit || self.injections.iter().any(Injection::is_active) {
@@ -529,7 +529,7 @@ impl Run<'_, '_> {
             let history = &trial.history;
             let inputs = (0..history.inputs.len())
                 .filter(|it| !missing(self.baseline, history, *it).is_empty());
-            let table = inputs.flat_map(|it| unusual_tables(self.baseline, history, it)).next();
+            let table = inputs.flat_map(|it| extra_tables(self.baseline, history, it)).next();
             let queued =
                 table.map(|table| format!("inputs stay in table {table}, and have no output"));
             return Err(Stop::Stalled(queued.unwrap_or_else(|| trial.stall_reason())));
@@ -591,8 +591,8 @@ impl Run<'_, '_> {
                 return Ok(judgment);
             }
             let history = &self.trial.history;
-            let needs_restart = (first..).zip(&judgment.fates).any(|(input, fate)| {
-                matches!(fate, Fate::NotJudged(reason) if reason.is_open())
+            let needs_restart = (first..).zip(&judgment.results).any(|(input, delivery)| {
+                matches!(delivery, Delivery::NotJudged(reason) if reason.is_open())
                     && input >= history.restarted_after
                     && !history.has_reader(input)
             });

@@ -67,7 +67,7 @@ struct Instance<'a> {
     busy_time: Duration,
     /// When it last needed the CPU, and whether it has ever been idle for `IDLE_START`.
     busy_at: Instant,
-    has_idled: bool,
+    was_idle: bool,
     http_port: u16,
     /// Where it accepts connections, if inputs are sent to a port.
     address: Option<SocketAddr>,
@@ -107,9 +107,9 @@ pub struct Supervisor<'a> {
 /// Does some work, and returns the time until it may be done again. The cluster waits meanwhile, so
 /// slow work is done less often.
 fn paced(interval: Duration, work: impl FnOnce()) -> Duration {
-    let began = std::time::Instant::now();
+    let started_at = std::time::Instant::now();
     work();
-    interval.max(began.elapsed() * 15)
+    interval.max(started_at.elapsed() * 15)
 }
 
 impl<'a> Supervisor<'a> {
@@ -169,7 +169,7 @@ impl<'a> Supervisor<'a> {
             client.is_some_and(|client| client.has_started)
         } else {
             let is_producer = self.normal.is_some() || history.has_sent(process, Api::Produce);
-            instance.address.is_some() || instance.has_idled || (is_producer && client.is_some())
+            instance.address.is_some() || instance.was_idle || (is_producer && client.is_some())
         }
     }
 
@@ -197,12 +197,12 @@ impl<'a> Supervisor<'a> {
             let Some(group) = &instance.group else { continue };
             instance.address = port::open_address(instance.http_port);
             // A command may use UDP, which does not show when the port is open.
-            if instance.has_idled && matches!(self.context.test.transport, Transport::Command(_)) {
+            if instance.was_idle && matches!(self.context.test.transport, Transport::Command(_)) {
                 instance.address.get_or_insert(([127, 0, 0, 1], instance.http_port).into());
             }
             // A port for metrics may open first, so another port counts only after the start.
             if instance.address.is_none()
-                && history.server.as_ref().map_or(instance.has_idled, |role| role.chooses_port)
+                && history.server.as_ref().map_or(instance.was_idle, |role| role.chooses_port)
                 && let [only] = Vec::from_iter(group.listening_ports())[..]
             {
                 instance.address = port::open_address(only);
@@ -288,7 +288,7 @@ impl<'a> Supervisor<'a> {
             is_detached: false,
             busy_time: Duration::ZERO,
             busy_at: cluster.now(),
-            has_idled: false,
+            was_idle: false,
             http_port,
             address: None,
         });
@@ -381,7 +381,7 @@ impl<'a> Supervisor<'a> {
         // A shell exits at once on SIGTERM, while its children may still be shutting down.
         let may_run_on =
             instance.deadline.is_some() || instance.is_detached || (is_success && !has_started);
-        let how = match status {
+        let description = match status {
             Some(status) if !(may_run_on && group.has_processes()) => match instance.deadline {
                 Some(_) => "shut down".into(),
                 None if instance.is_detached => "ended".into(),
@@ -412,7 +412,7 @@ impl<'a> Supervisor<'a> {
             self.exited = now;
             self.restart_at = now + BACKOFF * self.failed_starts.min(5);
         }
-        history.add_event(now, &name, EventKind::Exited(how));
+        history.add_event(now, &name, EventKind::Exited(description));
     }
 
     fn observe(&mut self) {
@@ -434,7 +434,7 @@ impl<'a> Supervisor<'a> {
             if used * 2 > now.since(self.sampled) {
                 instance.busy_at = now;
             }
-            instance.has_idled |= now >= instance.busy_at + IDLE_START;
+            instance.was_idle |= now >= instance.busy_at + IDLE_START;
         }
         self.is_busy = busy * 2 > now.since(self.sampled);
         self.sampled = now;

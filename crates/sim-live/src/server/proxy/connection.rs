@@ -19,7 +19,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use super::{Backend, Injected, Proxy, rewrite};
 use crate::rule::RuleEffect;
 use crate::session::Stage;
-use crate::session::exchange::{self, BROKEN_FOR, Gate, Partial, Reply};
+use crate::session::exchange::{self, CLOSE_DELAY, Gate, Partial, Reply};
 
 pub struct Connection {
     id: u32,
@@ -212,7 +212,7 @@ impl Connection {
         match self.exchanges[index].gate {
             Gate::Open => return Ok(true),
             Gate::Until(at) => return Ok(at <= proxy.now()),
-            Gate::Dropped => self.broken_at = self.broken_at.or(Some(proxy.now() + BROKEN_FOR)),
+            Gate::Dropped => self.broken_at = self.broken_at.or(Some(proxy.now() + CLOSE_DELAY)),
             Gate::Closing => self.close(),
             Gate::Unchecked | Gate::Held(_) | Gate::Busy => {}
         }

@@ -64,8 +64,8 @@ fn fill(mut stream: &TcpStream, mut buffer: &mut [u8], stop: &dyn Fn() -> bool) 
 }
 
 fn receive(stream: &TcpStream, limit: Duration, is_interrupted: fn() -> bool) -> io::Result<Bytes> {
-    let (began, mut prefix) = (Instant::now(), [0; 4]);
-    let stop = || began.elapsed() >= limit || is_interrupted();
+    let (started_at, mut prefix) = (Instant::now(), [0; 4]);
+    let stop = || started_at.elapsed() >= limit || is_interrupted();
     fill(stream, &mut prefix, &stop)?;
     let length = usize::try_from(i32::from_be_bytes(prefix)).ok().filter(|it| *it <= MAX_RESPONSE);
     let mut frame = vec![0; length.ok_or(io::Error::other("it speaks another protocol"))?];
@@ -143,7 +143,7 @@ pub const fn metadata_request(topics: Vec<TopicRef>) -> Request {
 
 /// Paces the attempts at something that takes the cluster a moment.
 pub struct Backoff {
-    began: Instant,
+    started_at: Instant,
     is_interrupted: fn() -> bool,
 }
 
@@ -151,7 +151,7 @@ impl Backoff {
     /// Sleeps until the next attempt, or fails with `reason` if the time is up.
     pub fn wait(&self, reason: impl FnOnce() -> String) -> Result<(), String> {
         let limit = if (self.is_interrupted)() { READ_INTERVAL } else { TIMEOUT };
-        if self.began.elapsed() >= limit {
+        if self.started_at.elapsed() >= limit {
             return Err(reason());
         }
         std::thread::sleep(RETRY_DELAY);
@@ -192,7 +192,7 @@ impl Client {
     }
 
     pub fn backoff(&self) -> Backoff {
-        Backoff { began: Instant::now(), is_interrupted: self.is_interrupted }
+        Backoff { started_at: Instant::now(), is_interrupted: self.is_interrupted }
     }
 
     /// Returns the brokers that have not failed.

@@ -149,8 +149,8 @@ impl Backend for Resources<'_> {
                 self.on_created(response);
             }
             (_, Response::DeleteTopics(deleted)) => {
-                let gone = deleted.topics.iter().filter(|topic| topic.error.is_ok());
-                for name in gone.filter_map(|topic| topic.name.as_ref()) {
+                let removed = deleted.topics.iter().filter(|topic| topic.error.is_ok());
+                for name in removed.filter_map(|topic| topic.name.as_ref()) {
                     self.topics.remove(name);
                     // Until every broker knows of the deletion, the name would be refused.
                     let _ = self.await_topic(name, false);

@@ -258,8 +258,8 @@ impl<'a> Resources<'a> {
         let topics = vec![self.topics[name].map_or(TopicRef::Name(name.clone()), TopicRef::Id)];
         let request = Request::DeleteTopics(DeleteTopicsRequest { timeout: TIMEOUT, topics });
         let error = error_in(&self.client.call_controller(&request)?);
-        let is_gone = [ErrorCode::UnknownTopicId, ErrorCode::UnknownTopicOrPartition];
-        if let Some(error) = error.filter(|error| !is_gone.contains(error)) {
+        let not_found = [ErrorCode::UnknownTopicId, ErrorCode::UnknownTopicOrPartition];
+        if let Some(error) = error.filter(|error| !not_found.contains(error)) {
             return Err(format!("cannot delete topic {name:?}: {error}"));
         }
         self.topics.remove(name);
