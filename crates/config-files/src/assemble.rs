@@ -61,7 +61,7 @@ pub fn read(
     }
     for (_, set) in sets.iter().enumerate().filter(|(at, _)| !used.contains(at)) {
         let label = set.label().filter(|_| sets.len() > 1);
-        all.extend(alone(set, options, load)?.into_iter().map(|it| it.within(label.as_deref())));
+        all.extend(read_set(set, options, load)?.into_iter().map(|it| it.within(label.as_deref())));
     }
     if all.iter().all(Found::is_empty) {
         return Err(nothing_read(&all).in_file(first));
@@ -216,7 +216,11 @@ fn given_variables(options: &Options) -> Vec<Pair> {
 }
 
 /// Reads variables that belong to no file. The result is empty unless they are about Kafka.
-pub fn alone(set: &VariableSet, options: &Options, load: Loader<'_>) -> Result<Vec<Found>, Error> {
+pub fn read_set(
+    set: &VariableSet,
+    options: &Options,
+    load: Loader<'_>,
+) -> Result<Vec<Found>, Error> {
     let format = framework::of_variables(&set.pairs);
     let is_kafka =
         |pair: &Pair| letters(&pair.key).contains("kafka") || is_kafka_delivery(&pair.key);

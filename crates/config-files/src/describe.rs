@@ -8,7 +8,7 @@ use crate::secret::{is_secret_name, is_setting_name};
 use crate::text::lines;
 use crate::{Error, Scope, Value};
 
-const COPY_AGAIN: &str = "save the output of the command again, without changes or line wrapping";
+const RESAVE_HINT: &str = "save the output of the command again, without changes or line wrapping";
 
 /// The entity whose settings follow a header of `kafka-configs`.
 #[derive(Clone)]
@@ -39,7 +39,7 @@ fn word<'a>(line: &'a str, label: &str) -> Option<&'a str> {
 }
 
 fn number(line: &str, label: &str, at: u32) -> Result<u32, Error> {
-    let error = || Error::new(Some(at), format!("expected a number after `{label}`"), COPY_AGAIN);
+    let error = || Error::new(Some(at), format!("expected a number after `{label}`"), RESAVE_HINT);
     word(line, label).and_then(|it| it.parse().ok()).ok_or_else(error)
 }
 
@@ -107,7 +107,7 @@ pub fn read(text: &str, found: &mut Found) -> Result<(), Error> {
 
 /// Returns the replicas of a partition after any reassignment.
 fn replicas(line: &str, at: u32, found: &mut Found) -> Result<Vec<i32>, Error> {
-    let error = || Error::new(Some(at), "expected broker ids after `Replicas:`", COPY_AGAIN);
+    let error = || Error::new(Some(at), "expected broker ids after `Replicas:`", RESAVE_HINT);
     let mut replicas = ids(line, "Replicas:").ok_or_else(error)?;
     let mut removing = ids(line, "Removing Replicas:").ok_or_else(error)?;
     if !removing.is_empty() || ids(line, "Adding Replicas:").is_some_and(|it| !it.is_empty()) {

@@ -118,7 +118,7 @@ impl Location {
     pub fn edit(&self, value: &str) -> Option<Edit> {
         let file = self.file().unwrap_or(ENVIRONMENT).to_owned();
         let Self { syntax, is_string, .. } = *self;
-        let value = &spelled(value, self.spelling);
+        let value = &format_value(value, self.spelling);
         if self.prefix.is_empty() {
             let path = self.path.as_ref()?;
             let addition = Addition::new(&file, syntax, &path.under, &path.key);
@@ -139,7 +139,7 @@ impl Addition {
             Spelling::Pascal => pascal(name),
         };
         let key = self.key.replace("{name}", &name);
-        let value = quote(&spelled(value, self.spelling), self.syntax, self.is_string);
+        let value = quote(&format_value(value, self.spelling), self.syntax, self.is_string);
         let mut under = Some(self.under.clone()).filter(|it| !it.is_empty());
         let text = match self.syntax {
             _ if key.contains("{value}") => key.replace("{value}", &value),
@@ -156,7 +156,7 @@ impl Addition {
     }
 }
 
-fn spelled(value: &str, spelling: Spelling) -> String {
+fn format_value(value: &str, spelling: Spelling) -> String {
     let members = "all earliest latest error read_committed read_uncommitted cooperative-sticky \
         consistent_random murmur2_random";
     if spelling == Spelling::Pascal && is_listed(members, value) {

@@ -66,7 +66,7 @@ pub fn read(
     for it in described.chain(applications.iter_mut().map(|it| &mut it.found)) {
         let names: BTreeSet<&str> = it.names.iter().map(|it| &**it).chain([&*it.file]).collect();
         for manifest in names.into_iter().filter_map(|name| files.manifest(name)) {
-            files.spend(&manifest.file, 128 * manifest.notes.len())?;
+            files.consume(&manifest.file, 128 * manifest.notes.len())?;
             it.notes.extend_from_slice(&manifest.notes);
         }
     }

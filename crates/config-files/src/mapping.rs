@@ -2,7 +2,7 @@
 
 /// What a key means.
 #[derive(Clone, Copy)]
-pub enum Meaning {
+pub enum KeyKind {
     /// The key is this setting of Kafka.
     Setting(&'static str),
     /// The value is a list of topics.
@@ -17,10 +17,10 @@ pub enum Meaning {
 pub struct Rule {
     /// Keys separated by spaces. A `*` at the end matches any rest. Any spelling matches.
     pub keys: &'static str,
-    pub meaning: Meaning,
+    pub meaning: KeyKind,
 }
 
-pub const fn rule(keys: &'static str, meaning: Meaning) -> Rule {
+pub const fn rule(keys: &'static str, meaning: KeyKind) -> Rule {
     Rule { keys, meaning }
 }
 
@@ -37,7 +37,7 @@ pub fn strip<'a>(key: &'a str, prefix: &str) -> Option<&'a str> {
 }
 
 /// Returns the meaning of the first rule that matches.
-pub fn find(table: &[Rule], key: &str) -> Option<Meaning> {
+pub fn find(table: &[Rule], key: &str) -> Option<KeyKind> {
     let matches = |pattern: &str| {
         strip(key, pattern).is_some_and(|rest| rest.is_empty() || pattern.ends_with('*'))
     };

@@ -90,24 +90,24 @@ impl<'a> Resolver<'a> {
                 for the default -1, write `${NAME:--1}`";
             found.note(&location.origin, note);
         }
-        location.placeholder = self.openers(&pair.value);
+        location.placeholder = self.prefixes(&pair.value);
         (value, location)
     }
 
     /// Returns the `${NAME:` of each placeholder whose default is the whole value.
-    fn openers(&self, mut text: &str) -> Vec<String> {
-        let mut openers = Vec::new();
-        while openers.len() < MAX_DEPTH
+    fn prefixes(&self, mut text: &str) -> Vec<String> {
+        let mut prefixes = Vec::new();
+        while prefixes.len() < MAX_DEPTH
             && let Some(("", inner, "")) = split(text)
             && let (name, Some(default)) = self.name_and_default(inner)
             && is_key(name)
             && !self.is_provider(name)
             && self.lookup(name).is_none()
         {
-            openers.push(format!("${{{}", &inner[..inner.len() - default.len()]));
+            prefixes.push(format!("${{{}", &inner[..inner.len() - default.len()]));
             text = default;
         }
-        openers
+        prefixes
     }
 
     /// Replaces every placeholder. The error is the value to use instead of the text.

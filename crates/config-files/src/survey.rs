@@ -108,7 +108,7 @@ fn of_manifest(manifest: Manifest) -> Result<Vec<Content>, Error> {
             let mut sets = deployed.variables.iter().filter(|set| set.part == *part).peekable();
             if sets.peek().is_some() {
                 *has_kafka = sets.any(|set| {
-                    !assemble::alone(set, &options, &load).is_ok_and(|it| it.is_empty())
+                    !assemble::read_set(set, &options, &load).is_ok_and(|it| it.is_empty())
                 });
             }
         }

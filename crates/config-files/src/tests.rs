@@ -287,7 +287,7 @@ fn other_files_are_refused_with_the_cause() {
 }
 
 /// Lines in which `%` stands for the password.
-const LEAKS: [&str; 14] = [
+const PASSWORD_LINES: [&str; 14] = [
     "spring.kafka.producer:\n  acks: all\n    %",
     "sasl.password=%",
     "sasl.jaas.config=a.PlainLoginModule required \\ \n  username=\"u\" password=\"%\";",
@@ -314,7 +314,7 @@ proptest! {
     #[test]
     fn a_password_never_appears_in_the_result(
         sample in prop::sample::select(vec!["acks=1\n", PROPERTIES, SPRING, STRIMZI, DESCRIBE]),
-        leak in prop::sample::select(LEAKS.to_vec()),
+        leak in prop::sample::select(PASSWORD_LINES.to_vec()),
         at: prop::sample::Index,
         name in prop::sample::select(vec!["a.yml", "a.properties"]),
     ) {

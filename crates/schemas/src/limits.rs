@@ -25,7 +25,7 @@ impl Budget {
     }
 
     /// Accounts for one value with `bytes` of content. After one failure, all calls fail.
-    pub fn spend(&mut self, bytes: usize, depth: usize) -> Result<(), String> {
+    pub fn consume(&mut self, bytes: usize, depth: usize) -> Result<(), String> {
         self.0 = self.0.saturating_sub(bytes).saturating_sub(Self::BYTES_PER_VALUE);
         if depth > VALUE_DEPTH {
             self.0 = 0;

@@ -32,7 +32,7 @@ pub struct Walk {
 
 impl Walk {
     pub fn visit(&mut self, bytes: usize, depth: usize) -> Option<()> {
-        self.budget.spend(bytes, 0).ok().filter(|()| depth <= self.max_depth)
+        self.budget.consume(bytes, 0).ok().filter(|()| depth <= self.max_depth)
     }
 
     /// Accounts for a literal that is copied from the schema.

@@ -45,7 +45,7 @@ pub fn decode_protobuf(bytes: &[u8]) -> Option<Value> {
 fn message(mut input: &[u8], depth: usize, budget: &mut Budget) -> Option<Value> {
     let mut fields = Map::new();
     while !input.is_empty() {
-        budget.spend(0, depth).ok()?;
+        budget.consume(0, depth).ok()?;
         let tag = u32::try_from(decode_varint(&mut input).ok()?).ok().filter(|tag| *tag >= 8)?;
         let value = match tag & 7 {
             0 => decode_varint(&mut input).ok()?.into(),
@@ -76,7 +76,7 @@ fn delimited(bytes: &[u8], depth: usize, budget: &mut Budget) -> Option<Value> {
     {
         return Some(nested);
     }
-    budget.spend(bytes.len(), depth).ok()?;
+    budget.consume(bytes.len(), depth).ok()?;
     let text = text.filter(|text| text.chars().all(|c| !c.is_control() || c.is_whitespace()));
     let hex = || bytes.iter().map(|byte| format!("{byte:02x}")).collect();
     Some(Value::String(text.map_or_else(hex, str::to_owned)))

@@ -8,7 +8,7 @@ use crate::delivery::{is_kafka_delivery, may_affect_delivery};
 use crate::edit::ENVIRONMENT;
 use crate::found::Found;
 use crate::location::{Addition, Spelling, Syntax};
-use crate::mapping::{self, Meaning, Rule};
+use crate::mapping::{self, KeyKind, Rule};
 use crate::model::{Error, Scope};
 use crate::secret::is_key;
 use crate::source::{Application, Source};
@@ -111,19 +111,19 @@ pub fn apply_table(
     let Property { written, value, location, .. } = attribute.property;
     let text = attribute.property.text();
     match meaning {
-        Meaning::Setting(name) => found.set(role.clone(), name, value.clone(), location.clone()),
-        Meaning::Topics => {
+        KeyKind::Setting(name) => found.set(role.clone(), name, value.clone(), location.clone()),
+        KeyKind::Topics => {
             for name in list(text.unwrap_or("")) {
                 found.topic(&name, &location.origin);
             }
         }
-        Meaning::Only(values) => {
+        KeyKind::Only(values) => {
             let plain = |it: &str| (letters(it), it.starts_with('-'));
             if !text.is_some_and(|text| values.iter().any(|it| plain(it) == plain(text))) {
                 found.unread(&location.origin, written, "has an effect that is not simulated");
             }
         }
-        Meaning::Harmless => {}
+        KeyKind::Harmless => {}
     }
     true
 }

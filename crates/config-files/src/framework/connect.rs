@@ -6,7 +6,7 @@ use crate::client_names::owner;
 use crate::delivery::{is_kafka_delivery, may_affect_delivery};
 use crate::found::Found;
 use crate::location::Addition;
-use crate::mapping::Meaning::{Harmless, Only, Topics};
+use crate::mapping::KeyKind::{Harmless, Only, Topics};
 use crate::mapping::{Rule, rule};
 use crate::model::{Error, Format, Origin, Scope};
 use crate::source::{Application, Source};

@@ -10,7 +10,7 @@ use crate::client_names::{from_any_spelling, owner};
 use crate::delivery::{is_kafka_delivery, may_affect_delivery};
 use crate::found::Found;
 use crate::location::{Addition, Spelling};
-use crate::mapping::Meaning::{Only, Topics};
+use crate::mapping::KeyKind::{Only, Topics};
 use crate::mapping::{Rule, rule};
 use crate::model::{Error, Format, Scope, Value};
 use crate::source::Application;

@@ -8,7 +8,7 @@ use super::layers::{self, Candidate, VARIABLES};
 use crate::client_names::owner;
 use crate::delivery::may_affect_delivery;
 use crate::found::Found;
-use crate::mapping::Meaning::Harmless;
+use crate::mapping::KeyKind::Harmless;
 use crate::mapping::{Rule, rule};
 use crate::model::{Error, Format, Scope, Value};
 use crate::source::Application;

@@ -5,7 +5,7 @@ use super::layers::{self, Active, Candidate, Property, VARIABLES, dotted, list};
 use crate::client_names::owner;
 use crate::found::Found;
 use crate::location::{Pair, Syntax};
-use crate::mapping::Meaning::{Harmless, Only, Setting, Topics};
+use crate::mapping::KeyKind::{Harmless, Only, Setting, Topics};
 use crate::mapping::{Rule, rule};
 use crate::model::{Error, Format, Scope, Value};
 use crate::secret::is_key;

@@ -9,7 +9,7 @@ use super::layers::{self, Candidate, VARIABLES};
 use crate::client_names::{from_any_spelling, owner};
 use crate::delivery::{is_kafka_delivery, may_affect_delivery};
 use crate::found::Found;
-use crate::mapping::{Meaning, rule};
+use crate::mapping::{KeyKind, rule};
 use crate::model::{Error, Format, Scope};
 use crate::source::Application;
 
@@ -58,7 +58,7 @@ pub fn read(application: &Application<'_>) -> Result<Vec<Found>, Error> {
                     group.trim_end_matches('.'),
                     role,
                 );
-                client::apply(&[rule("topic", Meaning::Topics)], role, &selected, &mut found);
+                client::apply(&[rule("topic", KeyKind::Topics)], role, &selected, &mut found);
                 parts.push(found);
             }
         }

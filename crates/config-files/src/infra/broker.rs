@@ -246,8 +246,8 @@ fn ephemeral(container: &Container, image: Image, found: &Found) -> Option<Edit>
         setting(found, "log.dirs log.dir").or(image.data_directory().filter(|_| !is_computed));
     let is_persistent = |directory: &str| {
         let directory = std::path::Path::new(directory.trim());
-        let around = mounts.iter().filter(|it| directory.starts_with(&it.path));
-        around.max_by_key(|it| it.path.len()).is_some_and(|it| it.is_persistent)
+        let enclosing = mounts.iter().filter(|it| directory.starts_with(&it.path));
+        enclosing.max_by_key(|it| it.path.len()).is_some_and(|it| it.is_persistent)
     };
     let is_kept = match directories {
         Some(directories) => directories.split(',').all(is_persistent),

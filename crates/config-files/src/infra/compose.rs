@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::container::Container;
 use super::dotenv::Interpolator;
-use super::files::{Files, base_name, beside, directory};
+use super::files::{Files, base_name, directory, sibling_path};
 use super::reader::{Properties, addition, children, field, printable};
 use crate::found::Found;
 use crate::location::{Addition, KeyPath, Location, Pair, Syntax};
@@ -83,7 +83,7 @@ fn project<'a>(
 ) -> Result<Vec<Container>, Error> {
     let mut common = Found::new(&base.file, Format::Environment);
     let mut values = Interpolator::new(files, &base.file);
-    let dotenv = beside(&base.file, ".env");
+    let dotenv = sibling_path(&base.file, ".env");
     if let Some(text) = files.text(&dotenv)? {
         values.read(&dotenv, &text, &mut common)?;
         common.names.push(dotenv);
@@ -109,7 +109,7 @@ fn project<'a>(
     for container in &mut containers {
         // `environment` replaces every `env_file`, whose variables have no path.
         container.variables.sort_by_key(|it| it.location.path.is_some());
-        files.spend(&base.file, 128 * common.notes.len())?;
+        files.consume(&base.file, 128 * common.notes.len())?;
         container.found.names.extend_from_slice(&common.names);
         container.found.notes.extend_from_slice(&common.notes);
     }
@@ -150,7 +150,7 @@ fn apply(
             let message = "the service extends itself, or too many others";
             return Err(Error::at(&node.location.origin, message, "remove the cycle"));
         }
-        let load = |it| parse(&beside(file, it), values.files, &mut container.found);
+        let load = |it| parse(&sibling_path(file, it), values.files, &mut container.found);
         let other = node.text_at(&["file"]).map(load).transpose()?;
         let document = other.as_ref().map_or(Some(document), |it| it.as_ref()?.first());
         let name = node.text_at(&["service"]).or(node.text.as_deref());
@@ -195,7 +195,7 @@ fn environment(
     let Container { found, variables, .. } = container;
     for node in items(service, "env_file") {
         let Some(path) = node.text_at(&["path"]).or(node.text.as_deref()) else { continue };
-        let file = beside(node.location.file().unwrap_or_default(), &values.expand(path)?);
+        let file = sibling_path(node.location.file().unwrap_or_default(), &values.expand(path)?);
         if let Some(text) = values.files.text(&file)? {
             variables.extend(values.clone().read(&file, &text, found)?);
             found.names.push(file);
@@ -250,7 +250,7 @@ fn volumes(
             "config" => format!("{}/server.properties", source.trim_end_matches('/')),
             _ => continue,
         };
-        let file = beside(node.location.file().unwrap_or_default(), &source);
+        let file = sibling_path(node.location.file().unwrap_or_default(), &source);
         let Some(text) = values.files.text(&file)? else {
             let reason = "may be mounted here, but was not found";
             container.found.unread(&node.location.origin, "server.properties", reason);

@@ -71,7 +71,7 @@ impl<'a> Interpolator<'a> {
     }
 
     fn expand_at(&self, mut text: &str, depth: usize) -> Result<String, Error> {
-        self.files.spend(self.file, text.len())?;
+        self.files.consume(self.file, text.len())?;
         let name_end = |text: &str| {
             text.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(text.len())
         };
@@ -94,7 +94,7 @@ impl<'a> Interpolator<'a> {
     fn variable(&self, name: &str, modifier: &str, depth: usize) -> Result<String, Error> {
         let value = self.files.options.variables.get(name).or(self.values.get(name));
         let value = value.filter(|it| !(it.is_empty() && modifier.starts_with(':')));
-        self.files.spend(self.file, value.map_or(0, String::len))?;
+        self.files.consume(self.file, value.map_or(0, String::len))?;
         Ok(match (modifier.trim_start_matches(':').split_at_checked(1), value) {
             _ if name.is_empty() => "$".to_owned(),
             _ if is_secret_name(name) || depth == MAX_DEPTH => format!("${{{name}}}"),

@@ -10,12 +10,12 @@ pub struct Files<'a> {
     pub manifests: &'a [Manifest],
     pub options: &'a Options,
     load: Loader<'a>,
-    spent: Cell<usize>,
+    used_bytes: Cell<usize>,
 }
 
 impl<'a> Files<'a> {
     pub fn new(manifests: &'a [Manifest], options: &'a Options, load: Loader<'a>) -> Self {
-        Self { manifests, options, load, spent: Cell::new(0) }
+        Self { manifests, options, load, used_bytes: Cell::new(0) }
     }
 
     pub fn manifest(&self, file: &str) -> Option<&'a Manifest> {
@@ -35,14 +35,14 @@ impl<'a> Files<'a> {
                 .map(|bytes| text::decode(&bytes).map_err(|it| it.in_file(file)))
                 .transpose()?,
         };
-        self.spend(file, text.as_ref().map_or(0, String::len))?;
+        self.consume(file, text.as_ref().map_or(0, String::len))?;
         Ok(text)
     }
 
     /// Counts a value of this size that a reference copies.
-    pub fn spend(&self, file: &str, bytes: usize) -> Result<(), Error> {
-        self.spent.set(self.spent.get().saturating_add(bytes + 128));
-        if self.spent.get() <= 2 * MAX_BYTES {
+    pub fn consume(&self, file: &str, bytes: usize) -> Result<(), Error> {
+        self.used_bytes.set(self.used_bytes.get().saturating_add(bytes + 128));
+        if self.used_bytes.get() <= 2 * MAX_BYTES {
             return Ok(());
         }
         let message = "the file is too large with its references expanded";
@@ -60,7 +60,7 @@ pub fn base_name(file: &str) -> &str {
 }
 
 /// Resolves a path against the directory of a file.
-pub fn beside(file: &str, path: &str) -> String {
+pub fn sibling_path(file: &str, path: &str) -> String {
     let directory = if path.starts_with('/') { "" } else { directory(file) };
     format!("{directory}{}", path.trim_start_matches("./"))
 }

@@ -248,7 +248,7 @@ impl Context<'_> {
             | Expression::BinaryOp(_)
             | Expression::ForExpr(_) => Data::unsupported(),
         };
-        self.module.files.spend(&self.file.name, data.size() / 4)?;
+        self.module.files.consume(&self.file.name, data.size() / 4)?;
         Ok(data)
     }
 

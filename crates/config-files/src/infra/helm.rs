@@ -156,7 +156,7 @@ pub fn read(files: &Files<'_>) -> Result<Vec<Found>, Error> {
             }
             report_others(&document, &values, &mut reader.found)?;
             for manifest in base.into_iter().chain([manifest]) {
-                files.spend(&manifest.file, manifest.text.len())?;
+                files.consume(&manifest.file, manifest.text.len())?;
                 let notes = manifest.notes.iter().filter(|it| is_chart_note(it, manifest));
                 reader.found.notes.extend(notes.cloned());
             }
@@ -168,13 +168,13 @@ pub fn read(files: &Files<'_>) -> Result<Vec<Found>, Error> {
 
 /// Returns whether a note of the parser is in the chart's values, and not under `metrics`.
 fn is_chart_note(note: &Note, manifest: &Manifest) -> bool {
-    fn around<'a>(node: &'a Node, note: &Note) -> Option<&'a Node> {
+    fn enclosing<'a>(node: &'a Node, note: &Note) -> Option<&'a Node> {
         node.children[..node.children.partition_point(|it| it.location.origin <= note.origin)]
             .last()
     }
     let [document] = &manifest.documents[..] else { return true };
-    match around(document, note) {
-        Some(it) if it.key == "kafka" => around(it, note).is_none_or(|it| it.key != "metrics"),
+    match enclosing(document, note) {
+        Some(it) if it.key == "kafka" => enclosing(it, note).is_none_or(|it| it.key != "metrics"),
         Some(it) => it.key != "metrics" && document.get(&["kafka"]).is_none(),
         None => true,
     }
@@ -185,7 +185,7 @@ fn inherit(node: &mut Node, base: &Node, files: &Files<'_>) -> Result<(), Error>
         return Ok(());
     }
     for inherited in &base.children {
-        files.spend(file(base), node.children.len())?;
+        files.consume(file(base), node.children.len())?;
         match node.children.iter_mut().rfind(|it| it.key == inherited.key) {
             Some(existing) => inherit(existing, inherited, files)?,
             None => node.children.push(inherited.clone()),

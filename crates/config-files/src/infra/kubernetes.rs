@@ -202,7 +202,7 @@ impl<'a> Maps<'a> {
                 self.used.insert(map.location.origin.clone());
                 for mut pair in data(map) {
                     pair.key.insert_str(0, source.text_at(&["prefix"]).unwrap_or_default());
-                    self.files.spend(file(node), pair.key.len() + pair.value.len())?;
+                    self.files.consume(file(node), pair.key.len() + pair.value.len())?;
                     variables.insert(pair.key.clone(), pair);
                 }
             } else if secret.is_some() {
@@ -220,7 +220,7 @@ impl<'a> Maps<'a> {
                 && let Some(key) = reference.text_at(&["key"]).filter(|it| !is_secret_name(it))
                 && let Some(entry) = map.get(&["data"]).and_then(|it| field(it, "data", key))
             {
-                self.files.spend(file(node), entry.value.len())?;
+                self.files.consume(file(node), entry.value.len())?;
                 self.used.insert(map.location.origin.clone());
                 (pair.value, pair.location) =
                     (entry.value, Location { is_string: true, ..entry.location });
@@ -242,7 +242,7 @@ impl<'a> Maps<'a> {
             let (name, rest) = part.split_once(')').unwrap_or_default();
             match variables.get(name).filter(|_| !is_secret_name(name)) {
                 Some(Pair { value, location, .. }) => {
-                    self.files.spend(location.file().unwrap_or_default(), value.len())?;
+                    self.files.consume(location.file().unwrap_or_default(), value.len())?;
                     text.extend([value, rest]);
                 }
                 None => text.extend(["$(", part]),

@@ -39,13 +39,13 @@ pub fn combine(pools: &[Pool], has_racks: bool, cluster: &mut Found) {
             cluster.unread(&pool.origin, "storage", reason);
         }
         for (key @ (_, name), (value, location)) in &pool.found.settings {
-            let matters = if pool.is_broker {
+            let is_relevant = if pool.is_broker {
                 may_affect_delivery(name) || starts_with_any(name, "log.ret log.clean log.flush")
             } else {
                 is_listed(CONTROLLER_SETTINGS, name)
             };
             let others = || brokers.iter().map(|it| it.found.settings.get(key));
-            if matters && others().any(|it| it.is_none_or(|(other, _)| other != value)) {
+            if is_relevant && others().any(|it| it.is_none_or(|(other, _)| other != value)) {
                 cluster.unread(&location.origin, name, "differs between the nodes of the cluster");
             }
             if pool.is_broker && !cluster.settings.contains_key(key) {

@@ -40,10 +40,10 @@ pub fn read(files: &Files<'_>) -> Result<Vec<Found>, Error> {
     let mut clusters: Vec<Vec<&Node>> = kafkas.iter().map(|it| vec![*it]).collect();
     let mut orphans: BTreeMap<&str, Vec<&Node>> = BTreeMap::new();
     for resource in others {
-        files.spend(file(resource), 64 * kafkas.len())?;
-        let nearest = kafkas.iter().filter_map(|it| nearness(it, resource)).max();
+        files.consume(file(resource), 64 * kafkas.len())?;
+        let nearest = kafkas.iter().filter_map(|it| match_rank(it, resource)).max();
         for cluster in &mut clusters {
-            if nearest.is_some() && nearness(cluster[0], resource) == nearest {
+            if nearest.is_some() && match_rank(cluster[0], resource) == nearest {
                 cluster.push(resource);
             }
         }
@@ -62,7 +62,7 @@ fn label(resource: &Node) -> Option<&str> {
 }
 
 /// Ranks the clusters that a resource may belong to, since several may have the same name.
-fn nearness(kafka: &Node, resource: &Node) -> Option<u8> {
+fn match_rank(kafka: &Node, resource: &Node) -> Option<u8> {
     let path = ["metadata", "namespace"];
     let matches = label(resource).is_none_or(|it| it == name(kafka))
         && kafka.text_at(&path).zip(resource.text_at(&path)).is_none_or(|(a, b)| a == b);

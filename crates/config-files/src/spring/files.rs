@@ -33,8 +33,8 @@ struct Node {
     /// What it imports, once that is resolved.
     groups: Option<Vec<Group>>,
     /// What it imported before the profiles were known, from the lowest precedence to the highest.
-    early: Vec<usize>,
-    late: Vec<usize>,
+    early_imports: Vec<usize>,
+    late_imports: Vec<usize>,
     is_variant: bool,
 }
 
@@ -84,7 +84,7 @@ pub fn documents(application: &Application<'_>, found: &mut Found) -> Result<Vec
     tree.add_other_inputs()?;
     tree.activate_profiles()?;
     tree.visit_roots()?;
-    tree.spend(0)?;
+    tree.consume(0)?;
     tree.report_documents();
     tree.report_files();
     let active = tree.active().into_iter();
@@ -115,7 +115,7 @@ fn base_name(path: &str) -> &str {
 }
 
 impl Tree<'_> {
-    fn spend(&mut self, bytes: usize) -> Result<(), Error> {
+    fn consume(&mut self, bytes: usize) -> Result<(), Error> {
         self.budget = self.budget.saturating_sub(bytes);
         let message = "the application has too many documents or imports, or they are too large";
         let error = || Error::at(&self.found.at(1), message, "keep only the Kafka settings");
@@ -199,7 +199,9 @@ impl Tree<'_> {
             if self.is_active(id) {
                 active.push(id);
             }
-            pending.extend(self.nodes[id].early.iter().chain(&self.nodes[id].late).rev());
+            pending.extend(
+                self.nodes[id].early_imports.iter().chain(&self.nodes[id].late_imports).rev(),
+            );
         }
         active
     }
@@ -265,8 +267,8 @@ impl Tree<'_> {
 
     /// Loads what a node imports. A file is loaded once, so the order of the visits matters.
     fn visit(&mut self, id: usize) -> Result<(), Error> {
-        let early = self.nodes[id].early.clone();
-        early.iter().rev().try_for_each(|child| self.visit(*child))?;
+        let early_imports = self.nodes[id].early_imports.clone();
+        early_imports.iter().rev().try_for_each(|child| self.visit(*child))?;
         if !self.is_active(id) {
             return Ok(());
         }
@@ -282,14 +284,14 @@ impl Tree<'_> {
         }
         self.nodes[id].groups = Some(groups);
         if profiles.is_empty() {
-            self.nodes[id].early.clone_from(&children);
+            self.nodes[id].early_imports.clone_from(&children);
         } else {
-            self.nodes[id].late.clone_from(&children);
+            self.nodes[id].late_imports.clone_from(&children);
             // The variants of an imported file take precedence over those of the importing file.
-            for child in early {
-                for other in std::mem::take(&mut self.nodes[child].late) {
+            for child in early_imports {
+                for other in std::mem::take(&mut self.nodes[child].late_imports) {
                     let is_variant = std::mem::take(&mut self.nodes[other].is_variant);
-                    self.nodes[if is_variant { id } else { child }].late.push(other);
+                    self.nodes[if is_variant { id } else { child }].late_imports.push(other);
                 }
             }
         }
@@ -338,7 +340,7 @@ impl Tree<'_> {
 
     /// Returns the files of one location, and reports a location that cannot be read.
     fn candidates(&mut self, pair: &Pair, text: &str, directory: &str) -> Result<Group, Error> {
-        self.spend(OPEN_COST)?;
+        self.consume(OPEN_COST)?;
         let Pair { key, location, .. } = pair;
         let written = text.strip_prefix("optional:").unwrap_or(text);
         let Some(path) = location::resolve(written, &self.class_path, directory) else {
@@ -373,7 +375,7 @@ impl Tree<'_> {
 
     fn open(&mut self, path: &str) -> Result<Option<Vec<u8>>, Error> {
         let bytes = (self.application.load)(path)?;
-        self.spend(OPEN_COST + bytes.as_ref().map_or(0, Vec::len)).map(|()| bytes)
+        self.consume(OPEN_COST + bytes.as_ref().map_or(0, Vec::len)).map(|()| bytes)
     }
 
     /// Adds the documents of a file, if it exists and is new.
@@ -393,7 +395,7 @@ impl Tree<'_> {
         } else {
             return Ok(Vec::new());
         };
-        self.spend(OPEN_COST * source.documents.len())?;
+        self.consume(OPEN_COST * source.documents.len())?;
         self.found.names.push(source.file.to_string());
         self.found.notes.extend(source.notes_for(is_relevant));
         let first = self.nodes.len();

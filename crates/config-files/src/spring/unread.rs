@@ -24,7 +24,7 @@ const UNSIMULATED: [(&str, &[&str]); 12] = [
 ];
 
 /// The starts of keys that do not affect delivery while listeners throw no exceptions.
-const HARMLESS: &str = "ssl jaas security admin retry.topic cleanup auto-startup max-attempts \
+const IGNORED: &str = "ssl jaas security admin retry.topic cleanup auto-startup max-attempts \
     back-off retryable-exceptions default-retryable enable-dlq dlq-name dlq-partitions sync \
     dlq-producer-properties batch-mode partitioned partition-key-expression poller poll-timeout \
     partition-key-extractor-name partition-selector-name partition-selector-expression \
@@ -57,7 +57,7 @@ fn classify(property: &Property, parts: &[&str], found: &mut Found) {
         let parents = "kafka producer consumer streams listener properties binder configuration";
         parents.split(' ').any(|it| it == word)
     };
-    let is_harmless = (start..parts.len()).any(|at| is_under(&parts[at..].join("."), HARMLESS));
+    let is_harmless = (start..parts.len()).any(|at| is_under(&parts[at..].join("."), IGNORED));
     let value = property.text().map(letters);
     if let Some((_, harmless)) = UNSIMULATED.iter().find(|it| letters(&rest).ends_with(it.0)) {
         if !value.is_some_and(|it| harmless.contains(&&*it)) {

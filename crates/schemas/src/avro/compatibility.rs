@@ -23,7 +23,7 @@ struct Check<'a> {
 
 impl Check<'_> {
     fn types(&mut self, read: TypeId, written: TypeId, depth: usize) -> Result<(), FieldError> {
-        self.budget.spend(0, depth)?;
+        self.budget.consume(0, depth)?;
         let reader = &self.reader.types[read];
         let writer = &self.writer.types[written];
         let aliases = reader.aliases.iter().filter_map(|alias| alias.as_str());

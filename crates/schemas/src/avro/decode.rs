@@ -25,7 +25,7 @@ struct Decoder<'a> {
 
 impl<'a> Decoder<'a> {
     fn value(&mut self, id: TypeId, depth: usize) -> Option<Value> {
-        self.budget.spend(0, depth).ok()?;
+        self.budget.consume(0, depth).ok()?;
         let ty = &self.types[id];
         let input = &mut self.input;
         Some(match &ty.kind {
@@ -40,7 +40,7 @@ impl<'a> Decoder<'a> {
             Kind::Fixed(size) => binary(ty.logical, input.split_off(..*size)?)?.into(),
             Kind::Enum { symbols, .. } => {
                 let symbol = symbols.get(read_length(input)?)?.as_str()?;
-                self.budget.spend(symbol.len(), depth).ok()?;
+                self.budget.consume(symbol.len(), depth).ok()?;
                 symbol.into()
             }
             Kind::Union(branches) => {
@@ -69,7 +69,7 @@ impl<'a> Decoder<'a> {
             Kind::Record(fields) => {
                 let mut object = Map::new();
                 for field in fields {
-                    self.budget.spend(field.name.len(), depth).ok()?;
+                    self.budget.consume(field.name.len(), depth).ok()?;
                     object.insert(field.name.clone(), self.value(field.id, depth + 1)?);
                 }
                 object.into()

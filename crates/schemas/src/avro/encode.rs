@@ -29,7 +29,7 @@ struct Encoder<'a> {
 
 impl Encoder<'_> {
     fn value(&mut self, id: TypeId, value: &Value, depth: usize) -> Result<(), FieldError> {
-        self.budget.spend(value.as_str().map_or(0, str::len), depth)?;
+        self.budget.consume(value.as_str().map_or(0, str::len), depth)?;
         let ty = &self.types[id];
         match (&ty.kind, value) {
             (Kind::Union(branches), _) => self.union(branches, value, depth + 1)?,
@@ -48,7 +48,7 @@ impl Encoder<'_> {
             (Kind::Map(id), Value::Object(entries)) => {
                 write_length(entries.len(), &mut self.out);
                 for (key, item) in entries {
-                    self.budget.spend(key.len(), depth)?;
+                    self.budget.consume(key.len(), depth)?;
                     self.bytes(key.as_bytes());
                     self.value(*id, item, depth + 1).map_err(|error| error.within(key))?;
                 }
@@ -134,7 +134,7 @@ impl Encoder<'_> {
             Kind::String => self.bytes(text(value)?.as_bytes()),
             Kind::Bytes => self.bytes(&binary(logical, value, 0)?),
             Kind::Fixed(size) => {
-                self.budget.spend(*size, 0).ok()?;
+                self.budget.consume(*size, 0).ok()?;
                 out.extend(binary(logical, value, *size).filter(|bytes| bytes.len() == *size)?);
             }
             Kind::Enum { symbols, .. } => {

@@ -198,9 +198,10 @@ impl<'a> Parser<'a> {
             let ids = branches.iter_mut().map(|branch| self.resolve(branch, owner, depth));
             return Ok(Some(Kind::Union(ids.collect::<Result<_, _>>()?)));
         }
-        let lacks = |key| format!(r#"write the type as {{"type": "{keyword}", "{key}": ...}}"#);
+        let missing_key =
+            |key| format!(r#"write the type as {{"type": "{keyword}", "{key}": ...}}"#);
         let mut child =
-            |key| self.resolve(json.get_mut(key).ok_or_else(|| lacks(key))?, owner, depth);
+            |key| self.resolve(json.get_mut(key).ok_or_else(|| missing_key(key))?, owner, depth);
         Ok(Some(match keyword {
             "null" => Kind::Null,
             "boolean" => Kind::Boolean,
@@ -212,14 +213,14 @@ impl<'a> Parser<'a> {
             "string" => Kind::String,
             "array" => Kind::Array(child("items")?),
             "map" => Kind::Map(child("values")?),
-            "fixed" => Kind::Fixed(number(&json["size"]).ok_or_else(|| lacks("size"))?),
+            "fixed" => Kind::Fixed(number(&json["size"]).ok_or_else(|| missing_key("size"))?),
             "enum" => Kind::Enum {
-                symbols: json["symbols"].as_array().ok_or_else(|| lacks("symbols"))?.clone(),
+                symbols: json["symbols"].as_array().ok_or_else(|| missing_key("symbols"))?.clone(),
                 has_default: json["default"].is_string(),
             },
             "record" => {
                 let fields = json.get_mut("fields").and_then(Value::as_array_mut);
-                let fields = fields.ok_or_else(|| lacks("fields"))?.iter_mut();
+                let fields = fields.ok_or_else(|| missing_key("fields"))?.iter_mut();
                 Kind::Record(fields.map(|f| self.field(f, owner, depth)).collect::<Result<_, _>>()?)
             }
             _ => return Ok(None),

@@ -35,7 +35,7 @@ impl<'a> Validator<'a> {
                 Ok(())
             };
         }
-        self.budget.spend(0, depth)?;
+        self.budget.consume(0, depth)?;
         let depth = depth + 1;
         for (keyword, argument) in schema.as_object().into_iter().flatten() {
             let holds = self.keyword(schema, keyword, value, depth)?;

@@ -53,7 +53,7 @@ struct Mapper(Budget);
 
 impl Mapper {
     fn message(&mut self, ty: &MessageDescriptor, value: &Value, depth: usize) -> Encoded {
-        self.0.spend(0, depth)?;
+        self.0.consume(0, depth)?;
         if let Some(field) = wrapped(ty) {
             return self.fields(ty, &json!({ field.name(): value }), depth);
         }
@@ -172,7 +172,7 @@ impl Mapper {
         }
         let mut object = Map::new();
         for field in ty.fields().filter(|f| !f.supports_presence() || message.has_field(f)) {
-            self.0.spend(field.name().len(), depth).ok()?;
+            self.0.consume(field.name().len(), depth).ok()?;
             let value = self.field_json(&field.kind(), &message.get_field(&field), depth + 2)?;
             object.insert(field.name().into(), value);
         }
@@ -186,7 +186,7 @@ impl Mapper {
     fn any_json(&mut self, any: &DynamicMessage, depth: usize) -> Option<Value> {
         let url = any.get_field_by_number(1)?.as_str()?.to_owned();
         let bytes = any.get_field_by_number(2)?.as_bytes()?.clone();
-        self.0.spend(bytes.len(), depth).ok()?;
+        self.0.consume(bytes.len(), depth).ok()?;
         let Some(ty) = packed_type(&any.descriptor(), &url) else {
             return Some(json!({ "@type": url, "value": BASE64_STANDARD.encode(bytes) }));
         };
@@ -197,7 +197,7 @@ impl Mapper {
     }
 
     fn field_json(&mut self, kind: &Kind, value: &Proto, depth: usize) -> Option<Value> {
-        self.0.spend(0, depth).ok()?;
+        self.0.consume(0, depth).ok()?;
         Some(match value {
             Proto::Bool(flag) => (*flag).into(),
             Proto::I32(number) => (*number).into(),
@@ -210,7 +210,7 @@ impl Mapper {
             Proto::Bytes(bytes) => BASE64_STANDARD.encode(bytes).into(),
             Proto::EnumNumber(number) => match kind.as_enum()?.get_value(*number) {
                 Some(known) => {
-                    self.0.spend(known.name().len(), 0).ok().map(|()| known.name())?.into()
+                    self.0.consume(known.name().len(), 0).ok().map(|()| known.name())?.into()
                 }
                 None => (*number).into(),
             },

@@ -10,9 +10,9 @@ fn encodings_and_line_endings_give_the_same_schema() {
         let mut registry = Registry::default();
         registry.register("s", &load(file, text).unwrap()).unwrap();
         for text in [format!("\u{feff}{text}"), text.replace('\n', "\r\n")] {
-            let little = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+            let utf16_le = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
             let big = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
-            for bytes in [little, big, text.into_bytes()] {
+            for bytes in [utf16_le, big, text.into_bytes()] {
                 assert_eq!(registry.register("s", &load("a", bytes).unwrap()), Ok(1));
             }
         }

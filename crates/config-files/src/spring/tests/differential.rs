@@ -9,7 +9,7 @@ use std::{env, fs};
 use super::generate::{Application, COMPARED, generate};
 
 /// Returns whether a line is not a default of Kafka that Spring repeats.
-fn is_stated(line: &impl AsRef<str>) -> bool {
+fn is_explicit(line: &impl AsRef<str>) -> bool {
     !["Producer batch.size=16384", "Consumer isolation.level=read_uncommitted"]
         .contains(&line.as_ref())
 }
@@ -51,13 +51,13 @@ fn the_reader_agrees_with_spring_boot() {
             let line = |(scope, name): &(_, &str)| {
                 Some(format!("{scope:?} {name}={}", super::effective(&files, scope, name)?))
             };
-            COMPARED.iter().filter_map(line).filter(is_stated).collect::<BTreeSet<_>>()
+            COMPARED.iter().filter_map(line).filter(is_explicit).collect::<BTreeSet<_>>()
         });
         let line = |(scope, name): &(_, &str)| {
             real.lines().find(|it| it.starts_with(&format!("{scope:?} {name}="))).map(String::from)
         };
         let mut expected: BTreeSet<_> =
-            COMPARED.iter().filter_map(line).filter(is_stated).collect();
+            COMPARED.iter().filter_map(line).filter(is_explicit).collect();
         // The listener container applies this default after the consumer factory is configured.
         if !real.contains("Consumer enable.auto.commit") {
             expected.insert("Consumer enable.auto.commit=false".to_owned());
