@@ -120,11 +120,11 @@ impl<'a> Round<'a> {
                 }
             }
         }
-        separate.chunks(1).for_each(|one| self.try_together(one));
-        self.try_together(&batched);
+        separate.chunks(1).for_each(|one| self.run_batch(one));
+        self.run_batch(&batched);
     }
 
-    fn try_together(&self, mutants: &[u16]) {
+    fn run_batch(&self, mutants: &[u16]) {
         if mutants.is_empty() {
             return;
         }
@@ -142,8 +142,8 @@ impl<'a> Round<'a> {
             self.record(number, killed.map_or(Outcome::Undetected, Outcome::Killed), &result);
         } else {
             let (some, others) = mutants.split_at(mutants.len() / 2);
-            self.try_together(some);
-            self.try_together(others);
+            self.run_batch(some);
+            self.run_batch(others);
         }
     }
 

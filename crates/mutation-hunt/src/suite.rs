@@ -35,7 +35,7 @@ pub struct CaseResult {
     /// Sorted switch numbers of the disabled mutants that would have changed the run.
     pub reached: Vec<u16>,
     /// Wall-clock duration.
-    took: Duration,
+    duration: Duration,
 }
 
 impl TestCase {
@@ -53,7 +53,7 @@ impl TestCase {
         let mut left = 10 * events + 200_000;
         let times = u32::try_from(MAX_SLOWDOWN * left / events.max(1)).unwrap_or(u32::MAX);
         let mut last = None;
-        self.run(mutants, baseline.took.saturating_mul(times), |run| {
+        self.run(mutants, baseline.duration.saturating_mul(times), |run| {
             // Count only events that advance time. The world itself ends a run in which time has
             // stopped.
             left -= u64::from(last.replace(run.world.now()) != last);
@@ -72,18 +72,18 @@ impl TestCase {
         limit: Duration,
         mut should_continue: impl FnMut(&Run) -> bool,
     ) -> CaseResult {
-        let (mut has_ended, began) = (true, std::time::Instant::now());
+        let (mut has_ended, started) = (true, std::time::Instant::now());
         let (report, reached) = switch::with(mutants, || {
             let mut run = Run::new(&self.scenario.in_sweep(self.seed), self.seed, true);
             run.world.set_self_checks(self.scenario.conduct.then_some(1));
             advance(&mut run, |run| {
                 switch::next_event();
-                let is_late = run.world.events().is_multiple_of(256) && began.elapsed() > limit;
+                let is_late = run.world.events().is_multiple_of(256) && started.elapsed() > limit;
                 has_ended = should_continue(run) && !is_late;
                 has_ended
             })
         });
-        CaseResult { report, has_ended, reached, took: began.elapsed() }
+        CaseResult { report, has_ended, reached, duration: started.elapsed() }
     }
 }
 

@@ -12,8 +12,8 @@ use crate::tree;
 /// Builds the runner and returns the path of its executable.
 pub fn runner(root: &Path, profile: &str) -> Result<PathBuf, String> {
     let tree = root.join("target/mutation");
-    let remembered = tree.join("refused.txt");
-    let before = std::fs::read_to_string(&remembered).unwrap_or_default();
+    let rejected_file = tree.join("refused.txt");
+    let before = std::fs::read_to_string(&rejected_file).unwrap_or_default();
     let mut rejected: BTreeSet<String> = before.lines().map(String::from).collect();
     loop {
         let mutants = tree::write(root, &tree, &rejected)?;
@@ -24,17 +24,17 @@ pub fn runner(root: &Path, profile: &str) -> Result<PathBuf, String> {
         }
         let errors =
             messages.iter().map(|line| &line["message"]).filter(|it| it["level"] == "error");
-        let blamed: Vec<&Mutant> = errors.clone().flat_map(|it| blamed(it, &mutants)).collect();
-        if blamed.is_empty() || blamed.iter().any(|mutant| mutant.kind == Kind::Harmless) {
+        let failing: Vec<&Mutant> = errors.clone().flat_map(|it| failing(it, &mutants)).collect();
+        if failing.is_empty() || failing.iter().any(|mutant| mutant.kind == Kind::Harmless) {
             let errors: String = errors.filter_map(|error| error["rendered"].as_str()).collect();
             return Err(format!(
                 "the rewritten workspace does not build; check that the original does\n{errors}"
             ));
         }
         eprintln!("mutation: dropping the mutants on lines that do not compile");
-        rejected.extend(blamed.into_iter().map(|mutant| mutant.name.clone()));
+        rejected.extend(failing.into_iter().map(|mutant| mutant.name.clone()));
         let names: Vec<&str> = rejected.iter().map(String::as_str).collect();
-        tree::update(&remembered, names.join("\n").as_bytes())?;
+        tree::update(&rejected_file, names.join("\n").as_bytes())?;
     }
 }
 
@@ -49,7 +49,7 @@ fn cargo(tree: &Path, profile: &str) -> Result<Vec<Value>, String> {
 }
 
 /// Returns the mutants on the lines that a compiler error points to, or else those of its notes.
-fn blamed<'a>(error: &Value, mutants: &'a [Mutant]) -> Vec<&'a Mutant> {
+fn failing<'a>(error: &Value, mutants: &'a [Mutant]) -> Vec<&'a Mutant> {
     let spans = error["spans"].as_array().map_or(&[][..], Vec::as_slice);
     let is_blamed = |mutant: &&Mutant| {
         spans.iter().any(|span| {
@@ -63,5 +63,5 @@ fn blamed<'a>(error: &Value, mutants: &'a [Mutant]) -> Vec<&'a Mutant> {
         return direct;
     }
     let notes = error["children"].as_array().into_iter().flatten();
-    notes.flat_map(|note| blamed(note, mutants)).collect()
+    notes.flat_map(|note| failing(note, mutants)).collect()
 }

@@ -13,7 +13,7 @@ use crate::sites::Catalog;
 pub const OPTIMIZED: &str = "release";
 pub const PLAIN: &str = "plain";
 
-const HARMLESS: &str = "tests/mutation/harmless.toml";
+const HARMLESS_FILE: &str = "tests/mutation/harmless.toml";
 
 /// The directories needed to build the workspace.
 const FOLDERS: [&str; 5] = ["src", "sim", "runtime", "crates", "scenarios"];
@@ -60,14 +60,14 @@ fn with_harmless_changes(
 ) -> Result<BTreeMap<String, String>, String> {
     let read =
         |name: &str| fs::read_to_string(root.join(name)).map_err(|it| format!("{name}: {it}"));
-    let all: BTreeMap<String, BTreeMap<String, String>> =
-        toml::from_str(&read(HARMLESS)?).map_err(|error| format!("{HARMLESS}: {error}"))?;
+    let all: BTreeMap<String, BTreeMap<String, String>> = toml::from_str(&read(HARMLESS_FILE)?)
+        .map_err(|error| format!("{HARMLESS_FILE}: {error}"))?;
     let mut changed = BTreeMap::new();
     for (name, keys) in &all {
         let [file, old, new] = ["file", "old", "new"].map(|key| keys.get(key).map_or("", |it| it));
         let source = changed.remove(file).map_or_else(|| read(&format!("src/{file}")), Ok)?;
         let source = catalog.add_harmless(name, file, &source, [old, new]);
-        let missing = || format!("{HARMLESS}: {name}: `old` must occur once in src/{file}");
+        let missing = || format!("{HARMLESS_FILE}: {name}: `old` must occur once in src/{file}");
         changed.insert(file.to_owned(), source.ok_or_else(missing)?);
     }
     Ok(changed)
