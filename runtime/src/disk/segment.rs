@@ -209,12 +209,12 @@ impl Segment {
         self.file.batch_index.cut(position, || self.file.open_index())?;
         self.file.log()?.set_len(position)?;
         self.unflushed = self.file.batch_index.unflushed();
-        let batch_index = self.unflushed.end();
+        let indexed = self.unflushed.end();
         self.index.retain(|(_, at)| *at < position);
         self.size = position;
         // The segment becomes the active one.
         self.is_clean = false;
-        for (_, batch) in batches(&self.file.read(batch_index, position)?).map_while(Result::ok) {
+        for (_, batch) in batches(&self.file.read(indexed, position)?).map_while(Result::ok) {
             self.unflushed.add(&batch);
         }
         Ok(())
