@@ -24,7 +24,7 @@ jobs:
         if: ${{ !cancelled() }}
         run: >
           SEEDLOG_TEST_SIM=$PWD/target/debug/sim cargo test --workspace --test loopback --
-          peers:: groups:: transactions:: streams:: connect:: consoles:: tools:: load:: limits:: mirror::
+          peers:: groups:: transactions:: streams:: connect:: web_consoles:: tools:: load:: limits:: mirror::
           stock_clients::kcat stock_clients::confluent
       - uses: actions/setup-go@v5
         if: ${{ !cancelled() }}

@@ -73,7 +73,7 @@ impl Brokers {
 
     /// Stops all brokers.
     pub async fn end(self) {
-        self.0.end(false).await;
+        self.0.shut_down(false).await;
     }
 }
 

@@ -66,7 +66,7 @@ impl Child {
         Child { program, supervisor: None }
     }
 
-    pub fn runs(&self) -> bool {
+    pub fn is_running(&self) -> bool {
         self.supervisor.as_ref().is_some_and(|supervisor| !supervisor.task.is_finished())
     }
 

@@ -24,7 +24,7 @@ use crate::http;
 use crate::log::warn;
 use crate::mailbox::{Clock, Handle};
 use crate::node::Network;
-use crate::security::listeners::{UpListener, check_inter_broker, check_open, of_up};
+use crate::security::listeners::{UpListener, check_exposure, check_inter_broker, up_listener};
 use crate::security::{Acceptor, Connectors, Limits, Listener, Protocol, validate};
 use crate::server::{self, NodeContext, Running, stop_reason, voter};
 use crate::services::{SERVICES, Services};
@@ -33,7 +33,7 @@ use crate::socket::{self, bind};
 use crate::status::Status;
 
 /// Controller IDs start after this number, because brokers and controllers share one ID space.
-const BEFORE_CONTROLLERS: i32 = 1_000_000;
+const CONTROLLER_ID_BASE: i32 = 1_000_000;
 
 /// Where the nodes of a cluster run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,7 +80,7 @@ pub struct BrokerOptions {
 /// Runs brokers 1..=n, on consecutive ports, and their controllers.
 pub struct Cluster {
     hosting: Hosting,
-    at: Ports,
+    ports: Ports,
     nodes: Arc<Mutex<BTreeMap<Endpoint, Handle>>>,
     clock: Clock,
     voters: Arc<[Voter]>,
@@ -130,7 +130,7 @@ pub fn defaults(brokers: u16) -> BrokerConfig {
 
 /// Builds the listener of one broker.
 fn listener(UpListener { name, protocol, .. }: &UpListener, at: Endpoint) -> Listener {
-    Listener { name: name.as_str().into(), protocol: *protocol, found: at.clone(), at }
+    Listener { name: name.as_str().into(), protocol: *protocol, advertised: at.clone(), at }
 }
 
 /// Builds the acceptor for a broker's listener.
@@ -156,7 +156,7 @@ pub fn check_listener(
 ) -> Result<Listener, String> {
     let ListenerOptions { processes, services, allow_unauthenticated } = options;
     validate(settings, Role::Broker)?;
-    let up = of_up(settings, ports.first)?;
+    let up = up_listener(settings, ports.first)?;
     check_inter_broker(settings)?;
     if let Some(at) = up.advertised.as_ref().filter(|at| services && at.port != ports.first) {
         warn(format_args!(
@@ -169,7 +169,7 @@ pub fn check_listener(
     }
     let listener = listener(&up, ports.listen(1));
     if !allow_unauthenticated {
-        check_open(settings, &listener)?;
+        check_exposure(settings, &listener)?;
     }
     acceptor(settings, &listener)?;
     if services && listener.protocol != Protocol::Plaintext {
@@ -189,7 +189,7 @@ impl Cluster {
     pub async fn start(
         brokers: u16,
         controllers: u16,
-        at: Ports,
+        ports: Ports,
         options: BrokerOptions,
         hosting: Hosting,
         data: Option<PathBuf>,
@@ -200,23 +200,23 @@ impl Cluster {
             let created = std::fs::create_dir_all(dir);
             created.map_err(|error| format!("{}: {error}", dir.display()))?;
         }
-        let ports = match hosting {
+        let voter_ports = match hosting {
             Hosting::Shared => vec![0; controllers.into()],
             Hosting::Processes { .. } => free_ports(controllers)?,
         };
-        let voters = ports.into_iter().zip(1..).map(|(port, number)| {
+        let voters = voter_ports.into_iter().zip(1..).map(|(port, number)| {
             let name = || format!("controller-{number}");
             let host = if port == 0 { name() } else { LOOPBACK.to_owned() };
-            voter(NodeId(BEFORE_CONTROLLERS + number), Endpoint { host: host.into(), port })
+            voter(NodeId(CONTROLLER_ID_BASE + number), Endpoint { host: host.into(), port })
         });
         let mut cluster = Cluster {
             hosting,
-            at,
+            ports,
             nodes: Arc::default(),
             clock: Clock::start(),
             voters: voters.collect(),
             config,
-            listener: of_up(&settings, at.first)?,
+            listener: up_listener(&settings, ports.first)?,
             settings,
             racks,
             data,
@@ -248,8 +248,8 @@ impl Cluster {
             cluster.start_broker(number).await?;
         }
         if cluster.has_services() {
-            let behind = (cluster.len() + 1..).map(|number| Ports::of(at.first, number));
-            cluster.services = Services::new(behind, &cluster.bootstrap());
+            let endpoints = (cluster.len() + 1..).map(|number| Ports::of(ports.first, number));
+            cluster.services = Services::new(endpoints, &cluster.bootstrap());
         }
         Ok(cluster)
     }
@@ -322,9 +322,9 @@ impl Cluster {
         args.extend(http_address.as_ref().map(|at| format!("--http={at}").into()));
         let default = server::defaults();
         // Per-node settings, such as IDs and addresses, cannot be shared.
-        let of_all =
+        let shared =
             BrokerConfig::all_names().into_iter().filter(|name| !PER_NODE_SETTINGS.contains(name));
-        let set = of_all.filter_map(|name| {
+        let set = shared.filter_map(|name| {
             let value =
                 self.config.get(name).filter(|value| default.get(name).as_ref() != Some(value));
             Some((variable(name), value?))
@@ -350,7 +350,7 @@ impl Cluster {
     /// Returns the options that tell a broker's process about --host and `advertised.listeners`.
     fn address_arguments(&self, number: usize) -> Vec<String> {
         let mut args = Vec::new();
-        if self.at.host != Ipv4Addr::LOCALHOST {
+        if self.ports.host != Ipv4Addr::LOCALHOST {
             args.push(format!("--advertise={}", self.endpoint(number)));
             // `check_listener` has made this check.
             args.push("--allow-unauthenticated".to_owned());
@@ -365,8 +365,8 @@ impl Cluster {
             "broker",
             number,
             id,
-            &self.at.listen(number),
-            self.at.http_address(number),
+            &self.ports.listen(number),
+            self.ports.http_address(number),
         )
     }
 
@@ -392,10 +392,10 @@ impl Cluster {
 
     /// Returns the address at which this machine reaches a broker.
     fn endpoint(&self, number: usize) -> Endpoint {
-        if self.at.host.is_unspecified() {
-            Ports::of(self.at.first, number)
+        if self.ports.host.is_unspecified() {
+            Ports::of(self.ports.first, number)
         } else {
-            self.at.listen(number)
+            self.ports.listen(number)
         }
     }
 
@@ -417,8 +417,8 @@ impl Cluster {
         }
         let endpoint = self.endpoint(number);
         let acceptor = acceptor(&self.settings, &listener(&self.listener, endpoint.clone()))?;
-        let listener = bind(&self.at.listen(number)).await?;
-        let http_listener = http::bind(self.at.http_address(number).as_ref()).await?;
+        let listener = bind(&self.ports.listen(number)).await?;
+        let http_listener = http::bind(self.ports.http_address(number).as_ref()).await?;
         let mut disk = match &mut self.brokers[number - 1] {
             Slot::Down { disk, .. } => disk.take(),
             Slot::Up { .. } | Slot::Process(_) => None,
@@ -488,9 +488,9 @@ impl Cluster {
 
     /// Stops all nodes. If `graceful` is set and the data is persistent, the shutdown is clean, so
     /// the next start skips log recovery.
-    pub async fn end(mut self, graceful: bool) {
+    pub async fn shut_down(mut self, graceful: bool) {
         let graceful = graceful && self.data.is_some() && !self.is_temporary();
-        self.services.end(graceful).await;
+        self.services.shut_down(graceful).await;
         let mut shutdowns = JoinSet::new();
         for slot in std::mem::take(&mut self.brokers) {
             match slot {
@@ -515,11 +515,11 @@ impl Cluster {
         }
     }
 
-    pub fn runs(&self, number: usize) -> bool {
+    pub fn is_running(&self, number: usize) -> bool {
         match &self.brokers[number - 1] {
             Slot::Up { .. } => true,
             Slot::Down { .. } => false,
-            Slot::Process(broker) => broker.runs(),
+            Slot::Process(broker) => broker.is_running(),
         }
     }
 

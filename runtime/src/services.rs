@@ -44,8 +44,8 @@ impl Services {
         self.0.iter_mut().find(|service| service.name == name).map(|service| &mut service.child)
     }
 
-    pub fn runs(&self, name: &str) -> bool {
-        self.0.iter().any(|service| service.name == name && service.child.runs())
+    pub fn is_running(&self, name: &str) -> bool {
+        self.0.iter().any(|service| service.name == name && service.child.is_running())
     }
 
     /// Starts a service, if it exists, and waits until it is listening.
@@ -63,7 +63,7 @@ impl Services {
     }
 
     /// Stops all services. A graceful stop needs the brokers to be running.
-    pub async fn end(&mut self, graceful: bool) {
+    pub async fn shut_down(&mut self, graceful: bool) {
         for service in &mut self.0 {
             service.child.stop(graceful).await;
         }

@@ -1,7 +1,7 @@
 //! ACLs survive a crash of the cluster.
 
 use crate::data::{Directory, seedlog, up};
-use crate::hostile::{exchange, frame};
+use crate::malformed::{exchange, frame};
 use crate::support::{assert_exits, free_ports, run_client};
 
 const STANDARD: &str =

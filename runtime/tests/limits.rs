@@ -3,7 +3,7 @@
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::hostile::{exchange, frame};
+use crate::malformed::{exchange, frame};
 use crate::support::{cluster_of, kcat, run};
 
 #[test]

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::hostile::{dial, frame};
+use crate::malformed::{dial, frame};
 use crate::support::{TestProcess, cluster_of, run_client, wait_until};
 
 const IDLE: usize = 1_000;

@@ -9,11 +9,11 @@ use std::sync::OnceLock;
 use std::time::SystemTime;
 use std::{fs, thread};
 
-use crate::consoles::{PAGES, TOOLS};
 use crate::kafka::Kafka;
 use crate::support::{
     FAST_SETTINGS, TestProcess, cluster_of, python, run, skipped_without, succeeds, test_tool,
 };
+use crate::web_consoles::{PAGES, TOOLS};
 
 const CONFLUENT: &str = include_str!("peers/confluent.txt");
 const JAVA: &str = include_str!("peers/java.txt");

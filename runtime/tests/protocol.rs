@@ -6,7 +6,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::{RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 
-use crate::hostile::dial;
+use crate::malformed::dial;
 
 pub fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())

@@ -115,13 +115,13 @@ pub(super) fn append_all(
     produces: &mut Produces,
     client: Requester,
     request: &ProduceRequest,
-    verdicts: &PartitionResults,
+    verified: &PartitionResults,
     out: &mut Effects,
 ) -> NextStep {
     let mut results = Vec::with_capacity(request.partitions.len());
     let mut waits = Missing::new();
     for (index, partition) in request.partitions.iter().enumerate() {
-        let (result, required) = append(replicas, request.acks, partition, verdicts, out);
+        let (result, required) = append(replicas, request.acks, partition, verified, out);
         if let Some((id, offset)) = required {
             waits.push((id, (index, offset)));
         }
@@ -168,11 +168,11 @@ fn append(
     replicas: &mut Replicas<'_>,
     acks: Acks,
     partition: &ProducePartition,
-    verdicts: &PartitionResults,
+    verified: &PartitionResults,
     out: &mut Effects,
 ) -> (ProducedPartition, Option<(PartitionId, Offset)>) {
     let mut produced = ProducedPartition::refused(partition, ErrorCode::None);
-    let (id, appended) = match append_batch(replicas, acks, partition, verdicts, out) {
+    let (id, appended) = match append_batch(replicas, acks, partition, verified, out) {
         Ok(appended) => appended,
         Err(error) => {
             produced.error = error;
@@ -217,7 +217,7 @@ fn append_batch(
     replicas: &mut Replicas<'_>,
     acks: Acks,
     partition: &ProducePartition,
-    verdicts: &PartitionResults,
+    verified: &PartitionResults,
     out: &mut Effects,
 ) -> Result<(PartitionId, Appended), ErrorCode> {
     let id = replicas.find(&partition.topic, partition.partition)?;
@@ -228,13 +228,13 @@ fn append_batch(
     if kind_of(replicas.node.image(), id).is_some() {
         return Err(ErrorCode::InvalidTopicException);
     }
-    if let Some(error) = verdicts.get(&id).filter(|error| !error.is_ok()) {
+    if let Some(error) = verified.get(&id).filter(|error| !error.is_ok()) {
         return Err(*error);
     }
     // While the request waited for other partitions to be verified, a marker may have ended the
     // transaction in this partition, or this broker may have become its leader. Return a retriable
     // error, so that the producer's retry triggers verification.
-    let was_left_out = !verdicts.is_empty() && !verdicts.contains_key(&id);
+    let was_left_out = !verified.is_empty() && !verified.contains_key(&id);
     if was_left_out && replicas.get(id).leads() && begins_transaction(replicas, id, batch) {
         return Err(ErrorCode::NotEnoughReplicas);
     }

@@ -1,6 +1,6 @@
 //! Bounds on the time, memory and stack that a schema or a record can take.
 
-pub const SCHEMA_BYTES: usize = 1 << 20;
+pub const MAX_SCHEMA_BYTES: usize = 1 << 20;
 /// Levels of nested types, and of imports.
 pub const SCHEMA_DEPTH: usize = 32;
 pub const IMPORTS: usize = 100;

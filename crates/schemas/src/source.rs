@@ -6,16 +6,16 @@ use std::path::{Path, PathBuf};
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use serde_json::Value;
 
-use crate::limits::SCHEMA_BYTES;
+use crate::limits::MAX_SCHEMA_BYTES;
 
 /// The text of a file, with LF line endings.
 pub fn read(path: &Path) -> Result<String, String> {
     let mut bytes = Vec::new();
-    let limit = u64::try_from(SCHEMA_BYTES + 1).unwrap_or(u64::MAX);
+    let limit = u64::try_from(MAX_SCHEMA_BYTES + 1).unwrap_or(u64::MAX);
     std::fs::File::open(path)
         .and_then(|file| file.take(limit).read_to_end(&mut bytes))
         .map_err(|error| format!("cannot read the schema: {error}; check the path"))?;
-    if bytes.len() > SCHEMA_BYTES {
+    if bytes.len() > MAX_SCHEMA_BYTES {
         return Err("the schema is larger than 1 MiB; remove the types that are not used".into());
     }
     let fallback: &Encoding = match bytes[..] {

@@ -82,7 +82,7 @@ pub struct Conformance {
     input: Option<Input>,
     /// The time and description of the latest sign of instability. `None` until the stabilization
     /// phase begins.
-    pub unrest: Option<(Instant, String)>,
+    pub instability: Option<(Instant, String)>,
 }
 
 /// The reference models of one incarnation of a process.
@@ -108,7 +108,7 @@ impl Conformance {
     #[must_use]
     pub fn new(scenario: &Arc<Scenario>, world: &World<Process>) -> Self {
         let processes = world.processes().map(|_| ProcessModel::default()).collect();
-        Conformance { scenario: Arc::clone(scenario), processes, input: None, unrest: None }
+        Conformance { scenario: Arc::clone(scenario), processes, input: None, instability: None }
     }
 
     /// Returns the settings that the models expect. Tests change them to make a check fail.
@@ -184,10 +184,10 @@ impl Conformance {
             model.voter.step(&step, controller.raft(), &model.requests, cx);
             model.decisions.step(&step, controller, &model.requests, cx);
         }
-        if let Some(unrest) = &mut self.unrest
-            && let Some(activity) = stabilization::unrest(&step)
+        if let Some(instability) = &mut self.instability
+            && let Some(activity) = stabilization::instability(&step)
         {
-            *unrest = (world.now(), format!("{name} {activity}"));
+            *instability = (world.now(), format!("{name} {activity}"));
         }
     }
 }

@@ -27,7 +27,7 @@ const RECOVERY_APIS: [Api; 11] = [
 
 /// Describes what the step did that no process does in a stable cluster, if anything.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other effects occur in a stable cluster")]
-pub fn unrest(step: &Step<'_>) -> Option<String> {
+pub fn instability(step: &Step<'_>) -> Option<String> {
     if step.longest_call > step.scenario.phases.calm / 2 {
         return Some(format!("took {:?} to complete a call", step.longest_call));
     }

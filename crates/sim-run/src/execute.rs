@@ -16,7 +16,7 @@ thread_local! {
     /// The message and location of this thread's last panic.
     static PANIC: Cell<Option<String>> = const { Cell::new(None) };
     /// Whether this thread is inside [`caught`].
-    static CATCHES: Cell<bool> = const { Cell::new(false) };
+    static IS_CATCHING: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Runs `work` and catches a panic, so that it can be reported as a finding. The panic message is
@@ -24,19 +24,19 @@ thread_local! {
 pub fn caught<R>(work: impl FnOnce() -> R) -> std::thread::Result<R> {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
-        let others = std::panic::take_hook();
+        let previous_hook = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |info| {
-            if !CATCHES.get() {
-                return others(info);
+            if !IS_CATCHING.get() {
+                return previous_hook(info);
             }
             let text = panic_message(info.payload());
             let location = info.location().map(|l| format!(" at {}:{}", l.file(), l.line()));
             PANIC.set(Some(format!("{text}{}", location.unwrap_or_default())));
         }));
     });
-    let before = CATCHES.replace(true);
+    let before = IS_CATCHING.replace(true);
     let result = catch_unwind(AssertUnwindSafe(work));
-    CATCHES.set(before);
+    IS_CATCHING.set(before);
     result
 }
 
@@ -81,11 +81,11 @@ pub fn panicked(run: &Run, payload: &(dyn Any + Send)) -> Report {
     report.verdict = Verdict::Panicked;
     report.why.clear();
     let message = why_panicked(payload);
-    let [internal, users] = Finding::PANICS;
+    let [internal, user_code] = Finding::PANICS;
     let (name, claim, detail) = match take_panic_source() {
         None => (internal, "neither the core nor the simulator panics", message),
         Some(source) => (
-            users,
+            user_code,
             "no application, feed or invariant panics",
             format!("{source}, panicked: {message}"),
         ),

@@ -228,8 +228,8 @@ pub async fn broker(args: BrokerArgs) -> Result<(), Error> {
     let (mut disk, context) = identity.open(&data, connections, node.record)?;
     let listening = open(&all).await?;
     let http_listener = http::bind(node.http.as_ref()).await?;
-    let ready = format!("bootstrap: {}\n", addresses(&all, |listener| &listener.found));
-    let found = |listener: &Listener| (Arc::clone(&listener.name), listener.found.clone());
+    let ready = format!("bootstrap: {}\n", addresses(&all, |listener| &listener.advertised));
+    let found = |listener: &Listener| (Arc::clone(&listener.name), listener.advertised.clone());
     let mut others: Vec<_> = all.iter().map(found).collect();
     let (name, advertised) = others.remove(of_brokers);
     others.extend(advertise_to_clients.map(|at| (name, at)));

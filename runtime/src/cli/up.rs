@@ -158,7 +158,7 @@ async fn supervise(mut cluster: Cluster, port: u16, storage_notice: &str) -> Res
         _ = terminate.recv() => Ok(false),
     };
     if !matches!(ready, Ok(true)) {
-        cluster.end(false).await;
+        cluster.shut_down(false).await;
         return ready.map(drop);
     }
     warn(storage_notice);
@@ -179,6 +179,6 @@ async fn supervise(mut cluster: Cluster, port: u16, storage_notice: &str) -> Res
             () = console.serve(&mut cluster) => {}
         }
     }
-    cluster.end(true).await;
+    cluster.shut_down(true).await;
     Ok(())
 }

@@ -58,7 +58,7 @@ pub struct Listener {
     pub protocol: Protocol,
     pub at: Endpoint,
     /// The advertised address.
-    pub found: Endpoint,
+    pub advertised: Endpoint,
 }
 
 pub const LISTENERS: &str = "listeners";
@@ -232,7 +232,7 @@ pub fn read(
         let found = found.iter().find(|(other, _)| *other == name).map(|(_, at)| at.clone());
         let at = arguments.listen.clone().unwrap_or(at);
         let found = arguments.advertise.clone().or(found).unwrap_or_else(|| at.clone());
-        let listener = Listener { name: name.into(), protocol, at, found };
+        let listener = Listener { name: name.into(), protocol, at, advertised: found };
         complete(settings, listener, role, arguments.allow_unauthenticated)
     };
     bound.into_iter().map(listener).collect()
@@ -249,8 +249,8 @@ fn complete(
     role: Role,
     allow_unauthenticated: bool,
 ) -> Result<Listener, String> {
-    if role == Role::Broker && is_wildcard(&listener.found) {
-        let host = &listener.found.host;
+    if role == Role::Broker && is_wildcard(&listener.advertised) {
+        let host = &listener.advertised.host;
         return Err(format!(
             "clients cannot connect to {host}; pass --advertise HOST:PORT, or set {ADVERTISED}"
         ));
@@ -258,7 +258,7 @@ fn complete(
     if listener.at.host.is_empty() {
         // In Kafka, an empty host means all interfaces.
         listener.at.host = "0.0.0.0".into();
-        if !allow_unauthenticated && check_open(settings, &listener).is_err() {
+        if !allow_unauthenticated && check_exposure(settings, &listener).is_err() {
             listener.at.host = LOOPBACK.into();
             warn(format_args!(
                 "listener {} does not authenticate clients, so it listens only on {}; pass \
@@ -267,12 +267,13 @@ fn complete(
             ));
         }
     }
-    if listener.found.host.is_empty() {
+    if listener.advertised.host.is_empty() {
         let name = nix::unistd::gethostname().ok().filter(|_| !is_loopback(&listener.at));
-        listener.found.host = name.map_or(LOOPBACK.into(), |name| name.to_string_lossy().into());
+        listener.advertised.host =
+            name.map_or(LOOPBACK.into(), |name| name.to_string_lossy().into());
     }
     if !allow_unauthenticated {
-        check_open(settings, &listener)?;
+        check_exposure(settings, &listener)?;
     }
     Ok(listener)
 }
@@ -286,7 +287,7 @@ pub struct UpListener {
 }
 
 /// Returns the listener of the brokers of `seedlog up`, of which the first listens on `port`.
-pub fn of_up(settings: &Settings, port: u16) -> Result<UpListener, String> {
+pub fn up_listener(settings: &Settings, port: u16) -> Result<UpListener, String> {
     let first = addresses(settings, LISTENERS, Role::Broker)?.into_iter().next();
     if first.is_none() && !entries(settings, LISTENERS)?.is_empty() {
         return Err(format!("{LISTENERS} has no listener for brokers; correct {CONTROLLERS}"));
@@ -378,7 +379,7 @@ pub fn client_auth(settings: &Settings, listener: &Listener) -> ClientAuth {
 }
 
 /// Rejects a listener on a non-loopback address that does not authenticate clients.
-pub fn check_open(settings: &Settings, listener: &Listener) -> Result<(), String> {
+pub fn check_exposure(settings: &Settings, listener: &Listener) -> Result<(), String> {
     let authenticates = listener.protocol.has_passwords()
         || client_auth(settings, listener) == ClientAuth::Required;
     if authenticates || is_loopback(&listener.at) {

@@ -15,19 +15,19 @@ const SPACE: u8 = 127;
 
 /// Split requests that still wait for the response to some part.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Gathers {
+pub(super) struct SplitRequests {
     next: u64,
-    pending: BTreeMap<u64, Gather>,
+    pending: BTreeMap<u64, SplitRequest>,
 }
 
 #[derive(Clone, Debug)]
-struct Gather {
+struct SplitRequest {
     /// `None` once the client has disconnected.
     client: Option<Requester>,
     parts: Vec<Option<Response>>,
 }
 
-impl Gathers {
+impl SplitRequests {
     /// Starts a request with `parts` parts. Returns the response address for each part.
     pub(super) fn begin(
         &mut self,
@@ -37,16 +37,16 @@ impl Gathers {
         let number = self.next;
         self.next += 1;
         self.pending
-            .insert(number, Gather { client: Some(client), parts: alloc::vec![None; parts] });
+            .insert(number, SplitRequest { client: Some(client), parts: alloc::vec![None; parts] });
         let parts = u32::try_from(parts).expect("the number of parts fits in u32");
         let conn = ConnId::outbound(SPACE, number);
         (0..parts).map(move |part| (conn, CorrelationId(part)))
     }
 
     pub(super) fn hang_up(&mut self, conn: ConnId) {
-        for gather in self.pending.values_mut() {
-            if gather.client.is_some_and(|(to, _)| to == conn) {
-                gather.client = None;
+        for split in self.pending.values_mut() {
+            if split.client.is_some_and(|(to, _)| to == conn) {
+                split.client = None;
             }
         }
     }
@@ -62,17 +62,17 @@ impl Gathers {
         for part in out.extract(is_part) {
             let Effect::Respond { to, correlation, response } = part else { continue };
             let number = to.0 & ConnId::inbound(u64::MAX).0;
-            let gather =
+            let split =
                 self.pending.get_mut(&number).expect("every part belongs to a pending request");
             let index = usize::try_from(correlation.0).expect("u32 fits in usize");
-            let old = gather.parts[index].replace(Response::clone(&response));
+            let old = split.parts[index].replace(Response::clone(&response));
             assert!(old.is_none(), "each part receives one response");
         }
-        let whole = |_: &u64, gather: &mut Gather| gather.parts.iter().all(Option::is_some);
-        let done: Vec<(u64, Gather)> = self.pending.extract_if(.., whole).collect();
-        for (_, gather) in done {
-            let Some((to, correlation)) = gather.client else { continue };
-            let response = join(gather.parts.into_iter().flatten());
+        let whole = |_: &u64, split: &mut SplitRequest| split.parts.iter().all(Option::is_some);
+        let done: Vec<(u64, SplitRequest)> = self.pending.extract_if(.., whole).collect();
+        for (_, split) in done {
+            let Some((to, correlation)) = split.client else { continue };
+            let response = join(split.parts.into_iter().flatten());
             let response = alloc::sync::Arc::new(response);
             out.push(Effect::Respond { to, correlation, response });
         }

@@ -84,7 +84,7 @@ impl<C: Coordinator> Host<C> {
     }
 
     /// Returns the coordinator of a partition, if it is active.
-    pub(super) fn served_by(&self, id: PartitionId) -> Option<&C> {
+    pub(super) fn active(&self, id: PartitionId) -> Option<&C> {
         let hosted = self.shards.get(&id).filter(|hosted| hosted.stage == LoadStage::Serving)?;
         Some(&hosted.coordinator)
     }
@@ -262,7 +262,7 @@ impl<C: Coordinator> Host<C> {
     }
 
     /// Notifies the coordinator that WriteTxnMarkers has appended a marker to its partition.
-    pub(super) fn marker(
+    pub(super) fn on_marker(
         &mut self,
         ctx: &Context<'_>,
         writer: &mut Writer<'_>,

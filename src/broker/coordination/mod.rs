@@ -14,7 +14,7 @@ use bytes::Bytes;
 pub(super) use crate::broker::coordination::find::{find, missing_topic};
 
 use crate::broker::component::Component;
-use crate::broker::coordination::gather::Gathers;
+use crate::broker::coordination::gather::SplitRequests;
 use crate::broker::coordination::host::{Host, Writer};
 use crate::broker::coordination::route::Route;
 use crate::broker::partitions::Replicas;
@@ -38,12 +38,16 @@ use crate::time::{Instant, earliest};
 pub(super) struct Coordinators {
     groups: Host<GroupCoordinator>,
     transactions: Host<TransactionCoordinator>,
-    gathers: Gathers,
+    splits: SplitRequests,
 }
 
 impl Coordinators {
     pub(super) fn new() -> Self {
-        Coordinators { groups: Host::new(), transactions: Host::new(), gathers: Gathers::default() }
+        Coordinators {
+            groups: Host::new(),
+            transactions: Host::new(),
+            splits: SplitRequests::default(),
+        }
     }
 
     /// Starts a step by clearing the list of coordinators that were called.
@@ -59,7 +63,7 @@ impl Coordinators {
 
     /// Merges the responses to requests that were split among coordinators.
     pub(super) fn settle(&mut self, out: &mut Effects) {
-        self.gathers.settle(out);
+        self.splits.settle(out);
     }
 }
 
@@ -71,7 +75,7 @@ impl Component for Coordinators {
     fn hang_up(&mut self, conn: ConnId) {
         self.groups.hang_up(conn);
         self.transactions.hang_up(conn);
-        self.gathers.hang_up(conn);
+        self.splits.hang_up(conn);
     }
 
     fn check(&self) {
@@ -90,7 +94,10 @@ pub(super) struct Resources<'a> {
 impl Resources<'_> {
     /// Returns the context and log writer for a partition's coordinator. Returns `None` unless the
     /// partition belongs to an internal topic and this broker hosts it.
-    fn at(&mut self, id: PartitionId) -> Option<(CoordinatorKind, Context<'_>, Writer<'_>)> {
+    fn of_partition(
+        &mut self,
+        id: PartitionId,
+    ) -> Option<(CoordinatorKind, Context<'_>, Writer<'_>)> {
         let Replicas { now, node, partitions } = &mut self.replicas;
         let kind = kind_of(node.image(), id)?;
         let replica = partitions.touch(id)?;
@@ -109,15 +116,15 @@ impl Coordinators {
         partition: i32,
     ) -> Option<Offset> {
         let shard = shard_of(image, CoordinatorKind::Group, group)?;
-        self.groups.served_by(shard)?.committed(group, topic, partition)
+        self.groups.active(shard)?.committed(group, topic, partition)
     }
 
     pub(super) fn of_groups(&self, id: PartitionId) -> Option<&GroupCoordinator> {
-        self.groups.served_by(id)
+        self.groups.active(id)
     }
 
     pub(super) fn of_transactions(&self, id: PartitionId) -> Option<&TransactionCoordinator> {
-        self.transactions.served_by(id)
+        self.transactions.active(id)
     }
 
     /// Routes a request to its coordinator or coordinators.
@@ -140,7 +147,7 @@ impl Coordinators {
                     self.for_key(resources, verifications, client, (kind, key, request), out)
                 }
                 several => {
-                    let clients = self.gathers.begin(client, several.len());
+                    let clients = self.splits.begin(client, several.len());
                     for (client, (key, part)) in clients.zip(parts) {
                         let part = &Arc::new(part);
                         self.for_key(resources, verifications, client, (kind, &key, part), out);
@@ -164,8 +171,8 @@ impl Coordinators {
         }
         match shard_of(resources.replicas.node.image(), kind, key) {
             Some(id) => match transaction_of(&resources.replicas, id, request) {
-                Some(claim) => {
-                    verifications.add(resources.replicas.now.mono, client, request, claim)
+                Some(target) => {
+                    verifications.add(resources.replicas.now.mono, client, request, target)
                 }
                 None => self.for_shard(resources, client, id, request, out),
             },
@@ -188,7 +195,7 @@ impl Coordinators {
         if shards.is_empty() {
             return refuse(client, request, ErrorCode::None, out);
         }
-        let clients = self.gathers.begin(client, shards.len());
+        let clients = self.splits.begin(client, shards.len());
         for (client, id) in clients.zip(shards) {
             self.for_shard(resources, client, id, request, out);
         }
@@ -202,7 +209,7 @@ impl Coordinators {
         request: &Arc<Request>,
         out: &mut Effects,
     ) {
-        let served = match resources.at(id) {
+        let served = match resources.of_partition(id) {
             None => Err(ErrorCode::NotCoordinator),
             Some((CoordinatorKind::Group, ctx, mut writer)) => {
                 self.groups.request(&ctx, &mut writer, client, request, out)
@@ -223,7 +230,7 @@ impl Coordinators {
         id: PartitionId,
         out: &mut Effects,
     ) {
-        let Some((kind, ctx, mut writer)) = resources.at(id) else { return };
+        let Some((kind, ctx, mut writer)) = resources.of_partition(id) else { return };
         match kind {
             CoordinatorKind::Group => self.groups.role_changed(&ctx, &mut writer, out),
             CoordinatorKind::Transaction => self.transactions.role_changed(&ctx, &mut writer, out),
@@ -237,7 +244,7 @@ impl Coordinators {
         id: PartitionId,
         out: &mut Effects,
     ) {
-        let Some((kind, ctx, mut writer)) = resources.at(id) else { return };
+        let Some((kind, ctx, mut writer)) = resources.of_partition(id) else { return };
         match kind {
             CoordinatorKind::Group => self.groups.high_watermark_moved(&ctx, &mut writer, out),
             CoordinatorKind::Transaction => {
@@ -255,7 +262,7 @@ impl Coordinators {
         chunks: &[Bytes],
         out: &mut Effects,
     ) {
-        let Some((kind, ctx, mut writer)) = resources.at(id) else { return };
+        let Some((kind, ctx, mut writer)) = resources.of_partition(id) else { return };
         match kind {
             CoordinatorKind::Group => self.groups.loaded(&ctx, &mut writer, from, chunks, out),
             CoordinatorKind::Transaction => {
@@ -277,7 +284,7 @@ impl Coordinators {
         let Some(topic) = resources.replicas.node.image().names.get(topic) else { return };
         let id = PartitionId { topic: *topic, partition: marker.shard };
         let at = (marker.topic.clone(), marker.partition);
-        let Some((_, ctx, mut writer)) = resources.at(id) else { return };
+        let Some((_, ctx, mut writer)) = resources.of_partition(id) else { return };
         let Ok(coordinator) = self.transactions.serving(id) else { return };
         coordinator.delivered(&ctx, &mut writer, &marker.key, &at, delivery, out);
         self.transactions.called(id);
@@ -287,7 +294,7 @@ impl Coordinators {
     pub(super) fn topics_deleted(&mut self, resources: &mut Resources<'_>, out: &mut Effects) {
         let hosted: Vec<PartitionId> = self.groups.ids().collect();
         for id in hosted {
-            let Some((_, ctx, mut writer)) = resources.at(id) else { continue };
+            let Some((_, ctx, mut writer)) = resources.of_partition(id) else { continue };
             // The same metadata update may have started a new leader epoch. This coordinator is
             // then about to be replaced and must not write in that epoch. Its successor removes the
             // offsets.
@@ -302,11 +309,11 @@ impl Coordinators {
 
     /// Returns whether the partition's group coordinator is active.
     pub(super) fn serves_groups(&self, id: PartitionId) -> bool {
-        self.groups.served_by(id).is_some()
+        self.groups.active(id).is_some()
     }
 
     /// Notifies a partition's coordinator that WriteTxnMarkers has appended a marker.
-    pub(super) fn marker(
+    pub(super) fn on_marker(
         &mut self,
         resources: &mut Resources<'_>,
         id: PartitionId,
@@ -314,11 +321,11 @@ impl Coordinators {
         offset: Offset,
         out: &mut Effects,
     ) {
-        let Some((kind, ctx, mut writer)) = resources.at(id) else { return };
+        let Some((kind, ctx, mut writer)) = resources.of_partition(id) else { return };
         match kind {
-            CoordinatorKind::Group => self.groups.marker(&ctx, &mut writer, marker, offset, out),
+            CoordinatorKind::Group => self.groups.on_marker(&ctx, &mut writer, marker, offset, out),
             CoordinatorKind::Transaction => {
-                self.transactions.marker(&ctx, &mut writer, marker, offset, out);
+                self.transactions.on_marker(&ctx, &mut writer, marker, offset, out);
             }
         }
     }
@@ -331,9 +338,9 @@ impl Coordinators {
         verified: &VerificationResult,
         out: &mut Effects,
     ) {
-        let VerificationResult { client, request, verdicts } = verified;
-        let refused = verdicts.values().find(|error| !error.is_ok());
-        match (refused, verdicts.keys().next()) {
+        let VerificationResult { client, request, results } = verified;
+        let refused = results.values().find(|error| !error.is_ok());
+        match (refused, results.keys().next()) {
             (None, Some(id)) => self.for_shard(resources, *client, *id, request, out),
             (Some(ErrorCode::NotEnoughReplicas), _) | (None, None) => {
                 refuse(*client, request, ErrorCode::CoordinatorNotAvailable, out);
@@ -352,7 +359,7 @@ impl Coordinators {
     pub(super) fn wake(&mut self, resources: &mut Resources<'_>, out: &mut Effects) {
         let now = resources.replicas.now.mono;
         while let Some(id) = self.groups.expired(now).or_else(|| self.transactions.expired(now)) {
-            let Some((kind, ctx, mut writer)) = resources.at(id) else { continue };
+            let Some((kind, ctx, mut writer)) = resources.of_partition(id) else { continue };
             match kind {
                 CoordinatorKind::Group => self.groups.wake(&ctx, &mut writer, out),
                 CoordinatorKind::Transaction => self.transactions.wake(&ctx, &mut writer, out),
@@ -386,12 +393,12 @@ fn empty_key_error(kind: CoordinatorKind, request: &Request) -> Option<ErrorCode
     if transactional || matches!(request, Request::ConsumerGroupHeartbeat(_)) {
         return Some(ErrorCode::InvalidRequest);
     }
-    let lenient = matches!(
+    let is_allowed = matches!(
         request,
         Request::OffsetCommit(_)
             | Request::OffsetFetch(_)
             | Request::DescribeGroups(_)
             | Request::DeleteGroups(_)
     );
-    (!lenient).then_some(ErrorCode::InvalidGroupId)
+    (!is_allowed).then_some(ErrorCode::InvalidGroupId)
 }

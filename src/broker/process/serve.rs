@@ -243,10 +243,10 @@ impl Broker {
         for verified in all {
             let Broker { node, partitions, produces, controller, coordinators, .. } = self;
             let mut replicas = Replicas::new(now, node, partitions);
-            let VerificationResult { client, request, verdicts } = &verified;
+            let VerificationResult { client, request, results } = &verified;
             if let Request::Produce(produce) = &**request {
                 let next =
-                    produce::append_all(&mut replicas, produces, *client, produce, verdicts, out);
+                    produce::append_all(&mut replicas, produces, *client, produce, results, out);
                 self.finish(now, *client, request, next);
             } else {
                 let resources = &mut Resources { replicas, ids: &mut controller.producer_ids };

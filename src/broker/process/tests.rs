@@ -421,7 +421,7 @@ fn verified_batch_is_not_appended_after_the_final_flush() {
     let verified = transaction::VerificationResult {
         client: (CLIENT, CorrelationId(1)),
         request: Arc::new(produce(Acks::Leader, "t")),
-        verdicts: [(P0, ErrorCode::None)].into(),
+        results: [(P0, ErrorCode::None)].into(),
     };
     let mut out = Effects::new();
     broker.on_verified(now(), [verified], &mut out);

@@ -129,7 +129,7 @@ fn append(
     let ctx = resources.replicas.ctx();
     let (appended, batch) = resources.replicas.touch(id).append_marker(&ctx, log_marker, out)?;
     if groups && !appended.duplicate {
-        coordinators.marker(resources, id, &batch, appended.last, out);
+        coordinators.on_marker(resources, id, &batch, appended.last, out);
     }
     Ok(appended.last.next())
 }

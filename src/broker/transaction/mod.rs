@@ -63,7 +63,7 @@ enum PeerRequest {
 pub(super) struct VerificationResult {
     pub client: Requester,
     pub request: Arc<Request>,
-    pub verdicts: PartitionResults,
+    pub results: PartitionResults,
 }
 
 /// The work that a response from another broker completes.

@@ -189,7 +189,7 @@ impl Verifications {
             return None;
         }
         let pending = self.0.take(number)?;
-        let verdict = |id: &PartitionId| {
+        let error_of = |id: &PartitionId| {
             if pending.ended.contains(id) {
                 return ErrorCode::InvalidTxnState;
             }
@@ -203,8 +203,8 @@ impl Verifications {
             }
             producer_error(error, pending.version)
         };
-        let verdicts = pending.partitions.iter().map(|id| (*id, verdict(id))).collect();
-        Some(VerificationResult { client: pending.client, request: pending.request, verdicts })
+        let results = pending.partitions.iter().map(|id| (*id, error_of(id))).collect();
+        Some(VerificationResult { client: pending.client, request: pending.request, results })
     }
 
     /// Removes the requests that timed out waiting for the coordinator, and returns them with a
@@ -213,8 +213,8 @@ impl Verifications {
         let late = self.0.expire(now).into_iter();
         let expired = late.map(|Verification { client, request, partitions, .. }| {
             let ids = partitions.into_iter();
-            let verdicts = ids.map(|id| (id, ErrorCode::NotEnoughReplicas)).collect();
-            VerificationResult { client, request, verdicts }
+            let results = ids.map(|id| (id, ErrorCode::NotEnoughReplicas)).collect();
+            VerificationResult { client, request, results }
         });
         expired.collect()
     }

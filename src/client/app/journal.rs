@@ -47,7 +47,7 @@ pub(super) struct Journal {
 }
 
 impl Journal {
-    pub fn kept() -> Self {
+    pub fn enabled() -> Self {
         Journal { entries: Some(Vec::new()), written: (0, 0) }
     }
 

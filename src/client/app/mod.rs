@@ -137,7 +137,7 @@ impl<P: Processor> App<P> {
 
     /// Enables the [journal](Self::journal).
     pub fn keep_journal(&mut self) {
-        self.journal = Journal::kept();
+        self.journal = Journal::enabled();
     }
 
     /// Returns the calls that the last step made to the embedded clients, with their causes.

@@ -210,7 +210,7 @@ impl Producer {
             | Op::BeginTransaction
             | Op::SendOffsets { .. }
             | Op::CommitTransaction
-            | Op::AbortTransaction => self.transaction_called(now, call, op, out),
+            | Op::AbortTransaction => self.on_transaction_call(now, call, op, out),
             Op::Assign(_)
             | Op::Poll { .. }
             | Op::Seek { .. }
@@ -232,7 +232,7 @@ impl Producer {
         record: &SendRecord,
         out: &mut Effects,
     ) {
-        let allowed = self.transaction.as_ref().map_or(Ok(()), Transaction::takes_sends);
+        let allowed = self.transaction.as_ref().map_or(Ok(()), Transaction::check_send);
         if let Err(error) = allowed {
             return fail(call, error, out);
         }

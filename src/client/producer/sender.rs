@@ -466,7 +466,7 @@ impl Producer {
     pub(super) fn give_up(&mut self, batch: &Batch, error: ErrorCode, out: &mut Effects) {
         self.accumulator.release(batch);
         if let Some(transaction) = &mut self.transaction {
-            transaction.lost(batch, error, out);
+            transaction.batch_failed(batch, error, out);
         }
         for (call, _) in &batch.calls {
             let outcome =

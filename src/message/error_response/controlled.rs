@@ -182,7 +182,7 @@ mod tests {
     #[test]
     fn only_controller_requests_get_an_error_response_and_it_carries_the_error() {
         let node = NodeId(1);
-        let refused = [
+        let response = [
             Request::DeleteTopics(DeleteTopicsRequest {
                 topics: alloc::vec![TopicRef::Name("t".into())],
                 timeout: Duration::ZERO,

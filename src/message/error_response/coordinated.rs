@@ -87,7 +87,7 @@ fn group(request: &Request, error: ErrorCode) -> Option<Response> {
 
 fn offsets(request: &Request, error: ErrorCode) -> Option<Response> {
     let none: Arc<str> = Arc::from("");
-    let refused = |partitions: &[CommittedPartition]| -> Vec<(TopicRef, i32, ErrorCode)> {
+    let response = |partitions: &[CommittedPartition]| -> Vec<(TopicRef, i32, ErrorCode)> {
         let one = |entry: &CommittedPartition| (entry.topic.clone(), entry.partition, error);
         partitions.iter().map(one).collect()
     };
@@ -161,8 +161,8 @@ fn described_group(request: &Request, error: ErrorCode) -> Option<Response> {
 fn transaction(request: &Request, error: ErrorCode) -> Option<Response> {
     if let Request::AddPartitionsToTxn(request) = request {
         let transactions = request.transactions.iter().map(|entry| {
-            let each = entry.partitions.iter().map(|(topic, at)| (topic.clone(), *at, error));
-            (entry.transactional_id.clone(), each.collect())
+            let results = entry.partitions.iter().map(|(topic, at)| (topic.clone(), *at, error));
+            (entry.transactional_id.clone(), results.collect())
         });
         return Some(Response::AddPartitionsToTxn(AddPartitionsToTxnResponse {
             error,
@@ -188,8 +188,8 @@ fn transaction(request: &Request, error: ErrorCode) -> Option<Response> {
     }
     if let Request::WriteTxnMarkers(request) = request {
         let markers = request.markers.iter().map(|marker| {
-            let each = marker.partitions.iter().map(|(topic, at)| (topic.clone(), *at, error));
-            WrittenMarker { producer_id: marker.producer_id, partitions: each.collect() }
+            let results = marker.partitions.iter().map(|(topic, at)| (topic.clone(), *at, error));
+            WrittenMarker { producer_id: marker.producer_id, partitions: results.collect() }
         });
         let markers = markers.collect();
         return Some(Response::WriteTxnMarkers(WriteTxnMarkersResponse { markers }));
@@ -199,13 +199,14 @@ fn transaction(request: &Request, error: ErrorCode) -> Option<Response> {
 
 fn described_transaction(request: &Request, error: ErrorCode) -> Option<Response> {
     if let Request::DescribeProducers(request) = request {
-        let each = request.partitions.iter();
-        let each = each.map(|(topic, partition)| (topic.clone(), *partition, error, Vec::new()));
-        let partitions = each.collect();
+        let results = request.partitions.iter();
+        let results =
+            results.map(|(topic, partition)| (topic.clone(), *partition, error, Vec::new()));
+        let partitions = results.collect();
         return Some(Response::DescribeProducers(DescribeProducersResponse { partitions }));
     }
     if let Request::DescribeTransactions(request) = request {
-        let each = request.transactional_ids.iter().map(|id| DescribedTransaction {
+        let results = request.transactional_ids.iter().map(|id| DescribedTransaction {
             transactional_id: id.clone(),
             error,
             state: Arc::from(""),
@@ -215,14 +216,14 @@ fn described_transaction(request: &Request, error: ErrorCode) -> Option<Response
             producer_epoch: ProducerEpoch::NONE,
             partitions: Vec::new(),
         });
-        let transactions = each.collect();
+        let transactions = results.collect();
         return Some(Response::DescribeTransactions(DescribeTransactionsResponse { transactions }));
     }
     let Request::ListTransactions(request) = request else { return None };
     let unknown_states = request.unknown_states();
     let transactions = Vec::new();
-    let refused = ListTransactionsResponse { error, unknown_states, transactions };
-    Some(Response::ListTransactions(refused))
+    let response = ListTransactionsResponse { error, unknown_states, transactions };
+    Some(Response::ListTransactions(response))
 }
 
 #[cfg(test)]
@@ -240,13 +241,14 @@ mod tests {
             let request =
                 Request::OffsetFetch(OffsetFetchRequest { groups, require_stable: false });
             let error = ErrorCode::NotCoordinator;
-            let Some(Response::OffsetFetch(refused)) = coordinated(&request, error) else {
+            let Some(Response::OffsetFetch(response)) = coordinated(&request, error) else {
                 panic!("expected an OffsetFetch response")
             };
             let group = &refused.groups[0];
-            assert!(group.partitions.iter().all(|each| each.error == error));
-            let each: Vec<i32> = group.partitions.iter().map(|each| each.partition).collect();
-            assert_eq!((group.error, each), (error, named));
+            assert!(group.partitions.iter().all(|results| results.error == error));
+            let results: Vec<i32> =
+                group.partitions.iter().map(|results| results.partition).collect();
+            assert_eq!((group.error, results), (error, named));
         }
     }
 }

@@ -29,20 +29,22 @@ pub fn served(request: &Request, error: ErrorCode) -> Option<Response> {
 
 fn records(request: &Request, error: ErrorCode) -> Option<Response> {
     Some(if let Request::Produce(request) = request {
-        let each = request.partitions.iter().map(|it| ProducedPartition::refused(it, error));
-        Response::Produce(ProduceResponse::of(each.collect()))
+        let results = request.partitions.iter().map(|it| ProducedPartition::refused(it, error));
+        Response::Produce(ProduceResponse::of(results.collect()))
     } else if let Request::Fetch(request) = request {
-        let each = request.partitions.iter().map(|it| FetchedPartition::refused(it, error));
-        Response::Fetch(FetchResponse::of(each.collect()))
+        let results = request.partitions.iter().map(|it| FetchedPartition::refused(it, error));
+        Response::Fetch(FetchResponse::of(results.collect()))
     } else if let Request::ListOffsets(request) = request {
-        let each = request.partitions.iter().map(|it| ListedOffset::refused(it, error));
-        Response::ListOffsets(ListOffsetsResponse { partitions: each.collect() })
+        let results = request.partitions.iter().map(|it| ListedOffset::refused(it, error));
+        Response::ListOffsets(ListOffsetsResponse { partitions: results.collect() })
     } else if let Request::OffsetForLeaderEpoch(request) = request {
-        let each = request.partitions.iter().map(|it| EpochEnd::refused(it, error));
-        Response::OffsetForLeaderEpoch(OffsetForLeaderEpochResponse { partitions: each.collect() })
+        let results = request.partitions.iter().map(|it| EpochEnd::refused(it, error));
+        Response::OffsetForLeaderEpoch(OffsetForLeaderEpochResponse {
+            partitions: results.collect(),
+        })
     } else if let Request::DeleteRecords(request) = request {
-        let each = request.partitions.iter().map(|it| DeletedRecords::refused(it, error));
-        Response::DeleteRecords(DeleteRecordsResponse { partitions: each.collect() })
+        let results = request.partitions.iter().map(|it| DeletedRecords::refused(it, error));
+        Response::DeleteRecords(DeleteRecordsResponse { partitions: results.collect() })
     } else {
         return None;
     })
@@ -76,8 +78,8 @@ fn metadata(request: &Request, error: ErrorCode) -> Option<Response> {
         Response::DescribeConfigs(DescribeConfigsResponse { resources: resources.collect() })
     } else if matches!(request, Request::DescribeClientQuotas(_)) {
         let (message, entries) = (None, Vec::new());
-        let refused = DescribeClientQuotasResponse { error, message, entries };
-        Response::DescribeClientQuotas(refused)
+        let response = DescribeClientQuotasResponse { error, message, entries };
+        Response::DescribeClientQuotas(response)
     } else if matches!(request, Request::DescribeLogDirs(_)) {
         Response::DescribeLogDirs(DescribeLogDirsResponse {
             error,
@@ -92,8 +94,8 @@ fn metadata(request: &Request, error: ErrorCode) -> Option<Response> {
         Response::DescribeAcls(DescribeAclsResponse { error, message, acls })
     } else if matches!(request, Request::DescribeUserScramCredentials(_)) {
         let (message, users) = (None, Vec::new());
-        let refused = DescribeUserScramCredentialsResponse { error, message, users };
-        Response::DescribeUserScramCredentials(refused)
+        let response = DescribeUserScramCredentialsResponse { error, message, users };
+        Response::DescribeUserScramCredentials(response)
     } else {
         return None;
     })

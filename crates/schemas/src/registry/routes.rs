@@ -11,7 +11,7 @@ use super::store::{
     Compatibility, DEFAULT_LEVEL, Registry, Setting, Version, check_subject, effective, full,
     is_latest,
 };
-use crate::limits::{REGISTRY_ENTRIES, SCHEMA_BYTES};
+use crate::limits::{MAX_SCHEMA_BYTES, REGISTRY_ENTRIES};
 use crate::value::{list, shorten};
 
 type Reply = Result<Value, ApiError>;
@@ -33,7 +33,7 @@ impl Request<'_> {
     }
 
     fn json(&self) -> Reply {
-        if self.body.len() > 4 * SCHEMA_BYTES {
+        if self.body.len() > 4 * MAX_SCHEMA_BYTES {
             return Err(Code::TOO_LARGE.with("The request is larger than 4 MiB"));
         }
         serde_json::from_slice(self.body).map_err(bad_request)

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::entry::{Entry, Parsed, Reference};
 use super::response::{ApiError, Code};
 use crate::limits::{
-    IMPORTS, REGISTRY_BYTES, REGISTRY_ENTRIES, SCHEMA_BYTES, SCHEMA_DEPTH, too_many_imports,
+    IMPORTS, MAX_SCHEMA_BYTES, REGISTRY_BYTES, REGISTRY_ENTRIES, SCHEMA_DEPTH, too_many_imports,
 };
 use crate::protobuf::Sources;
 use crate::schema::{Codec, Schema};
@@ -94,7 +94,7 @@ impl Registry {
         text: &str,
         mut references: Vec<Reference>,
     ) -> Result<Entry, ApiError> {
-        if text.len() > SCHEMA_BYTES {
+        if text.len() > MAX_SCHEMA_BYTES {
             return Err(Code::TOO_LARGE.with("The schema is larger than 1 MiB; split it"));
         }
         let mut imports = Sources::new();

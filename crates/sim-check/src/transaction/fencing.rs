@@ -78,7 +78,7 @@ impl Fences {
 
     /// T8: a fenced producer writes no batch. The InitProducerId response follows the markers of
     /// the old transaction, so a batch that is committed now was appended after that response.
-    pub fn appended(
+    pub fn check_append(
         &self,
         id: PartitionId,
         batch: &ShadowBatch,
@@ -99,7 +99,7 @@ impl Fences {
     }
 
     /// T8: a committed decision is not for a fenced producer.
-    pub fn decided(&self, note: &TransactionNote, checks: &mut CheckResults) {
+    pub fn check_decision(&self, note: &TransactionNote, checks: &mut CheckResults) {
         let fence = self.fence(note.producer_id, note.producer_epoch);
         checks.expect(Check::Fencing, fence.is_none(), || {
             let fence = fence.map(|fence| fence.to_string()).unwrap_or_default();

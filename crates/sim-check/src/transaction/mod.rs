@@ -76,7 +76,7 @@ impl Transactions {
         }
         // A coordinator whose log lost an epoch reissues it.
         if !header.is_control() && !self.coordinators.is_untracked(header.producer_id) {
-            self.fences.appended(id, batch, header, checks);
+            self.fences.check_append(id, batch, header, checks);
         }
         let mut closed = {
             let view = self.views.entry(id).or_default();
@@ -397,7 +397,7 @@ impl Checkers {
             }
             let Transactions { fences, partial, .. } = &mut self.transactions;
             if note.to.decision().is_some() {
-                fences.decided(&note, &mut self.checks);
+                fences.check_decision(&note, &mut self.checks);
             }
             fences.record_producer_id(&note);
             if watched && note.to == TransactionState::PrepareCommit {

@@ -49,7 +49,12 @@ impl Conformance {
     /// Runs the probes just before a process receives an input, when its disk has all earlier
     /// writes.
     #[inline(never)]
-    pub fn rests(&mut self, world: &World<Process>, process: ProcessId, checkers: &mut Checkers) {
+    pub fn before_input(
+        &mut self,
+        world: &World<Process>,
+        process: ProcessId,
+        checkers: &mut Checkers,
+    ) {
         let Some(broker) = world.node(process).and_then(Process::broker) else { return };
         let seen =
             &mut self.processes[usize::try_from(process.0).expect("a process id fits in usize")];

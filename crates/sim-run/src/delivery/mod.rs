@@ -436,14 +436,14 @@ impl DeliveryReport {
     ) {
         let standalone = self.standalone.iter_mut().find(|it| it.process == process);
         let Some(cause) = OutageCause::of(change) else {
-            self.outages.ends(process, false, now);
+            self.outages.end(process, false, now);
             self.limits.started(process, now);
             if let Some(consumer) = standalone {
                 consumer.started(now);
             }
             return;
         };
-        self.outages.begins(process, name, cause, now);
+        self.outages.begin(process, name, cause, now);
         if cause == OutageCause::Paused {
             return;
         }
@@ -459,14 +459,14 @@ impl DeliveryReport {
     /// Records that a process was isolated from all others, or was reconnected.
     pub fn cut_off(&mut self, process: (ProcessId, &Arc<str>), is_cut: bool, now: Instant) {
         match is_cut {
-            true => self.outages.begins(process.0, process.1, OutageCause::CutOff, now),
-            false => self.outages.ends(process.0, true, now),
+            true => self.outages.begin(process.0, process.1, OutageCause::CutOff, now),
+            false => self.outages.end(process.0, true, now),
         }
     }
 
     /// Records that all network partitions have healed.
     pub fn healed(&mut self, now: Instant) {
-        self.outages.all_connected(now);
+        self.outages.end_isolations(now);
     }
 
     /// Applies newer metadata. Resets the data of a topic that was deleted and recreated.

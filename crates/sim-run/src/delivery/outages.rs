@@ -93,13 +93,7 @@ const MAX_OUTAGES: usize = 1 << 12;
 const CAUSE_WINDOW: Duration = Duration::from_secs(1);
 
 impl Outages {
-    pub fn begins(
-        &mut self,
-        process: ProcessId,
-        name: &Arc<str>,
-        cause: OutageCause,
-        now: Instant,
-    ) {
+    pub fn begin(&mut self, process: ProcessId, name: &Arc<str>, cause: OutageCause, now: Instant) {
         // A process crashes in order to have its disk wiped.
         self.0.pop_back_if(|last| {
             cause == OutageCause::Wiped && (last.process, last.from) == (process, now)
@@ -109,7 +103,7 @@ impl Outages {
     }
 
     /// Ends a process's network isolation if `was_cut_off` is set, and its other outages otherwise.
-    pub fn ends(&mut self, process: ProcessId, was_cut_off: bool, now: Instant) {
+    pub fn end(&mut self, process: ProcessId, was_cut_off: bool, now: Instant) {
         for outage in self.0.iter_mut().rev().filter(|outage| outage.process == process) {
             if outage.to.is_none() && (outage.cause == OutageCause::CutOff) == was_cut_off {
                 outage.to = Some(now);
@@ -118,7 +112,7 @@ impl Outages {
     }
 
     /// Ends all network isolations.
-    pub fn all_connected(&mut self, now: Instant) {
+    pub fn end_isolations(&mut self, now: Instant) {
         for outage in &mut self.0 {
             if outage.cause == OutageCause::CutOff && outage.to.is_none() {
                 outage.to = Some(now);
@@ -136,12 +130,12 @@ impl Outages {
     /// Returns up to three outages that explain a wait, in order of their start. Prefers outages
     /// that started with the wait over those that only cover at least an eighth of it.
     pub fn all_during(&self, during: Period, accept: impl Fn(ProcessId) -> bool) -> Vec<&Outage> {
-        let least = during.length() / 8;
+        let min = during.length() / 8;
         let begins = |outage: &Outage| {
             outage.from <= during.from + CAUSE_WINDOW && outage.from + CAUSE_WINDOW >= during.from
         };
         let counts = |outage: &&Outage| {
-            accept(outage.process) && (begins(outage) || outage.within(during) >= least)
+            accept(outage.process) && (begins(outage) || outage.within(during) >= min)
         };
         let mut found: Vec<&Outage> = self.0.iter().filter(counts).collect();
         found.sort_by_key(|outage| Reverse((begins(outage), outage.within(during))));
@@ -153,14 +147,14 @@ impl Outages {
     /// Returns the longest outage of the named process that covers at least a quarter of the
     /// interval.
     pub fn of(&self, name: &str, during: Period) -> Option<&Outage> {
-        let least = during.length() / 4;
-        let matching = self.0.iter().filter(|it| *it.name == *name && it.within(during) >= least);
+        let min = during.length() / 4;
+        let matching = self.0.iter().filter(|it| *it.name == *name && it.within(during) >= min);
         matching.max_by_key(|outage| outage.within(during))
     }
 
     /// Counts how often the selected processes crashed, lost power or were stopped during the
     /// interval or just before it.
-    pub fn ended(&self, during: Period, accept: impl Fn(ProcessId) -> bool) -> usize {
+    pub fn count_stops(&self, during: Period, accept: impl Fn(ProcessId) -> bool) -> usize {
         let counts = |outage: &&Outage| {
             let in_time = outage.from + CAUSE_WINDOW >= during.from && outage.from <= during.to;
             let is_end = !matches!(outage.cause, OutageCause::Paused | OutageCause::CutOff);

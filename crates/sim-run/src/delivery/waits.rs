@@ -561,7 +561,7 @@ impl DeliveryReport {
 
     /// Explains a wait by several stopped members, each of which cost a session timeout.
     fn explain_shrinking(&self, end: &EndOfRun<'_>, group: &str, wait: Period) -> Option<Reason> {
-        let times = self.outages.ended(wait, |it| self.is_member(group, it));
+        let times = self.outages.count_stops(wait, |it| self.is_member(group, it));
         let (name, time) = end.session(group);
         let time = print_duration(time);
         let text = format!(

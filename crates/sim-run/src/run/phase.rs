@@ -276,7 +276,7 @@ impl Run {
             && is_whole
             && !phases.calm.is_zero()
         {
-            conformance.unrest = Some((now, String::new()));
+            conformance.instability = Some((now, String::new()));
             let (on, is_replay) = (self.scenario.workload.automatic, self.decisions.is_replaying());
             self.workload.set_sending(on, is_replay, &mut self.world);
             self.phase = Phase::Calm { until: now + phases.liveness + phases.calm };
@@ -286,7 +286,7 @@ impl Run {
     fn tick_stabilization(&mut self, until: Instant) {
         let (now, phases) = (self.world.now(), self.scenario.phases);
         let last =
-            self.watch.conformance.as_ref().and_then(|conformance| conformance.unrest.clone());
+            self.watch.conformance.as_ref().and_then(|conformance| conformance.instability.clone());
         let last = last.filter(|(at, _)| now.since(*at) < phases.calm).map(|(_, text)| text);
         let instability = last.or_else(|| unsettled(self.view()));
         if instability.is_some() && now < until {

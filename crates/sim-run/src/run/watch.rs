@@ -166,7 +166,7 @@ impl Observer<Process> for Watch {
         checkers.at(world.now(), world.events());
         if let Some(conformance) = &mut self.conformance {
             conformance.delivered(input);
-            conformance.rests(world, process, checkers);
+            conformance.before_input(world, process, checkers);
         }
         if let (Some(node), Input::Flushed { log, upto: end }) = (node, input) {
             checkers.flushed(node, *log, end.offset);

@@ -23,7 +23,7 @@ fn busy(seed: u64) -> (World<Peer>, ProcessId, ProcessId) {
     (world, server, client)
 }
 
-fn end(mut world: World<Peer>) -> Digest {
+fn final_digest(mut world: World<Peer>) -> Digest {
     world.run_for(millis(2_000), &mut ());
     assert_eq!(world.pending(), 0);
     world.digest()
@@ -31,15 +31,15 @@ fn end(mut world: World<Peer>) -> Digest {
 
 #[test]
 fn the_same_seed_twice_gives_the_same_digest_and_another_seed_another_one() {
-    assert_eq!(end(busy(1).0), end(busy(1).0));
-    assert_ne!(end(busy(1).0), end(busy(2).0));
+    assert_eq!(final_digest(busy(1).0), final_digest(busy(1).0));
+    assert_ne!(final_digest(busy(1).0), final_digest(busy(2).0));
 }
 
 #[test]
 fn a_fork_matches_its_origin_until_their_inputs_differ() {
     let (world, server, client) = busy(1);
     let fork = world.clone();
-    assert_eq!(end(world.clone()), end(fork.clone()));
+    assert_eq!(final_digest(world.clone()), final_digest(fork.clone()));
     let mut called = fork.clone();
     call(&mut called, client, CallId(51));
     let mut crashed = fork.clone();
@@ -48,8 +48,8 @@ fn a_fork_matches_its_origin_until_their_inputs_differ() {
     blocked.block(server, client);
     let mut skewed = fork.clone();
     skewed.jump_clock(client, 1);
-    let changed = [called, crashed, blocked, skewed].map(end);
-    let mut all: Vec<Digest> = changed.into_iter().chain([end(world)]).collect();
+    let changed = [called, crashed, blocked, skewed].map(final_digest);
+    let mut all: Vec<Digest> = changed.into_iter().chain([final_digest(world)]).collect();
     all.sort_unstable();
     all.dedup();
     assert_eq!(all.len(), 5, "each change alters the digest");

@@ -143,7 +143,7 @@ async fn command(cluster: &mut Cluster, line: &str) -> Reply {
             let number = which.parse().ok().filter(|number| (1..=cluster.len()).contains(number));
             let none = || format!("no broker {which}: broker IDs are 1 to {}", cluster.len());
             let number = number.ok_or_else(none)?;
-            match (*verb, cluster.runs(number)) {
+            match (*verb, cluster.is_running(number)) {
                 ("stop", false) => Ok(format!("broker {number} is already stopped")),
                 ("start", true) => Ok(format!("broker {number} is already running")),
                 ("stop", true) => {
@@ -168,7 +168,7 @@ async fn control_service(services: &mut Services, name: &str, verb: &str) -> Rep
     if services.is_empty() {
         return Err(format!("this cluster has no {name} service; start it with --services"));
     }
-    match (verb, services.runs(name)) {
+    match (verb, services.is_running(name)) {
         ("stop", false) => Ok(format!("{name} is already stopped")),
         ("start", true) => Ok(format!("{name} is already running")),
         ("stop", true) => {
@@ -186,7 +186,7 @@ async fn control_service(services: &mut Services, name: &str, verb: &str) -> Rep
 fn list(cluster: &Cluster) -> String {
     let bootstrap = cluster.bootstrap();
     let lines = bootstrap.split(',').zip(1..).map(|(endpoint, number)| {
-        let state = if cluster.runs(number) { "started" } else { "stopped" };
+        let state = if cluster.is_running(number) { "started" } else { "stopped" };
         format!("broker {number} {endpoint}: {state}")
     });
     lines.collect::<Vec<_>>().join("\n")
@@ -202,7 +202,7 @@ async fn restart(cluster: &mut Cluster, number: usize) -> Result<(), String> {
 /// goes offline when its only in-sync replica stops.
 async fn restart_all(cluster: &mut Cluster) -> Reply {
     for number in 1..=cluster.len() {
-        if !cluster.runs(number) {
+        if !cluster.is_running(number) {
             restart(cluster, number).await?;
         }
     }

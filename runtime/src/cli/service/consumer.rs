@@ -254,7 +254,7 @@ pub async fn consumer(args: ConsumerArgs) -> Result<(), Error> {
     client.send(Op::Subscribe(vec![service.topic.clone()]));
     service.poll(&mut client);
     let host = ServiceHost { name: "consumer", listen: args.listen, bootstrap: args.bootstrap };
-    host.check_open(args.allow_unauthenticated)?;
+    host.check_exposure(args.allow_unauthenticated)?;
     let routes =
         |sender| Router::new().route("/records", get(records).head(no_records)).with_state(sender);
     Ok(host.run(client, service, routes).await?)

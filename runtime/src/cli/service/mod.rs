@@ -70,7 +70,7 @@ struct ServiceHost {
 
 impl ServiceHost {
     /// Rejects a non-loopback address, unless `--allow-unauthenticated` is set.
-    fn check_open(&self, allow_unauthenticated: bool) -> Result<(), Error> {
+    fn check_exposure(&self, allow_unauthenticated: bool) -> Result<(), Error> {
         if !allow_unauthenticated && !is_loopback(&self.listen) {
             return Err(Error::Usage(format!(
                 "{} is not a loopback address, and this service does not authenticate clients; \

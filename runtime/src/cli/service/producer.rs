@@ -112,7 +112,7 @@ pub async fn producer(args: ProducerArgs) -> Result<(), Error> {
     let client = Client::producer(&args.bootstrap, config, ConnectionContext::default());
     let topic: TopicName = args.topic.into();
     let host = ServiceHost { name: "producer", listen: args.listen, bootstrap: args.bootstrap };
-    host.check_open(args.allow_unauthenticated)?;
+    host.check_exposure(args.allow_unauthenticated)?;
     let routes = |sender| {
         let produce = post(produce).layer(DefaultBodyLimit::max(MAX_BODY_BYTES));
         Router::new().route("/produce", produce).with_state((topic, sender))

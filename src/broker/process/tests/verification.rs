@@ -57,7 +57,7 @@ fn no_transaction_begins_in_an_unverified_partition() {
         let verified = transaction::VerificationResult {
             client: (CLIENT, CorrelationId(1)),
             request: Arc::new(first_batch()),
-            verdicts: [(PartitionId { topic: TOPIC, partition }, ErrorCode::None)].into(),
+            results: [(PartitionId { topic: TOPIC, partition }, ErrorCode::None)].into(),
         };
         assert_eq!(outcome(&mut broker, verified), error);
     }

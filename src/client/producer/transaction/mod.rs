@@ -36,7 +36,7 @@ impl Transaction {
     ///
     /// # Errors
     /// Returns the error to fail the send with.
-    pub fn takes_sends(&self) -> Result<(), ErrorCode> {
+    pub fn check_send(&self) -> Result<(), ErrorCode> {
         match self.state {
             State::InTransaction => Ok(()),
             State::AbortableError(error) | State::FatalError(error) => Err(error),
@@ -113,7 +113,7 @@ impl Transaction {
     }
 
     /// Handles a failed batch. Its transaction is missing records and must be aborted.
-    pub fn lost(&mut self, batch: &Batch, error: ErrorCode, out: &mut Effects) {
+    pub fn batch_failed(&mut self, batch: &Batch, error: ErrorCode, out: &mut Effects) {
         if batch.number.is_some_and(|number| Some(number.session) != self.session) {
             return;
         }
@@ -142,7 +142,7 @@ impl Transaction {
 
 impl Producer {
     /// Handles a transactional call.
-    pub(super) fn transaction_called(
+    pub(super) fn on_transaction_call(
         &mut self,
         now: Now,
         call: CallId,
@@ -156,7 +156,7 @@ impl Producer {
             Some(_) if !idempotent => Err(ErrorCode::InvalidConfig),
             Some(transaction) => {
                 if let Op::SendOffsets { positions, group } = op {
-                    let taken = transaction.takes_sends();
+                    let taken = transaction.check_send();
                     taken.and_then(|()| self.send_offsets(call, until, positions, group))
                 } else {
                     transaction.on_call(op, (call, until))

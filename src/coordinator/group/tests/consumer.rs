@@ -14,7 +14,7 @@ use crate::message::consumer_group::{
 pub const REBALANCE: Duration = Duration::from_secs(30);
 
 /// Builds a heartbeat without any optional fields.
-pub fn quiet(member: &str, epoch: i32) -> ConsumerGroupHeartbeatRequest {
+pub fn unchanged(member: &str, epoch: i32) -> ConsumerGroupHeartbeatRequest {
     ConsumerGroupHeartbeatRequest {
         group: GROUP.into(),
         member: member.into(),
@@ -37,14 +37,14 @@ pub fn join(member: &str) -> ConsumerGroupHeartbeatRequest {
         rebalance_timeout: Some(REBALANCE),
         subscribed_topics: Some(alloc::vec!["orders".into()]),
         owned: Some(Vec::new()),
-        ..quiet(member, 0)
+        ..unchanged(member, 0)
     }
 }
 
 /// Builds a heartbeat that reports the owned partitions of `orders`.
-pub fn holds(member: &str, epoch: i32, owned: &[i32]) -> ConsumerGroupHeartbeatRequest {
+pub fn owning(member: &str, epoch: i32, owned: &[i32]) -> ConsumerGroupHeartbeatRequest {
     let owned = Some(alloc::vec![(rig::topic_id(1), owned.to_vec())]);
-    ConsumerGroupHeartbeatRequest { owned, ..quiet(member, epoch) }
+    ConsumerGroupHeartbeatRequest { owned, ..unchanged(member, epoch) }
 }
 
 pub fn named(
@@ -88,9 +88,9 @@ pub fn two() -> Rig {
     let mut rig = Rig::new();
     assert_eq!(summary(&rig.heartbeat(join("a"))), (1, Some(alloc::vec![0, 1, 2, 3])));
     assert_eq!(summary(&rig.heartbeat(join("b"))), (2, Some(alloc::vec![])));
-    assert_eq!(summary(&rig.heartbeat(quiet("a", 1))), (1, Some(alloc::vec![0, 1])));
-    assert_eq!(summary(&rig.heartbeat(holds("a", 1, &[0, 1]))), (2, None));
-    assert_eq!(summary(&rig.heartbeat(quiet("b", 2))), (2, Some(alloc::vec![2, 3])));
+    assert_eq!(summary(&rig.heartbeat(unchanged("a", 1))), (1, Some(alloc::vec![0, 1])));
+    assert_eq!(summary(&rig.heartbeat(owning("a", 1, &[0, 1]))), (2, None));
+    assert_eq!(summary(&rig.heartbeat(unchanged("b", 2))), (2, Some(alloc::vec![2, 3])));
     assert_eq!(&*described(&mut rig).state, "Stable");
     rig
 }

@@ -178,7 +178,7 @@ fn offsets_are_deleted_immediately_and_the_group_at_the_next_expiration_check() 
     assert_eq!(offset_of(&rig.call(fetch(true))), Ok(-1));
     assert_eq!(rig.offset_notes().last().map(|note| note.offset), Some(Offset::NONE));
     assert_eq!(error(&rig.call(delete_offset("orders"))), ErrorCode::None);
-    rig.live(rig.config.offsets_retention_check_interval);
+    rig.run_for(rig.config.offsets_retention_check_interval);
     assert_eq!(error(&rig.call(delete_offset("orders"))), ErrorCode::GroupIdNotFound);
 }
 
@@ -188,11 +188,11 @@ fn old_offsets_expire_but_those_of_an_open_transaction_do_not() {
     rig.config.offsets_retention_minutes = 60;
     rig.settle(commit(non_member(), 5));
     rig.settle(stage(non_member(), 9));
-    rig.live(Duration::from_secs(2 * 3_600));
+    rig.run_for(Duration::from_secs(2 * 3_600));
     assert_eq!(offset_of(&rig.call(fetch(false))), Ok(5));
     rig.marker(false);
     rig.commit();
-    rig.live(Duration::from_secs(3_600));
+    rig.run_for(Duration::from_secs(3_600));
     assert_eq!(offset_of(&rig.call(fetch(true))), Ok(-1));
     rig.fail_over();
     assert_eq!(offset_of(&rig.call(fetch(true))), Ok(-1));
@@ -204,13 +204,13 @@ fn offsets_survive_an_abandoned_first_rebalance() {
     rig.now.wall = Timestamp(1_700_000_000_000);
     rig.config.offsets_retention_check_interval = Duration::from_secs(1);
     rig.settle(commit(non_member(), 5));
-    rig.live(Duration::from_secs(600));
+    rig.run_for(Duration::from_secs(600));
     let join = JoinGroupRequest { knows_member_id_required: true, ..classic::join_request("") };
     let id = classic::join_response(Some(rig.call(Request::JoinGroup(join)))).member;
     rig.send(classic::join(&id));
     rig.send(classic::leave(&id, None));
     assert_eq!(&*classic::state(&mut rig), "PreparingRebalance");
-    rig.live(Duration::from_secs(2));
+    rig.run_for(Duration::from_secs(2));
     assert_eq!(offset_of(&rig.call(fetch(true))), Ok(5));
 }
 
@@ -230,7 +230,7 @@ fn plain_commit_renews_the_session_and_transactional_commit_does_not() {
     for is_staged in [false, true] {
         let (mut rig, ids) = classic::stable(1);
         for _ in 0..3 {
-            rig.live(classic::SESSION / 2);
+            rig.run_for(classic::SESSION / 2);
             let by = member(&ids[0], 1);
             rig.settle(if is_staged { stage(by, 5) } else { commit(by, 5) });
         }
@@ -311,7 +311,7 @@ fn offsets_of_a_deleted_topic_are_hidden_even_if_the_tombstone_fails() {
     rig.topics_deleted();
     assert_eq!(offset_of(&rig.call(fetch(true))), Ok(-1));
     rig.log.refuses = None;
-    rig.live(rig.config.offsets_retention_check_interval + Duration::from_secs(1));
+    rig.run_for(rig.config.offsets_retention_check_interval + Duration::from_secs(1));
     assert_eq!(rig.offset_notes().last().map(|note| note.offset), Some(Offset::NONE));
 }
 
@@ -325,7 +325,7 @@ fn only_offsets_of_subscribed_topics_are_exempt_from_expiration() {
             (id.clone(), classic::heartbeat(&id, 1))
         } else {
             rig.heartbeat(consumer::join("a"));
-            ("a".into(), Request::ConsumerGroupHeartbeat(consumer::quiet("a", 1)))
+            ("a".into(), Request::ConsumerGroupHeartbeat(consumer::unchanged("a", 1)))
         };
         let payments = || TopicRef::Name("payments".into());
         let partitions =
@@ -333,7 +333,7 @@ fn only_offsets_of_subscribed_topics_are_exempt_from_expiration() {
         let request = OffsetCommitRequest { committer: member(&id, 1), partitions };
         rig.settle(Request::OffsetCommit(request));
         for _ in 0..2 * 3_600 / 5 {
-            rig.live(Duration::from_secs(5));
+            rig.run_for(Duration::from_secs(5));
             rig.send(sign.clone());
         }
         assert_eq!(offset_of(&rig.call(fetch(true))), Ok(5));

@@ -197,7 +197,7 @@ impl Rig {
     }
 
     /// Advances time and commits everything that is appended.
-    pub fn live(&mut self, time: Duration) {
+    pub fn run_for(&mut self, time: Duration) {
         let end = self.now.mono + time;
         while self.now.mono < end {
             let next = self.coordinator.deadline().filter(|at| *at < end).unwrap_or(end);

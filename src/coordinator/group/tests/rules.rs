@@ -58,7 +58,7 @@ impl Client {
         let held: Vec<i32> = new.held.iter().copied().collect();
         let request = match new.epoch {
             0 => consumer::join(&new.id),
-            epoch => consumer::holds(&new.id, epoch, &held),
+            epoch => consumer::owning(&new.id, epoch, &held),
         };
         let response = rig.heartbeat(request);
         if !response.error.is_ok() {
@@ -87,7 +87,7 @@ impl Client {
                 old.restart();
             }
             Client::New(new) => {
-                rig.heartbeat(consumer::quiet(&new.id, -1));
+                rig.heartbeat(consumer::unchanged(&new.id, -1));
                 (new.epoch, new.held) = (0, BTreeSet::new());
             }
         }
@@ -136,8 +136,8 @@ impl Group {
                 self.rig.commit();
                 self.rig.fail_over();
             }
-            3 => self.rig.live(Duration::from_secs(3)),
-            4 if self.rng.chance(1, 4) => self.rig.live(Duration::from_secs(25)),
+            3 => self.rig.run_for(Duration::from_secs(3)),
+            4 if self.rng.chance(1, 4) => self.rig.run_for(Duration::from_secs(25)),
             5..8 => self.commit(Some(at), number),
             8 => self.commit(None, number),
             _ => {
@@ -214,7 +214,7 @@ impl Group {
             for client in &mut self.clients {
                 client.drive(&mut self.rig, false);
             }
-            self.rig.live(Duration::from_secs(1));
+            self.rig.run_for(Duration::from_secs(1));
             self.check_owners();
         }
     }

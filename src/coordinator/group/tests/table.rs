@@ -11,7 +11,7 @@ use crate::message::consumer_group::ConsumerGroupHeartbeatRequest;
 type Trigger = (&'static str, fn(&mut Rig, &Arc<str>));
 
 /// Returns a classic group in each state, with the id of a current or former member.
-fn starts() -> [(&'static str, Rig, Arc<str>); 5] {
+fn classic_groups() -> [(&'static str, Rig, Arc<str>); 5] {
     let (stable, ids) = stable(1);
     let id = &ids[0];
     let mut preparing = stable.clone();
@@ -79,7 +79,7 @@ const TRIGGERS: &[Trigger] = &[
 #[test]
 fn the_classic_transition_table_is_known() {
     let mut table = String::new();
-    for (name, mut start, id) in starts() {
+    for (name, mut start, id) in classic_groups() {
         start.commit();
         writeln!(table, "{name}").unwrap();
         let before = generation(&start);
@@ -89,11 +89,11 @@ fn the_classic_transition_table_is_known() {
             trigger(&mut rig, &id);
             let responses: Vec<_> =
                 rig.responses.iter().map(|(_, response)| error(response)).collect();
-            let later = generation(&rig) - before;
+            let increase = generation(&rig) - before;
             let state = described(&mut rig).state;
             let mut line = std::format!("  {event:<24} -> {state}");
-            if later != 0 {
-                write!(line, ", generation {later:+}").unwrap();
+            if increase != 0 {
+                write!(line, ", generation {increase:+}").unwrap();
             }
             for response in responses {
                 write!(line, ", {response}").unwrap();
@@ -112,12 +112,12 @@ fn members() -> [(&'static str, Rig); 5] {
     let mut shrinking = two.clone();
     shrinking.heartbeat(consumer::join("c"));
     let mut unrevoked = shrinking.clone();
-    unrevoked.heartbeat(consumer::quiet("b", 2));
+    unrevoked.heartbeat(consumer::unchanged("b", 2));
     let mut unreleased = Rig::new();
     unreleased.heartbeat(consumer::join("a"));
     unreleased.heartbeat(consumer::join("b"));
     let mut growing = two.clone();
-    growing.heartbeat(consumer::quiet("a", -1));
+    growing.heartbeat(consumer::unchanged("a", -1));
     [
         ("Stable", two),
         ("Stable, target shrank", shrinking),
@@ -128,26 +128,26 @@ fn members() -> [(&'static str, Rig); 5] {
 }
 
 const HEARTBEATS: &[HeartbeatTrigger] = &[
-    ("heartbeat", |rig| Some(consumer::quiet("b", epoch(rig)))),
+    ("heartbeat", |rig| Some(consumer::unchanged("b", epoch(rig)))),
     ("owns its assignment", |rig| {
         let held = current(rig).map(|current| current.assigned.clone()).unwrap_or_default();
         let held: Vec<i32> = held.keys().map(|(_, partition)| *partition).collect();
-        Some(consumer::holds("b", epoch(rig), &held))
+        Some(consumer::owning("b", epoch(rig), &held))
     }),
-    ("owns all partitions", |rig| Some(consumer::holds("b", epoch(rig), &[0, 1, 2, 3]))),
-    ("future epoch", |rig| Some(consumer::quiet("b", epoch(rig) + 1))),
+    ("owns all partitions", |rig| Some(consumer::owning("b", epoch(rig), &[0, 1, 2, 3]))),
+    ("future epoch", |rig| Some(consumer::unchanged("b", epoch(rig) + 1))),
     ("rejoins", |_| Some(consumer::join("b"))),
-    ("leaves", |_| Some(consumer::quiet("b", -1))),
+    ("leaves", |_| Some(consumer::unchanged("b", -1))),
     ("another leaves, heartbeat", |rig| {
-        rig.heartbeat(consumer::quiet("a", -1));
-        Some(consumer::quiet("b", epoch(rig)))
+        rig.heartbeat(consumer::unchanged("a", -1));
+        Some(consumer::unchanged("b", epoch(rig)))
     }),
     ("rebalance timeout", |rig| {
-        rig.live(consumer::REBALANCE);
+        rig.run_for(consumer::REBALANCE);
         None
     }),
     ("session timeout", |rig| {
-        rig.live(rig.config.group_consumer_session_timeout);
+        rig.run_for(rig.config.group_consumer_session_timeout);
         None
     }),
     ("coordinator fails", |rig| {
@@ -179,10 +179,10 @@ fn the_member_transition_table_is_known() {
                     let numbers = |set: &Held| -> Vec<i32> {
                         set.keys().map(|(_, partition)| *partition).collect()
                     };
-                    let (has, gives) = (numbers(&now.assigned), numbers(&now.revoking));
+                    let (has, revoking) = (numbers(&now.assigned), numbers(&now.revoking));
                     write!(line, "{:?}, epoch {}, has {has:?}", now.state, now.epoch).unwrap();
-                    if !gives.is_empty() {
-                        write!(line, ", revoking {gives:?}").unwrap();
+                    if !revoking.is_empty() {
+                        write!(line, ", revoking {revoking:?}").unwrap();
                     }
                 }
             }

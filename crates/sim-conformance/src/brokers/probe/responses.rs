@@ -21,8 +21,8 @@ impl Probe {
         let error = self.rng.pick(&[ErrorCode::None, ErrorCode::None, ErrorCode::NotController]);
         Some(match request {
             Request::Fetch(fetch) => self.failed_fetch(fetch),
-            Request::AddPartitionsToTxn(add) => self.added(add),
-            Request::WriteTxnMarkers(write) => self.written(write),
+            Request::AddPartitionsToTxn(add) => self.add_partitions_response(add),
+            Request::WriteTxnMarkers(write) => self.markers_response(write),
             Request::BrokerRegistration(_) => {
                 // The metadata contains no registration with any of these epochs.
                 let epoch = BrokerEpoch(self.rng.pick(&[-2, 0, i64::MAX]));
@@ -49,15 +49,15 @@ impl Probe {
 
     /// Returns a Fetch response that has a top-level error or omits a partition.
     fn failed_fetch(&mut self, fetch: &FetchRequest) -> Response {
-        let lacks = self.rng.chance(1, 2);
-        let error = if lacks { ErrorCode::None } else { ErrorCode::UnknownServerError };
-        let requested = fetch.partitions.iter().skip(usize::from(lacks));
+        let omits_one = self.rng.chance(1, 2);
+        let error = if omits_one { ErrorCode::None } else { ErrorCode::UnknownServerError };
+        let requested = fetch.partitions.iter().skip(usize::from(omits_one));
         let partitions =
             requested.map(|part| FetchedPartition::refused(part, ErrorCode::None)).collect();
         Response::Fetch(FetchResponse { error, ..FetchResponse::of(partitions) })
     }
 
-    fn added(&mut self, request: &AddPartitionsToTxnRequest) -> Response {
+    fn add_partitions_response(&mut self, request: &AddPartitionsToTxnRequest) -> Response {
         let errors = [
             ErrorCode::ConcurrentTransactions,
             ErrorCode::InvalidProducerIdMapping,
@@ -78,15 +78,15 @@ impl Probe {
         Response::AddPartitionsToTxn(AddPartitionsToTxnResponse { error, transactions })
     }
 
-    fn written(&mut self, request: &WriteTxnMarkersRequest) -> Response {
+    fn markers_response(&mut self, request: &WriteTxnMarkersRequest) -> Response {
         let errors = [
             ErrorCode::None,
             ErrorCode::NotLeaderOrFollower,
             ErrorCode::UnknownTopicOrPartition,
             ErrorCode::TransactionCoordinatorFenced,
         ];
-        let lacks = self.rng.chance(1, 4);
-        let markers = request.markers.iter().skip(usize::from(lacks)).map(|marker| {
+        let omits_one = self.rng.chance(1, 4);
+        let markers = request.markers.iter().skip(usize::from(omits_one)).map(|marker| {
             let error = self.rng.pick(&errors);
             let partitions = marker.partitions.iter().map(|it| (it.0.clone(), it.1, error));
             WrittenMarker { producer_id: marker.producer_id, partitions: partitions.collect() }

@@ -91,7 +91,7 @@ fn step(rig: &mut Rig, rng: &mut Rng, clients: &mut [Client]) {
         }
         2 => rig.fail_over(),
         3 => rig.pass(Duration::from_secs(2)),
-        4 => rig.live(Duration::from_secs(1)),
+        4 => rig.run_for(Duration::from_secs(1)),
         5 => rig.log.refuses = rng.chance(1, 3).then_some(ErrorCode::NotEnoughReplicas),
         _ => clients[at].drive(rig),
     }
@@ -117,7 +117,7 @@ fn all_clients_eventually_join_with_a_balanced_assignment() {
             for client in &mut clients {
                 client.drive(&mut rig);
             }
-            rig.live(Duration::from_secs(1));
+            rig.run_for(Duration::from_secs(1));
         }
         assert_eq!(&*state(&mut rig), "Stable", "seed {seed}");
         let mut held: Vec<_> = clients.iter().map(|client| client.held.clone()).collect();

@@ -242,15 +242,15 @@ fn offsets_of_a_group_with_members_do_not_expire() {
     let ids = settle_in(&mut rig, 1);
     rig.settle(commit(member(&ids[0], 1), 5));
     for _ in 0..2 * 3_600 / 5 {
-        rig.live(Duration::from_secs(5));
+        rig.run_for(Duration::from_secs(5));
         rig.send(heartbeat(&ids[0], 1));
     }
     assert_eq!(offset_of(&rig.call(fetch(true))), Ok(5));
     // KIP-211: retention starts when the group becomes empty.
     rig.call(leave(&ids[0], None));
-    rig.live(Duration::from_secs(50 * 60));
+    rig.run_for(Duration::from_secs(50 * 60));
     assert_eq!(offset_of(&rig.call(fetch(true))), Ok(5));
-    rig.live(Duration::from_secs(30 * 60));
+    rig.run_for(Duration::from_secs(30 * 60));
     assert_eq!(offset_of(&rig.call(fetch(true))), Ok(-1));
     assert_eq!(described(&mut rig).error, ErrorCode::GroupIdNotFound);
 }

@@ -8,18 +8,18 @@ fn epoch_error(rig: &Rig, request: ConsumerGroupHeartbeatRequest) -> ErrorCode {
 fn heartbeat_accepts_the_current_epoch_the_previous_epoch_or_zero() {
     let mut rig = two();
     // `b` leaves. `a` gets all partitions in epoch 3, but the response is lost.
-    rig.heartbeat(quiet("b", -1));
-    rig.heartbeat(quiet("a", 2));
+    rig.heartbeat(unchanged("b", -1));
+    rig.heartbeat(unchanged("a", 2));
     let table = [
-        (quiet("a", 3), ErrorCode::None),
-        (quiet("a", 4), ErrorCode::FencedMemberEpoch),
-        (quiet("a", 1), ErrorCode::FencedMemberEpoch),
-        (quiet("a", 2), ErrorCode::FencedMemberEpoch),
-        (holds("a", 2, &[0, 1]), ErrorCode::None),
-        (holds("a", 2, &[0, 7]), ErrorCode::FencedMemberEpoch),
+        (unchanged("a", 3), ErrorCode::None),
+        (unchanged("a", 4), ErrorCode::FencedMemberEpoch),
+        (unchanged("a", 1), ErrorCode::FencedMemberEpoch),
+        (unchanged("a", 2), ErrorCode::FencedMemberEpoch),
+        (owning("a", 2, &[0, 1]), ErrorCode::None),
+        (owning("a", 2, &[0, 7]), ErrorCode::FencedMemberEpoch),
         (join("a"), ErrorCode::None),
-        (quiet("x", 1), ErrorCode::UnknownMemberId),
-        (quiet("x", -1), ErrorCode::UnknownMemberId),
+        (unchanged("x", 1), ErrorCode::UnknownMemberId),
+        (unchanged("x", -1), ErrorCode::UnknownMemberId),
     ];
     for (request, expected) in table {
         assert_eq!(epoch_error(&rig, request.clone()), expected, "{request:?}");
@@ -37,10 +37,10 @@ fn invalid_heartbeat_is_rejected() {
     let table = [
         (ConsumerGroupHeartbeatRequest { group: Arc::default(), ..join("c") }, bad),
         (join(""), bad),
-        (quiet("c", 0), bad),
+        (unchanged("c", 0), bad),
         (ConsumerGroupHeartbeatRequest { owned, ..join("c") }, bad),
-        (quiet("a", -3), bad),
-        (quiet("a", -2), bad),
+        (unchanged("a", -3), bad),
+        (unchanged("a", -2), bad),
         (named("", join("c")), bad),
         (
             ConsumerGroupHeartbeatRequest { subscribed_regex: pattern, ..join("c") },
@@ -51,8 +51,8 @@ fn invalid_heartbeat_is_rejected() {
         assert_eq!(epoch_error(&rig, request.clone()), expected, "{request:?}");
     }
     let rig = Rig::new();
-    assert_eq!(epoch_error(&rig, quiet("a", 1)), ErrorCode::GroupIdNotFound);
-    assert_eq!(epoch_error(&rig, quiet("a", -1)), ErrorCode::GroupIdNotFound);
+    assert_eq!(epoch_error(&rig, unchanged("a", 1)), ErrorCode::GroupIdNotFound);
+    assert_eq!(epoch_error(&rig, unchanged("a", -1)), ErrorCode::GroupIdNotFound);
 }
 
 #[test]
@@ -94,8 +94,8 @@ fn old_epoch_is_valid_for_partitions_owned_since_that_epoch() {
     };
     let mut rig = two();
     // In epoch 3, `b` keeps 2 and 3 and gets 0 and 1.
-    rig.heartbeat(quiet("a", -1));
-    assert_eq!(summary(&rig.heartbeat(quiet("b", 2))), (3, Some(alloc::vec![0, 1, 2, 3])));
+    rig.heartbeat(unchanged("a", -1));
+    assert_eq!(summary(&rig.heartbeat(unchanged("b", 2))), (3, Some(alloc::vec![0, 1, 2, 3])));
     for fails_over in [false, true] {
         if fails_over {
             rig.fail_over();
@@ -106,9 +106,9 @@ fn old_epoch_is_valid_for_partitions_owned_since_that_epoch() {
     }
     // A member still owns the partitions that it must revoke.
     rig.heartbeat(join("c"));
-    assert_eq!(summary(&rig.heartbeat(quiet("b", 3))), (3, Some(alloc::vec![0, 1])));
+    assert_eq!(summary(&rig.heartbeat(unchanged("b", 3))), (3, Some(alloc::vec![0, 1])));
     assert_eq!(error(&rig.settle(commits(2, 3))), ErrorCode::None);
-    assert_eq!(summary(&rig.heartbeat(holds("b", 3, &[0, 1]))), (4, None));
+    assert_eq!(summary(&rig.heartbeat(owning("b", 3, &[0, 1]))), (4, None));
     assert_eq!(error(&rig.settle(commits(3, 3))), ErrorCode::StaleMemberEpoch);
     assert_eq!(error(&rig.settle(commits(3, 0))), ErrorCode::None);
 }
@@ -123,12 +123,12 @@ fn revoking_member_cannot_commit_a_reassigned_partition() {
     let mut rig = Rig::new();
     rig.heartbeat(join("a"));
     rig.heartbeat(join("b"));
-    assert_eq!(summary(&rig.heartbeat(quiet("a", 1))), (1, Some(alloc::vec![0, 1])));
+    assert_eq!(summary(&rig.heartbeat(unchanged("a", 1))), (1, Some(alloc::vec![0, 1])));
     rig.heartbeat(join("c"));
     rig.heartbeat(join("d"));
     // `a` has revoked 2 and 3, and must now revoke 1.
-    assert_eq!(summary(&rig.heartbeat(holds("a", 1, &[0, 1]))), (1, Some(alloc::vec![0])));
-    assert_eq!(summary(&rig.heartbeat(quiet("b", 2))), (4, Some(alloc::vec![2])));
+    assert_eq!(summary(&rig.heartbeat(owning("a", 1, &[0, 1]))), (1, Some(alloc::vec![0])));
+    assert_eq!(summary(&rig.heartbeat(unchanged("b", 2))), (4, Some(alloc::vec![2])));
     for fails_over in [false, true] {
         if fails_over {
             rig.fail_over();
@@ -149,17 +149,17 @@ fn static_member_regains_its_partitions_after_a_temporary_leave() {
         let response = rig.heartbeat(named("one", join(id)));
         assert_eq!(response.error, ErrorCode::UnreleasedInstanceId);
     }
-    assert_eq!(rig.heartbeat(named("one", quiet("a", -2))).member_epoch, -2);
+    assert_eq!(rig.heartbeat(named("one", unchanged("a", -2))).member_epoch, -2);
     assert_eq!(summary(&rig.heartbeat(join("b"))), (2, Some(alloc::vec![])));
     rig.fail_over();
     // The member gets its new target immediately, because leaving released its other partitions.
     let response = rig.heartbeat(named("one", join("z")));
     assert_eq!(summary(&response), (2, Some(alloc::vec![0, 1])));
-    assert_eq!(summary(&rig.heartbeat(quiet("b", 2))), (2, Some(alloc::vec![2, 3])));
-    let fenced = rig.heartbeat(named("one", quiet("a", 1)));
+    assert_eq!(summary(&rig.heartbeat(unchanged("b", 2))), (2, Some(alloc::vec![2, 3])));
+    let fenced = rig.heartbeat(named("one", unchanged("a", 1)));
     assert_eq!(fenced.error, ErrorCode::FencedInstanceId);
-    assert_eq!(rig.heartbeat(quiet("a", 1)).error, ErrorCode::UnknownMemberId);
-    let unknown = rig.heartbeat(named("two", quiet("z", 2)));
+    assert_eq!(rig.heartbeat(unchanged("a", 1)).error, ErrorCode::UnknownMemberId);
+    let unknown = rig.heartbeat(named("two", unchanged("z", 2)));
     assert_eq!(unknown.error, ErrorCode::UnknownMemberId);
 }
 
@@ -167,9 +167,9 @@ fn static_member_regains_its_partitions_after_a_temporary_leave() {
 fn returning_static_member_cannot_commit_with_a_stale_epoch() {
     let mut rig = Rig::new();
     rig.heartbeat(named("one", join("a")));
-    rig.heartbeat(named("one", quiet("a", -1)));
+    rig.heartbeat(named("one", unchanged("a", -1)));
     assert_eq!(rig.heartbeat(named("one", join("a"))).member_epoch, 3);
-    rig.heartbeat(named("one", quiet("a", -2)));
+    rig.heartbeat(named("one", unchanged("a", -2)));
     rig.fail_over();
     assert_eq!(rig.heartbeat(named("one", join("a"))).member_epoch, 3);
     let by = |epoch| member(&"a".into(), epoch);
@@ -182,12 +182,12 @@ fn returning_static_member_cannot_commit_with_a_stale_epoch() {
 fn absent_static_member_loses_its_partitions_when_its_session_expires() {
     let mut rig = Rig::new();
     rig.heartbeat(named("one", join("a")));
-    rig.heartbeat(named("one", quiet("a", -2)));
+    rig.heartbeat(named("one", unchanged("a", -2)));
     rig.heartbeat(join("b"));
     for _ in 0..8 {
-        rig.live(Duration::from_secs(5));
-        assert_eq!(rig.heartbeat(quiet("b", 2)).error, ErrorCode::None);
+        rig.run_for(Duration::from_secs(5));
+        assert_eq!(rig.heartbeat(unchanged("b", 2)).error, ErrorCode::None);
     }
-    rig.live(Duration::from_secs(5));
-    assert_eq!(summary(&rig.heartbeat(quiet("b", 2))), (3, Some(alloc::vec![0, 1, 2, 3])));
+    rig.run_for(Duration::from_secs(5));
+    assert_eq!(summary(&rig.heartbeat(unchanged("b", 2))), (3, Some(alloc::vec![0, 1, 2, 3])));
 }

@@ -59,18 +59,18 @@ fn group_with_members_is_upgraded_and_downgraded() {
         (kept.len(), classic_heartbeat(&mut rig, &old, 1)),
         (2, ErrorCode::RebalanceInProgress)
     );
-    assert_eq!(summary(&rig.heartbeat(quiet("new", 2))), (2, None));
+    assert_eq!(summary(&rig.heartbeat(unchanged("new", 2))), (2, None));
     assert_eq!(rejoins(&mut rig, &old, &kept).generation, 2);
     assert_eq!(sync_response(&mut rig, &old, 2), kept);
     assert_eq!(classic_heartbeat(&mut rig, &old, 2), ErrorCode::None);
-    let (_, list) = summary(&rig.heartbeat(quiet("new", 2)));
+    let (_, list) = summary(&rig.heartbeat(unchanged("new", 2)));
     assert_eq!(list.map(|list| list.len()), Some(2));
     assert_eq!(error(&rig.settle(commit(member(&old, 0), 6))), ErrorCode::IllegalGeneration);
     assert_eq!(error(&rig.settle(commit(member(&old, 2), 6))), ErrorCode::None);
     rig.fail_over();
     assert_eq!(classic_heartbeat(&mut rig, &old, 2), ErrorCode::None);
     // The last consumer protocol member leaves, which starts a classic rebalance.
-    rig.heartbeat(quiet("new", -1));
+    rig.heartbeat(unchanged("new", -1));
     assert_eq!(&*classic::state(&mut rig), "PreparingRebalance");
     rig.fail_over();
     assert_ne!(classic_heartbeat(&mut rig, &old, 2), ErrorCode::None);
@@ -105,9 +105,9 @@ fn upgrade_preserves_partitions_owned_during_an_unfinished_rebalance() {
     assert_eq!(rejoins(&mut rig, &old, &[0, 1, 2, 3]).generation, 2);
     let kept = sync_response(&mut rig, &old, 2);
     assert_eq!(kept.len(), 2);
-    assert_eq!(summary(&rig.heartbeat(quiet("new", 3))), (3, None));
+    assert_eq!(summary(&rig.heartbeat(unchanged("new", 3))), (3, None));
     rejoins(&mut rig, &old, &kept);
-    let (_, list) = summary(&rig.heartbeat(quiet("new", 3)));
+    let (_, list) = summary(&rig.heartbeat(unchanged("new", 3)));
     assert_eq!(list.map(|list| list.len()), Some(1));
 }
 
@@ -117,11 +117,11 @@ fn classic_member_that_does_not_rejoin_is_fenced() {
     rig.heartbeat(join("new"));
     for _ in 0..12 {
         assert_eq!(classic_heartbeat(&mut rig, &old, 1), ErrorCode::RebalanceInProgress);
-        rig.live(Duration::from_secs(5));
-        rig.heartbeat(quiet("new", 2));
+        rig.run_for(Duration::from_secs(5));
+        rig.heartbeat(unchanged("new", 2));
     }
     assert_eq!(classic_heartbeat(&mut rig, &old, 1), ErrorCode::UnknownMemberId);
-    assert_eq!(summary(&rig.heartbeat(quiet("new", 3))).0, 3);
+    assert_eq!(summary(&rig.heartbeat(unchanged("new", 3))).0, 3);
 }
 
 #[test]
@@ -149,7 +149,7 @@ fn migration_respects_the_policy_and_the_protocol_type() {
     assert_eq!(rig.heartbeat(join("new")).error, ErrorCode::GroupIdNotFound);
     rig.config.group_consumer_migration_policy = MigrationPolicy::Upgrade;
     assert_eq!(rig.heartbeat(join("new")).error, ErrorCode::None);
-    rig.heartbeat(quiet("new", -1));
+    rig.heartbeat(unchanged("new", -1));
     assert_eq!(described(&mut rig).members.len(), 1);
     // Members with another protocol type are rejected.
     let other = JoinGroupRequest { protocol_type: "connect".into(), ..classic::join_request("") };

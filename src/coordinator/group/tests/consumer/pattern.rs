@@ -19,26 +19,26 @@ fn a_member_gets_the_topics_that_its_pattern_matches() {
     let mut rig = Rig::new();
     assert_eq!(summary(&rig.heartbeat(wants("a", "o.*"))), (1, Some(alloc::vec![])));
     // The pattern is resolved asynchronously.
-    rig.live(Duration::from_millis(1));
-    assert_eq!(summary(&rig.heartbeat(quiet("a", 1))), (2, Some(alloc::vec![0, 1, 2, 3])));
+    rig.run_for(Duration::from_millis(1));
+    assert_eq!(summary(&rig.heartbeat(unchanged("a", 1))), (2, Some(alloc::vec![0, 1, 2, 3])));
     assert!(rig.coordinator.groups.get(GROUP).expect("there").is_subscribed("orders"));
     // After a pattern change, the member is assigned the topics that match the new pattern.
     let other = ConsumerGroupHeartbeatRequest {
         subscribed_regex: Some(".*s".into()),
-        ..holds("a", 2, &[0, 1, 2, 3])
+        ..owning("a", 2, &[0, 1, 2, 3])
     };
     rig.heartbeat(other);
-    rig.live(Duration::from_secs(10));
+    rig.run_for(Duration::from_secs(10));
     for _ in 0..3 {
         let epoch = described(&mut rig).members[0].member_epoch;
-        rig.heartbeat(holds("a", epoch, &[]));
+        rig.heartbeat(owning("a", epoch, &[]));
     }
     assert_eq!(has(&mut rig, "a"), (6, 2));
     // The last pattern subscription is removed.
     let epoch = described(&mut rig).members[0].member_epoch;
     let none = ConsumerGroupHeartbeatRequest {
         subscribed_regex: Some("".into()),
-        ..holds("a", epoch, &[])
+        ..owning("a", epoch, &[])
     };
     rig.heartbeat(none);
     assert_eq!(has(&mut rig, "a"), (0, 0));
@@ -50,14 +50,14 @@ fn new_matching_topic_is_found_with_or_without_failover() {
     for fails_over in [false, true] {
         let mut rig = Rig::new();
         rig.heartbeat(wants("a", "new|orders"));
-        rig.live(Duration::from_millis(1));
-        rig.heartbeat(quiet("a", 1));
+        rig.run_for(Duration::from_millis(1));
+        rig.heartbeat(unchanged("a", 1));
         rig::topic(Arc::make_mut(&mut rig.image), "new", 3, 2);
         if fails_over {
             rig.fail_over();
         }
-        rig.live(Duration::from_secs(11));
-        assert_eq!(rig.heartbeat(quiet("a", 2)).member_epoch, 3);
+        rig.run_for(Duration::from_secs(11));
+        assert_eq!(rig.heartbeat(unchanged("a", 2)).member_epoch, 3);
         assert_eq!(has(&mut rig, "a"), (6, 2));
     }
 }

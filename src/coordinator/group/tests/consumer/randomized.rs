@@ -58,7 +58,7 @@ impl RandomGroup {
             return join(&id);
         }
         let held: Vec<i32> = client.held.iter().copied().collect();
-        let quiet = holds(&id, client.epoch, &held);
+        let quiet = owning(&id, client.epoch, &held);
         if !client.missed {
             return quiet;
         }
@@ -72,7 +72,7 @@ impl RandomGroup {
             roll if at >= self.clients.len() => self.drive(at - self.clients.len(), roll == 0),
             0 if self.clients[at].epoch > 0 => {
                 self.clients[at] = Client::default();
-                self.rig.heartbeat(quiet(&std::format!("m{at}"), -1));
+                self.rig.heartbeat(unchanged(&std::format!("m{at}"), -1));
             }
             1 => self.clients[at].held = self.clients[at].assigned.clone(),
             2 if self.rng.chance(1, 4) => self.rig.fail_over(),
@@ -150,7 +150,7 @@ impl RandomGroup {
                 self.drive(at, false);
             }
             // Let the sessions expire of clients that left without notifying the group.
-            self.rig.live(Duration::from_secs(1));
+            self.rig.run_for(Duration::from_secs(1));
         }
     }
 }
@@ -181,10 +181,10 @@ fn partition_pending_revocation_is_not_freed_when_it_returns_to_the_target() {
         let mut rig = defect.map_or_else(Rig::new, Rig::broken);
         rig.heartbeat(join("a"));
         rig.heartbeat(join("b"));
-        rig.heartbeat(quiet("a", 1));
+        rig.heartbeat(unchanged("a", 1));
         // `b` leaves, so all partitions are in the target of `a` again.
-        rig.heartbeat(quiet("b", -1));
-        rig.heartbeat(holds("a", 1, &[0, 1, 2, 3]));
+        rig.heartbeat(unchanged("b", -1));
+        rig.heartbeat(owning("a", 1, &[0, 1, 2, 3]));
         rig.heartbeat(join("c"));
         assert_eq!(shared(&rig.group_note()), expected);
     }

@@ -122,7 +122,7 @@ fn malformed_frames_close_the_connection() {
     let metadata = frame(3, 1, &[0xff, 0xff, 0xff, 0xff]);
     assert!(!response_to(&bootstrap, &metadata).is_empty(), "a valid request got no response");
     let over_long = (100_i32 << 20) + 1;
-    let hostile: [&[u8]; 9] = [
+    let malformed: [&[u8]; 9] = [
         &[],
         &[0, 0],
         &[0, 0, 0, 0],
@@ -134,7 +134,7 @@ fn malformed_frames_close_the_connection() {
         // A client ID that is longer than the frame.
         &[0, 0, 0, 10, 0, 3, 0, 1, 0, 0, 0, 7, 0x7f, 0xff],
     ];
-    for bytes in hostile {
+    for bytes in malformed {
         assert!(response_to(&bootstrap, bytes).is_empty(), "{bytes:?}");
     }
     for key in [-1, 4, 77, 999, i16::MAX] {
