@@ -5,7 +5,6 @@ use seedlog_sim_test::Outcome;
 
 use super::cli::{ExplainArgs, Seeds};
 use super::output::{Output, Report};
-use super::print;
 use super::progress::{INTERRUPTED, catch_ctrl_c, is_interrupted};
 use super::shrink::{self, word};
 use crate::analysis::explain::{

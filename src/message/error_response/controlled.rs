@@ -198,7 +198,7 @@ mod tests {
                 logs: Default::default(),
             }),
         ];
-        for request in refused {
+        for request in response {
             let response = controlled(&request, ErrorCode::NotController)
                 .expect("the request is a controller request");
             assert_eq!(error_of(&response), ErrorCode::NotController, "{request:?}");

@@ -92,11 +92,11 @@ fn offsets(request: &Request, error: ErrorCode) -> Option<Response> {
         partitions.iter().map(one).collect()
     };
     if let Request::OffsetCommit(request) = request {
-        let partitions = refused(&request.partitions);
+        let partitions = response(&request.partitions);
         return Some(Response::OffsetCommit(OffsetCommitResponse { partitions }));
     }
     if let Request::TxnOffsetCommit(request) = request {
-        let partitions = refused(&request.partitions);
+        let partitions = response(&request.partitions);
         return Some(Response::TxnOffsetCommit(TxnOffsetCommitResponse { partitions }));
     }
     if let Request::OffsetFetch(request) = request {
@@ -244,7 +244,7 @@ mod tests {
             let Some(Response::OffsetFetch(response)) = coordinated(&request, error) else {
                 panic!("expected an OffsetFetch response")
             };
-            let group = &refused.groups[0];
+            let group = &response.groups[0];
             assert!(group.partitions.iter().all(|results| results.error == error));
             let results: Vec<i32> =
                 group.partitions.iter().map(|results| results.partition).collect();

@@ -25,12 +25,12 @@ pub enum Software {
 impl Software {
     /// Returns the client below a framework, or the software itself.
     pub fn client(self) -> Software {
-        if matches!(self, Software::Quix | Software::Bytewax) {
-            Software::Librdkafka
-        } else if self == Software::Watermill {
-            Software::Sarama
-        } else if self == Software::Faust {
-            Software::Aiokafka
+        if matches!(self, Quix | Bytewax) {
+            Librdkafka
+        } else if self == Watermill {
+            Sarama
+        } else if self == Faust {
+            Aiokafka
         } else {
             self
         }

@@ -12,7 +12,7 @@ use seedlog_sim_cluster::scenario::{
 };
 
 use super::records::{UNLIMITED_RETRIES, without_idempotence};
-use super::{DeliveryReport, EndOfRun, Note, counted};
+use super::{DeliveryReport, EndOfRun, Note, Period, counted};
 use crate::fault::aim::longest_delay;
 use crate::fault::atlas_on;
 
@@ -102,7 +102,8 @@ impl DeliveryReport {
     fn without_failover(&self, end: &EndOfRun<'_>) -> Option<String> {
         let scenario = end.scenario;
         let last = self.written.parts.values().filter_map(|it| Some(it.acked.back()?.at)).max()?;
-        let outages = self.outages.all_during((Instant::ZERO, last), end.is_server);
+        let outages =
+            self.outages.all_during(Period { from: Instant::ZERO, to: last }, end.is_server);
         if scenario.workload.records > 0 && outages.is_empty() {
             return Some("no server failed before the last send; raise workload.records".into());
         }

@@ -2,7 +2,6 @@
 
 use seedlog::error::ErrorCode::{InvalidProducerEpoch, NotEnoughReplicas, UnknownServerError};
 use seedlog::message::{Api, produce};
-use strum::VariantArray as _;
 
 use super::builder::Sent::*;
 use super::builder::*;
@@ -10,7 +9,7 @@ use super::calls;
 use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::diagnosis::Cause::{self, *};
-use crate::diagnosis::{Culprit, Diagnosis, diagnose, recognize};
+use crate::diagnosis::{Culprit, Diagnosis, Software, diagnose, recognize};
 use crate::fault::Action::{BrokerCrash, Hold, Kill, Pause, RegistryOutage};
 use crate::history::{Destination, EventKind, Signature, Start};
 use crate::verdict::Violation;

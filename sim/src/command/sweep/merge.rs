@@ -40,12 +40,12 @@ pub fn command(args: &MergeArgs) -> Result<u8, String> {
         outcomes.iter().filter(|it| it.fails()).map(Outcome::describe_failure).collect();
     outcome::tolerate_undecided(args.tolerance, &mut outcomes);
     let text = failures + &outcome::summary(&outcomes) + &totals.print(args.verbose);
-    let exit_code = output.write(outcome::report(&outcomes, gap.as_deref(), text))?;
+    let exit_code = output.write(outcome::report(&outcomes, gap.as_deref(), text));
     lines.iter().flatten().for_each(|line| print::out(&format!("{line}\n")));
     if let Some(gap) = gap {
         eprintln!("sim: {gap}");
     }
-    Ok(exit_code)
+    exit_code
 }
 
 fn read(

@@ -211,7 +211,7 @@ impl Simulation {
     }
 
     fn pass(&mut self, time: Duration) {
-        self.rig.live(time);
+        self.rig.run_for(time);
         let now = self.rig.now.mono;
         for client in self.clients.iter_mut().flatten() {
             if client.machine.deadline().is_some_and(|at| at <= now) {
