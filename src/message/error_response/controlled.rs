@@ -182,7 +182,7 @@ mod tests {
     #[test]
     fn only_controller_requests_get_an_error_response_and_it_carries_the_error() {
         let node = NodeId(1);
-        let response = [
+        let requests = [
             Request::DeleteTopics(DeleteTopicsRequest {
                 topics: alloc::vec![TopicRef::Name("t".into())],
                 timeout: Duration::ZERO,
@@ -198,7 +198,7 @@ mod tests {
                 logs: Default::default(),
             }),
         ];
-        for request in response {
+        for request in requests {
             let response = controlled(&request, ErrorCode::NotController)
                 .expect("the request is a controller request");
             assert_eq!(error_of(&response), ErrorCode::NotController, "{request:?}");

@@ -235,7 +235,7 @@ mod tests {
     fn an_offset_fetch_error_lists_each_requested_partition() {
         let topic = TopicRef::Name("orders".into());
         let some = Some(alloc::vec![(topic.clone(), 1), (topic, 2)]);
-        for (partitions, named) in [(some, alloc::vec![1, 2]), (None, Vec::new())] {
+        for (partitions, expected) in [(some, alloc::vec![1, 2]), (None, Vec::new())] {
             let group = OffsetFetchGroup { group: "g".into(), member: None, partitions };
             let groups = alloc::vec![group];
             let request =
@@ -245,10 +245,10 @@ mod tests {
                 panic!("expected an OffsetFetch response")
             };
             let group = &response.groups[0];
-            assert!(group.partitions.iter().all(|results| results.error == error));
-            let results: Vec<i32> =
-                group.partitions.iter().map(|results| results.partition).collect();
-            assert_eq!((group.error, results), (error, named));
+            assert!(group.partitions.iter().all(|result| result.error == error));
+            let listed: Vec<i32> =
+                group.partitions.iter().map(|result| result.partition).collect();
+            assert_eq!((group.error, listed), (error, expected));
         }
     }
 }
