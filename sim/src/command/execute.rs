@@ -84,6 +84,8 @@ pub fn create(path: &Path) -> Result<File, String> {
 /// Returns a one-line message for the user.
 pub fn may_write(path: &Path) -> Result<(), String> {
     let tried = match path.symlink_metadata() {
+        // Opening and closing a named pipe would end the input of its reader.
+        Ok(_) if path.exists() && !path.is_file() && !path.is_dir() => Ok(()),
         Ok(_) => File::options().append(true).open(path).map(drop),
         Err(_) => File::create_new(path).and_then(|_| std::fs::remove_file(path)),
     };

@@ -107,8 +107,8 @@ pub fn command(args: &ServeArgs) -> Result<u8, String> {
             args.host
         ));
     }
-    if args.record.is_some() && args.record == args.scenario {
-        return Err("--record: would overwrite the scenario; choose a different file".into());
+    if let Some(path) = &args.record {
+        super::output::check_file(path, args.scenario.as_slice())?;
     }
     let first = if args.no_cluster { None } else { Some(setup(args)?) };
     serve(Options {
