@@ -90,6 +90,16 @@ jobs:
       - uses: actions/checkout@v4
       - run: rustup toolchain install 1.95 --profile minimal
       - run: cargo package --workspace
+  api:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with: { fetch-depth: 0 }
+      - run: rustup toolchain install 1.95 --profile minimal
+      - run: cargo install --locked cargo-semver-checks@0.51.0
+      # Every commit on main is released, so also compare with the one that the last night checked.
+      - run: scripts/check-api 4a8f3900 "$(git rev-list -1 --first-parent --before='1 day ago' HEAD)"
   build:
     runs-on: ubuntu-latest
     steps:
