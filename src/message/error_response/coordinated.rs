@@ -246,8 +246,7 @@ mod tests {
             };
             let group = &response.groups[0];
             assert!(group.partitions.iter().all(|result| result.error == error));
-            let listed: Vec<i32> =
-                group.partitions.iter().map(|result| result.partition).collect();
+            let listed: Vec<i32> = group.partitions.iter().map(|result| result.partition).collect();
             assert_eq!((group.error, listed), (error, expected));
         }
     }
