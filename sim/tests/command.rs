@@ -59,8 +59,8 @@ fn merged_shards_equal_the_sweep_and_missing_runs_fail() {
 
 #[test]
 fn an_output_file_does_not_overwrite_the_scenario() {
-    let scenario = file("input.toml", "# A claim.\n");
-    let other_spelling = scenario.replace("input.toml", "./input.toml");
+    let scenario = file("inputs/input.toml", "# A claim.\n");
+    let other_spelling = scenario.replace("input.toml", "../inputs/input.toml");
     for command in ["sweep --seeds 0..1 --junit", "serve --port 0 --for 1ms --record"] {
         let (code, output) = sim(command, &[&other_spelling, &scenario], &[]);
         assert!(code == 2 && output.contains("is an input file"), "{command}: {output}");
