@@ -92,14 +92,19 @@ jobs:
       - run: cargo package --workspace
   api:
     runs-on: ubuntu-latest
+    permissions: { actions: read, contents: read }
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
         with: { fetch-depth: 0 }
       - run: rustup toolchain install 1.95 --profile minimal
       - run: cargo install --locked cargo-semver-checks@0.51.0
-      # Every commit on main is released, so also compare with the one that the last night checked.
-      - run: scripts/check-api 4a8f3900 "$(git rev-list -1 --first-parent --before='1 day ago' HEAD)"
+      # Every commit on main is released, so also compare with the last one that passed this workflow.
+      - env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          passed=$(gh run list --workflow nightly.yml --branch main --status success --limit 1 --json headSha --jq '.[].headSha')
+          scripts/check-api 4a8f3900 "${passed:-aa14d79b}"
   build:
     runs-on: ubuntu-latest
     steps:
