@@ -8,7 +8,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use java_properties::{LineContent, PropertiesIter};
-use seedlog::config::{BrokerConfig, Known, Pair, is_misspelled, known};
+use seedlog::config::{BrokerConfig, Pair, is_misspelled, known};
 use toml::de::{DeTable, DeValue};
 
 use crate::credentials::{Jaas, Mechanism};
@@ -111,14 +111,14 @@ fn pair(text: &str) -> Result<Pair, String> {
 }
 
 /// Returns whether errors must omit the value of a `--set` argument, whose name may be misspelled.
+#[cfg(feature = "cli")]
 fn must_hide(name: &str, value: &str) -> bool {
-    known::of_broker(base_name(name)).is_some_and(Known::is_secret)
-        || name.contains("password")
-        || value.contains("password")
+    seedlog_config_files::is_secret_name(name) || seedlog_config_files::holds_secret(value)
 }
 
 /// Parses a `--set` argument. If it may contain a password, an error is deferred, because clap
 /// would print the whole argument. The same applies to config providers and their references.
+#[cfg(feature = "cli")]
 pub fn argument(text: &str) -> Result<Pair, String> {
     let is_deferred = |name, value| {
         must_hide(name, value) || text.contains("${") || Providers::is_declaration(name)
@@ -204,6 +204,7 @@ pub struct Settings {
 
 impl Settings {
     /// Merges the file, the environment and the `--set` arguments. Later sources take precedence.
+    #[cfg(feature = "cli")]
     pub fn load(file: Option<&Path>, arguments: &[Pair]) -> Result<Settings, String> {
         let mut others = from_variables(environment_variables());
         others.extend(arguments.iter().map(|(name, value)| {
@@ -389,10 +390,18 @@ mod tests {
     }
 
     #[test]
+    #[cfg(feature = "cli")]
     fn the_value_of_a_misspelled_password_is_not_shown() {
-        let pair = argument("ssl.kye.password=hunter2").expect("the error should be deferred");
-        let error = Settings::load(None, &[pair]).expect_err("the name is unknown");
-        assert!(!error.contains("hunter2"), "{error}");
+        for text in [
+            "ssl.kye.password=hunter2",
+            "ssl.keystore.passwd=hunter2",
+            "SSL_KEY_PASSWORD=hunter2",
+            "sasl.config=Plain required password=hunter2;",
+        ] {
+            let pair = argument(text).expect("the error should be deferred");
+            let error = Settings::load(None, &[pair]).expect_err("the name is unknown");
+            assert!(!error.contains("hunter2"), "{error}");
+        }
     }
 
     #[test]
