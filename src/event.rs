@@ -17,6 +17,10 @@ use crate::message::quota::ByteRate;
 use crate::op::{Outcome, Rebalance, SendRecord};
 use crate::time::Duration;
 
+/// The name of the metadata log in [`Event::Damaged`].
+#[doc(hidden)]
+pub const METADATA_LOG_NAME: &str = "metadata log";
+
 /// An observable event. It is kept small because it shares a cache line with the other effects.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Event {

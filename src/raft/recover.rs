@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::defect::Defect;
+use crate::event::METADATA_LOG_NAME;
 use crate::ids::{LogId, LogPoint, QuorumEpoch};
 use crate::machine::{Effect, Effects, FileKey, LogName, Survived, SurvivedLog};
 use crate::raft::Raft;
@@ -88,7 +89,7 @@ pub(super) fn recover_log(
     let end = entries.last().map_or(point.offset, |entry| entry.last.next());
     let has_gap = base > point.offset;
     if voter && (tail == End::Corrupt || has_gap) {
-        return Err(Damaged("metadata log"));
+        return Err(Damaged(METADATA_LOG_NAME));
     }
     let first = entries.iter().position(|entry| entry.base >= point.offset);
     let fits = first.is_some_and(|at| entries[at].base == point.offset) || end == point.offset;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use seedlog::event::RaftRole;
+use seedlog::event::{METADATA_LOG_NAME, RaftRole};
 use seedlog::ids::{LeaderEpoch, LogPoint, NodeId, Offset, QuorumEpoch};
 
 use super::checks::{Check, CheckResults};
@@ -152,11 +152,11 @@ impl Quorum {
 
     /// K3: a metadata log is never reported as corrupt, because faults only lose or tear unflushed
     /// data.
-    pub fn damaged(node: NodeId, message: &str, checks: &mut CheckResults) {
-        checks.expect(Check::QuorumLogMatching, message != "metadata log", || {
+    pub fn damaged(node: NodeId, file_kind: &str, checks: &mut CheckResults) {
+        checks.expect(Check::QuorumLogMatching, file_kind != METADATA_LOG_NAME, || {
             detail!(
                 [server(node)],
-                "{} does not start, because it considers its {message} corrupt",
+                "{} does not start, because it considers its {file_kind} corrupt",
                 naming::server(node)
             )
         });

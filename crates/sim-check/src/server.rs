@@ -348,8 +348,8 @@ impl Checkers {
                 }
             }
             Event::ControllerReplied { offset, .. } => quorum.replied(node, *offset, checks),
-            Event::Damaged { what: message } => {
-                super::quorum::Quorum::damaged(node, message, checks)
+            Event::Damaged { what: file_kind } => {
+                super::quorum::Quorum::damaged(node, file_kind, checks)
             }
             Event::Transaction(note) => self.on_transaction_note(note),
             Event::Group(note) => self.on_group_note(note),

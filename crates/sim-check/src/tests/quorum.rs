@@ -124,6 +124,13 @@ fn k7_two_states_after_the_same_record() {
 }
 
 #[test]
+fn k3_a_voter_considers_its_metadata_log_corrupt() {
+    let mut t = Script::new();
+    t.note(C2, Event::Damaged { what: seedlog::event::METADATA_LOG_NAME });
+    assert_eq!(t.codes(), ["K3"]);
+}
+
+#[test]
 fn k8_leader_loads_a_snapshot_or_snapshot_is_uncommitted() {
     let mut t = Script::new();
     let point = LogPoint { epoch: LeaderEpoch(1), offset: Offset(1) };
