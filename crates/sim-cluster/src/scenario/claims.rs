@@ -212,6 +212,18 @@ mod tests {
     }
 
     #[test]
+    fn the_kind_of_every_printed_claim_is_recognized() {
+        for &kind in ClaimKind::ALL {
+            for scope in
+                [Scope::Everybodys, Scope::Topic("a.lost".into()), Scope::Group("g = 1".into())]
+            {
+                let claim = Claim { harm: kind, whose: scope, most: 1500 }.to_string();
+                assert_eq!(ClaimKind::of_claim(&claim), Some(kind), "{claim}");
+            }
+        }
+    }
+
+    #[test]
     fn invalid_claims_are_rejected_with_a_fix() {
         for (line, fix) in [
             ("loss = 0", "did you mean \"lost\"?"),
