@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_check_prints_a_short_story_and_writes_a_page_and_a_scenario() {
+    fn a_failed_check_prints_a_short_timeline_and_writes_a_page_and_a_scenario() {
         let failed = std::panic::catch_unwind(|| in_memory().check(0..20));
         let text = *failed.expect_err("a seat is sold twice").downcast::<String>().expect("text");
         assert!(text.lines().count() <= 25 && text.contains("): emits sales \"seat "), "{text}");

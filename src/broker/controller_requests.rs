@@ -218,7 +218,7 @@ impl ControllerRequests {
                 let replicas = &mut Replicas::new(now, node, partitions);
                 self.isr_changes.refused(replicas, ErrorCode::NetworkException, out);
             }
-            ControllerRequest::ProducerIds => self.producer_ids.failed(now.mono),
+            ControllerRequest::ProducerIds => self.producer_ids.on_failure(now.mono),
             ControllerRequest::Forward(number) => self.forwards.failed(now.mono, *number),
             // The next client request for the topic retries the creation.
             ControllerRequest::AutoCreate(name) => {

@@ -30,7 +30,7 @@ impl FetchResult {
         fill: impl Fn(A, Budget, &mut FetchedPartition),
     ) -> Self {
         let mut partitions: Vec<_> =
-            request.partitions.iter().map(FetchedPartition::blank).collect();
+            request.partitions.iter().map(FetchedPartition::empty).collect();
         let mut bytes = 0_u32;
         for (fetch, partition) in fetches.zip(&mut partitions) {
             let left = request.max_bytes.saturating_sub(bytes);

@@ -99,7 +99,7 @@ pub(super) fn loaded(
     let batch = first.map(|(_, batch)| batch).unwrap_or_default();
     let done = lookups.check_and_complete(at, |lookup, search| {
         match lookup.search_batch(replicas, search, &batch) {
-            None => WaitResult::Over,
+            None => WaitResult::Complete,
             Some(next) => {
                 out.push(load(next));
                 search.batch = next;

@@ -100,7 +100,7 @@ pub(super) fn moved(
 ) {
     let done = deletions.check_and_complete(id, |results, (index, before)| {
         let is_done = follows(replicas, id, *before, &mut results[*index]);
-        if is_done { WaitResult::Over } else { WaitResult::Waits }
+        if is_done { WaitResult::Complete } else { WaitResult::Waits }
     });
     for parked in done {
         send_response(parked.client, parked.request, out);

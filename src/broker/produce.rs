@@ -261,7 +261,7 @@ pub(super) fn moved(
 ) {
     let (ctx, Some(replica)) = (replicas.ctx(), replicas.partitions.get(id)) else { return };
     let done = produces.check_and_complete(id, |results, (index, required)| {
-        let Some(result) = replica.acked(&ctx, *required) else { return WaitResult::AllWait };
+        let Some(result) = replica.acked(&ctx, *required) else { return WaitResult::StopChecking };
         let produced = &mut results[*index];
         produced.error = result.err().unwrap_or_default();
         if !produced.error.is_ok() {
@@ -270,7 +270,7 @@ pub(super) fn moved(
         if produced.error == ErrorCode::NotEnoughReplicasAfterAppend {
             out.note(Event::Sometimes(CoveragePoint::NotEnoughReplicasAfterAppend));
         }
-        WaitResult::Over
+        WaitResult::Complete
     });
     for parked in done {
         send_response(parked.client, parked.request, out);

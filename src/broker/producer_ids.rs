@@ -22,7 +22,7 @@ struct Block {
 }
 
 impl Block {
-    fn draw(&mut self) -> Option<ProducerId> {
+    fn next_id(&mut self) -> Option<ProducerId> {
         let id = self.next;
         (id < self.end).then(|| {
             self.next += 1;
@@ -46,7 +46,7 @@ pub(super) struct ProducerIds {
 impl ProducerIds {
     /// Returns a new producer id. If the block is exhausted, delays the request and returns `None`.
     pub(super) fn take(&mut self, now: Instant, client: Requester) -> Option<ProducerId> {
-        let id = self.block.draw();
+        let id = self.block.next_id();
         if id.is_none() {
             self.waiting.park(client, now + PRODUCER_ID_TIMEOUT, None, [((), ())].into());
         }
@@ -56,7 +56,7 @@ impl ProducerIds {
     /// Returns a new producer id for a coordinator. If the block is exhausted, schedules a request
     /// for a new block and returns `None`.
     pub(super) fn take_now(&mut self) -> Option<ProducerId> {
-        let id = self.block.draw();
+        let id = self.block.next_id();
         self.needs_block |= id.is_none();
         id
     }
@@ -79,7 +79,7 @@ impl ProducerIds {
         block: &AllocateProducerIdsResponse,
     ) -> Vec<(Requester, ProducerId)> {
         if block.error != ErrorCode::None || block.count <= 0 || block.first < ProducerId(0) {
-            self.failed(now);
+            self.on_failure(now);
             return Vec::new();
         }
         self.in_flight = false;
@@ -87,13 +87,13 @@ impl ProducerIds {
         let next = block.first.0;
         self.block = Block { next, end: next.saturating_add(i64::from(block.count)) };
         let served = self.waiting.check_and_complete((), |id, ()| {
-            *id = self.block.draw();
-            if id.is_some() { WaitResult::Over } else { WaitResult::AllWait }
+            *id = self.block.next_id();
+            if id.is_some() { WaitResult::Complete } else { WaitResult::StopChecking }
         });
         served.into_iter().filter_map(|done| Some((done.client, done.request?))).collect()
     }
 
-    pub(super) fn failed(&mut self, now: Instant) {
+    pub(super) fn on_failure(&mut self, now: Instant) {
         self.in_flight = false;
         self.retry_at = now + FORWARD_RETRY_BACKOFF;
     }
@@ -171,7 +171,7 @@ mod tests {
         let (mut ids, now) = (ProducerIds::default(), Instant::ZERO);
         ids.take(now, client(1));
         ids.on_sent();
-        ids.failed(now);
+        ids.on_failure(now);
         assert_eq!(ids.next_send(), Some(now + FORWARD_RETRY_BACKOFF));
         assert_eq!(ids.expire(now + PRODUCER_ID_TIMEOUT), Some(client(1)));
         assert_eq!(ids.next_send(), None);

@@ -22,9 +22,9 @@ pub(super) enum WaitResult<K> {
     /// The request keeps waiting.
     Waits,
     /// The request keeps waiting, and so do all later requests on this key.
-    AllWait,
+    StopChecking,
     /// This wait is satisfied. The request completes if it has no other waits.
-    Over,
+    Complete,
     /// The request completes, regardless of its other waits.
     Enough,
     /// The request waits for another key instead.
@@ -168,8 +168,8 @@ impl<K: Copy + Eq + Hash, T, W> Purgatory<K, T, W> {
                 }
                 match check(&mut parked.request, wait) {
                     WaitResult::Waits => {}
-                    WaitResult::AllWait => all_wait = true,
-                    WaitResult::Over => return false,
+                    WaitResult::StopChecking => all_wait = true,
+                    WaitResult::Complete => return false,
                     WaitResult::Enough => enough = true,
                     WaitResult::Instead(other) => {
                         *at = other;
@@ -271,10 +271,10 @@ mod tests {
     fn reaches(level: u8) -> impl Fn(&mut Vec<u8>, &mut u8) -> WaitResult<u8> {
         move |seen, needed| {
             if *needed > level {
-                return WaitResult::AllWait;
+                return WaitResult::StopChecking;
             }
             seen.push(*needed);
-            WaitResult::Over
+            WaitResult::Complete
         }
     }
 
@@ -320,7 +320,7 @@ mod tests {
                 .check_and_complete(b'b', |_, _| panic!("no request waits for this key"))
                 .is_empty()
         );
-        assert_eq!(waiting.check_and_complete(b'c', |_, _| WaitResult::Over)[0].request, [2]);
+        assert_eq!(waiting.check_and_complete(b'c', |_, _| WaitResult::Complete)[0].request, [2]);
         waiting.check();
     }
 
@@ -332,7 +332,7 @@ mod tests {
         assert!(waiting.check_and_complete(b'a', |_, _| WaitResult::Instead(b'b')).is_empty());
         assert_eq!(waiting.watchers[&b'b'].len(), 2);
         waiting.check();
-        assert_eq!(waiting.check_and_complete(b'b', |_, _| WaitResult::Over).len(), 2);
+        assert_eq!(waiting.check_and_complete(b'b', |_, _| WaitResult::Complete).len(), 2);
         waiting.check();
     }
 
@@ -359,7 +359,7 @@ mod tests {
         waiting.check_and_complete(b'a', |_, _| WaitResult::Enough);
         waiting.park(client(3), at(30), vec![3], vec![(b'b', 0)]);
         assert_eq!(waiting.clone().expire(at(30)).expect("the deadline has passed").request, [2]);
-        let done = waiting.check_and_complete(b'b', |_, _| WaitResult::Over);
+        let done = waiting.check_and_complete(b'b', |_, _| WaitResult::Complete);
         assert_eq!(done.iter().map(|it| it.request[0]).collect::<Vec<_>>(), [2, 3]);
     }
 
@@ -373,6 +373,6 @@ mod tests {
         }
         assert!(waiting.watchers[&0_u8].len() <= 8 && waiting.watchers.len() < 2 * SPARE_LISTS);
         assert_eq!(waiting.parked.len(), 2);
-        assert_eq!(waiting.check_and_complete(0, |_, _| WaitResult::Over)[0].request, [1]);
+        assert_eq!(waiting.check_and_complete(0, |_, _| WaitResult::Complete)[0].request, [1]);
     }
 }

@@ -91,8 +91,8 @@ impl FetchSessionHandler {
     /// Returns what a full response would say about a partition that the last response omitted.
     pub fn unchanged(&self, key: &(TopicRef, i32)) -> Option<FetchedPartition> {
         let Cached { fetch, watermarks } = self.partitions.get(key)?;
-        let (high_watermark, last_stable_offset, log_start_offset) = (*watermarks)?;
-        let blank = FetchedPartition::blank(fetch.as_ref()?);
+        let Watermarks { high_watermark, last_stable_offset, log_start_offset } = (*watermarks)?;
+        let blank = FetchedPartition::empty(fetch.as_ref()?);
         Some(FetchedPartition { high_watermark, last_stable_offset, log_start_offset, ..blank })
     }
 }

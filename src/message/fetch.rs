@@ -65,8 +65,13 @@ impl FetchRequest {
     }
 }
 
-/// The high watermark, the last stable offset and the log start offset of a partition.
-pub(crate) type Watermarks = (Offset, Offset, Offset);
+/// The offsets of a partition that every fetch response reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Watermarks {
+    pub high_watermark: Offset,
+    pub last_stable_offset: Offset,
+    pub log_start_offset: Offset,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct FetchPartition {
@@ -150,11 +155,12 @@ impl FetchedPartition {
     }
 
     pub(crate) fn watermarks(&self) -> Watermarks {
-        (self.high_watermark, self.last_stable_offset, self.log_start_offset)
+        let Self { high_watermark, last_stable_offset, log_start_offset, .. } = *self;
+        Watermarks { high_watermark, last_stable_offset, log_start_offset }
     }
 
     /// Returns an empty result without an error.
-    pub(crate) fn blank(request: &FetchPartition) -> Self {
+    pub(crate) fn empty(request: &FetchPartition) -> Self {
         Self::refused(request, ErrorCode::None)
     }
 

@@ -71,7 +71,7 @@ impl Replica {
         out: &mut Effects,
     ) -> FetchedPartition {
         let arrival = self.arrive(ctx, fetch, reader, out);
-        let mut response = FetchedPartition::blank(fetch);
+        let mut response = FetchedPartition::empty(fetch);
         self.fill_response(ctx, arrival, fetch, reader, budget, &mut response);
         response
     }
@@ -159,7 +159,12 @@ impl Replica {
                 return false;
             }
         }
-        watermarks == (self.high_watermark, self.last_stable_offset(), self.log.start_offset())
+        let current = Watermarks {
+            high_watermark: self.high_watermark,
+            last_stable_offset: self.last_stable_offset(),
+            log_start_offset: self.log.start_offset(),
+        };
+        watermarks == current
             && self.is_idle(self.validate_fetch(ctx, fetch, reader), fetch, reader)
     }
 
@@ -172,7 +177,7 @@ impl Replica {
         reader: Reader,
         budget: Budget,
     ) -> FetchedPartition {
-        let mut response = FetchedPartition::blank(fetch);
+        let mut response = FetchedPartition::empty(fetch);
         let arrival = self.validate_fetch(ctx, fetch, reader);
         self.fill_response(ctx, arrival, fetch, reader, budget, &mut response);
         response

@@ -26,7 +26,7 @@ pub const HEAD: &[u8] = b"seedlog recording\n";
 pub const FORMAT: u32 = 3;
 
 /// The size of a block's length and checksum.
-const BLOCK_HEAD: usize = 8;
+const BLOCK_HEADER_LEN: usize = 8;
 
 /// The configuration of a broker or controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,7 +100,7 @@ pub struct Writer {
 
 impl Default for Writer {
     fn default() -> Self {
-        let block = Sink { bytes: vec![0; BLOCK_HEAD], format: FORMAT };
+        let block = Sink { bytes: vec![0; BLOCK_HEADER_LEN], format: FORMAT };
         Writer { block, last: Now::default() }
     }
 }
@@ -142,12 +142,12 @@ impl Writer {
     /// # Errors
     /// Returns an error if `write` fails or the block exceeds 4 GiB.
     pub fn end(&mut self, write: impl FnOnce(&[u8]) -> io::Result<()>) -> io::Result<()> {
-        let (head, payload) = self.block.bytes.split_at_mut(BLOCK_HEAD);
+        let (head, payload) = self.block.bytes.split_at_mut(BLOCK_HEADER_LEN);
         let length = u32::try_from(payload.len()).map_err(io::Error::other)?;
         head[..4].copy_from_slice(&length.to_be_bytes());
         head[4..].copy_from_slice(&crc32c(payload).to_be_bytes());
         write(&self.block.bytes)?;
-        self.block.bytes.truncate(BLOCK_HEAD);
+        self.block.bytes.truncate(BLOCK_HEADER_LEN);
         Ok(())
     }
 }
@@ -155,7 +155,7 @@ impl Writer {
 /// Reads the entries of a recording in order.
 #[derive(Debug)]
 pub struct Reader<R> {
-    from: R,
+    input: R,
     block: Source,
     last: Now,
     is_torn: bool,
@@ -166,12 +166,12 @@ impl<R: Read> Reader<R> {
     ///
     /// # Errors
     /// Returns an error if the input is not a recording.
-    pub fn new(mut from: R) -> Result<Self> {
+    pub fn new(mut input: R) -> Result<Self> {
         let mut head = [0; HEAD.len()];
-        let is_one = from.read_exact(&mut head).is_ok() && head == *HEAD;
+        let is_recording = input.read_exact(&mut head).is_ok() && head == *HEAD;
         let block = Source::new(Bytes::new(), FORMAT);
-        let reader = Reader { from, block, last: Now::default(), is_torn: false };
-        if is_one { Ok(reader) } else { Err(Unreadable::new("not a recording of a node")) }
+        let reader = Reader { input, block, last: Now::default(), is_torn: false };
+        if is_recording { Ok(reader) } else { Err(Unreadable::new("not a recording of a node")) }
     }
 
     /// Returns the format of the last entry read.
@@ -209,48 +209,48 @@ impl<R: Read> Reader<R> {
         }
         let failed = |error: io::Error| Unreadable::new(error.to_string());
         let mut block = Vec::new();
-        let mut more = |block: &mut Vec<u8>, length: u32| {
-            (&mut self.from).take(length.into()).read_to_end(block).map_err(failed)
+        let mut read_up_to = |block: &mut Vec<u8>, length: u32| {
+            (&mut self.input).take(length.into()).read_to_end(block).map_err(failed)
         };
-        more(&mut block, 8)?;
-        let Some(&[a, b, c, d, ref sum @ ..]) = block.first_chunk::<BLOCK_HEAD>() else {
+        read_up_to(&mut block, 8)?;
+        let Some(&[a, b, c, d, ref checksum @ ..]) = block.first_chunk::<BLOCK_HEADER_LEN>() else {
             self.is_torn = !block.is_empty();
             return Ok(None);
         };
-        let (length, sum) = (u32::from_be_bytes([a, b, c, d]), u32::from_be_bytes(*sum));
+        let (length, checksum) = (u32::from_be_bytes([a, b, c, d]), u32::from_be_bytes(*checksum));
         block.clear();
-        more(&mut block, length)?;
+        read_up_to(&mut block, length)?;
         let is_whole = length > 0 && u32::try_from(block.len()) == Ok(length);
-        self.is_torn = !is_whole || crc32c(&block) != sum;
+        self.is_torn = !is_whole || crc32c(&block) != checksum;
         Ok((!self.is_torn).then(|| block.into()))
     }
 
     fn start(&mut self) -> Result<Start> {
-        let from = &mut self.block;
-        let format = u32::read(from)?;
-        let release = Recordable::read(from)?;
+        let input = &mut self.block;
+        let format = u32::read(input)?;
+        let release = Recordable::read(input)?;
         if format > FORMAT {
             return Err(Unreadable::new(format!(
                 "the recording has format {format}, but this version supports up to {FORMAT}; \
                  use seedlog {release}"
             )));
         }
-        from.format = format;
+        input.format = format;
         self.last = Now::default();
         Ok(Start {
             release,
-            setup: Recordable::read(from)?,
-            seed: Recordable::read(from)?,
-            survived: Recordable::read(from)?,
+            setup: Recordable::read(input)?,
+            seed: Recordable::read(input)?,
+            survived: Recordable::read(input)?,
         })
     }
 
     fn step(&mut self) -> Result<Step> {
-        let from = &mut self.block;
-        let (mono, wall): (u64, i64) = Recordable::read(from)?;
+        let input = &mut self.block;
+        let (mono, wall): (u64, i64) = Recordable::read(input)?;
         let mono = Instant::from_nanos(self.last.mono.as_nanos().wrapping_add(mono));
         self.last = Now { mono, wall: Timestamp(self.last.wall.0.wrapping_add(wall)) };
-        Ok(Step { now: self.last, input: Recordable::read(from)?, did: Recordable::read(from)? })
+        Ok(Step { now: self.last, input: Recordable::read(input)?, did: Recordable::read(input)? })
     }
 }
 
@@ -269,7 +269,7 @@ pub fn end_of(mut file: impl Read + Seek) -> io::Result<Option<u64>> {
         Ok(()) | Err(_) => return Ok(None),
     }
     let mut end = file.stream_position()?;
-    let mut head = [0; BLOCK_HEAD];
+    let mut head = [0; BLOCK_HEADER_LEN];
     while end + 8 <= size {
         file.read_exact(&mut head)?;
         let [a, b, c, d, ..] = head;

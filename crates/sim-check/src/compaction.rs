@@ -39,7 +39,7 @@ impl Compactions {
 
     /// Restores the original digest of a compacted batch, so that it compares equal to the
     /// original.
-    pub fn as_created(
+    pub fn with_original_digest(
         &self,
         batch: ShadowBatch,
         created: &BTreeMap<BatchPosition, u64>,
@@ -66,7 +66,7 @@ struct Rules<'a> {
     log: &'a ShadowLog,
     /// Every replica has deleted the batches below this offset, and their transaction outcomes are
     /// forgotten. A crash may restore such batches.
-    deleted: Offset,
+    log_start: Offset,
     /// The offset below which all records are committed.
     committed: Offset,
     outcome: &'a dyn Fn(&ShadowBatch) -> TransactionOutcome,
@@ -76,19 +76,19 @@ struct Rules<'a> {
 
 impl Rules<'_> {
     /// Describes the violation, if any, in replacing the batches with `from <= base < to` by `new`.
-    fn broken(&self, from: Offset, to: Offset, new: &[ShadowBatch]) -> Option<Detail> {
+    fn violation(&self, from: Offset, to: Offset, new: &[ShadowBatch]) -> Option<Detail> {
         let mut replaced = BTreeMap::new();
-        let mut left = new.iter().peekable();
+        let mut remaining = new.iter().peekable();
         for old in self.log.between(from, to) {
-            let kept = left.next_if(|batch| batch.base == old.base);
+            let kept = remaining.next_if(|batch| batch.base == old.base);
             if kept.is_some_and(|kept| kept.bytes == old.bytes) {
                 continue;
             }
-            if let Some(message) = self.broken_by(old, kept, &mut replaced) {
+            if let Some(message) = self.batch_violation(old, kept, &mut replaced) {
                 return Some(detail!([batch(old)], "{message} in the batch at {}", old.describe()));
             }
         }
-        if let Some(extra) = left.next() {
+        if let Some(extra) = remaining.next() {
             return Some(detail!(
                 [batch(extra)],
                 "adds a batch at {} that was not there before",
@@ -110,7 +110,7 @@ impl Rules<'_> {
 
     /// Checks one batch that lost records. Adds the keys that must have a newer record to
     /// `replaced`.
-    fn broken_by(
+    fn batch_violation(
         &self,
         old: &ShadowBatch,
         kept: Option<&ShadowBatch>,
@@ -130,12 +130,12 @@ impl Rules<'_> {
         if kept.is_some_and(|kept| !same(kept)) {
             return Some("changes the offsets or the leader epoch".into());
         }
-        let may_be_aborted = header.is_transactional() && old.last < self.deleted;
+        let may_be_aborted = header.is_transactional() && old.last < self.log_start;
         let is_required = outcome == TransactionOutcome::Visible && !may_be_aborted;
-        let left = kept.map(records_of).unwrap_or_default();
-        let mut left = left.iter().peekable();
+        let remaining = kept.map(records_of).unwrap_or_default();
+        let mut remaining = remaining.iter().peekable();
         for record in records_of(old) {
-            if let Some(kept) = left.next_if(|kept| kept.offset == record.offset) {
+            if let Some(kept) = remaining.next_if(|kept| kept.offset == record.offset) {
                 if *kept != record {
                     return Some(format!("changes offset {}", record.offset));
                 }
@@ -147,7 +147,7 @@ impl Rules<'_> {
                 replaced.insert(key, record.offset);
             }
         }
-        left.next().map(|extra| format!("adds offset {}", extra.offset))
+        remaining.next().map(|extra| format!("adds offset {}", extra.offset))
     }
 
     /// Removes the keys that have a newer committed, visible record.
@@ -181,7 +181,7 @@ fn records_of(batch: &ShadowBatch) -> Vec<Record> {
 impl Partition {
     /// Applies a compaction to one replica's log. The removed records are no longer required on
     /// other replicas.
-    fn take_compacted(
+    fn apply_compaction(
         &mut self,
         node: NodeId,
         from: Offset,
@@ -190,11 +190,11 @@ impl Partition {
         horizon: Instant,
     ) {
         let replica = self.replicas.entry(node).or_default();
-        let mut kept = new.iter().peekable();
+        let mut remaining = new.iter().peekable();
         for old in replica.log.between(from, to) {
-            let left = kept.next_if(|batch| batch.base == old.base);
+            let kept = remaining.next_if(|batch| batch.base == old.base);
             self.committed
-                .compacted(old.base, left.map(|new| new.bytes.clone()).unwrap_or_default());
+                .compacted(old.base, kept.map(|new| new.bytes.clone()).unwrap_or_default());
         }
         for batch in &new {
             self.compactions.versions.insert((batch.base, batch.epoch, batch.digest));
@@ -204,7 +204,8 @@ impl Partition {
             }
         }
         let (compactions, created) = (&self.compactions, &self.created);
-        let new = new.into_iter().map(|batch| compactions.as_created(batch, created)).collect();
+        let new =
+            new.into_iter().map(|batch| compactions.with_original_digest(batch, created)).collect();
         replica.log.replace(from, to, new);
     }
 }
@@ -231,19 +232,20 @@ impl Checkers {
             let expired = |base| horizons.get(&base).is_some_and(|at| !*clocks_agree || *at <= now);
             let rules = Rules {
                 log: &replica.log,
-                deleted: partition.committed.start(),
+                log_start: partition.committed.start(),
                 committed: partition.committed.end(),
                 outcome: &|batch| transactions.outcome(id, batch),
                 expired: &expired,
             };
-            let broken = rules.broken(from, to, &new);
-            checks.expect(Check::Compaction, broken.is_none(), || {
-                let Detail { text, subject } = broken.unwrap_or_default();
+            let violation = rules.violation(from, to, &new);
+            checks.expect(Check::Compaction, violation.is_none(), || {
+                let Detail { text, subject } = violation.unwrap_or_default();
                 let text = format!("{id}: compaction on {} {text}", naming::server(node));
                 Detail { text, subject: subject.server(node).partition(id) }
             });
         }
-        let kept = image.topic_config(id.topic).map_or(Duration::ZERO, |it| it.delete_retention);
-        partition.take_compacted(node, from, to, new, now + kept);
+        let delete_retention =
+            image.topic_config(id.topic).map_or(Duration::ZERO, |it| it.delete_retention);
+        partition.apply_compaction(node, from, to, new, now + delete_retention);
     }
 }

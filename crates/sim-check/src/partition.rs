@@ -104,7 +104,7 @@ impl Partition {
     }
 
     pub fn appended(&mut self, node: NodeId, batch: ShadowBatch, checks: &mut CheckResults) {
-        let batch = self.compactions.as_created(batch, &self.created);
+        let batch = self.compactions.with_original_digest(batch, &self.created);
         let position = (batch.base, batch.epoch);
         let created = match self.created.last_key_value() {
             // Followers usually copy the batch that their leader just wrote.
@@ -246,7 +246,7 @@ impl Partition {
             log.begin_at(begins);
         }
         if !self.compactions.is_empty() {
-            log.recall(|batch| self.compactions.as_created(batch, &self.created));
+            log.recall(|batch| self.compactions.with_original_digest(batch, &self.created));
         }
         let restart = self.replicas.get(&node).map_or(Offset::ZERO, |replica| replica.restart);
         // Batches that were lost below the log start are never fetched again.

@@ -88,7 +88,13 @@ fn batches(request: &Request, step: &Step<'_>, cx: &mut CheckContext<'_>) {
         let is_exempt = |it: BatchHeader| {
             it.record_count == 1 || it.compression() != seedlog::record::Compression::None
         };
-        let may = batch.len() <= limit || BatchHeader::parse(batch).is_ok_and(is_exempt);
-        rule!(cx, JustClient, may, "sent a batch of {} bytes, but batch.size={limit}", batch.len());
+        let is_allowed = batch.len() <= limit || BatchHeader::parse(batch).is_ok_and(is_exempt);
+        rule!(
+            cx,
+            JustClient,
+            is_allowed,
+            "sent a batch of {} bytes, but batch.size={limit}",
+            batch.len()
+        );
     }
 }

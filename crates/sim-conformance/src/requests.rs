@@ -250,20 +250,20 @@ impl Requests {
         for (conn, queue) in self.queues.iter().filter(|it| it.1.is_serving() && !self.has_left) {
             let Some((correlation, request)) = queue.requests.front() else { continue };
             let Some(limit) = longest_wait(request, step) else { continue };
-            let may = cx.may_be_pending((conn, correlation, queue.since), limit);
+            let is_allowed = cx.may_be_pending((conn, correlation, queue.since), limit);
             rule!(
                 cx,
                 AnsweredInTime,
-                may,
+                is_allowed,
                 "did not respond to {} within {limit:?}",
                 request.api().name()
             );
         }
         let flood = FLOOD + MAX_ATTEMPTS * self.admin_calls.len();
         for (api, count) in std::mem::take(&mut self.rare) {
-            let may = count < flood || cx.may_be_pending(("flood", api), Duration::ZERO);
+            let is_allowed = count < flood || cx.may_be_pending(("flood", api), Duration::ZERO);
             let action = api.map_or("to connect", Api::name);
-            rule!(cx, NoFlood, may, "kept retrying {action} without backoff");
+            rule!(cx, NoFlood, is_allowed, "kept retrying {action} without backoff");
         }
     }
 }

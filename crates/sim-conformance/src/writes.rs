@@ -70,9 +70,15 @@ impl Writes {
                 && let Some(replica) = replica_of(broker, *log)
             {
                 let log = replica.log();
-                let may = *from >= first.base_offset
+                let is_allowed = *from >= first.base_offset
                     && log.end_offset() - *from < log.config().topic.flush_messages;
-                rule!(cx, LogKeeping, may, "did not flush {} from offset {from} on", replica.id());
+                rule!(
+                    cx,
+                    LogKeeping,
+                    is_allowed,
+                    "did not flush {} from offset {from} on",
+                    replica.id()
+                );
             }
         }
     }
@@ -114,10 +120,10 @@ fn stores(
     let (id, topic) = (replica.id(), &replica.log().config().topic);
     let has_isr = request.acks != Acks::All
         || replica.isr_view().is_some_and(|isr| isr.committed.len() >= min_isr(replica));
-    let may = has_isr
+    let is_allowed = has_isr
         && is_valid(part.records.chunks(), replica)
         && header.max_timestamp.0 - step.now.wall.0 <= topic.message_timestamp_after_max_ms;
-    rule!(cx, TrueAnswer, may, "appended a batch to {id} that it should have rejected");
+    rule!(cx, TrueAnswer, is_allowed, "appended a batch to {id} that it should have rejected");
     let is_stamped = topic.message_timestamp_type == TimestampType::LogAppendTime;
     let is_uncompressed = header.compression() == Compression::None;
     let is_stored = header.is_log_append_time() == is_stamped

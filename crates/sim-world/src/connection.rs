@@ -93,7 +93,7 @@ pub(super) struct ConnectionEnd {
 pub(super) struct Direction {
     pub(super) link: u32,
     /// The arrival time of the latest message. Later messages arrive after it.
-    pub(super) last: Instant,
+    pub(super) last_arrival: Instant,
     /// The number of messages sent. `arrived` is the highest number that has arrived, plus one.
     pub(super) sent: u32,
     pub(super) arrived: u32,
@@ -142,7 +142,7 @@ impl Connection {
     /// none.
     pub(super) fn last_use(&self) -> Instant {
         let [forward, back] = &self.directions;
-        forward.last.max(back.last)
+        forward.last_arrival.max(back.last_arrival)
     }
 
     pub(super) fn joins(&self, one: ProcessId, other: ProcessId) -> bool {
@@ -192,7 +192,7 @@ impl Connections {
         });
         let directions = links.map(|link| Direction {
             link,
-            last: Instant::ZERO,
+            last_arrival: Instant::ZERO,
             sent: 0,
             arrived: 0,
             not_before: Instant::ZERO,

@@ -69,8 +69,8 @@ pub(super) fn apply(message: &mut Message, flip: Flip) -> bool {
 
 fn chunks_of(message: &mut Message) -> Vec<&mut Bytes> {
     match message {
-        Message::Request(_, request, _) => in_request(Arc::make_mut(request)),
-        Message::Response(_, response, _) => in_response(Arc::make_mut(response)),
+        Message::Request(_, request, _) => request_chunks(Arc::make_mut(request)),
+        Message::Response(_, response, _) => response_chunks(Arc::make_mut(response)),
         Message::Fin => Vec::new(),
     }
 }
@@ -83,21 +83,25 @@ fn chunks(records: &mut Records) -> impl Iterator<Item = &mut Bytes> {
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "no other request carries records")]
-fn in_request(request: &mut Request) -> Vec<&mut Bytes> {
+fn request_chunks(request: &mut Request) -> Vec<&mut Bytes> {
     match request {
-        Request::Produce(request) => {
-            request.partitions.iter_mut().flat_map(|one| chunks(&mut one.records)).collect()
-        }
+        Request::Produce(request) => request
+            .partitions
+            .iter_mut()
+            .flat_map(|partition| chunks(&mut partition.records))
+            .collect(),
         _ => Vec::new(),
     }
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "no other response carries records")]
-fn in_response(response: &mut Response) -> Vec<&mut Bytes> {
+fn response_chunks(response: &mut Response) -> Vec<&mut Bytes> {
     match response {
-        Response::Fetch(response) => {
-            response.partitions.iter_mut().flat_map(|one| chunks(&mut one.records)).collect()
-        }
+        Response::Fetch(response) => response
+            .partitions
+            .iter_mut()
+            .flat_map(|partition| chunks(&mut partition.records))
+            .collect(),
         Response::QuorumFetch(response) => response.batches.iter_mut().collect(),
         _ => Vec::new(),
     }

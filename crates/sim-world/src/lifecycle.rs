@@ -169,7 +169,7 @@ impl<N: Node> World<N> {
             if connection.end(Side::Server).state == EndState::Opening {
                 self.connections.free(name);
             } else if how != Lifecycle::PowerLost {
-                self.finish(name, side);
+                self.send_fin(name, side);
             }
             self.connections.free_if_closed(name);
         }

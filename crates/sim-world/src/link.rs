@@ -219,7 +219,7 @@ impl Links {
 
     /// Draws a latency in nanoseconds if no fault can affect the link. Otherwise returns `None`.
     #[inline]
-    pub(super) fn quiet_latency(&mut self, index: u32) -> Option<u64> {
+    pub(super) fn fault_free_latency(&mut self, index: u32) -> Option<u64> {
         let Link { stream, overrides, is_blocked, is_clogged } = &mut self.links[wide(index)];
         let is_quiet = self.common_is_quiet && overrides.is_none() && !*is_blocked && !*is_clogged;
         is_quiet.then(|| self.common.latency.draw_nanos(stream))

@@ -31,10 +31,10 @@ impl<N: Node> World<N> {
         };
         let forward = self.links.index(process, server);
         let back = self.links.index(server, process);
-        let name = self.connections.open((process, conn), server, [forward, back]);
-        self.processes[process.index()].add_outbound(conn, name);
+        let handle = self.connections.open((process, conn), server, [forward, back]);
+        self.processes[process.index()].add_outbound(conn, handle);
         let at = self.time + self.links.latency(forward);
-        self.push(at, Event::Dial { connection: name, attempt: 0 });
+        self.push(at, Event::Dial { connection: handle, attempt: 0 });
     }
 
     /// Sends a message. It is dropped if the connection is closed, which the process may not have
@@ -66,31 +66,31 @@ impl<N: Node> World<N> {
     #[inline(always)]
     fn find_end(&self, process: ProcessId, conn: ConnId) -> Option<(ConnectionRef, Side)> {
         if conn.space() == 0 {
-            self.connections.accepted(process, conn).map(|name| (name, Side::Server))
+            self.connections.accepted(process, conn).map(|handle| (handle, Side::Server))
         } else {
-            let name = self.processes[process.index()].outbound(conn);
-            name.map(|name| (name, Side::Client))
+            let handle = self.processes[process.index()].outbound(conn);
+            handle.map(|handle| (handle, Side::Client))
         }
     }
 
     pub(super) fn close(&mut self, process: ProcessId, conn: ConnId) {
-        let Some((name, side)) = self.find_end(process, conn) else { return };
+        let Some((handle, side)) = self.find_end(process, conn) else { return };
         if side == Side::Client {
             self.processes[process.index()].remove_outbound(conn);
         }
-        let connection = self.connections.get_mut(name).expect("an open end has a connection");
+        let connection = self.connections.get_mut(handle).expect("an open end has a connection");
         connection.end_mut(side).state = EndState::Closed;
         if connection.end(side.other()).state == EndState::Opening {
-            self.connections.free(name);
+            self.connections.free(handle);
             return;
         }
-        self.finish(name, side);
-        self.connections.free_if_closed(name);
+        self.send_fin(handle, side);
+        self.connections.free_if_closed(handle);
     }
 
     /// Sends `Fin` from `side`, unless it was already sent.
-    pub(super) fn finish(&mut self, name: ConnectionRef, side: Side) {
-        let Some(connection) = self.connections.get_mut(name) else { return };
+    pub(super) fn send_fin(&mut self, handle: ConnectionRef, side: Side) {
+        let Some(connection) = self.connections.get_mut(handle) else { return };
         let direction = connection.direction_mut(side);
         if std::mem::replace(&mut direction.finished, true) {
             return;
@@ -103,7 +103,7 @@ impl<N: Node> World<N> {
                 connection.direction_mut(side).not_before = self.time + close_delay;
             }
         }
-        self.transmit(name, side, Message::Fin);
+        self.transmit(handle, side, Message::Fin);
     }
 }
 
@@ -112,26 +112,26 @@ impl<N: Node> World<N> {
     /// The fast path for almost all messages. Returns the arrival time and sequence number of the
     /// next message, or `None` if a fault could affect it.
     #[inline(always)]
-    fn schedule(&mut self, name: ConnectionRef, sender: Side) -> Option<(Instant, u32)> {
-        let direction = self.connections.get_mut(name)?.direction_mut(sender);
+    fn schedule(&mut self, handle: ConnectionRef, sender: Side) -> Option<(Instant, u32)> {
+        let direction = self.connections.get_mut(handle)?.direction_mut(sender);
         if direction.gap {
             return None;
         }
-        let latency = self.links.quiet_latency(direction.link)?;
+        let latency = self.links.fault_free_latency(direction.link)?;
         let number = direction.sent;
         direction.sent = number.wrapping_add(1);
         let at = Instant::from_nanos(self.time.as_nanos() + latency);
-        direction.last = direction.last.max(at);
-        Some((direction.last, number))
+        direction.last_arrival = direction.last_arrival.max(at);
+        Some((direction.last_arrival, number))
     }
 
     /// Holds a message if a hold matches it, and routes it otherwise.
-    fn transmit(&mut self, name: ConnectionRef, sender: Side, message: Message) {
+    fn transmit(&mut self, handle: ConnectionRef, sender: Side, message: Message) {
         if self.holds.is_empty() {
-            self.route(name, sender, message);
+            self.route(handle, sender, message);
             return;
         }
-        let connection = self.connections.get_mut(name).expect("the sender's connection exists");
+        let connection = self.connections.get_mut(handle).expect("the sender's connection exists");
         let from = connection.end(sender).process;
         let to = connection.end(sender.other()).process;
         let direction = connection.direction_mut(sender);
@@ -157,22 +157,22 @@ impl<N: Node> World<N> {
         };
         match self.holds.iter_mut().find(|hold| Some(hold.id) == holder) {
             Some(hold) => {
-                hold.put(Queued { connection: name, sender, message }, captures.is_some());
+                hold.put(Queued { connection: handle, sender, message }, captures.is_some());
             }
-            None => self.route(name, sender, message),
+            None => self.route(handle, sender, message),
         }
     }
 
     /// Sends a message over its link, unless the link is blocked or clogged.
-    fn route(&mut self, name: ConnectionRef, sender: Side, mut message: Message) {
+    fn route(&mut self, handle: ConnectionRef, sender: Side, mut message: Message) {
         if !matches!(message, Message::Fin)
-            && let Some((at, number)) = self.schedule(name, sender)
+            && let Some((at, number)) = self.schedule(handle, sender)
         {
-            let connection = name;
+            let connection = handle;
             self.push(at, Event::Message { connection, sender, is_copy: false, number, message });
             return;
         }
-        let Some(connection) = self.connections.get_mut(name) else { return };
+        let Some(connection) = self.connections.get_mut(handle) else { return };
         let direction = connection.direction_mut(sender);
         let link = self.links.at(direction.link);
         if link.is_blocked {
@@ -184,7 +184,7 @@ impl<N: Node> World<N> {
             return;
         }
         if link.is_clogged {
-            self.links.enqueue(direction.link, Queued { connection: name, sender, message });
+            self.links.enqueue(direction.link, Queued { connection: handle, sender, message });
             return;
         }
         let number = direction.sent;
@@ -196,8 +196,8 @@ impl<N: Node> World<N> {
             let drawn = self.links.draw_message(link);
             direction.sent = number.wrapping_add(1);
             let latency = drawn.latency;
-            message_faults = self.decide_faults(name, sender, drawn, &message);
-            if !self.apply_faults(name, sender, &message_faults, &mut message) {
+            message_faults = self.decide_faults(handle, sender, drawn, &message);
+            if !self.apply_faults(handle, sender, &message_faults, &mut message) {
                 return;
             }
             if self.links.lags(link, latency) {
@@ -207,12 +207,13 @@ impl<N: Node> World<N> {
         };
         let mut at = Instant::from_nanos(self.time.as_nanos() + latency + message_faults.late);
         if !message_faults.is_loose {
-            let connection = self.connections.get_mut(name).expect("the connection was not reset");
+            let connection =
+                self.connections.get_mut(handle).expect("the connection was not reset");
             let direction = connection.direction_mut(sender);
-            direction.last = direction.last.max(at);
-            at = direction.last;
+            direction.last_arrival = direction.last_arrival.max(at);
+            at = direction.last_arrival;
         }
-        let connection = name;
+        let connection = handle;
         if let Some(after) = message_faults.copy_after {
             let message = message.clone();
             let event = Event::Message { connection, sender, is_copy: true, number, message };
@@ -224,13 +225,13 @@ impl<N: Node> World<N> {
     /// Returns the faults of a message: the drawn ones, or the recorded ones in a replay.
     fn decide_faults(
         &mut self,
-        name: ConnectionRef,
+        handle: ConnectionRef,
         sender: Side,
         drawn: MessageDraw,
         message: &Message,
     ) -> MessageFaults {
         let mut message_faults = drawn.message_faults;
-        let connection = self.connections.get(name).expect("the connection exists");
+        let connection = self.connections.get(handle).expect("the connection exists");
         let link = connection.direction(sender).link;
         if drawn.is_corrupt && !message_faults.is_lost && !message_faults.resets {
             message_faults.flip = self.links.with(link, |_, rng| corrupt::choose(message, rng));
@@ -246,7 +247,7 @@ impl<N: Node> World<N> {
     /// Applies faults to a message. Returns false if the message does not arrive.
     fn apply_faults(
         &mut self,
-        name: ConnectionRef,
+        handle: ConnectionRef,
         sender: Side,
         message_faults: &MessageFaults,
         message: &mut Message,
@@ -257,15 +258,16 @@ impl<N: Node> World<N> {
         }
         if message_faults.resets {
             self.faults.count(Fault::Reset);
-            self.reset_connection(name);
+            self.reset_connection(handle);
             return false;
         }
         if let Some(after) = message_faults.breaks {
             self.faults.count(Fault::Break);
-            let connection = self.connections.get_mut(name).expect("the connection was not reset");
+            let connection =
+                self.connections.get_mut(handle).expect("the connection was not reset");
             connection.direction_mut(sender).gap = true;
             let at = Instant::from_nanos(self.time.as_nanos() + after);
-            self.push(at, Event::Broken { connection: name });
+            self.push(at, Event::Broken { connection: handle });
             return false;
         }
         if message_faults.flip.is_some_and(|flip| corrupt::apply(message, flip)) {
@@ -282,25 +284,25 @@ impl<N: Node> World<N> {
     #[inline]
     pub(super) fn arrive(
         &mut self,
-        name: ConnectionRef,
+        handle: ConnectionRef,
         sender: Side,
         is_copy: bool,
         number: u32,
         message: &Message,
     ) -> Option<(ProcessId, ConnId)> {
-        let connection = self.connections.get_mut(name)?;
-        let late = connection.direction(sender).not_before;
-        if late > self.time {
+        let connection = self.connections.get_mut(handle)?;
+        let not_before = connection.direction(sender).not_before;
+        if not_before > self.time {
             let message = message.clone();
-            let event = Event::Message { connection: name, sender, is_copy, number, message };
-            self.push(late, event);
+            let event = Event::Message { connection: handle, sender, is_copy, number, message };
+            self.push(not_before, event);
             return None;
         }
-        let is_old = connection.end(sender).state == EndState::Closed;
+        let is_sender_closed = connection.end(sender).state == EndState::Closed;
         let receiver = connection.end(sender.other());
         let (process, conn) = (receiver.process, receiver.conn);
         if receiver.state != EndState::Open {
-            self.on_closed_end(name, sender.other());
+            self.on_closed_end(handle, sender.other());
             return None;
         }
         if matches!(message, Message::Fin) {
@@ -308,7 +310,7 @@ impl<N: Node> World<N> {
             if sender == Side::Server {
                 self.processes[process.index()].remove_outbound(conn);
             }
-            self.connections.free_if_closed(name);
+            self.connections.free_if_closed(handle);
             return Some((process, conn));
         }
         let direction = connection.direction_mut(sender);
@@ -319,7 +321,7 @@ impl<N: Node> World<N> {
         } else {
             direction.arrived = number + 1;
         }
-        if is_old {
+        if is_sender_closed {
             self.faults.count(Fault::OldConnection);
         }
         Some((process, conn))
@@ -327,13 +329,13 @@ impl<N: Node> World<N> {
 
     /// Handles a message that arrives at a closed end, which the sender cannot know about after a
     /// power loss. If the machine is running again, its TCP stack responds with a reset.
-    fn on_closed_end(&mut self, name: ConnectionRef, closed: Side) {
-        let connection = self.connections.get(name).expect("the connection exists");
+    fn on_closed_end(&mut self, handle: ConnectionRef, closed: Side) {
+        let connection = self.connections.get(handle).expect("the connection exists");
         let host = connection.end(closed).process;
         if connection.end(closed).state == EndState::Closed
             && !self.processes[host.index()].is_powered_off
         {
-            self.finish(name, closed);
+            self.send_fin(handle, closed);
         }
     }
 }
@@ -341,8 +343,8 @@ impl<N: Node> World<N> {
 /// Connection setup.
 impl<N: Node> World<N> {
     /// Handles a connection attempt, which reaches the server or is lost.
-    pub(super) fn dial(&mut self, name: ConnectionRef, attempt: u32) {
-        let Some(connection) = self.connections.get(name) else { return };
+    pub(super) fn dial(&mut self, handle: ConnectionRef, attempt: u32) {
+        let Some(connection) = self.connections.get(handle) else { return };
         let forward = connection.direction(Side::Client).link;
         let back = connection.direction(Side::Server).link;
         let server = connection.end(Side::Server).process;
@@ -353,35 +355,35 @@ impl<N: Node> World<N> {
         }
         let slot = &mut self.processes[server.index()];
         if is_blocked || is_clogged || slot.is_powered_off {
-            self.redial(name, attempt);
+            self.redial(handle, attempt);
             return;
         }
         let is_up = slot.node.as_ref().is_some_and(Machine::listens);
         let latency = self.links.latency(back);
         let at = self.time + latency;
         if !is_up {
-            self.push(at, Event::Refused { connection: name });
+            self.push(at, Event::Refused { connection: handle });
             return;
         }
-        let connection = self.connections.get_mut(name).expect("the connection exists");
+        let connection = self.connections.get_mut(handle).expect("the connection exists");
         connection.end_mut(Side::Server).state = EndState::Open;
-        connection.direction_mut(Side::Server).last = at;
-        self.push(at, Event::Opened { connection: name });
+        connection.direction_mut(Side::Server).last_arrival = at;
+        self.push(at, Event::Opened { connection: handle });
     }
 
-    fn redial(&mut self, name: ConnectionRef, attempt: u32) {
+    fn redial(&mut self, handle: ConnectionRef, attempt: u32) {
         let index = usize::try_from(attempt).expect("the attempt number fits usize");
         match CONNECT_BACKOFFS.get(index) {
             Some(wait) => {
                 let at = self.time + *wait;
-                self.push(at, Event::Dial { connection: name, attempt: attempt + 1 });
+                self.push(at, Event::Dial { connection: handle, attempt: attempt + 1 });
             }
-            None => self.push(self.time + LAST_WAIT, Event::Refused { connection: name }),
+            None => self.push(self.time + LAST_WAIT, Event::Refused { connection: handle }),
         }
     }
 
-    pub(super) fn opened(&mut self, name: ConnectionRef) -> Option<(ProcessId, Input)> {
-        let end = self.connections.get_mut(name)?.end_mut(Side::Client);
+    pub(super) fn opened(&mut self, handle: ConnectionRef) -> Option<(ProcessId, Input)> {
+        let end = self.connections.get_mut(handle)?.end_mut(Side::Client);
         if end.state != EndState::Opening {
             return None;
         }
@@ -389,10 +391,10 @@ impl<N: Node> World<N> {
         Some((end.process, Input::Opened { conn: end.conn }))
     }
 
-    pub(super) fn refused(&mut self, name: ConnectionRef) -> Option<(ProcessId, Input)> {
-        let end = self.connections.get(name)?.end(Side::Client);
+    pub(super) fn refused(&mut self, handle: ConnectionRef) -> Option<(ProcessId, Input)> {
+        let end = self.connections.get(handle)?.end(Side::Client);
         let (process, conn) = (end.process, end.conn);
-        self.connections.free(name);
+        self.connections.free(handle);
         self.processes[process.index()].remove_outbound(conn);
         Some((process, Input::Closed { conn }))
     }
@@ -436,9 +438,9 @@ impl<N: Node> World<N> {
             .connections
             .iter()
             .filter(|(_, one)| is_broken(Side::Client, one) || is_broken(Side::Server, one))
-            .map(|(name, _)| name)
+            .map(|(handle, _)| handle)
             .collect();
-        broken.into_iter().for_each(|name| self.reset_connection(name));
+        broken.into_iter().for_each(|handle| self.reset_connection(handle));
     }
 
     #[must_use]
@@ -475,24 +477,24 @@ impl<N: Node> World<N> {
 
     /// Resets all connections between two processes, in both directions. Returns their number.
     pub fn reset(&mut self, one: ProcessId, other: ProcessId) -> usize {
-        let joining: Vec<ConnectionRef> = self
+        let between: Vec<ConnectionRef> = self
             .connections
             .iter()
             .filter(|(_, connection)| connection.joins(one, other))
-            .map(|(name, _)| name)
+            .map(|(handle, _)| handle)
             .collect();
-        for name in &joining {
+        for handle in &between {
             self.faults.count(Fault::Reset);
-            self.reset_connection(*name);
+            self.reset_connection(*handle);
         }
-        joining.len()
+        between.len()
     }
 
     /// Closes both ends of a connection and drops its messages in flight.
-    pub(super) fn reset_connection(&mut self, name: ConnectionRef) {
-        let Some(connection) = self.connections.get(name) else { return };
+    pub(super) fn reset_connection(&mut self, handle: ConnectionRef) {
+        let Some(connection) = self.connections.get(handle) else { return };
         let ends = [Side::Client, Side::Server].map(|side| (side, connection.end(side).clone()));
-        self.connections.free(name);
+        self.connections.free(handle);
         for (side, end) in ends {
             let slot = &mut self.processes[end.process.index()];
             let is_open = match (side, end.state) {
@@ -538,8 +540,8 @@ impl<N: Node> World<N> {
             hold.lose(|it| {
                 !matches!(it.message, Message::Fin) && ends.contains(&(it.connection, it.sender))
             });
-            for (name, side) in ends {
-                let Some(connection) = self.connections.get_mut(name) else { continue };
+            for (handle, side) in ends {
+                let Some(connection) = self.connections.get_mut(handle) else { continue };
                 connection.direction_mut(side).hold.take_if(|id| *id == hold.id);
             }
         }

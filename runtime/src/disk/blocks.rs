@@ -6,7 +6,7 @@ use seedlog::record::crc32c;
 
 pub type Magic = [u8; 4];
 
-const BLOCK_HEAD: usize = 8;
+const BLOCK_HEADER_LEN: usize = 8;
 
 /// Converts a length to a file position.
 pub fn to_u64(length: usize) -> u64 {
@@ -23,7 +23,7 @@ pub fn encode(payload: &[u8]) -> Vec<u8> {
 pub fn decode(magic: Magic, bytes: &[u8]) -> (Vec<u8>, u64) {
     let mut payload = Vec::new();
     let Some(mut rest) = bytes.strip_prefix(&magic) else { return (payload, 0) };
-    while let Some((head, behind)) = rest.split_at_checked(BLOCK_HEAD) {
+    while let Some((head, behind)) = rest.split_at_checked(BLOCK_HEADER_LEN) {
         let number =
             |at: usize| u32::from_be_bytes([head[at], head[at + 1], head[at + 2], head[at + 3]]);
         let length = usize::try_from(number(0)).expect("u32 should fit in usize");

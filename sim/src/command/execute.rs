@@ -9,7 +9,7 @@ use std::sync::Arc;
 pub use seedlog_sim_run::execute::*;
 
 use super::cli::{RunArgs, RunSelector};
-use super::output::{Output, Report};
+use super::output::{CommandReport, Output};
 use super::print;
 use super::progress::finish_with_bar;
 use crate::run::Run;
@@ -131,5 +131,5 @@ pub fn command(args: &RunArgs) -> Result<u8, String> {
         print::report(&report, &around(again(), &report))
     };
     let output = Output { json: args.json, ..Output::default() };
-    output.write(Report::new(report.verdict, text, report.json()))
+    output.write(CommandReport::new(report.verdict, text, report.json()))
 }

@@ -4,7 +4,7 @@ use seedlog_sim_live::SessionReport;
 use seedlog_sim_test::Outcome;
 
 use super::cli::{ExplainArgs, Seeds};
-use super::output::{Output, Report};
+use super::output::{CommandReport, Output};
 use super::progress::{INTERRUPTED, catch_ctrl_c, is_interrupted};
 use super::shrink::{self, word};
 use crate::analysis::explain::{
@@ -44,8 +44,9 @@ pub fn command(args: &ExplainArgs) -> Result<u8, String> {
     )?;
     let command = |path| format!("{} --html {}", command_of(args), word(path));
     let page = output.html.map(|path| page(&explained, &command(path)));
-    let report = Report::new(explained.report.verdict, explained.print(), serde_json::Value::Null);
-    let exit_code = output.write(Report { page, ..report })?;
+    let report =
+        CommandReport::new(explained.report.verdict, explained.print(), serde_json::Value::Null);
+    let exit_code = output.write(CommandReport { page, ..report })?;
     Ok(if is_interrupted() { INTERRUPTED } else { exit_code })
 }
 

@@ -10,7 +10,7 @@ use seedlog_sim_live::{Setup, recording};
 
 use super::cli::{duration, number};
 use super::explain;
-use super::output::{Output, Report};
+use super::output::{CommandReport, Output};
 use crate::run::{Verdict, shell_word};
 use crate::scenario::starter::read_scenario;
 
@@ -153,8 +153,8 @@ pub fn replay(path: &Path, html: Option<&Path>, json: bool) -> Result<u8, String
     let verdict =
         if divergence.is_some() { report.verdict.max(Verdict::Undecided) } else { report.verdict };
     result.json["parted"] = divergence.map(|(_, after)| after).into();
-    output.write(Report {
+    output.write(CommandReport {
         page,
-        ..Report::new(verdict, format!("{}{note}\n", result.text), result.json)
+        ..CommandReport::new(verdict, format!("{}{note}\n", result.text), result.json)
     })
 }

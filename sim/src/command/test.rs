@@ -10,7 +10,7 @@ use clap::Args;
 use seedlog_sim_test::{Console, Note, Outcome, SearchOptions, Shard, Spec, Test, search};
 
 use super::cli::{ShardChoice, shard};
-use super::output::{Case, Output, Report, Suite, warn};
+use super::output::{Case, CommandReport, Output, Suite, warn};
 use super::sweep::fleet;
 use super::{explain, print, progress};
 use crate::run::Verdict;
@@ -82,7 +82,7 @@ fn save(test: &Test, outcome: &mut Outcome, replayed: Option<&Path>) -> std::io:
     Ok(())
 }
 
-fn report(name: &str, mut outcome: Outcome, has_page: bool) -> Report {
+fn report(name: &str, mut outcome: Outcome, has_page: bool) -> CommandReport {
     let case = |name: String, outcome: &Outcome| Case {
         name,
         verdict: outcome.verdict,
@@ -94,10 +94,10 @@ fn report(name: &str, mut outcome: Outcome, has_page: bool) -> Report {
     for (number, finding) in (2..).zip(findings) {
         cases.push(case(format!("{name} (finding {number})"), finding));
     }
-    Report {
+    CommandReport {
         suites: vec![Suite { name: "sim test".into(), cases }],
         page: has_page.then(|| explain::page_of_test(name, &mut outcome)),
-        ..Report::new(outcome.verdict, outcome.text(), outcome.json())
+        ..CommandReport::new(outcome.verdict, outcome.text(), outcome.json())
     }
 }
 

@@ -124,7 +124,7 @@ fn the_cluster_responds_to_the_reset_command() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn an_application_that_connects_elsewhere_is_told_where() {
+fn the_report_names_another_address_that_the_application_uses() {
     let elsewhere = std::net::TcpListener::bind("127.0.0.1:0").expect("a port is free");
     let port = elsewhere.local_addr().expect("it is bound").port();
     let command = format!("bash -c 'exec 3<>/dev/tcp/127.0.0.1/{port}; sleep 60'");

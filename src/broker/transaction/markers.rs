@@ -86,9 +86,9 @@ pub(in crate::broker) fn moved(
     out: &mut Effects,
 ) {
     let done = written.check_and_complete(id, |markers, (number, index, required)| {
-        let Some(result) = acked(replicas, id, *required) else { return WaitResult::AllWait };
+        let Some(result) = acked(replicas, id, *required) else { return WaitResult::StopChecking };
         markers[*number].partitions[*index].2 = result.err().unwrap_or_default();
-        WaitResult::Over
+        WaitResult::Complete
     });
     for parked in done {
         send_response(parked.client, parked.request, out);

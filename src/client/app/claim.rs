@@ -263,9 +263,9 @@ impl<P: Processor> Engine<P> {
     /// and the next owner processes the remaining records.
     fn leave_unclaimed(&mut self) {
         for target in take(&mut self.claims.targets) {
-            let is_it = |state: &PartitionState| state.right == WriteAccess::Needed;
+            let is_match = |state: &PartitionState| state.right == WriteAccess::Needed;
             if self.leaves(&target.partition)
-                && self.partitions.get(&target.partition).is_some_and(is_it)
+                && self.partitions.get(&target.partition).is_some_and(is_match)
             {
                 self.partitions.remove(&target.partition);
                 self.transaction.break_off();

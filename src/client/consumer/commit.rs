@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use crate::client::consumer::assignor::Partition;
 use crate::client::consumer::fetcher::RequestTag;
-use crate::client::consumer::position::Slot;
+use crate::client::consumer::position::AssignedPartition;
 use crate::client::consumer::{Consumer, Group};
 use crate::client::errors::is_retriable;
 use crate::error::ErrorCode;
@@ -41,7 +41,7 @@ pub(crate) struct Commit {
 impl Consumer {
     /// Returns the position after the last polled record of each partition.
     pub(super) fn polled_positions(&self) -> Vec<Position> {
-        let position = |slot: &Slot| {
+        let position = |slot: &AssignedPartition| {
             let at = slot.position()?;
             Some(Position {
                 topic: slot.topic.clone(),

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use crate::client::consumer::Consumer;
 use crate::client::consumer::assignor::Partition;
 use crate::client::consumer::fetcher::RequestTag;
-use crate::client::consumer::position::{self, Slot, State};
+use crate::client::consumer::position::{self, AssignedPartition, State};
 use crate::client::errors::is_retriable;
 use crate::error::ErrorCode;
 use crate::ids::{CallId, LeaderEpoch, NodeId, Offset, TopicRef};
@@ -51,7 +51,7 @@ impl Consumer {
     fn uncommitted(&self, now: Instant) -> Vec<usize> {
         let waits = |index: &usize| {
             let slot = &self.slots[*index];
-            slot.state == State::Committed && !slot.in_flight
+            slot.state == State::AwaitingCommitted && !slot.in_flight
         };
         let waiting: Vec<usize> = self.active.iter().copied().filter(waits).collect();
         let may_send = waiting.iter().all(|index| self.slots[*index].not_before <= now);
@@ -73,8 +73,9 @@ impl Consumer {
     /// Returns the next wake-up for fetching offsets. Requests that are already due are waiting for
     /// the coordinator and need no timer.
     pub(super) fn committed_deadline(&self, now: Instant) -> Option<Instant> {
-        let slots =
-            self.active_slots().filter(|slot| slot.state == State::Committed && !slot.in_flight);
+        let slots = self
+            .active_slots()
+            .filter(|slot| slot.state == State::AwaitingCommitted && !slot.in_flight);
         let slots = slots.map(|slot| slot.not_before).max().filter(|at| *at > now);
         let lookups = self.group.iter().flat_map(|group| &group.lookups);
         let lookups = lookups.map(|lookup| {
@@ -92,7 +93,7 @@ impl Consumer {
                 let slot = &mut self.slots[index];
                 slot.in_flight = true;
                 partitions.push((slot.topic.clone(), slot.partition));
-                of.push(slot.fence);
+                of.push(slot.position_version);
             }
             let request = self.offset_fetch(&partitions);
             self.network.send(now, node, request, RequestTag::Committed(of), out);
@@ -135,15 +136,15 @@ impl Consumer {
             true => Err(ErrorCode::UnstableOffsetCommit),
             false => Ok(offsets),
         });
-        for (nth, fence) in of.iter().enumerate() {
-            let Some(index) = self.release_slot(*fence) else { continue };
+        for (nth, position_version) in of.iter().enumerate() {
+            let Some(index) = self.release_slot(*position_version) else { continue };
             let slot = &self.slots[index];
-            let is_it = |found: &&FetchedOffset| {
+            let is_match = |found: &&FetchedOffset| {
                 found.partition == slot.partition
                     && matches!(&found.topic, TopicRef::Name(name) if *name == slot.topic)
             };
             let found = match &result {
-                Ok(offsets) => offsets.get(nth).filter(is_it).ok_or(ErrorCode::NetworkException),
+                Ok(offsets) => offsets.get(nth).filter(is_match).ok_or(ErrorCode::NetworkException),
                 Err(error) => Err(*error),
             };
             match found {
@@ -155,7 +156,7 @@ impl Consumer {
     }
 
     fn start_at(&mut self, index: usize, found: &FetchedOffset) {
-        let Slot { topic, partition, .. } = &self.slots[index];
+        let AssignedPartition { topic, partition, .. } = &self.slots[index];
         self.network.note_epoch(topic, *partition, found.leader_epoch.into());
         let state = if found.offset == Offset::NONE {
             self.initial_state(ErrorCode::OffsetOutOfRange)
@@ -243,11 +244,11 @@ fn committed_position(
     offsets: &[FetchedOffset],
     partition: &Partition,
 ) -> Result<Position, ErrorCode> {
-    let is_it = |found: &&FetchedOffset| {
+    let is_match = |found: &&FetchedOffset| {
         found.partition == partition.1
             && matches!(&found.topic, TopicRef::Name(name) if *name == partition.0)
     };
-    let found = offsets.iter().find(is_it).ok_or(ErrorCode::NetworkException)?;
+    let found = offsets.iter().find(is_match).ok_or(ErrorCode::NetworkException)?;
     if !found.error.is_ok() {
         return Err(found.error);
     }

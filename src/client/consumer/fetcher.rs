@@ -7,7 +7,9 @@ use alloc::vec::Vec;
 use crate::client::consumer::Consumer;
 use crate::client::consumer::buffer::ReadOptions;
 use crate::client::consumer::membership::Sent;
-use crate::client::consumer::position::{LeaderRequest, Position, ReadReplica, Slot, State};
+use crate::client::consumer::position::{
+    AssignedPartition, LeaderRequest, Position, ReadReplica, State,
+};
 use crate::client::errors::{is_retriable, is_stale_metadata};
 use crate::client::metadata::reference;
 use crate::config::{IsolationLevel, OffsetReset};
@@ -23,7 +25,7 @@ use crate::message::offsets::{
 use crate::message::{Request, Response};
 use crate::time::{Instant, earliest};
 
-/// The tag of an in-flight request. Partitions are identified by the fence of their slot.
+/// The tag of an in-flight request. Partitions are identified by their position version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RequestTag {
     Records {
@@ -166,11 +168,11 @@ impl Consumer {
     }
 
     /// Marks a slot as having a request in flight. Returns its topic and partition for the request,
-    /// and its fence for matching the response.
+    /// and its position version for matching the response.
     fn start_request(&mut self, index: usize) -> (TopicRef, i32, u64) {
         let slot = &mut self.slots[index];
         slot.in_flight = true;
-        (TopicRef::Name(slot.topic.clone()), slot.partition, slot.fence)
+        (TopicRef::Name(slot.topic.clone()), slot.partition, slot.position_version)
     }
 
     fn isolation(&self) -> Isolation {
@@ -195,9 +197,9 @@ impl Consumer {
         for &(index, position, epoch) in first.iter().chain(last) {
             let slot = &mut self.slots[index];
             slot.in_flight = true;
-            let (partition, fence) = (slot.partition, slot.fence);
+            let (partition, position_version) = (slot.partition, slot.position_version);
             let topic = reference(position.topic, &slot.topic);
-            of.push((fence, position));
+            of.push((position_version, position));
             partitions.push(FetchPartition {
                 topic,
                 partition,
@@ -243,8 +245,8 @@ impl Consumer {
     ) {
         let (mut partitions, mut of) = (Vec::new(), Vec::new());
         for &(index, spec, current_leader_epoch) in node_requests {
-            let (topic, partition, fence) = self.start_request(index);
-            of.push(fence);
+            let (topic, partition, position_version) = self.start_request(index);
+            of.push(position_version);
             self.note_reset(index, spec, Offset::NONE, out);
             partitions.push(ListOffsetsPartition { topic, partition, current_leader_epoch, spec });
         }
@@ -263,8 +265,8 @@ impl Consumer {
     ) {
         let (mut partitions, mut of) = (Vec::new(), Vec::new());
         for &(index, position, current_leader_epoch) in node_requests {
-            let (topic, partition, fence) = self.start_request(index);
-            of.push((fence, Position { validated: current_leader_epoch, ..position }));
+            let (topic, partition, position_version) = self.start_request(index);
+            of.push((position_version, Position { validated: current_leader_epoch, ..position }));
             let leader_epoch = position.epoch;
             partitions.push(EpochPartition {
                 topic,
@@ -293,16 +295,16 @@ impl Consumer {
         {
             return self.on_fetch_response(now, *node, of, response, out);
         }
-        let of = tag.fences();
+        let of = tag.position_versions();
         if let (RequestTag::Offsets(of), Response::ListOffsets(response)) = (&tag, response) {
-            for (fence, result) in of.iter().zip(&response.partitions) {
-                self.on_offsets(now, *fence, result, out);
+            for (position_version, result) in of.iter().zip(&response.partitions) {
+                self.on_offsets(now, *position_version, result, out);
             }
         } else if let (RequestTag::EpochEnds(of), Response::OffsetForLeaderEpoch(response)) =
             (&tag, response)
         {
-            for ((fence, position), result) in of.iter().zip(&response.partitions) {
-                self.validated(now, *fence, *position, result, out);
+            for ((position_version, position), result) in of.iter().zip(&response.partitions) {
+                self.validated(now, *position_version, *position, result, out);
             }
         } else if tag.is_coordinators() {
             self.on_group_response(now, node, &tag, response, out);
@@ -313,9 +315,11 @@ impl Consumer {
     }
 
     /// Fails the partitions that a response omitted.
-    pub(super) fn left_out(&mut self, now: Instant, fences: impl Iterator<Item = u64>) {
-        for fence in fences {
-            if let Some(index) = self.slot(fence).filter(|index| self.slots[*index].in_flight) {
+    pub(super) fn left_out(&mut self, now: Instant, position_versions: impl Iterator<Item = u64>) {
+        for position_version in position_versions {
+            if let Some(index) =
+                self.slot(position_version).filter(|index| self.slots[*index].in_flight)
+            {
                 self.failed(now, index, ErrorCode::NetworkException);
             }
         }
@@ -329,24 +333,27 @@ impl Consumer {
                 self.end_session(*node);
             }
             self.on_group_no_response(now, &tag);
-            for fence in tag.fences() {
-                if let Some(index) = self.slot(fence) {
+            for position_version in tag.position_versions() {
+                if let Some(index) = self.slot(position_version) {
                     self.failed(now, index, ErrorCode::NetworkException);
                 }
             }
         }
     }
 
-    pub(super) fn slot(&self, fence: u64) -> Option<usize> {
-        // Fences ascend with the index, until partitions are reassigned or repositioned.
-        let found = self.slots.binary_search_by_key(&fence, |slot| slot.fence).ok();
-        found.or_else(|| self.slots.iter().position(|slot| slot.fence == fence))
+    pub(super) fn slot(&self, position_version: u64) -> Option<usize> {
+        // Versions ascend with the index, until partitions are reassigned or repositioned.
+        let found =
+            self.slots.binary_search_by_key(&position_version, |slot| slot.position_version).ok();
+        found.or_else(|| {
+            self.slots.iter().position(|slot| slot.position_version == position_version)
+        })
     }
 
-    /// Clears the in-flight flag of the slot with this fence and returns its index. Returns `None`
+    /// Clears the in-flight flag of the slot at this version and returns its index. Returns `None`
     /// if the partition was reassigned or repositioned since the request.
-    pub(super) fn release_slot(&mut self, fence: u64) -> Option<usize> {
-        let index = self.slot(fence)?;
+    pub(super) fn release_slot(&mut self, position_version: u64) -> Option<usize> {
+        let index = self.slot(position_version)?;
         self.slots[index].in_flight = false;
         Some(index)
     }
@@ -373,12 +380,12 @@ impl Consumer {
     pub(super) fn fetched(
         &mut self,
         now: Instant,
-        fence: u64,
+        position_version: u64,
         requested: Position,
         result: &FetchedPartition,
         out: &mut Effects,
     ) {
-        let Some(index) = self.release_slot(fence) else { return };
+        let Some(index) = self.release_slot(position_version) else { return };
         let reading = ReadOptions {
             isolation: self.isolation(),
             check_crcs: self.setup.config.check_crcs,
@@ -416,7 +423,7 @@ impl Consumer {
         };
         if let Some((offset, _)) = requested.divergence {
             if result.high_watermark > offset {
-                slot.go_back(self.setup.config.auto_offset_reset, out);
+                slot.rewind_to_divergence(self.setup.config.auto_offset_reset, out);
             }
             if slot.position().is_none_or(|at| at.divergence.is_some()) {
                 return;
@@ -431,13 +438,13 @@ impl Consumer {
         let offset = requested.fetch_offset();
         slot.buffer.fill(offset, result.records.chunks(), &result.aborted, reading);
         if let Some(reached) = slot.buffer.skip_hidden() {
-            slot.reached(reached);
+            slot.advance_to(reached);
         }
     }
 
     /// Handles a partition error in a Fetch response, which may name the new leader (KIP-951).
     fn on_fetch_error(&mut self, now: Instant, index: usize, result: &FetchedPartition) {
-        let Slot { topic, partition, .. } = &self.slots[index];
+        let AssignedPartition { topic, partition, .. } = &self.slots[index];
         let news = result.current_leader.is_some_and(|(node, epoch)| {
             self.network.metadata.hint(topic, *partition, node, epoch)
         });
@@ -447,8 +454,14 @@ impl Consumer {
         }
     }
 
-    fn on_offsets(&mut self, now: Instant, fence: u64, result: &ListedOffset, out: &mut Effects) {
-        let Some(index) = self.release_slot(fence) else { return };
+    fn on_offsets(
+        &mut self,
+        now: Instant,
+        position_version: u64,
+        result: &ListedOffset,
+        out: &mut Effects,
+    ) {
+        let Some(index) = self.release_slot(position_version) else { return };
         if !result.error.is_ok() {
             return self.failed(now, index, result.error);
         }
@@ -480,7 +493,7 @@ impl Consumer {
             | OffsetSpec::At(_)
             | OffsetSpec::Unknown => return,
         };
-        let Slot { topic, partition, .. } = &self.slots[index];
+        let AssignedPartition { topic, partition, .. } = &self.slots[index];
         let (topic, partition) = (topic.clone(), *partition);
         out.note(Event::Reset(Arc::new(ResetNote { topic, partition, to, offset })));
     }
@@ -490,12 +503,12 @@ impl Consumer {
     fn validated(
         &mut self,
         now: Instant,
-        fence: u64,
+        position_version: u64,
         requested: Position,
         result: &EpochEnd,
         out: &mut Effects,
     ) {
-        let Some(index) = self.release_slot(fence) else { return };
+        let Some(index) = self.release_slot(position_version) else { return };
         if !result.error.is_ok() {
             return self.failed(now, index, result.error);
         }
@@ -507,21 +520,21 @@ impl Consumer {
         if result.end_offset == Offset::NONE || result.leader_epoch == LeaderEpoch::NONE {
             return self.reset(index, ErrorCode::OffsetOutOfRange);
         }
-        let lacks_epoch = position.is_seen && result.leader_epoch < position.epoch;
+        let lacks_epoch = position.has_read_previous && result.leader_epoch < position.epoch;
         let divergence = (lacks_epoch || result.end_offset < position.offset)
             .then_some((result.end_offset.min(position.offset), result.leader_epoch));
         slot.state = State::At(Position { validated: requested.validated, divergence, ..position });
         // Only a leader with a later epoch can report a truncation wrongly. Otherwise rewind now.
         if requested.validated <= position.epoch {
-            slot.go_back(self.setup.config.auto_offset_reset, out);
+            slot.rewind_to_divergence(self.setup.config.auto_offset_reset, out);
         }
     }
 
     /// Applies `auto.offset.reset` because the position is not in the leader's log.
     fn reset(&mut self, index: usize, error: ErrorCode) {
-        let fence = self.next_fence();
+        let position_version = self.next_position_version();
         let state = self.initial_state(error);
-        self.slots[index].move_to(fence, state);
+        self.slots[index].move_to(position_version, state);
     }
 
     pub(super) fn initial_state(&self, error: ErrorCode) -> State {
@@ -534,7 +547,7 @@ impl Consumer {
 }
 
 impl RequestTag {
-    fn fences(&self) -> Vec<u64> {
+    fn position_versions(&self) -> Vec<u64> {
         match self {
             RequestTag::Offsets(of) | RequestTag::Committed(of) => of.clone(),
             RequestTag::Coordinator
@@ -543,7 +556,7 @@ impl RequestTag {
             | RequestTag::Lookup(_)
             | RequestTag::Leave => Vec::new(),
             RequestTag::Records { node: _, of } | RequestTag::EpochEnds(of) => {
-                of.iter().map(|(fence, _)| *fence).collect()
+                of.iter().map(|(position_version, _)| *position_version).collect()
             }
         }
     }

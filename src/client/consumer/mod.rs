@@ -38,7 +38,7 @@ use crate::client::consumer::fetcher::{NodeRequests, RequestTag};
 use crate::client::consumer::group::Group;
 use crate::client::consumer::membership::ownership::Partitions;
 use crate::client::consumer::poll::Poll;
-use crate::client::consumer::position::{Position, Slot, State};
+use crate::client::consumer::position::{AssignedPartition, Position, State};
 use crate::client::consumer::sessions::Session;
 use crate::client::metadata::ObservedEpoch;
 use crate::client::network::{Network, NetworkConfig, NetworkEvent};
@@ -83,10 +83,10 @@ pub struct Consumer {
     rng: Rng,
     network: Network<RequestTag>,
     /// Sorted by topic and partition.
-    slots: Vec<Slot>,
+    slots: Vec<AssignedPartition>,
     /// The member's assignment, if `slots` is known to match it.
     placed: Option<Arc<Partitions>>,
-    fences: u64,
+    last_position_version: u64,
     /// Brokers with a fetch in flight.
     fetching: Vec<NodeId>,
     /// The fetch session with each broker.
@@ -136,7 +136,7 @@ impl Consumer {
             network: Network::new(Arc::clone(&setup.bootstrap), network),
             slots: Vec::new(),
             placed: None,
-            fences: 0,
+            last_position_version: 0,
             fetching: Vec::new(),
             sessions: BTreeMap::new(),
             active: Vec::new(),
@@ -164,13 +164,13 @@ impl Consumer {
         Backoff { base: config.retry_backoff, max: config.retry_backoff_max }
     }
 
-    fn active_slots(&self) -> impl Iterator<Item = &Slot> {
+    fn active_slots(&self) -> impl Iterator<Item = &AssignedPartition> {
         self.active.iter().map(|index| &self.slots[*index])
     }
 
-    fn next_fence(&mut self) -> u64 {
-        self.fences += 1;
-        self.fences
+    fn next_position_version(&mut self) -> u64 {
+        self.last_position_version += 1;
+        self.last_position_version
     }
 
     fn on_call(&mut self, now: Instant, call: CallId, op: &Op, out: &mut Effects) {
@@ -254,12 +254,17 @@ impl Consumer {
                 self.slots.push(kept);
                 continue;
             }
-            let fence = self.next_fence();
+            let position_version = self.next_position_version();
             let state = match self.group {
-                Some(_) => State::Committed,
+                Some(_) => State::AwaitingCommitted,
                 None => self.initial_state(ErrorCode::OffsetOutOfRange),
             };
-            self.slots.push(Slot::new(topic.clone(), *partition, fence, state));
+            self.slots.push(AssignedPartition::new(
+                topic.clone(),
+                *partition,
+                position_version,
+                state,
+            ));
         }
         self.watch_topics();
     }
@@ -282,8 +287,8 @@ impl Consumer {
             SeekTo::Offset(offset) => State::At(Position::at(offset)),
         };
         self.wake_all();
-        let fence = self.next_fence();
-        self.slots[index].move_to(fence, state);
+        let position_version = self.next_position_version();
+        self.slots[index].move_to(position_version, state);
         Ok(())
     }
 
@@ -360,8 +365,10 @@ impl Consumer {
     pub fn add_epochs(&self, positions: &mut [op::Position]) {
         for position in positions.iter_mut().filter(|at| at.leader_epoch == LeaderEpoch::NONE) {
             let partition = (position.topic.clone(), position.partition);
-            let is_it = |slot: &&Slot| slot.topic == partition.0 && slot.partition == partition.1;
-            let present = self.slots.iter().find(is_it).and_then(Slot::position);
+            let is_match = |slot: &&AssignedPartition| {
+                slot.topic == partition.0 && slot.partition == partition.1
+            };
+            let present = self.slots.iter().find(is_match).and_then(AssignedPartition::position);
             let mut known = self.returned.get(&partition).copied().into_iter().chain(present);
             if let Some(at) = known.find(|at| position.offset <= at.offset) {
                 position.leader_epoch = at.epoch;
@@ -376,7 +383,10 @@ impl Consumer {
     pub fn check(&self) {
         self.check_sessions();
         for slot in self.active_slots() {
-            assert!(slot.fence <= self.fences, "a slot's fence must not exceed the counter");
+            assert!(
+                slot.position_version <= self.last_position_version,
+                "a position version must not exceed the counter"
+            );
             let waits = slot.buffer.is_empty() || slot.position().is_some();
             assert!(waits, "a slot with buffered records must have a position");
         }

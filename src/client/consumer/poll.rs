@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use crate::client::consumer::Consumer;
 use crate::client::consumer::autocommit::CommitTrigger;
-use crate::client::consumer::position::Slot;
+use crate::client::consumer::position::AssignedPartition;
 use crate::error::ErrorCode;
 use crate::ids::{CallId, LeaderEpoch, Offset, TopicName};
 use crate::machine::{Effect, Effects};
@@ -84,7 +84,7 @@ impl Consumer {
         if self.group.as_ref().is_some_and(|group| group.ownership.is_acknowledged()) {
             return None;
         }
-        if let Some(error) = self.active_slots().find_map(Slot::failure) {
+        if let Some(error) = self.active_slots().find_map(AssignedPartition::failure) {
             return Some(Outcome::Failed(error));
         }
         if self.active_slots().all(|slot| slot.buffer.is_empty()) {
@@ -113,7 +113,7 @@ impl Consumer {
             }
         }
         if taken.is_empty() {
-            return self.active_slots().find_map(Slot::failure).map(Outcome::Failed);
+            return self.active_slots().find_map(AssignedPartition::failure).map(Outcome::Failed);
         }
         self.turn = self.turn.wrapping_add(1);
         self.auto_commit(now, CommitTrigger::Delivery);
@@ -125,14 +125,15 @@ impl Consumer {
     /// leader's disk, only a new leader helps.
     #[must_use]
     pub fn unreadable(&self) -> Option<(TopicName, i32, Offset)> {
-        let is_it = |slot: &&Slot| slot.failure().is_some() && slot.position().is_some();
-        let slot = self.active_slots().find(is_it)?;
+        let is_match =
+            |slot: &&AssignedPartition| slot.failure().is_some() && slot.position().is_some();
+        let slot = self.active_slots().find(is_match)?;
         Some((slot.topic.clone(), slot.partition, slot.position()?.offset))
     }
 }
 
 /// Moves records from one partition's buffer into `taken`.
-fn take(slot: &mut Slot, max_records: usize, taken: &mut Vec<ConsumedRecord>) {
+fn take(slot: &mut AssignedPartition, max_records: usize, taken: &mut Vec<ConsumedRecord>) {
     if slot.paused {
         return;
     }
@@ -142,7 +143,7 @@ fn take(slot: &mut Slot, max_records: usize, taken: &mut Vec<ConsumedRecord>) {
             // If the batch is corrupt, the next poll fails.
             Ok(None) | Err(_) => return,
             Ok(Some((record, reached))) => {
-                slot.reached(reached);
+                slot.advance_to(reached);
                 let Some(record) = record else { continue };
                 if slot.not_older_than.is_some_and(|time| record.timestamp < time) {
                     continue;
@@ -154,7 +155,7 @@ fn take(slot: &mut Slot, max_records: usize, taken: &mut Vec<ConsumedRecord>) {
     }
 }
 
-fn consumed(slot: &Slot, record: Record) -> ConsumedRecord {
+fn consumed(slot: &AssignedPartition, record: Record) -> ConsumedRecord {
     let headers = record.headers.into_iter().map(|(key, value)| {
         let key = alloc::string::String::from_utf8_lossy(&key);
         (Arc::from(&*key), value)

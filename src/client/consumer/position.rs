@@ -13,12 +13,12 @@ use crate::time::{Instant, Timestamp};
 
 /// One assigned partition.
 #[derive(Clone, Debug)]
-pub(crate) struct Slot {
+pub(crate) struct AssignedPartition {
     pub topic: TopicName,
     pub partition: i32,
     /// A number that changes with each assignment and seek, so that responses to older requests are
     /// dropped.
-    pub fence: u64,
+    pub position_version: u64,
     pub state: State,
     pub paused: bool,
     /// Whether a request for this partition is in flight.
@@ -48,7 +48,7 @@ pub(crate) struct ReadReplica {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum State {
     /// Waiting for the group's committed offset from the coordinator (OffsetFetch).
-    Committed,
+    AwaitingCommitted,
     /// Waiting for the leader to resolve this offset spec (ListOffsets).
     Reset(OffsetSpec),
     At(Position),
@@ -64,7 +64,7 @@ pub(crate) struct Position {
     pub epoch: LeaderEpoch,
     /// Whether this consumer has read that record. If not, the epoch may belong to a leader that
     /// only reported its log end offset and never wrote a record.
-    pub is_seen: bool,
+    pub has_read_previous: bool,
     /// The epoch of the leader whose log the position was validated against.
     pub validated: LeaderEpoch,
     /// The offset and epoch at which that leader's log diverges from the records already read. The
@@ -90,7 +90,7 @@ impl Position {
         Position {
             offset,
             epoch,
-            is_seen: false,
+            has_read_previous: false,
             validated,
             divergence: None,
             topic: TopicId::ZERO,
@@ -103,12 +103,12 @@ impl Position {
     }
 }
 
-impl Slot {
-    pub fn new(topic: TopicName, partition: i32, fence: u64, state: State) -> Self {
-        Slot {
+impl AssignedPartition {
+    pub fn new(topic: TopicName, partition: i32, position_version: u64, state: State) -> Self {
+        AssignedPartition {
             topic,
             partition,
-            fence,
+            position_version,
             state,
             paused: false,
             in_flight: false,
@@ -123,8 +123,8 @@ impl Slot {
     }
 
     /// Moves to another position. Drops the buffered records and any responses for the old one.
-    pub fn move_to(&mut self, fence: u64, state: State) {
-        self.fence = fence;
+    pub fn move_to(&mut self, position_version: u64, state: State) {
+        self.position_version = position_version;
         self.state = state;
         self.in_flight = false;
         self.not_before = Instant::ZERO;
@@ -156,7 +156,7 @@ impl Slot {
         }
         match &mut self.state {
             State::Reset(spec) => Some(LeaderRequest::Offset(*spec)),
-            State::Committed | State::Failed(_) => None,
+            State::AwaitingCommitted | State::Failed(_) => None,
             State::At(position) => {
                 if position.topic == TopicId::ZERO {
                     position.topic = topic;
@@ -180,7 +180,7 @@ impl Slot {
 
     /// Rewinds to the divergence point after a log truncation. With `auto.offset.reset=none`, fails
     /// the partition.
-    pub fn go_back(&mut self, policy: OffsetReset, out: &mut Effects) {
+    pub fn rewind_to_divergence(&mut self, policy: OffsetReset, out: &mut Effects) {
         let State::At(position) = &mut self.state else { return };
         let Some(divergence) = position.divergence.take() else { return };
         out.note(Event::Sometimes(CoveragePoint::ConsumerTruncated));
@@ -196,26 +196,26 @@ impl Slot {
             State::Failed(error) => Some(error),
             State::At(_) if self.paused => None,
             State::At(_) => self.buffer.fault().map(BatchError::code),
-            State::Committed | State::Reset(_) => None,
+            State::AwaitingCommitted | State::Reset(_) => None,
         }
     }
 
     /// Advances the position after all earlier records have been delivered.
-    pub fn reached(&mut self, reached: Reached) {
+    pub fn advance_to(&mut self, reached: Reached) {
         let State::At(position) = &mut self.state else {
             panic!("a slot with records must have a position")
         };
         assert!(position.offset < reached.offset, "the position must advance");
         position.offset = reached.offset;
         if reached.epoch != LeaderEpoch::NONE {
-            (position.epoch, position.is_seen) = (reached.epoch, true);
+            (position.epoch, position.has_read_previous) = (reached.epoch, true);
         }
     }
 
     pub fn position(&self) -> Option<Position> {
         match self.state {
             State::At(position) => Some(position),
-            State::Committed | State::Reset(_) | State::Failed(_) => None,
+            State::AwaitingCommitted | State::Reset(_) | State::Failed(_) => None,
         }
     }
 }

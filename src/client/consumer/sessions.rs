@@ -101,12 +101,13 @@ impl Consumer {
         }
         // A throttled fetch is empty, and is sent again after the throttle time.
         let partitions = if was_open { &[][..] } else { &response.partitions };
-        for ((fence, position), fetched) in of.iter().zip(partitions) {
-            self.fetched(now, *fence, *position, fetched, out);
+        for ((position_version, position), fetched) in of.iter().zip(partitions) {
+            self.fetched(now, *position_version, *position, fetched, out);
         }
-        let left_out = of.iter().skip(partitions.len()).map(|(fence, _)| *fence);
+        let left_out =
+            of.iter().skip(partitions.len()).map(|(position_version, _)| *position_version);
         if is_throttled {
-            left_out.for_each(|fence| _ = self.release_slot(fence));
+            left_out.for_each(|position_version| _ = self.release_slot(position_version));
         } else {
             self.left_out(now, left_out);
         }
@@ -126,17 +127,18 @@ impl Consumer {
             response.partitions.iter().map(|it| (it.key(), it)).collect();
         let (mut requested, mut idle) = (of.iter(), Vec::new());
         session.active.retain(|key| {
-            let Some(&(fence, position)) = requested.next() else { return true };
+            let Some(&(position_version, position)) = requested.next() else { return true };
             if let Some(fetched) = named.remove(key) {
-                self.fetched(now, fence, position, fetched, out);
+                self.fetched(now, position_version, position, fetched, out);
                 return true;
             }
             let Some(fetched) = session.handler.unchanged(key) else {
-                self.left_out(now, [fence].into_iter());
+                self.left_out(now, [position_version].into_iter());
                 return true;
             };
-            self.fetched(now, fence, position, &fetched, out);
-            let Some(index) = self.slot(fence).filter(|it| self.may_idle(*it, node, position))
+            self.fetched(now, position_version, position, &fetched, out);
+            let Some(index) =
+                self.slot(position_version).filter(|it| self.may_idle(*it, node, position))
             else {
                 return true;
             };
@@ -153,7 +155,7 @@ impl Consumer {
             self.active.insert(self.active.partition_point(|other| *other < index), index);
             let slot = &self.slots[index];
             let position = slot.position().expect("an idle slot has a position");
-            self.fetched(now, slot.fence, position, fetched, out);
+            self.fetched(now, slot.position_version, position, fetched, out);
         }
         self.sessions.insert(node, session);
     }

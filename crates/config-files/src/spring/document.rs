@@ -36,8 +36,8 @@ impl Document {
 
     /// Returns the keys of `SPRING_APPLICATION_JSON`, which take precedence over other variables.
     pub fn of_json(variables: &[Pair]) -> Result<Self, Error> {
-        let is_it = |it: &&Pair| of_variable(&it.key) == "spring.application.json";
-        let variable = variables.iter().find(is_it).filter(|it| !it.value.trim().is_empty());
+        let is_match = |it: &&Pair| of_variable(&it.key) == "spring.application.json";
+        let variable = variables.iter().find(is_match).filter(|it| !it.value.trim().is_empty());
         let Some(Pair { value, location, .. }) = variable else { return Ok(Self::default()) };
         let source = Source::parse(JSON, value, Syntax::Json).ok();
         let is_object = |it: &Source| value.trim().starts_with('{') && it.notes.is_empty();

@@ -23,17 +23,17 @@ pub struct ControllerRequests {
     connections: BTreeMap<ConnId, NodeId>,
     epoch: Option<BrokerEpoch>,
     applied: Option<Offset>,
-    reports: Reports,
+    heartbeats: Heartbeats,
     /// When the shutdown was requested.
     shutdown_at: Option<Instant>,
     /// Whether the broker may shut down without further approval from the controller.
-    may_leave: bool,
+    may_shut_down: bool,
     forwards: Forwards,
 }
 
 /// The state of registration and heartbeat requests.
 #[derive(Clone, Default)]
-struct Reports {
+struct Heartbeats {
     /// The connection of the last request, while it is open.
     conn: Option<ConnId>,
     in_flight_since: Option<Instant>,
@@ -41,14 +41,14 @@ struct Reports {
     window: (Instant, Instant),
 }
 
-impl Reports {
-    fn fails(&mut self, now: Instant) {
+impl Heartbeats {
+    fn on_failure(&mut self, now: Instant) {
         if self.in_flight_since.take().is_some() {
             self.window = (now + ANY_BACKOFF.0, now + ANY_BACKOFF.1);
         }
     }
 
-    fn succeeds(&mut self, next: Instant) {
+    fn on_success(&mut self, next: Instant) {
         (self.in_flight_since, self.window) = (None, (next, next));
     }
 }
@@ -56,31 +56,31 @@ impl Reports {
 impl ControllerRequests {
     pub fn step(&mut self, step: &Step<'_>, requests: &Requests, cx: &mut CheckContext<'_>) {
         let (now, config) = (step.now.mono, &step.scenario.broker);
-        let has_left = self.may_leave;
+        let was_shutdown_approved = self.may_shut_down;
         self.on_input(step);
         for conn in closed(step).filter(|conn| conn.space() == CONTROLLER) {
             self.connections.remove(&conn);
-            if self.reports.conn.take_if(|open| *open == conn).is_some() {
-                self.reports.fails(now);
+            if self.heartbeats.conn.take_if(|open| *open == conn).is_some() {
+                self.heartbeats.on_failure(now);
             }
         }
         step.effects.iter().for_each(|effect| self.on_effect(effect, step, cx));
-        let Reports { conn, in_flight_since, window: (_, latest), .. } = self.reports;
+        let Heartbeats { conn, in_flight_since, window: (_, latest), .. } = self.heartbeats;
         if let Some(since) = in_flight_since {
             let is_late = now.since(since) >= 2 * config.broker_heartbeat_interval;
-            let may = !is_late || *step.input != Input::Wake;
+            let is_allowed = !is_late || *step.input != Input::Wake;
             rule!(
                 cx,
                 JustController,
-                may,
+                is_allowed,
                 "kept waiting for a controller response for two heartbeat intervals"
             );
         } else {
-            let may = conn.is_none() || now < latest;
+            let is_allowed = conn.is_none() || now < latest;
             rule!(
                 cx,
                 JustController,
-                may,
+                is_allowed,
                 "did not send a registration or heartbeat when it was due"
             );
         }
@@ -91,7 +91,7 @@ impl ControllerRequests {
         rule!(
             cx,
             JustController,
-            !(has_left && serves),
+            !(was_shutdown_approved && serves),
             "served a request after it was cleared to shut down"
         );
     }
@@ -102,8 +102,8 @@ impl ControllerRequests {
 
     /// Returns the deadline for the next heartbeat, or `None` while the broker waits for a
     /// connection or a response.
-    pub fn next_report(&self) -> Option<Instant> {
-        let Reports { conn, in_flight_since, window: (_, latest), .. } = self.reports;
+    pub fn heartbeat_deadline(&self) -> Option<Instant> {
+        let Heartbeats { conn, in_flight_since, window: (_, latest), .. } = self.heartbeats;
         (conn.is_some() && in_flight_since.is_none()).then_some(latest)
     }
 
@@ -118,9 +118,9 @@ impl ControllerRequests {
             && self.shutdown_at.is_none()
         {
             self.shutdown_at = Some(now);
-            self.may_leave = self.epoch.is_none() || !config.controlled_shutdown;
-            if !self.may_leave {
-                self.reports.window = (now, now);
+            self.may_shut_down = self.epoch.is_none() || !config.controlled_shutdown;
+            if !self.may_shut_down {
+                self.heartbeats.window = (now, now);
             }
         }
         match step.received().map(|(_, reply)| reply) {
@@ -128,14 +128,14 @@ impl ControllerRequests {
                 if reply.error.is_ok() && reply.epoch.0 >= 0 =>
             {
                 self.epoch = Some(reply.epoch);
-                self.reports.succeeds(now);
+                self.heartbeats.on_success(now);
             }
             Some(Response::BrokerHeartbeat(reply)) if reply.error.is_ok() => {
-                self.may_leave |= reply.should_shutdown && self.shutdown_at.is_some();
-                self.reports.succeeds(now + config.broker_heartbeat_interval);
+                self.may_shut_down |= reply.should_shutdown && self.shutdown_at.is_some();
+                self.heartbeats.on_success(now + config.broker_heartbeat_interval);
             }
             Some(Response::BrokerRegistration(_) | Response::BrokerHeartbeat(_)) => {
-                self.reports.fails(now);
+                self.heartbeats.on_failure(now);
             }
             Some(_) | None => {}
         }
@@ -149,7 +149,7 @@ impl ControllerRequests {
             self.applied = Some(*offset);
             // The broker may report immediately that it has caught up.
             if was_behind && self.is_caught_up() {
-                self.reports.window.0 = step.now.mono;
+                self.heartbeats.window.0 = step.now.mono;
             }
         } else if let Effect::Connect { conn, to } = effect {
             let to = controller_at(to).filter(|_| conn.space() == CONTROLLER);
@@ -157,30 +157,37 @@ impl ControllerRequests {
         } else if let Effect::Send { conn, request, .. } = effect
             && let Some(to) = self.connections.get(conn).copied()
         {
-            let may = Some(to) == self.controller && self.sends(*conn, request, step);
+            let is_allowed =
+                Some(to) == self.controller && self.record_request(*conn, request, step);
             rule!(
                 cx,
                 JustController,
-                may,
+                is_allowed,
                 "sent {request:?} to node {to}, which is not allowed now"
             );
         } else if let Effect::Save { file: FileKey::CleanShutdown, .. } = effect {
             let waited = self.shutdown_at.map(|since| step.now.mono.since(since));
-            let may = self.may_leave || waited >= Some(step.scenario.broker.request_timeout);
-            rule!(cx, JustController, may, "shut down before the controller approved the shutdown");
+            let is_allowed =
+                self.may_shut_down || waited >= Some(step.scenario.broker.request_timeout);
+            rule!(
+                cx,
+                JustController,
+                is_allowed,
+                "shut down before the controller approved the shutdown"
+            );
         }
     }
 
     /// Records a request, and returns whether the broker may send it.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the other requests are forwarded")]
-    fn sends(&mut self, conn: ConnId, request: &Request, step: &Step<'_>) -> bool {
+    fn record_request(&mut self, conn: ConnId, request: &Request, step: &Step<'_>) -> bool {
         let is_valid = match request {
             Request::BrokerRegistration(_) => self.epoch.is_none(),
             Request::BrokerHeartbeat(heartbeat) => {
                 Some(heartbeat.epoch) == self.epoch
                     && heartbeat.metadata_offset == self.applied.unwrap_or(Offset::NONE)
                     && (heartbeat.want_fence || self.is_caught_up())
-                    && (heartbeat.want_shutdown == self.shutdown_at.is_some() || self.may_leave)
+                    && (heartbeat.want_shutdown == self.shutdown_at.is_some() || self.may_shut_down)
             }
             Request::AlterPartition(alter) => {
                 return Some(alter.broker_epoch) == self.epoch && !alter.partitions.is_empty();
@@ -188,9 +195,9 @@ impl ControllerRequests {
             Request::AllocateProducerIds(allocate) => return Some(allocate.epoch) == self.epoch,
             _ => return true,
         };
-        let reports = &mut self.reports;
-        reports.conn = Some(conn);
-        let is_only = reports.in_flight_since.replace(step.now.mono).is_none();
-        is_valid && is_only && step.now.mono >= reports.window.0
+        let heartbeats = &mut self.heartbeats;
+        heartbeats.conn = Some(conn);
+        let was_idle = heartbeats.in_flight_since.replace(step.now.mono).is_none();
+        is_valid && was_idle && step.now.mono >= heartbeats.window.0
     }
 }

@@ -112,11 +112,11 @@ impl Shards {
                 continue;
             }
             let Some(replica) = at.broker.replica(id).filter(|replica| replica.leads()) else {
-                let may = !serves(at.broker, id);
+                let is_allowed = !serves(at.broker, id);
                 rule!(
                     cx,
                     JustCoordinator,
-                    may,
+                    is_allowed,
                     "has a coordinator for {id}, but is not its leader"
                 );
                 continue;
@@ -124,11 +124,11 @@ impl Shards {
             let (epoch, log) = (replica.leader_epoch(), replica.log().id());
             let serving = Shard { id, epoch, log, is_serving: true };
             let is_serving = before.contains(&serving);
-            let may = !is_serving || serves(at.broker, id);
+            let is_allowed = !is_serving || serves(at.broker, id);
             rule!(
                 cx,
                 JustCoordinator,
-                may,
+                is_allowed,
                 "dropped the coordinator of {id} without a leader epoch change"
             );
             self.led.push(Shard { is_serving, ..serving });

@@ -35,8 +35,8 @@ impl Creations {
             self.0.extend(topic.map(|topic| ((*conn, *correlation), topic.name.clone())));
         }
         for topic in &needed {
-            let may = self.has(topic) || links.ready(Purpose::Work).next().is_none();
-            rule!(cx, TrueAnswer, may, "did not request the creation of {}", topic.name);
+            let is_allowed = self.has(topic) || links.ready(Purpose::Work).next().is_none();
+            rule!(cx, TrueAnswer, is_allowed, "did not request the creation of {}", topic.name);
         }
     }
 

@@ -112,7 +112,7 @@ fn pauses(failed: &SentRequest, at: StepView<'_>, cx: &mut CheckContext<'_>) {
             && replica.leader_epoch() == part.current_leader_epoch
             && replica.log().end_point() == end;
         let until = at.now() + at.config().replica_fetch_backoff;
-        let may = !would_refetch || replica.deadline() == Some(until);
-        rule!(cx, NoFlood, may, "did not back off after a failed fetch of {}", replica.id());
+        let is_allowed = !would_refetch || replica.deadline() == Some(until);
+        rule!(cx, NoFlood, is_allowed, "did not back off after a failed fetch of {}", replica.id());
     }
 }

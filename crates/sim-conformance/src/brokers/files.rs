@@ -55,11 +55,11 @@ impl Files {
         for effect in at.step.effects {
             if let Effect::Save { file: FileKey::HighWatermarks, value } = effect {
                 let is_new = std::mem::replace(&mut self.saved, value.clone()) != *value;
-                let may = (must_save || is_stale) && is_new;
+                let is_allowed = (must_save || is_stale) && is_new;
                 rule!(
                     cx,
                     LogKeeping,
-                    may,
+                    is_allowed,
                     "saved a high watermark checkpoint that was not due or had not changed"
                 );
             } else if let Effect::Create { log, .. } = effect

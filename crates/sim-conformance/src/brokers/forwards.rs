@@ -106,11 +106,11 @@ impl Forwards {
             let Some(waiting) = self.waiting.iter().find(|it| it.seq == seq) else { continue };
             let is_late = now >= waiting.until && !error_of(sent.response).is_ok();
             let is_decided = decided.is_some_and(|it| it == (seq, sent.response));
-            let may = is_late || is_decided || self.has_unused_id(sent);
+            let is_allowed = is_late || is_decided || self.has_unused_id(sent);
             rule!(
                 cx,
                 AnsweredInTime,
-                may,
+                is_allowed,
                 "responded with {:?} without a controller response or a timeout",
                 sent.response
             );
@@ -127,11 +127,11 @@ impl Forwards {
             let attempts = if wants_id { &self.block } else { attempts };
             let is_idle = self.conn.is_some() && attempts.is_ready(now);
             let is_late = *step.input == Input::Wake && now >= *until;
-            let may = !is_idle && !is_late && decided.is_none_or(|(of, _)| of != *seq);
+            let is_allowed = !is_idle && !is_late && decided.is_none_or(|(of, _)| of != *seq);
             rule!(
                 cx,
                 AnsweredInTime,
-                may,
+                is_allowed,
                 "neither responded to {request:?} nor forwarded it to the controller"
             );
         }
@@ -147,8 +147,8 @@ impl Forwards {
     /// is above 0.
     fn uses_block(&self, left: usize, step: &Step<'_>, cx: &mut CheckContext<'_>) {
         let allocates = step.sent().any(|it| matches!(it, Request::AllocateProducerIds(_)));
-        let may = self.needed_ids() == left && (left > 0 || !allocates);
-        rule!(cx, AnsweredInTime, may, "did not use its new block of producer ids");
+        let is_allowed = self.needed_ids() == left && (left > 0 || !allocates);
+        rule!(cx, AnsweredInTime, is_allowed, "did not use its new block of producer ids");
     }
 
     /// Processes a controller response. Returns it if it completes a forwarded request, which means

@@ -37,8 +37,8 @@ impl Incarnation {
     pub fn begin(at: StepView<'_>, disk: &Disk, cx: &mut CheckContext<'_>) -> Self {
         let file = disk.file(FileKey::CleanShutdown);
         let deletes = at.step.effects.contains(&Effect::Delete { file: FileKey::CleanShutdown });
-        let may = deletes || file.is_none();
-        rule!(cx, LogKeeping, may, "did not delete the clean shutdown marker at startup");
+        let is_allowed = deletes || file.is_none();
+        rule!(cx, LogKeeping, is_allowed, "did not delete the clean shutdown marker at startup");
         formats_blank_disk(at, cx);
         let logs = || disk.logs().map(|(log, _)| log).filter(|log| *log != METADATA_LOG);
         let mut batches = logs().flat_map(|log| disk.batches(log));
@@ -65,8 +65,13 @@ impl Incarnation {
     ) {
         if let Some((_, Response::BrokerHeartbeat(reply))) = at.step.received() {
             self.was_unfenced |= reply.error.is_ok() && !reply.fenced;
-            let may = at.broker.listens() == self.was_unfenced;
-            rule!(cx, JustController, may, "did not open its port exactly when it was unfenced");
+            let is_allowed = at.broker.listens() == self.was_unfenced;
+            rule!(
+                cx,
+                JustController,
+                is_allowed,
+                "did not open its port exactly when it was unfenced"
+            );
         }
         if let Input::Lost { .. } | Input::LostFile { .. } = at.step.input {
             rule!(cx, LogKeeping, false, "kept running after its disk failed");
@@ -80,18 +85,18 @@ impl Incarnation {
         if !is_registered(at.broker) {
             let (epoch, node) = (at.broker.epoch(), at.broker.setup().server.node);
             let newest = at.broker.image().brokers.get(&node).map_or(epoch, |it| it.epoch);
-            let may = epoch == BrokerEpoch::NONE || newest <= epoch;
+            let is_allowed = epoch == BrokerEpoch::NONE || newest <= epoch;
             rule!(
                 cx,
                 JustController,
-                may,
+                is_allowed,
                 "kept running after another broker registered with its id"
             );
-            let may = self.is_published || at.broker.replicas().next().is_none();
+            let is_allowed = self.is_published || at.broker.replicas().next().is_none();
             return rule!(
                 cx,
                 JustReplica,
-                may,
+                is_allowed,
                 "acted on metadata that does not contain its registration"
             );
         }

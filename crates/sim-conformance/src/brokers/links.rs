@@ -147,8 +147,8 @@ impl Links {
             } else if let Effect::Close { conn } = effect
                 && let Some(link) = self.end(*conn)
             {
-                let (may, to) = (link.may_end(at, controller, has_left), &link.to.host);
-                rule!(cx, NoFlood, may, "closed a connection to {to} without a reason");
+                let (is_allowed, to) = (link.may_end(at, controller, has_left), &link.to.host);
+                rule!(cx, NoFlood, is_allowed, "closed a connection to {to} without a reason");
             }
         }
         if !at.is_woken() && !at.step.is_audit {
@@ -160,11 +160,11 @@ impl Links {
                 CONTROLLER => controller_at(&link.to) != controller,
                 _ => false,
             };
-            let may = !(is_stale || (at.is_woken() && link.is_overdue(at.now())));
+            let is_allowed = !(is_stale || (at.is_woken() && link.is_overdue(at.now())));
             rule!(
                 cx,
                 AnsweredInTime,
-                may,
+                is_allowed,
                 "kept a stale or timed-out connection to {}",
                 link.to.host
             );

@@ -104,7 +104,7 @@ impl Markers {
         self.0.retain(|it| !it.attempt.is_ready(at) || it.state(at).is_some());
         for delivery in &mut self.0 {
             let (is_ready, leader) = (delivery.attempt.is_ready(at), delivery.leader(at));
-            let may = match leader.filter(|_| is_ready) {
+            let is_allowed = match leader.filter(|_| is_ready) {
                 Some(to) => delivery.attempt.postpone(to, Purpose::Markers, at, links),
                 None if is_ready => {
                     delivery.attempt = Attempt::again(at);
@@ -112,18 +112,25 @@ impl Markers {
                 }
                 None => true,
             };
-            let (may, id) = (may && delivery.attempt.is_timed(at), &delivery.decision.id);
-            rule!(cx, JustCoordinator, may, "did not send a marker for {id} when it was due");
+            let (is_allowed, id) =
+                (is_allowed && delivery.attempt.is_timed(at), &delivery.decision.id);
+            rule!(
+                cx,
+                JustCoordinator,
+                is_allowed,
+                "did not send a marker for {id} when it was due"
+            );
         }
         let completed = [TransactionState::CompleteCommit, TransactionState::CompleteAbort];
         for note in transitions(at).filter(|it| !it.committed && completed.contains(&it.to)) {
             let id = &note.transactional_id;
             // A request in this step may have decided the next transaction.
-            let may = !at.step.begun.is_empty() || self.0.iter().all(|it| it.decision.id != *id);
+            let is_allowed =
+                !at.step.begun.is_empty() || self.0.iter().all(|it| it.decision.id != *id);
             rule!(
                 cx,
                 JustCoordinator,
-                may,
+                is_allowed,
                 "completed transaction {id} before all markers were written"
             );
         }

@@ -125,7 +125,7 @@ impl Server {
         if has_left {
             return;
         }
-        if let Some(deadline) = self.controller_requests.next_report()
+        if let Some(deadline) = self.controller_requests.heartbeat_deadline()
             && at.step.is_audit
         {
             rule!(

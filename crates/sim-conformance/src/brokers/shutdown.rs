@@ -119,14 +119,14 @@ impl Shutdown {
         let mut from_marker =
             effects.iter().skip_while(|it| saved(it) != Some(FileKey::CleanShutdown));
         if let Some(Effect::Save { value, .. }) = from_marker.next() {
-            let may = is_flushing
+            let is_allowed = is_flushing
                 && incarnation.is_recovered()
                 && *value == at.broker.epoch().to_string()
                 && from_marker.all(|it| saved(it).is_none_or(|file| !is_log_file(file)));
             rule!(
                 cx,
                 LogKeeping,
-                may,
+                is_allowed,
                 "wrote the clean shutdown marker {value:?} at the wrong time or with the wrong \
                  epoch"
             );

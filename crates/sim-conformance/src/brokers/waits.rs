@@ -23,8 +23,9 @@ impl Waits {
         }
         self.timed.retain(|(seq, _)| at.requests.is_waiting(*seq));
         if at.is_woken() && !self.timed.is_empty() {
-            let may = self.timed.iter().all(|(_, until)| at.now() < *until && at.wakes_by(*until));
-            rule!(cx, AnsweredInTime, may, "did not respond to a request at its timeout");
+            let is_allowed =
+                self.timed.iter().all(|(_, until)| at.now() < *until && at.wakes_by(*until));
+            rule!(cx, AnsweredInTime, is_allowed, "did not respond to a request at its timeout");
         }
         for (seq, request) in at.requests.begun(at.step) {
             self.timed.extend(timeout(request, at).map(|timeout| (seq, at.now() + timeout)));

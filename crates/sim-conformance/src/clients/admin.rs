@@ -122,14 +122,18 @@ impl Admin {
             must!(ctx, !is_for_client(request, response), "did not retry {name}");
         }
         if let Outcome::Failed(error) | Outcome::Unknown(error) = outcome {
-            let may = *error != ErrorCode::RequestTimedOut || task.until <= ctx.now;
-            must!(ctx, may, "timed out {name} before its deadline");
+            let is_allowed = *error != ErrorCode::RequestTimedOut || task.until <= ctx.now;
+            must!(ctx, is_allowed, "timed out {name} before its deadline");
         }
         // The client also sends these requests for its own needs.
         let is_lookup = matches!(request.api(), Api::Metadata | Api::FindCoordinator);
         if let Outcome::Failed(_) = outcome {
-            let may = task.pending == 0 || task.has_duplicate || is_lookup;
-            must!(ctx, may, "reported that {name} had no effect, but an attempt has no response");
+            let is_allowed = task.pending == 0 || task.has_duplicate || is_lookup;
+            must!(
+                ctx,
+                is_allowed,
+                "reported that {name} had no effect, but an attempt has no response"
+            );
         }
     }
 

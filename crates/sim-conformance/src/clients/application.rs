@@ -119,8 +119,8 @@ impl Application {
             }
             Request::Store(write @ (StoreRequest::Put { .. } | StoreRequest::Apply(_))) => {
                 let token = fence_of(write).map(|it| (Arc::clone(&it.scope), it.token));
-                let may = token.is_some_and(|token| self.granted.contains(&token));
-                must!(ctx, may, "wrote to its store without a fencing token of its own");
+                let is_allowed = token.is_some_and(|token| self.granted.contains(&token));
+                must!(ctx, is_allowed, "wrote to its store without a fencing token of its own");
             }
             _ => {}
         }

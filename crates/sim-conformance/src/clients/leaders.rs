@@ -65,11 +65,11 @@ impl Leaders {
             let is_match = |(since, node): &(LeaderEpoch, NodeId)| {
                 (is_preferred || *node == flight.node) && epoch.is_none_or(|epoch| epoch == *since)
             };
-            let (may, node) =
+            let (is_allowed, node) =
                 (led.is_some_and(|led| led.reported.iter().any(is_match)), flight.node);
             must!(
                 ctx,
-                may,
+                is_allowed,
                 "sent a request for a partition to b{node}, which is not its newest known leader \
                  and epoch"
             );
@@ -101,8 +101,9 @@ impl Leaders {
             && ctx.kind == Kind::Producer
         {
             let pause = ctx.settings.backoff.min(ctx.settings.backoff_max);
-            let may = topic_count > self.topic_count || ctx.now.since(at) >= pause - pause / 5;
-            must!(ctx, may, "requested metadata again without backoff");
+            let is_allowed =
+                topic_count > self.topic_count || ctx.now.since(at) >= pause - pause / 5;
+            must!(ctx, is_allowed, "requested metadata again without backoff");
         }
         (self.topic_count, self.is_outdated) = (topic_count, false);
     }

@@ -74,8 +74,8 @@ impl Links {
         let flight =
             InFlight { conn, node: link?.node, correlation, request: Arc::clone(request), until };
         if matches!(request.api(), Api::Produce | Api::Fetch) {
-            let may = self.throttled_until(flight.node) <= ctx.now;
-            must!(ctx, may, "sent a request to b{} during its throttle time", flight.node);
+            let is_allowed = self.throttled_until(flight.node) <= ctx.now;
+            must!(ctx, is_allowed, "sent a request to b{} during its throttle time", flight.node);
         }
         if let (Kind::Producer, Request::Produce(produce)) = (ctx.kind, &**request) {
             let limit = ctx.settings.producer.max_in_flight;
@@ -128,8 +128,8 @@ impl Links {
     pub fn check_close(&self, conn: ConnId, ctx: &mut ClientContext<'_, '_>) {
         let is_overdue = self.is_overdue(conn, ctx.now);
         must!(ctx, self.is_open(conn), "closed a connection that it does not have");
-        let may = is_overdue || self.is_closing || !ctx.shows_calls();
-        must!(ctx, may, "closed a connection on which nothing had timed out");
+        let is_allowed = is_overdue || self.is_closing || !ctx.shows_calls();
+        must!(ctx, is_allowed, "closed a connection on which nothing had timed out");
     }
 
     /// Removes a connection and returns its in-flight requests. Returns `None` if it is unknown.

@@ -100,11 +100,11 @@ impl Sessions {
             let is_right = controller.session_end(*node) == end;
             rule!(cx, JustController, is_right, "has the wrong session deadline for b{node}");
             let wakes = controller.deadline().zip(end).is_some_and(|(wakes, end)| wakes <= end);
-            let may = broker.fenced || wakes;
+            let is_allowed = broker.fenced || wakes;
             rule!(
                 cx,
                 JustController,
-                may,
+                is_allowed,
                 "has no wake-up scheduled to fence b{node} when its session expires"
             );
         }
@@ -120,11 +120,16 @@ impl Sessions {
             renews(request, change.new).map(|(node, _)| node)
         });
         for (node, prev) in change.old.brokers.iter().filter(|(node, _)| Some(**node) != sender) {
-            let may = change.new.brokers.get(node).is_some_and(|cur| {
+            let is_allowed = change.new.brokers.get(node).is_some_and(|cur| {
                 let has_ended = !self.is_alive(*node, change.step);
                 cur == prev || (has_ended && cur.fenced && cur.epoch == prev.epoch)
             });
-            rule!(cx, JustController, may, "fenced, unfenced or replaced b{node} without a reason");
+            rule!(
+                cx,
+                JustController,
+                is_allowed,
+                "fenced, unfenced or replaced b{node} without a reason"
+            );
         }
     }
 

@@ -41,11 +41,11 @@ impl Change<'_> {
                     .or_else(|| self.history(id, prev, cur));
             }
             let reason = broken.unwrap_or_default();
-            let may = broken.is_none();
+            let is_allowed = broken.is_none();
             rule!(
                 cx,
                 JustController,
-                may,
+                is_allowed,
                 "{reason}: {id} had {}, and now has {}",
                 describe(prev),
                 describe(cur)

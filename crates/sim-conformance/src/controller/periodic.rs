@@ -89,16 +89,26 @@ impl PeriodicTasks {
         if tasks.preferred_elections {
             for (id, cur) in new.partitions() {
                 let is_moved = old.partition(id).is_none_or(|prev| prev.replicas != cur.replicas);
-                let may = is_moved
+                let is_allowed = is_moved
                     || cur.leader == cur.replicas[0]
                     || !cur.isr.contains(&cur.replicas[0]);
-                let may = may || cur.leader == NodeId::NONE;
-                rule!(cx, JustController, may, "did not return {id} to its preferred leader");
+                let is_allowed = is_allowed || cur.leader == NodeId::NONE;
+                rule!(
+                    cx,
+                    JustController,
+                    is_allowed,
+                    "did not return {id} to its preferred leader"
+                );
             }
         }
         if tasks.replica_moves && old.brokers == new.brokers {
-            let may = spreads(old, new);
-            rule!(cx, JustController, may, "moved replicas needlessly, or left them unbalanced");
+            let is_allowed = spreads(old, new);
+            rule!(
+                cx,
+                JustController,
+                is_allowed,
+                "moved replicas needlessly, or left them unbalanced"
+            );
         }
     }
 }

@@ -18,17 +18,23 @@ use crate::requests::Requests;
 
 pub fn audit(controller: &Controller, requests: &Requests, cx: &mut CheckContext<'_>) {
     for (_, request) in requests.waiting() {
-        let (may, action) =
+        let (is_allowed, action) =
             (matches!(request.api(), Api::Vote | Api::QuorumFetch), request.api().name());
         rule!(
             cx,
             AnsweredInTime,
-            may,
+            is_allowed,
             "is not the active controller, but delayed its response to {action}"
         );
     }
-    let may = controller.image().brokers.keys().all(|it| controller.session_end(*it).is_none());
-    rule!(cx, JustController, may, "is not the active controller, but keeps broker sessions");
+    let is_allowed =
+        controller.image().brokers.keys().all(|it| controller.session_end(*it).is_none());
+    rule!(
+        cx,
+        JustController,
+        is_allowed,
+        "is not the active controller, but keeps broker sessions"
+    );
 }
 
 /// Sends fuzzed requests to a clone, because brokers rarely contact a standby in a run.

@@ -151,7 +151,7 @@ impl ModeledReplica {
                     has_producers = !wrote.contains(&Write::NoProducers);
                     model.reset(end, has_producers);
                 }
-                model.go_back(base);
+                model.rewind(base);
                 model.start = model.start.max(base);
             }
             model.begin_epoch(header.leader_epoch, base);

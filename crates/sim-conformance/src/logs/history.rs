@@ -109,12 +109,12 @@ impl History {
                     (replica.id(), header.base_offset, Batch::read(&header, batch));
                 let forgotten = latest.saturating_sub(self.expiration);
                 let sequence_max = replica.log().config().sequence_max;
-                let may =
+                let is_allowed =
                     !replica.leads() || self.sessions.may_append(&batch, forgotten, sequence_max);
                 rule!(
                     cx,
                     TrueAnswer,
-                    may,
+                    is_allowed,
                     "accepted an out-of-sequence batch at {id} offset {base}"
                 );
                 self.sessions.add(&batch, forgotten, sequence_max);

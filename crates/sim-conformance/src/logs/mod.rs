@@ -91,8 +91,14 @@ impl Logs {
             if let Effect::Truncate { log, to } = effect
                 && let Some((history, replica)) = self.of(*log, broker)
             {
-                let (id, may) = (replica.id(), may_truncate(history, *to, replica, step, broker));
-                rule!(cx, JustReplica, may, "truncated {id} to offset {to} without a reason");
+                let (id, is_allowed) =
+                    (replica.id(), may_truncate(history, *to, replica, step, broker));
+                rule!(
+                    cx,
+                    JustReplica,
+                    is_allowed,
+                    "truncated {id} to offset {to} without a reason"
+                );
             }
         }
         let latest = self.latest;
@@ -175,13 +181,19 @@ impl Logs {
         // A broker keeps all logs until it has applied the metadata. One log is the metadata log.
         let has_orphans =
             (1..step.logs_on_disk.saturating_sub(1)).contains(&broker.replicas().count());
-        let may = !has_orphans || cx.may_be_pending(("strays", step.logs_on_disk), Duration::ZERO);
-        rule!(cx, LogKeeping, may, "kept the log of a partition that it does not host");
+        let is_allowed =
+            !has_orphans || cx.may_be_pending(("strays", step.logs_on_disk), Duration::ZERO);
+        rule!(cx, LogKeeping, is_allowed, "kept the log of a partition that it does not host");
         let (count, saved) = &mut self.checkpoints;
         if *saved.get_or_insert(high_watermarks(broker)) != high_watermarks(broker) {
             let every = step.scenario.broker.high_watermark_checkpoint_interval;
-            let may = cx.may_be_pending(("checkpoint", count), 2 * every);
-            rule!(cx, LogKeeping, may, "did not checkpoint its high watermarks within {every:?}");
+            let is_allowed = cx.may_be_pending(("checkpoint", count), 2 * every);
+            rule!(
+                cx,
+                LogKeeping,
+                is_allowed,
+                "did not checkpoint its high watermarks within {every:?}"
+            );
         }
     }
 
@@ -222,20 +234,25 @@ impl Logs {
             }
             Effect::Save { file: FileKey::LogStart(log), value } if let Some(replica) = of(log) => {
                 let (id, start) = (replica.id(), decode_offset(value).unwrap_or_default());
-                let may = retention::may_begin_at(start, replica, step, broker, cx);
-                rule!(cx, LogKeeping, may, "deleted {id} below offset {start} without a reason");
+                let is_allowed = retention::may_begin_at(start, replica, step, broker, cx);
+                rule!(
+                    cx,
+                    LogKeeping,
+                    is_allowed,
+                    "deleted {id} below offset {start} without a reason"
+                );
             }
             Effect::Trim { log, .. } if let Some(replica) = of(log) => {
                 let mut before = step.effects.iter().take_while(|other| *other != effect);
                 let (id, key) = (replica.id(), FileKey::Producers(*log));
                 let saves = |it: &Effect| matches!(it, Effect::Save { file, .. } if *file == key);
-                let may = replica.log().producers().is_empty()
+                let is_allowed = replica.log().producers().is_empty()
                     || before.any(saves)
                     || step.begun.len() > 1;
                 rule!(
                     cx,
                     LogKeeping,
-                    may,
+                    is_allowed,
                     "deleted batches of {id} without saving the producer state"
                 );
             }

@@ -140,7 +140,7 @@ impl Model {
 
     /// Moves an empty log back to `base`, so that it can accept the whole batch that contains its
     /// start offset.
-    pub fn go_back(&mut self, base: Offset) {
+    pub fn rewind(&mut self, base: Offset) {
         (self.end, self.flushed, self.flush_requested, self.segments) =
             (base, base, base, vec![base]);
     }

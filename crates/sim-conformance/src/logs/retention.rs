@@ -19,11 +19,11 @@ pub fn periodic(replica: &Replica, compacted: Offset, step: &Step<'_>, cx: &mut 
     let (start, active) = (log.start_offset(), active(log));
     let skew = (step.now.wall.0 - millis(step.now.mono.since(Instant::ZERO))) / 100;
     let mut check_pending = |task: &str, progress: i64| {
-        let may = cx.may_be_pending(
+        let is_allowed = cx.may_be_pending(
             (task, id, progress, skew),
             2 * step.scenario.broker.log_retention_check_interval,
         );
-        rule!(cx, LogKeeping, may, "did not {task} of {id}");
+        rule!(cx, LogKeeping, is_allowed, "did not {task} of {id}");
     };
     let mut segments = log.segments();
     if let (Some(first), Some(second)) = (segments.next(), segments.next())

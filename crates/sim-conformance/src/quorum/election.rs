@@ -38,9 +38,9 @@ impl ElectionState {
         let (role, epoch, (saved, voted)) =
             (at.raft.role(), at.raft.epoch(), at.raft.durable_vote());
         let voted_for_self = voted == Some(at.raft.key());
-        let may = epoch.0 == saved.0.max(at.raft.last().epoch.0)
+        let is_allowed = epoch.0 == saved.0.max(at.raft.last().epoch.0)
             && (role == RaftRole::Unattached || (role == RaftRole::Resigned && voted_for_self));
-        rule!(cx, JustVoter, may, "started as {role:?} in quorum epoch {epoch}");
+        rule!(cx, JustVoter, is_allowed, "started as {role:?} in quorum epoch {epoch}");
         let mut election = ElectionState {
             role,
             epoch,

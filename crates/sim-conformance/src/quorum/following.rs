@@ -174,9 +174,9 @@ impl Following {
         at: StepView<'_>,
         cx: &mut CheckContext<'_>,
     ) {
-        let may = self.in_flight.is_some()
+        let is_allowed = self.in_flight.is_some()
             || links.will_send(self.source(election, at), self.pause.1, at);
-        rule!(cx, JustVoter, may, "stopped fetching metadata");
+        rule!(cx, JustVoter, is_allowed, "stopped fetching metadata");
     }
 }
 

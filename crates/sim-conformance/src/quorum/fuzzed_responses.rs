@@ -57,8 +57,8 @@ pub fn probe_clone(node: &Node, at: StepView<'_>, cx: &mut CheckContext<'_>) {
             // The completion of this write could be mistaken for that of the leader's snapshot.
             let out = &mut Effects::new();
             raft.snapshot(now, raft.high_watermark(), Bytes::new(), out);
-            let may = out.as_slice().is_empty();
-            rule!(cx, LogKeeping, may, "wrote a snapshot while it was fetching another");
+            let is_allowed = out.as_slice().is_empty();
+            rule!(cx, LogKeeping, is_allowed, "wrote a snapshot while it was fetching another");
         }
     }
 }

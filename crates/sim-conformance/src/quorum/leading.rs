@@ -151,8 +151,8 @@ impl Leading {
             "has high watermark {actual} as the quorum leader; expected {expected}"
         );
         for (voter, deadline) in &self.begin_epoch_at {
-            let may = links.will_send(*voter, *deadline, at);
-            rule!(cx, JustVoter, may, "did not send BeginQuorumEpoch to node {voter}");
+            let is_allowed = links.will_send(*voter, *deadline, at);
+            rule!(cx, JustVoter, is_allowed, "did not send BeginQuorumEpoch to node {voter}");
         }
         if !at.has_queued_requests() {
             self.trims(before, at, cx);
@@ -173,11 +173,11 @@ impl Leading {
         let rechecks = is_saved
             || matches!(at.step.begun.first().map(|it| &**it), Some(Request::QuorumFetch(fetch))
                 if self.replicas.get(&fetch.replica).is_some_and(has_matched));
-        let may = if is_read && !is_second { !trims } else { trims || !rechecks };
+        let is_allowed = if is_read && !is_second { !trims } else { trims || !rechecks };
         rule!(
             cx,
             LogKeeping,
-            may,
+            is_allowed,
             "deleted metadata that a replica still needs, or kept metadata that none needs"
         );
     }

@@ -232,8 +232,14 @@ impl Node {
         }
         self.expected_responses.retain(|(seq, _)| at.requests.is_waiting(*seq));
         let is_unsaved = !self.election.is_saved(at);
-        let may = self.expected_responses.iter().all(|(_, it)| is_unsaved && it.api() == Api::Vote);
-        rule!(cx, AnsweredInTime, may, "delayed its response to a voter although it could respond");
+        let is_allowed =
+            self.expected_responses.iter().all(|(_, it)| is_unsaved && it.api() == Api::Vote);
+        rule!(
+            cx,
+            AnsweredInTime,
+            is_allowed,
+            "delayed its response to a voter although it could respond"
+        );
     }
 
     /// Checks what the node sends and writes, and that its remaining work is scheduled.
@@ -266,12 +272,12 @@ impl Node {
             self.following.fetches(election, &self.links, at, cx);
         }
         for node in at.others().filter(|node| election.must_notify(*node, at)) {
-            let may =
+            let is_allowed =
                 self.notified.contains(&node) || self.links.will_send(node, Instant::ZERO, at);
             rule!(
                 cx,
                 JustVoter,
-                may,
+                is_allowed,
                 "is {:?}, but did not send Vote or EndQuorumEpoch to node {node}",
                 election.role
             );
@@ -281,7 +287,7 @@ impl Node {
     #[expect(clippy::wildcard_enum_match_arm, reason = "the other requests are fetches")]
     fn sends(&mut self, sent: &SentRequest, at: StepView<'_>, cx: &mut CheckContext<'_>) {
         let (election, key) = (&self.election, at.raft.key());
-        let may = match &*sent.request {
+        let is_allowed = match &*sent.request {
             Request::Vote(vote) => {
                 self.voters.insert(vote.voter);
                 let role = if vote.pre_vote { RaftRole::Prospective } else { RaftRole::Candidate };
@@ -306,6 +312,6 @@ impl Node {
             _ => self.following.sends(sent, election, at),
         };
         let SentRequest { request, to, .. } = sent;
-        rule!(cx, JustVoter, may, "sent {request:?} to node {to}, which is not allowed now");
+        rule!(cx, JustVoter, is_allowed, "sent {request:?} to node {to}, which is not allowed now");
     }
 }

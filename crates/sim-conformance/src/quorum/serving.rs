@@ -119,11 +119,11 @@ pub fn fetches(leading: &Leading, at: StepView<'_>, cx: &mut CheckContext<'_>) {
             || raft.high_watermark().min(fetch.fetch_offset) > fetch.high_watermark
     };
     for (_, request) in at.requests.waiting() {
-        let may = !matches!(&**request, Request::QuorumFetch(fetch) if has_news(fetch));
+        let is_allowed = !matches!(&**request, Request::QuorumFetch(fetch) if has_news(fetch));
         rule!(
             cx,
             AnsweredInTime,
-            may,
+            is_allowed,
             "delayed its response to {request:?} although it could respond"
         );
     }

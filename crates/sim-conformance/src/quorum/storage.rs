@@ -69,13 +69,18 @@ impl Storage {
         let (flushed, end) = (raft.flushed_end(), raft.end_offset());
         let is_flushed = flushed == end || self.flushes.is_some();
         let is_valid = flushed <= self.flushed || !raft.is_voter();
-        let may = is_flushed && is_valid;
-        rule!(cx, JustVoter, may, "did not flush metadata, or considered it flushed too early");
+        let is_allowed = is_flushed && is_valid;
+        rule!(
+            cx,
+            JustVoter,
+            is_allowed,
+            "did not flush metadata, or considered it flushed too early"
+        );
         (self.flushed, self.end) = (flushed, end);
         (self.high_watermark, self.snapshot) = (raft.high_watermark(), raft.snapshot_point());
         let is_trimmed = leads || self.start == self.snapshot.unwrap_or_default();
-        let may = is_trimmed && raft.start_offset() == self.start.offset;
-        rule!(cx, LogKeeping, may, "has a metadata log that does not start at its snapshot");
+        let is_allowed = is_trimmed && raft.start_offset() == self.start.offset;
+        rule!(cx, LogKeeping, is_allowed, "has a metadata log that does not start at its snapshot");
     }
 
     fn writes(&mut self, effect: &Effect, at: StepView<'_>, cx: &mut CheckContext<'_>) {
@@ -96,8 +101,8 @@ impl Storage {
             let is_fetched =
                 at.step.received().is_some_and(|(it, _)| it.api() == Api::FetchSnapshot);
             let limit = at.step.scenario.quorum.snapshot_bytes;
-            let may = is_fetched || unsaved(at.raft, |_| true) >= limit;
-            rule!(cx, LogKeeping, may, "wrote a metadata snapshot before one was due");
+            let is_allowed = is_fetched || unsaved(at.raft, |_| true) >= limit;
+            rule!(cx, LogKeeping, is_allowed, "wrote a metadata snapshot before one was due");
         } else if let Effect::Note(Event::Snapshot { point, .. }) = effect {
             (self.start, self.flushed) = (*point, self.flushed.max(point.offset));
         }
@@ -114,9 +119,9 @@ impl Storage {
         }
         let effects = at.step.effects;
         let trims = effects.contains(&Effect::Trim { log: LOG, to: self.start.offset });
-        let may = (trims && self.flushes.is_some())
+        let is_allowed = (trims && self.flushes.is_some())
             || effects.contains(&Effect::Truncate { log: LOG, to: Offset::ZERO });
-        rule!(cx, LogKeeping, may, "kept metadata on disk that a snapshot has replaced");
+        rule!(cx, LogKeeping, is_allowed, "kept metadata on disk that a snapshot has replaced");
     }
 
     /// Checks that a due snapshot is written. A follower that is downloading the leader's snapshot
@@ -124,7 +129,12 @@ impl Storage {
     pub fn audit(&self, at: StepView<'_>, downloads: bool, cx: &mut CheckContext<'_>) {
         let bytes = unsaved(at.raft, |entry| !entry.control);
         let needs_snapshot = bytes > at.step.scenario.quorum.snapshot_bytes;
-        let may = !needs_snapshot || downloads || self.saves_snapshot;
-        rule!(cx, LogKeeping, may, "did not write a snapshot after {bytes} bytes of metadata");
+        let is_allowed = !needs_snapshot || downloads || self.saves_snapshot;
+        rule!(
+            cx,
+            LogKeeping,
+            is_allowed,
+            "did not write a snapshot after {bytes} bytes of metadata"
+        );
     }
 }

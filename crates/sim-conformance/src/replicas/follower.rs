@@ -94,8 +94,8 @@ impl Backoffs {
             if let Some((id, until)) =
                 replica.and_then(|replica| self.until.remove_entry(&replica.id()))
             {
-                let may = step.now.mono >= until;
-                rule!(cx, NoFlood, may, "fetched {id} again without backoff after an error");
+                let is_allowed = step.now.mono >= until;
+                rule!(cx, NoFlood, is_allowed, "fetched {id} again without backoff after an error");
             }
         }
     }

@@ -86,10 +86,15 @@ impl Leadership {
                 state.is_some_and(|state| is_view(state.partition_epoch, &state.isr))
             }
         };
-        let may = is_reported
+        let is_allowed = is_reported
             && view.maximal == view.committed
             && old.is_none_or(|old| old.partition_epoch <= view.partition_epoch);
-        rule!(cx, JustReplica, may, "used an ISR for {id} that the controller has not confirmed");
+        rule!(
+            cx,
+            JustReplica,
+            is_allowed,
+            "used an ISR for {id} that the controller has not confirmed"
+        );
     }
 
     fn proposed(
@@ -226,8 +231,13 @@ impl Leadership {
         {
             let id = replica.id();
             let obligation = ("propose", id, self.settled, proposal.sends, requests.connects);
-            let may = cx.may_be_pending(obligation, PAUSE);
-            rule!(cx, JustReplica, may, "did not send its ISR change for {id} to the controller");
+            let is_allowed = cx.may_be_pending(obligation, PAUSE);
+            rule!(
+                cx,
+                JustReplica,
+                is_allowed,
+                "did not send its ISR change for {id} to the controller"
+            );
         }
     }
 }

@@ -148,11 +148,11 @@ impl Leadership {
     ) {
         let has_advanced = offset > std::mem::replace(&mut self.high_watermark, offset);
         if has_advanced && is_single(step) {
-            let (id, may) = (replica.id(), offset <= self.replicated(replica, broker));
+            let (id, is_allowed) = (replica.id(), offset <= self.replicated(replica, broker));
             rule!(
                 cx,
                 JustReplica,
-                may,
+                is_allowed,
                 "committed {id} up to offset {offset} before the whole ISR had it"
             );
             // KAFKA-7128: a follower that is keeping up could never reach a high watermark that
@@ -162,11 +162,11 @@ impl Leadership {
                 let keeps_up = it.caught_up.0.is_some_and(|at| step.now.mono.since(at) <= max_lag);
                 it.end < offset && keeps_up && it.is_eligible(*node, broker)
             });
-            let may = !leaves_behind || step.applies_metadata() || broker.is_shutting_down();
+            let is_allowed = !leaves_behind || step.applies_metadata() || broker.is_shutting_down();
             rule!(
                 cx,
                 JustReplica,
-                may,
+                is_allowed,
                 "committed {id} without waiting for a follower that is about to join the ISR"
             );
         }
@@ -208,8 +208,13 @@ impl Leadership {
         let (id, hwm) = (replica.id(), replica.high_watermark());
         if self.replicated(replica, broker) > hwm {
             let limit = 2 * step.scenario.broker.replica_lag_time_max;
-            let may = cx.may_be_pending(("commit", id, hwm), limit);
-            rule!(cx, JustReplica, may, "did not commit records that the whole ISR of {id} has");
+            let is_allowed = cx.may_be_pending(("commit", id, hwm), limit);
+            rule!(
+                cx,
+                JustReplica,
+                is_allowed,
+                "did not commit records that the whole ISR of {id} has"
+            );
         }
     }
 }

@@ -123,11 +123,11 @@ impl Leaderships {
                 continue;
             }
             // KIP-903. A broker that is about to stop neither serves nor counts fetches.
-            let may = Some(incarnation) >= registered || broker.is_shutting_down();
+            let is_allowed = Some(incarnation) >= registered || broker.is_shutting_down();
             rule!(
                 cx,
                 JustReplica,
-                may,
+                is_allowed,
                 "counted a fetch of {id} from a stale broker epoch of b{node}"
             );
             leadership.fetched(node, incarnation, part.fetch_offset, replica, step);
@@ -275,11 +275,11 @@ fn roles(broker: &Broker, cx: &mut CheckContext<'_>) {
             && (is_ahead
                 || (*replica.replicas() == state.replicas
                     && replica.isr_view().is_none_or(|isr| isr.committed == state.isr)));
-        let may = is_match || cx.may_be_pending(("role", id), Duration::ZERO);
+        let is_allowed = is_match || cx.may_be_pending(("role", id), Duration::ZERO);
         rule!(
             cx,
             JustReplica,
-            may,
+            is_allowed,
             "has a leader, ISR or config for {id} that differs from its metadata"
         );
     }

@@ -98,19 +98,20 @@ pub fn judge(
         );
         if let Some(node) = reply.preferred_read_replica {
             has_news = true;
-            let may = may_prefer(node, replica, request, broker) && reply.records == Records::EMPTY;
-            rule!(cx, TrueAnswer, may, "wrongly named b{node} as the read replica of {id}");
+            let is_allowed =
+                may_prefer(node, replica, request, broker) && reply.records == Records::EMPTY;
+            rule!(cx, TrueAnswer, is_allowed, "wrongly named b{node} as the read replica of {id}");
         } else if let Records::Stored(range) = reply.records {
             let budget = part.max_bytes.min(request.max_bytes.saturating_sub(bytes));
             // KIP-74: only the first batch of a response may exceed the limit.
             let is_first =
                 || bytes == 0 && replica.log().read(from, range.to, 0, true) == Some(range);
-            let may = range.to <= fetchable_end(replica, request)
+            let is_allowed = range.to <= fetchable_end(replica, request)
                 && (range.bytes <= budget || is_first());
             rule!(
                 cx,
                 TrueAnswer,
-                may,
+                is_allowed,
                 "returned more of {id} than allowed: {} bytes up to offset {}",
                 range.bytes,
                 range.to

@@ -199,11 +199,12 @@ fn judge(sent: &SentResponse<'_>, broker: &Broker, cx: &mut CheckContext<'_>) {
             metadata::found(request, reply, broker, cx);
         }
         _ => {
-            let may = coordinates(request, broker) != Some(false) || error_of(response).is_some();
+            let is_allowed =
+                coordinates(request, broker) != Some(false) || error_of(response).is_some();
             rule!(
                 cx,
                 TrueAnswer,
-                may,
+                is_allowed,
                 "accepted {}, but is not the coordinator",
                 request.api().name()
             );

@@ -197,8 +197,8 @@ impl DeliveryReport {
             }
             (None, None) => (Cause::Retention, "a temporary retention setting".into()),
         };
-        let is_it = |topic: &Topic, _: &TopicConfig| topic.name == tp.0;
-        let raise = |key, value| end.topic_setting(key, value, is_it, "uses more disk space");
+        let is_match = |topic: &Topic, _: &TopicConfig| topic.name == tp.0;
+        let raise = |key, value| end.topic_setting(key, value, is_match, "uses more disk space");
         let longer = Change::all([
             by_time.and_then(|_| raise("retention.ms", "604800000")),
             by_size.and_then(|_| raise("retention.bytes", "-1")),

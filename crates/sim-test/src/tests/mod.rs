@@ -1,4 +1,4 @@
-//! Tests with histories instead of processes. `sim/tests/test.rs` and `examples/` run real
+//! Tests with histories instead of processes. `sim/tests/test/` and `examples/` run real
 //! applications.
 
 mod builder;

@@ -47,7 +47,8 @@ pub struct RunData {
     /// The number of events in the run. The page may show fewer.
     total: usize,
     end: Option<usize>,
-    story: Vec<TimelineLine>,
+    #[serde(rename = "story")]
+    timeline: Vec<TimelineLine>,
     happened: Vec<String>,
     processes: Vec<Column>,
     events: Vec<Row>,
@@ -109,7 +110,7 @@ impl RunData {
             }),
             total: diagram.rows.len(),
             end: finding.and(diagram.rows.len().checked_sub(1)),
-            story: Vec::new(),
+            timeline: Vec::new(),
             happened: Vec::new(),
             processes: name
                 .map(|name| Column { name: name.to_string(), role: role(name.role) })
@@ -126,7 +127,7 @@ impl RunData {
         let select = || run.story(finding, &[], execute::STORY);
         for line in lines.map_or_else(select, <[Line]>::to_vec) {
             let (event, Line { at, who: name, what: text, .. }) = (shown.row_of(&line), line);
-            shown.story.push(TimelineLine { event, ms: at.ms(), process: name, text });
+            shown.timeline.push(TimelineLine { event, ms: at.ms(), process: name, text });
         }
         if let Some(finding) = finding {
             shown.mark_past(&timeline.events_about(finding, &named));
@@ -158,7 +159,7 @@ impl RunData {
             let event =
                 self.events.partition_point(|row| row.ns <= time.as_nanos()).saturating_sub(1);
             let ms = Moment { event: 0, time }.ms();
-            self.story.push(TimelineLine { event, ms, process: name.into(), text: text.into() });
+            self.timeline.push(TimelineLine { event, ms, process: name.into(), text: text.into() });
         }
         self.mark_past(&BTreeSet::new());
     }
@@ -186,7 +187,7 @@ impl RunData {
     /// Marks the events that concern the violation, and the events whose messages caused them.
     fn mark_past(&mut self, concerning: &BTreeSet<u64>) {
         let pinned: BTreeSet<usize> =
-            self.story.iter().map(|it| it.event).chain(self.end).collect();
+            self.timeline.iter().map(|it| it.event).chain(self.end).collect();
         for (at, row) in self.events.iter_mut().enumerate() {
             row.past = pinned.contains(&at) || concerning.contains(&row.number);
         }
@@ -210,7 +211,7 @@ impl RunData {
         while size(&self.facts) > bytes / 8 {
             self.facts.truncate(self.facts.len() * 3 / 4);
         }
-        while size(self) > bytes && self.events.len() > 2 * self.story.len() + 2 {
+        while size(self) > bytes && self.events.len() > 2 * self.timeline.len() + 2 {
             self.downsample(self.events.len() * 2 / 3);
         }
     }
@@ -219,7 +220,7 @@ impl RunData {
     /// annotated rows, and then the rows nearest to the timeline.
     fn downsample(&mut self, max: usize) {
         let pinned: BTreeSet<usize> =
-            self.story.iter().map(|it| it.event).chain(self.end).collect();
+            self.timeline.iter().map(|it| it.event).chain(self.end).collect();
         let mut kept: Vec<usize> = (0..self.events.len()).collect();
         kept.sort_by_cached_key(|at| {
             let (row, near) = (&self.events[*at], pinned.iter().map(|it| it.abs_diff(*at)).min());
@@ -237,7 +238,7 @@ impl RunData {
         // A change in a removed row moves to the next remaining row.
         let replicas = self.replicas.iter_mut().flat_map(|it| &mut it.steps).map(|it| &mut it.at);
         let facts = self.facts.iter_mut().flat_map(|it| &mut it.steps).map(|it| &mut it.at);
-        let timeline = self.story.iter_mut().map(|line| &mut line.event);
+        let timeline = self.timeline.iter_mut().map(|line| &mut line.event);
         for at in replicas.chain(facts).chain(timeline).chain(&mut self.end) {
             *at = kept.partition_point(|row| row < at);
         }

@@ -4,12 +4,12 @@ use serde_json::{Value, json};
 
 use super::analysis::{Analysis, Risk, Row};
 use super::summary::{Summary, table};
-use crate::command::output::{Block, Case, Report, Suite};
+use crate::command::output::{Block, Case, CommandReport, Suite};
 use crate::run::Verdict;
 use crate::scenario::claims::ClaimKind;
 
-pub fn report(summary: &Summary<'_>) -> Report {
-    Report {
+pub fn report(summary: &Summary<'_>) -> CommandReport {
+    CommandReport {
         verdict: summary.verdict(),
         blocks: blocks(summary),
         suites: suites(summary),

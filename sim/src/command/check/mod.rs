@@ -22,7 +22,7 @@ use self::analysis::{Cache, Plan, PlanError, Progress};
 use self::overview::Checked;
 use self::summary::Summary;
 use super::cli::CheckArgs;
-use super::output::{Output, Report, check_file};
+use super::output::{CommandReport, Output, check_file};
 use super::progress::{INTERRUPTED, bar, catch_ctrl_c};
 use super::{execute, parallel};
 use crate::scenario::Client;
@@ -99,7 +99,7 @@ impl Checker<'_> {
         Ok(Some(Summary { deployment, analyses, args, has_consumer, prefix: String::new() }))
     }
 
-    fn files(&self, options: &Options) -> Result<Option<Report>, String> {
+    fn files(&self, options: &Options) -> Result<Option<CommandReport>, String> {
         if !self.args.application.is_empty() {
             return Err("--application: chooses among those of a directory; name one".into());
         }
@@ -113,7 +113,7 @@ impl Checker<'_> {
         Ok(Some(formats::report(&summary)))
     }
 
-    fn directories(&self, options: &Options) -> Result<Option<Report>, String> {
+    fn directories(&self, options: &Options) -> Result<Option<CommandReport>, String> {
         let args = self.args;
         if args.write.as_deref().is_some_and(is_one_file) {
             return Err("--write: a directory has many scenarios; name a directory for them".into());

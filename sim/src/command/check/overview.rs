@@ -10,7 +10,7 @@ use super::results::SEVERITY;
 use super::scan::SKIPPED;
 use super::summary::{Summary, severity, worst};
 use crate::command::cli::CheckArgs;
-use crate::command::output::{Block, Case, Cell, Labeled, Report, Suite};
+use crate::command::output::{Block, Case, Cell, CommandReport, Labeled, Suite};
 use crate::delivery::counted;
 use crate::run::Verdict;
 use crate::scenario::deployment::{Application, Repository, Variant};
@@ -141,7 +141,7 @@ pub fn report(
     files: u64,
     mut all: Vec<Checked<'_>>,
     args: &CheckArgs,
-) -> Report {
+) -> CommandReport {
     all.sort_by_cached_key(|checked| {
         let rank = checked.findings().first().map_or(usize::MAX, |worst| rank(worst.risk));
         (Reverse(checked.verdict(args).map(severity)), rank, checked.undecided_rows().is_empty())
@@ -203,5 +203,5 @@ pub fn report(
         "verdict": verdict.map(Verdict::name), "scanned": files, "applications": applications,
         "clusters": repository.clusters, "topic_files": repository.topic_files,
     });
-    Report { verdict, blocks, suites, json, page: None }
+    CommandReport { verdict, blocks, suites, json, page: None }
 }

@@ -15,7 +15,7 @@ use crate::run::Verdict;
 
 /// The content of every output format.
 #[derive(Default)]
-pub struct Report {
+pub struct CommandReport {
     /// `None` if nothing was claimed.
     pub verdict: Option<Verdict>,
     pub blocks: Vec<Block>,
@@ -26,10 +26,10 @@ pub struct Report {
     pub page: Option<String>,
 }
 
-impl Report {
-    pub fn new(verdict: Verdict, text: String, json: Value) -> Report {
+impl CommandReport {
+    pub fn new(verdict: Verdict, text: String, json: Value) -> CommandReport {
         let blocks = vec![Block::Text(text)];
-        Report { verdict: Some(verdict), blocks, json, ..Report::default() }
+        CommandReport { verdict: Some(verdict), blocks, json, ..CommandReport::default() }
     }
 }
 
@@ -48,8 +48,8 @@ impl Output<'_> {
     }
 
     /// Prints a report, also if one of its files cannot be written. Returns the exit code.
-    pub fn write(&self, report: Report) -> Result<u8, String> {
-        let Report { verdict, blocks, suites, json, page } = report;
+    pub fn write(&self, report: CommandReport) -> Result<u8, String> {
+        let CommandReport { verdict, blocks, suites, json, page } = report;
         // Write the files first, because the process exits if it cannot print.
         let junit = self.junit.map(|path| execute::write(path, &junit::print(&suites)));
         let page = || page.unwrap_or_else(|| blocks::html(&blocks));

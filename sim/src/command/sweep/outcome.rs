@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::plan::SweepPosition;
 use crate::command::cli::Tolerance;
-use crate::command::output::{Case, Report, Suite};
+use crate::command::output::{Case, CommandReport, Suite};
 use crate::command::print;
 use crate::delivery::{Note, counted, thousands};
 use crate::run::Verdict;
@@ -147,7 +147,7 @@ fn unguaranteed(runs: &[Outcome]) -> String {
 
 /// Builds a report with a suite per scenario and a test case per seed. `gap` is the reason why runs
 /// are missing, and becomes an undecided test case.
-pub fn report(outcomes: &[Outcome], gap: Option<&str>, text: String) -> Report {
+pub fn report(outcomes: &[Outcome], gap: Option<&str>, text: String) -> CommandReport {
     let case = |outcome: &Outcome| Case {
         name: format!("seed {}", outcome.seed),
         verdict: outcome.counts_as(),
@@ -165,5 +165,8 @@ pub fn report(outcomes: &[Outcome], gap: Option<&str>, text: String) -> Report {
         suites.push(Suite { name: "sweep".into(), cases: vec![case] });
     }
     let worst = suites.iter().flat_map(|suite| &suite.cases).map(|case| case.verdict).max();
-    Report { suites, ..Report::new(worst.unwrap_or(Verdict::Held), text, Value::Null) }
+    CommandReport {
+        suites,
+        ..CommandReport::new(worst.unwrap_or(Verdict::Held), text, Value::Null)
+    }
 }

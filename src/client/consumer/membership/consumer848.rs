@@ -144,8 +144,8 @@ impl Consumer848 {
     }
 
     fn name_of(&self, id: TopicId, metadata: &Metadata) -> Option<&TopicName> {
-        let is_it = |name: &&TopicName| metadata.topic(name).is_some_and(|topic| topic.id == id);
-        self.held_name(id).or_else(|| self.topics.iter().find(is_it))
+        let is_match = |name: &&TopicName| metadata.topic(name).is_some_and(|topic| topic.id == id);
+        self.held_name(id).or_else(|| self.topics.iter().find(is_match))
     }
 
     fn held_name(&self, id: TopicId) -> Option<&TopicName> {

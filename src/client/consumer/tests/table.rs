@@ -20,10 +20,14 @@ type Trigger = (&'static str, fn(&mut Script<Consumer>) -> bool);
 const NAME: &str = "cooperative-sticky";
 
 /// Responds to a matching request, if one is pending.
-fn respond(script: &mut Script<Consumer>, is_it: fn(&Request) -> bool, response: Response) -> bool {
-    let waits = script.is_pending(is_it);
+fn respond(
+    script: &mut Script<Consumer>,
+    is_match: fn(&Request) -> bool,
+    response: Response,
+) -> bool {
+    let waits = script.is_pending(is_match);
     if waits {
-        script.respond_to(is_it, response);
+        script.respond_to(is_match, response);
     }
     waits
 }

@@ -282,8 +282,8 @@ impl ConsumerGroup {
             return known.then(|| leaving.member.clone()).ok_or(ErrorCode::UnknownMemberId);
         };
         let holder = self.statics.get(instance).ok_or(ErrorCode::UnknownMemberId)?;
-        let is_it = leaving.member.is_empty() || leaving.member == *holder;
-        if is_it { Ok(holder.clone()) } else { Err(ErrorCode::FencedInstanceId) }
+        let is_match = leaving.member.is_empty() || leaving.member == *holder;
+        if is_match { Ok(holder.clone()) } else { Err(ErrorCode::FencedInstanceId) }
     }
 }
 

@@ -55,8 +55,8 @@ impl ConsumerGroup {
         name: &Arc<str>,
     ) {
         let timer = Timer::Patterns(name.clone());
-        let patterns = self.members.values().any(|member| member.about.pattern.is_some());
-        if patterns && !step.deadlines.is_set(&timer) {
+        let has_patterns = self.members.values().any(|member| member.about.pattern.is_some());
+        if has_patterns && !step.deadlines.is_set(&timer) {
             step.deadlines.set(timer, step.now());
         }
     }

@@ -138,14 +138,16 @@ impl Verification {
 
     /// Returns whether the broker has done the work that is due and has scheduled the rest.
     fn keeps_up(&mut self, at: StepView<'_>, links: &mut Links) -> bool {
-        let mut may = true;
+        let mut is_allowed = true;
         if self.attempt.is_ready(at) {
             match self.coordinator(at) {
-                Some(to) => may = self.attempt.postpone(to, Purpose::Verifications, at, links),
+                Some(to) => {
+                    is_allowed = self.attempt.postpone(to, Purpose::Verifications, at, links)
+                }
                 None => (self.attempt, self.until) = (Attempt::again(at), Some(at.now())),
             }
         }
-        may && self.attempt.is_timed(at) && self.until.is_none_or(|until| at.wakes_by(until))
+        is_allowed && self.attempt.is_timed(at) && self.until.is_none_or(|until| at.wakes_by(until))
     }
 
     /// Returns whether all partitions are rejected, so that the broker could respond.
@@ -192,12 +194,12 @@ impl Verifications {
         self.waiting.retain(|verification| at.requests.is_waiting(verification.seq));
         at.step.effects.iter().for_each(|effect| self.sends(effect, at, links, cx));
         for verification in &mut self.waiting {
-            let may = verification.keeps_up(at, links) && !verification.is_refused();
+            let is_allowed = verification.keeps_up(at, links) && !verification.is_refused();
             let id = &verification.txn_write.id;
             rule!(
                 cx,
                 JustCoordinator,
-                may,
+                is_allowed,
                 "neither responded to {id} nor sent AddPartitionsToTxn to its coordinator"
             );
         }

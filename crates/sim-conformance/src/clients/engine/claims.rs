@@ -88,8 +88,8 @@ impl Engine {
             let pending =
                 self.partitions.iter().filter_map(|(it, state)| self.wants(it, state, expected));
             let pending: Vec<PendingClaim> = pending.collect();
-            let may = !pending.is_empty() && !self.commits.is_rewinding();
-            if may && expected.is_due(self.claims.not_before) {
+            let is_allowed = !pending.is_empty() && !self.commits.is_rewinding();
+            if is_allowed && expected.is_due(self.claims.not_before) {
                 let scopes = pending.iter().map(|it| Arc::clone(&it.fence.scope)).collect();
                 expected.calls(Command::Store(Purpose::Tokens, StoreRequest::Tokens { scopes }));
                 (self.claims.stage, self.claims.pending) = (ClaimStage::Calling, pending);

@@ -64,8 +64,8 @@ impl Engine {
         let reached = self.uncommitted(expected);
         let is_urgent = expected.commits_first() || self.lifecycle == Lifecycle::Draining;
         let commits = &mut self.commits;
-        let may = !commits.is_in_flight && !commits.is_rewinding() && !reached.is_empty();
-        if may && (is_urgent || expected.is_due(commits.not_before)) {
+        let is_allowed = !commits.is_in_flight && !commits.is_rewinding() && !reached.is_empty();
+        if is_allowed && (is_urgent || expected.is_due(commits.not_before)) {
             commits.sends(reached, expected);
         }
     }
@@ -97,8 +97,8 @@ impl Engine {
 
     pub(super) fn rewinds(&mut self, expected: &mut Expectation<'_>) {
         let is_decided = !expected.app.is_exactly_once() || self.transaction.has_id;
-        let may = is_decided && !self.commits.is_fetching;
-        if self.commits.rewind.take_if(|at| may && expected.is_due(*at)).is_none() {
+        let is_allowed = is_decided && !self.commits.is_fetching;
+        if self.commits.rewind.take_if(|at| is_allowed && expected.is_due(*at)).is_none() {
             return;
         }
         self.forgets(expected);

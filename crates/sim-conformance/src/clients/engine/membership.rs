@@ -130,11 +130,11 @@ impl Engine {
 
     pub(super) fn release(&mut self, expected: &mut Expectation<'_>) {
         let Some(revoked) = self.membership.revoked.clone() else { return };
-        let may = match expected.app.is_exactly_once() {
+        let is_allowed = match expected.app.is_exactly_once() {
             true => !self.transaction.is_open(),
             false => !self.commits.is_in_flight && self.can_hand_over(&revoked, expected),
         };
-        if may {
+        if is_allowed {
             self.partitions.retain(|it, _| !revoked.contains(it));
             self.membership.revoked = None;
         }

@@ -92,9 +92,9 @@ impl PartitionState {
     ) -> Vec<Offset> {
         let (mut found, mut taken) = (Vec::new(), BTreeSet::new());
         let is_serial = expected.app.is_exactly_once();
-        let may = self.is_restored && (self.token.is_some() || !expected.app.store);
+        let is_allowed = self.is_restored && (self.token.is_some() || !expected.app.store);
         let open = self.held.iter().filter(|it| it.work != Work::Done);
-        for it in open.take_while(|it| may && it.offset < below) {
+        for it in open.take_while(|it| is_allowed && it.offset < below) {
             if found.len() == capacity {
                 break;
             }

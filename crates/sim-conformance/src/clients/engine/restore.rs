@@ -147,8 +147,8 @@ impl Engine {
         for (input, state) in self.partitions.iter().filter(|(_, state)| !state.is_restored) {
             targets.push(Target { input: input.clone(), ownership: state.ownership, end: None });
         }
-        let may = !targets.is_empty() && self.transaction.has_id;
-        if may && expected.is_due(self.restore.not_before) {
+        let is_allowed = !targets.is_empty() && self.transaction.has_id;
+        if is_allowed && expected.is_due(self.restore.not_before) {
             let all = targets.iter().map(|target| target.input.clone()).collect();
             expected.calls(Command::Consumer(Purpose::Epochs, Op::Committed(all)));
             self.restore.targets = targets;

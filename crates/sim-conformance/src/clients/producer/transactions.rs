@@ -120,8 +120,8 @@ impl Transactions {
         leaders: &Leaders,
         ctx: &mut ClientContext<'_, '_>,
     ) {
-        let may = !self.is_fenced && self.open.ending.is_none();
-        must!(ctx, may, "wrote to a transaction after it was fenced or sent EndTxn");
+        let is_allowed = !self.is_fenced && self.open.ending.is_none();
+        must!(ctx, is_allowed, "wrote to a transaction after it was fenced or sent EndTxn");
         (self.open.is_begun, self.calls.is_written) = (true, true);
         for (session, batch) in batches(request, leaders) {
             must!(
@@ -129,9 +129,9 @@ impl Transactions {
                 Some(session) == self.session,
                 "wrote with a producer epoch other than its current one"
             );
-            let may =
+            let is_allowed =
                 request.version == TransactionVersion::V2 || self.open.added.contains(&batch.0);
-            must!(ctx, may, "wrote to a partition that it had not added to its transaction");
+            must!(ctx, is_allowed, "wrote to a partition that it had not added to its transaction");
             self.open.unaccepted.insert(batch);
         }
     }
@@ -157,10 +157,10 @@ impl Transactions {
             return self.ends(end, ctx);
         }
         if let Request::TxnOffsetCommit(commit) = request {
-            let may = commit.version == TransactionVersion::V2 || self.open.has_group;
+            let is_allowed = commit.version == TransactionVersion::V2 || self.open.has_group;
             must!(
                 ctx,
-                may,
+                is_allowed,
                 "committed offsets for a group that it had not added to its transaction"
             );
             (self.open.lacks_offsets, self.calls.is_written) = (true, true);
@@ -272,8 +272,8 @@ impl Transactions {
             }
             (Op::CommitTransaction, Outcome::Failed(_)) if is_immediate => calls.ending = None,
             (Op::CommitTransaction, Outcome::Failed(_)) => {
-                let may = !calls.is_in_doubt && calls.ended != Some(true);
-                must!(ctx, may, "reported a commit as failed, but it may have succeeded");
+                let is_allowed = !calls.is_in_doubt && calls.ended != Some(true);
+                must!(ctx, is_allowed, "reported a commit as failed, but it may have succeeded");
                 calls.ending = None;
             }
             (Op::Send(_), Outcome::Failed(error) | Outcome::Unknown(error)) => {

@@ -34,8 +34,8 @@ impl Model<'_> {
             return Some(group);
         }
         let limit = self.config.group_consumer_max_size;
-        let may = self.may_migrate(MigrationPolicy::Upgrade, members.len(), limit);
-        if !may || protocol_type.as_deref() != Some(CONSUMER) {
+        let is_allowed = self.may_migrate(MigrationPolicy::Upgrade, members.len(), limit);
+        if !is_allowed || protocol_type.as_deref() != Some(CONSUMER) {
             return None;
         }
         group.target_epoch = *generation;

@@ -190,11 +190,11 @@ pub fn responds_or_writes(broker: &Broker, requests: &Requests, cx: &mut CheckCo
     };
     for (_, request) in requests.waiting() {
         let Some((CoordinatorKind::Transaction, ids)) = subject(request) else { continue };
-        let may = ids.into_iter().any(is_written);
+        let is_allowed = ids.into_iter().any(is_written);
         rule!(
             cx,
             JustCoordinator,
-            may,
+            is_allowed,
             "delayed its response to {request:?} without a pending write"
         );
     }
@@ -214,7 +214,7 @@ fn check_unrequested(
     let new_id = new.as_ref().map(new_producer_id);
     let rules = Rules { ctx, entry: old.as_ref(), is_busy: false, new_id };
     let is_woken = matches!(ctx.step.input, Input::Wake);
-    let may = match old {
+    let is_allowed = match old {
         Some(old) if old.state.decision().is_some() => *new == Some(rules.completed(old)),
         Some(old) if rules.is_overdue(old) => {
             is_woken && *new == logged(rules.aborted(old).as_ref())
@@ -223,7 +223,7 @@ fn check_unrequested(
         None => false,
     };
     let id = &note.transactional_id;
-    rule!(cx, JustCoordinator, may, "moved {id} from {old:?} to {new:?} without a reason");
+    rule!(cx, JustCoordinator, is_allowed, "moved {id} from {old:?} to {new:?} without a reason");
 }
 
 fn audit(ctx: ShardStep<'_>, now: &TransactionCoordinator, cx: &mut CheckContext<'_>) {
@@ -239,7 +239,7 @@ fn audit(ctx: ShardStep<'_>, now: &TransactionCoordinator, cx: &mut CheckContext
             continue;
         };
         let obligation = (id, entry.last_update.0, ctx.replica.partition_epoch());
-        let (may, state) = (cx.may_be_pending(obligation, interval), entry.state.name());
-        rule!(cx, JustCoordinator, may, "kept {id} in state {state} after its timeout");
+        let (is_allowed, state) = (cx.may_be_pending(obligation, interval), entry.state.name());
+        rule!(cx, JustCoordinator, is_allowed, "kept {id} in state {state} after its timeout");
     }
 }

@@ -148,7 +148,7 @@ impl ModelTest {
                 self.model.reset(end, self.has_producers());
                 self.compacted = Offset::ZERO;
             }
-            self.model.go_back(end + -1);
+            self.model.rewind(end + -1);
             self.model.start = self.model.start.max(end + -1);
             self.memory.forget();
             self.memory.before.clear();
