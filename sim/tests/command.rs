@@ -68,6 +68,15 @@ fn an_output_file_does_not_overwrite_the_scenario() {
 }
 
 #[test]
+fn a_recording_is_not_reported_as_an_invalid_scenario() {
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../scenarios/repros/timeout-no-bump.toml");
+    for command in ["run", "sweep"] {
+        let (code, output) = sim(command, &[file], &[]);
+        assert!(code == 2 && output.contains("use `sim replay`"), "{command}: {output}");
+    }
+}
+
+#[test]
 fn an_empty_shard_prints_a_warning() {
     let (code, output) =
         sim("sweep tests/released/few/few.toml --seeds 0..4 --shard 8/8", &[], &[]);

@@ -12,7 +12,7 @@ use super::cli::{RunArgs, RunSelector};
 use super::output::{CommandReport, Output};
 use super::print;
 use super::progress::finish_with_bar;
-use crate::run::Run;
+use crate::run::{Recording, Run};
 use crate::scenario::Scenario;
 use crate::scenario::starter::read_scenario;
 use crate::scenario::text::read_file;
@@ -45,9 +45,15 @@ pub fn load_file(
 /// # Errors
 /// Returns a one-line message for the user.
 pub fn load_all(paths: &[impl AsRef<Path>], set: &[String]) -> Result<Vec<Arc<Scenario>>, String> {
-    let load = |path: &dyn AsRef<Path>| Scenario::load(path.as_ref(), set).map(Arc::new);
-    let scenarios = paths.iter().map(|path| load(path)).collect::<Result<Vec<_>, _>>();
-    let scenarios = scenarios.map_err(|error| error.to_string())?;
+    let load = |path: &Path| match Scenario::load(path, set) {
+        Ok(scenario) => Ok(Arc::new(scenario)),
+        Err(_) if path.is_file() && read(path, "").is_ok_and(|it| Recording::is_one(&it)) => {
+            let file = path.display();
+            Err(format!("{file}: is a recording; use `sim replay`, or pass its scenario instead"))
+        }
+        Err(error) => Err(error.to_string()),
+    };
+    let scenarios = paths.iter().map(|path| load(path.as_ref())).collect::<Result<Vec<_>, _>>()?;
     let mut printed = BTreeSet::new();
     for warning in scenarios.iter().flat_map(|it| &it.notes.warnings) {
         if printed.insert((&warning.key, &warning.what)) {

@@ -7,7 +7,7 @@ use super::cli::ForkArgs;
 use super::progress::{INTERRUPTED, bar, catch_ctrl_c, is_interrupted};
 use super::{execute, parallel, print};
 use crate::analysis::explain::run_branches;
-use crate::run::{Phase, Recording, Run, SuppressedFaults, Verdict, shell_word};
+use crate::run::{Phase, Run, SuppressedFaults, Verdict, shell_word};
 use crate::scenario::script::condition::condition;
 use crate::world::Seed;
 
@@ -16,13 +16,6 @@ use crate::world::Seed;
 /// # Errors
 /// Returns a one-line message for the user.
 pub fn command(args: &ForkArgs) -> Result<u8, String> {
-    let path = &args.selector.scenario;
-    if path.is_file() && execute::read(path, "").is_ok_and(|text| Recording::is_one(&text)) {
-        return Err(format!(
-            "{}: is a recording; pass its scenario and --seed instead",
-            path.display()
-        ));
-    }
     let (scenario, seed) = execute::load(&args.selector)?;
     let mut run = Run::new(&scenario, seed, true);
     if args.branches.end - args.branches.first == 1 {
