@@ -113,7 +113,9 @@ fn pair(text: &str) -> Result<Pair, String> {
 /// Returns whether errors must omit the value of a `--set` argument, whose name may be misspelled.
 #[cfg(feature = "cli")]
 fn must_hide(name: &str, value: &str) -> bool {
-    seedlog_config_files::is_secret_name(name) || seedlog_config_files::holds_secret(value)
+    use seedlog_config_files::{holds_secret, is_secret_name};
+    // A malformed value can name a secret without assigning it, as in `password "x"`.
+    is_secret_name(name) || is_secret_name(value) || holds_secret(value)
 }
 
 /// Parses a `--set` argument. If it may contain a password, an error is deferred, because clap
@@ -397,6 +399,8 @@ mod tests {
             "ssl.keystore.passwd=hunter2",
             "SSL_KEY_PASSWORD=hunter2",
             "sasl.config=Plain required password=hunter2;",
+            "sasl.config=Plain required password \"hunter2\";",
+            "sasl.config=password\t=hunter2",
         ] {
             let pair = argument(text).expect("the error should be deferred");
             let error = Settings::load(None, &[pair]).expect_err("the name is unknown");
