@@ -5,7 +5,7 @@
 mod damage;
 mod failures;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,10 +20,11 @@ use seedlog::ids::{
 use seedlog::log::{Log, LogConfig};
 use seedlog::machine::{Effect, Effects, FileKey, Input, LogName, Survived};
 use seedlog::message::LogRange;
-use seedlog::record::{Builder, Records, batches};
+use seedlog::record::{Builder, HEADER_BYTES, Records, batches};
 use seedlog::time::{Instant, Now, Timestamp};
 use tokio::sync::mpsc;
 
+use super::segment::{CLEANED, file_name, file_names};
 use super::{Files, Memory};
 use crate::mailbox::{Mailbox, NodeMessage};
 
@@ -167,26 +168,41 @@ impl Bench {
     }
 
     fn execute(&mut self, out: &mut Effects) {
+        self.try_execute(out).expect("the disk should not fail");
+    }
+
+    /// Executes effects on both disks, until the file disk reports a failure.
+    fn try_execute(&mut self, out: &mut Effects) -> Result<(), Input> {
         for effect in out.drain() {
             let known = self.memory.execute(effect.clone()).unwrap_or_default();
-            let found = self.files.as_mut().unwrap().execute(effect).unwrap_or_default();
-            assert!(found.is_none(), "unexpected disk failure: {found:?}");
+            if let Ok(Some(failure)) = self.files.as_mut().unwrap().execute(effect) {
+                return Err(failure);
+            }
             if let Some(Input::Loaded { batches, .. }) = known {
                 self.loading.push_back(batches);
             }
         }
+        Ok(())
     }
 
-    /// Handles a completion from the disk worker.
     fn handle(&mut self, message: NodeMessage) {
-        assert!(!fails(&message), "unexpected disk failure");
-        if let NodeMessage::Input(Input::Loaded { from, batches, .. }) = message {
-            let all = self.loading.pop_front().unwrap();
-            assert!(all.starts_with(&batches) && !batches.is_empty());
-            let mut out = Effects::new();
-            self.log.loaded(now(), from, &batches, &mut out);
-            self.execute(&mut out);
+        self.try_handle(message).expect("the disk should not fail");
+    }
+
+    /// Handles a completion from the disk worker. Returns an error if it reports a failure, or if
+    /// one of the resulting effects fails.
+    fn try_handle(&mut self, message: NodeMessage) -> Result<(), Input> {
+        let has_failed = fails(&message);
+        let NodeMessage::Input(input) = message else { return Ok(()) };
+        if has_failed {
+            return Err(input);
         }
+        let Input::Loaded { from, batches, .. } = input else { return Ok(()) };
+        let all = self.loading.pop_front().unwrap();
+        assert!(all.starts_with(&batches) && !batches.is_empty());
+        let mut out = Effects::new();
+        self.log.loaded(now(), from, &batches, &mut out);
+        self.try_execute(&mut out)
     }
 
     fn finish_compaction(&mut self) {
@@ -382,43 +398,43 @@ fn the_index_skips_flushed_batches_and_is_optional() {
     assert_eq!(found(&bench), (read, Offset(20)));
 }
 
-/// Blocks each file name that compaction uses, so that it fails at that step. A crash at that step
-/// leaves the same files.
+/// Blocks the file names that compaction creates, one at a time, so that it fails at that step. A
+/// crash at that step leaves the same files.
 #[test]
 fn a_compaction_that_stops_at_any_step_loses_nothing() {
-    let compacted = |taken: Option<&str>| {
+    let mut names = Vec::from(CLEANED.map(|suffix| file_name(Offset::ZERO, suffix)));
+    names.push(format!("{:020}-{:020}.swap", 0, 4));
+    // The first step keeps one batch without records.
+    names.push(format!("{:020}-{:020}-{HEADER_BYTES}.grows", 0, 4));
+    // A segment has seven batches. It is renamed after the first four have been compacted.
+    names.extend([4, 11, 18, 25].into_iter().flat_map(|base| file_names(Offset(base))));
+    let mut torn_writes = 0;
+    for name in names {
         let mut bench = Bench::new();
         (0..30).for_each(|key| bench.append(&[key % 15]));
-        let taken = taken.map(|name| bench.directory.log().join(name));
-        let taken = taken.filter(|path| !path.exists());
-        taken.iter().for_each(|path| std::fs::create_dir_all(path.join("taken")).unwrap());
+        let blocker = bench.directory.log().join(&name);
+        std::fs::create_dir(&blocker).unwrap();
         bench.apply_op(&Op::Compact);
-        let (mut names, mut stops) = (BTreeSet::new(), false);
-        while bench.log.is_compacting() && !stops {
+        loop {
+            assert!(bench.log.is_compacting(), "the compaction did not use {name}");
             let message = bench.inbox.blocking_recv().unwrap();
-            let files = bench.directory.files().into_keys();
-            names.extend(files.map(|path| path.file_name().unwrap().to_str().unwrap().to_owned()));
-            stops = fails(&message);
-            if !stops {
-                bench.handle(message);
+            if let Err(failure) = bench.try_handle(message) {
+                assert!(matches!(failure, Input::Lost { log: LOG }), "{name}: {failure:?}");
+                break;
             }
         }
-        assert_eq!(stops, taken.is_some());
-        taken.iter().for_each(|path| std::fs::remove_dir_all(path).unwrap());
+        // Wait for the disk worker before changing its files.
+        drop(bench.files.take());
+        std::fs::remove_dir(&blocker).unwrap();
         if bench.directory.files().keys().any(|path| path.to_str().unwrap().ends_with("grows")) {
-            // Simulate a partial write.
-            let grown = bench.directory.log().join("00000000000000000000.log");
+            let grown = bench.directory.log().join(file_name(Offset::ZERO, "log"));
             let mut grown = std::fs::File::options().append(true).open(grown).unwrap();
             std::io::Write::write_all(&mut grown, b"torn").unwrap();
+            torn_writes += 1;
         }
         bench.crash();
-        names
-    };
-    let names = compacted(None);
-    let of_segments = names.iter().filter(|name| name.starts_with('0')).cloned();
-    for name in of_segments.chain(["00000000000000000000-00000000000000000004.swap".to_owned()]) {
-        compacted(Some(&name));
     }
+    assert_eq!(torn_writes, 6, "the last three renames should interrupt a growing segment");
 }
 
 #[test]
