@@ -112,19 +112,17 @@ fn pair(text: &str) -> Result<Pair, String> {
 
 /// Returns whether errors must omit the value of a `--set` argument, whose name may be misspelled.
 #[cfg(feature = "cli")]
-fn must_hide(name: &str, value: &str) -> bool {
+pub fn must_hide(name: &str, value: &str) -> bool {
     use seedlog_config_files::{holds_secret, is_secret_name};
     // A malformed value can name a secret without assigning it, as in `password "x"`.
     is_secret_name(name) || is_secret_name(value) || holds_secret(value)
 }
 
-/// Parses a `--set` argument. If it may contain a password, an error is deferred, because clap
-/// would print the whole argument. The same applies to config providers and their references.
+/// Parses a `--set` argument. Config providers and their references are validated later, when all
+/// providers are known.
 #[cfg(feature = "cli")]
 pub fn argument(text: &str) -> Result<Pair, String> {
-    let is_deferred = |name, value| {
-        must_hide(name, value) || text.contains("${") || Providers::is_declaration(name)
-    };
+    let is_deferred = |name, value: &str| value.contains("${") || Providers::is_declaration(name);
     pair(text).or_else(|reason| match text.split_once('=') {
         Some((name, value)) if is_deferred(name, value) => Ok((name.into(), value.into())),
         _ => Err(reason),
@@ -389,23 +387,6 @@ mod tests {
 
     fn retention(settings: &Settings) -> &str {
         &settings.values["log.retention.ms"].value
-    }
-
-    #[test]
-    #[cfg(feature = "cli")]
-    fn the_value_of_a_misspelled_password_is_not_shown() {
-        for text in [
-            "ssl.kye.password=hunter2",
-            "ssl.keystore.passwd=hunter2",
-            "SSL_KEY_PASSWORD=hunter2",
-            "sasl.config=Plain required password=hunter2;",
-            "sasl.config=Plain required password \"hunter2\";",
-            "sasl.config=password\t=hunter2",
-        ] {
-            let pair = argument(text).expect("the error should be deferred");
-            let error = Settings::load(None, &[pair]).expect_err("the name is unknown");
-            assert!(!error.contains("hunter2"), "{error}");
-        }
     }
 
     #[test]

@@ -58,6 +58,29 @@ fn an_invalid_setting_is_a_usage_error_with_a_fix() {
 }
 
 #[test]
+fn the_error_for_an_invalid_setting_does_not_show_a_password() {
+    for setting in [
+        "ssl.kye.password=hunter2",
+        "ssl.kye.password=${hunter2",
+        "ssl.keystore.passwd=hunter2",
+        "SSL_KEY_PASSWORD=hunter2",
+        "ssl.key.password:hunter2",
+        "ssl.key.password: hunter2==",
+        "ssl.key.password hunter2",
+        "sasl.config=Plain required password=hunter2;",
+        "sasl.config=Plain required password \"hunter2\";",
+        "sasl.config=password\t=hunter2",
+    ] {
+        let name = setting.split(['=', ':', ' ']).next().unwrap();
+        for command in [&["up"][..], &["produce", "--topic", "t"], &["consume", "--topic", "t"]] {
+            let (code, message) = run_briefly(seedlog(command).args(["--set", setting]));
+            assert_eq!(code, Some(2), "{message}");
+            assert!(message.contains(name) && !message.contains("hunter2"), "{message}");
+        }
+    }
+}
+
+#[test]
 fn clients_report_an_unreachable_broker_once_and_exit() {
     let refused = format!("seedlog: {CLOSED_PORT}: Connection refused (os error 111)\n");
     let idle = ["--bootstrap", CLOSED_PORT, "--topic", "t", "--idle-seconds", "2"];

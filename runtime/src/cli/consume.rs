@@ -12,6 +12,7 @@ use seedlog::op::{ConsumedRecord, Op, Outcome};
 use super::client_settings::{FileArgs, help, pair};
 use super::error::Error;
 use super::line::Line;
+use super::settings::SettingParser;
 use super::terminal::print;
 use crate::address::endpoints;
 use crate::client::topics::Topics;
@@ -52,7 +53,7 @@ pub struct ConsumeArgs {
     /// Set a Kafka consumer setting, such as `fetch.min.bytes=1000` (repeatable; `--help` lists
     /// them).
     #[arg(long = "set", value_name = "NAME=VALUE")]
-    #[arg(value_parser = |text: &str| pair(text, ConsumerConfig::pair))]
+    #[arg(value_parser = SettingParser(|text| pair(text, ConsumerConfig::pair)))]
     settings: Vec<Pair>,
     #[command(flatten)]
     file: FileArgs,

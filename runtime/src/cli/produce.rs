@@ -12,6 +12,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use super::client_settings::{FileArgs, help, pair};
 use super::error::Error;
 use super::line::Line;
+use super::settings::SettingParser;
 use crate::address::endpoints;
 use crate::client::{Client, connection_context};
 use crate::log::warn;
@@ -47,7 +48,7 @@ pub struct ProduceArgs {
     json: bool,
     /// Set a Kafka producer setting, such as `acks=1` (repeatable; `--help` lists them).
     #[arg(long = "set", value_name = "NAME=VALUE")]
-    #[arg(value_parser = |text: &str| pair(text, ProducerConfig::pair))]
+    #[arg(value_parser = SettingParser(|text| pair(text, ProducerConfig::pair)))]
     settings: Vec<Pair>,
     #[command(flatten)]
     file: FileArgs,

@@ -1,12 +1,15 @@
 //! The `--config` and `--set` options of servers, and the help text that lists their settings.
 
+use std::ffi::OsStr;
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::builder::TypedValueParser;
+use clap::error::{ContextKind, ContextValue};
+use clap::{Arg, Args, Command};
 use seedlog::config::{BrokerConfig, Pair, known};
 
 use crate::log::{warn, warn_no_effect};
-use crate::settings::{Settings, argument};
+use crate::settings::{Settings, argument, must_hide};
 
 /// Options that supply server settings.
 #[derive(Args)]
@@ -16,7 +19,7 @@ pub struct SettingsArgs {
     config: Option<PathBuf>,
     /// Set a Kafka broker setting (repeatable; `--help` lists them). Overrides environment
     /// variables such as SEEDLOG_SET_LOG_RETENTION_MS, which override the --config file.
-    #[arg(long = "set", value_name = "NAME=VALUE", value_parser = argument)]
+    #[arg(long = "set", value_name = "NAME=VALUE", value_parser = SettingParser(argument))]
     settings: Vec<Pair>,
 }
 
@@ -24,6 +27,33 @@ impl SettingsArgs {
     /// Returns the settings from the file, the environment and the command line.
     pub fn load(&self) -> Result<Settings, String> {
         Settings::load(self.config.as_deref(), &self.settings)
+    }
+}
+
+/// Parses a `--set` argument of a server or a client. Keeps secrets out of clap's error, which
+/// otherwise quotes the whole argument.
+#[derive(Clone)]
+pub struct SettingParser(pub fn(&str) -> Result<Pair, String>);
+
+impl TypedValueParser for SettingParser {
+    type Value = Pair;
+
+    fn parse_ref(
+        &self,
+        cmd: &Command,
+        arg: Option<&Arg>,
+        raw: &OsStr,
+    ) -> Result<Pair, clap::Error> {
+        self.0.parse_ref(cmd, arg, raw).map_err(|mut error| {
+            // The separator may be a colon or a space by mistake, as in a properties file.
+            let ends_name = |c: char| !c.is_alphanumeric() && !"._-".contains(c);
+            if let Some((name, value)) = raw.to_string_lossy().trim().split_once(ends_name)
+                && must_hide(name, value)
+            {
+                error.insert(ContextKind::InvalidValue, ContextValue::String(format!("{name}...")));
+            }
+            error
+        })
     }
 }
 
