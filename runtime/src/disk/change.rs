@@ -72,6 +72,10 @@ impl LogDir {
             }
             Change::Rewrite(rewrite) => self.rewrite(rewrite),
         };
+        // If the log was removed during the change, its missing files are not a disk failure.
+        if self.dir().is_none() {
+            return Ok(());
+        }
         applied.inspect_err(|_| self.invalidate())
     }
 

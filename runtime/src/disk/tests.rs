@@ -58,6 +58,10 @@ impl Directory {
         files.find(|path| path.extension().is_some_and(|found| found == suffix)).unwrap()
     }
 
+    fn has_growing_segment(&self) -> bool {
+        self.files().keys().any(|path| path.extension().is_some_and(|found| found == "grows"))
+    }
+
     /// Copies the state that a crash at this moment would leave.
     fn copy(&self) -> Directory {
         loop {
@@ -426,7 +430,7 @@ fn a_compaction_that_stops_at_any_step_loses_nothing() {
         // Wait for the disk worker before changing its files.
         drop(bench.files.take());
         std::fs::remove_dir(&blocker).unwrap();
-        if bench.directory.files().keys().any(|path| path.to_str().unwrap().ends_with("grows")) {
+        if bench.directory.has_growing_segment() {
             let grown = bench.directory.log().join(file_name(Offset::ZERO, "log"));
             let mut grown = std::fs::File::options().append(true).open(grown).unwrap();
             std::io::Write::write_all(&mut grown, b"torn").unwrap();
@@ -438,14 +442,32 @@ fn a_compaction_that_stops_at_any_step_loses_nothing() {
 }
 
 #[test]
-fn a_compaction_under_way_leaves_the_next_log_of_that_name_alone() {
-    for handled in 1..16 {
+fn a_finished_compaction_survives_a_crash() {
+    let mut bench = Bench::new();
+    (0..30).for_each(|key| bench.append(&[key % 15]));
+    bench.apply_op(&Op::Compact);
+    bench.finish_compaction();
+    drop(bench.files.take());
+    bench.crash();
+}
+
+#[test]
+fn removing_a_log_during_compaction_affects_neither_the_disk_nor_its_successor() {
+    // Eight loads find the keys, and the next eight are rewritten if they change.
+    for loads in 7..16 {
         let mut bench = Bench::new();
         (0..30).for_each(|key| bench.append(&[key % 15]));
         bench.apply_op(&Op::Compact);
-        for _ in 0..handled {
+        let mut handled = 0;
+        while handled < loads {
             let message = bench.inbox.blocking_recv().unwrap();
+            handled += usize::from(matches!(message, NodeMessage::Input(Input::Loaded { .. })));
             bench.handle(message);
+        }
+        // Wait until the worker is in the middle of the rewrite, or has finished it.
+        assert!(bench.log.is_compacting());
+        while !bench.directory.has_growing_segment() && bench.inbox.is_empty() {
+            std::thread::yield_now();
         }
         let mut out = Effects::new();
         out.push(Effect::Remove { log: LOG });
