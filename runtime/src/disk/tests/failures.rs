@@ -497,7 +497,11 @@ fn read_and_delete_errors_are_reported_as_disk_failures() {
     let log = fs::File::options().write(true).open(directory.newest("log")).unwrap();
     log.set_len(100).unwrap();
     assert!(files.read(range).is_empty());
-    assert!(matches!(inbox.try_recv(), Ok(NodeMessage::Input(Input::Lost { log: LOG }))));
+    // The disk worker may have reported a saved checkpoint first.
+    let mut messages = std::iter::from_fn(|| inbox.try_recv().ok());
+    assert!(
+        messages.any(|message| matches!(message, NodeMessage::Input(Input::Lost { log: LOG })))
+    );
     let load = Effect::Load { log: LOG, from, max_bytes: 1 };
     assert_eq!(files.execute(load), Ok(LOST));
     fs::create_dir(directory.0.join(".kafka_cleanshutdown")).unwrap();
