@@ -112,7 +112,7 @@ fn pair(text: &str) -> Result<Pair, String> {
 
 /// Returns whether errors must omit the value of a `--set` argument, whose name may be misspelled.
 #[cfg(feature = "cli")]
-pub fn must_hide(name: &str, value: &str) -> bool {
+fn must_hide(name: &str, value: &str) -> bool {
     use seedlog_config_files::{holds_secret, is_secret_name};
     // A malformed value can name a secret without assigning it, as in `password "x"`.
     is_secret_name(name) || is_secret_name(value) || holds_secret(value)

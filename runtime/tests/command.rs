@@ -62,6 +62,7 @@ fn the_error_for_an_invalid_setting_does_not_show_a_password() {
     for setting in [
         "ssl.kye.password=hunter2",
         "ssl.kye.password=${hunter2",
+        "ssl.key.pasword=hunter2",
         "ssl.keystore.passwd=hunter2",
         "SSL_KEY_PASSWORD=hunter2",
         "ssl.key.password:hunter2",

@@ -9,7 +9,7 @@ use clap::{Arg, Args, Command};
 use seedlog::config::{BrokerConfig, Pair, known};
 
 use crate::log::{warn, warn_no_effect};
-use crate::settings::{Settings, argument, must_hide};
+use crate::settings::{Settings, argument};
 
 /// Options that supply server settings.
 #[derive(Args)]
@@ -30,8 +30,8 @@ impl SettingsArgs {
     }
 }
 
-/// Parses a `--set` argument of a server or a client. Keeps secrets out of clap's error, which
-/// otherwise quotes the whole argument.
+/// Parses a `--set` argument of a server or a client. An error quotes only the name of the
+/// argument, because a misspelled name does not show whether its value is a secret.
 #[derive(Clone)]
 pub struct SettingParser(pub fn(&str) -> Result<Pair, String>);
 
@@ -47,9 +47,7 @@ impl TypedValueParser for SettingParser {
         self.0.parse_ref(cmd, arg, raw).map_err(|mut error| {
             // The separator may be a colon or a space by mistake, as in a properties file.
             let ends_name = |c: char| !c.is_alphanumeric() && !"._-".contains(c);
-            if let Some((name, value)) = raw.to_string_lossy().trim().split_once(ends_name)
-                && must_hide(name, value)
-            {
+            if let Some((name, _)) = raw.to_string_lossy().trim().split_once(ends_name) {
                 error.insert(ContextKind::InvalidValue, ContextValue::String(format!("{name}...")));
             }
             error
