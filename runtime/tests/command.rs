@@ -61,7 +61,6 @@ fn an_invalid_setting_is_a_usage_error_with_a_fix() {
 fn the_error_for_an_invalid_setting_does_not_show_a_password() {
     for setting in [
         "ssl.kye.password=hunter2",
-        "ssl.kye.password=${hunter2",
         "ssl.key.pasword=hunter2",
         "ssl.keystore.passwd=hunter2",
         "SSL_KEY_PASSWORD=hunter2",
@@ -71,6 +70,10 @@ fn the_error_for_an_invalid_setting_does_not_show_a_password() {
         "sasl.config=Plain required password=hunter2;",
         "sasl.config=Plain required password \"hunter2\";",
         "sasl.config=password\t=hunter2",
+        // A server validates these later, because they may refer to a config provider.
+        "ssl.kye.password=${hunter2",
+        "sasl.config=Plain required password \"${hunter2\";",
+        "proxy.url=https://user:${hunter2@example",
     ] {
         let name = setting.split(['=', ':', ' ']).next().unwrap();
         for command in [&["up"][..], &["produce", "--topic", "t"], &["consume", "--topic", "t"]] {

@@ -454,7 +454,7 @@ fn a_finished_compaction_survives_a_crash() {
 #[test]
 fn removing_a_log_during_compaction_affects_neither_the_disk_nor_its_successor() {
     // Eight loads find the keys, and the next eight are rewritten if they change.
-    for loads in 7..16 {
+    for loads in 0..16 {
         let mut bench = Bench::new();
         (0..30).for_each(|key| bench.append(&[key % 15]));
         bench.apply_op(&Op::Compact);
@@ -464,7 +464,7 @@ fn removing_a_log_during_compaction_affects_neither_the_disk_nor_its_successor()
             handled += usize::from(matches!(message, NodeMessage::Input(Input::Loaded { .. })));
             bench.handle(message);
         }
-        // Wait until the worker is in the middle of the rewrite, or has finished it.
+        // Wait until the worker is in the middle of a rewrite, or has finished a job.
         assert!(bench.log.is_compacting());
         while !bench.directory.has_growing_segment() && bench.inbox.is_empty() {
             std::thread::yield_now();
