@@ -14,8 +14,8 @@ use seedlog::message::Api;
 use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 
-use crate::call::{Call, Operation, POSTGRES};
-use crate::fault::Fault;
+use crate::call::{Call, Operation, POSTGRES, Protocol};
+pub use crate::event::{Event, EventKind};
 
 /// The name of an instance, such as `billing#2`, of a group, or of a transactional ID.
 pub type Name = Arc<str>;
@@ -284,40 +284,6 @@ pub struct TransactionEnd {
     pub is_acknowledged: bool,
 }
 
-/// Something that happened to an instance.
-#[derive(Clone, Debug)]
-pub struct Event {
-    pub at: Instant,
-    pub instance: Name,
-    pub kind: EventKind,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum EventKind {
-    Started,
-    Fault(Fault),
-    /// It continued after a pause.
-    Resumed,
-    /// It got SIGTERM after this time without progress.
-    Unresponsive(Duration),
-    /// It got SIGTERM, to show whether a restart delivers missing outputs.
-    Restarted,
-    /// Its processes ended, for this reason. A kill has only its fault.
-    Exited(String),
-    /// It asked to join its group.
-    Joined,
-    /// It received an error.
-    Error(Api, ErrorCode),
-}
-
-impl Event {
-    /// Returns whether the instance was killed or exited.
-    pub fn is_stop(&self) -> bool {
-        matches!(&self.kind, EventKind::Fault(fault) if fault.action.kills())
-            || matches!(self.kind, EventKind::Exited(_))
-    }
-}
-
 /// One run of the check command.
 #[derive(Clone, Debug)]
 pub struct Check {
@@ -526,6 +492,31 @@ impl History {
             (rows.max, has_changed) = (rows.max.max(count), true);
         }
         has_changed
+    }
+
+    /// Records a new call, or the new state of a known one.
+    pub fn record_call(&mut self, index: usize, mut call: Call, now: Instant) {
+        call.inputs.retain(|input| *input < self.inputs.len());
+        call.returned.retain(|input| *input < self.inputs.len());
+        for input in call.inputs.iter().chain(&call.returned) {
+            let trace = &mut self.inputs[*input];
+            // An application may poll the same rows forever.
+            if trace.calls.is_empty() || !call.inputs.is_empty() || call.is_change() {
+                self.active = now;
+            }
+            trace.calls.insert(index);
+        }
+        let is_new = self.calls.get(index).is_none_or(|known| !known.has_effect());
+        if call.operation.protocol == Protocol::Http && call.has_effect() && is_new {
+            for input in &call.inputs {
+                let route = Destination::Route(call.operation.clone());
+                self.inputs[*input].rows.entry(route).or_default().seen.push(call.at);
+            }
+        }
+        match self.calls.get_mut(index) {
+            Some(known) => *known = call,
+            None => self.calls.push(call),
+        }
     }
 
     pub fn has_tokens_in_tables(&self) -> bool {

@@ -22,6 +22,7 @@ mod content;
 mod coverage;
 mod dependency;
 mod diagnosis;
+mod event;
 mod fault;
 mod history;
 mod inputs;

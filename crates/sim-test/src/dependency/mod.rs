@@ -28,7 +28,7 @@ use self::session::{Endpoint, Traffic};
 use crate::call::{POSTGRES, Protocol};
 use crate::cluster::Firing;
 use crate::fault::Fault;
-use crate::history::{Destination, History, Name, process_of};
+use crate::history::{History, Name, process_of};
 use crate::inputs::Inputs;
 use crate::spec::{Backend, Service, Test};
 
@@ -185,28 +185,8 @@ impl<'a> Proxies<'a> {
     pub fn poll(&self, history: &mut History, now: Instant) -> Vec<Firing> {
         let firings = self.traffic.rules.take_firings();
         let changed = std::mem::take(&mut self.traffic.lock().changed);
-        for (index, mut call) in changed {
-            call.inputs.retain(|input| *input < history.inputs.len());
-            call.returned.retain(|input| *input < history.inputs.len());
-            for input in call.inputs.iter().chain(&call.returned) {
-                let trace = &mut history.inputs[*input];
-                // An application may poll the same rows forever.
-                if trace.calls.is_empty() || !call.inputs.is_empty() || call.is_change() {
-                    history.active = now;
-                }
-                trace.calls.insert(index);
-            }
-            let is_new = history.calls.get(index).is_none_or(|known| !known.has_effect());
-            if call.operation.protocol == Protocol::Http && call.has_effect() && is_new {
-                for input in &call.inputs {
-                    let route = Destination::Route(call.operation.clone());
-                    history.inputs[*input].rows.entry(route).or_default().seen.push(call.at);
-                }
-            }
-            match history.calls.get_mut(index) {
-                Some(known) => *known = call,
-                None => history.calls.push(call),
-            }
+        for (index, call) in changed {
+            history.record_call(index, call, now);
         }
         firings
     }
