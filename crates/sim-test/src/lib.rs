@@ -26,6 +26,7 @@ mod event;
 mod fault;
 mod history;
 mod inputs;
+mod inventory;
 mod pace;
 mod plan;
 mod process;

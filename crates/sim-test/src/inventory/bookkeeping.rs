@@ -1,0 +1,76 @@
+//! Recognizes what frameworks write for their own use: migrations, locks and internal topics.
+
+use crate::call::{Operation, Protocol};
+
+/// The tables of migration tools, locks and schedulers, in lower case.
+const TABLES: &[&str] = &[
+    "__diesel_schema_migrations",
+    "__drizzle_migrations",
+    "__efmigrationshistory",
+    "_prisma_migrations",
+    "_sqlx_migrations",
+    "alembic_version",
+    "ar_internal_metadata",
+    "databasechangelog",
+    "databasechangeloglock",
+    "django_migrations",
+    "flyway_schema_history",
+    "goose_db_version",
+    "hibernate_sequences",
+    "int_lock",
+    "knex_migrations",
+    "knex_migrations_lock",
+    "qrtz_fired_triggers",
+    "qrtz_locks",
+    "qrtz_scheduler_state",
+    "qrtz_simple_triggers",
+    "qrtz_cron_triggers",
+    "qrtz_triggers",
+    "schema_migrations",
+    "schema_version",
+    "sequelizemeta",
+    "shedlock",
+];
+
+/// Returns whether a table belongs to a framework. Its name may have a schema.
+pub fn is_table(table: &str) -> bool {
+    let name = table.rsplit('.').next().unwrap_or(table).to_ascii_lowercase();
+    TABLES.contains(&name.as_str())
+}
+
+/// Returns whether a topic has the offsets, the status or the heartbeats of a framework.
+pub fn is_topic(topic: &str) -> bool {
+    let words: Vec<&str> = topic.split(['-', '_', '.']).collect();
+    let is_mirror_maker = matches!(
+        words[..],
+        ["mm2", .., "internal"] | [.., "checkpoints", "internal"] | ["heartbeats"]
+    ) || topic.ends_with(".heartbeats");
+    let is_connect = words.contains(&"connect")
+        && matches!(words[..], [.., "offsets" | "configs" | "config" | "status" | "statuses"]);
+    is_mirror_maker
+        || is_connect
+        || topic.starts_with("__debezium-heartbeat")
+        || topic.starts_with("_confluent-")
+        || topic.ends_with("-__assignor-__leader")
+        || ["__consumer_offsets", "__transaction_state", "_schemas"].contains(&topic)
+}
+
+/// Returns whether a topic is named as stream processors name the topics for their state.
+pub fn is_state_topic(topic: &str) -> bool {
+    let suffixes = [
+        "-changelog",
+        "-repartition",
+        "-subscription-registration-topic",
+        "-subscription-response-topic",
+    ];
+    suffixes.iter().any(|suffix| topic.ends_with(suffix))
+        || topic.starts_with("changelog__")
+        || topic.starts_with("repartition__")
+}
+
+/// Returns whether a route issues OAuth tokens or takes OpenTelemetry data.
+pub fn is_route(route: &Operation) -> bool {
+    let path = &*route.object;
+    route.protocol == Protocol::Http
+        && (path.ends_with("/token") || ["/v1/traces", "/v1/metrics", "/v1/logs"].contains(&path))
+}

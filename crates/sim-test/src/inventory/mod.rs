@@ -1,0 +1,3 @@
+//! Lists everything that the application writes.
+
+pub mod bookkeeping;
