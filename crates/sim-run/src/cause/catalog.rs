@@ -35,8 +35,8 @@ catalog! {
     OF_APPLICATIONS {
         CommitBeforeProcessing = "commit-before-processing",
             text: "offsets are committed before their records are processed",
-            fix: "commit an offset only when all records up to it are done; with background work, \
-                  turn off auto-commit";
+            fix: "commit offsets only explicitly, when all records up to them are processed and \
+                  their outputs are acknowledged";
         CommitBeforeAck = "commit-before-ack",
             text: "offsets are committed before the output is acknowledged",
             fix: "commit last, after flushing the producer and checking its results, or use a \
@@ -63,8 +63,7 @@ catalog! {
             fix: "set acks=all";
         Skipped = "skipped",
             text: "the group moved past records that it never fetched",
-            fix: "commit the offset after the last processed record, and set \
-                  auto.offset.reset=earliest";
+            fix: "commit only the offset after the last processed record";
         CommitOutsideTransaction = "commit-outside-transaction",
             text: "offsets are committed outside the transaction that writes the output",
             fix: "commit them with sendOffsetsToTransaction and the consumer's group metadata";
@@ -132,13 +131,12 @@ catalog! {
                   client has a bug";
         ResponseBeforeAck = "response-before-ack",
             text: "a request gets a success response before its record is acknowledged",
-            fix: "respond only after the record is acknowledged or committed; with an outbox, \
-                  keep the row until then";
+            fix: "respond only after the record is acknowledged or committed";
         DoneBeforeAck = "done-before-ack",
             text: "the producer treats a record as done before it is acknowledged, and never \
                    sends it again",
-            fix: "flush the producer and check its results before you delete the outbox row or \
-                  confirm the request";
+            fix: "wait for the acknowledgment of a record before you treat it as done at its \
+                  source";
         PositionBeforeAck = "position-before-ack",
             text: "the position that the application stores moves past a record before its output \
                    is written",
@@ -147,7 +145,8 @@ catalog! {
         StartAtEnd = "start-at-end",
             text: "the consumer has no committed offsets, and a new instance starts at the end of \
                    the topic",
-            fix: "set a group.id, and commit each offset after its output is acknowledged";
+            fix: "use a consumer group with a fixed name, and commit each offset after its \
+                  output is acknowledged";
         FailedSendDropped = "failed-send-dropped",
             text: "a send failed, and its record was treated as done and never sent again",
             fix: "wait for the result of every send; after a failure, retry or report the error, \
@@ -194,22 +193,23 @@ catalog! {
             fix: "an outbox delivers at least once; give each record an ID, and let the readers \
                   deduplicate";
         SwallowedError = "swallowed-error",
-            text: "a call to a database or an API failed, and its input was treated as done \
-                   anyway",
-            fix: "check the result of every call and COMMIT; after a failure, retry without a \
-                  limit, or stop without committing the offset or confirming the request";
+            text: "a call to a database or an API failed, and the application went on without \
+                   repeating it",
+            fix: "after a failed call, retry without a limit, or stop without committing the \
+                  offset or confirming the request";
         RetryWithoutIdempotencyKey = "retry-without-idempotency-key",
             text: "a call that had taken effect is repeated without an idempotency key",
             fix: "send an Idempotency-Key header that is derived from the input; if the API has \
-                  another name for it, pass --idempotency-header";
+                  another name for it, pass --idempotency-header; if a repeated call is \
+                  harmless, set effect = \"idempotent\" in its [[test.route]]";
         IdempotencyKeyChanged = "idempotency-key-changed",
             text: "a call that had taken effect is repeated with a different idempotency key",
             fix: "derive the key from the ID of the input, so that it is the same after a retry \
                   or a restart";
         IdempotencyKeyReused = "idempotency-key-reused",
-            text: "calls for different inputs have the same idempotency key, so the API ignores \
-                   the later one",
-            fix: "derive the key from the ID of the input, and not from a counter or a batch";
+            text: "calls for different inputs have the same idempotency key, so the later one has \
+                   no effect",
+            fix: "derive the key from the ID of the input, so that no other input has it";
         LostUpdate = "lost-update",
             text: "an instance writes on the basis of a row that another instance has changed \
                    since it was read (lost update)",
@@ -338,5 +338,14 @@ catalog! {
         Limit = "limit", text: "the run exceeded a limit";
         Panic = "panic", text: "the code panicked";
         SeedlogBug = "seedlog-bug", text: "seedlog or its check has a bug";
+    }
+    /// The further causes that `sim test` reports for calls. They are last, so that the other
+    /// variants keep their discriminants.
+    OF_CALLS {
+        IdempotencyBodyChanged = "idempotency-body-changed",
+            text: "a call is repeated with the same idempotency key and a different body, so the \
+                   API rejects it",
+            fix: "derive the whole body from the input, or store it before the first attempt and \
+                  send it again unchanged";
     }
 }

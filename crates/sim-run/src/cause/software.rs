@@ -117,7 +117,7 @@ const SPECIFIC_FIXES: &[SpecificFix] = {
         ),
         row(
             Spring, &[CommitBeforeAck, IgnoredSendError],
-            "wait for each send in the listener, as in template.send(...).get(), or set \
+            "wait for each send in the listener, as in send(...).get(), or set \
              spring.kafka.producer.transaction-id-prefix",
         ),
         row(
@@ -146,9 +146,9 @@ const SPECIFIC_FIXES: &[SpecificFix] = {
         ),
         row(KafkaGo, &[Acks], "set RequiredAcks: kafka.RequireAll in the Writer"),
         row(
-            KafkaGo, EARLY_COMMITS,
-            "use FetchMessage instead of ReadMessage, and call CommitMessages only when the output \
-             of all earlier messages is written",
+            KafkaGo, &[CommitBeforeProcessing, CommitBeforeAck],
+            "read with FetchMessage, and call CommitMessages only when the outputs of that message \
+             and of all earlier ones are written",
         ),
         row(
             KafkaGo, &[RetryWithoutIdempotence],
