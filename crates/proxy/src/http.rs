@@ -15,6 +15,8 @@ const LINGER_MS: u16 = 500;
 /// The headers that apply to one connection.
 const NOT_FORWARDED: &str = "connection content-length expect host http2-settings keep-alive \
     proxy-connection te trailer transfer-encoding upgrade";
+/// Precedes a path in a rewritten Location that is outside the path of the upstream URL.
+const ROOT_PREFIX: &str = "/.seedlog-root";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StubResponse {
@@ -36,6 +38,8 @@ struct Incoming {
     headers: Vec<Header>,
     body: Vec<u8>,
     keep_alive: bool,
+    /// Whether the target had [`ROOT_PREFIX`].
+    is_from_root: bool,
 }
 
 pub fn serve(link: &Link, session: &mut dyn Session, backend: &Backend) -> io::Result<()> {
@@ -50,16 +54,22 @@ pub fn serve(link: &Link, session: &mut dyn Session, backend: &Backend) -> io::R
         };
         let response = match (session.request(&request), backend) {
             (Decision::Close, _) => return Ok(()),
-            (Decision::Fail(status), _) => failure(status),
+            (Decision::Fail(status), _) => match session.error_body() {
+                Some(body) => StubResponse { body: body.into(), ..failure(status) },
+                None => failure(status),
+            },
             (Decision::Forward, Backend::Stub(stub)) => with_content_type(stub(&request)),
             (Decision::Forward, Backend::Server { address, host, base_path }) => link
                 .connect(address)
                 .and_then(|server| forward(Peer::new(server), &incoming, host, base_path))
+                .map(|response| with_proxied_locations(response, &incoming, host, base_path))
                 .unwrap_or_else(|error| {
                     session.problem(&format!("no HTTP response from {host}: {error}"));
                     failure(502)
                 }),
         };
+        let body = decompress(&response.headers, &response.body).unwrap_or_default();
+        session.http_content(&response.headers, &body);
         if !session.response(&Response::Http { status: response.status }) {
             return Ok(());
         }
@@ -175,9 +185,12 @@ fn read_request(client: &mut Peer) -> io::Result<Incoming> {
         client.output.extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n");
         client.flush()?;
     }
+    let target = origin_form(parsed.path.unwrap_or_default());
+    let from_root = target.strip_prefix(ROOT_PREFIX).filter(|rest| rest.starts_with('/'));
     Ok(Incoming {
         method: parsed.method.unwrap_or_default().into(),
-        target: origin_form(parsed.path.unwrap_or_default()),
+        target: from_root.unwrap_or(&target).into(),
+        is_from_root: from_root.is_some(),
         body: read_body(client, &headers)?.unwrap_or_default(),
         keep_alive: !lists(&headers, "connection", "close")
             && (version_1_1 || lists(&headers, "connection", "keep-alive")),
@@ -195,23 +208,69 @@ fn origin_form(target: &str) -> String {
     format!("/{}", path.strip_prefix('/').unwrap_or(path))
 }
 
-fn decode(incoming: &Incoming) -> io::Result<Request> {
-    let Incoming { method, target, headers, body: raw, .. } = incoming;
+/// Returns the path and the query of a URL if it is on the server `host`.
+fn target_on(url: &str, host: &str) -> Option<String> {
+    let Some(rest) = url.strip_prefix("http://").or_else(|| url.strip_prefix("//")) else {
+        return url.starts_with('/').then(|| url.into());
+    };
+    let authority = rest.split(['/', '?']).next()?;
+    (canonical_host(authority) == canonical_host(host))
+        .then(|| origin_form(&rest[authority.len()..]))
+}
+
+fn canonical_host(authority: &str) -> String {
+    let lower = authority.trim_end_matches(":80").to_ascii_lowercase();
+    lower.replace("localhost", "127.0.0.1").replace("[::1]", "127.0.0.1")
+}
+
+/// Makes the URLs in the headers of a response lead to the proxy instead of its server.
+fn with_proxied_locations(
+    mut response: StubResponse,
+    request: &Incoming,
+    host: &str,
+    base_path: &str,
+) -> StubResponse {
+    for Header { name, value } in &mut response.headers {
+        if name.to_ascii_lowercase().ends_with("location")
+            && let Some(target) = target_on(&String::from_utf8_lossy(value), host)
+        {
+            let target = match target.strip_prefix(base_path) {
+                Some(rest) if rest.is_empty() || rest.starts_with(['/', '?']) => origin_form(rest),
+                _ => format!("{ROOT_PREFIX}{target}"),
+            };
+            *value = match find(&request.headers, "host") {
+                Some(proxy) if value.starts_with(b"http") => {
+                    [b"http://", proxy, target.as_bytes()].concat()
+                }
+                _ => target.into(),
+            };
+        }
+    }
+    response
+}
+
+fn decompress(headers: &[Header], raw: &[u8]) -> io::Result<Vec<u8>> {
     let decoder: Box<dyn Read> = if lists(headers, "content-encoding", "gzip") {
-        Box::new(MultiGzDecoder::new(&raw[..]))
+        Box::new(MultiGzDecoder::new(raw))
     } else if lists(headers, "content-encoding", "deflate") {
-        Box::new(ZlibDecoder::new(&raw[..]))
+        Box::new(ZlibDecoder::new(raw))
     } else {
-        Box::new(&raw[..])
+        Box::new(raw)
     };
     let mut body = Vec::new();
     let limit = u64::try_from(MAX_MESSAGE + 1).unwrap_or(u64::MAX);
     if decoder.take(limit).read_to_end(&mut body).is_err() {
-        body.clone_from(raw);
+        body = raw.to_vec();
     }
     if body.len() > MAX_MESSAGE {
         return Err(too_large());
     }
+    Ok(body)
+}
+
+fn decode(incoming: &Incoming) -> io::Result<Request> {
+    let Incoming { method, target, headers, body, .. } = incoming;
+    let body = decompress(headers, body)?;
     Ok(Request::Http {
         method: method.clone(),
         target: target.clone(),
@@ -229,6 +288,7 @@ fn forward(
     base_path: &str,
 ) -> io::Result<StubResponse> {
     let Incoming { method, target, headers, body, .. } = request;
+    let base_path = if request.is_from_root { "" } else { base_path };
     let is_base = !base_path.is_empty() && (target == "/" || target.starts_with("/?"));
     let target = &target[usize::from(is_base)..];
     let start =

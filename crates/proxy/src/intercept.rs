@@ -17,13 +17,26 @@ pub trait Session: Send {
 
     /// Reports why the client cannot use the connection, such as a failed login or TLS.
     fn problem(&mut self, text: &str);
+
+    /// Is called before `response` with the headers and the decompressed body of an HTTP response.
+    fn http_content(&mut self, _headers: &[Header], _body: &[u8]) {}
+
+    /// Returns the body for the HTTP request that has just got `Fail`, unless it is the default.
+    fn error_body(&self) -> Option<&str> {
+        None
+    }
+
+    /// Returns the SQLSTATE for the request that has just got `Fail`, unless it is 40001.
+    fn sql_state(&self) -> Option<&str> {
+        None
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
     Forward,
-    /// The request has no effect. HTTP responds with this status, PostgreSQL with a serialization
-    /// failure, and TCP closes the connection.
+    /// The request has no effect. HTTP responds with this status, PostgreSQL with
+    /// [`Session::sql_state`], and TCP closes the connection.
     Fail(u16),
     /// The request has no effect, and the connection is closed.
     Close,

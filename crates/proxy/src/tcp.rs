@@ -6,12 +6,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::{io, thread};
 
 use crate::intercept::{Decision, Request, Response, Session};
-use crate::socket::{Address, Link, MAX_MESSAGE, Socket, lock};
+use crate::socket::{Address, Link, MAX_MESSAGE, Socket, TLS_HANDSHAKE, lock};
 
 /// Clients may write a request of at least this size in several parts.
 const LARGE: usize = 4096;
 /// How long to wait for the next part.
 const PART_TIMEOUT_MS: u16 = 2;
+/// A protocol may negotiate TLS in its first requests, as MySQL does with SSLRequest.
+const NEGOTIATION_REQUESTS: usize = 4;
+const USES_TLS: &str = "the client uses TLS, which hides its requests from the test; turn TLS off \
+    in the client, as with sslMode=DISABLED for MySQL Connector/J, tls=false for MongoDB, or \
+    redis:// instead of rediss://";
 
 pub fn serve(link: &Link, session: &mut dyn Session, address: &Address) -> io::Result<()> {
     let server = link
@@ -38,8 +43,11 @@ pub fn serve(link: &Link, session: &mut dyn Session, address: &Address) -> io::R
     };
     thread::scope(|scope| {
         thread::Builder::new().spawn_scoped(scope, relay_responses)?;
-        while let Some(bytes) = read_request(&link.client) {
+        for (index, bytes) in std::iter::from_fn(|| read_request(&link.client)).enumerate() {
             let mut session = lock(&session);
+            if index < NEGOTIATION_REQUESTS && has_client_hello(&bytes) {
+                session.problem(USES_TLS);
+            }
             if link.is_disconnected()
                 || session.request(&Request::Tcp(bytes.clone())) != Decision::Forward
             {
@@ -65,4 +73,10 @@ fn read_request(client: &Socket) -> Option<Vec<u8>> {
         && client.readable_within(PART_TIMEOUT_MS)
     {}
     (!bytes.is_empty()).then_some(bytes)
+}
+
+/// Returns whether a TLS handshake starts, possibly after a short message that announces it.
+fn has_client_hello(bytes: &[u8]) -> bool {
+    let mut starts = bytes.array_windows().take(64);
+    starts.any(|start| matches!(start, [TLS_HANDSHAKE, 3, 0..=4, _, _, 1, 0, _, _, 3, 0..=4]))
 }

@@ -5,8 +5,14 @@ use std::sync::Arc;
 
 use seedlog::time::Instant;
 
+use crate::history::Fields;
+
 /// The name of the dependency that `--postgres` adds.
 pub const POSTGRES: &str = "PostgreSQL";
+/// The verb of a request in an unknown protocol that follows one with a token, as a commit does.
+pub const WITHOUT_TOKEN: &str = "request without a token";
+/// Precedes the name of a table if several schemas have one, and the search path is not known.
+pub const ANY_SCHEMA: &str = "*.";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Protocol {
@@ -32,7 +38,7 @@ pub struct Operation {
     pub dependency: Arc<str>,
     pub access: Access,
     pub verb: Arc<str>,
-    /// The table or the path. It is empty for TCP.
+    /// The path, or the table with its schema unless that is `public`. It is empty for TCP.
     pub object: Arc<str>,
 }
 
@@ -74,12 +80,14 @@ pub struct Failure {
     pub error: CallError,
 }
 
-/// One SQL statement, HTTP request, or TCP request with a token.
-#[derive(Clone, Debug)]
+/// One SQL statement, HTTP request, or TCP request.
+#[derive(Clone)]
 pub struct Call {
     pub at: Instant,
     pub by: Arc<str>,
     pub operation: Operation,
+    /// Another name of the operation that a replay file may have, such as one without the schema.
+    pub alias: Option<Arc<str>>,
     /// How often its instance has sent this operation for the same input, from 1.
     pub occurrence: usize,
     /// The statements of one transaction have the same number.
@@ -87,6 +95,11 @@ pub struct Call {
     /// The inputs whose tokens are in the request, and those in the rows that it returned.
     pub inputs: Vec<usize>,
     pub returned: Vec<usize>,
+    /// The input of each occurrence of a token in the body of an HTTP request.
+    pub tokens: Vec<usize>,
+    /// The first values of the request and of the response. They may be secret: never print them.
+    pub sent: Arc<Fields>,
+    pub received: Arc<Fields>,
     /// The number of affected rows, if known. A repeated idempotency key gives 0.
     pub rows: Option<u64>,
     /// The hashes of the values that choose its rows, or of all values of an INSERT.
@@ -95,30 +108,65 @@ pub struct Call {
     pub overwrites: bool,
     /// The hash of its idempotency key.
     pub idempotency_key: Option<u64>,
+    /// Whether the stub rejected it because a different request has had its idempotency key.
+    pub has_key_conflict: bool,
+    /// Whether it has a clause such as FOR UPDATE.
+    pub locks_rows: bool,
+    /// Whether it reaches outside its database, as a foreign table or dblink does.
+    pub is_foreign: bool,
+    /// Whether it was committed with `synchronous_commit` off.
+    pub has_asynchronous_commit: bool,
     /// When the server responded to it, and when its transaction was committed.
     pub executed: Option<Instant>,
     pub committed: Option<Instant>,
     pub failure: Option<Failure>,
 }
 
+impl fmt::Debug for Call {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Call")
+            .field("at", &self.at)
+            .field("by", &self.by)
+            .field("operation", &self.operation)
+            .field("inputs", &self.inputs)
+            .field("rows", &self.rows)
+            .field("committed", &self.committed)
+            .field("failure", &self.failure)
+            .finish_non_exhaustive()
+    }
+}
+
 impl Call {
-    pub const fn new(at: Instant, by: Arc<str>, operation: Operation) -> Call {
+    pub fn new(at: Instant, by: Arc<str>, operation: Operation) -> Call {
         Call {
             at,
             by,
             operation,
+            alias: None,
             occurrence: 1,
             transaction: 0,
             inputs: Vec::new(),
             returned: Vec::new(),
+            tokens: Vec::new(),
+            sent: Arc::default(),
+            received: Arc::default(),
             rows: None,
             keys: Vec::new(),
             overwrites: false,
             idempotency_key: None,
+            has_key_conflict: false,
+            locks_rows: false,
+            is_foreign: false,
+            has_asynchronous_commit: false,
             executed: None,
             committed: None,
             failure: None,
         }
+    }
+
+    /// Returns whether a replay file means this kind of call by a name such as `INSERT payments`.
+    pub fn is_named(&self, operation: &str) -> bool {
+        self.alias.as_deref() == Some(operation) || self.operation.to_string() == operation
     }
 
     pub fn is_read(&self) -> bool {

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
+use super::errors::{SERIALIZATION_FAILURE, injected};
 use super::message::{Message, Reader, backend, frontend, has_message, malformed, queue};
 use super::portal::{Portal, Prepared};
 use super::transaction::{Status, Tracker};
@@ -163,10 +164,14 @@ impl<'a> Connection<'a> {
         let commits = self.tracker.status.commits(portals, syncs);
         let statements: Vec<_> = portals.iter().flat_map(|p| p.statements.clone()).collect();
         let count = statements.len();
+        let verb = statements.iter().map(|statement| statement.verb).max();
         let decision = self.session.request(&Request::Sql { statements, commits });
         let result = match decision {
             Decision::Forward => self.forward(message, portals),
-            Decision::Fail(_) => self.fail(portals, commits, syncs),
+            Decision::Fail(_) => {
+                let code = self.session.sql_state().unwrap_or(SERIALIZATION_FAILURE);
+                self.fail(&injected(code, verb), portals, commits, syncs)
+            }
             Decision::Close => return Err(ErrorKind::ConnectionAborted.into()),
         };
         if result.is_err() {
@@ -275,8 +280,14 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// Causes a real error in the server, and presents it as a serialization failure.
-    fn fail(&mut self, portals: &[Portal], commits: bool, syncs: bool) -> io::Result<()> {
+    /// Causes a real error in the server, and presents it as `error`.
+    fn fail(
+        &mut self,
+        error: &Message,
+        portals: &[Portal],
+        commits: bool,
+        syncs: bool,
+    ) -> io::Result<()> {
         self.await_pending()?;
         if !self.skipping {
             if !commits {
@@ -295,9 +306,8 @@ impl<'a> Connection<'a> {
                     _ => {}
                 }
             }
-            let text = "could not serialize access due to concurrent update";
-            Message::error("ERROR", "40001", text).queue(self.client);
-            self.tracker.fail("40001".into(), commits);
+            error.queue(self.client);
+            self.tracker.fail(error.error_field(b'C'), commits);
             self.skipping = true;
         }
         if syncs {

@@ -1,6 +1,7 @@
 //! The proxy for version 3 of PostgreSQL's protocol.
 
 mod connection;
+mod errors;
 mod message;
 mod portal;
 mod startup;

@@ -45,6 +45,25 @@ fn a_request_goes_only_to_the_configured_server() {
 }
 
 #[test]
+fn a_redirect_leads_to_the_proxy() {
+    for [location, expected] in [
+        ["http://MOCK:80/v1/a?b", "http://proxy/a?b"],
+        ["/v1", "/"],
+        ["/v10/a", "/.seedlog-root/v10/a"],
+        ["http://mock.invalid/v1/a", "http://mock.invalid/v1/a"],
+    ] {
+        let test = Fixture::new(mock);
+        test.client.send_last("GET /.seedlog-root/x HTTP/1.0\r\nHost: proxy\r\n\r\n");
+        test.pass();
+        let server = test.accept();
+        server.expect("GET /x ");
+        server.send_last(format!("HTTP/1.0 307 Moved\r\nLocation: {location}\r\n\r\n"));
+        test.finish();
+        assert!(test.client.rest().contains(&format!("Location: {expected}\r\n")), "{location}");
+    }
+}
+
+#[test]
 fn unsupported_requests_are_problems() {
     for (request, problem, status) in [
         ("\x16\x03\x01", "TLS", 400),

@@ -48,3 +48,12 @@ fn drop_does_not_wait_for_a_session() {
 fn an_unreachable_server_is_a_problem() {
     Fixture::new(|_| Upstream::Tcp(Address::Tcp(Vec::new()))).expect_problem("cannot connect");
 }
+
+#[test]
+fn a_tls_handshake_is_a_problem() {
+    for ssl_request in [&[][..], &[0; 36]] {
+        let test = Fixture::new(Upstream::Tcp);
+        test.client.send([ssl_request, b"\x16\x03\x01\x02\0\x01\0\x01\xfc\x03\x03"].concat());
+        test.expect_problem("sslMode=DISABLED");
+    }
+}

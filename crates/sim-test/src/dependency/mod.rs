@@ -4,9 +4,11 @@
 //! records it, and `rules` holds or fails it. `database` reads the tables of a trial.
 
 mod database;
+mod fields;
 mod request;
 mod rules;
 mod session;
+mod tcp;
 #[cfg(test)]
 mod tests;
 

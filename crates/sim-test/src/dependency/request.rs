@@ -8,27 +8,38 @@ use rustc_hash::FxBuildHasher;
 use seedlog::time::Instant;
 use seedlog_proxy::{Header, Request, Statement, StubResponse, Verb};
 
+use super::fields::{self, header, path_of};
+use super::tcp::Stream;
 use crate::call::{Access, Call, Operation, Protocol};
 use crate::history::Name;
 use crate::inputs::{Finder, Inputs, token, uuid};
-use crate::spec::{Effect, Route, Test};
+use crate::spec::{Backend, Effect, Route, Test};
 
-/// The Redis commands with which applications usually look for a duplicate.
-const REDIS_READS: [&str; 9] =
-    ["GET", "MGET", "EXISTS", "SISMEMBER", "HGET", "HGETALL", "HEXISTS", "ZSCORE", "WATCH"];
 /// The most values of a statement that are kept to identify its row.
 const MAX_KEYS: usize = 32;
+
+/// The instance that sends a request, and the time.
+#[derive(Clone, Copy)]
+pub struct Origin<'a> {
+    pub at: Instant,
+    pub by: &'a Name,
+}
+
+/// What decides whether an HTTP request repeats an earlier one.
+#[derive(Clone, Copy, Default)]
+pub struct Identity {
+    pub fingerprint: u64,
+    /// Whether an equal request changes nothing, even without an idempotency key.
+    pub is_idempotent: bool,
+}
 
 pub struct Classifier {
     pub name: Name,
     pub protocol: Protocol,
     pub finder: Finder,
+    pub is_stub: bool,
     routes: Vec<Route>,
     idempotency_header: String,
-}
-
-fn path_of(target: &str) -> &str {
-    target.split('?').next().unwrap_or(target)
 }
 
 /// Replaces the segments of a path that look like IDs with `*`.
@@ -42,18 +53,6 @@ fn pattern_of(path: &str) -> String {
     segments.collect::<Vec<&str>>().join("/")
 }
 
-/// Returns the names of the commands in a request, if it is for Redis.
-fn redis_commands(bytes: &[u8]) -> Vec<String> {
-    let lines: Vec<&[u8]> = bytes.split(|byte| *byte == b'\n').collect();
-    let names = lines.array_windows().filter_map(|[array, length, name]| {
-        let name = str::from_utf8(name.strip_suffix(b"\r")?).ok()?;
-        let is_name = name.len() <= 20 && name.chars().all(|it| it.is_ascii_alphabetic());
-        (array.starts_with(b"*") && length.starts_with(b"$") && is_name)
-            .then(|| name.to_uppercase())
-    });
-    names.collect()
-}
-
 impl Classifier {
     pub fn new(name: &str, protocol: Protocol, test: &Test, inputs: &Inputs) -> Arc<Classifier> {
         let header = test.spec.idempotency_header.as_deref().unwrap_or("Idempotency-Key");
@@ -61,6 +60,10 @@ impl Classifier {
             name: name.into(),
             protocol,
             finder: inputs.finder.clone(),
+            is_stub: test
+                .services
+                .iter()
+                .any(|service| *service.name == *name && matches!(service.backend, Backend::Stub)),
             routes: test.spec.route.iter().filter(|it| it.is_for(name)).cloned().collect(),
             idempotency_header: header.into(),
         })
@@ -76,57 +79,94 @@ impl Classifier {
         self.routes.iter().find(|route| route.matches(method, path_of(target)).is_some())
     }
 
-    /// Returns the calls in a request.
-    pub fn calls(&self, request: &Request, at: Instant, by: &Name) -> Vec<Call> {
-        let new = |access, verb: &str, object: &str| {
-            let (protocol, dependency) = (self.protocol, self.name.clone());
-            let (verb, object) = (verb.into(), object.escape_debug().to_string().into());
-            Call::new(at, by.clone(), Operation { protocol, dependency, access, verb, object })
+    fn call(&self, origin: Origin<'_>, access: Access, verb: &str, object: &str) -> Call {
+        let operation = Operation {
+            protocol: self.protocol,
+            dependency: self.name.clone(),
+            access,
+            verb: verb.into(),
+            object: object.escape_debug().to_string().into(),
         };
+        Call::new(origin.at, origin.by.clone(), operation)
+    }
+
+    /// Returns the calls in a request.
+    pub fn calls(&self, request: &Request, origin: Origin<'_>, stream: &mut Stream) -> Vec<Call> {
         match request {
             Request::Sql { statements, .. } => {
-                let call = |Statement { verb, object, values, filter, overwrites }: &Statement| {
-                    let call = match verb {
-                        Verb::Select => new(Access::Read, "SELECT", object),
-                        Verb::Insert => new(Access::Insert, "INSERT", object),
-                        Verb::Update => new(Access::Update, "UPDATE", object),
-                        Verb::Delete => new(Access::Delete, "DELETE", object),
-                        Verb::Call => new(Access::Write, "CALL", object),
-                    };
-                    let keys = if *verb == Verb::Insert { values } else { filter };
-                    let keys = keys.iter().take(MAX_KEYS).map(|it| FxBuildHasher.hash_one(it));
-                    let (inputs, overwrites) = (self.finder.in_values(values), *overwrites);
-                    Call { inputs, keys: keys.collect(), overwrites, ..call }
-                };
-                statements.iter().map(call).collect()
+                statements.iter().map(|statement| self.sql_call(origin, statement)).collect()
             }
             Request::Http { method, target, headers, body } => {
-                let (route, path) = (self.route(method, target), path_of(target));
-                let is_safe = ["GET", "HEAD", "OPTIONS"].contains(&method.as_str());
-                let effect = route.and_then(|it| it.effect).or(is_safe.then_some(Effect::Read));
-                let is_key = |it: &&Header| it.name.eq_ignore_ascii_case(&self.idempotency_header);
-                let key = headers.iter().find(is_key).filter(|header| !header.value.is_empty());
-                let idempotency_key = match effect {
-                    Some(Effect::Read) => None,
-                    Some(Effect::Idempotent) => Some(FxBuildHasher.hash_one((target, body))),
-                    Some(Effect::Write) | None => key.map(|it| FxBuildHasher.hash_one(&it.value)),
-                };
-                let access =
-                    if effect == Some(Effect::Read) { Access::Read } else { Access::Write };
-                let pattern = route.and_then(|it| it.matches(method, path));
-                let call = new(access, method, pattern.unwrap_or(&pattern_of(path)));
-                let inputs = self.http_tokens(target, headers, body);
-                vec![Call { inputs, idempotency_key, ..call }]
+                vec![self.http_call(origin, method, target, headers, body)]
             }
-            Request::Tcp(bytes) => {
-                let (inputs, commands) = (self.finder.in_values([bytes]), redis_commands(bytes));
-                let is_read =
-                    !commands.is_empty() && commands.iter().all(|it| REDIS_READS.contains(&&**it));
-                let access = if is_read { Access::Read } else { Access::Write };
-                let call = new(access, commands.first().map_or("request", String::as_str), "");
-                if inputs.is_empty() { Vec::new() } else { vec![Call { inputs, ..call }] }
-            }
+            Request::Tcp(bytes) => Vec::from_iter(self.tcp_call(origin, bytes, stream)),
         }
+    }
+
+    fn sql_call(&self, origin: Origin<'_>, statement: &Statement) -> Call {
+        let Statement { verb, object, values, filter, overwrites } = statement;
+        let call = match verb {
+            Verb::Select => self.call(origin, Access::Read, "SELECT", object),
+            Verb::Insert => self.call(origin, Access::Insert, "INSERT", object),
+            Verb::Update => self.call(origin, Access::Update, "UPDATE", object),
+            Verb::Delete => self.call(origin, Access::Delete, "DELETE", object),
+            Verb::Call => self.call(origin, Access::Write, "CALL", object),
+        };
+        let keys = if *verb == Verb::Insert { values } else { filter };
+        Call {
+            inputs: self.finder.in_values(values),
+            sent: fields::of_sql(values),
+            keys: keys.iter().take(MAX_KEYS).map(|key| FxBuildHasher.hash_one(key)).collect(),
+            overwrites: *overwrites,
+            ..call
+        }
+    }
+
+    fn effect(&self, method: &str, target: &str) -> Effect {
+        self.route(method, target).and_then(|route| route.effect).unwrap_or(match method {
+            "GET" | "HEAD" | "OPTIONS" => Effect::Read,
+            "PUT" | "DELETE" => Effect::Idempotent,
+            _ => Effect::Write,
+        })
+    }
+
+    fn http_call(
+        &self,
+        origin: Origin<'_>,
+        method: &str,
+        target: &str,
+        headers: &[Header],
+        body: &Vec<u8>,
+    ) -> Call {
+        let path = path_of(target);
+        let pattern = self.route(method, target).and_then(|route| route.matches(method, path));
+        let is_read = self.effect(method, target) == Effect::Read;
+        let access = if is_read { Access::Read } else { Access::Write };
+        let key = header(headers, &self.idempotency_header).filter(|_| !is_read);
+        Call {
+            inputs: self.http_tokens(target, headers, body),
+            tokens: self.finder.in_field(&fields::decoded_body(headers, body)).collect(),
+            sent: fields::of_request(target, headers, body, key),
+            idempotency_key: key.map(|key| FxBuildHasher.hash_one(key)),
+            ..self.call(origin, access, method, pattern.unwrap_or(&pattern_of(path)))
+        }
+    }
+
+    pub fn identity(&self, request: &Request) -> Identity {
+        let Request::Http { method, target, headers, body } = request else {
+            return Identity::default();
+        };
+        Identity {
+            fingerprint: fields::fingerprint(target, headers, body),
+            is_idempotent: self.effect(method, target) == Effect::Idempotent,
+        }
+    }
+
+    fn tcp_call(&self, origin: Origin<'_>, bytes: &Vec<u8>, stream: &mut Stream) -> Option<Call> {
+        let inputs = self.finder.in_values([bytes]);
+        let command = stream.classify(bytes, !inputs.is_empty())?;
+        let alias = command.verb.contains(['.', '_']).then(|| "request".into());
+        Some(Call { inputs, alias, ..self.call(origin, command.access, &command.verb, "") })
     }
 
     /// Returns the response of the built-in stub.

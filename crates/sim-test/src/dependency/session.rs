@@ -4,16 +4,59 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use seedlog::time::Instant;
-use seedlog_proxy::{Decision, Interceptor, Request, Response, Session, Transaction};
+use seedlog_proxy::{Decision, Header, Interceptor, Request, Response, Session, Transaction};
 
-use super::request::Classifier;
+use super::fields;
+use super::request::{Classifier, Identity, Origin};
 use super::rules::{Message, ProxyAction, Rules};
+use super::tcp::Stream;
 use crate::call::{Access, Call, CallError, Failure, Operation, Protocol};
 use crate::fault::When;
 use crate::history::Name;
 use crate::process::lock;
 
 const MAX_PROBLEMS: usize = 4;
+/// The stub's response to an idempotency key that a different request has had.
+const KEY_CONFLICT_STATUS: u16 = 400;
+const KEY_CONFLICT_BODY: &str = concat!(
+    r#"{"error":{"type":"idempotency_error","#,
+    r#""message":"This idempotency key was already used for a different request."}}"#
+);
+
+/// The requests to one route that have succeeded.
+#[derive(Default)]
+struct Accepted {
+    /// The fingerprint of the first request with each idempotency key.
+    keys: BTreeMap<u64, u64>,
+    /// The fingerprints of the idempotent requests, by their inputs.
+    idempotent: BTreeMap<Vec<usize>, BTreeSet<u64>>,
+}
+
+impl Accepted {
+    fn conflicts_with(&self, call: &Call, identity: Identity) -> bool {
+        let first = call.idempotency_key.and_then(|key| self.keys.get(&key));
+        first.is_some_and(|first| *first != identity.fingerprint)
+    }
+
+    /// Adds a request. Returns whether it is new, if the server can tell.
+    fn insert(&mut self, call: &Call, identity: Identity) -> Option<bool> {
+        if let Some(key) = call.idempotency_key {
+            if self.keys.contains_key(&key) {
+                return Some(false);
+            }
+            self.keys.insert(key, identity.fingerprint);
+        }
+        if !identity.is_idempotent {
+            return call.idempotency_key.map(|_| true);
+        }
+        Some(self.idempotent.entry(call.inputs.clone()).or_default().insert(identity.fingerprint))
+    }
+}
+
+/// Returns whether a status says that the request was carried out, as 303 See Other does.
+const fn is_success(status: u16) -> bool {
+    matches!(status, 200..300 | 303)
+}
 
 /// An operation of an instance for one input.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -35,7 +78,7 @@ pub struct State {
     calls: usize,
     transactions: u64,
     occurrences: BTreeMap<Subject, usize>,
-    idempotency_keys: BTreeMap<Operation, BTreeSet<u64>>,
+    accepted: BTreeMap<Operation, Accepted>,
 }
 
 /// What all connections of a trial share.
@@ -84,8 +127,15 @@ impl Interceptor for Endpoint {
         let mut state = traffic.lock();
         state.connections += usize::from(classifier.protocol == Protocol::Postgres);
         state.max_connections = state.max_connections.max(state.connections);
-        let (endpoint, open) = (self.clone(), Vec::new());
-        Some(Box::new(Connection { endpoint, open, current: 0, is_in_flight: false }))
+        Some(Box::new(Connection {
+            endpoint: self.clone(),
+            open: Vec::new(),
+            current: 0,
+            is_in_flight: false,
+            identity: Identity::default(),
+            stream: Stream::default(),
+            sql_state: None,
+        }))
     }
 }
 
@@ -102,6 +152,11 @@ struct Connection {
     /// The index of the first of them that awaits its response.
     current: usize,
     is_in_flight: bool,
+    /// The identity of the current HTTP request.
+    identity: Identity,
+    stream: Stream,
+    /// The SQLSTATE with which the current request fails.
+    sql_state: Option<String>,
 }
 
 impl Connection {
@@ -111,7 +166,8 @@ impl Connection {
         for OpenCall { index, call } in &mut self.open[first..] {
             let has_rows = call.executed.is_some() && call.rows != Some(0);
             if index.is_none() && (call.has_tokens() || has_rows || call.failure.is_some()) {
-                (*index, state.calls) = (Some(state.calls), state.calls + 1);
+                *index = Some(state.calls);
+                state.calls += 1;
             }
             state.changed.extend(index.map(|index| (index, call.clone())));
         }
@@ -159,16 +215,43 @@ impl Connection {
             {
                 // What a routine returns says nothing about what it has changed.
                 call.rows = if call.operation.access != Access::Write { result.rows } else { None };
+                call.received = fields::of_sql(&result.values);
                 call.returned = classifier.finder.in_values(&result.values);
                 if call.operation.access == Access::Insert && call.inputs.is_empty() {
                     call.inputs = std::mem::take(&mut call.returned);
                 }
-            } else if let (Response::Http { status: 200..300 }, Some(key)) =
-                (response, call.idempotency_key)
-            {
+            } else if matches!(response, Response::Http { status } if is_success(*status)) {
                 let mut state = traffic.lock();
-                let keys = state.idempotency_keys.entry(call.operation.clone()).or_default();
-                call.rows = Some(keys.insert(key).into());
+                let accepted = state.accepted.entry(call.operation.clone()).or_default();
+                call.rows = accepted.insert(call, self.identity).map(u64::from);
+            }
+        }
+    }
+
+    /// Forwards the current request, unless the stub has to reject its idempotency key.
+    fn check_key(&mut self) -> Decision {
+        let Endpoint { classifier, traffic, .. } = &self.endpoint;
+        if classifier.is_stub
+            && let Some(OpenCall { call, .. }) = self.open.last_mut()
+            && let Some(accepted) = traffic.lock().accepted.get(&call.operation)
+            && accepted.conflicts_with(call, self.identity)
+        {
+            call.has_key_conflict = true;
+            call.rows = Some(0);
+            return Decision::Fail(KEY_CONFLICT_STATUS);
+        }
+        Decision::Forward
+    }
+
+    fn error_of(&self, response: &Response) -> Option<CallError> {
+        let is_read = self.open.iter().all(|open| open.call.is_read());
+        match response {
+            Response::Sql { error, .. } => error.clone().map(CallError::SqlState),
+            // The client sends the same request to another URL.
+            Response::Http { status: 307 | 308 } | Response::Tcp(_) => None,
+            Response::Http { status: 300..400 } if is_read => None,
+            Response::Http { status } => {
+                (!is_success(*status)).then_some(CallError::Status(*status))
             }
         }
     }
@@ -179,14 +262,21 @@ impl Session for Connection {
         let Endpoint { instance: Some(instance), classifier, traffic } = &self.endpoint else {
             return Decision::Forward;
         };
-        for mut call in classifier.calls(request, traffic.now(), instance) {
+        self.identity = classifier.identity(request);
+        self.sql_state = None;
+        let origin = Origin { at: traffic.now(), by: instance };
+        for mut call in classifier.calls(request, origin, &mut self.stream) {
             let mut state = traffic.lock();
             state.transactions += 1;
             let first = self.open.first().filter(|_| classifier.protocol == Protocol::Postgres);
             call.transaction = first.map_or(state.transactions, |open| open.call.transaction);
             if let Some(&input) = call.inputs.last() {
-                let (instance, operation) = (instance.clone(), call.operation.clone());
-                let count = state.occurrences.entry(Subject { input, instance, operation });
+                let subject = Subject {
+                    input,
+                    instance: instance.clone(),
+                    operation: call.operation.clone(),
+                };
+                let count = state.occurrences.entry(subject);
                 call.occurrence = *count.and_modify(|count| *count += 1).or_insert(1);
             }
             self.open.push(OpenCall { index: None, call });
@@ -198,37 +288,32 @@ impl Session for Connection {
         let has_tokens = self.open.iter().any(|open| open.call.has_tokens());
         self.set_in_flight(has_tokens && !matches!(request, Request::Tcp(_)));
         match proxy_action {
-            ProxyAction::Deliver => Decision::Forward,
+            ProxyAction::Deliver => self.check_key(),
             ProxyAction::Fail(status) => Decision::Fail(status),
-            ProxyAction::Close | ProxyAction::Discard => Decision::Close,
+            _ => Decision::Close,
         }
     }
 
     fn response(&mut self, response: &Response) -> bool {
         self.record_results(response);
-        let (transaction, error) = match response {
-            Response::Sql { transaction, error, .. } => {
-                (*transaction, error.clone().map(CallError::SqlState))
-            }
-            Response::Http { status: 200..300 } | Response::Tcp(_) => {
-                (Transaction::Committed, None)
-            }
-            Response::Http { status } => {
-                (Transaction::RolledBack, Some(CallError::Status(*status)))
-            }
+        let transaction = match response {
+            Response::Sql { transaction, .. } => *transaction,
+            Response::Http { status } if !is_success(*status) => Transaction::RolledBack,
+            Response::Http { .. } | Response::Tcp(_) => Transaction::Committed,
         };
         let is_committed = transaction == Transaction::Committed;
         if is_committed {
             let now = self.endpoint.traffic.now();
             for OpenCall { call, .. } in &mut self.open {
                 // An earlier error was undone with a savepoint.
-                (call.committed, call.failure) = (Some(now), None);
+                call.committed = Some(now);
+                call.failure = None;
             }
         }
         self.publish(if is_committed { 0 } else { self.current });
         self.set_in_flight(false);
         let mut is_delivered = true;
-        match error {
+        match self.error_of(response) {
             Some(error) => self.fail(&error),
             None => {
                 is_delivered = self.apply_rules(When::After, is_committed) == ProxyAction::Deliver
@@ -241,6 +326,20 @@ impl Session for Connection {
         });
         self.current = self.open.len();
         is_delivered
+    }
+
+    fn http_content(&mut self, headers: &[Header], body: &[u8]) {
+        if let Some(open) = self.open.last_mut() {
+            open.call.received = fields::of_response(headers, body);
+        }
+    }
+
+    fn error_body(&self) -> Option<&str> {
+        self.open.last()?.call.has_key_conflict.then_some(KEY_CONFLICT_BODY)
+    }
+
+    fn sql_state(&self) -> Option<&str> {
+        self.sql_state.as_deref()
     }
 
     fn problem(&mut self, text: &str) {

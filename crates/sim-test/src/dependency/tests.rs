@@ -56,7 +56,8 @@ fn any_request_has_a_printable_operation_without_its_token() {
         let (method, target, body) = ("PUT".into(), text.clone(), text.clone().into());
         let http = Request::Http { method, target, headers: Vec::new(), body };
         for request in [http, Request::Tcp(text.into())] {
-            for call in classifier.calls(&request, Instant::ZERO, &"app#1".into()) {
+            let origin = request::Origin { at: Instant::ZERO, by: &"app#1".into() };
+            for call in classifier.calls(&request, origin, &mut tcp::Stream::default()) {
                 let name = call.operation.to_string();
                 prop_assert!(!name.contains(char::is_control) && !name.contains("7319"));
             }

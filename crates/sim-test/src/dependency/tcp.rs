@@ -1,0 +1,60 @@
+//! Names the requests to a server of `--tcp`.
+
+use crate::call::{Access, WITHOUT_TOKEN};
+
+/// The Redis commands that change no data. Any other command may.
+const REDIS_READS: &str = "AUTH BITCOUNT CLIENT CLUSTER COMMAND CONFIG DBSIZE DISCARD ECHO \
+    EVALSHA_RO EVAL_RO EXISTS FCALL_RO GET GETBIT GETRANGE HELLO HEXISTS HGET HGETALL HKEYS HLEN \
+    HMGET HSCAN HVALS INFO JSON.GET KEYS LINDEX LLEN LPOS LRANGE MGET MULTI PFCOUNT PING \
+    PSUBSCRIBE PTTL PUNSUBSCRIBE QUIT READONLY RESET ROLE SCAN SCARD SCRIPT SELECT SISMEMBER \
+    SMEMBERS SMISMEMBER SSCAN STRLEN SUBSCRIBE TIME TTL TYPE UNSUBSCRIBE UNWATCH WAIT WATCH XINFO \
+    XLEN XPENDING XRANGE XREAD XREVRANGE ZCARD ZCOUNT ZMSCORE ZRANGE ZRANGEBYSCORE ZRANK \
+    ZREVRANGE ZREVRANGEBYSCORE ZREVRANK ZSCAN ZSCORE";
+
+pub struct Command {
+    pub access: Access,
+    pub verb: String,
+}
+
+/// What the earlier requests of a connection have shown.
+#[derive(Default)]
+pub struct Stream {
+    is_redis: bool,
+    has_had_token: bool,
+}
+
+impl Stream {
+    /// Returns what the next request does, or `None` if it is not worth recording.
+    pub fn classify(&mut self, bytes: &[u8], has_token: bool) -> Option<Command> {
+        let commands = redis_commands(bytes);
+        self.is_redis |= !commands.is_empty() && bytes.starts_with(b"*");
+        self.has_had_token |= has_token;
+        let write = commands.iter().find(|name| !REDIS_READS.split(' ').any(|read| read == *name));
+        let verb = if has_token {
+            commands.first().map_or("request", String::as_str)
+        } else if self.is_redis {
+            write?
+        } else {
+            self.has_had_token.then_some(WITHOUT_TOKEN)?
+        };
+        let is_read = !commands.is_empty() && write.is_none();
+        Some(Command {
+            access: if is_read { Access::Read } else { Access::Write },
+            verb: verb.into(),
+        })
+    }
+}
+
+/// Returns the names of the commands in a request, if it is for Redis.
+fn redis_commands(bytes: &[u8]) -> Vec<String> {
+    let lines: Vec<&[u8]> = bytes.split(|byte| *byte == b'\n').collect();
+    let names = lines.array_windows().filter_map(|[array, length, name]| {
+        let name = name.strip_suffix(b"\r").filter(|name| name.len() <= 32)?;
+        let is_name = name.iter().all(|byte| byte.is_ascii_alphabetic() || b"._".contains(byte));
+        // An argument may be `*`.
+        let is_array = matches!(array, [b'*', b'1'..=b'9', ..]);
+        (is_array && length.starts_with(b"$") && is_name)
+            .then(|| String::from_utf8_lossy(name).to_uppercase())
+    });
+    names.collect()
+}
