@@ -145,6 +145,15 @@ pub fn command(args: &TestArgs) -> Result<u8, String> {
     if let Some(file) = file {
         warn(&format!("{} runs these commands:", file.display()));
         test.commands().iter().for_each(|command| warn(&format!("  {command}")));
+        let servers = test.servers();
+        if test.spec.allow_remote && !args.spec.allow_remote && !servers.is_empty() {
+            warn(&format!(
+                "warning: {} sets allow-remote, so the test may write to these servers even on \
+                 other machines:",
+                file.display()
+            ));
+            servers.iter().for_each(|server| warn(&format!("  {server}")));
+        }
     }
     let mut outcome = match run(&test, args) {
         Err(_) if progress::is_interrupted() => {

@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::Path;
 
+use seedlog_sim_run::run::shell_word;
 use serde::Serialize;
 
-use super::{Process, Spec, Test};
+use super::{Process, SearchOptions, Spec, Test, is_url};
 use crate::fault::Fault;
 use crate::process::shell::{self, Quote};
+use crate::process::with_variables;
 use crate::secrets::{self, HIDDEN, Replaced, Secrets};
 
 /// A command of a test, or another option that may contain a secret.
@@ -109,14 +111,58 @@ impl Test {
         lines
     }
 
+    /// Returns one printable line for each server that `allow-remote` applies to.
+    #[must_use]
+    pub fn servers(&self) -> Vec<String> {
+        let Spec { postgres, http, tcp, .. } = &self.spec;
+        let shown = |address: &str| {
+            let hidden = secrets::replace(&[with_variables(address)], false, |_| HIDDEN.into());
+            printable(&hidden.words.concat())
+        };
+        let mut lines = Vec::new();
+        if let Some(given) = postgres {
+            lines.push(if is_url(given) {
+                format!("postgres: {}, and its foreign servers", shown(given))
+            } else {
+                format!("postgres: the foreign servers in {}", shown(given))
+            });
+        }
+        for (name, address) in http.iter().chain(tcp).filter_map(|given| given.split_once('=')) {
+            lines.push(format!("{name}: {}", shown(address)));
+        }
+        lines
+    }
+
+    /// Returns the options that a replay needs besides its file, each after a space.
+    pub(crate) fn rerun_options(&self) -> String {
+        let mut options = String::new();
+        if let Some(kafka) = &self.kafka {
+            let _ = write!(options, " --kafka {}", shell_word(&kafka.bootstrap));
+        }
+        if self.spec.allow_remote || self.kafka.as_ref().is_some_and(|kafka| kafka.allows_remote) {
+            options.push_str(" --allow-remote");
+        }
+        options
+    }
+
     /// Returns a scenario that repeats the test with these faults, for the current directory.
     pub(crate) fn replay_file(&self, faults: &[Fault]) -> String {
         #[derive(Serialize)]
-        struct Root {
-            test: Spec,
+        struct Root<'a> {
+            test: Table<'a>,
         }
-        let mut test = Spec { fault: Some(faults.to_vec()), ..self.spec.clone() };
-        let notes = refer_to_secrets(commands(&mut test, &self.application_directory));
+        #[derive(Serialize)]
+        struct Table<'a> {
+            #[serde(flatten)]
+            spec: Spec,
+            #[serde(flatten)]
+            options: &'a SearchOptions,
+        }
+        // Replay files are shared, and each user consents to remote servers separately.
+        let mut spec =
+            Spec { fault: Some(faults.to_vec()), allow_remote: false, ..self.spec.clone() };
+        let notes = refer_to_secrets(commands(&mut spec, &self.application_directory));
+        let test = Table { spec, options: &self.options };
         let test = toml::to_string(&Root { test }).expect("a test is serializable");
         let lines: Vec<&str> = self.scenario.lines().filter(|it| !it.trim().is_empty()).collect();
         format!("{}\n\n{notes}{test}", lines.join("\n"))

@@ -10,7 +10,8 @@ use toml::de::{DeTable, DeValue, Deserializer, Error};
 use super::{SearchOptions, Spec};
 
 /// The keys of `[test]` that belong to [`SearchOptions`].
-const OPTION_KEYS: [&str; 2] = ["keep-going", "skip"];
+const OPTION_KEYS: [&str; 5] =
+    ["keep-going", "skip", "ignore-topic", "ignore-call", "ignore-process"];
 
 #[derive(Deserialize)]
 struct Root<T> {

@@ -10,6 +10,7 @@ mod name;
 mod options;
 #[cfg(test)]
 pub(crate) mod tests;
+mod waivers;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -266,7 +267,7 @@ fn add_defaults(setup: &mut Setup, is_replicated: bool) -> Result<(), String> {
 }
 
 impl Test {
-    /// Combines the options with a scenario file. The names in `skip` add to those of the file.
+    /// Combines the options with a scenario file. The lists in `options` add to those of the file.
     ///
     /// # Errors
     /// Returns a one-line message that names the place and the fix.
@@ -285,8 +286,7 @@ impl Test {
                 runs_here = table.fault.is_some() && !spec.command.is_empty();
                 spec = spec.over(path, table)?;
             }
-            options.keep_going |= file.options.keep_going;
-            options.skip.splice(..0, file.options.skip);
+            options.add(file.options);
             (setup.file, setup.text) = (path.display().to_string(), file.cluster);
             (changed, scenario) = (file.changed, file.scenario);
         }
@@ -307,7 +307,7 @@ impl Test {
         add_defaults(&mut setup, is_replicated)?;
         let directory = spec.directory.clone().unwrap_or_else(|| ".".into());
         let application_directory = if runs_here { ".".into() } else { directory.clone() };
-        Ok(Test {
+        let mut test = Test {
             secrets: commands::find_secrets(&spec, &application_directory)?,
             services: spec.services()?,
             templates: environment::read_templates(&spec, &directory)?,
@@ -328,7 +328,9 @@ impl Test {
             preloads,
             outputs,
             is_replicated,
-        })
+        };
+        test.check_waivers()?;
+        Ok(test)
     }
 
     /// Runs the test against a real cluster.

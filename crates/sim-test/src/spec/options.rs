@@ -110,7 +110,7 @@ pub struct Spec {
     #[arg(long, value_name = "FILE|URL", help_heading = "Databases and APIs")]
     pub postgres: Option<String>,
     /// A table that is not an output, such as a log of attempts.
-    #[arg(long, value_name = "TABLE", value_delimiter = ',', help_heading = "Databases and APIs")]
+    #[arg(long, value_name = "TABLE", value_delimiter = ',', help_heading = "Ignored writes")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub ignore_table: Vec<String>,
     /// An API that the application calls at the URL `{NAME}`: a stub that responds with 200 and
@@ -186,18 +186,46 @@ pub struct Process {
     pub env: Vec<String>,
 }
 
-/// The options that change what a search reports. They are also keys of `[test]`.
-#[derive(Args, Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+/// The options that change what a search reports. They are also keys of `[test]`. A replay file
+/// has those that affect the verdict of a trial.
+#[derive(Args, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, rename_all = "kebab-case", expecting = "a table")]
 #[non_exhaustive]
 pub struct SearchOptions {
     /// Report every distinct cause instead of stopping at the first.
     #[arg(long, help_heading = "Search")]
+    #[serde(skip_serializing)]
     pub keep_going: bool,
     /// Leave out a kind of fault, such as `pause`, or a known cause, such as `acks`.
     #[arg(long, value_name = "NAME", value_delimiter = ',', help_heading = "Search")]
-    #[serde(deserialize_with = "one_or_many")]
+    #[serde(deserialize_with = "one_or_many", skip_serializing)]
     pub skip: Vec<String>,
+    /// A topic that is not an output, such as one for metrics. For a topic of --output, only the
+    /// records that belong to no input are ignored.
+    #[arg(long, value_name = "TOPIC", value_delimiter = ',', help_heading = "Ignored writes")]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub ignore_topic: Vec<String>,
+    /// Calls that are not outputs, such as `api`, 'api POST /metrics' or 'PostgreSQL CALL refresh'.
+    /// Can be repeated.
+    #[arg(long, value_name = "DEPENDENCY [OPERATION]", help_heading = "Ignored writes")]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub ignore_call: Vec<String>,
+    /// A process of a pipeline that need not affect any output.
+    #[arg(long, value_name = "NAME", value_delimiter = ',', help_heading = "Ignored writes")]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub ignore_process: Vec<String>,
+}
+
+impl SearchOptions {
+    /// Adds the options of a file before those of the command line.
+    pub(super) fn add(&mut self, file: SearchOptions) {
+        let SearchOptions { keep_going, skip, ignore_topic, ignore_call, ignore_process } = file;
+        self.keep_going |= keep_going;
+        self.skip.splice(..0, skip);
+        self.ignore_topic.splice(..0, ignore_topic);
+        self.ignore_call.splice(..0, ignore_call);
+        self.ignore_process.splice(..0, ignore_process);
+    }
 }
 
 /// Reads a string, a list of strings, or a table as a list of `NAME=VALUE`.

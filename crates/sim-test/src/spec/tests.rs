@@ -91,7 +91,7 @@ fn the_test_table_is_split_off_in_any_syntax() {
 #[test]
 fn search_options_are_read_but_not_replayed() {
     let test = read("# A.\n[test]\nkeep-going = true\nskip = 'pause'\n", spec()).unwrap();
-    assert_eq!(test.options, SearchOptions { keep_going: true, skip: vec!["pause".into()] });
+    assert!(test.options.keep_going && test.options.skip == ["pause"]);
     assert!(!test.replay_file(&[]).contains("pause"));
     for line in ["keep-going = 1", "keep-gong = true", "count = 'a'"] {
         let error = read(&format!("# A.\n[test]\n{line}\n"), spec()).unwrap_err();
@@ -159,4 +159,37 @@ fn the_password_of_a_database_is_not_shown_or_saved() {
         let text = test.replay_file(&[]) + &test.commands().concat() + &test.redact(url);
         assert!(text.contains("{env:SEEDLOG_SECRET_1}") && !text.contains("made-up"), "{text}");
     }
+}
+
+#[test]
+fn waivers_are_checked_and_replayed() {
+    let with = |keys: &str| {
+        read(&format!("# A.\n[test]\nhttp = 'payments'\npostgres = 'a.sql'\n{keys}\n"), spec())
+    };
+    let keys = "ignore-topic = 'audit'\nignore-process = 'true'\n\
+                ignore-call = ['payments  POST /a,b', 'postgres CALL refresh']\n\
+                [[test.route]]\nrequest = 'GET /'";
+    let test = with(keys).unwrap();
+    assert_eq!(test.options.ignore_call, ["payments POST /a,b", "PostgreSQL CALL refresh"]);
+    assert_eq!(read(&test.replay_file(&[]), Spec::default()).unwrap().options, test.options);
+    for (keys, expected) in [
+        ("ignore-call = 'paymnts GET /'", "payments"),
+        ("ignore-call = ' '", "name a dependency"),
+        ("ignore-process = 'relay'", "is not a process"),
+        ("ignore-topic = 'audit:2'", "such as audit"),
+    ] {
+        let error = with(keys).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn consent_to_remote_servers_is_shown_but_not_saved() {
+    let text = "# A.\n[test]\nallow-remote = true\ntcp = 'redis=127.0.0.1:1'\n\
+                postgres = 'postgres://app:made-up@db/shop'\n";
+    let test = read(text, spec()).unwrap();
+    let postgres = "postgres: postgres://app:***@db/shop, and its foreign servers";
+    assert_eq!(test.servers(), [postgres, "redis: 127.0.0.1:1"]);
+    assert!(!test.replay_file(&[]).contains("allow-remote"));
+    assert_eq!(test.rerun_options(), " --allow-remote");
 }

@@ -1,0 +1,48 @@
+//! Checks the options that exempt writes from the verdict.
+
+use seedlog::config::suggestion;
+
+use super::Test;
+use crate::call::POSTGRES;
+
+fn check_name(option: &str, kind: &str, name: &str, known: &[&str]) -> Result<(), String> {
+    if known.contains(&name) {
+        return Ok(());
+    }
+    Err(format!("{option}: {name:?} is not a {kind} of this test; {}", suggestion(name, known)))
+}
+
+impl Test {
+    /// Checks the names, and writes each call with single spaces and its dependency's exact name.
+    pub(super) fn check_waivers(&mut self) -> Result<(), String> {
+        for topic in &self.options.ignore_topic {
+            let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-*".contains(&byte);
+            if topic.is_empty() || !topic.bytes().all(is_legal) {
+                return Err(format!(
+                    "ignore-topic: expected a name such as audit, found {topic:?}"
+                ));
+            }
+        }
+        let processes: Vec<&str> = self.processes.iter().map(|process| &*process.name).collect();
+        for name in &self.options.ignore_process {
+            check_name("ignore-process", "process", name, &processes)?;
+        }
+        let mut known: Vec<&str> = self.services.iter().map(|service| &*service.name).collect();
+        known.extend(self.spec.postgres.is_some().then_some(POSTGRES));
+        for call in &mut self.options.ignore_call {
+            let mut words: Vec<&str> = call.split_whitespace().collect();
+            let Some(name) = words.first_mut().filter(|_| !known.is_empty()) else {
+                return Err("ignore-call: name a dependency of --postgres, --http or --tcp, as \
+                            in 'api POST /metrics'"
+                    .into());
+            };
+            let is_postgres = matches!(&*name.to_lowercase(), "postgres" | "postgresql");
+            if is_postgres && !known.contains(name) {
+                *name = POSTGRES;
+            }
+            check_name("ignore-call", "dependency", name, &known)?;
+            *call = words.join(" ");
+        }
+        Ok(())
+    }
+}
