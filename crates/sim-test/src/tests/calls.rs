@@ -22,7 +22,7 @@ use crate::roles::Role;
 
 impl Builder {
     /// Adds a call such as `INSERT seen` for each input, which `change` can keep from succeeding.
-    fn call(&mut self, text: &str, inputs: Range<usize>, change: fn(&mut Call)) -> &mut Builder {
+    pub fn call(&mut self, text: &str, inputs: Range<usize>, change: fn(&mut Call)) -> &mut Builder {
         let (verb, object) = text.split_once(' ').unwrap();
         let (protocol, access) = match verb {
             "SELECT" => (Protocol::Postgres, Access::Read),
@@ -56,7 +56,7 @@ impl Builder {
         self
     }
 
-    fn ok(&mut self, text: &str, inputs: Range<usize>) -> &mut Builder {
+    pub fn ok(&mut self, text: &str, inputs: Range<usize>) -> &mut Builder {
         self.call(text, inputs, |_| {})
     }
 
@@ -95,7 +95,7 @@ fn with_new_key(call: &mut Call) {
 }
 
 /// Returns the baseline of a consumer that makes some calls for each input.
-fn caller(calls: &[&str]) -> Baseline {
+pub fn caller(calls: &[&str]) -> Baseline {
     baseline_of(|it, inputs| {
         it.fetch(inputs.clone());
         calls.iter().for_each(|call| _ = it.ok(call, inputs.clone()));
