@@ -7,7 +7,7 @@ use seedlog::time::Instant;
 
 use crate::call::Call;
 use crate::cluster::Firing;
-use crate::fault::{Action, CallEffect, Fault, Target, When};
+use crate::fault::{CallKind, Effect, Extent, Failure, Fault, ParsedFault, Trigger, When};
 use crate::history::{Name, process_of};
 use crate::process::lock;
 
@@ -15,7 +15,10 @@ use crate::process::lock;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProxyAction {
     Deliver,
+    /// An HTTP status.
     Fail(u16),
+    /// An SQLSTATE.
+    FailSql(&'static str),
     Close,
     /// Its instance has died while it was held.
     Discard,
@@ -33,36 +36,52 @@ pub struct Message<'a> {
 }
 
 struct Rule {
-    fault: Fault,
-    has_fired: bool,
+    fault: ParsedFault,
+    /// The number of messages that it has held or failed.
+    hits: u64,
     /// What becomes of the held messages, once the rule has ended.
     on_release: Option<ProxyAction>,
+}
+
+/// A poll that finds nothing, or a duplicate that is ignored, would waste a fault.
+fn has_work(call: &Call) -> bool {
+    call.rows != Some(0) || (call.is_read() && call.has_tokens())
 }
 
 impl Rule {
     fn is_for(&self, instance: &str, dependency: &str) -> bool {
         self.on_release.is_none()
             && self.fault.process == process_of(instance)
-            && self.fault.call.as_ref().is_some_and(|point| point.dependency == dependency)
+            && self.fault.trigger.call().is_some_and(|point| point.dependency == dependency)
     }
 
-    fn is_outage(&self) -> bool {
-        self.has_fired && self.fault.action == Action::Outage
+    /// Returns how the whole dependency fails, once such a period has begun.
+    fn outage(&self) -> Option<Failure> {
+        let Effect::Fail(failure, Extent::Period(_)) = self.fault.effect else { return None };
+        (self.hits > 0).then_some(failure)
     }
 
     fn matches(&self, message: &Message<'_>) -> bool {
-        let Rule { fault, has_fired, .. } = self;
-        let is_commit = fault.request == Target::SqlCommit;
-        let is_match = |call: &&Call| {
-            // A poll that finds nothing, or a duplicate that is ignored, would waste the fault.
-            let has_work = call.rows != Some(0) || (call.is_read() && call.has_tokens());
-            has_work && fault.call.as_ref().is_some_and(|point| point.matches(call))
-        };
-        let repeats = matches!(fault.action, Action::HoldAll | Action::HoldAndKill);
-        let calls = if is_commit { &message.commits } else { &message.calls };
-        self.is_for(message.instance, message.dependency)
-            && fault.when == message.when
-            && (self.is_outage() || ((repeats || !has_fired) && calls.iter().any(is_match)))
+        let Trigger::Call { kind, when, point } = &self.fault.trigger else { return false };
+        let is_used_up = self.fault.effect.max_messages().is_some_and(|max| self.hits >= max);
+        if is_used_up || *when != message.when || !self.is_for(message.instance, message.dependency)
+        {
+            return false;
+        }
+        if self.fault.effect.failure() == Some(Failure::ReadOnly)
+            && message.calls.iter().all(|call| call.is_read() && !call.locks_rows)
+        {
+            return false;
+        }
+        let calls = if *kind == CallKind::Commit { &message.commits } else { &message.calls };
+        let mut calls = calls.iter().filter(|call| has_work(call));
+        if self.outage().is_some() {
+            true
+        } else if self.hits > 0 && self.fault.effect.failure().is_some() {
+            calls.any(|call| point.has_operation_of(call))
+        } else {
+            calls.any(|call| point.matches(call))
+        }
     }
 }
 
@@ -75,7 +94,8 @@ pub struct Rules {
 
 impl Rules {
     pub fn add(&self, name: &str, fault: &Fault) {
-        let rule = Rule { fault: fault.clone(), has_fired: false, on_release: None };
+        let fault = fault.parse().expect("the faults of a trial are valid");
+        let rule = Rule { fault, hits: 0, on_release: None };
         lock(&self.rules).insert(name.into(), rule);
     }
 
@@ -84,7 +104,8 @@ impl Rules {
         let mut is_found = false;
         for (other, rule) in lock(&self.rules).iter_mut() {
             if name.is_none_or(|name| name == other) {
-                (rule.on_release, is_found) = (rule.on_release.or(Some(on_release)), true);
+                rule.on_release.get_or_insert(on_release);
+                is_found = true;
             }
         }
         self.ended.notify_all();
@@ -97,7 +118,7 @@ impl Rules {
 
     pub fn refuses_connections(&self, instance: &str, dependency: &str) -> bool {
         lock(&self.rules).values().any(|rule| {
-            rule.is_for(instance, dependency) && rule.is_outage() && rule.fault.status.is_none()
+            rule.is_for(instance, dependency) && rule.outage() == Some(Failure::Disconnect)
         })
     }
 
@@ -107,15 +128,18 @@ impl Rules {
         let Some((name, rule)) = rules.iter_mut().find(|(_, rule)| rule.matches(message)) else {
             return ProxyAction::Deliver;
         };
-        let (name, instance, at) = (name.clone(), message.instance.clone(), message.at);
-        if !std::mem::replace(&mut rule.has_fired, true) {
+        let name = name.clone();
+        rule.hits += 1;
+        if rule.hits == 1 {
+            let instance = message.instance.clone();
+            let at = message.at;
             let firing = Firing { rule: name.clone(), instance, broker: 0, sent: at, at };
             lock(&self.firings).push(firing);
         }
-        match rule.fault.call_effect() {
-            Some(CallEffect::Fail) => ProxyAction::Fail(rule.fault.status.unwrap_or_default()),
-            Some(CallEffect::Close) => ProxyAction::Close,
-            Some(CallEffect::Hold) | None => {
+        match rule.fault.effect.failure() {
+            Some(Failure::Status(status)) => ProxyAction::Fail(status),
+            Some(failure) => failure.sql_state().map_or(ProxyAction::Close, ProxyAction::FailSql),
+            None => {
                 let rules = self.ended.wait_while(rules, |rules| rules[&name].on_release.is_none());
                 let rules = rules.unwrap_or_else(PoisonError::into_inner);
                 rules[&name].on_release.unwrap_or(ProxyAction::Discard)

@@ -1,18 +1,28 @@
-//! The faults of a trial, and the steps that inject each.
+//! The faults of a trial.
+//!
+//! [`Fault`] is what files store, and `describe` words it. `parse` turns it into the trigger and
+//! the effect of `model`, from which `steps` derives how it is injected.
 
+mod action;
 mod call;
+mod describe;
+mod model;
+mod parse;
+mod state;
+mod steps;
 
-use std::fmt::{self, Display, Formatter};
 use std::time::Duration;
 
-use nix::sys::signal::Signal;
-use seedlog::error::ErrorCode;
 use seedlog::message::Api;
-use seedlog_sim_live::{ClientEffect, ClientRule, Control};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use strum::{IntoStaticStr, VariantArray};
 
-pub use self::call::{CallEffect, CallPoint};
+pub use self::action::Action;
+pub use self::call::CallPoint;
+pub use self::describe::describe_all;
+pub use self::model::{CallKind, Effect, Extent, Failure, ParsedFault, Trigger};
+pub use self::parse::InvalidFault;
+pub use self::state::{InputState, Written};
+pub use self::steps::Step;
 
 /// The requests that move records or offsets, the most promising first.
 pub const DATA_APIS: [Api; 5] =
@@ -70,6 +80,9 @@ pub struct Fault {
     pub status: Option<u16>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub call: Option<CallPoint>,
+    /// The state of an input that made a kill harmful. The kill waits for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<InputState>,
 }
 
 /// The kind of request at which a fault fires.
@@ -145,123 +158,6 @@ pub enum When {
     EarlyCommit,
 }
 
-/// The order is that of the search.
-#[derive(
-    Clone,
-    Copy,
-    Debug,
-    PartialEq,
-    Eq,
-    PartialOrd,
-    Ord,
-    Deserialize,
-    Serialize,
-    IntoStaticStr,
-    VariantArray,
-)]
-#[serde(rename_all = "kebab-case")]
-#[strum(serialize_all = "kebab-case")]
-pub enum Action {
-    Kill,
-    FatalError,
-    /// An error that clients do not retry, and after which they keep working.
-    ServerError,
-    LoseResponse,
-    /// A pause that outlasts the session, and the transaction only if its timeout is shorter.
-    Pause,
-    BrokerCrash,
-    Terminate,
-    /// A retriable error for a request that has later ones behind it.
-    Overtake,
-    Rebalance,
-    RetriableError,
-    Join,
-    Failover,
-    Hold,
-    HoldAll,
-    /// The Produce requests for the leader of one partition are delayed.
-    SlowBroker,
-    /// A server error for many requests in a row.
-    RepeatedError,
-    /// A retriable error for every request during some seconds.
-    Outage,
-    /// A pause that outlasts the session and the transaction.
-    LongPause,
-    /// The producer is fenced while the instance keeps its partitions.
-    Fence,
-    /// All Produce requests are delayed for some seconds, and the instance is then killed.
-    HoldAndKill,
-    RegistryOutage,
-    SerializationFailure,
-    HttpError,
-    /// The connection closes before a call takes effect.
-    Disconnect,
-    /// A call takes effect, and its response comes some seconds later.
-    SlowResponse,
-}
-
-impl Action {
-    pub fn name(self) -> &'static str {
-        self.into()
-    }
-
-    pub const fn kills(self) -> bool {
-        matches!(self, Action::Kill | Action::HoldAndKill)
-    }
-
-    pub const fn is_pause(self) -> bool {
-        matches!(self, Action::Pause | Action::LongPause)
-    }
-
-    /// Returns whether the application runs with one more instance afterward.
-    pub const fn adds_instance(self) -> bool {
-        self.is_pause() || matches!(self, Action::Join)
-    }
-
-    /// Returns whether an instance has to start.
-    pub const fn starts_instance(self) -> bool {
-        self.adds_instance() || self.kills() || matches!(self, Action::Terminate)
-    }
-
-    pub const fn moves_leaders(self) -> bool {
-        matches!(self, Action::BrokerCrash | Action::Failover)
-    }
-
-    /// Returns whether it keeps outputs from being written for some time.
-    pub const fn delays_output(self) -> bool {
-        matches!(self, Action::Hold | Action::HoldAll | Action::SlowBroker | Action::Outage)
-    }
-}
-
-/// What follows once the rule of a fault has fired.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step {
-    Apply(Control),
-    Signal(Signal),
-    Sleep(Duration),
-    /// Waits until the instance has exited.
-    Exit,
-    /// Waits until the other instances have caught up.
-    Takeover,
-    /// Waits until the instance has noticed that it was removed from its group.
-    Rejoin,
-    /// Starts another instance, and waits until it fetches.
-    Join,
-    /// Waits for some time, and delivers the held requests. Drops them if their instance dies.
-    Hold,
-    /// Waits until the instance has sent a later request for the same partition.
-    Pipeline,
-    /// Waits until the rule is used up, or the instance has stopped trying.
-    Attempts(u64),
-    RecoverRegistry,
-    /// Closes all connections of the process to the dependency.
-    Disconnect,
-}
-
-const fn sleep(millis: u64) -> Step {
-    Step::Sleep(Duration::from_millis(millis))
-}
-
 impl Fault {
     pub fn new(action: Action, process: &str, when: When, request: impl Into<Target>) -> Fault {
         Fault {
@@ -274,16 +170,12 @@ impl Fault {
             after_inputs: 0,
             after_requests: None,
             last: false,
-            attempts: (action == Action::RepeatedError).then_some(ATTEMPTS),
-            seconds: matches!(
-                action,
-                Action::Outage | Action::RegistryOutage | Action::SlowResponse
-            )
-            .then_some(OUTAGE_SECONDS)
-            .or((action == Action::HoldAndKill).then_some(HOLD_SECONDS)),
+            attempts: action.properties().attempts,
+            seconds: action.properties().seconds,
             new_round: false,
             status: None,
             call: None,
+            state: None,
         }
     }
 
@@ -297,237 +189,15 @@ impl Fault {
         self.when == When::EarlyCommit
     }
 
-    /// Returns the effect of the rule that starts the fault, or `None` if the fault does not apply
-    /// to its request.
-    pub fn effect(&self) -> Option<ClientEffect> {
-        use Action::*;
-        use ClientEffect::Error;
-        let (api, is_before) = (self.request.api()?, self.when == When::Before);
-        let is_for_leader = matches!(api, Api::Produce | Api::Fetch | Api::ListOffsets);
-        let is_lookup = matches!(api, Api::Metadata | Api::FindCoordinator);
-        let is_commit = matches!(api, Api::OffsetCommit | Api::TxnOffsetCommit);
-        let is_read = is_lookup || matches!(api, Api::Fetch | Api::ListOffsets | Api::OffsetFetch);
-        Some(match (self.action, api) {
-            // A request that only reads has no effect to come before or after.
-            (Kill | Terminate | Pause | LongPause | BrokerCrash, _) if is_before && is_read => {
-                return None;
-            }
-            (Kill | Terminate | Pause | LongPause | BrokerCrash, _) => ClientEffect::Hold,
-            (Join, Api::Fetch) if !is_before => ClientEffect::Hold,
-            (LoseResponse, _) if !is_before => ClientEffect::Close,
-            (RetriableError, Api::Produce) if !is_before => Error(ErrorCode::RequestTimedOut),
-            (RetriableError, _) if !is_before && (is_commit || api == Api::EndTxn) => {
-                Error(ErrorCode::NotCoordinator)
-            }
-            _ if !is_before => return None,
-            (Hold, _) | (Overtake | HoldAll | HoldAndKill | SlowBroker, Api::Produce) => {
-                ClientEffect::Hold
-            }
-            (RetriableError | Outage, Api::Produce) => Error(ErrorCode::NotEnoughReplicas),
-            (RetriableError, Api::Metadata) => Error(ErrorCode::LeaderNotAvailable),
-            (RetriableError, _) if is_for_leader => Error(ErrorCode::NotLeaderOrFollower),
-            (RetriableError, _) | (Outage, Api::OffsetCommit | Api::EndTxn) => {
-                Error(ErrorCode::CoordinatorNotAvailable)
-            }
-            (ServerError | RepeatedError, Api::Produce) => Error(ErrorCode::UnknownServerError),
-            (FatalError, Api::Produce | Api::Fetch) => Error(ErrorCode::TopicAuthorizationFailed),
-            (FatalError, Api::EndTxn | Api::AddOffsetsToTxn) => ClientEffect::FenceProducer,
-            (FatalError, Api::Heartbeat | Api::ConsumerGroupHeartbeat) => {
-                ClientEffect::ExpireMember
-            }
-            (Fence, Api::TxnOffsetCommit) => ClientEffect::FenceProducer,
-            (FatalError, _) if is_commit => ClientEffect::ExpireMember,
-            (Rebalance, _) if is_commit => ClientEffect::Rebalance,
-            (Failover, _) if is_for_leader => ClientEffect::MoveLeader,
-            (Failover, _) if !is_lookup && api != Api::InitProducerId => {
-                ClientEffect::MoveCoordinator
-            }
-            _ => return None,
-        })
+    pub fn error(&self) -> Option<seedlog::error::ErrorCode> {
+        self.parse().ok()?.error()
     }
 
-    /// Returns the error that the application must receive for the fault to have its effect.
-    pub fn error(&self) -> Option<ErrorCode> {
-        if let Some(ClientEffect::Error(error)) = self.effect() {
-            return Some(error);
-        }
-        (self.action == Action::Overtake).then_some(ErrorCode::NotEnoughReplicas)
+    pub fn rule(&self, name: &str) -> Option<seedlog_sim_live::ClientRule> {
+        self.parse().ok()?.rule(name)
     }
 
-    /// Returns the rule with this name that starts the fault, unless the trial itself does.
-    pub fn rule(&self, name: &str) -> Option<ClientRule> {
-        let effect = self.effect().filter(|_| self.when != When::EarlyCommit)?;
-        let clients = format!("{}#*", self.process);
-        let mut rule = ClientRule::new(name.into(), clients, self.request.api()?, effect);
-        rule.is_response = self.when == When::After;
-        (rule.topic, rule.partition) = (self.topic.clone(), self.partition);
-        if matches!(
-            self.action,
-            Action::HoldAll | Action::HoldAndKill | Action::SlowBroker | Action::Outage
-        ) {
-            rule.times = None;
-        } else if self.action == Action::RepeatedError {
-            rule.times = Some(self.attempts.unwrap_or(ATTEMPTS));
-        }
-        Some(rule)
-    }
-
-    /// Returns the steps that follow once the rule has fired for an instance and a broker.
     pub fn steps(&self, rule: &str, instance: &str, broker: u32) -> Vec<Step> {
-        let release = Step::Apply(Control::Release(rule.into()));
-        let drop = Step::Apply(Control::Drop(rule.into()));
-        let crash = Step::Apply(Control::CrashBroker(broker));
-        let restart = Step::Apply(Control::StartBroker(broker));
-        let [kill, term, stop, resume] =
-            [Signal::SIGKILL, Signal::SIGTERM, Signal::SIGSTOP, Signal::SIGCONT].map(Step::Signal);
-        let is_after = self.when == When::After;
-        // The instance runs for a moment before it learns that it has been replaced.
-        let delay = |api| {
-            let effect = ClientEffect::Delay(Duration::from_millis(300));
-            let rule = ClientRule::new(rule.into(), instance.into(), api, effect);
-            Step::Apply(Control::AddRule(rule))
-        };
-        match self.action {
-            Action::Kill if self.when == When::EarlyCommit => vec![kill],
-            // The application begins to process the records.
-            Action::Kill if self.request == Api::Fetch => vec![release, sleep(10), kill],
-            Action::Kill => vec![kill, drop],
-            Action::Terminate if is_after => vec![release, sleep(10), term, Step::Exit],
-            Action::Terminate => vec![term, release, Step::Exit],
-            Action::Pause | Action::LongPause => {
-                let (classic, new) = (delay(Api::Heartbeat), delay(Api::ConsumerGroupHeartbeat));
-                vec![stop, Step::Takeover, release, classic, new, resume, sleep(400), Step::Rejoin]
-            }
-            Action::BrokerCrash if is_after => vec![crash, drop, sleep(1_500), restart],
-            Action::BrokerCrash => {
-                let cut = Step::Apply(Control::CutReplication(broker));
-                let heal = Step::Apply(Control::HealReplication(broker));
-                vec![cut, release, sleep(150), crash, heal, sleep(1_500), restart]
-            }
-            Action::Overtake => {
-                let error = ErrorCode::NotEnoughReplicas;
-                let reject = Step::Apply(Control::Reject { rule: rule.into(), error });
-                vec![Step::Pipeline, reject, sleep(50)]
-            }
-            Action::Join => vec![release, Step::Join],
-            Action::Hold | Action::HoldAll | Action::SlowBroker => vec![Step::Hold],
-            Action::RepeatedError => {
-                vec![Step::Attempts(self.attempts.unwrap_or(ATTEMPTS)), release]
-            }
-            Action::Outage if self.call_effect() == Some(CallEffect::Close) => {
-                vec![Step::Disconnect, Step::Sleep(self.duration()), release]
-            }
-            Action::Outage | Action::SlowResponse => vec![Step::Sleep(self.duration()), release],
-            Action::HoldAndKill => vec![Step::Sleep(self.duration()), kill, drop],
-            Action::RegistryOutage => vec![Step::Sleep(self.duration()), Step::RecoverRegistry],
-            Action::FatalError
-            | Action::ServerError
-            | Action::LoseResponse
-            | Action::Rebalance
-            | Action::RetriableError
-            | Action::Fence
-            | Action::SerializationFailure
-            | Action::HttpError
-            | Action::Disconnect
-            | Action::Failover => vec![sleep(50)],
-        }
+        self.parse().map(|fault| fault.steps(rule, instance, broker)).unwrap_or_default()
     }
-
-    /// Describes the fault as something that happened to an instance or a process.
-    #[expect(clippy::too_many_lines, reason = "it is a table")]
-    pub fn describe(&self, name: &str) -> String {
-        let api = self.request.name();
-        let topic = self.topic.as_deref().unwrap_or_default();
-        let target = if topic.is_empty() { String::new() } else { format!(" for {topic}") };
-        let request = self.call_name().unwrap_or(format!("{api} request{target}"));
-        let moment = match self.when {
-            When::After if self.request == Api::Fetch => format!("as it received records{target}"),
-            When::After if self.request == Target::SqlStatement => {
-                format!("just after its {request}")
-            }
-            When::Before => format!("before its {request} took effect"),
-            When::After => format!("just after its {request} took effect"),
-            When::EarlyCommit => "just after a commit".into(),
-        };
-        let seconds = self.duration().as_secs();
-        let status = self.status.map(|status| format!("status {status}")).unwrap_or_default();
-        let error = self.error().map_or(status, |error| error.name().into());
-        match self.action {
-            Action::Kill => format!("{name} was killed {moment}"),
-            Action::Terminate => format!("{name} got SIGTERM {moment}"),
-            Action::Pause => format!("{name} was paused {moment}, until its session ended"),
-            Action::LongPause => {
-                format!("{name} was paused {moment}, until its session and transaction ended")
-            }
-            Action::Fence => format!("the producer of {name} was fenced {moment}"),
-            Action::LoseResponse | Action::Disconnect => {
-                format!("{name} lost its connection {moment}")
-            }
-            Action::SerializationFailure => {
-                format!("{name} got a serialization failure for one {request}")
-            }
-            Action::SlowResponse => {
-                format!("the response to one {request} of {name} took {seconds} s")
-            }
-            Action::Hold => format!("one {request} of {name} was delayed in the network"),
-            Action::HoldAll => format!("every {request} of {name} was delayed in the network"),
-            Action::SlowBroker => {
-                let index = self.partition.unwrap_or(0);
-                format!("the leader of {topic}-{index} became slow to take requests from {name}")
-            }
-            Action::Overtake => format!("{name} got {error} late for one {request}"),
-            Action::Rebalance => format!("{name} got into a rebalance {moment}"),
-            Action::Join => format!("another instance started next to {name}"),
-            Action::Failover => format!("{name} lost its broker to an election {moment}"),
-            Action::BrokerCrash if self.when == When::Before => {
-                format!("a broker crashed before it had replicated one {request} of {name}")
-            }
-            Action::BrokerCrash => format!("{name} lost its broker to a crash {moment}"),
-            Action::RepeatedError => {
-                let attempts = self.attempts.unwrap_or(ATTEMPTS);
-                format!("{name} got {error} for up to {attempts} {api} requests{target} in a row")
-            }
-            Action::HoldAndKill => {
-                format!("{name} was killed after every {request} had been delayed for {seconds} s")
-            }
-            Action::RegistryOutage => {
-                let first = self.after_requests.unwrap_or(0).saturating_add(1);
-                format!(
-                    "the schema registry was unavailable for {seconds} s from request {first} on"
-                )
-            }
-            Action::Outage if let Some(CallPoint { dependency, .. }) = &self.call => {
-                let effect =
-                    self.status.map_or("could not reach".into(), |_| format!("got {error} from"));
-                format!("{name} {effect} {dependency} for {seconds} s, from one {request} on")
-            }
-            Action::Outage => {
-                format!("{name} got {error} for every {request} during {seconds} s")
-            }
-            Action::FatalError
-            | Action::ServerError
-            | Action::RetriableError
-            | Action::HttpError => match (self.effect(), self.when) {
-                (Some(ClientEffect::FenceProducer), _) => format!("{name} was fenced {moment}"),
-                (Some(ClientEffect::ExpireMember), _) => {
-                    format!("{name} was removed from its group {moment}")
-                }
-                (_, When::Before) => format!("{name} got {error} for one {request}"),
-                (_, When::After | When::EarlyCommit) => format!("{name} got {error} {moment}"),
-            },
-        }
-    }
-}
-
-impl Display for Fault {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.describe(&self.process))
-    }
-}
-
-/// Describes the faults of one round.
-pub fn describe_all(faults: &[Fault]) -> String {
-    let mut all: Vec<String> = faults.iter().map(ToString::to_string).collect();
-    all.dedup();
-    if all.is_empty() { "no fault".into() } else { all.join(", and ") }
 }

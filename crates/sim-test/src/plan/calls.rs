@@ -53,6 +53,7 @@ const AT_EFFECT: &[Template] = &[
     essential(Outage, Before),
     essential(Outage, Before).status(503),
     essential(SlowResponse, After),
+    optional(RepeatedError, Before),
     optional(Pause, After),
     optional(Terminate, Before),
     optional(Terminate, After),
@@ -73,6 +74,12 @@ const AT_READ: &[Template] = &[
 /// the commit.
 const AT_STATEMENT: &[Template] =
     &[essential(SerializationFailure, Before), optional(Disconnect, Before)];
+/// The further faults at the first write of a transaction. They outlast a limited number of retries.
+const AT_FIRST_WRITE: &[Template] =
+    &[essential(RepeatedError, Before), essential(ReadOnly, Before)];
+/// The further faults at `SELECT ... FOR UPDATE`, which is where a conflict surfaces.
+const AT_LOCKING_READ: &[Template] =
+    &[essential(SerializationFailure, Before), essential(RepeatedError, Before)];
 
 /// The calls of a process at one point.
 struct Group<'a> {
@@ -110,12 +117,18 @@ impl Planner<'_> {
             match first.operation.protocol {
                 Protocol::Http => add(Target::Http, templates),
                 Protocol::Tcp => add(Target::Tcp, templates),
-                Protocol::Postgres if first.is_read() => add(Target::SqlStatement, templates),
+                Protocol::Postgres if first.is_read() => {
+                    add(Target::SqlStatement, templates);
+                    if group.calls.iter().any(|call| call.locks_rows) {
+                        add(Target::SqlStatement, AT_LOCKING_READ);
+                    }
+                }
                 Protocol::Postgres => {
                     // Statements that always share a transaction have the same commit.
                     let transactions = group.calls.iter().map(|call| call.transaction);
                     if commits.insert(transactions.collect::<BTreeSet<u64>>()) {
                         add(Target::SqlCommit, templates);
+                        add(Target::SqlStatement, AT_FIRST_WRITE);
                     }
                     add(Target::SqlStatement, AT_STATEMENT);
                 }
@@ -145,7 +158,7 @@ impl Planner<'_> {
             let Template { action, when, status, .. } = *template;
             let call = Some(group.point.clone());
             let fault = Fault { call, status, ..Fault::new(action, process, when, target) };
-            if fault.call_effect().is_none()
+            if fault.parse().is_err()
                 || !self.actions.contains(&action)
                 || (action == HoldAndKill && !self.works_without_commits(process))
                 // A lookup may always get 404.
@@ -153,7 +166,10 @@ impl Planner<'_> {
             {
                 continue;
             }
-            let is_quick = fault.seconds.is_none() && !action.delays_output() && action != Pause;
+            let is_quick = fault.seconds.is_none()
+                && fault.attempts.is_none()
+                && !action.delays_output()
+                && action != Pause;
             let positions = match (is_recurring, is_quick && template.is_essential) {
                 (true, true) => &[Position::Middle, Position::Last][..],
                 (true, false) => &[Position::Middle],
@@ -169,6 +185,9 @@ impl Planner<'_> {
                     && self.baseline.timing.startup > SLOW_START
                     && (action.starts_instance() || position == Position::First);
                 let tier = if is_essential { Tier::Essential } else { Tier::Data };
+                // A failure that one quick fault shows is easier to understand.
+                let is_persistent = matches!(action, RepeatedError | ReadOnly);
+                let order = if is_persistent { order + AT_EFFECT.len() / 2 } else { order };
                 let rank = Rank { tier, is_expensive, position, order };
                 ranked.push((rank, Case { faults, position, is_essential }));
             }

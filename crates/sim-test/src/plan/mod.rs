@@ -1,5 +1,6 @@
 //! Derives the faults from the requests of the baseline, the most promising first.
 
+mod aim;
 mod calls;
 
 use std::collections::BTreeSet;
@@ -12,10 +13,11 @@ use seedlog::message::produce::Acks;
 use seedlog::rng::Rng;
 use strum::VariantArray as _;
 
+pub use self::aim::lets_pass;
 use crate::baseline::Baseline;
 use crate::fault::Action::{self, *};
 use crate::fault::When::{After, Before};
-use crate::fault::{DATA_APIS, Fault, OTHER_APIS, Target, When};
+use crate::fault::{DATA_APIS, Fault, InvalidFault, OTHER_APIS, Target, When};
 use crate::history::{History, RequestKind, process_of};
 use crate::pace::Pace;
 
@@ -266,7 +268,7 @@ fn possible_actions(baseline: &Baseline, scope: &Scope) -> (Vec<Action>, Vec<Str
     }
     actions.retain(|action| !scope.impossible.contains(action));
     for action in &scope.skipped {
-        actions.retain(|it| it != action && !(*action == Kill && it.kills()));
+        actions.retain(|other| !other.is_skipped_by(*action));
         omitted.push(format!("the faults of the kind {}, because of --skip", action.name()));
     }
     (actions, omitted)
@@ -334,7 +336,7 @@ impl Planner<'_> {
             Position::Middle | Position::Last => self.pace.middle(),
         };
         let mut topic = fault.topic.clone();
-        if fault.request == Api::Metadata && fault.error().is_some() {
+        if fault.request == Api::Metadata && fault.action == RetriableError {
             // Only a request that names a topic can get an error.
             let requests = self.baseline.history.requests.keys();
             let named = requests.filter(|it| it.process == fault.process && it.topic.is_some());
@@ -418,7 +420,7 @@ impl Planner<'_> {
             for (action_order, &action) in self.actions.iter().enumerate() {
                 for &when in timings {
                     let fault = self.at_position(fault_at(kind, action, when), position);
-                    if fault.effect().is_none() || !self.applies(kind, action, position) {
+                    if fault.parse().is_err() || !self.applies(kind, action, position) {
                         continue;
                     }
                     let essential =
@@ -511,25 +513,9 @@ impl Planner<'_> {
 }
 
 /// Checks a fault of a replay file.
-pub fn validate(processes: &[&str], fault: &Fault) -> Result<(), String> {
-    let (process, request) = (&fault.process, fault.request.name());
-    let has_topic = matches!(fault.request.api(), Some(Api::Produce | Api::Fetch));
-    let is_for_registry = fault.action == RegistryOutage && fault.request == Target::Registry;
-    let is_possible = match fault.call {
-        Some(_) => fault.call_effect().is_some(),
-        None => fault.effect().is_some() || is_for_registry,
-    };
-    if !processes.contains(&process.as_str()) {
-        Err(format!("test.fault: there is no process {process:?}"))
-    } else if !is_possible {
-        Err(format!("test.fault: this action cannot fire at the request {request:?}"))
-    } else if fault.partition.is_some_and(|index| index < 0 || !has_topic) {
-        Err("test.fault: partition must be 0 or more, and applies to Produce and Fetch".into())
-    } else if fault.attempts.is_some_and(|it| !(1..=10_000).contains(&it)) {
-        Err("test.fault: attempts must be 1 to 10000".into())
-    } else if fault.seconds.is_some_and(|it| !(1..=3_600).contains(&it)) {
-        Err("test.fault: seconds must be 1 to 3600".into())
-    } else {
-        Ok(())
+pub fn validate(processes: &[&str], fault: &Fault) -> Result<(), InvalidFault> {
+    if !processes.contains(&fault.process.as_str()) {
+        return Err(InvalidFault::Process(fault.process.clone()));
     }
+    fault.parse().map(drop)
 }

@@ -306,7 +306,8 @@ fn in_transaction(baseline: &Baseline, fault: &Fault) -> Fault {
         return fault.clone();
     }
     let at = |api: Api| Fault { request: api.into(), ..fault.clone() };
-    if at(Api::EndTxn).effect() == fault.effect() {
+    if at(Api::EndTxn).parse().map(|moved| moved.effect) == fault.parse().map(|given| given.effect)
+    {
         at(Api::EndTxn)
     } else {
         at(Api::TxnOffsetCommit)

@@ -1,0 +1,166 @@
+//! The kinds of fault that files and `--skip` name, and their properties.
+
+use serde::{Deserialize, Serialize};
+use strum::{IntoStaticStr, VariantArray};
+
+use super::{ATTEMPTS, HOLD_SECONDS, OUTAGE_SECONDS};
+
+/// The order is that of the search.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Deserialize,
+    Serialize,
+    IntoStaticStr,
+    VariantArray,
+)]
+#[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
+pub enum Action {
+    Kill,
+    FatalError,
+    /// An error that clients do not retry, and after which they keep working.
+    ServerError,
+    LoseResponse,
+    /// A pause that outlasts the session, and the transaction only if its timeout is shorter.
+    Pause,
+    BrokerCrash,
+    Terminate,
+    /// A retriable error for a request that has later ones behind it.
+    Overtake,
+    Rebalance,
+    RetriableError,
+    Join,
+    Failover,
+    Hold,
+    HoldAll,
+    /// The Produce requests for the leader of one partition are delayed.
+    SlowBroker,
+    /// A server error or a serialization failure for many requests in a row.
+    RepeatedError,
+    /// A retriable error for every request during some seconds.
+    Outage,
+    /// A pause that outlasts the session and the transaction.
+    LongPause,
+    /// The producer is fenced while the instance keeps its partitions.
+    Fence,
+    /// All Produce requests are delayed for some seconds, and the instance is then killed.
+    HoldAndKill,
+    RegistryOutage,
+    SerializationFailure,
+    HttpError,
+    /// The connection closes before a call takes effect.
+    Disconnect,
+    /// A call takes effect, and its response comes some seconds later.
+    SlowResponse,
+    /// A database refuses writes for some seconds, as after a failover.
+    ReadOnly,
+}
+
+/// What a fault disturbs, beyond the request at which it fires.
+#[derive(Clone, Copy)]
+enum Impact {
+    None,
+    Kills,
+    Terminates,
+    Pauses,
+    AddsInstance,
+    MovesLeaders,
+    DelaysOutput,
+}
+
+pub(super) struct Properties {
+    impact: Impact,
+    /// How long it lasts in a plan, in seconds or in requests.
+    pub seconds: Option<u64>,
+    pub attempts: Option<u64>,
+    /// The more general action whose `--skip` also applies to it.
+    variant_of: Option<Action>,
+}
+
+impl Properties {
+    const fn new(impact: Impact) -> Properties {
+        Properties { impact, seconds: None, attempts: None, variant_of: None }
+    }
+
+    const fn seconds(self, seconds: u64) -> Properties {
+        Properties { seconds: Some(seconds), ..self }
+    }
+
+    const fn attempts(self, attempts: u64) -> Properties {
+        Properties { attempts: Some(attempts), ..self }
+    }
+
+    const fn variant_of(self, action: Action) -> Properties {
+        Properties { variant_of: Some(action), ..self }
+    }
+}
+
+impl Action {
+    pub(super) const fn properties(self) -> Properties {
+        use Action::*;
+        match self {
+            Kill => Properties::new(Impact::Kills),
+            HoldAndKill => Properties::new(Impact::Kills).seconds(HOLD_SECONDS).variant_of(Kill),
+            Terminate => Properties::new(Impact::Terminates),
+            Pause | LongPause => Properties::new(Impact::Pauses),
+            Join => Properties::new(Impact::AddsInstance),
+            BrokerCrash | Failover => Properties::new(Impact::MovesLeaders),
+            Hold | HoldAll | SlowBroker => Properties::new(Impact::DelaysOutput),
+            Outage => Properties::new(Impact::DelaysOutput).seconds(OUTAGE_SECONDS),
+            ReadOnly => {
+                Properties::new(Impact::DelaysOutput).seconds(OUTAGE_SECONDS).variant_of(Outage)
+            }
+            RegistryOutage | SlowResponse => Properties::new(Impact::None).seconds(OUTAGE_SECONDS),
+            RepeatedError => Properties::new(Impact::None).attempts(ATTEMPTS),
+            FatalError | ServerError | LoseResponse | Overtake | Rebalance | RetriableError
+            | Fence | SerializationFailure | HttpError | Disconnect => {
+                Properties::new(Impact::None)
+            }
+        }
+    }
+
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+
+    /// Returns whether `--skip` with an action leaves this one out.
+    pub fn is_skipped_by(self, skipped: Action) -> bool {
+        self == skipped || self.properties().variant_of == Some(skipped)
+    }
+
+    pub const fn kills(self) -> bool {
+        matches!(self.properties().impact, Impact::Kills)
+    }
+
+    pub const fn is_pause(self) -> bool {
+        matches!(self.properties().impact, Impact::Pauses)
+    }
+
+    /// Returns whether the application runs with one more instance afterward.
+    pub const fn adds_instance(self) -> bool {
+        matches!(self.properties().impact, Impact::Pauses | Impact::AddsInstance)
+    }
+
+    /// Returns whether an instance has to start.
+    pub const fn starts_instance(self) -> bool {
+        match self.properties().impact {
+            Impact::Kills | Impact::Terminates | Impact::Pauses | Impact::AddsInstance => true,
+            Impact::None | Impact::MovesLeaders | Impact::DelaysOutput => false,
+        }
+    }
+
+    pub const fn moves_leaders(self) -> bool {
+        matches!(self.properties().impact, Impact::MovesLeaders)
+    }
+
+    /// Returns whether it keeps outputs from being written for some time.
+    pub const fn delays_output(self) -> bool {
+        matches!(self.properties().impact, Impact::DelaysOutput)
+    }
+}

@@ -1,0 +1,133 @@
+//! Describes faults in words.
+
+use std::fmt::{self, Display, Formatter};
+
+use seedlog::message::Api;
+use seedlog_sim_live::ClientEffect;
+
+use super::{ATTEMPTS, Action, CallPoint, Failure, Fault, Target, When};
+
+impl Fault {
+    /// Names its call, as in `POST /charges to payments`.
+    fn call_name(&self) -> Option<String> {
+        let point = self.call.as_ref()?;
+        Some(match self.request {
+            Target::SqlCommit => format!("COMMIT of {point}"),
+            Target::SqlStatement => point.to_string(),
+            Target::Http | Target::Tcp | Target::Kafka(_) | Target::Registry => {
+                format!("{point} to {}", point.dependency)
+            }
+        })
+    }
+
+    /// Describes the fault as something that happened to an instance or a process.
+    #[expect(clippy::too_many_lines, reason = "it is a table")]
+    pub fn describe(&self, name: &str) -> String {
+        let api = self.request.name();
+        let topic = self.topic.as_deref().unwrap_or_default();
+        let target = if topic.is_empty() { String::new() } else { format!(" for {topic}") };
+        let request = self.call_name().unwrap_or(format!("{api} request{target}"));
+        let moment = match self.when {
+            When::After if self.request == Api::Fetch => format!("as it received records{target}"),
+            When::After if self.request == Target::SqlStatement => {
+                format!("just after its {request}")
+            }
+            When::Before => format!("before its {request} took effect"),
+            When::After => format!("just after its {request} took effect"),
+            When::EarlyCommit => "just after a commit".into(),
+        };
+        let seconds = self.duration().as_secs();
+        let status = self.status.map(|status| format!("status {status}")).unwrap_or_default();
+        let attempts = self.attempts.unwrap_or(ATTEMPTS);
+        let parsed = self.parse().ok();
+        let failure = parsed.as_ref().and_then(|fault| fault.effect.failure());
+        let error =
+            parsed.and_then(|fault| fault.error()).map_or(status, |error| error.name().into());
+        match self.action {
+            Action::Kill => format!("{name} was killed {moment}"),
+            Action::Terminate => format!("{name} got SIGTERM {moment}"),
+            Action::Pause => format!("{name} was paused {moment}, until its session ended"),
+            Action::LongPause => {
+                format!("{name} was paused {moment}, until its session and transaction ended")
+            }
+            Action::Fence => format!("the producer of {name} was fenced {moment}"),
+            Action::LoseResponse | Action::Disconnect => {
+                format!("{name} lost its connection {moment}")
+            }
+            Action::SerializationFailure => {
+                format!("{name} got a serialization failure for one {request}")
+            }
+            Action::SlowResponse => {
+                format!("the response to one {request} of {name} took {seconds} s")
+            }
+            Action::Hold => format!("one {request} of {name} was delayed in the network"),
+            Action::HoldAll => format!("every {request} of {name} was delayed in the network"),
+            Action::SlowBroker => {
+                let index = self.partition.unwrap_or(0);
+                format!("the leader of {topic}-{index} became slow to take requests from {name}")
+            }
+            Action::Overtake => format!("{name} got {error} late for one {request}"),
+            Action::Rebalance => format!("{name} got into a rebalance {moment}"),
+            Action::Join => format!("another instance started next to {name}"),
+            Action::Failover => format!("{name} lost its broker to an election {moment}"),
+            Action::BrokerCrash if self.when == When::Before => {
+                format!("a broker crashed before it had replicated one {request} of {name}")
+            }
+            Action::BrokerCrash => format!("{name} lost its broker to a crash {moment}"),
+            Action::ReadOnly => {
+                format!(
+                    "the database of {name} was read-only for {seconds} s, from one {request} on"
+                )
+            }
+            Action::RepeatedError if self.call.is_some() => {
+                format!("{name} got up to {attempts} serialization failures in a row for {request}")
+            }
+            Action::RepeatedError => {
+                format!("{name} got {error} for up to {attempts} {api} requests{target} in a row")
+            }
+            Action::HoldAndKill => {
+                format!("{name} was killed after every {request} had been delayed for {seconds} s")
+            }
+            Action::RegistryOutage => {
+                let first = self.after_requests.unwrap_or(0).saturating_add(1);
+                format!(
+                    "the schema registry was unavailable for {seconds} s from request {first} on"
+                )
+            }
+            Action::Outage if let Some(CallPoint { dependency, .. }) = &self.call => {
+                let effect =
+                    self.status.map_or("could not reach".into(), |_| format!("got {error} from"));
+                format!("{name} {effect} {dependency} for {seconds} s, from one {request} on")
+            }
+            Action::Outage => {
+                format!("{name} got {error} for every {request} during {seconds} s")
+            }
+            Action::FatalError
+            | Action::ServerError
+            | Action::RetriableError
+            | Action::HttpError => match (failure, self.when) {
+                (Some(Failure::Kafka(ClientEffect::FenceProducer)), _) => {
+                    format!("{name} was fenced {moment}")
+                }
+                (Some(Failure::Kafka(ClientEffect::ExpireMember)), _) => {
+                    format!("{name} was removed from its group {moment}")
+                }
+                (_, When::Before) => format!("{name} got {error} for one {request}"),
+                (_, When::After | When::EarlyCommit) => format!("{name} got {error} {moment}"),
+            },
+        }
+    }
+}
+
+impl Display for Fault {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.describe(&self.process))
+    }
+}
+
+/// Describes the faults of one round.
+pub fn describe_all(faults: &[Fault]) -> String {
+    let mut all: Vec<String> = faults.iter().map(ToString::to_string).collect();
+    all.dedup();
+    if all.is_empty() { "no fault".into() } else { all.join(", and ") }
+}

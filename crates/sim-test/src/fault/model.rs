@@ -1,0 +1,143 @@
+//! A valid fault: when it fires, and what it does.
+
+use std::time::Duration;
+
+use seedlog::message::Api;
+use seedlog_sim_live::ClientEffect;
+
+use super::{CallPoint, InputState, When};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ParsedFault {
+    pub process: String,
+    pub trigger: Trigger,
+    pub effect: Effect,
+    /// It waits until its round has this many inputs, and until the fault before it has fired.
+    pub after_inputs: usize,
+    /// Whether no further input arrives until the application has recovered.
+    pub is_last: bool,
+    /// It lets a few requests pass until an input is in this state.
+    pub state: Option<InputState>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Trigger {
+    /// A request to Kafka.
+    Request { api: Api, when: When, topic: Option<String>, partition: Option<i32> },
+    /// A call to another dependency.
+    Call { kind: CallKind, when: When, point: CallPoint },
+    /// A commit that passes an input whose output is not written.
+    EarlyCommit,
+    /// A request to the schema registry, after it has handled some.
+    Registry { after_requests: u64 },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CallKind {
+    /// The commit of the transaction that has the call.
+    Commit,
+    Statement,
+    Http,
+    Tcp,
+}
+
+/// Each effect but `Fail` begins by holding the message at which it fires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    Kill,
+    Terminate,
+    Pause,
+    LongPause,
+    Join,
+    BrokerCrash,
+    Overtake,
+    HoldOne,
+    HoldAll,
+    HoldAndKill(Duration),
+    SlowResponse(Duration),
+    Fail(Failure, Extent),
+}
+
+/// How a request or a call fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Failure {
+    Kafka(ClientEffect),
+    RegistryUnavailable,
+    /// The connection of a call closes.
+    Disconnect,
+    Status(u16),
+    Serialization,
+    /// Writes fail, while reads and connections work.
+    ReadOnly,
+}
+
+/// How long a failure lasts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Extent {
+    Once,
+    Attempts(u64),
+    Period(Duration),
+}
+
+impl Trigger {
+    pub const fn api(&self) -> Option<Api> {
+        if let Trigger::Request { api, .. } = self { Some(*api) } else { None }
+    }
+
+    pub fn topic(&self) -> Option<&str> {
+        if let Trigger::Request { topic, .. } = self { topic.as_deref() } else { None }
+    }
+
+    pub const fn call(&self) -> Option<&CallPoint> {
+        if let Trigger::Call { point, .. } = self { Some(point) } else { None }
+    }
+
+    pub const fn when(&self) -> When {
+        match self {
+            Trigger::Request { when, .. } | Trigger::Call { when, .. } => *when,
+            Trigger::EarlyCommit => When::EarlyCommit,
+            Trigger::Registry { .. } => When::Before,
+        }
+    }
+
+    pub fn is_before(&self) -> bool {
+        self.when() == When::Before
+    }
+}
+
+impl Effect {
+    pub const fn failure(self) -> Option<Failure> {
+        if let Effect::Fail(failure, _) = self { Some(failure) } else { None }
+    }
+
+    /// Returns the most messages that it holds or fails, or `None` if there is no limit.
+    pub const fn max_messages(self) -> Option<u64> {
+        match self {
+            Effect::Kill
+            | Effect::Terminate
+            | Effect::Pause
+            | Effect::LongPause
+            | Effect::Join
+            | Effect::BrokerCrash
+            | Effect::Overtake
+            | Effect::HoldOne
+            | Effect::SlowResponse(_)
+            | Effect::Fail(_, Extent::Once) => Some(1),
+            Effect::Fail(_, Extent::Attempts(count)) => Some(count),
+            Effect::HoldAll | Effect::HoldAndKill(_) | Effect::Fail(_, Extent::Period(_)) => None,
+        }
+    }
+}
+
+impl Failure {
+    pub const fn sql_state(self) -> Option<&'static str> {
+        match self {
+            Failure::Serialization => Some("40001"),
+            Failure::ReadOnly => Some("25006"),
+            Failure::Kafka(_)
+            | Failure::RegistryUnavailable
+            | Failure::Disconnect
+            | Failure::Status(_) => None,
+        }
+    }
+}

@@ -1,0 +1,234 @@
+//! Decides which fields of a fault go together, and what they mean.
+
+use seedlog::error::ErrorCode;
+use seedlog::message::Api;
+use seedlog_sim_live::ClientEffect;
+
+use super::Action::{self, *};
+use super::{
+    ATTEMPTS, CallKind, Effect, Extent, Failure, Fault, ParsedFault, Target, Trigger, When,
+};
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidFault {
+    #[error("test.fault: there is no process {0:?}")]
+    Process(String),
+    #[error(
+        "test.fault: this action cannot fire at the request {:?}; change action ({}), when or \
+         request",
+        .request.name(),
+        .action.name()
+    )]
+    Combination { action: Action, request: Target },
+    #[error("test.fault: the requests COMMIT, SQL, HTTP and TCP need a call, and no other has one")]
+    Call,
+    #[error("test.fault: status must be 400 to 599, and applies to http-error and outage at HTTP")]
+    Status,
+    #[error("test.fault: partition must be 0 or more, and applies to Produce and Fetch")]
+    Partition,
+    #[error("test.fault: attempts must be 1 to 10000")]
+    Attempts,
+    #[error("test.fault: seconds must be 1 to 3600")]
+    Seconds,
+    #[error("test.fault: state applies only to the action kill; remove it")]
+    State,
+}
+
+impl From<InvalidFault> for String {
+    fn from(error: InvalidFault) -> String {
+        error.to_string()
+    }
+}
+
+impl Fault {
+    pub fn parse(&self) -> Result<ParsedFault, InvalidFault> {
+        self.check_values()?;
+        let trigger = self.trigger()?;
+        let effect = match &trigger {
+            Trigger::Request { .. } | Trigger::EarlyCommit => self.effect_at_request(),
+            Trigger::Call { kind, .. } => self.effect_at_call(*kind),
+            Trigger::Registry { .. } => (self.action == RegistryOutage)
+                .then(|| Effect::Fail(Failure::RegistryUnavailable, self.extent())),
+        };
+        let invalid = InvalidFault::Combination { action: self.action, request: self.request };
+        Ok(ParsedFault {
+            process: self.process.clone(),
+            trigger,
+            effect: effect.ok_or(invalid)?,
+            after_inputs: self.after_inputs,
+            is_last: self.last,
+            state: self.state,
+        })
+    }
+
+    fn check_values(&self) -> Result<(), InvalidFault> {
+        let has_partitions = matches!(self.request.api(), Some(Api::Produce | Api::Fetch));
+        let is_status_valid = match self.status {
+            Some(400..600) => {
+                self.request == Target::Http && matches!(self.action, HttpError | Outage)
+            }
+            Some(_) => false,
+            None => self.action != HttpError,
+        };
+        if self.call.is_some() && !is_status_valid {
+            Err(InvalidFault::Status)
+        } else if self.partition.is_some_and(|index| index < 0 || !has_partitions) {
+            Err(InvalidFault::Partition)
+        } else if self.attempts.is_some_and(|attempts| !(1..=10_000).contains(&attempts)) {
+            Err(InvalidFault::Attempts)
+        } else if self.seconds.is_some_and(|seconds| !(1..=3_600).contains(&seconds)) {
+            Err(InvalidFault::Seconds)
+        } else if self.state.is_some() && self.action != Kill {
+            Err(InvalidFault::State)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn trigger(&self) -> Result<Trigger, InvalidFault> {
+        let when = self.when;
+        match self.request {
+            Target::Kafka(_) | Target::Registry if self.call.is_some() => Err(InvalidFault::Call),
+            Target::Kafka(_) if when == When::EarlyCommit => Ok(Trigger::EarlyCommit),
+            Target::Kafka(api) => Ok(Trigger::Request {
+                api,
+                when,
+                topic: self.topic.clone(),
+                partition: self.partition,
+            }),
+            Target::Registry => {
+                Ok(Trigger::Registry { after_requests: self.after_requests.unwrap_or(0) })
+            }
+            Target::SqlCommit => self.call_trigger(CallKind::Commit),
+            Target::SqlStatement => self.call_trigger(CallKind::Statement),
+            Target::Http => self.call_trigger(CallKind::Http),
+            Target::Tcp => self.call_trigger(CallKind::Tcp),
+        }
+    }
+
+    fn call_trigger(&self, kind: CallKind) -> Result<Trigger, InvalidFault> {
+        let point = self.call.clone().ok_or(InvalidFault::Call)?;
+        Ok(Trigger::Call { kind, when: self.when, point })
+    }
+
+    fn extent(&self) -> Extent {
+        let properties = self.action.properties();
+        if properties.attempts.is_some() {
+            Extent::Attempts(self.attempts.unwrap_or(ATTEMPTS))
+        } else if properties.seconds.is_some() {
+            Extent::Period(self.duration())
+        } else {
+            Extent::Once
+        }
+    }
+
+    fn effect_at_request(&self) -> Option<Effect> {
+        let api = self.request.api()?;
+        let is_before = self.when == When::Before;
+        let is_before_produce = is_before && api == Api::Produce;
+        // A request that only reads has no effect to come before.
+        let is_distinct = !(is_before && is_read(api));
+        match self.action {
+            Kill => is_distinct.then_some(Effect::Kill),
+            Terminate => is_distinct.then_some(Effect::Terminate),
+            Pause => is_distinct.then_some(Effect::Pause),
+            LongPause => is_distinct.then_some(Effect::LongPause),
+            BrokerCrash => is_distinct.then_some(Effect::BrokerCrash),
+            Join => (!is_before && api == Api::Fetch).then_some(Effect::Join),
+            Hold => is_before.then_some(Effect::HoldOne),
+            HoldAll | SlowBroker => is_before_produce.then_some(Effect::HoldAll),
+            HoldAndKill => is_before_produce.then_some(Effect::HoldAndKill(self.duration())),
+            Overtake => is_before_produce.then_some(Effect::Overtake),
+            LoseResponse | RetriableError | ServerError | FatalError | RepeatedError | Outage
+            | Fence | Rebalance | Failover => {
+                let failure = if is_before {
+                    failure_before(self.action, api)
+                } else {
+                    failure_after(self.action, api)
+                };
+                Some(Effect::Fail(Failure::Kafka(failure?), self.extent()))
+            }
+            RegistryOutage | SerializationFailure | HttpError | Disconnect | SlowResponse
+            | ReadOnly => None,
+        }
+    }
+
+    fn effect_at_call(&self, kind: CallKind) -> Option<Effect> {
+        let is_before = match self.when {
+            When::Before => true,
+            When::After => false,
+            When::EarlyCommit => return None,
+        };
+        let is_sql = matches!(kind, CallKind::Commit | CallKind::Statement);
+        let fail = |failure| Effect::Fail(failure, self.extent());
+        match self.action {
+            Kill => Some(Effect::Kill),
+            Terminate => Some(Effect::Terminate),
+            Pause => Some(Effect::Pause),
+            Hold => is_before.then_some(Effect::HoldOne),
+            HoldAll => is_before.then_some(Effect::HoldAll),
+            HoldAndKill => is_before.then_some(Effect::HoldAndKill(self.duration())),
+            SlowResponse => (!is_before).then_some(Effect::SlowResponse(self.duration())),
+            LoseResponse => (!is_before).then_some(fail(Failure::Disconnect)),
+            Disconnect | HttpError | Outage => {
+                is_before.then_some(fail(self.status.map_or(Failure::Disconnect, Failure::Status)))
+            }
+            SerializationFailure | RepeatedError => {
+                (is_before && is_sql).then_some(fail(Failure::Serialization))
+            }
+            ReadOnly => {
+                (is_before && kind == CallKind::Statement).then_some(fail(Failure::ReadOnly))
+            }
+            FatalError | ServerError | BrokerCrash | Overtake | Rebalance | RetriableError
+            | Join | Failover | SlowBroker | LongPause | Fence | RegistryOutage => None,
+        }
+    }
+}
+
+const fn is_lookup(api: Api) -> bool {
+    matches!(api, Api::Metadata | Api::FindCoordinator)
+}
+
+const fn is_read(api: Api) -> bool {
+    is_lookup(api) || matches!(api, Api::Fetch | Api::ListOffsets | Api::OffsetFetch)
+}
+
+/// Returns how the cluster fails a request before it takes effect.
+fn failure_before(action: Action, api: Api) -> Option<ClientEffect> {
+    use ClientEffect::Error;
+    let is_for_leader = matches!(api, Api::Produce | Api::Fetch | Api::ListOffsets);
+    let is_commit = matches!(api, Api::OffsetCommit | Api::TxnOffsetCommit);
+    Some(match (action, api) {
+        (RetriableError | Outage, Api::Produce) => Error(ErrorCode::NotEnoughReplicas),
+        (RetriableError, Api::Metadata) => Error(ErrorCode::LeaderNotAvailable),
+        (RetriableError, _) if is_for_leader => Error(ErrorCode::NotLeaderOrFollower),
+        (RetriableError, _) | (Outage, Api::OffsetCommit | Api::EndTxn) => {
+            Error(ErrorCode::CoordinatorNotAvailable)
+        }
+        (ServerError | RepeatedError, Api::Produce) => Error(ErrorCode::UnknownServerError),
+        (FatalError, Api::Produce | Api::Fetch) => Error(ErrorCode::TopicAuthorizationFailed),
+        (FatalError, Api::EndTxn | Api::AddOffsetsToTxn) | (Fence, Api::TxnOffsetCommit) => {
+            ClientEffect::FenceProducer
+        }
+        (FatalError, Api::Heartbeat | Api::ConsumerGroupHeartbeat) => ClientEffect::ExpireMember,
+        (FatalError, _) if is_commit => ClientEffect::ExpireMember,
+        (Rebalance, _) if is_commit => ClientEffect::Rebalance,
+        (Failover, _) if is_for_leader => ClientEffect::MoveLeader,
+        (Failover, _) if !is_lookup(api) && api != Api::InitProducerId => {
+            ClientEffect::MoveCoordinator
+        }
+        _ => return None,
+    })
+}
+
+/// Returns how the cluster fails a request that has taken effect.
+const fn failure_after(action: Action, api: Api) -> Option<ClientEffect> {
+    Some(match (action, api) {
+        (LoseResponse, _) => ClientEffect::Close,
+        (RetriableError, Api::Produce) => ClientEffect::Error(ErrorCode::RequestTimedOut),
+        (RetriableError, Api::OffsetCommit | Api::TxnOffsetCommit | Api::EndTxn) => {
+            ClientEffect::Error(ErrorCode::NotCoordinator)
+        }
+        _ => return None,
+    })
+}

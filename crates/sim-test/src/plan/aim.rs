@@ -1,0 +1,110 @@
+//! Finds the state of an input that makes a kill harmful, and lets a kill wait for that state.
+
+use std::collections::BTreeSet;
+
+use seedlog::message::Api;
+use seedlog::time::Instant;
+
+use crate::baseline::Baseline;
+use crate::call::Operation;
+use crate::fault::{InputState, ParsedFault, Trigger, Written};
+use crate::history::{History, Logged, process_of};
+
+/// The most requests that a kill lets pass. A fix may have made its state impossible.
+const MAX_PASSED_WRITES: usize = 8;
+/// Commits may be seconds apart.
+const MAX_PASSED_COMMITS: usize = 2;
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Write<'a> {
+    Topic(&'a str),
+    Call(&'a Operation),
+}
+
+/// Returns the kinds of write for an input that took effect. `counts` gets the instance that sent
+/// one, and the time.
+fn writes(
+    history: &History,
+    input: usize,
+    counts: impl Fn(&str, Instant) -> bool,
+) -> BTreeSet<Write<'_>> {
+    let batches = history
+        .batches_of(input)
+        .filter(|batch| counts(&batch.by, batch.at))
+        .filter(|batch| {
+            batch.result.is_some_and(|code| code.is_ok())
+                || history.logged(batch) == Logged::Readable
+        })
+        .map(|batch| Write::Topic(&batch.to.topic));
+    let calls = history
+        .calls_of(input)
+        .filter(|call| call.has_effect() && counts(&call.by, call.at))
+        .map(|call| Write::Call(&call.operation));
+    batches.chain(calls).collect()
+}
+
+/// Returns the states of those inputs that an instance has in progress, or had when it stopped.
+fn states(
+    baseline: &Baseline,
+    history: &History,
+    instance: &str,
+    inputs: impl IntoIterator<Item = usize>,
+) -> BTreeSet<InputState> {
+    let process = process_of(instance);
+    let mut states = BTreeSet::new();
+    if !baseline.commits(process) {
+        return states;
+    }
+    let stop = history.events_of(instance, Instant::ZERO).find(|event| event.is_stop());
+    let stopped = stop.map_or(Instant::FAR, |event| event.at);
+    // A request in flight may take effect after its instance has died.
+    let counts =
+        |by: &str, at: Instant| by == instance || (process_of(by) == process && at <= stopped);
+    for input in inputs {
+        let trace = &history.inputs[input];
+        let expected =
+            writes(&baseline.history, input % baseline.count(), |by, _| process_of(by) == process);
+        if expected.is_empty() || !trace.fetches.iter().any(|fetch| *fetch.by == *instance) {
+            continue;
+        }
+        let written = match writes(history, input, counts).intersection(&expected).count() {
+            0 => Written::None,
+            count if count < expected.len() => Written::Some,
+            _ => Written::All,
+        };
+        let mut commits =
+            history.commits.iter().rev().filter(|commit| counts(&commit.by, commit.at));
+        let committed =
+            commits.any(|commit| trace.records.iter().any(|record| commit.passes(record)));
+        states.insert(InputState { written, committed });
+    }
+    states.retain(|state| state.is_in_progress());
+    states
+}
+
+/// Returns the most requests that a fault can let pass.
+pub(super) fn max_passed(fault: &ParsedFault) -> usize {
+    match fault.trigger {
+        // No further request may come.
+        _ if fault.is_last => 0,
+        Trigger::Call { .. } | Trigger::Request { api: Api::Produce, .. } => MAX_PASSED_WRITES,
+        Trigger::Request {
+            api: Api::OffsetCommit | Api::TxnOffsetCommit | Api::EndTxn, ..
+        } => MAX_PASSED_COMMITS,
+        Trigger::Request { .. } | Trigger::EarlyCommit | Trigger::Registry { .. } => 0,
+    }
+}
+
+/// Returns whether a fault releases the request of an instance and waits for the next, because no
+/// input is in its state. `passed` is the number of requests that it has released.
+pub fn lets_pass(
+    fault: &ParsedFault,
+    baseline: &Baseline,
+    history: &History,
+    instance: &str,
+    passed: usize,
+) -> bool {
+    let Some(state) = fault.state else { return false };
+    passed < max_passed(fault)
+        && !states(baseline, history, instance, 0..history.inputs.len()).contains(&state)
+}
