@@ -39,6 +39,8 @@ struct Rule {
     fault: ParsedFault,
     /// The number of messages that it has held or failed.
     hits: u64,
+    /// The number of matching messages that it has let pass before that.
+    passed: u64,
     /// What becomes of the held messages, once the rule has ended.
     on_release: Option<ProxyAction>,
 }
@@ -95,7 +97,7 @@ pub struct Rules {
 impl Rules {
     pub fn add(&self, name: &str, fault: &Fault) {
         let fault = fault.parse().expect("the faults of a trial are valid");
-        let rule = Rule { fault, hits: 0, on_release: None };
+        let rule = Rule { fault, hits: 0, passed: 0, on_release: None };
         lock(&self.rules).insert(name.into(), rule);
     }
 
@@ -128,6 +130,10 @@ impl Rules {
         let Some((name, rule)) = rules.iter_mut().find(|(_, rule)| rule.matches(message)) else {
             return ProxyAction::Deliver;
         };
+        if rule.passed < rule.fault.after_calls {
+            rule.passed += 1;
+            return ProxyAction::Deliver;
+        }
         let name = name.clone();
         rule.hits += 1;
         if rule.hits == 1 {

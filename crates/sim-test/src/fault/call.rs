@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::call::Call;
 
+/// Follows the operation of a point that has only the reads that lock rows.
+const LOCKING: &str = " with a lock";
+
 /// The calls at which a fault fires. Replay files store this.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
@@ -26,14 +29,20 @@ impl CallPoint {
         }
     }
 
+    /// Leaves out the reads of the same table that take no lock.
+    pub fn locking(&self) -> CallPoint {
+        CallPoint { operation: format!("{}{LOCKING}", self.operation), ..self.clone() }
+    }
+
     pub fn matches(&self, call: &Call) -> bool {
         self.occurrence.unwrap_or(1) == call.occurrence && self.has_operation_of(call)
     }
 
     /// Unlike `matches`, this is also true of a retry.
     pub fn has_operation_of(&self, call: &Call) -> bool {
+        let locking = self.operation.strip_suffix(LOCKING).filter(|_| call.locks_rows);
         *self.dependency == *call.operation.dependency
-            && self.operation == call.operation.to_string()
+            && call.is_named(locking.unwrap_or(&self.operation))
     }
 }
 

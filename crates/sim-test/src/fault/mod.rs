@@ -60,7 +60,7 @@ pub struct Fault {
     pub partition: Option<i32>,
     /// It waits until its round has this many inputs, and until the fault before it has fired.
     pub after_inputs: usize,
-    /// The number of requests that the registry handles before its outage.
+    /// The number of matching calls, or of requests to the registry, that pass before it fires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_requests: Option<u64>,
     /// Whether no further input arrives until the application has recovered.

@@ -16,6 +16,8 @@ pub struct ParsedFault {
     pub after_inputs: usize,
     /// Whether no further input arrives until the application has recovered.
     pub is_last: bool,
+    /// The number of matching calls that pass before it fires.
+    pub after_calls: u64,
     /// It lets a few requests pass until an input is in this state.
     pub state: Option<InputState>,
 }

@@ -57,6 +57,7 @@ impl Fault {
             effect: effect.ok_or(invalid)?,
             after_inputs: self.after_inputs,
             is_last: self.last,
+            after_calls: self.call.as_ref().and(self.after_requests).unwrap_or(0),
             state: self.state,
         })
     }

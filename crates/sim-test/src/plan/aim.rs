@@ -7,8 +7,8 @@ use seedlog::time::Instant;
 
 use crate::baseline::Baseline;
 use crate::call::Operation;
-use crate::fault::{InputState, ParsedFault, Trigger, Written};
-use crate::history::{History, Logged, process_of};
+use crate::fault::{Action, InputState, ParsedFault, Trigger, Written};
+use crate::history::{EventKind, History, Logged, process_of};
 
 /// The most requests that a kill lets pass. A fix may have made its state impossible.
 const MAX_PASSED_WRITES: usize = 8;
@@ -82,8 +82,20 @@ fn states(
     states
 }
 
+/// Returns the states of those inputs that were in progress at the last kill of a trial.
+pub fn states_at_kill(
+    baseline: &Baseline,
+    history: &History,
+    inputs: impl IntoIterator<Item = usize>,
+) -> BTreeSet<InputState> {
+    let kill = history.events.iter().rfind(
+        |event| matches!(&event.kind, EventKind::Fault(fault) if fault.action == Action::Kill),
+    );
+    kill.map(|kill| states(baseline, history, &kill.instance, inputs)).unwrap_or_default()
+}
+
 /// Returns the most requests that a fault can let pass.
-pub(super) fn max_passed(fault: &ParsedFault) -> usize {
+fn max_passed(fault: &ParsedFault) -> usize {
     match fault.trigger {
         // No further request may come.
         _ if fault.is_last => 0,

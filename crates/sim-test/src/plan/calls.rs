@@ -8,6 +8,7 @@ use crate::fault::Action::{self, *};
 use crate::fault::When::{self, After, Before};
 use crate::fault::{CallPoint, Fault, Target};
 use crate::history::{History, process_of};
+use crate::inventory::bookkeeping;
 
 /// The most calls of one kind for one input that get faults.
 const MAX_OCCURRENCE: usize = 4;
@@ -74,22 +75,46 @@ const AT_READ: &[Template] = &[
 /// the commit.
 const AT_STATEMENT: &[Template] =
     &[essential(SerializationFailure, Before), optional(Disconnect, Before)];
-/// The further faults at the first write of a transaction. They outlast a limited number of retries.
+/// The further faults at the first write of a transaction, which outlast limited retries.
 const AT_FIRST_WRITE: &[Template] =
     &[essential(RepeatedError, Before), essential(ReadOnly, Before)];
 /// The further faults at `SELECT ... FOR UPDATE`, which is where a conflict surfaces.
 const AT_LOCKING_READ: &[Template] =
     &[essential(SerializationFailure, Before), essential(RepeatedError, Before)];
+/// The faults at a framework's own calls, such as those for its migrations and locks.
+const AT_BOOKKEEPING: &[Template] = &[optional(Disconnect, Before)];
 
 /// The calls of a process at one point.
-struct Group<'a> {
-    process: &'a str,
-    point: CallPoint,
-    calls: Vec<&'a Call>,
+pub(super) struct Group<'a> {
+    pub process: &'a str,
+    pub point: CallPoint,
+    pub calls: Vec<&'a Call>,
+}
+
+impl<'a> Group<'a> {
+    pub fn is_bookkeeping(&self) -> bool {
+        let operation = &self.calls[0].operation;
+        let is_known = match operation.protocol {
+            Protocol::Postgres => bookkeeping::is_table(&operation.object),
+            Protocol::Http => bookkeeping::is_route(operation),
+            Protocol::Tcp => false,
+        };
+        is_known && !self.calls.iter().any(|call| call.has_tokens())
+    }
+
+    fn locking_reads(&self) -> Option<Group<'a>> {
+        let calls = self.calls.iter().filter(|call| call.is_read() && call.locks_rows);
+        let calls: Vec<&Call> = calls.copied().collect();
+        (!calls.is_empty()).then(|| Group {
+            process: self.process,
+            point: self.point.locking(),
+            calls,
+        })
+    }
 }
 
 /// Returns the calls that followed the first input, in the order of their first use.
-fn groups(history: &History) -> Vec<Group<'_>> {
+pub(super) fn groups(history: &History) -> Vec<Group<'_>> {
     let mut all: BTreeMap<_, Vec<&Call>> = BTreeMap::new();
     for call in history.calls_since_first_input().filter(|it| it.is_read() || it.has_effect()) {
         all.entry((process_of(&call.by), CallPoint::of(call))).or_default().push(call);
@@ -102,7 +127,8 @@ fn groups(history: &History) -> Vec<Group<'_>> {
 
 impl Planner<'_> {
     pub(super) fn calls(&self, omitted: &mut Vec<String>) -> Vec<(Rank, Case)> {
-        let (mut ranked, mut commits) = (Vec::new(), BTreeSet::new());
+        let mut ranked = Vec::new();
+        let mut commits = BTreeSet::new();
         for group in groups(&self.baseline.history) {
             let first = group.calls[0];
             if first.occurrence == MAX_OCCURRENCE + 1 {
@@ -112,47 +138,46 @@ impl Planner<'_> {
             if first.occurrence > MAX_OCCURRENCE {
                 continue;
             }
-            let templates = if first.is_read() { AT_READ } else { AT_EFFECT };
-            let mut add = |target, templates| ranked.extend(self.at(&group, target, templates));
-            match first.operation.protocol {
-                Protocol::Http => add(Target::Http, templates),
-                Protocol::Tcp => add(Target::Tcp, templates),
-                Protocol::Postgres if first.is_read() => {
-                    add(Target::SqlStatement, templates);
-                    if group.calls.iter().any(|call| call.locks_rows) {
-                        add(Target::SqlStatement, AT_LOCKING_READ);
-                    }
+            let target = match first.operation.protocol {
+                Protocol::Http => Target::Http,
+                Protocol::Tcp => Target::Tcp,
+                Protocol::Postgres => Target::SqlStatement,
+            };
+            if group.is_bookkeeping() {
+                ranked.extend(self.at(&group, target, AT_BOOKKEEPING));
+            } else if first.is_read() {
+                ranked.extend(self.at(&group, target, AT_READ));
+                if let Some(locking) = group.locking_reads() {
+                    ranked.extend(self.at(&locking, target, AT_LOCKING_READ));
                 }
-                Protocol::Postgres => {
-                    // Statements that always share a transaction have the same commit.
-                    let transactions = group.calls.iter().map(|call| call.transaction);
-                    if commits.insert(transactions.collect::<BTreeSet<u64>>()) {
-                        add(Target::SqlCommit, templates);
-                        add(Target::SqlStatement, AT_FIRST_WRITE);
-                    }
-                    add(Target::SqlStatement, AT_STATEMENT);
+            } else if target == Target::SqlStatement {
+                // Statements that always share a transaction have the same commit.
+                let transactions = group.calls.iter().map(|call| call.transaction);
+                if commits.insert(transactions.collect::<BTreeSet<u64>>()) {
+                    ranked.extend(self.at(&group, Target::SqlCommit, AT_EFFECT));
+                    ranked.extend(self.at(&group, target, AT_FIRST_WRITE));
                 }
+                ranked.extend(self.at(&group, target, AT_STATEMENT));
+            } else {
+                ranked.extend(self.at(&group, target, AT_EFFECT));
             }
         }
         ranked
     }
 
     /// Returns whether a round in the middle of a trial can expect such a call.
-    fn is_recurring(&self, group: &Group<'_>) -> bool {
-        let history = &self.baseline.history;
-        let later = history.inputs[self.baseline.count() / 2].written;
+    pub(super) fn is_recurring(&self, group: &Group<'_>) -> bool {
         let is_late = |call: &&Call| match call.inputs.iter().chain(&call.returned).max() {
             Some(input) => *input >= self.baseline.count() / 2,
-            None if group.calls.len() >= MIN_CALLS => {
-                call.at >= history.passes.first().map_or(later, |it| history.inputs[*it].written)
-            }
+            None if group.calls.len() >= MIN_CALLS => call.at >= self.steady_since(),
             None => false,
         };
         group.calls.iter().any(is_late)
     }
 
     fn at(&self, group: &Group<'_>, target: Target, templates: &[Template]) -> Vec<(Rank, Case)> {
-        let (mut ranked, process) = (Vec::new(), group.process);
+        let mut ranked = Vec::new();
+        let process = group.process;
         let is_recurring = self.is_recurring(group);
         for (order, template) in templates.iter().enumerate() {
             let Template { action, when, status, .. } = *template;

@@ -2,6 +2,7 @@
 
 mod aim;
 mod calls;
+mod replay;
 
 use std::collections::BTreeSet;
 use std::hash::BuildHasher as _;
@@ -11,14 +12,17 @@ use rustc_hash::FxBuildHasher;
 use seedlog::message::Api;
 use seedlog::message::produce::Acks;
 use seedlog::rng::Rng;
+use seedlog::time::Instant;
 use strum::VariantArray as _;
 
-pub use self::aim::lets_pass;
+pub use self::aim::{lets_pass, states_at_kill};
+pub use self::replay::{at_corresponding_calls, in_transaction};
 use crate::baseline::Baseline;
 use crate::fault::Action::{self, *};
 use crate::fault::When::{After, Before};
 use crate::fault::{DATA_APIS, Fault, InvalidFault, OTHER_APIS, Target, When};
-use crate::history::{History, RequestKind, process_of};
+use crate::history::{Destination, History, RequestKind, process_of};
+use crate::inventory::bookkeeping;
 use crate::pace::Pace;
 
 /// The faults that find most bugs. A test holds only if they have had their effect.
@@ -51,6 +55,8 @@ const ESSENTIAL_WITHOUT_COMMITS: [(Action, When, Api); 5] = [
     (HoldAndKill, Before, Api::Produce),
     (Terminate, Before, Api::Produce),
 ];
+/// The faults at the writes to a framework's own topics, such as Kafka Connect's offsets.
+const AT_BOOKKEEPING: [(Action, When); 3] = [(Kill, After), (Kill, Before), (ServerError, Before)];
 /// The most requests to the schema registry at which an outage begins.
 const REGISTRY_OUTAGES: u64 = 6;
 
@@ -190,7 +196,11 @@ impl Plan {
         let planner = Planner { baseline, actions: &actions, pace: Pace::of(baseline) };
         let mut ranked = planner.calls(&mut omitted);
         for kind in baseline.history.requests.keys() {
-            ranked.extend(planner.singles(kind));
+            if planner.is_bookkeeping(kind) {
+                ranked.extend(planner.at_bookkeeping(kind));
+            } else {
+                ranked.extend(planner.singles(kind));
+            }
         }
         let singles =
             ranked.iter().map(|(_, case): &(Rank, Case)| case.faults[0].clone()).collect();
@@ -315,9 +325,53 @@ struct Planner<'a> {
 }
 
 impl Planner<'_> {
+    /// Returns the time from which the baseline no longer has the requests of a start.
+    fn steady_since(&self) -> Instant {
+        let history = &self.baseline.history;
+        let input = history.passes.first().copied().unwrap_or(self.baseline.count() / 2);
+        history.inputs[input].written
+    }
+
+    fn carries_data(&self, kind: &RequestKind) -> bool {
+        kind.topic.as_ref().is_some_and(|topic| {
+            self.baseline.history.has_tokens(topic)
+                || self.baseline.judged.contains(&Destination::Topic(topic.clone()))
+        })
+    }
+
+    fn is_bookkeeping(&self, kind: &RequestKind) -> bool {
+        kind.topic.as_deref().is_some_and(bookkeeping::is_topic) && !self.carries_data(kind)
+    }
+
+    /// Returns whether a kind of request ended soon after the first inputs, as the last writes of a
+    /// start do. A round cannot count on it.
+    fn has_ceased(&self, kind: &RequestKind) -> bool {
+        kind.api == Api::Produce
+            && !self.carries_data(kind)
+            && !kind.topic.as_deref().is_some_and(bookkeeping::is_state_topic)
+            && self.baseline.history.requests[kind] < self.steady_since()
+    }
+
+    fn at_bookkeeping(&self, kind: &RequestKind) -> Vec<(Rank, Case)> {
+        let mut ranked = Vec::new();
+        if kind.api != Api::Produce || self.has_ceased(kind) {
+            return ranked;
+        }
+        let position = Position::Middle;
+        for (order, (action, when)) in AT_BOOKKEEPING.into_iter().enumerate() {
+            if self.actions.contains(&action) {
+                let faults = vec![self.at_position(fault_at(kind, action, when), position)];
+                let rank = Rank { tier: Tier::Data, is_expensive: false, position, order };
+                ranked.push((rank, Case { faults, position, is_essential: false }));
+            }
+        }
+        ranked
+    }
+
     fn positions(&self, kind: &RequestKind) -> &'static [Position] {
         let history = &self.baseline.history;
         match (kind.api, is_steady(history, kind)) {
+            _ if self.has_ceased(kind) => &[Position::Startup],
             (api, true) if DATA_APIS.contains(&api) => {
                 &[Position::Middle, Position::Last, Position::First]
             }
@@ -480,7 +534,7 @@ impl Planner<'_> {
     /// Returns the cases that delay the output of a process, and kill it if it commits meanwhile.
     fn delayed_outputs(&self, kind: &RequestKind) -> Vec<(Rank, Case)> {
         let history = &self.baseline.history;
-        if !is_steady(history, kind) {
+        if !is_steady(history, kind) || self.has_ceased(kind) || self.is_bookkeeping(kind) {
             return Vec::new();
         }
         let can_commit_early = self.can_commit_early(&kind.process);

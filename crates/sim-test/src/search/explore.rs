@@ -144,17 +144,21 @@ impl Search<'_> {
         planned.copied().filter(|action| kafka.unsupported_reason(*action).is_some()).collect()
     }
 
-    fn plan(&self, baseline: &Baseline) -> Plan {
+    pub(super) fn scope(&self) -> Scope {
         let test = self.context.test;
-        let scope = Scope {
+        Scope {
             is_replicated: test.is_replicated,
             has_fixed_port: test.spec.port.is_some(),
             skipped: self.skipped.actions.clone(),
             impossible: self.impossible_actions(),
             shard: test.shard,
             seed: test.spec.seed.unwrap_or(1).into(),
-        };
-        let plan = Plan::new(baseline, &scope);
+        }
+    }
+
+    fn plan(&self, baseline: &Baseline) -> Plan {
+        let test = self.context.test;
+        let plan = Plan::new(baseline, &self.scope());
         let essential: Vec<_> = plan.cases.iter().filter(|case| case.is_essential).collect();
         // Starts need the CPU, and the waits of many trials overlap.
         let starts = essential.iter().filter(|it| it.faults[0].action.starts_instance()).count();

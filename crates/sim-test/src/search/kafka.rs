@@ -2,13 +2,11 @@
 
 use std::cell::Cell;
 
-use seedlog::message::Api;
 use seedlog_sim_run::delivery::counted;
 
 use super::{Console, Undecided, lock};
-use crate::baseline::Baseline;
 use crate::cluster::Kafka;
-use crate::fault::{Action, Fault, When};
+use crate::fault::Fault;
 use crate::report::{Outcome, number};
 use crate::spec::{KafkaOptions, Test};
 
@@ -65,17 +63,6 @@ pub fn impossible_fault(kafka: &Kafka, faults: &[Fault]) -> Option<Undecided> {
              --skip {name} for another fault that shows the failure"
         )))
     })
-}
-
-/// Puts a delay of the outputs before a lone kill after an early commit. That kill races with the
-/// outputs, and another cluster has other latencies.
-pub fn with_delayed_output(baseline: &Baseline, faults: &[Fault]) -> Option<Vec<Fault>> {
-    let [kill] = faults else { return None };
-    if !kill.is_optional() || !baseline.history.has_sent(&kill.process, Api::Produce) {
-        return None;
-    }
-    let delay = Fault::new(Action::HoldAll, &kill.process, When::Before, Api::Produce);
-    Some(vec![Fault { after_inputs: kill.after_inputs, ..delay }, kill.clone()])
 }
 
 /// Names the parts of the scenario that a real cluster ignores.

@@ -1,22 +1,20 @@
 //! Repeats the faults of a failure in fresh trials, and reduces them.
 
-use std::collections::VecDeque;
+mod replay;
+
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Mutex;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use seedlog::message::Api;
-
-use super::kafka::{PAUSE_CAVEAT, with_delayed_output};
 use super::scheduler::{self, Jobs, Repetition};
-use super::{Finding, Reruns, Results, Search, Undecided, lock};
+use super::{Finding, Reruns, Search, lock};
 use crate::baseline::Baseline;
-use crate::blind_spots::blind_spots;
 use crate::coverage::{Coverage, Example};
 use crate::diagnosis::{Cause, Diagnosis};
-use crate::fault::{Action, Fault, describe_all};
-use crate::plan::{Case, Position};
-use crate::report::{describe_rounds, undecided_by_judgment};
+use crate::fault::{Action, Fault, InputState};
+use crate::plan::{Case, Position, states_at_kill};
+use crate::report::describe_rounds;
 use crate::trial::{End, Finished, Job, Schedule, State, run_with_faults};
 use crate::verdict::{Violation, judge};
 
@@ -37,7 +35,7 @@ impl Suspect {
 }
 
 /// Splits the faults of a replay file into its rounds. There is at least one.
-fn rounds_of(faults: &[Fault]) -> VecDeque<Job> {
+fn rounds_of(faults: &[Fault], id: usize) -> VecDeque<Job> {
     let mut rounds: Vec<&[Fault]> = faults.chunk_by(|_, next| !next.new_round).collect();
     if rounds.is_empty() {
         rounds.push(&[]);
@@ -47,7 +45,7 @@ fn rounds_of(faults: &[Fault]) -> VecDeque<Job> {
         position: Position::Middle,
         is_essential: true,
     };
-    rounds.into_iter().map(|faults| Job { id: usize::MAX, case: case(faults) }).collect()
+    rounds.into_iter().map(|faults| Job { id, case: case(faults) }).collect()
 }
 
 /// Returns the faults that fired in some rounds of a trial, as a replay file has them.
@@ -62,8 +60,8 @@ fn faults_of(trial: &Finished, rounds: std::ops::RangeInclusive<usize>) -> Vec<F
 }
 
 /// Returns whether all faults of a trial had their effect, and all its inputs were decided.
-fn has_result(trial: &Finished, rounds: usize) -> bool {
-    trial.rounds.len() == rounds
+fn has_result(trial: &Finished, faults: &[Fault]) -> bool {
+    trial.rounds.len() == rounds_of(faults, 0).len()
         && trial.rounds.iter().all(|it| it.is_complete && it.miss.is_none())
 }
 
@@ -107,15 +105,28 @@ impl Search<'_> {
         times: usize,
         activity: &str,
     ) -> Result<Vec<Finished>, String> {
+        self.run_each(baseline, &vec![faults; times], activity)
+    }
+
+    /// Runs a trial for each list of faults. Its rounds have the index of that list as their ID.
+    fn run_each(
+        &self,
+        baseline: &Baseline,
+        lists: &[&[Fault]],
+        activity: &str,
+    ) -> Result<Vec<Finished>, String> {
         let context = self.context;
+        let times = lists.len();
+        let next = AtomicUsize::new(0);
         let rerun = |is_aborted: &dyn Fn() -> bool| {
-            let mut rounds = rounds_of(faults);
+            let index = next.fetch_add(1, Ordering::Relaxed);
+            let mut rounds = rounds_of(lists[index], index);
             let first = rounds.pop_front().expect("there is a round");
             run_with_faults(context, baseline, first, &Rerun { is_aborted, rounds: rounds.into() })
         };
         let work = Repetition::new(times, &context.workspace.is_interrupted, &rerun);
         // All reruns start at once unless the user has limited the trials.
-        let jobs = Jobs { min: self.jobs.max.min(times), ..self.jobs };
+        let jobs = Jobs { min: self.jobs.max.min(RERUNS), ..self.jobs };
         let mut trials = Vec::new();
         let mut keep = |trial: Finished| {
             for line in describe_rounds(&trial, &Coverage::default()) {
@@ -142,16 +153,13 @@ impl Search<'_> {
         trials: &[Finished],
         violation: Violation,
     ) -> Attempt {
-        let (mut reruns, mut failures) =
-            (Reruns { count: trials.len(), ..Reruns::default() }, Vec::new());
+        let mut reruns = Reruns { count: trials.len(), ..Reruns::default() };
+        let mut failures = Vec::new();
         for trial in trials {
             let mut suspects = self.suspects_in(baseline, trial).into_iter();
             match suspects.find(|it| it.diagnosis.violation == violation && !self.is_skipped(it)) {
                 Some(failure) => failures.push(failure),
-                None => {
-                    reruns.without_result +=
-                        usize::from(!has_result(trial, rounds_of(faults).len()))
-                }
+                None => reruns.without_result += usize::from(!has_result(trial, faults)),
             }
         }
         reruns.reproduced = failures.len();
@@ -209,109 +217,22 @@ impl Search<'_> {
         if best.failures.is_empty() {
             best.failures.push(suspect);
         }
+        if let Some(kill) = best.faults.last_mut().filter(|fault| fault.action == Action::Kill) {
+            kill.state = harmful_state(baseline, &best.failures);
+        }
         Ok(finding(best, found_after))
-    }
-
-    /// Runs the faults of a replay file.
-    pub(super) fn replay(
-        &self,
-        baseline: &Baseline,
-        faults: &[Fault],
-        results: &mut Results,
-    ) -> Result<(), String> {
-        let adapted: Vec<Fault> = faults.iter().map(|it| in_transaction(baseline, it)).collect();
-        if adapted != faults {
-            (self.console.line)(&format!(
-                "the application commits its offsets in transactions, so the faults are: {}",
-                describe_all(&adapted)
-            ));
-        }
-        let has_failure = |trials: &[Finished]| {
-            trials.iter().any(|trial| !self.suspects_in(baseline, trial).is_empty())
-        };
-        let trials = self.repeat(baseline, &adapted, RERUNS, "replaying the faults")?;
-        if self.context.kafka.is_some() && !has_failure(&trials) {
-            if let Some(delayed) = with_delayed_output(baseline, &adapted) {
-                let retry = self.repeat(baseline, &delayed, RERUNS, "replaying with a delay")?;
-                if has_failure(&retry) {
-                    self.judge_replay(baseline, &delayed, &retry, results);
-                    return Ok(());
-                }
-            }
-            if adapted.iter().any(|fault| fault.action.is_pause()) {
-                results.coverage.omitted.push(PAUSE_CAVEAT.into());
-            }
-        }
-        self.judge_replay(baseline, &adapted, &trials, results);
-        Ok(())
-    }
-
-    fn judge_replay(
-        &self,
-        baseline: &Baseline,
-        faults: &[Fault],
-        trials: &[Finished],
-        results: &mut Results,
-    ) {
-        let claims = &self.context.test.claims;
-        for trial in trials {
-            let judgment = judge(baseline, &trial.history, 0, trial.settled);
-            results.coverage.add(baseline, claims, trial, &judgment);
-        }
-        let suspects = trials.iter().flat_map(|trial| self.suspects_in(baseline, trial));
-        let (skipped, found): (Vec<Suspect>, Vec<Suspect>) =
-            suspects.partition(|it| self.is_skipped(it));
-        if let Some(suspect) = skipped.first() {
-            let cause = suspect.diagnosis.cause.id();
-            results
-                .coverage
-                .omitted
-                .push(format!("a violation with the cause {cause}, because of --skip"));
-        }
-        if let Some(violation) = found.iter().map(|it| it.diagnosis.violation).min() {
-            let attempt = self.evaluate(baseline, faults, trials, violation);
-            results.findings.push(finding(attempt, self.started.elapsed()));
-            return;
-        }
-        let example =
-            |trial: &Finished| Example { trial: trial.clone(), round: trial.rounds.len() - 1 };
-        if let Some(trial) = trials.iter().find(|it| has_result(it, rounds_of(faults).len())) {
-            results.sample = Some(example(trial));
-        } else if let Some(trial) = trials.first() {
-            let reason = match (&trial.end, trial.rounds.iter().find_map(|round| round.miss)) {
-                (End::Stalled(reason) | End::Aborted(reason), _) => reason.clone(),
-                (End::Settled, Some(miss)) => {
-                    format!("a fault had no effect: {}; search again without --replay", miss.text())
-                }
-                (End::Settled, None) => "one trial could not run all rounds of the file".into(),
-            };
-            results
-                .undecided
-                .push(Undecided { example: Some(example(trial)), ..Undecided::new(reason) });
-        }
-        results.undecided.extend(undecided_by_judgment(&results.coverage));
-        results.undecided.extend(blind_spots(baseline, claims).into_iter().map(Undecided::new));
     }
 }
 
-/// Moves a fault from OffsetCommit to the commit of a transaction, if a fix has replaced the one
-/// with the other.
-fn in_transaction(baseline: &Baseline, fault: &Fault) -> Fault {
-    let sends = |api| baseline.history.has_sent(&fault.process, api);
-    if fault.request != Api::OffsetCommit
-        || fault.is_optional()
-        || sends(Api::OffsetCommit)
-        || !sends(Api::TxnOffsetCommit)
-    {
-        return fault.clone();
-    }
-    let at = |api: Api| Fault { request: api.into(), ..fault.clone() };
-    if at(Api::EndTxn).parse().map(|moved| moved.effect) == fault.parse().map(|given| given.effect)
-    {
-        at(Api::EndTxn)
-    } else {
-        at(Api::TxnOffsetCommit)
-    }
+/// Returns the state that an affected input had at the kill in each of some failures.
+fn harmful_state(baseline: &Baseline, failures: &[Suspect]) -> Option<InputState> {
+    let states = failures.iter().map(|failure| {
+        let Finished { history, settled, .. } = &failure.example.trial;
+        let Violation::Claim(kind) = failure.diagnosis.violation else { return BTreeSet::new() };
+        let judgment = judge(baseline, history, 0, *settled);
+        states_at_kill(baseline, history, judgment.of(kind).map(|problem| problem.input))
+    });
+    states.reduce(|common, states| &common & &states)?.pop_first()
 }
 
 /// Returns other faults that may show a failure more plainly.

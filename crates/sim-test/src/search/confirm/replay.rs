@@ -1,0 +1,224 @@
+//! Runs the faults of a replay file. It is a regression test, so it must not hold by luck.
+
+use seedlog_sim_run::delivery::counted;
+
+use super::{RERUNS, finding, has_result};
+use crate::baseline::Baseline;
+use crate::blind_spots::blind_spots;
+use crate::coverage::Example;
+use crate::fault::{Fault, describe_all};
+use crate::plan::{Plan, Scope, Shard, at_corresponding_calls, in_transaction, states_at_kill};
+use crate::report::{number, undecided_by_judgment};
+use crate::search::kafka::PAUSE_CAVEAT;
+use crate::search::{Results, Search, Undecided};
+use crate::trial::{End, Finished};
+use crate::verdict::{Violation, judge};
+
+const REPLAYING: &str = "replaying the faults";
+
+/// The trials of one list of faults.
+struct Series {
+    faults: Vec<Fault>,
+    trials: Vec<Finished>,
+}
+
+impl Series {
+    fn decided(&self) -> Option<&Finished> {
+        self.trials.iter().find(|trial| has_result(trial, &self.faults))
+    }
+
+    fn has_always_missed(&self) -> bool {
+        self.trials.iter().all(|trial| trial.rounds.iter().any(|round| round.miss.is_some()))
+    }
+
+    /// Returns whether a lone kill has met its harmful state in every trial.
+    fn has_met_state(&self, baseline: &Baseline) -> bool {
+        let [Fault { state: Some(state), .. }] = &self.faults[..] else { return false };
+        self.trials.iter().all(|Finished { history, .. }| {
+            states_at_kill(baseline, history, 0..history.inputs.len()).contains(state)
+        })
+    }
+
+    fn undecided(&self) -> Option<Undecided> {
+        let trial = self.trials.first().filter(|_| self.decided().is_none())?;
+        let reason = match (&trial.end, trial.rounds.iter().find_map(|round| round.miss)) {
+            (End::Stalled(reason) | End::Aborted(reason), _) => reason.clone(),
+            (End::Settled, Some(miss)) => {
+                format!("a fault had no effect: {}; search again without --replay", miss.text())
+            }
+            (End::Settled, None) => "one trial could not run all rounds of the file".into(),
+        };
+        Some(Undecided { example: Some(last_round(trial)), ..Undecided::new(reason) })
+    }
+}
+
+fn last_round(trial: &Finished) -> Example {
+    Example { trial: trial.clone(), round: trial.rounds.len() - 1 }
+}
+
+impl Search<'_> {
+    pub(in crate::search) fn replay(
+        &self,
+        baseline: &Baseline,
+        faults: &[Fault],
+        results: &mut Results,
+    ) -> Result<(), String> {
+        let mut all = self.run_given(baseline, faults)?;
+        if all
+            .iter()
+            .all(|series| series.decided().is_some() && self.violation(baseline, series).is_none())
+        {
+            all.extend(self.run_nearby(baseline, &all)?);
+        }
+        for series in &mut all {
+            if let Some(violation) = self.violation(baseline, series) {
+                self.complete(baseline, series, "confirming the failure")?;
+                let attempt = self.evaluate(baseline, &series.faults, &series.trials, violation);
+                results.findings.push(finding(attempt, self.started.elapsed()));
+                break;
+            }
+        }
+        self.count_trials(baseline, &all, results);
+        if !results.findings.is_empty() {
+            return Ok(());
+        }
+        if self.context.kafka.is_some() && faults.iter().any(|fault| fault.action.is_pause()) {
+            results.coverage.omitted.push(PAUSE_CAVEAT.into());
+        }
+        if let Some(trial) = all.iter().find_map(Series::decided) {
+            results.sample = Some(last_round(trial));
+        }
+        results.undecided.extend(all.iter().find_map(Series::undecided));
+        results.undecided.extend(undecided_by_judgment(&results.coverage));
+        let claims = &self.context.test.claims;
+        results.undecided.extend(blind_spots(baseline, claims).into_iter().map(Undecided::new));
+        Ok(())
+    }
+
+    /// Runs the faults of the file, at the requests that the application sends today.
+    fn run_given(&self, baseline: &Baseline, given: &[Fault]) -> Result<Vec<Series>, String> {
+        let faults: Vec<Fault> =
+            given.iter().map(|fault| in_transaction(baseline, fault)).collect();
+        if faults != given {
+            (self.console.line)(&format!(
+                "the application commits its offsets in transactions, so the faults are: {}",
+                describe_all(&faults)
+            ));
+        }
+        let mut all = self.with_existing_calls(baseline, faults)?;
+        for series in &mut all {
+            self.complete(baseline, series, REPLAYING)?;
+            // A kill that waits for its state may let the last request pass.
+            if series.faults.iter().any(|fault| fault.state.is_some())
+                && self.is_in_vain(baseline, series)
+            {
+                series.faults.iter_mut().for_each(|fault| fault.state = None);
+                series.trials = self.repeat(baseline, &series.faults, RERUNS, REPLAYING)?;
+            }
+        }
+        Ok(all)
+    }
+
+    /// Moves the faults at calls that the application no longer makes.
+    fn with_existing_calls(
+        &self,
+        baseline: &Baseline,
+        faults: Vec<Fault>,
+    ) -> Result<Vec<Series>, String> {
+        let moved = at_corresponding_calls(baseline, &faults);
+        if moved.is_empty() {
+            return Ok(vec![Series { faults, trials: Vec::new() }]);
+        }
+        // The application may make the call only while it starts, or after another fault.
+        let trials = self.repeat(baseline, &faults, 1, REPLAYING)?;
+        let given = Series { faults, trials };
+        if !self.is_in_vain(baseline, &given) {
+            return Ok(vec![given]);
+        }
+        let changed = given.faults.iter().zip(&moved[0]).filter(|(old, new)| old != new);
+        let absent: Vec<String> =
+            changed.flat_map(|(old, _)| &old.call).map(ToString::to_string).collect();
+        let descriptions: Vec<String> = moved.iter().map(|faults| describe_all(faults)).collect();
+        (self.console.line)(&format!(
+            "the application does not send {}, so the faults are: {}",
+            absent.join(" or "),
+            descriptions.join("; ")
+        ));
+        Ok(moved.into_iter().map(|faults| Series { faults, trials: Vec::new() }).collect())
+    }
+
+    /// Runs the faults once at each nearby moment, unless they have met their harmful state.
+    fn run_nearby(&self, baseline: &Baseline, given: &[Series]) -> Result<Vec<Series>, String> {
+        let plan = Plan::new(baseline, &Scope { shard: Shard::new(0, 1), ..self.scope() });
+        let mut lists = Vec::new();
+        for series in given.iter().filter(|series| !series.has_met_state(baseline)) {
+            let mut nearby = plan.nearby(baseline, &series.faults);
+            nearby.retain(|faults| !lists.contains(faults));
+            lists.extend(nearby);
+        }
+        if lists.is_empty() {
+            return Ok(Vec::new());
+        }
+        let reason = match &given[0].faults[..] {
+            [Fault { state: Some(state), .. }] => format!("not every trial had {state}"),
+            _ => "the faults did no harm".into(),
+        };
+        let moments = counted(number(lists.len()), "nearby moment");
+        (self.console.line)(&format!("{reason}; trying {moments}"));
+        let lists: Vec<&[Fault]> = lists.iter().map(Vec::as_slice).collect();
+        let mut trials = self.run_each(baseline, &lists, "trying nearby moments")?;
+        trials.sort_by_key(|trial| trial.rounds[0].job.id);
+        let mut all = Vec::new();
+        for trial in trials {
+            let mut series =
+                Series { faults: lists[trial.rounds[0].job.id].to_vec(), trials: vec![trial] };
+            // Such a moment need not exist.
+            if self.is_in_vain(baseline, &series) {
+                continue;
+            }
+            if series.decided().is_none() {
+                self.complete(baseline, &mut series, "trying nearby moments")?;
+            }
+            all.push(series);
+        }
+        Ok(all)
+    }
+
+    /// Runs the trials that a series lacks.
+    fn complete(
+        &self,
+        baseline: &Baseline,
+        series: &mut Series,
+        activity: &str,
+    ) -> Result<(), String> {
+        let times = RERUNS.saturating_sub(series.trials.len());
+        series.trials.extend(self.repeat(baseline, &series.faults, times, activity)?);
+        Ok(())
+    }
+
+    fn violation(&self, baseline: &Baseline, series: &Series) -> Option<Violation> {
+        let suspects = series.trials.iter().flat_map(|trial| self.suspects_in(baseline, trial));
+        suspects
+            .filter(|suspect| !self.is_skipped(suspect))
+            .map(|suspect| suspect.diagnosis.violation)
+            .min()
+    }
+
+    fn is_in_vain(&self, baseline: &Baseline, series: &Series) -> bool {
+        series.has_always_missed() && self.violation(baseline, series).is_none()
+    }
+
+    fn count_trials(&self, baseline: &Baseline, all: &[Series], results: &mut Results) {
+        let trials = all.iter().flat_map(|series| &series.trials);
+        for trial in trials.clone() {
+            let judgment = judge(baseline, &trial.history, 0, trial.settled);
+            results.coverage.add(baseline, &self.context.test.claims, trial, &judgment);
+        }
+        let mut suspects = trials.flat_map(|trial| self.suspects_in(baseline, trial));
+        if let Some(suspect) = suspects.find(|suspect| self.is_skipped(suspect)) {
+            let cause = suspect.diagnosis.cause.id();
+            let omitted = format!("a violation with the cause {cause}, because of --skip");
+            results.coverage.omitted.push(omitted);
+        }
+    }
+}
