@@ -153,3 +153,66 @@ impl Rules {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::ProxyAction::{Deliver, FailSql};
+    use super::*;
+    use crate::call::{Access, Operation, POSTGRES, Protocol};
+    use crate::fault::{Action, CallPoint, Target};
+
+    fn statement(access: Access, verb: &str) -> Call {
+        let operation = Operation {
+            protocol: Protocol::Postgres,
+            dependency: POSTGRES.into(),
+            access,
+            verb: verb.into(),
+            object: "orders".into(),
+        };
+        Call::new(Instant::ZERO, "app#1".into(), operation)
+    }
+
+    fn fault(action: Action, point: CallPoint) -> Fault {
+        Fault { call: Some(point), ..Fault::new(action, "app", When::Before, Target::SqlStatement) }
+    }
+
+    fn apply(rules: &Rules, call: &Call) -> ProxyAction {
+        rules.apply(&Message {
+            at: call.at,
+            instance: &call.by,
+            dependency: POSTGRES,
+            when: When::Before,
+            calls: vec![call],
+            commits: Vec::new(),
+        })
+    }
+
+    #[test]
+    fn a_read_only_database_allows_reads_and_connections() {
+        let insert = statement(Access::Insert, "INSERT");
+        let update = statement(Access::Update, "UPDATE");
+        let read = statement(Access::Read, "SELECT");
+        let locking = Call { locks_rows: true, ..read.clone() };
+        let rules = Rules::default();
+        rules.add("a", &fault(Action::ReadOnly, CallPoint::of(&insert)));
+        let actions = [&update, &insert, &read, &update, &locking].map(|call| apply(&rules, call));
+        let refused = FailSql("25006");
+        assert_eq!(actions, [Deliver, refused, Deliver, refused, refused]);
+        assert!(!rules.refuses_connections("app#1", POSTGRES));
+        rules.end(None, Deliver);
+        assert_eq!(apply(&rules, &insert), Deliver);
+    }
+
+    #[test]
+    fn a_repeated_error_hits_retries_until_it_is_used_up() {
+        let read = statement(Access::Read, "SELECT");
+        let first = Call { locks_rows: true, ..read.clone() };
+        let retry = Call { occurrence: 2, ..first.clone() };
+        let fault = fault(Action::RepeatedError, CallPoint::of(&first).locking());
+        let rules = Rules::default();
+        rules.add("a", &Fault { attempts: Some(2), after_requests: Some(1), ..fault });
+        let actions = [&first, &first, &read, &retry, &retry].map(|call| apply(&rules, call));
+        assert_eq!(actions, [Deliver, FailSql("40001"), Deliver, FailSql("40001"), Deliver]);
+        assert_eq!(rules.take_firings().len(), 1);
+    }
+}

@@ -22,7 +22,12 @@ use crate::roles::Role;
 
 impl Builder {
     /// Adds a call such as `INSERT seen` for each input, which `change` can keep from succeeding.
-    pub fn call(&mut self, text: &str, inputs: Range<usize>, change: fn(&mut Call)) -> &mut Builder {
+    pub fn call(
+        &mut self,
+        text: &str,
+        inputs: Range<usize>,
+        change: fn(&mut Call),
+    ) -> &mut Builder {
         let (verb, object) = text.split_once(' ').unwrap();
         let (protocol, access) = match verb {
             "SELECT" => (Protocol::Postgres, Access::Read),

@@ -4,10 +4,13 @@ use seedlog::message::Api;
 
 use super::builder::Sent::Written;
 use super::builder::*;
+use super::calls::caller;
 use crate::baseline::Baseline;
 use crate::fault::Action::{self, *};
-use crate::fault::Fault;
-use crate::plan::{Case, Plan, Scope, Shard, validate};
+use crate::fault::{CallPoint, Fault, InputState, InvalidFault, Target, When, Written as Writes};
+use crate::plan::{
+    Case, Plan, Scope, Shard, at_corresponding_calls, lets_pass, states_at_kill, validate,
+};
 
 pub fn scope() -> Scope {
     let (skipped, shard) = (Vec::new(), Shard::new(0, 1));
@@ -104,4 +107,102 @@ fn shards_split_the_plan_whatever_the_speed_of_their_machines() {
     }
     assert_eq!(sizes.iter().sum::<usize>(), whole.len());
     assert!(sizes.iter().all(|size| size * 5 > whole.len()), "{sizes:?}");
+}
+
+fn at_call(action: Action, target: Target, operation: &str) -> Fault {
+    let point =
+        CallPoint { dependency: "store".into(), operation: operation.into(), occurrence: None };
+    Fault { call: Some(point), ..Fault::new(action, "app", When::Before, target) }
+}
+
+fn operations<'a>(faults: impl IntoIterator<Item = &'a Fault>) -> Vec<&'a str> {
+    faults.into_iter().flat_map(|fault| &fault.call).map(|point| &*point.operation).collect()
+}
+
+#[test]
+fn an_invalid_fault_names_its_field() {
+    let kill = at_call(Kill, Target::Http, "POST /charges");
+    let state = Some(InputState { written: Writes::All, committed: false });
+    let combination = InvalidFault::Combination { action: ReadOnly, request: Target::Http };
+    assert_eq!(Fault { action: ReadOnly, ..kill.clone() }.parse(), Err(combination));
+    assert_eq!(Fault { call: None, ..kill.clone() }.parse(), Err(InvalidFault::Call));
+    assert_eq!(Fault { action: HttpError, ..kill.clone() }.parse(), Err(InvalidFault::Status));
+    assert_eq!(Fault { action: Pause, state, ..kill }.parse(), Err(InvalidFault::State));
+}
+
+#[test]
+fn bookkeeping_and_the_writes_of_a_start_are_not_essential() {
+    let mut baseline = baseline_of(|app, inputs| {
+        if inputs.start == 0 {
+            app.request(Api::Produce, Some("started"));
+        }
+        app.handle(inputs.clone()).request(Api::Produce, Some("mm2-offsets.a.internal"));
+        app.call("UPDATE shedlock", inputs, |call| call.inputs.clear());
+    });
+    baseline.timing = copier().timing;
+    assert_eq!(essential(&baseline), essential(&copier()));
+    let cases = Plan::new(&baseline, &scope()).cases;
+    let topics = cases.iter().flat_map(|case| &case.faults[0].topic);
+    assert_eq!(topics.filter(|topic| topic.starts_with("mm2")).count(), 3);
+}
+
+#[test]
+fn sql_errors_outlast_retries_and_reach_locking_reads() {
+    let faults = essential(&baseline_of(|app, inputs| {
+        app.fetch(inputs.clone()).ok("SELECT prices", inputs.clone());
+        app.call("SELECT stock", inputs.clone(), |call| call.locks_rows = true);
+        app.ok("INSERT payments", inputs.clone()).commit(inputs.end);
+    }));
+    let statements = faults.iter().filter(|fault| fault.request == Target::SqlStatement);
+    let with = |action| operations(statements.clone().filter(move |fault| fault.action == action));
+    assert_eq!(with(ReadOnly), ["INSERT payments"]);
+    assert_eq!(with(RepeatedError), ["INSERT payments", "SELECT stock with a lock"]);
+    assert_eq!(with(SerializationFailure), ["SELECT stock with a lock", "INSERT payments"]);
+}
+
+#[test]
+fn a_kill_waits_for_its_state_but_not_forever() {
+    let baseline = caller(&["POST /charges"]);
+    let state = Some(InputState { written: Writes::All, committed: false });
+    let kill = Fault { state, ..at_call(Kill, Target::Http, "POST /charges") }.parse().unwrap();
+    let passes = |app: &Builder, passed| lets_pass(&kill, &baseline, &app.history, "app#1", passed);
+    let mut app = Builder::new();
+    assert!(passes(app.inputs(4).fetch(0..4), 0));
+    assert!(!passes(app.ok("POST /charges", 0..1), 1));
+    assert!(passes(app.commit(1), 1));
+    assert!(!passes(&app, 8));
+}
+
+#[test]
+fn the_state_at_a_kill_leaves_out_the_work_of_the_next_instance() {
+    let mut app = Builder::new();
+    app.inputs(4).fetch(0..4).send(2..3, Written).commit(1).fault(Kill).start("app#2").handle(1..4);
+    let state = |input| states_at_kill(&copier(), &app.history, [input]).pop_first();
+    assert_eq!(state(0), Some(InputState { written: Writes::None, committed: true }));
+    assert_eq!(state(1), None);
+    assert_eq!(state(2), Some(InputState { written: Writes::All, committed: false }));
+}
+
+#[test]
+fn the_nearby_moments_of_a_kill_do_not_depend_on_a_race() {
+    let baseline = caller(&["POST /charges"]);
+    let kill = at_call(Kill, Target::Http, "POST /charges");
+    let nearby = Plan::new(&baseline, &scope()).nearby(&baseline, std::slice::from_ref(&kill));
+    assert!(nearby.contains(&vec![Fault { after_requests: Some(1), ..kill.clone() }]));
+    assert!(nearby.contains(&vec![Fault { when: When::After, ..kill }]));
+
+    let kill = Fault::new(Kill, "app", When::EarlyCommit, Api::OffsetCommit);
+    let nearby = Plan::new(&copier(), &scope()).nearby(&copier(), &[kill]);
+    assert!(nearby.iter().any(|faults| faults[0].action == HoldAll && faults[1].is_optional()));
+}
+
+#[test]
+fn a_fault_moves_only_if_its_call_is_gone() {
+    let baseline = caller(&["SELECT prices", "INSERT seen", "UPDATE accounts"]);
+    let moved = |operation| {
+        at_corresponding_calls(&baseline, &[at_call(Pause, Target::SqlStatement, operation)])
+            .concat()
+    };
+    assert_eq!(operations(&moved("SELECT accounts")), ["UPDATE accounts", "INSERT seen"]);
+    assert_eq!(moved("SELECT prices"), []);
 }
