@@ -36,9 +36,21 @@ jobs:
         run: scripts/test-examples --lint && scripts/test-examples
       - if: ${{ !cancelled() }}
         run: scripts/test-examples --lint spring-avro && scripts/test-examples spring-avro
+  replays:
+    runs-on: ubuntu-latest
+    timeout-minutes: 150
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install 1.95 --profile minimal
+      - uses: actions/setup-go@v5
+        with: { go-version-file: examples/go.mod, cache: false }
+      - run: scripts/install-test-tools && cargo build --bin sim
+      - run: scripts/test-examples --replay
+      - if: ${{ !cancelled() }}
+        run: scripts/test-examples --replay spring-avro
   apache-kafka:
     runs-on: ubuntu-latest
-    timeout-minutes: 240
+    timeout-minutes: 360
     strategy:
       fail-fast: false
       matrix:
