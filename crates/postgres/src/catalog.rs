@@ -42,6 +42,11 @@ impl Field {
                 "coalesce((SELECT lo_get(oid) FROM pg_largeobject_metadata WHERE oid = {value}),
                 convert_to({value}::text, 'UTF8'))"
             ),
+            // The last digits of a sum depend on the order of its terms.
+            "float8out" => format!(
+                "CASE WHEN abs({value}) < 1e300
+                THEN to_char({value}, '9.999999999999EEEE')::float8 ELSE {value} END"
+            ),
             _ => value,
         };
         Field {

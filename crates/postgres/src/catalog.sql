@@ -24,12 +24,6 @@ WITH RECURSIVE tables AS MATERIALIZED (
         OR atthasdef AND (
             SELECT pg_get_expr(adbin, adrelid) LIKE '%nextval(%' FROM pg_attrdef
             WHERE adrelid = attrelid AND adnum = attnum)
-        -- Hibernate takes keys from a sequence that no column owns.
-        OR key = ARRAY[attnum] AND output IN ('int2out', 'int4out', 'int8out') AND EXISTS (
-            SELECT FROM pg_sequence JOIN pg_class s ON s.oid = seqrelid
-            WHERE relpersistence <> 't' AND NOT EXISTS (
-                SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = seqrelid
-                    AND deptype IN ('a', 'i', 'e')))
     UNION
     SELECT conrelid, conkey[array_position(confkey, attnum)]
     FROM generated JOIN pg_constraint ON confrelid = attrelid AND attnum = ANY (confkey)

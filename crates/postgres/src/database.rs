@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 
-use crate::client::{Client, Error, code};
+use crate::client::{Client, Error, Row, code};
 use crate::reader::{Baseline, Reader, Table};
 use crate::run::{Run, drop_database};
 
@@ -85,6 +85,7 @@ impl Template {
 /// The database of one trial. Dropping it drops the database, even if it has sessions.
 pub struct Database {
     name: String,
+    number: usize,
     template: Arc<Template>,
     reader: Option<Reader>,
 }
@@ -96,7 +97,7 @@ impl Database {
         let failure = |error| format!("cannot create the PostgreSQL database {name}: {error}");
         let mut client = run.connect(&run.control()).map_err(failure)?;
         run.create(&mut client, &name, &run.template()).map_err(failure)?;
-        let database = Database { name, template: Arc::clone(template), reader: None };
+        let database = Database { name, number, template: Arc::clone(template), reader: None };
         for setting in &template.settings {
             client.query(&setting.statement(&database.name)).map_err(|error| {
                 format!(
@@ -112,6 +113,35 @@ impl Database {
     /// Returns the name, which needs no quoting in SQL or in a URL.
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    fn query(&self, sql: &str) -> Result<Vec<Row>, String> {
+        let run = &self.template.run;
+        let rows = run.connect(&self.name).and_then(|mut client| {
+            let rows = client.query(sql);
+            client.close();
+            rows
+        });
+        rows.map_err(|error| read_failure(run, &error))
+    }
+
+    /// Makes each sequence continue in a range of its own, which also differs from one copy to the
+    /// next. An ID then cannot be taken for that of another table, or for a count. Returns the
+    /// number of sequences.
+    pub fn advance_sequences(&self) -> Result<usize, String> {
+        // Hibernate takes IDs in blocks of 50.
+        let shift = self.number % 20 * 50;
+        Ok(self.query(&include_str!("sequences.sql").replace("$1", &shift.to_string()))?.len())
+    }
+
+    /// Returns the names of the tables that a crash of the server would empty.
+    pub fn unlogged_tables(&self) -> Result<Vec<String>, String> {
+        let rows = self.query(
+            "SELECT concat(nullif(nspname, 'public') || '.', relname)
+            FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
+            WHERE relkind = 'r' AND relpersistence = 'u' ORDER BY 1",
+        )?;
+        Ok(rows.iter().map(|row| row.text(0).to_owned()).collect())
     }
 
     /// Reads the tables that differ from the template, in one snapshot and in order of name.

@@ -11,6 +11,8 @@ use seedlog::time::Instant;
 
 use crate::content::Content;
 use crate::history::{Destination, History, Name, Trace};
+use crate::inventory::{self, Inventory, Scope};
+use crate::lineage;
 use crate::roles::{self, Role, Roles};
 
 /// A commit that comes later than this after its fetch may come from a timer.
@@ -132,6 +134,10 @@ pub struct Baseline {
     pub history: History,
     /// The destinations that the claims are about.
     pub judged: BTreeSet<Destination>,
+    /// The topics between the steps of the application, in which only a loss counts.
+    pub steps: BTreeSet<Destination>,
+    pub scope: Scope,
+    pub inventory: Inventory,
     /// The outputs of each of the user's inputs, in all destinations.
     expected: Vec<BTreeMap<Destination, Outputs>>,
     /// Whether an input gives the same outputs when it is repeated with a new token.
@@ -159,14 +165,31 @@ pub enum Unrepeatable {
 }
 
 impl Baseline {
-    /// Compares two runs without faults, whose first pass has `count` inputs. Their tables and
-    /// routes with tokens are judged too.
+    /// Compares two runs of a test without further options.
     pub fn new(
         runs: [&History; 2],
         count: usize,
-        mut judged: BTreeSet<Destination>,
+        named: BTreeSet<Destination>,
     ) -> Result<Baseline, Unrepeatable> {
-        judged.extend(runs.into_iter().flat_map(roles::sinks));
+        Baseline::with_scope(runs, count, Scope { named, ..Scope::default() })
+    }
+
+    /// Compares two runs without faults, whose first pass has `count` inputs.
+    pub fn with_scope(
+        runs: [&History; 2],
+        count: usize,
+        scope: Scope,
+    ) -> Result<Baseline, Unrepeatable> {
+        let mut runs = runs.map(History::clone);
+        lineage::learn(&mut runs, count);
+        let mut baseline = Baseline::compare(runs.each_ref(), count, scope)?;
+        baseline.content.ignored.clone_from(&baseline.scope.spec.ignore_field);
+        baseline.inventory = Inventory::of_baseline(&baseline);
+        Ok(baseline)
+    }
+
+    fn compare(runs: [&History; 2], count: usize, scope: Scope) -> Result<Baseline, Unrepeatable> {
+        let inventory::Outputs { judged, steps } = inventory::find_outputs(runs, count, &scope);
         let counts = |trace: &Trace| -> Vec<usize> {
             judged.iter().map(|it| trace.arrivals(it).len()).collect()
         };
@@ -221,13 +244,15 @@ impl Baseline {
         }
         let groups: [BTreeSet<Name>; 2] =
             runs.map(|run| run.offsets.keys().map(|it| it.group.clone()).collect());
-        let topics: Vec<_> = judged.iter().filter_map(Destination::topic).collect();
         let registry_requests = runs[0].registry_requests.min(runs[1].registry_requests);
         Ok(Baseline {
-            content: Content::new(runs, count, &topics),
+            content: Content::new(runs, count, &judged),
             roles: roles::of(runs[1]),
             history: History { registry_requests, ..runs[1].clone() },
             judged,
+            steps,
+            scope,
+            inventory: Inventory::default(),
             expected,
             can_repeat,
             buffers,

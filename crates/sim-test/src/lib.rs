@@ -8,7 +8,8 @@
 //! `baseline` and the `roles` of tables, from which the `plan` and the `pace` follow. `verdict`
 //! classifies each input, `content` compares the fields of outputs, `diagnosis` explains
 //! the violation of a `claim`, `coverage` keeps the result of each fault, and `report` words them.
-//! `blind_spots` keeps a test from holding where the verdict cannot see.
+//! `lineage` follows an input through generated IDs. `inventory` accounts for every write, and
+//! `blind_spots` for every claim. Both keep a test from holding where the verdict cannot see.
 //!
 //! This crate is internal. Use the `sim` command.
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "it runs real processes")]
@@ -27,6 +28,7 @@ mod fault;
 mod history;
 mod inputs;
 mod inventory;
+mod lineage;
 mod pace;
 mod plan;
 mod process;

@@ -60,6 +60,11 @@ pub fn of(history: &History) -> Roles {
     let earlier = &history.tables_after_first_pass;
     let changed = history.tables.iter().filter(|(name, table)| earlier.get(*name) != Some(table));
     names.extend(changed.map(|(name, _)| name).filter(|_| !history.passes.is_empty()));
+    if let Some(at_start) = &history.database.tables_at_start {
+        let tables = history.tables.iter();
+        let changed = tables.filter(|(name, table)| at_start.get(*name) != Some(table));
+        names.extend(changed.map(|(name, _)| name));
+    }
     let writes = history.calls_since_first_input().filter(|call| call.has_effect());
     for operation in writes.map(|call| &call.operation).collect::<BTreeSet<_>>() {
         names.extend(history.tables.keys().filter(|name| operation.is_on_table(name)));

@@ -9,7 +9,7 @@ use seedlog::time::Instant;
 use crate::baseline::{Baseline, outputs_of};
 use crate::call::Call;
 use crate::claim::{Claim, Kind};
-use crate::content::{Change, Stability};
+use crate::content::{Change, Deviation, InputIn, Stability};
 use crate::history::{Destination, EventKind, History, Name, Record, Trace};
 use crate::roles::Role;
 
@@ -195,14 +195,48 @@ fn last_pass(history: &History) -> usize {
     passed.map_or(0, |check| check.inputs).min(history.inputs.len().saturating_sub(1))
 }
 
-/// Returns the destinations in which an input has too few outputs.
+/// Returns the same input in a run without faults.
+fn normal_input(baseline: &Baseline, input: usize) -> InputIn<'_> {
+    InputIn { history: &baseline.history, input: input % baseline.count() }
+}
+
+/// Returns the columns in which the rows of an input have not ended as without faults.
+pub fn deviations(
+    baseline: &Baseline,
+    history: &History,
+    input: usize,
+    table: &Destination,
+) -> Vec<Deviation> {
+    baseline.content.deviations(table, normal_input(baseline, input), InputIn { history, input })
+}
+
+/// Returns a column that shows a missing step, if an input has all its rows in a table.
+pub fn unfinished(
+    baseline: &Baseline,
+    history: &History,
+    input: usize,
+    table: &Destination,
+) -> Option<Change> {
+    let mut all = deviations(baseline, history, input, table);
+    all.sort_by_key(|deviation| !deviation.is_status);
+    all.into_iter().find(|deviation| deviation.is_loss).map(|deviation| deviation.change)
+}
+
+/// Returns the destinations in which an input has too few outputs, or an unfinished row.
 pub fn missing(baseline: &Baseline, history: &History, input: usize) -> Vec<Destination> {
     let found = outputs_of(&history.inputs[input]);
+    let normal = normal_input(baseline, input);
+    let actual = InputIn { history, input };
     let mut missing = Vec::new();
     for (destination, expected) in baseline.expected(input) {
         let found = found.get(destination).copied().unwrap_or_default();
         // A duplicate of one output must not hide the loss of another.
-        if found.count < expected.count || found.distinct < expected.distinct {
+        if found.count < expected.count
+            || found.distinct < expected.distinct
+            || baseline.content.has_substitute(destination, normal, actual)
+            || baseline.content.compare_occurrences(destination, normal, actual).is_lt()
+            || unfinished(baseline, history, input, destination).is_some()
+        {
             missing.push(destination.clone());
         }
     }
@@ -211,12 +245,16 @@ pub fn missing(baseline: &Baseline, history: &History, input: usize) -> Vec<Dest
 
 /// Returns the destinations in which an input has too many outputs.
 pub fn excess(baseline: &Baseline, history: &History, input: usize) -> Vec<Destination> {
+    let normal = normal_input(baseline, input);
+    let actual = InputIn { history, input };
     let mut excess = Vec::new();
     for (destination, found) in outputs_of(&history.inputs[input]) {
         if let Some(expected) = baseline.expected(input).get(&destination)
             && (found.count > expected.count
                 || (found.count - found.distinct > expected.count - expected.distinct
-                    && found.distinct < expected.distinct))
+                    && found.distinct < expected.distinct)
+                || baseline.content.has_substitute(&destination, normal, actual)
+                || baseline.content.compare_occurrences(&destination, normal, actual).is_gt())
         {
             excess.push(destination);
         }
@@ -306,7 +344,10 @@ impl Judge<'_> {
             }
         }
         let mut missing = missing(baseline, history, input);
-        missing.retain(|destination| baseline.judged.contains(destination));
+        // A step counts only if no output shows the loss.
+        let lacks_output = missing.iter().any(|destination| baseline.judged.contains(destination));
+        let counted = if lacks_output { &baseline.judged } else { &baseline.steps };
+        missing.retain(|destination| counted.contains(destination));
         if missing.is_empty() {
             return delivery;
         }
@@ -353,7 +394,7 @@ impl Judge<'_> {
             let topic = &record.partition.topic;
             !is_read(record)
                 || is_dead_letter_name(topic)
-                || baseline.judged.contains(&Destination::Topic(topic.clone()))
+                || baseline.scope.named.contains(&Destination::Topic(topic.clone()))
         };
         let tables = || extra_tables(baseline, history, input);
         let trace = &history.inputs[input];
@@ -425,8 +466,11 @@ pub fn diversions<'a>(
     input: usize,
 ) -> impl Iterator<Item = &'a Record> {
     let expected = baseline.expected(input);
-    let is_unexpected =
-        |it: &&Record| !expected.contains_key(&Destination::Topic(it.partition.topic.clone()));
+    let is_unexpected = |record: &&Record| {
+        let topic = Destination::Topic(record.partition.topic.clone());
+        !expected.contains_key(&topic)
+            && (baseline.judged.contains(&topic) || !baseline.scope.waives_output(&topic))
+    };
     // Whether the changelog of a window has a token depends on when it was flushed.
     let is_changelog =
         |it: &Record| baseline.has_windows() && it.partition.topic.contains("changelog");
@@ -462,7 +506,7 @@ fn relays(baseline: &Baseline, history: &History, first: usize) -> BTreeSet<Topi
 /// partition.
 fn reordered(baseline: &Baseline, history: &History, first: usize) -> Vec<Problem> {
     let mut found = Vec::new();
-    for destination in &baseline.judged {
+    for destination in &baseline.scope.named {
         let Destination::Topic(topic) = destination else { continue };
         if is_unordered(baseline, topic) {
             continue;

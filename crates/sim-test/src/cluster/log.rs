@@ -12,7 +12,8 @@ use seedlog::time::{Instant, Timestamp};
 use seedlog_sim_live::for_each_record;
 
 use super::recorder::{Fingerprint, Recorder};
-use crate::history::{History, Logged, Partition, Record, Update};
+use crate::history::{Destination, History, Logged, Partition, Record, Update};
+use crate::lineage::{Item, Unattributed};
 use crate::spec::Test;
 
 const RECENT_UPDATES: usize = 500;
@@ -68,6 +69,7 @@ impl<'a> LogReader<'a> {
         for update in &updates {
             self.record_partition(history, update, recorder, now, time);
         }
+        history.follow_ids(now);
     }
 
     fn record_partition(
@@ -78,8 +80,9 @@ impl<'a> LogReader<'a> {
         now: Instant,
         time: Timestamp,
     ) {
-        let mut log = history.logs.remove(partition).unwrap_or_default();
-        log.leader = leader.0;
+        history.logs.entry(partition.clone()).or_default().leader = leader.0;
+        let topic = &partition.topic;
+        let destination = Destination::Topic(topic.clone());
         if batches.is_none() {
             history.has_unreadable_records = true;
             // Anything that was sent to the partition may be in its log.
@@ -101,35 +104,54 @@ impl<'a> LogReader<'a> {
             }
             for_each_record(bytes, |header, record| {
                 let inputs = recorder.inputs_in(history, partition, header, &record);
+                let inputs = Vec::from_iter(inputs);
                 if is_blocked {
                     history.has_unreadable_records = true;
+                    if inputs.is_empty() && history.lineage.follows(&destination) {
+                        let fields = recorder.fields(topic, &record, time);
+                        let followed = history.lineage.inputs_of(&destination, &fields, now);
+                        history.unreadable.extend(followed);
+                    }
                     return history.unreadable.extend(inputs);
                 }
-                log.end = record.offset.0 + 1;
-                let topic = &partition.topic;
-                let is_output = self.test.outputs.contains(topic);
-                let fields = is_output.then(|| Arc::new(recorder.fields(topic, &record, time)));
-                if let Some(fields) = fields.clone().filter(|_| inputs.is_empty()) {
-                    // An application may repeat its totals forever.
-                    let mut recent = history.updates.iter().rev().take(RECENT_UPDATES);
-                    if history.is_fixed && !recent.any(|update| update.fields == fields) {
-                        history.active = now;
-                    }
-                    history.updates.push(Update { at: now, topic: topic.clone(), fields });
-                }
-                for input in inputs {
-                    history.inputs[input].records.push(Record {
-                        at: now,
-                        partition: partition.clone(),
-                        offset: record.offset.0,
-                        content: FxBuildHasher.hash_one((record.key, record.value)),
-                        has_key: record.key.is_some_and(|key| !key.is_empty()),
-                        fields: fields.clone(),
-                    });
-                    (log.has_tokens, history.active) = (true, now);
+                history.logs.entry(partition.clone()).or_default().end = record.offset.0 + 1;
+                let is_from_test = !self.test.outputs.contains(topic)
+                    && recorder.producer.inputs_in(partition, header, &record).is_some();
+                let record = Record {
+                    at: now,
+                    partition: partition.clone(),
+                    offset: record.offset.0,
+                    content: FxBuildHasher.hash_one((record.key, record.value)),
+                    has_key: record.key.is_some_and(|key| !key.is_empty()),
+                    fields: (!is_from_test)
+                        .then(|| Arc::new(recorder.fields(topic, &record, time))),
+                };
+                if inputs.is_empty() {
+                    self.add_without_token(history, record);
+                } else {
+                    history.add_record(&record, &inputs);
+                    history.active = now;
                 }
             });
         }
-        history.logs.insert(partition.clone(), log);
+    }
+
+    fn add_without_token(&self, history: &mut History, record: Record) {
+        let Some(fields) = record.fields.clone() else { return };
+        let topic = record.partition.topic.clone();
+        let at = record.at;
+        if self.test.outputs.contains(&topic) {
+            // An application may repeat its totals forever.
+            let mut recent = history.updates.iter().rev().take(RECENT_UPDATES);
+            if history.is_fixed && !recent.any(|update| update.fields == fields) {
+                history.active = at;
+            }
+            history.updates.push(Update { at, topic: topic.clone(), fields: fields.clone() });
+        }
+        let destination = Destination::Topic(topic);
+        if history.lineage.may_follow(&destination) {
+            let item = Item::Record(record);
+            history.lineage.unattributed.push(Unattributed { at, destination, fields, item });
+        }
     }
 }

@@ -15,17 +15,18 @@ use seedlog::message::{Api, Request, Response};
 use seedlog::metadata::Image;
 use seedlog::record::{BatchHeader, RecordView, schema};
 use seedlog::time::{Instant, Timestamp};
-use seedlog_sim_live::server::RegistryServer;
+use seedlog_sim_live::server::{RegistryServer, wall_clock};
 use seedlog_sim_live::{ClientSoftware, Observed, Stage, Subject, for_each_record};
 use seedlog_sim_run::run::refused;
 
 use super::Firing;
 use super::producer::{CLIENT, InputProducer};
 use crate::history::{
-    Batch, Client, Commit, EventKind, Fetch, Fields, History, Name, Partition, Reader, Reply,
-    RequestKind, Sequence, Start, TransactionEnd, process_of,
+    Batch, Client, Commit, Destination, EventKind, Fetch, Fields, History, Name, Partition, Reader,
+    Reply, RequestKind, Sequence, Start, TransactionEnd, process_of,
 };
 use crate::inputs::{Decoder, Inputs};
+use crate::lineage::{Item, Unattributed};
 
 /// What identifies a batch in a request and in a log.
 pub struct Fingerprint {
@@ -118,6 +119,25 @@ impl<'a> Recorder<'a> {
     pub fn fields(&self, topic: &str, record: &RecordView<'_>, now: Timestamp) -> Fields {
         let decoder = Decoder { inputs: self.inputs, registry: &|it| self.registry.decode(it) };
         decoder.fields(topic, record, now)
+    }
+
+    /// Keeps a record without a token, which may have the ID of an input.
+    fn add_unattributed(
+        &self,
+        history: &mut History,
+        topic: &TopicName,
+        record: &RecordView<'_>,
+        at: Instant,
+        item: Item,
+    ) {
+        let destination = Destination::Topic(topic.clone());
+        let fields = match (history.lineage.may_follow(&destination), &item) {
+            (true, _) => self.fields(topic, record, wall_clock()).into(),
+            // The inventory needs to know of it.
+            (false, Item::Sent(_)) => Fields::new().into(),
+            (false, _) => return,
+        };
+        history.lineage.unattributed.push(Unattributed { at, destination, fields, item });
     }
 
     /// Records a stage of a request, unless it is the firing of a rule.
@@ -231,7 +251,12 @@ impl<'a> Recorder<'a> {
         for (to, part) in partitions.into_iter().zip(&request.partitions) {
             let mut inputs = BTreeSet::new();
             for_each_record(part.records.chunks(), |header, record| {
-                inputs.extend(self.inputs_in(history, &to, header, &record));
+                let found = self.inputs_in(history, &to, header, &record);
+                if found.is_empty() {
+                    let item = Item::Sent(history.batches.len());
+                    self.add_unattributed(history, &to.topic, &record, seen.at, item);
+                }
+                inputs.extend(found);
             });
             for input in &inputs {
                 history.inputs[*input].batches.push(history.batches.len());
@@ -364,10 +389,14 @@ impl<'a> Recorder<'a> {
                 {
                     client.loaded.entry(topic.clone()).or_insert(seen.at);
                 }
-                for input in self.inputs_in(history, &partition, header, &record) {
-                    let fetch =
-                        Fetch { at: seen.at, by: seen.client.clone(), topic: topic.clone() };
-                    history.inputs[input].fetches.push(fetch);
+                let fetch = Fetch { at: seen.at, by: seen.client.clone(), topic: topic.clone() };
+                let inputs = self.inputs_in(history, &partition, header, &record);
+                if inputs.is_empty() && !history.preloaded.contains(topic) {
+                    let item = Item::Fetched(fetch.clone());
+                    self.add_unattributed(history, topic, &record, seen.at, item);
+                }
+                for input in inputs {
+                    history.inputs[input].fetches.push(fetch.clone());
                     history.active = seen.at;
                 }
             });

@@ -3,6 +3,7 @@
 //! An output with a token is compared with the outputs of the same input. Of the outputs without
 //! one, the last for each key and window is compared.
 
+mod completeness;
 mod tables;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,6 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog::ids::TopicName;
 use seedlog::time::Instant;
 
+use self::completeness::Profile;
+pub use self::completeness::{Deviation, InputIn, is_status};
 use self::tables::TableShape;
 use crate::history::{Destination, Field, Fields, History, Name, Trace, Update};
 use crate::inputs::token;
@@ -51,6 +54,8 @@ struct Shape {
     fields: BTreeMap<String, Stability>,
     /// The stability of the set of paths.
     paths: Stability,
+    /// The paths that are NULL only at times, for the same input.
+    nullable: BTreeSet<String>,
     /// The paths that tell the windows of one key apart.
     window: Vec<String>,
     /// Whether the last values do not depend on the first pass, in which the faults fire.
@@ -62,13 +67,14 @@ pub struct Content {
     with_tokens: BTreeMap<TopicName, Shape>,
     without_tokens: BTreeMap<TopicName, Shape>,
     tables: BTreeMap<Name, TableShape>,
+    profiles: BTreeMap<Destination, Profile>,
     /// Why the outputs without tokens in a topic cannot be compared.
     incomparable: BTreeMap<TopicName, &'static str>,
     /// The values of `--ignore-field`.
     pub ignored: Vec<String>,
 }
 
-fn without_indexes(path: &str) -> String {
+pub fn without_indexes(path: &str) -> String {
     let rest = |part| str::trim_start_matches(part, |it: char| it.is_ascii_digit());
     path.split('[').map(rest).collect::<Vec<&str>>().join("[")
 }
@@ -105,7 +111,8 @@ fn outputs<'a>(trace: &'a Trace, topic: &'a str) -> Vec<&'a Fields> {
     trace.outputs_in(topic).filter_map(|record| record.fields.as_deref()).collect()
 }
 
-fn names_window(path: &str) -> bool {
+/// Splits a name such as `value.orderId` into words in lower case.
+pub fn words(path: &str) -> Vec<String> {
     let mut spaced = String::new();
     for (before, letter) in " ".chars().chain(path.chars()).zip(path.chars()) {
         if letter.is_uppercase() && before.is_lowercase() {
@@ -113,7 +120,17 @@ fn names_window(path: &str) -> bool {
         }
         spaced.push(letter.to_ascii_lowercase());
     }
-    spaced.split([' ', '.', '_', '-']).any(|word| WINDOW_WORDS.contains(&word))
+    let words = spaced.split([' ', '.', '_', '-', '[', ']']);
+    words.filter(|word| !word.is_empty()).map(Into::into).collect()
+}
+
+pub fn has_word(path: &str, candidates: &[&str]) -> bool {
+    words(path).iter().any(|word| candidates.contains(&word.as_str()))
+}
+
+/// Counts the values that are not NULL.
+fn count_set(values: &[String]) -> usize {
+    values.iter().filter(|value| *value != "null").count()
 }
 
 /// Returns whether some text seems to contain a date or a Unix time.
@@ -127,7 +144,7 @@ fn window_paths(updates: &[&Update]) -> Vec<String> {
     let is_bound = |path: &&String| {
         let mut fields = updates.iter().filter_map(|update| update.fields.get(*path));
         // A name such as `window_total` is not enough: a count has few digits.
-        let is_named = names_window(path);
+        let is_named = has_word(path, &WINDOW_WORDS);
         fields.all(|field| match field {
             Field::Clock => is_named,
             Field::Value { text, is_round_time } => *is_round_time || (is_named && text.len() > 4),
@@ -148,6 +165,11 @@ impl Shape {
             } else if expected.get(&**path) != found.get(&**path) {
                 *stability = then.max(*stability);
             }
+            let [one, other] = [&expected, &found]
+                .map(|all| all.get(&**path).map_or(0, |values| count_set(values)));
+            if one != other {
+                self.nullable.insert(without_indexes(path));
+            }
         }
         if !expected.keys().eq(found.keys()) {
             self.paths = self.paths.max(then);
@@ -158,6 +180,14 @@ impl Shape {
         // Frameworks add headers when they retry.
         let unknown = if path.starts_with("headers") { Stability::Unstable } else { self.paths };
         self.fields.get(&without_indexes(path)).copied().unwrap_or(unknown)
+    }
+
+    /// Returns whether the input decides if a field is NULL, even if its value varies.
+    fn has_stable_nulls(&self, path: &str) -> bool {
+        let path = without_indexes(path);
+        path.starts_with("value")
+            && self.fields.contains_key(&path)
+            && !self.nullable.contains(&path)
     }
 
     fn key_of(&self, fields: &Fields) -> String {
@@ -221,10 +251,13 @@ impl Shape {
 
 impl Content {
     /// Learns from two runs without faults, whose first pass has `count` inputs.
-    pub fn new(runs: [&History; 2], count: usize, topics: &[&TopicName]) -> Content {
+    pub fn new(runs: [&History; 2], count: usize, judged: &BTreeSet<Destination>) -> Content {
         let tables = TableShape::all(runs, &roles::of(runs[1]));
         let mut content = Content { tables, ..Content::default() };
-        for &topic in topics {
+        for destination in judged {
+            content.profiles.insert(destination.clone(), Profile::new(runs, count, destination));
+        }
+        for topic in judged.iter().filter_map(Destination::topic) {
             for (input, (one, other)) in runs[0].inputs.iter().zip(&runs[1].inputs).enumerate() {
                 let (one, other) = (outputs(one, topic), outputs(other, topic));
                 if one.is_empty() || one.len() != other.len() {
@@ -348,8 +381,11 @@ impl Content {
         let added = found.keys().filter(|path| !expected.contains_key(*path));
         let mut paths: Vec<&String> = expected.keys().chain(added).collect();
         paths.retain(|path| {
+            let has_null =
+                [expected, found].map(|fields| fields.get(*path).is_none_or(Field::is_null));
             expected.get(*path).map(text) != found.get(*path).map(&normalized)
-                && shape.stability(path) <= limit
+                && (shape.stability(path) <= limit
+                    || (has_null[0] != has_null[1] && shape.has_stable_nulls(path)))
                 && !self.is_ignored(path)
         });
         // The value says more than the key or a header.

@@ -4,9 +4,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Change, Content, Stability, field_name, has_time, number, text, without_indexes};
+use super::{
+    Change, Content, Stability, field_name, has_time, has_word, number, text, without_indexes,
+};
 use crate::history::{Destination, Field, History, Name, Row, Table};
 use crate::inputs::token;
+use crate::inventory::bookkeeping;
 use crate::roles::{Role, Roles};
 
 /// What is normal for a table.
@@ -18,7 +21,9 @@ pub struct TableShape {
     pub has_totals: bool,
     /// The paths that are not compared, without array indexes.
     pub unstable: BTreeSet<String>,
-    /// Those of them that look like totals.
+    /// Those of them that are compared only for whether they are NULL.
+    stable_nulls: BTreeSet<String>,
+    /// Those that look like totals.
     pub racing: BTreeSet<String>,
     /// The paths whose values depend on the first pass, in which the faults fire.
     pub fault_sensitive: BTreeSet<String>,
@@ -31,6 +36,11 @@ struct Cell<'a> {
     field: &'a Field,
 }
 
+/// Returns the inputs of the cells that are NULL.
+fn nulls(cells: &[Cell<'_>]) -> Vec<Option<usize>> {
+    cells.iter().filter(|cell| cell.field.is_null()).map(|cell| cell.input).collect()
+}
+
 impl TableShape {
     fn input_of(&self, row: &Row) -> Option<usize> {
         if self.is_sink { row.inputs.last().copied() } else { None }
@@ -39,7 +49,7 @@ impl TableShape {
     fn columns<'a>(&self, table: Option<&'a Table>) -> BTreeMap<String, Vec<Cell<'a>>> {
         let mut columns: BTreeMap<String, Vec<Cell<'_>>> = BTreeMap::new();
         for row in table.iter().flat_map(|table| &table.rows) {
-            for (path, field) in &row.fields {
+            for (path, field) in row.fields.iter() {
                 let cell = Cell { input: self.input_of(row), field };
                 columns.entry(without_indexes(path)).or_default().push(cell);
             }
@@ -62,11 +72,15 @@ impl TableShape {
                 (has_time(&text) && number(&text).is_none())
                     || tokens.iter().any(|token| text.contains(token))
             };
+            if other.get(&path).is_some_and(|others| nulls(others) == nulls(&cells)) {
+                shape.stable_nulls.insert(path.clone());
+            }
             if table.generated.contains(&path) || cells.iter().any(|it| *it.field == Field::Clock) {
                 shape.unstable.insert(path);
             } else if other.get(&path) != Some(&cells) {
                 let is_number = |text: String| number(&text).is_some() && !is_replaced(text);
-                if !is_sink && texts().all(is_number) {
+                let is_id = table.key.contains(&path) || has_word(&path, &["id"]);
+                if !is_sink && !is_id && texts().all(is_number) {
                     shape.racing.insert(path.clone());
                 }
                 shape.unstable.insert(path);
@@ -79,7 +93,12 @@ impl TableShape {
 
     /// Learns the tables that the inputs change.
     pub fn all(runs: [&History; 2], roles: &Roles) -> BTreeMap<Name, TableShape> {
-        let kept = roles.iter().filter(|(_, role)| runs[1].is_fixed && **role != Role::Emptied);
+        let kept = roles.iter().filter(|(name, role)| match role {
+            _ if !runs[1].is_fixed => false,
+            Role::Sink => true,
+            Role::State => !bookkeeping::is_table(name),
+            Role::Emptied => false,
+        });
         let shape = |name, role| TableShape::new(runs, name, role == Role::Sink);
         kept.filter_map(|(name, role)| Some((name.clone(), shape(name, *role)?))).collect()
     }
@@ -105,8 +124,10 @@ impl Content {
     }
 
     fn project<'a>(&self, shape: &TableShape, row: &'a Row) -> Projection<'a> {
-        let fields = row.fields.iter().filter(|(path, _)| {
-            !shape.unstable.contains(&without_indexes(path)) && !self.is_ignored(path)
+        let fields = row.fields.iter().filter(|(path, field)| {
+            let column = without_indexes(path);
+            let is_compared_null = field.is_null() && shape.stable_nulls.contains(&column);
+            (is_compared_null || !shape.unstable.contains(&column)) && !self.is_ignored(path)
         });
         fields.map(|(path, field)| (path.as_str(), field)).collect()
     }
@@ -160,8 +181,8 @@ impl Content {
                         input,
                         key: rows[0].or(rows[1]).map(key).unwrap_or_default(),
                         path: path.into(),
-                        expected: expected.get(path).copied().map(text),
-                        found: found.get(path).copied().map(text),
+                        expected: rows[0].and_then(|row| row.fields.get(path)).map(text),
+                        found: rows[1].and_then(|row| row.fields.get(path)).map(text),
                         stability: Stability::Stateful,
                         at: history.active,
                     }));

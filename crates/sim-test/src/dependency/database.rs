@@ -1,6 +1,6 @@
 //! Starts the server of `--postgres`, and reads the tables of a trial's database.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::Read as _;
 use std::sync::{Arc, mpsc};
@@ -8,13 +8,13 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use seedlog::time::Instant;
-use seedlog_postgres::Server;
+use seedlog_postgres::{Column, Database, Server};
 use seedlog_sim_cluster::scenario::text::decoded;
 
-use crate::history::{Destination, Fields, History, Name, Row, Table, Tables};
+use crate::history::{DatabaseFacts, Fields, History, Row, Table, Tables};
 use crate::inputs::{Finder, Inputs, add_column, column_path};
 use crate::process::with_variables;
-use crate::spec::{Test, is_url};
+use crate::spec::{Spec, Test, is_url};
 
 const MAX_FILE: u64 = 256 << 20;
 
@@ -50,21 +50,75 @@ pub fn start_server(
     Server::start(sql.as_bytes(), &path, is_interrupted)
 }
 
-/// Finds the tokens of each row, and its fields if they will be compared.
-fn convert(table: &seedlog_postgres::Table, finder: &Finder, has_fields: bool) -> Table {
-    let row = |values: &Vec<Option<Vec<u8>>>| {
-        let mut fields = Fields::new();
-        for (column, value) in table.columns.iter().zip(values).filter(|_| has_fields) {
-            add_column(&mut fields, &column.name, value.as_deref());
+/// The values of a row as the server returns them.
+type Values = Vec<Option<Vec<u8>>>;
+
+/// Finds the tokens and the fields of a row.
+fn convert_row(columns: &[Column], values: &Values, finder: &Finder) -> Row {
+    let mut fields = Fields::new();
+    let mut repeats = Vec::new();
+    for (column, value) in columns.iter().zip(values) {
+        add_column(&mut fields, &column.name, value.as_deref());
+        let mut seen = BTreeSet::new();
+        let tokens = value.iter().flat_map(|value| finder.in_field(value));
+        repeats.extend(tokens.filter(|input| !seen.insert(*input)));
+    }
+    Row { inputs: finder.in_values(values.iter().flatten()), repeats, fields: fields.into() }
+}
+
+/// The half of a `TableReader` that runs on its thread.
+struct Worker {
+    database: Database,
+    spec: Spec,
+    finder: Finder,
+    /// The rows of the last read by table, most of which the next read has too.
+    converted: BTreeMap<String, BTreeMap<Values, Row>>,
+}
+
+impl Worker {
+    fn convert(&mut self, table: seedlog_postgres::Table) -> Table {
+        let converted = self.converted.entry(table.name).or_default();
+        let mut known = std::mem::take(converted);
+        let mut rows = Vec::new();
+        for values in table.rows {
+            let row = known.remove(&values);
+            let row = row.unwrap_or_else(|| convert_row(&table.columns, &values, &self.finder));
+            rows.push(row.clone());
+            converted.insert(values, row);
         }
-        Row { inputs: finder.in_values(values.iter().flatten()), fields }
-    };
-    let mut rows: Vec<Row> = table.rows.iter().map(row).collect();
-    rows.sort();
-    let paths = |filter: fn(&&seedlog_postgres::Column) -> bool| {
-        table.columns.iter().filter(filter).map(|column| column_path(&column.name)).collect()
-    };
-    Table { key: paths(|it| it.is_key), generated: paths(|it| it.is_generated), rows }
+        rows.sort();
+        let paths = |filter: fn(&&Column) -> bool| {
+            table.columns.iter().filter(filter).map(|column| column_path(&column.name)).collect()
+        };
+        let generated = paths(|column| column.is_generated);
+        Table { key: paths(|column| column.is_key), generated, rows }
+    }
+
+    fn read(&mut self) -> Result<Option<Tables>, String> {
+        let Some(tables) = self.database.read()? else { return Ok(None) };
+        let mut all = Tables::new();
+        for table in tables {
+            if !self.spec.ignores_table(&table.name) {
+                let name = table.name.escape_debug().to_string();
+                all.insert(name.into(), Arc::new(self.convert(table)));
+            }
+        }
+        Ok(Some(all))
+    }
+
+    fn prepare(&mut self) -> Result<DatabaseFacts, String> {
+        Ok(DatabaseFacts {
+            advanced_sequences: self.database.advance_sequences()?,
+            unlogged_tables: self.database.unlogged_tables()?,
+            tables_at_start: self.read()?,
+            is_read_by_command: false,
+        })
+    }
+}
+
+enum Request {
+    Read,
+    Prepare(mpsc::Sender<Result<DatabaseFacts, String>>),
 }
 
 /// Reads the database of a trial on another thread, and drops it in the end.
@@ -75,32 +129,52 @@ pub struct TableReader {
     /// When the read in progress began, and when the last one ended.
     started: Option<Instant>,
     ended: Instant,
-    requests: Option<mpsc::Sender<()>>,
+    requests: Option<mpsc::Sender<Request>>,
     results: mpsc::Receiver<Result<Option<Tables>, String>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl TableReader {
     pub fn new(server: &Server, test: &Test, inputs: &Inputs) -> Result<TableReader, String> {
-        let mut copy = server.copy()?;
-        let (database, spec) = (copy.name().to_owned(), test.spec.clone());
-        let (finder, has_fields) = (inputs.finder.clone(), inputs.is_fixed);
-        let convert_all = move |tables: Vec<seedlog_postgres::Table>| {
-            let mut all = Tables::new();
-            for table in tables.iter().filter(|table| !spec.ignores_table(&table.name)) {
-                let name = table.name.escape_debug().to_string();
-                all.insert(name.into(), Arc::new(convert(table, &finder, has_fields)));
-            }
-            all
+        let mut worker = Worker {
+            database: server.copy()?,
+            spec: test.spec.clone(),
+            finder: inputs.finder.clone(),
+            converted: BTreeMap::new(),
         };
-        let ((requests, requested), (sender, results)) = (mpsc::channel(), mpsc::channel());
-        let thread = Some(thread::spawn(move || {
-            for () in requested {
-                let _ = sender.send(copy.read().map(|tables| tables.map(&convert_all)));
+        let database = worker.database.name().to_owned();
+        let (requests, requested) = mpsc::channel();
+        let (sender, results) = mpsc::channel();
+        let thread = thread::spawn(move || {
+            for request in requested {
+                match request {
+                    Request::Read => _ = sender.send(worker.read()),
+                    Request::Prepare(response) => _ = response.send(worker.prepare()),
+                }
             }
-        }));
-        let (requests, ended) = (Some(requests), Instant::ZERO);
-        Ok(TableReader { database, read_at: None, started: None, ended, requests, results, thread })
+        });
+        Ok(TableReader {
+            database,
+            read_at: None,
+            started: None,
+            ended: Instant::ZERO,
+            requests: Some(requests),
+            results,
+            thread: Some(thread),
+        })
+    }
+
+    /// Gives each sequence its own range of IDs, and records what the application's start has
+    /// written. Call it after the migrations, which may rely on IDs, and before the first input.
+    pub fn prepare(&self, history: &mut History) -> Result<(), String> {
+        let (sender, response) = mpsc::channel();
+        if let Some(requests) = &self.requests
+            && requests.send(Request::Prepare(sender)).is_ok()
+            && let Ok(facts) = response.recv()
+        {
+            history.database = facts?;
+        }
+        Ok(())
     }
 
     /// Begins to read, unless the last read ended less than `pause` ago.
@@ -108,7 +182,7 @@ impl TableReader {
         if let (Some(requests), None) = (&self.requests, self.started)
             && now >= self.ended + pause
         {
-            self.started = requests.send(()).ok().map(|()| now);
+            self.started = requests.send(Request::Read).ok().map(|()| now);
         }
     }
 
@@ -117,19 +191,13 @@ impl TableReader {
         let (Some(started), Ok(result)) = (self.started, self.results.try_recv()) else {
             return Ok(());
         };
-        (self.started, self.ended) = (None, now);
+        self.started = None;
+        self.ended = now;
         let Some(tables) = result? else { return Ok(()) };
-        let mut has_changed = history.is_fixed && tables != history.tables;
-        let names: BTreeSet<Name> = tables.keys().chain(history.tables.keys()).cloned().collect();
-        for name in names {
-            let rows = tables.get(&name).into_iter().flat_map(|table| &table.rows);
-            let inputs = rows.flat_map(|row| row.inputs.iter().copied());
-            has_changed |= history.set_rows(&Destination::Table(name.clone()), inputs, now);
-        }
-        if has_changed {
+        if history.set_tables(tables, now) {
             history.active = history.active.max(started);
         }
-        (history.tables, self.read_at) = (tables, Some(started));
+        self.read_at = Some(started);
         Ok(())
     }
 }

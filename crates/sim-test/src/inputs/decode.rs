@@ -91,7 +91,20 @@ pub fn column_path(column: &str) -> String {
 }
 
 pub fn add_column(fields: &mut Fields, column: &str, value: Option<&[u8]>) {
-    flatten(column_path(column), &value.map_or(Value::Null, guess), wall_clock(), fields);
+    let path = column_path(column);
+    flatten(path.clone(), &value.map_or(Value::Null, guess), wall_clock(), fields);
+    if let Some(exact) = value.and_then(decimal)
+        && let Some(Field::Value { text, .. }) = fields.get_mut(&path)
+    {
+        *text = exact.into();
+    }
+}
+
+/// Returns a decimal number with all its digits, except for the zeros that end its fraction.
+fn decimal(value: &[u8]) -> Option<&str> {
+    let text = str::from_utf8(value).ok().filter(|text| text.len() <= MAX_VALUE)?;
+    serde_json::from_str::<f64>(text).ok().filter(|_| !text.contains(['e', 'E']))?;
+    Some(if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.') } else { text })
 }
 
 /// Decodes bytes without a schema.

@@ -1,3 +1,237 @@
-//! Lists everything that the application writes.
+//! Lists everything that the application writes, and how each is accounted for.
+//!
+//! A write is unknown unless a rule in `survey` or `tables` recognizes it, or an option in `scope`
+//! waives it. Any unknown write keeps a test from holding. The report prints the same list.
 
 pub mod bookkeeping;
+mod scope;
+mod survey;
+mod tables;
+
+use std::collections::BTreeMap;
+use std::fmt::{self, Display, Formatter};
+
+use seedlog_sim_run::run::shell_word;
+
+pub use self::scope::Scope;
+pub use self::survey::{Outputs, find_outputs};
+use crate::history::{Destination, Name};
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Subject {
+    Output(Destination),
+    /// A server of `--tcp`.
+    Store(Name),
+    Process(String),
+}
+
+impl Display for Subject {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Subject::Output(Destination::Topic(topic)) => write!(f, "topic {topic}"),
+            Subject::Output(destination) => destination.fmt(f),
+            Subject::Store(name) => write!(f, "server {name}"),
+            Subject::Process(name) => write!(f, "process {name}"),
+        }
+    }
+}
+
+/// How the claims apply to a write.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Method {
+    Tokens,
+    /// Its writes repeat this ID.
+    Ids(String),
+    /// The application reads it again, so it may have duplicates.
+    Step,
+    /// An outbox or a changelog, whose loss would show in the outputs.
+    LaterOutputs,
+    /// A routine or a view, whose effects are in the tables.
+    Tables,
+    /// Each input has its statements, in a transaction with its token.
+    Statements,
+    LastValues,
+    Check,
+    /// It gets inputs only after a fault.
+    Diversion,
+}
+
+/// Why a write needs no judgment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Exemption {
+    Bookkeeping,
+    AtStart,
+    Lookup,
+    Inactive,
+}
+
+/// Why a write cannot be judged.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Gap {
+    /// None of its writes has a token or a known ID.
+    NoInput,
+    /// The same for some of them.
+    SomeWithoutInput,
+    /// An input has a different number of writes in each run without faults.
+    Unrepeatable,
+    /// The calls of different inputs have one idempotency key.
+    SharedIdempotencyKey,
+    NoSuccess,
+    OnlyAfterFault,
+    /// It got no token before the runs without faults ended.
+    Late,
+    /// Statements were missing or repeated after a fault.
+    Statements,
+    /// This column ended with another value after a fault.
+    Column(String),
+    Foreign,
+    NoCheck,
+    UnknownProtocol,
+    NoJudgedOutput,
+}
+
+/// Of two results for one subject, the greater counts.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Status {
+    Exempt(Exemption),
+    Judged(Method),
+    Waived,
+    Unknown(Gap),
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Inventory {
+    pub entries: BTreeMap<Subject, Status>,
+}
+
+impl Inventory {
+    fn add(&mut self, subject: Subject, status: Status) {
+        if self.entries.get(&subject).is_none_or(|known| *known < status) {
+            self.entries.insert(subject, status);
+        }
+    }
+
+    pub fn merge(&mut self, other: Inventory) {
+        other.entries.into_iter().for_each(|(subject, status)| self.add(subject, status));
+    }
+
+    /// Says of each unknown write why it is unknown, and which options resolve that.
+    pub fn unknown(&self) -> impl Iterator<Item = String> {
+        let unknown =
+            self.entries.iter().filter(|(_, status)| matches!(status, Status::Unknown(_)));
+        unknown.map(|(subject, status)| format!("{subject} {}", status.describe(subject)))
+    }
+}
+
+impl Status {
+    pub const fn key(&self) -> &'static str {
+        match self {
+            Status::Exempt(_) => "exempt",
+            Status::Judged(_) => "judged",
+            Status::Waived => "waived",
+            Status::Unknown(_) => "unknown",
+        }
+    }
+
+    /// Returns the words that follow the name of its subject.
+    pub fn describe(&self, subject: &Subject) -> String {
+        let text = match self {
+            Status::Judged(Method::Tokens) => "by tokens",
+            Status::Judged(Method::Ids(id)) => return format!("by the field {id}"),
+            Status::Judged(Method::Step) => "for losses, as a step on the way to other outputs",
+            Status::Judged(Method::LaterOutputs) => "by the outputs that follow",
+            Status::Judged(Method::Tables) => "by the changes in the tables",
+            Status::Judged(Method::Statements) => {
+                "by the statements for each input; --claim changed=0 also compares the values"
+            }
+            Status::Judged(Method::LastValues) => {
+                "by the last values, in which a lost or duplicated input shows as a change"
+            }
+            Status::Judged(Method::Check) => "only as far as --check reads it",
+            Status::Judged(Method::Diversion) => "as a place for failed or retried inputs",
+            Status::Exempt(Exemption::Bookkeeping) => "as bookkeeping",
+            Status::Exempt(Exemption::AtStart) => "as part of the application's start",
+            Status::Exempt(Exemption::Lookup) => "as a lookup",
+            Status::Exempt(Exemption::Inactive) => "as inactive: no read or write was seen",
+            Status::Waived => return format!("by {}", subject.waiver()),
+            Status::Unknown(gap) => return gap.describe(subject),
+        };
+        text.into()
+    }
+}
+
+impl Gap {
+    /// Returns the option that accepts it.
+    pub fn waiver(&self, subject: &Subject) -> String {
+        if let Gap::Column(column) = self {
+            format!("--ignore-field {}", shell_word(column))
+        } else {
+            subject.waiver()
+        }
+    }
+
+    fn describe(&self, subject: &Subject) -> String {
+        let text = match self {
+            Gap::NoInput => format!(
+                "gets writes with neither a token nor an ID of an input; {}",
+                advice_without_tokens(subject)
+            ),
+            Gap::SomeWithoutInput => format!(
+                "also gets writes that belong to no input; {}",
+                advice_without_tokens(subject)
+            ),
+            Gap::Unrepeatable => {
+                "gets a different number of writes for the same input, even without faults".into()
+            }
+            Gap::SharedIdempotencyKey => "gets the same idempotency key for different inputs, so \
+                the later calls have no effect; derive the key from the field with the token"
+                .into(),
+            Gap::NoSuccess => {
+                "never succeeds; set its status in [[test.route]], or add it to your \
+                mock"
+                    .into()
+            }
+            Gap::OnlyAfterFault => {
+                "is written only after a fault, so no run without faults shows what is right".into()
+            }
+            Gap::Late => "gets its writes too late to be seen as an output; raise --idle".into(),
+            Gap::Statements => "had a missing or repeated statement after a fault; to see whether \
+                that changes its rows, pass --claim changed=0"
+                .into(),
+            Gap::Column(column) => format!(
+                "had another value in its column {column} after a fault; to judge that, pass \
+                 --claim changed=0"
+            ),
+            Gap::Foreign => "writes to a foreign server, which the test does not read".into(),
+            Gap::NoCheck => {
+                "gets writes that nothing reads back; to judge them, pass --check with \
+                a command that prints its content"
+                    .into()
+            }
+            Gap::UnknownProtocol => "gets requests without a token, such as a COMMIT, in a \
+                protocol that the test does not know, so it cannot test their errors"
+                .into(),
+            Gap::NoJudgedOutput => "affects no judged output; to judge what it writes, pass \
+                --postgres, --http or --check"
+                .into(),
+        };
+        format!("{text}; to leave it unjudged, pass {}", self.waiver(subject))
+    }
+}
+
+fn advice_without_tokens(subject: &Subject) -> String {
+    match subject {
+        Subject::Output(Destination::Topic(topic)) => format!(
+            "to compare totals, pass --output {topic} --claim changed=0; to decode binary \
+             records, pass --schema {topic}=FILE"
+        ),
+        Subject::Output(Destination::Table(_)) => {
+            "to compare its rows, pass --claim changed=0".into()
+        }
+        Subject::Output(Destination::Route(_) | Destination::Sink)
+        | Subject::Store(_)
+        | Subject::Process(_) => "put {token} in a field that is sent, or in the body of the \
+            [[test.route]] that returns its ID; for a lookup, set effect = \"read\" there"
+            .into(),
+    }
+}

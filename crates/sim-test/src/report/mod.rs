@@ -3,6 +3,7 @@
 
 mod page;
 mod rows;
+mod writes;
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use crate::coverage::{Coverage, Example};
 use crate::diagnosis::{Culprit, Diagnosis, Fact, KnownIssue, outline};
 use crate::fault::{Fault, describe_all};
 use crate::search::{Finding, Reruns, Results};
-use crate::spec::{KafkaOptions, Test};
+use crate::spec::Test;
 use crate::trial::{End, Finished, Note};
 use crate::verdict::Violation;
 pub use rows::{describe_baseline, describe_rounds, undecided_by_coverage, undecided_by_judgment};
@@ -79,11 +80,6 @@ pub struct Outcome {
 impl Outcome {
     fn plain(test: &Test, verdict: Verdict, summary: String) -> Outcome {
         let postgres = test.spec.postgres.iter().map(|_| POSTGRES.into());
-        let mut rerun_options = String::new();
-        if let Some(KafkaOptions { bootstrap, allows_remote }) = &test.kafka {
-            let remote = if *allows_remote { " --allow-remote" } else { "" };
-            rerun_options = format!(" --kafka {}{remote}", shell_word(bootstrap));
-        }
         Outcome {
             verdict,
             summary: test.redact(&summary),
@@ -103,7 +99,7 @@ impl Outcome {
             dependencies: postgres
                 .chain(test.services.iter().map(|it| it.name.to_string()))
                 .collect(),
-            rerun_options,
+            rerun_options: test.rerun_options(),
             replay_path: None,
             log_path: None,
             totals: Totals::default(),
@@ -275,6 +271,7 @@ impl Outcome {
         outcome.totals = Totals { json: totals(coverage, time), grid: page::grid(coverage) };
         let outputs = results.baseline.iter().flat_map(|it| &it.judged).map(ToString::to_string);
         outcome.totals.json.insert("outputs".into(), outputs.collect());
+        outcome.totals.json.insert("writes".into(), writes::json(test, &results));
         let undecided = undecided.iter().map(|it| test.redact(&it.reason));
         outcome.totals.json.insert("doubts".into(), undecided.collect());
         let kafka = test.kafka.as_ref().map(|it| it.bootstrap.clone());

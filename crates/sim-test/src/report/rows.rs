@@ -1,6 +1,6 @@
 //! Says in words what a search has covered, and what it has not.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use seedlog_sim_run::delivery::counted;
@@ -8,7 +8,6 @@ use seedlog_sim_run::print::seconds;
 
 use super::{Row, number};
 use crate::baseline::Baseline;
-use crate::call::{Access, Protocol};
 use crate::claim::Kind;
 use crate::coverage::{Coverage, DeadEnd, Entry, Status};
 use crate::fault::describe_all;
@@ -191,74 +190,23 @@ pub fn by_request(coverage: &Coverage) -> BTreeMap<(&str, &'static str), FaultCo
     all
 }
 
-/// Describes what the application writes outside Kafka that the claims do not cover.
-fn unjudged_dependencies(test: &Test, baseline: &Baseline) -> BTreeSet<String> {
-    let mut all = BTreeSet::new();
-    for (table, role) in &baseline.roles {
-        let reason = match (role, test.compares_content()) {
-            _ if test.spec.ignores_table(table) => continue,
-            (Role::Emptied, _) => "is emptied, like an outbox, so it is not an output",
-            (Role::State, false) => "does not keep tokens; --claim changed=0 compares its rows",
-            (Role::State | Role::Sink, _) => continue,
-        };
-        all.insert(format!("table {table} {reason}"));
-    }
-    all.extend(
-        test.spec.ignore_table.iter().map(|it| format!("table {it}, because of --ignore-table")),
-    );
-    for call in baseline.history.calls_since_first_input() {
-        let (operation, route) = (&call.operation, Destination::Route(call.operation.clone()));
-        all.insert(match operation.protocol {
-            Protocol::Http if call.is_read() => format!("{route} counts as a lookup"),
-            Protocol::Http if !baseline.judged.contains(&route) => {
-                format!("{route} has no successful call with a token")
-            }
-            Protocol::Tcp if test.spec.check.is_none() => {
-                format!("the content of {}, because there is no --check", operation.dependency)
-            }
-            Protocol::Postgres if operation.access == Access::Write && !test.compares_content() => {
-                format!("any update by {}; --claim changed=0 compares rows", operation.object)
-            }
-            Protocol::Postgres
-                if (operation.access == Access::Update || !call.overwrites)
-                    && !test.compares_content()
-                    && baseline.judged.iter().any(|it| it.is_written_by(call)) =>
-            {
-                format!(
-                    "the updates of table {}; --claim changed=0 compares them",
-                    operation.object
-                )
-            }
-            Protocol::Postgres | Protocol::Http | Protocol::Tcp => continue,
-        });
-    }
-    if test.spec.has_dependencies() && Kind::Reordered.bound(&test.claims).is_some() {
-        all.insert("the order of rows and calls".into());
-    }
-    all
-}
-
 /// Returns the rows that say what is normal and how much was tested.
 pub fn overview(test: &Test, results: &Results) -> Vec<Row> {
     let (coverage, mut rows) = (&results.coverage, Vec::new());
     rows.extend(results.baseline.as_ref().map(|it| ("normal", describe_baseline(it))));
+    rows.extend(super::writes::rows(test, results));
     if let Some(baseline) = results.baseline.as_ref().filter(|_| test.compares_content()) {
-        for topic in baseline.judged.iter().filter(|it| baseline.is_opaque(it)) {
-            let text = "has no tokens, so a lost or duplicated input shows only as a changed value";
-            rows.push(("unjudged", format!("{topic} {text}")));
-        }
         let mut fields = Vec::from_iter(baseline.content.uncompared());
         if fields.len() > MAX_FIELDS {
             let more = fields.split_off(MAX_FIELDS).len();
             fields.push(format!("and {more} more"));
         }
         if !fields.is_empty() {
-            let text = "fields that vary without faults, or that --ignore-field names";
+            let text =
+                "the values of fields that vary without faults, or that --ignore-field names";
             rows.push(("unjudged", format!("{text}: {}", fields.join(", "))));
         }
     }
-    let dependencies = results.baseline.iter().flat_map(|it| unjudged_dependencies(test, it));
-    rows.extend(dependencies.map(|text| ("unjudged", test.redact(&text))));
     if let Some(path) = &results.shared_files {
         let text = format!("all trials write to {path}; if that is state, put it in {{dir}}");
         rows.push(("shared", text));

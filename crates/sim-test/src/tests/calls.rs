@@ -10,13 +10,14 @@ use super::diagnosis::{Row, row};
 use super::plan::scope;
 use super::verdict::letters;
 use crate::baseline::Baseline;
-use crate::blind_spots::{blind_spots, blind_spots_of_trial};
+use crate::blind_spots::blind_spots;
 use crate::call::{Access, Call, CallError, Failure, Operation, Protocol};
 use crate::claim::{Claim, Kind};
 use crate::diagnosis::Cause::*;
 use crate::fault::Action::{Kill, Pause};
 use crate::fault::{Fault, Target};
 use crate::history::{self, Destination, History, Submission, Table};
+use crate::inventory::Scope;
 use crate::plan::{Plan, validate};
 use crate::roles::Role;
 
@@ -245,25 +246,10 @@ fn a_key_that_all_inputs_share_is_not_a_filter() {
     assert!(blind_spots(&baseline, &[])[0].contains("the same idempotency key"));
 }
 
-#[test]
-fn writes_that_cannot_be_counted_keep_a_test_from_holding() {
-    let run = normal_run(|it, inputs| _ = it.call("POST /charges", inputs, without_token));
-    let baseline = Baseline::new([&run, &run], COUNT, [].into()).unwrap();
-    assert!(blind_spots(&baseline, &[])[0].contains("cannot be counted"));
-    let (mut trial, claims) = (Builder::new(), [Claim { kind: Kind::Duplicated, max: 0 }]);
-    let found =
-        |trial: &Builder| blind_spots_of_trial(&caller(&["INSERT sums"]), &trial.history, &claims);
-    assert!(found(trial.inputs(4).ok("INSERT sums", 0..4)).is_empty());
-    assert!(found(trial.ok("INSERT sums", 3..4))[0].contains("adds to an existing row"));
-    trial.history.tables.insert("late".into(), Arc::default());
-    assert!(found(trial.ok("INSERT late", 0..4))[0].contains("raise --idle"));
-}
-
 /// Returns a run whose table `accounts` has these rows at the end.
 fn with_accounts(rows: &[&str]) -> History {
     let mut run = normal_run(|it, inputs| _ = it.fetch(inputs.clone()).commit(inputs.end));
-    let rows =
-        rows.iter().map(|it| history::Row { inputs: Vec::new(), fields: (*fields(it)).clone() });
+    let rows = rows.iter().map(|it| history::Row { fields: fields(it), ..history::Row::default() });
     let (key, generated) = (["value.id".into()].into(), ["value.id".into()].into());
     run.tables.insert("accounts".into(), Arc::new(Table { key, generated, rows: rows.collect() }));
     History { is_fixed: true, ..run }
@@ -272,13 +258,14 @@ fn with_accounts(rows: &[&str]) -> History {
 #[test]
 fn rows_without_tokens_are_compared_except_for_generated_keys() {
     let normal = with_accounts(&["value.id=1 value.sum=5"]);
-    let baseline = |other| Baseline::new([other, &normal], COUNT, [].into()).unwrap();
+    let claims = [Claim { kind: Kind::Changed, max: 0 }];
+    let scope = Scope { claims: claims.into(), ..Scope::default() };
+    let baseline = |other| Baseline::with_scope([other, &normal], COUNT, scope.clone()).unwrap();
     let changes = |rows| baseline(&normal).content.of_tables(&normal, &with_accounts(rows));
     assert_eq!(changes(&["value.id=7 value.sum=5"]), []);
     assert_eq!(changes(&["value.id=1 value.sum=6"])[0].expected.as_deref(), Some("5"));
     assert_eq!(changes(&["value.id=1 value.sum=5", "value.id=2 value.sum=5"]).len(), 1);
     assert_eq!(changes(&[])[0].found, None);
-    let claims = [Claim { kind: Kind::Changed, max: 0 }];
     assert!(blind_spots(&baseline(&normal), &claims).is_empty());
     let racing = with_accounts(&["value.id=1 value.sum=4"]);
     assert!(blind_spots(&baseline(&racing), &claims)[0].contains("sum in table accounts differs"));

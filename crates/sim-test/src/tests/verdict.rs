@@ -3,7 +3,7 @@
 use super::builder::Sent::*;
 use super::builder::*;
 use crate::baseline::{Baseline, Unrepeatable, second_pass};
-use crate::blind_spots::{blind_spots, unjudged_order};
+use crate::blind_spots::unjudged_order;
 use crate::claim::{Claim, Kind};
 use crate::history::{Destination, Log, Logged, Partition};
 use crate::verdict::{Delivery, Reason, judge};
@@ -195,18 +195,6 @@ fn every_group_must_pass_an_input_unless_it_replaces_another() {
     assert_eq!(letters(&builder.commit(2).judge(&copier()).results), "Lc");
     builder.history.stable_groups = Some([].into());
     assert_eq!(letters(&builder.judge(&copier()).results), "LL");
-}
-
-#[test]
-fn an_output_without_tokens_is_named_unless_a_check_reads_it() {
-    let mut baseline =
-        baseline_of(|it, inputs| _ = it.handle(inputs).send_to("ledger", 0..0, Written));
-    let ledger = Partition { topic: "ledger".into(), index: 0 };
-    baseline.history.logs.insert(ledger, Log { end: 8, ..Log::default() });
-    baseline.judged.insert(Destination::Topic("ledger".into()));
-    assert!(blind_spots(&baseline, &[]).is_empty());
-    baseline.judged.remove(&Destination::Sink);
-    assert!(blind_spots(&baseline, &[])[0].contains("no record in ledger"));
 }
 
 #[test]

@@ -2,6 +2,8 @@
 //!
 //! A history is plain data. The verdict and the diagnosis read nothing else of a trial.
 
+mod outputs;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Formatter};
 use std::ops::Range;
@@ -14,8 +16,10 @@ use seedlog::message::Api;
 use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 
-use crate::call::{Call, Operation, POSTGRES, Protocol};
+use crate::call::{Access, Call, Operation, POSTGRES};
 pub use crate::event::{Event, EventKind};
+use crate::inputs::token;
+use crate::lineage::Lineage;
 
 /// The name of an instance, such as `billing#2`, of a group, or of a transactional ID.
 pub type Name = Arc<str>;
@@ -115,13 +119,18 @@ pub struct Rows {
     pub seen: Vec<Instant>,
     /// The most rows that were there at any time.
     pub max: usize,
+    /// The fields of those that belong to no other input.
+    pub fields: Vec<Arc<Fields>>,
+    /// How often they have the token, which one list can have several times.
+    pub occurrences: usize,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Row {
     pub inputs: Vec<usize>,
-    /// Empty unless the inputs are a fixed sequence.
-    pub fields: Fields,
+    /// The input of each further occurrence of a token in one value.
+    pub repeats: Vec<usize>,
+    pub fields: Arc<Fields>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -134,6 +143,17 @@ pub struct Table {
 
 /// The tables that have changed since a trial began.
 pub type Tables = BTreeMap<Name, Arc<Table>>;
+
+/// What is known about the database of a trial, besides its current rows.
+#[derive(Clone, Debug, Default)]
+pub struct DatabaseFacts {
+    /// The changed tables before the first input, if they could be read.
+    pub tables_at_start: Option<Tables>,
+    pub advanced_sequences: usize,
+    pub unlogged_tables: Vec<String>,
+    /// Whether a command such as `--check` has read it.
+    pub is_read_by_command: bool,
+}
 
 /// The result of sending an input from outside Kafka.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -158,6 +178,16 @@ pub enum Field {
     },
 }
 
+impl Field {
+    pub fn text(&self) -> Option<&str> {
+        if let Field::Value { text, .. } = self { Some(text) } else { None }
+    }
+
+    pub fn is_null(&self) -> bool {
+        self.text() == Some("null")
+    }
+}
+
 /// The fields of an output by their paths, such as `key`, `value.items[0].price` or `headers.id`.
 pub type Fields = BTreeMap<String, Field>;
 
@@ -177,7 +207,7 @@ pub struct Record {
     /// The hash of the key and the value.
     pub content: u64,
     pub has_key: bool,
-    /// `None` unless it is in an output topic.
+    /// `None` for an input.
     pub fields: Option<Arc<Fields>>,
 }
 
@@ -379,6 +409,8 @@ pub struct History {
     pub tables: Tables,
     /// Only a run without faults has these.
     pub tables_after_first_pass: Tables,
+    pub database: DatabaseFacts,
+    pub lineage: Lineage,
     /// Whether any record is not replicated yet, or is in an open transaction.
     pub has_unreadable_records: bool,
     pub preloaded: BTreeSet<TopicName>,
@@ -452,6 +484,26 @@ impl Trace {
         }
     }
 
+    /// Returns the fields of its outputs in a destination.
+    pub fn fields_in<'a>(&'a self, destination: &'a Destination) -> Vec<&'a Fields> {
+        if let Some(topic) = destination.topic() {
+            return self.outputs_in(topic).filter_map(|record| record.fields.as_deref()).collect();
+        }
+        let rows = self.rows.get(destination).into_iter().flat_map(|rows| &rows.fields);
+        rows.map(Arc::as_ref).collect()
+    }
+
+    /// Returns how often its outputs in a destination have its token.
+    pub fn occurrences(&self, input: usize, destination: &Destination) -> usize {
+        if destination.topic().is_none() {
+            return self.rows.get(destination).map_or(0, |rows| rows.occurrences);
+        }
+        let fields = self.fields_in(destination).into_iter().flatten();
+        let items = fields.filter(|(path, _)| path.starts_with("value") && path.contains('['));
+        let token = token(input);
+        items.filter(|(_, field)| field.text().is_some_and(|text| text.contains(&token))).count()
+    }
+
     /// Returns the times of its outputs outside Kafka.
     pub fn row_times(&self) -> impl Iterator<Item = Instant> {
         self.rows.values().flat_map(|rows| rows.seen.iter().copied())
@@ -472,51 +524,20 @@ impl History {
         self.events.push(Event { at, instance: instance.clone(), kind });
     }
 
-    /// Records the input of each row that a destination has now. Returns whether that is a change.
-    pub fn set_rows(
-        &mut self,
-        destination: &Destination,
-        inputs: impl Iterator<Item = usize>,
-        now: Instant,
-    ) -> bool {
-        let (mut counts, mut has_changed) = (vec![0; self.inputs.len()], false);
-        inputs.filter(|input| *input < self.inputs.len()).for_each(|input| counts[input] += 1);
-        for (input, count) in counts.into_iter().enumerate() {
-            if count == self.inputs[input].rows.get(destination).map_or(0, |it| it.seen.len()) {
-                continue;
-            }
-            let writes = self.calls_of(input).filter(|call| destination.is_written_by(call));
-            let at = writes.filter(|call| call.is_change()).filter_map(|call| call.committed).max();
-            let rows = self.inputs[input].rows.entry(destination.clone()).or_default();
-            rows.seen.resize(count, at.unwrap_or(now));
-            (rows.max, has_changed) = (rows.max.max(count), true);
-        }
-        has_changed
+    /// Returns whether an input was delivered again, or a write for it has failed.
+    pub fn is_disturbed(&self, input: usize) -> bool {
+        let mut deliveries = BTreeSet::new();
+        let mut fetches = self.inputs[input].fetches.iter();
+        fetches.any(|fetch| !deliveries.insert((&fetch.topic, process_of(&fetch.by))))
+            || self.calls_of(input).any(|call| call.failure.is_some())
+            || self.batches_of(input).any(|batch| batch.failure().is_some())
     }
 
-    /// Records a new call, or the new state of a known one.
-    pub fn record_call(&mut self, index: usize, mut call: Call, now: Instant) {
-        call.inputs.retain(|input| *input < self.inputs.len());
-        call.returned.retain(|input| *input < self.inputs.len());
-        for input in call.inputs.iter().chain(&call.returned) {
-            let trace = &mut self.inputs[*input];
-            // An application may poll the same rows forever.
-            if trace.calls.is_empty() || !call.inputs.is_empty() || call.is_change() {
-                self.active = now;
-            }
-            trace.calls.insert(index);
-        }
-        let is_new = self.calls.get(index).is_none_or(|known| !known.has_effect());
-        if call.operation.protocol == Protocol::Http && call.has_effect() && is_new {
-            for input in &call.inputs {
-                let route = Destination::Route(call.operation.clone());
-                self.inputs[*input].rows.entry(route).or_default().seen.push(call.at);
-            }
-        }
-        match self.calls.get_mut(index) {
-            Some(known) => *known = call,
-            None => self.calls.push(call),
-        }
+    /// Returns whether an input may have more work left when all its tokens have arrived.
+    pub fn has_indirect_outputs(&self) -> bool {
+        let mut writes = self.calls_since_first_input().filter(|call| call.has_effect());
+        writes.any(|call| !call.has_tokens() || call.operation.access == Access::Update)
+            || (!self.calls.is_empty() && self.batches.iter().any(|batch| !batch.has_tokens))
     }
 
     pub fn has_tokens_in_tables(&self) -> bool {

@@ -1,0 +1,14 @@
+-- Advances the Nth sequence by N * 10,000 + $1, unless that could exhaust it.
+WITH sequences AS MATERIALIZED (
+    SELECT seqrelid, seqstart, seqmax, row_number() OVER (ORDER BY seqrelid) * 10000 + $1 AS gap
+    FROM pg_sequence JOIN pg_class ON oid = seqrelid
+    WHERE relpersistence <> 't' AND seqincrement > 0 AND NOT seqcycle
+        AND has_sequence_privilege(seqrelid, 'UPDATE')
+        AND has_sequence_privilege(seqrelid, 'SELECT, USAGE')
+        AND seqrelid NOT IN (
+            SELECT objid FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'e')
+), positions AS MATERIALIZED (
+    SELECT *, coalesce(pg_sequence_last_value(seqrelid), seqstart) AS position FROM sequences
+)
+SELECT setval(seqrelid, nextval(seqrelid) + gap, false)
+FROM positions WHERE seqmax::numeric - position > 100 * gap

@@ -1,0 +1,246 @@
+//! Finds missing and repeated work that the number of outputs does not show.
+//!
+//! A row can stay `PENDING`, a second debit can stand in for a credit, and one list can have an
+//! input twice. These are losses and duplicates, so they need no claim `changed`.
+
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Change, Content, Shape, Stability, has_word, text, text_as, values, without_indexes};
+use crate::call::{Access, Call, Protocol};
+use crate::history::{Destination, Field, Fields, History, Trace};
+
+const STATUS_WORDS: &[&str] = &["phase", "stage", "state", "status", "step"];
+/// The words for columns that say how a row was processed. A retry may change them.
+const RETRY_WORDS: &[&str] = &[
+    "attempt",
+    "attempts",
+    "by",
+    "deliveries",
+    "duplicate",
+    "duplicates",
+    "error",
+    "host",
+    "instance",
+    "lease",
+    "lock",
+    "locked",
+    "offset",
+    "owner",
+    "redelivered",
+    "retries",
+    "retry",
+    "revision",
+    "seen",
+    "tries",
+    "version",
+    "worker",
+];
+
+/// What the outputs of an input in one destination look like when they are complete.
+#[derive(Clone, Debug, Default)]
+pub struct Profile {
+    shape: Shape,
+    /// The values with which each status column has ended.
+    final_statuses: BTreeMap<String, BTreeSet<String>>,
+    /// Whether the number of occurrences of a token differs without faults.
+    occurrences_vary: bool,
+    /// Whether rows may change after they are inserted.
+    is_updated: bool,
+    /// Whether such a change can come from a statement that names no input or no table.
+    has_hidden_updates: bool,
+}
+
+/// A column of an input's row that has not ended as without faults.
+pub struct Deviation {
+    pub change: Change,
+    pub is_status: bool,
+    /// Whether it shows that a step is missing. Otherwise only the claim `changed` can judge it.
+    pub is_loss: bool,
+}
+
+/// One input in a history.
+#[derive(Clone, Copy)]
+pub struct InputIn<'a> {
+    pub history: &'a History,
+    pub input: usize,
+}
+
+impl<'a> InputIn<'a> {
+    fn trace(self) -> &'a Trace {
+        &self.history.inputs[self.input]
+    }
+
+    fn writes(self, destination: &Destination) -> Vec<&'a Call> {
+        let calls = self.history.calls_of(self.input);
+        calls.filter(|call| call.has_effect() && destination.is_written_by(call)).collect()
+    }
+}
+
+impl Profile {
+    pub fn new(runs: [&History; 2], count: usize, destination: &Destination) -> Profile {
+        let mut profile = Profile::default();
+        for (input, trace) in runs.iter().flat_map(|run| run.inputs.iter().enumerate()) {
+            let base = input % count;
+            let normal = &runs[1].inputs[base];
+            if trace.arrivals(destination).len() != normal.arrivals(destination).len() {
+                continue;
+            }
+            let found = trace.fields_in(destination);
+            let expected = normal.fields_in(destination);
+            profile.shape.widen((base, &expected), (input, &found), Stability::Unstable);
+            profile.occurrences_vary |=
+                trace.occurrences(input, destination) != normal.occurrences(base, destination);
+            for (path, field) in found.into_iter().flatten() {
+                if is_status(path, field) {
+                    profile.final_statuses.entry(path.clone()).or_default().insert(text(field));
+                }
+            }
+        }
+        for call in runs[1].calls_since_first_input().filter(|call| call.has_effect()) {
+            let operation = &call.operation;
+            let is_routine =
+                operation.protocol == Protocol::Postgres && operation.access == Access::Write;
+            let is_update = destination.is_written_by(call)
+                && (operation.access == Access::Update || !call.overwrites || call.occurrence > 1);
+            profile.is_updated |= is_routine || is_update;
+            profile.has_hidden_updates |= is_routine || (is_update && !call.has_tokens());
+        }
+        profile
+    }
+
+    fn is_constant(&self, path: &str) -> bool {
+        self.shape.fields.get(&without_indexes(path)) == Some(&Stability::Constant)
+    }
+
+    /// Returns a value of a column that shows a difference from the values without faults.
+    fn wrong_value(&self, path: &str, expected: &[String], found: &[String]) -> Option<String> {
+        if self.is_constant(path) {
+            let mut others = found.to_vec();
+            let mut is_complete = true;
+            for value in expected {
+                let position = others.iter().position(|other| other == value);
+                is_complete &= position.map(|position| others.remove(position)).is_some();
+            }
+            return (!is_complete).then(|| others.pop().unwrap_or("null".into()));
+        }
+        // A status may depend on earlier inputs, as on the stock, but must still be a final one.
+        if let Some(statuses) = self.final_statuses.get(path).filter(|all| all.len() <= 4) {
+            let finished = found.iter().filter(|status| statuses.contains(*status)).count();
+            let other = found.iter().find(|status| !statuses.contains(*status));
+            return other.filter(|_| finished < expected.len()).cloned();
+        }
+        let is_null = super::count_set(found) < super::count_set(expected);
+        (is_null && self.shape.has_stable_nulls(path)).then(|| "null".into())
+    }
+}
+
+pub fn is_status(path: &str, field: &Field) -> bool {
+    *field != Field::Clock && has_word(path, STATUS_WORDS)
+}
+
+/// Returns whether some kind of statement took effect less often than without faults.
+fn lacks_write(normal: &[&Call], writes: &[&Call]) -> bool {
+    normal.iter().any(|call| {
+        let is_same = |other: &&&Call| other.operation == call.operation;
+        writes.iter().filter(is_same).count() < normal.iter().filter(is_same).count()
+    })
+}
+
+/// Returns whether a row has a value that it has only for a while without faults.
+fn is_intermediate(normal: &[&Call], writes: &[&Call], value: &str) -> bool {
+    let Some((last, earlier)) = normal.split_last() else { return true };
+    let mut sent = earlier.iter().flat_map(|call| call.sent.values());
+    sent.any(|field| field.text() == Some(value))
+        || (!earlier.is_empty() && writes.last().is_none_or(|it| it.operation != last.operation))
+}
+
+impl Content {
+    /// Returns the columns in which the rows of an input differ from those without faults.
+    pub fn deviations(
+        &self,
+        destination: &Destination,
+        normal: InputIn<'_>,
+        actual: InputIn<'_>,
+    ) -> Vec<Deviation> {
+        let profile = self.profiles.get(destination).filter(|_| destination.table().is_some());
+        let normal_rows = normal.trace().fields_in(destination);
+        let rows = actual.trace().fields_in(destination);
+        let Some(profile) = profile.filter(|_| rows.len() >= normal_rows.len()) else {
+            return Vec::new();
+        };
+        let found = values(&rows, 0, 0);
+        let mut deviations = Vec::new();
+        for (path, expected) in values(&normal_rows, normal.input, actual.input) {
+            let found = found.get(path).map_or(&[][..], Vec::as_slice);
+            let Some(value) = profile.wrong_value(path, &expected, found) else { continue };
+            let is_status = profile.final_statuses.contains_key(path);
+            if self.is_ignored(path) || has_word(path, RETRY_WORDS) {
+                continue;
+            }
+            let normal_writes = normal.writes(destination);
+            let writes = actual.writes(destination);
+            let is_time = normal_rows.iter().any(|row| row.get(path) == Some(&Field::Clock));
+            let is_unset = value == "null" || value == "\"f\"";
+            let is_loss = is_time
+                || lacks_write(&normal_writes, &writes)
+                || ((is_status || is_unset)
+                    && (profile.has_hidden_updates
+                        || is_intermediate(&normal_writes, &writes, &value)));
+            if is_loss || is_status || profile.is_updated {
+                let change = Change {
+                    destination: destination.clone(),
+                    input: Some(actual.input),
+                    key: String::new(),
+                    path: path.into(),
+                    expected: expected.into_iter().find(|text| *text != value),
+                    found: Some(value),
+                    stability: Stability::Constant,
+                    at: actual.history.active,
+                };
+                deviations.push(Deviation { change, is_status, is_loss });
+            }
+        }
+        deviations
+    }
+
+    /// Returns whether an input has a copy of one output in the place of another.
+    pub fn has_substitute(
+        &self,
+        destination: &Destination,
+        normal: InputIn<'_>,
+        actual: InputIn<'_>,
+    ) -> bool {
+        let Some(profile) = self.profiles.get(destination) else { return false };
+        let kinds = |outputs: &[&Fields], input: usize| {
+            let project = |fields: &&Fields| -> Vec<String> {
+                let stable = fields.iter().filter(|(path, _)| {
+                    profile.is_constant(path)
+                        && !self.is_ignored(path)
+                        && !has_word(path, RETRY_WORDS)
+                });
+                stable.map(|(path, field)| format!("{path}={}", text_as(field, input, 0))).collect()
+            };
+            outputs.iter().map(project).collect::<BTreeSet<Vec<String>>>().len()
+        };
+        let expected = normal.trace().fields_in(destination);
+        let found = actual.trace().fields_in(destination);
+        expected.len() > 1
+            && found.len() >= expected.len()
+            && kinds(&found, actual.input) < kinds(&expected, normal.input)
+    }
+
+    /// Compares how often the token of an input occurs in its outputs with the normal number.
+    pub fn compare_occurrences(
+        &self,
+        destination: &Destination,
+        normal: InputIn<'_>,
+        actual: InputIn<'_>,
+    ) -> Ordering {
+        if self.profiles.get(destination).is_none_or(|profile| profile.occurrences_vary) {
+            return Ordering::Equal;
+        }
+        let found = actual.trace().occurrences(actual.input, destination);
+        found.cmp(&normal.trace().occurrences(normal.input, destination))
+    }
+}

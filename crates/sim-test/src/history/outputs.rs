@@ -1,0 +1,155 @@
+//! Adds records, rows and calls to the inputs that they belong to.
+
+use std::collections::BTreeSet;
+
+use seedlog::time::Instant;
+
+use super::{Destination, Field, History, Name, Record, Rows, Table, Tables};
+use crate::call::{Call, Protocol};
+use crate::content::is_status;
+use crate::lineage::{Item, Side, Unattributed};
+
+/// Returns the statuses and the NULL values of some rows. A change of those is progress, whereas a
+/// timer may change other columns forever.
+fn progress(rows: &Rows) -> impl Iterator<Item = (&String, &Field)> {
+    let fields = rows.fields.iter().flat_map(|fields| fields.iter());
+    fields.filter(|(path, field)| field.is_null() || is_status(path, field))
+}
+
+impl History {
+    pub fn add_record(&mut self, record: &Record, inputs: &[usize]) {
+        for input in inputs {
+            let records = &mut self.inputs[*input].records;
+            records.insert(records.partition_point(|other| other.at <= record.at), record.clone());
+        }
+        self.logs.entry(record.partition.clone()).or_default().has_tokens = true;
+        if let Some(fields) = &record.fields {
+            let topic = Destination::Topic(record.partition.topic.clone());
+            self.lineage.bind(&topic, Side::Written, fields, inputs, record.at);
+        }
+    }
+
+    /// Records the input of each row that a destination has now. Returns whether that is a change.
+    pub fn set_rows(
+        &mut self,
+        destination: &Destination,
+        inputs: impl Iterator<Item = usize>,
+        now: Instant,
+    ) -> bool {
+        let mut counts = vec![0; self.inputs.len()];
+        inputs.filter(|input| *input < self.inputs.len()).for_each(|input| counts[input] += 1);
+        let mut has_changed = false;
+        for (input, count) in counts.into_iter().enumerate() {
+            let trace = &self.inputs[input];
+            if count == trace.rows.get(destination).map_or(0, |rows| rows.seen.len()) {
+                continue;
+            }
+            let writes = self.calls_of(input).filter(|call| destination.is_written_by(call));
+            let at = writes.filter(|call| call.is_change()).filter_map(|call| call.committed).max();
+            let at = at.unwrap_or(now).max(trace.written);
+            let rows = self.inputs[input].rows.entry(destination.clone()).or_default();
+            rows.seen.resize(count, at);
+            rows.max = rows.max.max(count);
+            has_changed = true;
+        }
+        has_changed
+    }
+
+    /// Records the current rows of all tables. Returns whether any input has made progress.
+    pub fn set_tables(&mut self, mut tables: Tables, now: Instant) -> bool {
+        self.lineage.attribute_rows(&mut tables, now);
+        self.follow_ids(now);
+        let mut has_changed = self.is_fixed && tables != self.tables;
+        let names: BTreeSet<Name> = tables.keys().chain(self.tables.keys()).cloned().collect();
+        for name in names {
+            let table = tables.get(&name).cloned().unwrap_or_default();
+            has_changed |= self.set_table(&Destination::Table(name), &table, now);
+        }
+        self.tables = tables;
+        has_changed
+    }
+
+    fn set_table(&mut self, destination: &Destination, table: &Table, now: Instant) -> bool {
+        let inputs = table.rows.iter().flat_map(|row| row.inputs.iter().copied());
+        let mut has_changed = self.set_rows(destination, inputs, now);
+        let mut contents = vec![Rows::default(); self.inputs.len()];
+        for row in &table.rows {
+            for input in row.inputs.iter().chain(&row.repeats) {
+                if let Some(content) = contents.get_mut(*input) {
+                    content.occurrences += 1;
+                }
+            }
+            if let [input] = row.inputs[..]
+                && let Some(content) = contents.get_mut(input)
+            {
+                content.fields.push(row.fields.clone());
+            }
+        }
+        for (trace, content) in self.inputs.iter_mut().zip(contents) {
+            if let Some(rows) = trace.rows.get_mut(destination) {
+                has_changed |=
+                    rows.fields != content.fields && progress(rows).ne(progress(&content));
+                rows.fields = content.fields;
+                rows.occurrences = content.occurrences;
+            }
+        }
+        has_changed
+    }
+
+    /// Records a new call, or the new state of a known one.
+    pub fn record_call(&mut self, index: usize, mut call: Call, now: Instant) {
+        call.inputs.retain(|input| *input < self.inputs.len());
+        call.returned.retain(|input| *input < self.inputs.len());
+        let route = Destination::Route(call.operation.clone());
+        let known = self.calls.get(index);
+        let is_counted = known.is_some_and(|known| known.has_effect() && !known.inputs.is_empty());
+        if !call.has_tokens() {
+            call.inputs = match known {
+                Some(known) => known.inputs.clone(),
+                None => self.inputs_by_id(index, &call, &route),
+            };
+        }
+        for input in call.inputs.iter().chain(&call.returned) {
+            let trace = &mut self.inputs[*input];
+            // An application may poll the same rows forever.
+            if trace.calls.is_empty() || !call.inputs.is_empty() || call.is_change() {
+                self.active = self.active.max(now);
+            }
+            trace.calls.insert(index);
+        }
+        if call.operation.protocol == Protocol::Http && call.has_effect() && !is_counted {
+            for input in &call.inputs {
+                let rows = self.inputs[*input].rows.entry(route.clone()).or_default();
+                rows.seen.push(call.at);
+                rows.fields.extend((call.inputs.len() == 1).then(|| call.sent.clone()));
+                rows.occurrences += call.tokens.iter().filter(|other| *other == input).count();
+            }
+        }
+        self.lineage.bind(&route, Side::Written, &call.sent, &call.inputs, call.at);
+        self.lineage.bind(&route, Side::Response, &call.received, &call.inputs, call.at);
+        match self.calls.get_mut(index) {
+            Some(known) => *known = call,
+            None => self.calls.push(call),
+        }
+    }
+
+    /// Returns the inputs of a new call without a token, or keeps it until more IDs are known.
+    fn inputs_by_id(&mut self, index: usize, call: &Call, route: &Destination) -> Vec<usize> {
+        // A poll may name the last ID that it has seen, and may go on forever.
+        if call.is_read() && (call.operation.protocol == Protocol::Postgres && call.keys.is_empty())
+        {
+            return Vec::new();
+        }
+        let mut inputs = self.lineage.inputs_of(route, &call.sent, call.at);
+        inputs.retain(|input| *input < self.inputs.len());
+        if inputs.is_empty() && self.lineage.may_follow(route) {
+            self.lineage.unattributed.push(Unattributed {
+                at: call.at,
+                destination: route.clone(),
+                fields: call.sent.clone(),
+                item: Item::Call(index),
+            });
+        }
+        inputs
+    }
+}

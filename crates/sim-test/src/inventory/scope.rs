@@ -1,0 +1,87 @@
+//! The options that decide which writes are judged.
+
+use std::collections::BTreeSet;
+
+use seedlog_sim_run::run::shell_word;
+
+use super::Subject;
+use crate::claim::{Claim, Kind};
+use crate::history::Destination;
+use crate::spec::{Backend, SearchOptions, Spec, Test};
+
+#[derive(Clone, Debug, Default)]
+pub struct Scope {
+    /// The destinations of `--output` and `--check`.
+    pub named: BTreeSet<Destination>,
+    pub claims: Vec<Claim>,
+    pub processes: Vec<String>,
+    /// The HTTP services with a server of the user, which `--check` can query.
+    pub mocks: Vec<String>,
+    pub spec: Spec,
+    pub options: SearchOptions,
+}
+
+impl Scope {
+    pub fn of(test: &Test) -> Scope {
+        let services = test.services.iter();
+        let mocks = services.filter(|service| matches!(service.backend, Backend::Mock { .. }));
+        Scope {
+            named: test.destinations(),
+            claims: test.claims.clone(),
+            processes: test.processes.iter().map(|process| process.name.to_string()).collect(),
+            mocks: mocks.map(|service| service.name.to_string()).collect(),
+            spec: test.spec.clone(),
+            options: test.options.clone(),
+        }
+    }
+
+    pub fn claims(&self, kind: Kind) -> bool {
+        kind.bound(&self.claims).is_some()
+    }
+
+    pub fn has_check(&self) -> bool {
+        self.named.contains(&Destination::Sink)
+    }
+
+    pub fn waives_output(&self, destination: &Destination) -> bool {
+        self.waives(&Subject::Output(destination.clone()))
+    }
+
+    pub fn waives(&self, subject: &Subject) -> bool {
+        let SearchOptions { ignore_topic, ignore_call, ignore_process, .. } = &self.options;
+        let has_call = |call: &str| {
+            ignore_call.iter().any(|given| {
+                Vec::from_iter(given.split_whitespace()).join(" ").eq_ignore_ascii_case(call)
+            })
+        };
+        match subject {
+            Subject::Output(Destination::Topic(topic)) => {
+                ignore_topic.iter().any(|name| **name == **topic)
+            }
+            Subject::Output(Destination::Table(table)) => self.spec.ignores_table(table),
+            Subject::Output(Destination::Route(route)) => {
+                has_call(&route.dependency) || has_call(&format!("{} {route}", route.dependency))
+            }
+            Subject::Output(Destination::Sink) => false,
+            Subject::Store(name) => has_call(name),
+            Subject::Process(name) => ignore_process.contains(name),
+        }
+    }
+}
+
+impl Subject {
+    /// Returns the option that waives it, as it is written in a shell.
+    pub fn waiver(&self) -> String {
+        let option = |name: &str, value: &str| format!("--ignore-{name} {}", shell_word(value));
+        match self {
+            Subject::Output(Destination::Topic(topic)) => option("topic", topic),
+            Subject::Output(Destination::Table(table)) => option("table", table),
+            Subject::Output(Destination::Route(route)) => {
+                option("call", &format!("{} {route}", route.dependency))
+            }
+            Subject::Output(Destination::Sink) => String::new(),
+            Subject::Store(name) => option("call", name),
+            Subject::Process(name) => option("process", name),
+        }
+    }
+}

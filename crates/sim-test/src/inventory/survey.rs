@@ -1,0 +1,410 @@
+//! Finds the writes in a history, and accounts for its topics, calls and processes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedlog::ids::TopicName;
+use seedlog::time::Instant;
+
+use super::{Exemption, Gap, Inventory, Method, Scope, Status, Subject, bookkeeping};
+use crate::baseline::Baseline;
+use crate::call::{Call, Operation, Protocol, WITHOUT_TOKEN};
+use crate::claim::Kind;
+use crate::history::{Destination, History, Logged, Name, Trace, process_of};
+use crate::lineage::Item;
+use crate::roles;
+use crate::verdict::missing;
+
+/// The destinations in which the outputs of each input are counted.
+pub struct Outputs {
+    /// Those that all claims are about.
+    pub judged: BTreeSet<Destination>,
+    /// The other topics that the application writes and consumes. They may have duplicates.
+    pub steps: BTreeSet<Destination>,
+}
+
+/// Adds what two runs without faults have written to the outputs that the options name.
+pub fn find_outputs(runs: [&History; 2], count: usize, scope: &Scope) -> Outputs {
+    let mut judged: BTreeSet<Destination> = runs.into_iter().flat_map(roles::sinks).collect();
+    judged.retain(|destination| !scope.waives_output(destination));
+    judged.extend(scope.named.iter().cloned());
+    let mut steps = BTreeSet::new();
+    let records = runs[1].inputs.iter().flat_map(Trace::outputs);
+    for topic in records.map(|record| &record.partition.topic).collect::<BTreeSet<_>>() {
+        let destination = Destination::Topic(topic.clone());
+        let counts = runs.map(|run| {
+            let first_pass = run.inputs[..count].iter();
+            first_pass.map(|trace| trace.outputs_in(topic).count()).collect::<Vec<usize>>()
+        });
+        if judged.contains(&destination)
+            || scope.waives_output(&destination)
+            || is_internal(runs[1], topic)
+            || counts[0] != counts[1]
+        {
+            continue;
+        }
+        if is_consumed(runs[1], topic) {
+            steps.insert(destination);
+        } else {
+            judged.insert(destination);
+        }
+    }
+    Outputs { judged, steps }
+}
+
+/// Returns whether the application takes work from a topic, and not only its own state.
+fn is_consumed(history: &History, topic: &TopicName) -> bool {
+    history.subscriptions.contains(topic)
+        || history.offsets.keys().any(|reader| reader.topic == *topic)
+}
+
+/// Returns whether a topic has the state of a stream processor. Kafka Streams and Faust name it
+/// after their group, and Quix Streams puts that after a prefix.
+fn is_state(history: &History, topic: &str) -> bool {
+    bookkeeping::is_state_topic(topic)
+        && history.offsets.keys().any(|reader| {
+            topic.split_once(&*reader.group).is_some_and(|(_, rest)| rest != "-changelog")
+        })
+}
+
+fn is_internal(history: &History, topic: &str) -> bool {
+    bookkeeping::is_topic(topic) || is_state(history, topic)
+}
+
+/// When an instance made a write.
+#[derive(Clone, Copy)]
+pub(super) struct Write<'a> {
+    pub at: Instant,
+    pub by: &'a str,
+}
+
+impl<'a> Write<'a> {
+    pub fn of(call: &'a Call) -> Write<'a> {
+        Write { at: call.at, by: &call.by }
+    }
+}
+
+pub(super) struct Survey<'a> {
+    pub baseline: &'a Baseline,
+    pub scope: &'a Scope,
+    pub history: &'a History,
+    /// Whether the history has faults.
+    pub is_trial: bool,
+    /// The number of inputs that the application has finished.
+    pub settled: usize,
+    /// When each instance first wrote something for an input.
+    first_outputs: BTreeMap<&'a str, Instant>,
+    inventory: Inventory,
+}
+
+impl Inventory {
+    /// Lists the writes without faults.
+    pub fn of_baseline(baseline: &Baseline) -> Inventory {
+        let history = &baseline.history;
+        let mut survey = Survey::run(baseline, history, history.inputs.len(), false);
+        for destination in &baseline.judged {
+            let subject = Subject::Output(destination.clone());
+            let status = survey.counted(destination);
+            survey.inventory.entries.entry(subject).or_insert(status);
+        }
+        for process in &baseline.scope.processes {
+            if let Some(status) = survey.process(process) {
+                survey.add(Subject::Process(process.clone()), status);
+            }
+        }
+        survey.inventory
+    }
+
+    /// Lists the writes that only a trial has shown, or has shown to be unknown. The application
+    /// has finished the first `settled` inputs.
+    pub fn of_trial(baseline: &Baseline, history: &History, settled: usize) -> Inventory {
+        let mut inventory = Survey::run(baseline, history, settled, true).inventory;
+        inventory.entries.retain(|subject, status| match baseline.inventory.entries.get(subject) {
+            None => true,
+            Some(Status::Unknown(_) | Status::Waived) => false,
+            Some(Status::Judged(_) | Status::Exempt(_)) => {
+                matches!(status, Status::Unknown(_) | Status::Waived)
+            }
+        });
+        inventory
+    }
+}
+
+impl<'a> Survey<'a> {
+    fn run(
+        baseline: &'a Baseline,
+        history: &'a History,
+        settled: usize,
+        is_trial: bool,
+    ) -> Survey<'a> {
+        let batches = history.batches.iter().filter(|batch| batch.has_tokens);
+        let calls = history.calls.iter().filter(|call| !call.inputs.is_empty()).map(Write::of);
+        let mut first_outputs = BTreeMap::new();
+        for write in calls.chain(batches.map(|batch| Write { at: batch.at, by: &batch.by })) {
+            let first = first_outputs.entry(write.by).or_insert(write.at);
+            *first = write.at.min(*first);
+        }
+        let mut survey = Survey {
+            baseline,
+            scope: &baseline.scope,
+            history,
+            is_trial,
+            settled,
+            first_outputs,
+            inventory: Inventory::default(),
+        };
+        survey.add_topics();
+        survey.add_tables();
+        survey.add_calls();
+        survey
+    }
+
+    pub fn add(&mut self, subject: Subject, status: Status) {
+        let is_named =
+            matches!(&subject, Subject::Output(output) if self.scope.named.contains(output));
+        let stays_judged = is_named && matches!(status, Status::Judged(_));
+        let is_waived = self.scope.waives(&subject) && !stays_judged;
+        self.inventory.add(subject, if is_waived { Status::Waived } else { status });
+    }
+
+    /// Returns how a destination is accounted for without faults, if this is a trial.
+    pub fn normal_status(&self, destination: &Destination) -> Option<&'a Status> {
+        self.baseline.inventory.entries.get(&Subject::Output(destination.clone()))
+    }
+
+    /// Returns whether a write was made while its instance started.
+    pub fn is_at_start(&self, write: Write<'_>) -> bool {
+        let is_before_inputs =
+            self.history.inputs.first().is_none_or(|trace| write.at < trace.written);
+        let is_before_outputs = self.first_outputs.get(write.by).is_none_or(|at| write.at < *at);
+        is_before_inputs || (self.is_trial && is_before_outputs)
+    }
+
+    /// Returns whether a write was made in a round that has ended. The ID in a later one may be in
+    /// a row that was never read.
+    fn is_settled(&self, write: Write<'_>) -> bool {
+        self.history.inputs.get(self.settled).is_none_or(|trace| write.at < trace.written)
+    }
+
+    /// Returns the status of a destination in which outputs are counted.
+    pub fn counted(&self, destination: &Destination) -> Status {
+        Status::Judged(match self.history.lineage.links().describe(destination) {
+            _ if self.baseline.steps.contains(destination) => Method::Step,
+            Some(id) => Method::Ids(id),
+            None if *destination == Destination::Sink && self.baseline.total(destination) == 0 => {
+                Method::Check
+            }
+            None => Method::Tokens,
+        })
+    }
+
+    /// Returns whether writes without an input matter in a destination with counted outputs. After
+    /// a fault, they can be extra outputs but cannot hide a missing one.
+    pub fn minds_extra_writes(&self, destination: &Destination) -> bool {
+        !self.is_trial
+            || !self.history.lineage.follows(destination)
+            || (self.scope.claims(Kind::Duplicated) && self.baseline.judged.contains(destination))
+    }
+
+    /// Returns the status of a destination that gets inputs only in a trial.
+    pub fn diversion(&self, destination: &Destination) -> Status {
+        let Survey { baseline, history, .. } = *self;
+        // No fault explains the output of an input that was delivered once, and had all others.
+        let is_normal = |input: &usize| {
+            let trace = &history.inputs[*input];
+            !trace.arrivals(destination).is_empty()
+                && !history.is_disturbed(*input)
+                && missing(baseline, history, *input).iter().all(|it| trace.has_deleted_row(it))
+        };
+        if 2 * (0..history.inputs.len()).filter(is_normal).count() > history.inputs.len() {
+            Status::Unknown(Gap::Late)
+        } else if let Destination::Route(_) = destination {
+            Status::Unknown(Gap::OnlyAfterFault)
+        } else {
+            Status::Judged(Method::Diversion)
+        }
+    }
+
+    /// Returns the status of a topic or a route, given its writes that belong to no input. Returns
+    /// `None` if nothing is known to have been written.
+    fn status_of(&self, destination: &Destination, others: &[Write<'_>]) -> Option<Status> {
+        let is_new = self.is_trial && self.normal_status(destination).is_none();
+        let has_others = others
+            .iter()
+            .any(|write| self.is_settled(*write) && (is_new || !self.is_at_start(*write)));
+        let mut inputs = self.history.inputs.iter();
+        let has_inputs = inputs.any(|trace| !trace.arrivals(destination).is_empty());
+        let is_counted =
+            self.baseline.judged.contains(destination) || self.baseline.steps.contains(destination);
+        Some(if is_counted && self.baseline.total(destination) > 0 {
+            match has_others && self.minds_extra_writes(destination) {
+                true => Status::Unknown(Gap::SomeWithoutInput),
+                false => self.counted(destination),
+            }
+        } else if has_others {
+            Status::Unknown(if is_new { Gap::OnlyAfterFault } else { Gap::NoInput })
+        } else if has_inputs && self.is_trial {
+            self.diversion(destination)
+        } else if has_inputs {
+            Status::Unknown(Gap::Unrepeatable)
+        } else if !others.is_empty() && !self.is_trial {
+            Status::Exempt(Exemption::AtStart)
+        } else {
+            return None;
+        })
+    }
+
+    fn add_topics(&mut self) {
+        let history = self.history;
+        let mut topics: BTreeMap<&TopicName, Vec<Write<'_>>> = BTreeMap::new();
+        let mut without_input = BTreeSet::new();
+        for write in &history.lineage.unattributed {
+            if let Item::Sent(index) = write.item {
+                without_input.insert(index);
+            }
+        }
+        for (index, batch) in history.batches.iter().enumerate() {
+            if history.events_of(&batch.by, Instant::ZERO).next().is_none() {
+                // It comes from a command such as --reset.
+                continue;
+            }
+            let others = topics.entry(&batch.to.topic).or_default();
+            let has_other_record = without_input.contains(&index) || !batch.has_tokens;
+            if has_other_record && history.logged(batch) == Logged::Readable {
+                others.push(Write { at: batch.at, by: &batch.by });
+            }
+        }
+        for (topic, others) in topics {
+            if let Some(status) = self.topic(topic, &others) {
+                self.add(Subject::Output(Destination::Topic(topic.clone())), status);
+            }
+        }
+    }
+
+    fn topic(&self, topic: &TopicName, others: &[Write<'_>]) -> Option<Status> {
+        let destination = Destination::Topic(topic.clone());
+        let is_named = self.scope.named.contains(&destination);
+        if !is_named && bookkeeping::is_topic(topic) {
+            return Some(Status::Exempt(Exemption::Bookkeeping));
+        } else if !is_named && is_state(&self.baseline.history, topic) {
+            return Some(Status::Judged(Method::LaterOutputs));
+        }
+        let status = self.status_of(&destination, others);
+        if status.is_none() && !self.is_trial {
+            return Some(Status::Unknown(Gap::NoSuccess));
+        }
+        let has_totals = is_named && self.baseline.history.updates_in(topic).next().is_some();
+        match status {
+            Some(Status::Unknown(_)) if has_totals && self.scope.claims(Kind::Changed) => {
+                Some(Status::Judged(Method::LastValues))
+            }
+            Some(Status::Unknown(_)) if has_totals && self.scope.has_check() => {
+                Some(Status::Judged(Method::Check))
+            }
+            status => status,
+        }
+    }
+
+    fn add_calls(&mut self) {
+        let mut operations: BTreeMap<&Operation, Vec<&Call>> = BTreeMap::new();
+        for call in &self.history.calls {
+            operations.entry(&call.operation).or_default().push(call);
+        }
+        for (operation, calls) in operations {
+            let status = match operation.protocol {
+                Protocol::Http => self.route(operation, &calls),
+                Protocol::Tcp => self.store(&calls),
+                Protocol::Postgres => self.statement(operation, &calls),
+            };
+            if let Some(status) = status {
+                self.add(subject_of(operation), status);
+            }
+        }
+    }
+
+    fn route(&self, route: &Operation, calls: &[&Call]) -> Option<Status> {
+        let destination = Destination::Route(route.clone());
+        if calls.iter().all(|call| call.is_read()) {
+            return Some(Status::Exempt(Exemption::Lookup));
+        } else if bookkeeping::is_route(route) && !self.baseline.judged.contains(&destination) {
+            return Some(Status::Exempt(Exemption::Bookkeeping));
+        }
+        // A call that has no effect without faults would look like a filter.
+        let mut ignored =
+            calls.iter().filter(|call| call.rows == Some(0)).flat_map(|it| &it.inputs);
+        if !self.is_trial
+            && ignored.any(|input| !self.baseline.expected(*input).contains_key(&destination))
+        {
+            return Some(Status::Unknown(Gap::SharedIdempotencyKey));
+        }
+        let others = calls.iter().filter(|call| call.inputs.is_empty() && call.has_effect());
+        let others: Vec<Write<'_>> = others.map(|call| Write::of(call)).collect();
+        let is_checked =
+            self.scope.has_check() && self.scope.mocks.iter().any(|it| **it == *route.dependency);
+        match self.status_of(&destination, &others) {
+            Some(Status::Unknown(_)) if is_checked => Some(Status::Judged(Method::Check)),
+            None if !self.is_trial => {
+                let mut failed = calls.iter().filter(|call| call.failure.is_some());
+                let has_failed = failed.any(|call| !self.is_at_start(Write::of(call)));
+                has_failed.then_some(Status::Unknown(Gap::NoSuccess))
+            }
+            status => status,
+        }
+    }
+
+    fn store(&self, calls: &[&Call]) -> Option<Status> {
+        let mut writes = calls.iter().filter(|call| !call.is_read());
+        let write = writes.find(|call| !self.is_at_start(Write::of(call)))?;
+        // After a fault, drivers roll back, ping and say goodbye.
+        Some(if *write.operation.verb == *WITHOUT_TOKEN && !self.is_trial {
+            Status::Unknown(Gap::UnknownProtocol)
+        } else if self.scope.has_check() {
+            Status::Judged(Method::Check)
+        } else {
+            Status::Unknown(Gap::NoCheck)
+        })
+    }
+
+    /// Returns a status for a process that writes nothing that is judged.
+    fn process(&self, process: &str) -> Option<Status> {
+        let history = self.history;
+        let is_own = |instance: &Name| process_of(instance) == process;
+        let batches = history.batches.iter().filter(|batch| is_own(&batch.by));
+        let mut written: BTreeSet<Subject> = batches
+            .map(|batch| Subject::Output(Destination::Topic(batch.to.topic.clone())))
+            .collect();
+        let calls = history.calls_since_first_input().filter(|call| is_own(&call.by));
+        let calls: Vec<&Call> = calls.collect();
+        for call in calls.iter().filter(|call| !call.is_read()) {
+            written.insert(subject_of(&call.operation));
+            let tables = self.inventory.entries.keys().filter(
+                |subject| matches!(subject, Subject::Output(output) if output.is_written_by(call)),
+            );
+            written.extend(tables.cloned());
+        }
+        // An unknown write is reported on its own, and its option also covers the process.
+        let mut statuses = written.iter().filter_map(|subject| self.inventory.entries.get(subject));
+        let has_output = statuses.any(|status| !matches!(status, Status::Exempt(_)));
+        let takes_inputs = history.server.as_ref().is_some_and(|server| server.process == process);
+        let mut fetches = history.inputs.iter().flat_map(|trace| &trace.fetches);
+        let sees_inputs =
+            fetches.any(|fetch| is_own(&fetch.by)) || calls.iter().any(|call| call.has_tokens());
+        if has_output || takes_inputs || self.scope.processes.len() == 1 {
+            None
+        } else if sees_inputs && self.scope.has_check() {
+            Some(Status::Judged(Method::Check))
+        } else if history.is_consumer(process) || !calls.is_empty() {
+            Some(Status::Unknown(Gap::NoJudgedOutput))
+        } else {
+            Some(Status::Exempt(Exemption::Inactive))
+        }
+    }
+}
+
+fn subject_of(operation: &Operation) -> Subject {
+    match operation.protocol {
+        Protocol::Tcp => Subject::Store(operation.dependency.clone()),
+        Protocol::Http | Protocol::Postgres => {
+            Subject::Output(Destination::Route(operation.clone()))
+        }
+    }
+}

@@ -1,0 +1,232 @@
+//! Accounts for the tables and the statements of a history.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::survey::{Survey, Write};
+use super::{Exemption, Gap, Method, Status, Subject, bookkeeping};
+use crate::call::{Access, Call, Operation};
+use crate::claim::Kind;
+use crate::content::{field_name, has_word};
+use crate::history::{Destination, History, Name, Row, Table};
+use crate::roles::Role;
+use crate::verdict::{deviations, missing};
+
+/// The other columns of a table in which a consumer keeps its offsets.
+const OFFSET_TABLE_WORDS: &[&str] = &[
+    "at",
+    "consumer",
+    "epoch",
+    "group",
+    "id",
+    "name",
+    "offset",
+    "part",
+    "partition",
+    "position",
+    "timestamp",
+    "topic",
+    "version",
+];
+
+/// Returns whether a table has the offsets of a consumer, and nothing else.
+fn has_only_offsets(name: &str, table: &Table) -> bool {
+    let Some(row) = table.rows.first() else { return false };
+    let others = row.fields.keys().filter(|path| !has_word(path, OFFSET_TABLE_WORDS)).count();
+    let has_offset = row.fields.keys().any(|path| has_word(path, &["offset", "position"]));
+    let has_partition = row.fields.keys().any(|path| has_word(path, &["part", "partition"]));
+    (has_offset && has_partition && others == 0)
+        || (has_word(name, &["offset", "offsets"]) && others <= 2)
+}
+
+/// Counts the committed statements on a table for each input. One without a token belongs to the
+/// nearest write with a token in its transaction. Returns `None` if a change has no such write.
+fn statements_by_input(survey: &Survey<'_>, history: &History, table: &str) -> Option<Vec<usize>> {
+    let mut transactions: BTreeMap<u64, Vec<&Call>> = BTreeMap::new();
+    for call in history.calls_since_first_input() {
+        if call.committed.is_some() && !call.is_read() {
+            transactions.entry(call.transaction).or_default().push(call);
+        }
+    }
+    let mut counts = vec![0; history.inputs.len()];
+    for calls in transactions.values() {
+        let mut owner = calls.iter().find(|call| !call.inputs.is_empty());
+        for call in calls {
+            if !call.inputs.is_empty() {
+                owner = Some(call);
+            }
+            if !call.operation.is_on_table(table) || !call.is_change() {
+                continue;
+            }
+            match owner {
+                Some(owner) => owner.inputs.iter().for_each(|input| counts[*input] += 1),
+                None if survey.is_at_start(Write::of(call)) => {}
+                None => return None,
+            }
+        }
+    }
+    Some(counts)
+}
+
+fn rows_without_input(table: Option<&Table>) -> Vec<&Row> {
+    table.iter().flat_map(|table| &table.rows).filter(|row| row.inputs.is_empty()).collect()
+}
+
+impl Survey<'_> {
+    pub(super) fn add_tables(&mut self) {
+        let Survey { baseline, history, scope, .. } = *self;
+        let names: BTreeSet<&Name> = history.tables.keys().chain(baseline.roles.keys()).collect();
+        for name in names {
+            if let Some(status) = self.table(name) {
+                self.add(Subject::Output(Destination::Table(name.clone())), status);
+            }
+        }
+        for name in &scope.spec.ignore_table {
+            self.add(Subject::Output(Destination::Table(name.as_str().into())), Status::Waived);
+        }
+    }
+
+    /// Returns a status for a statement that writes, unless it names a table of the inventory.
+    pub(super) fn statement(&self, operation: &Operation, calls: &[&Call]) -> Option<Status> {
+        let Survey { baseline, history, scope, .. } = *self;
+        if calls.iter().any(|call| call.is_foreign && call.has_effect()) {
+            let is_waived = scope.spec.ignores_table(&operation.object);
+            return (!is_waived).then_some(Status::Unknown(Gap::Foreign));
+        }
+        let mut tables = history.tables.keys().chain(baseline.roles.keys());
+        let is_listed = tables.any(|table| operation.is_on_table(table))
+            || scope.spec.ignores_table(&operation.object);
+        let has_effect =
+            calls.iter().any(|call| call.has_effect() && !self.is_at_start(Write::of(call)));
+        (has_effect && !is_listed && !self.is_trial).then_some(Status::Judged(Method::Tables))
+    }
+
+    /// Returns the statements that changed a table after their instance had started.
+    fn changes<'b>(&'b self, table: &'b str) -> impl Iterator<Item = &'b Call> {
+        self.history.calls.iter().filter(move |call| {
+            call.has_effect()
+                && call.operation.is_on_table(table)
+                && !self.is_at_start(Write::of(call))
+        })
+    }
+
+    fn table(&self, name: &Name) -> Option<Status> {
+        let role = self.baseline.role(name);
+        let destination = Destination::Table(name.clone());
+        let table = self.history.table(name);
+        if self.baseline.judged.contains(&destination) {
+            return Some(self.sink(name));
+        } else if bookkeeping::is_table(name)
+            || table.is_some_and(|table| has_only_offsets(name, table))
+        {
+            return Some(Status::Exempt(Exemption::Bookkeeping));
+        }
+        let has_inputs = table.iter().flat_map(|it| &it.rows).any(|row| !row.inputs.is_empty());
+        let is_new = self.is_trial && self.normal_status(&destination).is_none();
+        Some(match role {
+            Some(Role::Emptied) => Status::Judged(Method::LaterOutputs),
+            Some(Role::State | Role::Sink) => self.state(name),
+            None if has_inputs => self.diversion(&destination),
+            None if is_new => Status::Unknown(Gap::OnlyAfterFault),
+            None if self.changes(name).next().is_some() => Status::Unknown(Gap::Late),
+            None => Status::Exempt(Exemption::AtStart),
+        })
+    }
+
+    /// Returns the method for rows that belong to no input, if an option provides one.
+    fn method_for_totals(&self) -> Option<Method> {
+        if self.scope.claims(Kind::Changed) {
+            Some(Method::LastValues)
+        } else {
+            let is_read =
+                self.scope.has_check() && self.baseline.history.database.is_read_by_command;
+            is_read.then_some(Method::Check)
+        }
+    }
+
+    fn sink(&self, name: &Name) -> Status {
+        let destination = Destination::Table(name.clone());
+        if self.method_for_totals().is_some() {
+            return self.counted(&destination);
+        }
+        let normal = &self.baseline.history;
+        let others = rows_without_input(self.history.table(name));
+        let has_others = if self.is_trial {
+            self.settled == self.history.inputs.len()
+                && others.len() > rows_without_input(normal.table(name)).len()
+                && self.minds_extra_writes(&destination)
+        } else {
+            let halfway = normal.tables_after_first_pass.get(name);
+            halfway.is_some_and(|table| rows_without_input(Some(table)) != others)
+        };
+        if has_others {
+            Status::Unknown(Gap::SomeWithoutInput)
+        } else if let Some(path) = self.changed_column(&destination) {
+            Status::Unknown(Gap::Column(field_name(&path).into()))
+        } else {
+            self.counted(&destination)
+        }
+    }
+
+    /// Returns a column whose value may show a loss or a duplicate, but does not prove one.
+    fn changed_column(&self, table: &Destination) -> Option<String> {
+        let mut after_faults = BTreeSet::new();
+        // These depend on earlier inputs, as when the stock runs out.
+        let mut without_faults = BTreeSet::new();
+        for input in 0..self.settled {
+            if self.history.inputs[input].failure().is_some() {
+                continue;
+            }
+            let found = deviations(self.baseline, self.history, input, table);
+            if found.iter().any(|deviation| deviation.is_loss) {
+                continue;
+            }
+            for deviation in found {
+                if !self.history.is_disturbed(input) {
+                    without_faults.insert(deviation.change.path);
+                } else if deviation.is_status || self.scope.claims(Kind::Duplicated) {
+                    after_faults.insert(deviation.change.path);
+                }
+            }
+        }
+        after_faults.difference(&without_faults).next().cloned()
+    }
+
+    /// Returns the status of a table that does not keep tokens, such as one with balances.
+    fn state(&self, name: &Name) -> Status {
+        if let Some(method) = self.method_for_totals() {
+            return Status::Judged(method);
+        }
+        let count = self.baseline.count();
+        let normal = statements_by_input(self, &self.baseline.history, name);
+        let Some(normal) = normal.filter(|counts| counts.iter().any(|found| *found > 0)) else {
+            return Status::Unknown(Gap::NoInput);
+        };
+        let Some(found) = statements_by_input(self, self.history, name) else {
+            return Status::Unknown(Gap::Statements);
+        };
+        // Whichever input comes first creates a shared row, such as that of a customer.
+        let creates_shared_rows = normal[count..].iter().all(|found| *found == 0)
+            && self.changes(name).all(|call| call.operation.access == Access::Insert);
+        if creates_shared_rows {
+            let rows = |history: &History| history.table(name).map_or(0, |table| table.rows.len());
+            let is_final = self.settled >= count && self.settled == self.history.inputs.len();
+            return match is_final && rows(self.history) != rows(&self.baseline.history) {
+                true => Status::Unknown(Gap::Statements),
+                false => Status::Judged(Method::Statements),
+            };
+        }
+        let differs = (0..self.settled).any(|input| {
+            let expected = normal[input % count];
+            let is_repeated = found[input] > expected && self.scope.claims(Kind::Duplicated);
+            let is_missing = found[input] < expected
+                && self.history.inputs[input].failure().is_none()
+                && missing(self.baseline, self.history, input).is_empty();
+            is_repeated || is_missing
+        });
+        match (differs, self.is_trial) {
+            (false, _) => Status::Judged(Method::Statements),
+            (true, true) => Status::Unknown(Gap::Statements),
+            (true, false) => Status::Unknown(Gap::NoInput),
+        }
+    }
+}

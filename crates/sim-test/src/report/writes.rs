@@ -1,0 +1,83 @@
+//! Prints the inventory of writes.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::Row;
+use crate::baseline::Baseline;
+use crate::claim::Kind;
+use crate::inventory::{Inventory, Method, Status};
+use crate::search::Results;
+use crate::spec::Test;
+
+/// Returns the writes of all trials.
+fn inventory(results: &Results) -> Inventory {
+    let mut inventory = Inventory::default();
+    if let Some(baseline) = &results.baseline {
+        inventory.merge(baseline.inventory.clone());
+    }
+    inventory
+}
+
+pub fn rows(test: &Test, results: &Results) -> Vec<Row> {
+    let mut groups: BTreeMap<Row, Vec<String>> = BTreeMap::new();
+    for (subject, status) in &inventory(results).entries {
+        let text = match status {
+            // The row `normal` has these.
+            Status::Judged(Method::Tokens) => continue,
+            Status::Unknown(gap) => format!("which {} would waive", gap.waiver(subject)),
+            Status::Judged(_) | Status::Exempt(_) | Status::Waived => status.describe(subject),
+        };
+        groups.entry((status.key(), text)).or_default().push(subject.to_string());
+    }
+    let mut rows = Vec::new();
+    for ((label, text), subjects) in groups {
+        rows.push((label, format!("{}, {text}", subjects.join(" and "))));
+    }
+    if let Some(baseline) = &results.baseline {
+        rows.extend(unordered(baseline).map(|text| ("unjudged", text)));
+        rows.extend(weak_durability(baseline).map(|text| ("missed", text)));
+    }
+    rows.into_iter().map(|(label, text)| (label, test.redact(&text))).collect()
+}
+
+/// Names the outputs that the claim `reordered` does not cover.
+fn unordered(baseline: &Baseline) -> Option<String> {
+    let others = baseline.judged.difference(&baseline.scope.named);
+    let others: Vec<String> = others.map(ToString::to_string).collect();
+    (baseline.scope.claims(Kind::Reordered) && !others.is_empty()).then(|| {
+        format!("the order in {}; it is judged only in topics of --output", others.join(" and "))
+    })
+}
+
+/// Says what a crash of PostgreSQL, which no trial has, could lose.
+fn weak_durability(baseline: &Baseline) -> Option<String> {
+    let history = &baseline.history;
+    let unlogged = history.database.unlogged_tables.iter();
+    let written = unlogged.filter(|table| baseline.role(table).is_some());
+    let mut risks: Vec<String> =
+        written.map(|table| format!("the rows of the unlogged table {table}")).collect();
+    if history.calls.iter().any(|call| call.has_asynchronous_commit && call.has_effect()) {
+        risks.push("the last commits, because synchronous_commit is off".into());
+    }
+    (!risks.is_empty())
+        .then(|| format!("a crash of PostgreSQL, which would lose {}", risks.join(", and ")))
+}
+
+pub fn json(test: &Test, results: &Results) -> Value {
+    let entries = inventory(results).entries.into_iter().map(|(subject, status)| {
+        let option = match &status {
+            Status::Unknown(gap) => Some(gap.waiver(&subject)),
+            Status::Waived => Some(subject.waiver()),
+            Status::Judged(_) | Status::Exempt(_) => None,
+        };
+        json!({
+            "name": test.redact(&subject.to_string()),
+            "status": status.key(),
+            "detail": test.redact(&status.describe(&subject)),
+            "option": option.map(|option| test.redact(&option)),
+        })
+    });
+    entries.collect()
+}

@@ -1,0 +1,153 @@
+//! Every write is judged, waived, exempt or unknown.
+
+use super::service::{Service, exactly_once, test, test_with};
+use crate::call::WITHOUT_TOKEN;
+use crate::history::Destination;
+use crate::inventory::Status::{Exempt, Judged, Unknown, Waived};
+use crate::inventory::{Exemption, Gap, Method};
+
+fn order(service: &mut Service) -> &mut Service {
+    service.insert("orders", "id=ID ref=TOKEN")
+}
+
+fn write_without_tokens(service: &mut Service) {
+    service.send("totals", "n=1").update("counters", "n=CHILD");
+    service.call("POST /counts", "n=1", "").call("INCR", "", "");
+}
+
+#[test]
+fn an_unknown_write_names_the_option_that_waives_it() {
+    let options = [
+        "--ignore-topic totals",
+        "--ignore-table counters",
+        "--ignore-call 'api POST /counts'",
+        "--ignore-call store",
+    ];
+    let mut scope = exactly_once();
+    scope.options.ignore_topic.push("totals".into());
+    scope.spec.ignore_table.push("counters".into());
+    scope.options.ignore_call = vec!["api POST /counts".into(), "store".into()];
+    for is_only_after_fault in [false, true] {
+        let handle = |service: &mut Service| {
+            if order(service).is_hit() || !is_only_after_fault {
+                write_without_tokens(service);
+            }
+        };
+        let reasons = test(handle).unknown();
+        assert_eq!(reasons.len(), options.len(), "{reasons:?}");
+        for (reason, option) in reasons.iter().zip(options) {
+            assert!(reason.ends_with(option), "{reason}");
+        }
+        let waived = test_with(scope.clone(), handle);
+        assert_eq!(waived.unknown(), [""; 0]);
+        assert_eq!(waived.status("topic totals"), Some(Waived));
+    }
+}
+
+#[test]
+fn a_topic_with_tokens_is_judged_without_an_option() {
+    let handle = |service: &mut Service| {
+        if !order(service).is_hit() {
+            service.send("audit", "ref=TOKEN");
+        }
+    };
+    assert_eq!(test(handle).results, ".L..");
+    let mut scope = exactly_once();
+    scope.options.ignore_topic.push("audit".into());
+    assert_eq!(test_with(scope, handle).results, "....");
+}
+
+#[test]
+fn a_topic_between_two_steps_may_have_duplicates_but_no_loss() {
+    for (copies, expected) in [(2, "...."), (0, ".L..")] {
+        let tested = test(|service| {
+            service.builder.history.subscriptions.insert("charges".into());
+            for _ in 0..if order(service).is_hit() { copies } else { 1 } {
+                service.send("charges", "order=ID");
+            }
+        });
+        assert_eq!(tested.results, expected);
+    }
+}
+
+#[test]
+fn tokens_in_some_writes_do_not_cover_the_others() {
+    let tested = test(|service| {
+        order(service).insert("orders", "id=CHILD");
+        service.send("events", "ref=TOKEN").send("events", "n=1");
+    });
+    assert_eq!(tested.status("table orders"), Some(Unknown(Gap::SomeWithoutInput)));
+    assert_eq!(tested.status("topic events"), Some(Unknown(Gap::SomeWithoutInput)));
+}
+
+#[test]
+fn bookkeeping_needs_no_option() {
+    let tested = test(|service| {
+        order(service).update("shedlock", "until=NOW").send("mm2-offsets.a.internal", "n=1");
+        service.update("progress", "topic=a partition=0 next_offset=CHILD");
+        service.call("POST /oauth/token", "", "");
+    });
+    let statuses = tested.inventory.entries.values();
+    assert_eq!(statuses.filter(|status| **status == Exempt(Exemption::Bookkeeping)).count(), 4);
+}
+
+#[test]
+fn a_total_in_the_transaction_of_a_token_is_judged_by_its_statements() {
+    let status = |times: usize| {
+        let tested = test(|service| {
+            service.is_atomic = true;
+            for _ in 0..if order(service).is_hit() { times } else { 1 } {
+                service.update("stock", "n=CHILD");
+            }
+        });
+        tested.status("table stock").unwrap()
+    };
+    let unknown = Unknown(Gap::Statements);
+    assert_eq!([0, 1, 2].map(status), [unknown.clone(), Judged(Method::Statements), unknown]);
+}
+
+#[test]
+fn a_column_that_a_redelivery_changes_is_unknown() {
+    let tested = test(|service| {
+        if order(service).update("orders", "id=ID sum=5").is_hit() {
+            service.update("orders", "id=ID sum=10");
+        }
+    });
+    assert_eq!(tested.status("table orders"), Some(Unknown(Gap::Column("sum".into()))));
+}
+
+#[test]
+fn an_output_that_only_trials_show_is_unknown() {
+    let tested = test(|service| {
+        if order(service).has_faults {
+            service.insert("late", "ref=TOKEN").send("late", "ref=TOKEN");
+        }
+    });
+    assert_eq!(tested.status("table late"), Some(Unknown(Gap::Late)));
+    assert_eq!(tested.status("topic late"), Some(Unknown(Gap::Late)));
+}
+
+#[test]
+fn a_check_does_not_cover_commits_in_an_unknown_protocol() {
+    let mut scope = exactly_once();
+    scope.named.insert(Destination::Sink);
+    let status = |second: &str| {
+        let handle =
+            |service: &mut Service| _ = service.call("SET", "a=TOKEN", "").call(second, "", "");
+        test_with(scope.clone(), handle).status("server store")
+    };
+    assert_eq!(status("INCR"), Some(Judged(Method::Check)));
+    assert_eq!(status(WITHOUT_TOKEN), Some(Unknown(Gap::UnknownProtocol)));
+}
+
+#[test]
+fn a_consumer_that_affects_no_output_is_unknown() {
+    let mut scope = exactly_once();
+    scope.processes = vec!["app".into(), "mailer".into(), "dashboard".into()];
+    let tested = test_with(scope, |service| {
+        order(service).builder.by("mailer#1").fetch(0..0).by("app#1");
+    });
+    assert_eq!(tested.status("process app"), None);
+    assert_eq!(tested.status("process mailer"), Some(Unknown(Gap::NoJudgedOutput)));
+    assert_eq!(tested.status("process dashboard"), Some(Exempt(Exemption::Inactive)));
+}
