@@ -12,6 +12,8 @@ use postgres_protocol::authentication::md5_hash;
 use postgres_protocol::authentication::sasl::{ChannelBinding, SCRAM_SHA_256, ScramSha256};
 use postgres_protocol::message::frontend;
 
+use crate::password::Password;
+
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -94,11 +96,16 @@ pub struct Error {
 }
 
 impl Error {
+    /// Returns the SQLSTATE of an error from the server.
+    pub fn code(&self) -> Option<&str> {
+        Some(self.code.as_str()).filter(|code| !code.is_empty())
+    }
+
     fn local(message: &str) -> Error {
         Error { code: String::new(), message: message.to_owned() }
     }
 
-    fn malformed() -> Error {
+    pub fn malformed() -> Error {
         Error::local("the response is not in PostgreSQL's protocol")
     }
 
@@ -156,7 +163,7 @@ impl Row {
 pub struct Login {
     pub address: Address,
     pub user: String,
-    pub password: String,
+    pub password: Password,
 }
 
 impl Login {
@@ -178,7 +185,7 @@ impl Login {
     }
 
     fn authenticate(&self, client: &mut Client) -> Result<(), Error> {
-        let password = self.password.as_bytes();
+        let password = self.password.expose().as_bytes();
         let mut scram = ScramSha256::new(password, ChannelBinding::unsupported());
         let mut is_first = true;
         loop {

@@ -5,6 +5,10 @@
 //! server. Each `database` is a copy of the run's template, and its `reader` returns the tables of
 //! the `catalog` that have changed.
 //!
+//! The `scope` of a copy refuses the `sql` that would reach outside it, with the help of the
+//! `objects` in its catalog. `script` does that for the file, and `original` notices writes to the
+//! user's own database.
+//!
 //! All calls block. An error is one line for the user, and contains no password.
 //!
 //! This crate is internal. Use the `sim` command.
@@ -15,12 +19,18 @@ mod client;
 mod database;
 mod directory;
 mod load;
+mod objects;
+mod original;
+mod password;
 mod private;
 mod programs;
 mod random;
 mod reader;
 mod run;
+mod scope;
+mod script;
 mod server;
+pub mod sql;
 #[cfg(test)]
 mod tests;
 mod url;
@@ -28,5 +38,11 @@ mod url;
 pub use catalog::Column;
 pub use client::{AUTH_OK, AUTH_SASL_FINAL, Address};
 pub use database::Database;
+pub use objects::{Object, Objects};
+pub use original::NewRows;
 pub use reader::Table;
+pub use scope::{Refusal, Scope};
 pub use server::Server;
+
+/// Starts the name of each database that a test creates.
+const PREFIX: &str = "seedlog_test_";

@@ -1,7 +1,7 @@
 //! Loads a SQL file into a private server with `psql`.
 
 use std::fs::File;
-use std::io::{self, BufWriter, Write as _};
+use std::io::{self, Write as _};
 use std::path::Path;
 use std::process::{Child, ExitStatus};
 use std::thread;
@@ -35,15 +35,7 @@ pub fn load(
 }
 
 fn spawn(programs: &Programs, directory: &Directory, sql: &[u8], file: &Path) -> io::Result<Child> {
-    let mut input = BufWriter::new(directory.create_file(INPUT)?);
-    for line in sql.split_inclusive(|&byte| byte == b'\n') {
-        // A dump declares the encoding that it had before its conversion to UTF-8.
-        let is_encoding = line.strip_prefix(b"SET client_encoding = '").is_some_and(|rest| {
-            rest.trim_ascii_end().strip_suffix(b"';").is_some_and(|name| !name.contains(&b';'))
-        });
-        input.write_all(if is_encoding { b"\n" } else { line })?;
-    }
-    input.flush()?;
+    directory.create_file(INPUT)?.write_all(sql)?;
     let mut command = programs.client("psql");
     command.args(["-X", "--quiet", "--no-password", "--username=postgres", "--dbname=postgres"]);
     command.arg("--host").arg(&directory.data).arg(format!("--port={DEFAULT_PORT}"));
@@ -82,10 +74,14 @@ pub fn explain(errors: &str, file: &Path) -> String {
         Some(line) => format!("{}{line}", file.display()),
         None => file.with_file_name(location).display().to_string(),
     };
-    let fix = match message.strip_suffix(" does not exist").and_then(|it| it.split_once(' ')) {
+    let fix = match message
+        .strip_suffix(" does not exist")
+        .and_then(|object| object.split_once(' '))
+    {
         Some(("role", role)) => &format!(
             "; add `CREATE ROLE {role};` at the top, or dump with `pg_dump --no-owner --no-acl`"
         ),
+        Some(("tablespace", _)) => "; dump with `pg_dump --no-tablespaces`",
         Some(("database", name)) => &format!("; add `CREATE DATABASE {name};` at the top"),
         _ if message.contains("extension control file")
             || message.starts_with("extension ") && message.ends_with(" is not available") =>
@@ -96,6 +92,9 @@ pub fn explain(errors: &str, file: &Path) -> String {
             || message.starts_with(r"invalid command \restrict") =>
         {
             "; remove the line, or set SEEDLOG_POSTGRES_BIN to a newer PostgreSQL"
+        }
+        _ if message.starts_with("invalid locale name") || message.starts_with("invalid LC_") => {
+            "; remove the locale from the line, or dump one database with `pg_dump` without -C"
         }
         _ => "",
     };

@@ -11,6 +11,7 @@ use postgres_protocol::password::scram_sha_256;
 
 use crate::client::{Address, Error, Login};
 use crate::directory::Directory;
+use crate::password::Password;
 use crate::programs::Programs;
 use crate::url::{DEFAULT_PORT, socket};
 
@@ -29,6 +30,7 @@ const SETTINGS: &[&str] = &[
     "--full_page_writes=off",
     "--wal_level=minimal",
     "--max_wal_senders=0",
+    "--max_logical_replication_workers=0",
     "--autovacuum=off",
     "--jit=off",
     "--max_parallel_workers_per_gather=0",
@@ -58,7 +60,7 @@ impl Private {
         command.arg(format!("--hba_file={}", directory.path.join(HBA).display()));
         let process = directory.spawn(command.stderr(directory.create_file(LOG)?))?;
         let address = Address::Unix(socket(&directory.data, DEFAULT_PORT));
-        let login = Login { address, user: "postgres".to_owned(), password: String::new() };
+        let login = Login { address, user: "postgres".to_owned(), password: Password::default() };
         let mut server = Private { directory, login, process };
         let deadline = Instant::now() + START_TIMEOUT;
         while let Err(error) = server.login.connect("postgres", is_interrupted) {
@@ -74,10 +76,10 @@ impl Private {
     }
 
     /// Sets the password of the superuser, and switches to SCRAM.
-    pub fn require_password(&mut self, database: &str, password: String) -> Result<(), Error> {
+    pub fn require_password(&mut self, database: &str, password: Password) -> Result<(), Error> {
         let mut client = self.login.connect(database, || false)?;
         write_hba(&self.directory, "scram-sha-256")?;
-        let secret = scram_sha_256(password.as_bytes());
+        let secret = scram_sha_256(password.expose().as_bytes());
         client.query(&format!(
             "SET ROLE NONE; ALTER ROLE postgres PASSWORD '{secret}'; SELECT pg_reload_conf()"
         ))?;

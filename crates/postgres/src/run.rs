@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use postgres_protocol::escape::escape_literal;
 
+use crate::PREFIX;
 use crate::client::{Client, Error, Login, code};
 
-const PREFIX: &str = "seedlog_test_";
 const COPY_TIMEOUT: Duration = Duration::from_secs(600);
 /// `DROP DATABASE` waits for a checkpoint, which writes all other copies to disk.
 const DROP_TIMEOUT: Duration = Duration::from_secs(120);
@@ -92,7 +92,7 @@ impl Run {
         for row in ended {
             // If the server refuses, the next run tries again.
             match drop_database(client, row.text(0)) {
-                Err(error) if error.code.is_empty() => return Err(error),
+                Err(error) if error.code().is_none() => return Err(error),
                 Ok(()) | Err(_) => {}
             }
         }
@@ -106,7 +106,7 @@ pub fn drop_database(client: &mut Client, name: &str) -> Result<(), Error> {
     let sql = format!("DROP DATABASE IF EXISTS {name}");
     match client.query(&format!("{sql} WITH (FORCE)")) {
         // FORCE needs a privilege to stop an autovacuum worker, but the plain statement does not.
-        Err(error) if error.code == code::INSUFFICIENT_PRIVILEGE => client
+        Err(error) if error.code() == Some(code::INSUFFICIENT_PRIVILEGE) => client
             .query(&format!(
                 "SELECT pg_terminate_backend(pid) FROM pg_stat_activity
             WHERE datname = '{name}' AND usename = session_user"

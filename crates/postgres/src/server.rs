@@ -2,18 +2,22 @@
 
 use std::env;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::client::{Address, Client, Error, Login, code};
 use crate::database::{Database, Template};
 use crate::directory::Directory;
 use crate::load::load;
+use crate::objects::Objects;
+use crate::original::{NewRows, Original};
+use crate::password::Password;
 use crate::private::Private;
 use crate::programs::Programs;
-use crate::random;
 use crate::run::Run;
+use crate::scope::{Policy, Scope};
 use crate::url::Url;
+use crate::{PREFIX, random, script};
 
 const MIN_VERSION: usize = 13;
 /// The first version in which `CREATE DATABASE` has the `STRATEGY` option.
@@ -47,14 +51,30 @@ pub struct Server {
     template: Arc<Template>,
     copies: AtomicUsize,
     free_connections: usize,
-    /// Shows other runs that this one is alive.
-    _control: Client,
+    policy: Policy,
+    /// The objects with which each copy starts.
+    objects: Arc<Objects>,
+    original: Mutex<Original>,
     _cleanup: Cleanup,
 }
 
 impl Server {
     /// Starts a private server, and loads `sql`, which is the content of `file` in UTF-8.
     pub fn start(sql: &[u8], file: &Path, is_interrupted: fn() -> bool) -> Result<Server, String> {
+        Server::load(sql, file, false, is_interrupted)
+    }
+
+    /// Is like [`Server::start`]. With `allows_remote`, the file may reach other systems.
+    pub fn load(
+        sql: &[u8],
+        file: &Path,
+        allows_remote: bool,
+        is_interrupted: fn() -> bool,
+    ) -> Result<Server, String> {
+        if !allows_remote {
+            script::check(sql, file).map_err(|error| error.to_string())?;
+        }
+        let sql = &script::adapt(sql, file).map_err(|error| error.to_string())?;
         interruptible(is_interrupted, || {
             let programs = Programs::find()?;
             let mut private =
@@ -63,9 +83,10 @@ impl Server {
             let source = load(&programs, &private.directory, sql, file, is_interrupted)?;
             let failure =
                 |error| format!("cannot connect after loading {}: {error}", file.display());
-            private.require_password(&source, random::id()? + &random::id()?).map_err(failure)?;
+            let password = Password::new(random::id()? + &random::id()?);
+            private.require_password(&source, password).map_err(failure)?;
             let client = private.login.connect(&source, is_interrupted).map_err(failure)?;
-            Server::prepare(client, private.login.clone(), source, Some(private))
+            Server::prepare(client, private.login.clone(), source, Some(private), allows_remote)
         })
     }
 
@@ -84,7 +105,7 @@ impl Server {
         interruptible(is_interrupted, || {
             let client = login.connect(&url.database, is_interrupted);
             let client = client.map_err(|error| connect_failure(&url, &error))?;
-            Server::prepare(client, login, url.database, None)
+            Server::prepare(client, login, url.database, None, allows_remote)
         })
     }
 
@@ -93,9 +114,10 @@ impl Server {
         login: Login,
         source: String,
         private: Option<Private>,
+        allows_remote: bool,
     ) -> Result<Server, String> {
-        let status = client.query_one(STATUS);
-        let status = status.map_err(|error| format!("cannot query PostgreSQL: {error}"))?;
+        let failure = |error| format!("cannot query PostgreSQL: {error}");
+        let status = client.query_one(STATUS).map_err(failure)?;
         let options = match status.number(0) {
             version @ ..MIN_VERSION => {
                 return Err(format!("PostgreSQL {version} is too old; use {MIN_VERSION} or later"));
@@ -104,11 +126,16 @@ impl Server {
             STRATEGY_VERSION.. if private.is_some() => "STRATEGY FILE_COPY",
             _ => "",
         };
+        let policy = Policy { is_private: private.is_some(), allows_remote };
+        let objects = Arc::new(Objects::read(&mut client).map_err(failure)?);
+        policy
+            .check(&objects)
+            .map_err(|refusal| format!("in the PostgreSQL database {source}, {refusal}"))?;
         let is_interrupted = client.is_interrupted;
         let run = Run { login, id: random::id()?, source, options, is_interrupted };
         let cleanup = Cleanup { run: run.clone(), private };
-        let mut control = run.begin(client).map_err(|error| match error.code.as_str() {
-            code::INSUFFICIENT_PRIVILEGE => format!(
+        let mut control = run.begin(client).map_err(|error| match error.code() {
+            Some(code::INSUFFICIENT_PRIVILEGE) => format!(
                 "the PostgreSQL role {0} cannot create the databases of the trials; run `ALTER \
                 ROLE \"{0}\" CREATEDB` as a superuser",
                 run.login.user
@@ -116,10 +143,12 @@ impl Server {
             _ => format!("cannot set up the PostgreSQL database {}: {error}", run.control()),
         })?;
         Ok(Server {
-            template: Arc::new(Template::create(run, &mut control)?),
+            template: Arc::new(Template::create(run.clone(), &mut control)?),
             copies: AtomicUsize::new(0),
             free_connections: status.number(1),
-            _control: control,
+            policy,
+            objects,
+            original: Mutex::new(Original::new(&run, control).map_err(failure)?),
             _cleanup: cleanup,
         })
     }
@@ -134,12 +163,39 @@ impl Server {
 
     /// Returns the password, which may be empty.
     pub fn password(&self) -> &str {
-        &self.template.run.login.password
+        self.template.run.login.password.expose()
     }
 
     /// Returns how many connections were available at the start. Each [`Database`] uses one.
     pub fn free_connections(&self) -> usize {
         self.free_connections
+    }
+
+    /// Returns the catalog and the limits of a copy that nobody has used yet.
+    pub fn scope(&self, database: &str) -> Scope {
+        Scope::new(self.template.run.clone(), database, self.policy, self.objects.clone())
+    }
+
+    /// Returns the pattern of the test's databases, unless they disappear with a private server.
+    pub fn created_databases(&self) -> Option<String> {
+        (!self.policy.is_private).then(|| format!("{PREFIX}{}_*", self.template.run.id))
+    }
+
+    /// Returns the name of the database that is copied.
+    pub fn original(&self) -> &str {
+        &self.template.run.source
+    }
+
+    /// Returns what has been written to the user's own database, as far as it can be read.
+    pub fn new_rows_in_original(&self) -> Vec<NewRows> {
+        if self.policy.is_private {
+            return Vec::new();
+        }
+        let mut original = self.original.lock().unwrap_or_else(PoisonError::into_inner);
+        original
+            .new_rows(&self.template.run)
+            .inspect_err(|error| tracing::warn!(%error, "cannot read the original database"))
+            .unwrap_or_default()
     }
 
     /// Creates a copy of the template.
@@ -157,13 +213,13 @@ fn interruptible(
 }
 
 fn connect_failure(url: &Url, error: &Error) -> String {
-    let fix = match error.code.as_str() {
-        "" => "; check that the server is running there",
-        code::INVALID_PASSWORD => "; set the password in the URL, PGPASSWORD or ~/.pgpass",
-        code::INVALID_AUTHORIZATION => {
+    let fix = match error.code() {
+        None => "; check that the server is running there",
+        Some(code::INVALID_PASSWORD) => "; set the password in the URL, PGPASSWORD or ~/.pgpass",
+        Some(code::INVALID_AUTHORIZATION) => {
             "; check the user, and that pg_hba.conf accepts it with a password and without TLS"
         }
-        code::UNDEFINED_DATABASE => "; end the URL with the name of the database to copy",
+        Some(code::UNDEFINED_DATABASE) => "; end the URL with the name of the database to copy",
         _ => "",
     };
     format!("cannot connect to PostgreSQL at {}, port {}: {error}{fix}", url.host, url.port)

@@ -12,6 +12,7 @@ use nix::unistd::{User, geteuid};
 use percent_encoding::percent_decode_str;
 
 use crate::client::Address;
+use crate::password::Password;
 
 pub const DEFAULT_PORT: u16 = 5432;
 /// The default socket directories of the common builds.
@@ -27,7 +28,7 @@ pub struct Url {
     pub host: String,
     pub port: u16,
     pub user: String,
-    pub password: String,
+    pub password: Password,
     pub database: String,
 }
 
@@ -73,7 +74,13 @@ impl Url {
             let keys = [name, &port.to_string(), &database, &user];
             find_password(&fs::read_to_string(file).ok()?, keys)
         });
-        Ok(Url { host, port, user, password: password.unwrap_or_default(), database })
+        Ok(Url {
+            host,
+            port,
+            user,
+            password: Password::new(password.unwrap_or_default()),
+            database,
+        })
     }
 
     /// Returns the address of a local server without a lookup, and refuses any other server.

@@ -1,5 +1,9 @@
 //! What a proxy tells a test about the traffic, and what the test can decide.
 
+use std::sync::Arc;
+
+use seedlog_postgres::{Refusal, Scope};
+
 pub trait Interceptor: Send + Sync {
     /// Returns the session for a new connection, or `None` to refuse it.
     fn connect(&self) -> Option<Box<dyn Session>>;
@@ -17,6 +21,26 @@ pub trait Session: Send {
 
     /// Reports why the client cannot use the connection, such as a failed login or TLS.
     fn problem(&mut self, text: &str);
+
+    /// Is called before the `problem` that a TCP client has started a TLS handshake.
+    fn started_tls(&mut self) {}
+
+    /// Returns the catalog and the limits of the database. Without them, nothing is refused, and no
+    /// function is known to write.
+    fn scope(&self) -> Option<Arc<Scope>> {
+        None
+    }
+
+    /// Is called before `request` with one entry for each of its statements.
+    fn describe(&mut self, _details: Vec<StatementDetails>) {}
+
+    /// Reports that the next request fails, whatever the decision is.
+    fn refused(&mut self, refusal: &Refusal) {
+        self.problem(&refusal.to_string());
+    }
+
+    /// Is called before `response` if the request has committed with `synchronous_commit` off.
+    fn committed_asynchronously(&mut self) {}
 
     /// Is called before `response` with the headers and the decompressed body of an HTTP response.
     fn http_content(&mut self, _headers: &[Header], _body: &[u8]) {}
@@ -91,7 +115,7 @@ pub enum Verb {
     Update,
     /// Also TRUNCATE.
     Delete,
-    /// A procedure, a DO block, or a function that is not built in. It may write.
+    /// A procedure, a DO block, a volatile function or an unknown statement. It may write.
     Call,
 }
 
@@ -127,4 +151,23 @@ pub enum Transaction {
     Undone(usize),
     Committed,
     RolledBack,
+}
+
+/// What else is known about a [`Statement`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StatementDetails {
+    /// The object, with its schema unless that is `public`. A partition has the name of its table.
+    pub name: String,
+    /// Whether `name` lacks the schema because the search path decides between several.
+    pub is_ambiguous: bool,
+    /// Whether an object in `public` has the name [`Statement::object`].
+    pub is_name_in_public: bool,
+    pub is_function: bool,
+    /// The first word of an unknown statement.
+    pub keyword: Option<String>,
+    /// Whether it has a clause such as FOR UPDATE.
+    pub locks_rows: bool,
+    /// Whether it may write outside its database.
+    pub is_foreign: bool,
 }

@@ -46,6 +46,7 @@ pub fn serve(link: &Link, session: &mut dyn Session, address: &Address) -> io::R
         for (index, bytes) in std::iter::from_fn(|| read_request(&link.client)).enumerate() {
             let mut session = lock(&session);
             if index < NEGOTIATION_REQUESTS && has_client_hello(&bytes) {
+                session.started_tls();
                 session.problem(USES_TLS);
             }
             if link.is_disconnected()

@@ -45,11 +45,16 @@ pub struct Operation {
 impl Operation {
     /// Returns whether it names a table, whose name may have a schema.
     pub fn is_on_table(&self, table: &str) -> bool {
-        self.protocol == Protocol::Postgres && table.rsplit('.').next() == Some(&self.object)
+        self.protocol == Protocol::Postgres
+            && (*self.object == *table
+                || self.object.strip_prefix(ANY_SCHEMA) == table.rsplit('.').next())
     }
 
     pub fn has_same_object(&self, other: &Operation) -> bool {
-        (&self.dependency, &self.object) == (&other.dependency, &other.object)
+        self.dependency == other.dependency
+            && (self.object == other.object
+                || self.is_on_table(&other.object)
+                || other.is_on_table(&self.object))
     }
 }
 

@@ -1,2 +1,3 @@
+mod reach;
 mod server;
 mod url;

@@ -5,11 +5,17 @@ use std::path::{Path, PathBuf};
 
 use crate::client::{Client, Login};
 use crate::load::explain;
+use crate::password::Password;
 use crate::programs::Programs;
+use crate::sql::{Name, Usage, tokenize};
 use crate::{Address, Database, Server};
 
 const SCHEMA: &str = r#"
+-- PostgreSQL database dump
 SET client_encoding = 'LATIN1';
+ALTER TABLE ONLY users DROP CONSTRAINT users_pkey;
+DROP DATABASE shop;
+CREATE ROLE postgres;
 CREATE DATABASE shop;
 ALTER DATABASE shop SET search_path = public, "My";
 ALTER DATABASE shop SET TimeZone = 'Asia/Tokyo';
@@ -23,6 +29,8 @@ b
 CREATE TABLE orders (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, buyer int REFERENCES users);
 CREATE TABLE "My"."Items" (o int REFERENCES orders, b bytea, l oid, n oid, t timestamptz);
 CREATE TABLE large AS SELECT generate_series(1, 10001) n;
+ALTER TABLE large OWNER TO "App";
+GRANT SELECT ON large TO PUBLIC, reader;
 CREATE TABLE parts (n int) PARTITION BY LIST (n);
 CREATE TABLE part PARTITION OF parts DEFAULT"#;
 
@@ -40,7 +48,7 @@ fn session(server: &Server, database: &str) -> Client {
     let login = Login {
         address: server.address(),
         user: server.user().to_owned(),
-        password: server.password().to_owned(),
+        password: Password::new(server.password().to_owned()),
     };
     let mut client = login.connect(database, || false).unwrap();
     client.query("RESET ALL").unwrap();
@@ -66,6 +74,34 @@ fn read(database: &mut Database) -> Vec<String> {
         words.join(" ")
     });
     tables.collect()
+}
+
+/// Checks what the catalog says about the objects that a migration adds.
+fn check_objects(server: &Server, database: &str) {
+    let scope = server.scope(database);
+    let sql = "CREATE TABLE pg_payments (n int);
+        CREATE FUNCTION to_ledger() RETURNS int LANGUAGE sql AS 'DELETE FROM large RETURNING 1';
+        CREATE FUNCTION wrapper() RETURNS int STABLE LANGUAGE sql AS 'SELECT to_ledger()';
+        CREATE FUNCTION price() RETURNS int STABLE LANGUAGE sql AS 'SELECT n FROM large';
+        CREATE VIEW paying AS SELECT wrapper();
+        CREATE FUNCTION reload() RETURNS trigger LANGUAGE plpgsql
+            AS 'BEGIN PERFORM pg_reload_conf(); END';
+        CREATE TRIGGER t AFTER INSERT ON large EXECUTE FUNCTION reload()";
+    session(server, database).query(sql).unwrap();
+    scope.invalidate();
+    let objects = scope.objects().unwrap();
+    let name = |text: &str| Name::parse(&tokenize(text.as_bytes())).unwrap();
+    for text in ["to_ledger()", "public.wrapper()", "paying", "lo_put()"] {
+        assert!(objects.may_write(&name(text)), "{text}");
+    }
+    for text in ["price()", "large", "nextval()", "pg_notify()", "pg_advisory_lock()"] {
+        assert!(!objects.may_write(&name(text)), "{text}");
+    }
+    assert!(!objects.find(&name("pg_payments"))[0].is_system);
+    assert!(objects.find(&name("pg_type"))[0].is_system);
+    assert_eq!(objects.find(&name("part"))[0].name, "parts");
+    let usage = Usage::of_statement(&tokenize(b"INSERT INTO public.large (n) VALUES (1)"));
+    assert!(scope.check(&usage, true, &[]).unwrap_err().to_string().contains("in reload()"));
 }
 
 #[test]
@@ -106,6 +142,7 @@ fn each_copy_reports_only_its_changes() {
         client.query(sql).unwrap();
         assert_eq!(read(&mut second), [expected]);
     }
+    check_objects(&server, second.name());
     let directory = directory(&server);
     drop(server);
     assert!(!directory.parent().unwrap().exists());
@@ -140,6 +177,10 @@ fn a_run_drops_only_its_databases_and_abandoned_ones() {
     assert!(copy.read().unwrap_err().contains("row-level security"));
     client.query("ALTER TABLE t DISABLE ROW LEVEL SECURITY; REVOKE ALL ON t FROM app").unwrap();
     assert!(copy.read().unwrap_err().contains("permission denied"));
+
+    let mut bypass = session(&server, "shop");
+    bypass.query("CREATE TABLE audit AS SELECT 7 t").unwrap();
+    assert_eq!(server.new_rows_in_original()[0].rows, [b"(7)"]);
 
     drop(server);
     let sql = "SELECT string_agg(datname, ' ' ORDER BY datname) FROM pg_database

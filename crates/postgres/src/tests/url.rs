@@ -23,6 +23,7 @@ fn parameters_override_the_url_which_overrides_the_environment() {
         ("jdbc:postgresql://h/d?user=u&password=p+@&other=1", "u p @ h 5432 d"),
     ] {
         let Url { host, port, user, password, database } = parse(text).unwrap();
+        let password = password.expose();
         assert_eq!(format!("{user} {password} {host} {port} {database}"), expected);
     }
 }
@@ -73,7 +74,7 @@ proptest! {
         let [user, password, database] =
             parts.each_ref().map(|part| utf8_percent_encode(part, NON_ALPHANUMERIC));
         let url = parse(&format!("postgres://{user}:{password}@h/{database}")).unwrap();
-        prop_assert_eq!([url.user, url.password, url.database], parts);
+        prop_assert_eq!([url.user, url.password.expose().into(), url.database], parts);
     }
 
     #[test]

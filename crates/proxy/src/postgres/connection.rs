@@ -7,12 +7,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
-use super::errors::{SERIALIZATION_FAILURE, injected};
+use super::context::Context;
+use super::errors::{SERIALIZATION_FAILURE, injected, refused};
 use super::message::{Message, Reader, backend, frontend, has_message, malformed, queue};
 use super::portal::{Portal, Prepared};
 use super::transaction::{Status, Tracker};
 use super::values::{Capture, decode};
-use crate::intercept::{Decision, Request, Session};
+use crate::intercept::{Decision, Request, Response, Session, Transaction};
 use crate::socket::{Link, Peer};
 use crate::sql::{self, CURSOR_PREFIX, Command, Kind};
 
@@ -31,6 +32,7 @@ pub struct Connection<'a> {
     client: &'a mut Peer,
     server: Peer,
     session: &'a mut dyn Session,
+    context: Context,
     prepared: Prepared,
     portals: BTreeMap<String, Portal>,
     /// One entry for each Parse, Bind, Describe and Close that has no response yet.
@@ -43,11 +45,17 @@ pub struct Connection<'a> {
 }
 
 impl<'a> Connection<'a> {
-    pub fn new(client: &'a mut Peer, server: Peer, session: &'a mut dyn Session) -> Self {
+    pub fn new(
+        client: &'a mut Peer,
+        server: Peer,
+        session: &'a mut dyn Session,
+        context: Context,
+    ) -> Self {
         Self {
             client,
             server,
             session,
+            context,
             prepared: Prepared::new(),
             portals: BTreeMap::new(),
             pending: VecDeque::new(),
@@ -98,7 +106,8 @@ impl<'a> Connection<'a> {
             }
             frontend::QUERY => {
                 let commands = sql::parse(reader.string().ok_or_else(malformed)?);
-                self.request(message, &Portal::bind_all(&commands, &self.prepared))?;
+                let portals = Portal::bind_all(&commands, &self.prepared, &mut self.context);
+                self.request(message, &portals)?;
             }
             frontend::EXECUTE => {
                 let portal = self.portals.get_mut(&reader.name().ok_or_else(malformed)?);
@@ -142,7 +151,8 @@ impl<'a> Connection<'a> {
                 reader.take(2 * formats)?;
                 let fields = reader.row()?.into_iter();
                 let values: Vec<_> = fields.map(|f| f.map(decode).unwrap_or_default()).collect();
-                self.portals.insert(name, Portal::bind(&command, &values, &self.prepared));
+                let portal = Portal::bind(&command, &values, &self.prepared, &mut self.context);
+                self.portals.insert(name, portal);
             }
             frontend::CLOSE => {
                 let is_statement = reader.take(1)? == b"S";
@@ -165,9 +175,18 @@ impl<'a> Connection<'a> {
         let statements: Vec<_> = portals.iter().flat_map(|p| p.statements.clone()).collect();
         let count = statements.len();
         let verb = statements.iter().map(|statement| statement.verb).max();
+        let refusal = portals.iter().find_map(|portal| portal.refusal.as_ref());
+        if let Some(refusal) = refusal {
+            tracing::debug!(%refusal, "refused a statement");
+            self.session.refused(refusal);
+        }
+        self.session.describe(portals.iter().flat_map(|portal| portal.details.clone()).collect());
         let decision = self.session.request(&Request::Sql { statements, commits });
         let result = match decision {
-            Decision::Forward => self.forward(message, portals),
+            Decision::Forward => match refusal {
+                Some(refusal) => self.fail(&refused(refusal), portals, commits, syncs),
+                None => self.forward(message, portals),
+            },
             Decision::Fail(_) => {
                 let code = self.session.sql_state().unwrap_or(SERIALIZATION_FAILURE);
                 self.fail(&injected(code, verb), portals, commits, syncs)
@@ -180,7 +199,18 @@ impl<'a> Connection<'a> {
             self.tracker.fail(if unknown { "08007" } else { "08006" }.into(), true);
         }
         self.implicit = self.tracker.status == Status::Implicit;
-        if !self.session.response(&self.tracker.response(count)) {
+        let response = self.tracker.response(count);
+        if let Response::Sql {
+            transaction: end @ (Transaction::Committed | Transaction::RolledBack),
+            ..
+        } = response
+        {
+            let is_asynchronous = self.context.end_transaction(self.tracker.status == Status::Idle);
+            if is_asynchronous && end == Transaction::Committed {
+                self.session.committed_asynchronously();
+            }
+        }
+        if !self.session.response(&response) {
             return Err(ErrorKind::ConnectionAborted.into());
         }
         if result.is_err() {
@@ -240,6 +270,7 @@ impl<'a> Connection<'a> {
             Some(tag) => tag.rsplit(' ').next().and_then(|count| count.parse().ok()),
             None => Some(capture.row_count),
         };
+        self.context.settings.apply(&portal.setting);
         let kind = &portal.command.kind;
         self.tracker.complete(kind, portal.results(rows, capture.finish()));
         if let Kind::Prepare { name, command } = kind {

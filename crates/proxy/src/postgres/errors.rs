@@ -1,9 +1,12 @@
 //! The errors that a test injects, as PostgreSQL words them.
 
+use seedlog_postgres::Refusal;
+
 use super::message::Message;
 use crate::intercept::Verb;
 
 pub const SERIALIZATION_FAILURE: &str = "40001";
+const INSUFFICIENT_PRIVILEGE: &str = "42501";
 
 /// Returns the error with a SQLSTATE for a statement.
 pub fn injected(code: &str, verb: Option<Verb>) -> Message {
@@ -24,4 +27,8 @@ pub fn injected(code: &str, verb: Option<Verb>) -> Message {
         _ => &format!("the test injected SQLSTATE {code}"),
     };
     Message::error("ERROR", code, text)
+}
+
+pub fn refused(refusal: &Refusal) -> Message {
+    Message::error("ERROR", INSUFFICIENT_PRIVILEGE, &format!("refused by sim test: {refusal}"))
 }

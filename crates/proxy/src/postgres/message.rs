@@ -30,6 +30,7 @@ pub mod backend {
     pub const DATA_ROW: u8 = b'D';
     pub const EMPTY_QUERY: u8 = b'I';
     pub const ERROR: u8 = b'E';
+    pub const KEY_DATA: u8 = b'K';
     pub const NOTIFICATION: u8 = b'A';
     pub const PARAMETER_STATUS: u8 = b'S';
     pub const PORTAL_SUSPENDED: u8 = b's';

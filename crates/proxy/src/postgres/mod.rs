@@ -1,9 +1,11 @@
 //! The proxy for version 3 of PostgreSQL's protocol.
 
 mod connection;
+mod context;
 mod errors;
 mod message;
 mod portal;
+mod settings;
 mod startup;
 #[cfg(test)]
 mod tests;

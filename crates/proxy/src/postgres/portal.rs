@@ -3,9 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use seedlog_postgres::Refusal;
+use seedlog_postgres::sql::{Name, Operand};
+
+use super::context::Context;
 use super::values::{Values, decode};
-use crate::intercept::{Statement, StatementResult, Verb};
-use crate::sql::{Command, Kind, Operand};
+use crate::intercept::{Statement, StatementDetails, StatementResult, Verb};
+use crate::sql::{Access, CURSOR_PREFIX, Command, Kind};
 
 /// The prepared statements of a connection, by name.
 pub type Prepared = BTreeMap<String, Arc<Command>>;
@@ -15,34 +19,71 @@ pub type Prepared = BTreeMap<String, Arc<Command>>;
 pub struct Portal {
     pub command: Arc<Command>,
     pub statements: Vec<Statement>,
+    pub details: Vec<StatementDetails>,
+    /// The values of [`Command::setting`].
+    pub setting: Values,
+    pub refusal: Option<Refusal>,
+    accesses: Vec<Access>,
 }
 
 impl Portal {
-    pub fn bind(command: &Arc<Command>, parameters: &[Values], prepared: &Prepared) -> Self {
+    pub fn bind(
+        command: &Arc<Command>,
+        parameters: &[Values],
+        prepared: &Prepared,
+        context: &mut Context,
+    ) -> Self {
         if let Kind::Execute { name, arguments } = &command.kind
             && let Some(target) = prepared.get(name)
         {
             let arguments: Vec<_> = arguments.iter().map(|a| evaluate(a, parameters)).collect();
-            return Self::bind(target, &arguments, &Prepared::new());
+            let refusal = context.admit(command, &[]).err();
+            let portal = Self::bind(target, &arguments, &Prepared::new(), context);
+            return Self { refusal: refusal.or(portal.refusal), ..portal };
         }
-        let statements = command.accesses.iter().map(|access| Statement {
+        let values = evaluate(&command.operands, parameters);
+        let mut accesses = match context.admit(command, &values) {
+            Ok(accesses) => accesses,
+            Err(refusal) => return Self { refusal: Some(refusal), ..Self::default() },
+        };
+        if matches!(&command.kind, Kind::Execute { name, .. } if !name.starts_with(CURSOR_PREFIX)) {
+            // A routine has prepared it, so its text is not known.
+            let keyword = Some("EXECUTE".into());
+            accesses.push(Access { keyword, ..Access::new(Verb::Call, Name::default(), &[]) });
+        }
+        let details: Vec<_> =
+            accesses.iter().map(|access| context.details(command, access)).collect();
+        let verbs = accesses.iter().map(|access| access.verb);
+        tracing::trace!(verbs = ?Vec::from_iter(verbs), ?details, "classified a statement");
+        let statements = accesses.iter().map(|access| Statement {
             verb: access.verb,
-            object: access.object.clone(),
-            values: evaluate(&command.operands, parameters),
+            object: access.name.object.clone(),
+            values: values.clone(),
             filter: evaluate(&access.filter, parameters),
             overwrites: access.overwrites,
         });
-        Self { command: command.clone(), statements: statements.collect() }
+        Self {
+            command: command.clone(),
+            statements: statements.collect(),
+            details,
+            setting: evaluate(&command.setting, parameters),
+            refusal: None,
+            accesses,
+        }
     }
 
     /// Binds the statements of a simple query, which may prepare statements for each other.
-    pub fn bind_all(commands: &[Arc<Command>], prepared: &Prepared) -> Vec<Self> {
+    pub fn bind_all(
+        commands: &[Arc<Command>],
+        prepared: &Prepared,
+        context: &mut Context,
+    ) -> Vec<Self> {
         let mut prepared = std::borrow::Cow::Borrowed(prepared);
         let bind = |command: &Arc<Command>| {
             if let Kind::Prepare { name, command } = &command.kind {
                 prepared.to_mut().insert(name.clone(), command.clone());
             }
-            Self::bind(command, &[], &prepared)
+            Self::bind(command, &[], &prepared, context)
         };
         commands.iter().map(bind).collect()
     }
@@ -59,7 +100,7 @@ impl Portal {
 
     /// Returns a result for each statement. The last one has the values.
     pub fn results(&self, rows: Option<u64>, values: Values) -> Vec<StatementResult> {
-        let counts = self.command.accesses.iter().map(|access| rows.filter(|_| access.counted));
+        let counts = self.accesses.iter().map(|access| rows.filter(|_| access.counted));
         let mut results: Vec<_> =
             counts.map(|rows| StatementResult { rows, values: Vec::new() }).collect();
         if let Some(last) = results.last_mut() {

@@ -7,7 +7,9 @@ use std::time::Duration;
 use seedlog_postgres::{AUTH_OK, AUTH_SASL_FINAL};
 
 use super::connection::Connection;
+use super::context::Context;
 use super::message::{Message, Reader, backend, malformed, queue_body, read_body};
+use super::settings::Settings;
 use crate::intercept::Session;
 use crate::socket::{Address, Link, Peer, TLS_HANDSHAKE, invalid};
 
@@ -58,7 +60,8 @@ pub fn serve(
         };
         queue_body(&mut server, &startup);
         log_in(&mut client, &mut server, session)?;
-        Connection::new(&mut client, server, session).run(link)
+        let context = Context::new(session.scope(), Settings::of_startup(&startup));
+        Connection::new(&mut client, server, session, context).run(link)
     });
     if let Err(error) = &result
         && matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::FileTooLarge)
@@ -128,6 +131,11 @@ fn log_in(client: &mut Peer, server: &mut Peer, session: &mut dyn Session) -> io
         message.queue(client);
         match (message.kind, message.body.first_chunk().copied().map(i32::from_be_bytes)) {
             (backend::READY, _) => return client.flush(),
+            (backend::KEY_DATA, Some(process_id)) => {
+                if let Some(scope) = session.scope() {
+                    scope.add_session(process_id.cast_unsigned());
+                }
+            }
             (backend::ERROR, _) => {
                 session.problem(&format!("the login failed: {}", message.error_field(b'M')));
                 client.flush()?;

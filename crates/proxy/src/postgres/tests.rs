@@ -2,7 +2,9 @@
 
 use proptest::prelude::*;
 
+use super::context::Context;
 use super::portal::{Portal, Prepared};
+use super::settings::Settings;
 use super::values::{Capture, Values, decode};
 use crate::sql::parse;
 
@@ -24,12 +26,16 @@ with recursive x(i) as (select * from a) select * from x
     Select a [] []
 select exists(select from a where id = any(array[1, 2]))
     Select a [1 2] [1 2]
-select pay(1); select * from s.pay(2); call p(); do $$x$$
+create function pay(int) returns int as ''; select pay(1); select * from s.pay(2); call p(); do $$x$$
     Call pay [1] [], Call pay [2] [], Call p [] [], Call DO [x] []
-select 1; select now(), nextval('s'); select * from pg_type; truncate table a, b
+select 1; select now(), nextval('s'); select * from pg_catalog.pg_type; truncate table a, b
     Delete a [] [], Delete b [] []
 prepare p(int) as delete from a where id = $1 or x = $1; execute p(7)
     Delete a [7] [7]
+explain delete from a; explain (analyze) delete from b; refresh materialized view v; novel 1
+    Delete b [] [], Call v [] [], Call  [1] []
+create table a (x int); create temp table b as select 1; select 2 into c; notify n, 'x'; lock a
+    Insert b [1] []!, Insert c [2] []!
 declare c cursor for table a; fetch 5 from c
     Select a [] []
 copy a (x) from stdin; copy (select * from b) to stdout
@@ -46,7 +52,7 @@ fn text(values: &Values) -> String {
 }
 
 fn describe(sql: &[u8]) -> String {
-    let portals = Portal::bind_all(&parse(sql), &Prepared::new());
+    let portals = Portal::bind_all(&parse(sql), &Prepared::new(), &mut Context::default());
     let statements = portals.iter().flat_map(|portal| &portal.statements).map(|s| {
         let suffix = if s.overwrites { "!" } else { "" };
         format!("{:?} {} [{}] [{}]{suffix}", s.verb, s.object, text(&s.values), text(&s.filter))
@@ -64,6 +70,24 @@ fn copied(data: &[u8]) -> String {
 fn statements_are_classified() {
     for case in Vec::from_iter(CASES.trim().lines()).chunks(2) {
         assert_eq!(describe(case[0].as_bytes()), case[1].trim(), "{}", case[0]);
+    }
+}
+
+#[test]
+fn synchronous_commit_is_followed() {
+    let mut settings = Settings::of_startup(b"options\0-c synchronous-commit=off\0\0");
+    for (sql, is_off) in [
+        ("select 1", true),
+        ("SET synchronous_commit TO on", false),
+        ("set local synchronous_commit = 'OFF'", true),
+        ("select set_config('synchronous_commit', 'off', true)", true),
+        ("select 1", false),
+        ("discard all", true),
+    ] {
+        let portals =
+            Portal::bind_all(&parse(sql.as_bytes()), &Prepared::new(), &mut Context::default());
+        settings.apply(&portals[0].setting);
+        assert_eq!(settings.end_transaction(), Some(is_off), "{sql}");
     }
 }
 

@@ -1,88 +1,119 @@
-//! Finds the tables and routines that a statement uses.
+//! Finds the tables and procedures that the syntax of a statement shows.
 
-use super::lexer::{Operand, Token, after, before, items, operands, word};
+use seedlog_postgres::sql::{Name, Operand, Token, after, before, items, operands, word};
+
 use crate::intercept::Verb;
 
-/// Common built-in functions, and the keywords and types that may precede a parenthesis.
-const BUILT_IN: &str = "abs age all and any array as avg between bit by cardinality case cast \
-    ceil char chr clock_timestamp coalesce col_description concat concat_ws convert_from \
-    convert_to count currval date decimal decode distinct else encode except exists extract \
-    filter floor format format_type from gen_random_uuid greatest hashtext hashtextextended in \
-    intersect interval join lastval lateral least left length like limit lower lpad max md5 min \
-    mod nextval not now nullif numeric obj_description offset on or over position power random \
-    repeat replace right round row row_number row_to_json select set_config setval sha256 \
-    split_part sqrt statement_timestamp substr substring sum then time timestamp timestamptz \
-    timezone transaction_timestamp trim trunc union unnest upper using uuidv4 uuidv7 values \
-    varchar varying version when where";
-const BUILT_IN_PREFIXES: &str = "array_ current_ date_ generate_series generate_subscripts has_ \
-    inet_ json_ jsonb_ make_interval quote_ regexp_ string_ to_ txid_ uuid_";
+/// The statements that are known to change no rows, apart from the forms in [`accesses`].
+const INERT: &str = "abort alter analyse analyze begin checkpoint close cluster comment commit \
+    create deallocate declare discard drop end execute explain fetch grant import listen lock \
+    move notify prepare reassign reindex release reset revoke rollback savepoint security set \
+    show start unlisten vacuum";
+/// The statements that EXPLAIN can run, and that can follow WITH.
+const QUERIES: &str = "select insert update delete merge values table";
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Access {
     pub verb: Verb,
-    pub object: String,
+    pub name: Name,
+    /// The first word of an unknown statement.
+    pub keyword: Option<String>,
     pub filter: Vec<Operand>,
     pub overwrites: bool,
     /// Whether the row count of the statement applies to it. It does not in a WITH clause.
     pub counted: bool,
 }
 
-/// A name that may have a schema.
-struct Name<'a> {
-    object: &'a str,
-    system: bool,
-    has_arguments: bool,
+impl Access {
+    pub fn new(verb: Verb, name: Name, statement: &[Token]) -> Access {
+        let condition = before(after(statement, "where"), "returning group order union");
+        Access {
+            verb,
+            name,
+            keyword: None,
+            filter: compared(condition),
+            overwrites: matches!(verb, Verb::Insert | Verb::Update) && overwrites(statement),
+            counted: verb != Verb::Call,
+        }
+    }
 }
 
-fn name(tokens: &[Token]) -> Option<Name<'_>> {
-    let mut rest = &tokens[tokens.iter().take_while(|t| t.is("only table lateral")).count()..];
-    let mut system = false;
-    while let [schema, Token::Symbol(b'.'), tail @ ..] = rest {
-        system = matches!(schema.name(), Some("pg_catalog" | "information_schema"));
-        rest = tail;
+/// Returns the statement that EXPLAIN ANALYZE runs, or any other statement itself.
+fn executed(tokens: &[Token]) -> &[Token] {
+    if word(tokens, 0) != "explain" {
+        return tokens;
     }
-    let object = rest.first()?.name()?;
-    let has_arguments = rest.get(1).and_then(Token::group).is_some();
-    Some(Name { object, system: system || object.starts_with("pg_"), has_arguments })
+    let options = before(before(tokens, QUERIES), "with create execute");
+    let mut words = options.iter().chain(options.iter().filter_map(Token::group).flatten());
+    if words.any(|word| word.is("analyze analyse")) { &tokens[options.len()..] } else { tokens }
 }
 
-fn access(verb: Verb, object: &str, statement: &[Token]) -> Access {
-    let condition = before(after(statement, "where"), "returning group order union");
-    Access {
-        verb,
-        object: object.into(),
-        filter: compared(condition),
-        overwrites: matches!(verb, Verb::Insert | Verb::Update) && overwrites(statement),
-        counted: verb != Verb::Call,
+pub fn is_inert(tokens: &[Token]) -> bool {
+    executed(tokens).first().is_none_or(|first| first.is(INERT))
+}
+
+/// Returns a possible write for a statement that is neither understood nor known to be harmless.
+pub fn unknown(tokens: &[Token]) -> Option<Access> {
+    let first = tokens.first().filter(|first| first.group().is_none())?;
+    let is_known = match word(tokens, 0) {
+        "call" | "copy" | "do" | "truncate" | "with" => true,
+        "commit" => word(tokens, 1) != "prepared",
+        "explain" => word(executed(tokens), 0) != "execute",
+        _ => first.is(INERT) || first.is(QUERIES),
+    };
+    if is_known {
+        return None;
     }
+    let view = after(tokens, "view");
+    let name = Name::parse(&view[usize::from(word(view, 0) == "concurrently")..]);
+    let keyword = word(tokens, 0).chars().take(20).take_while(char::is_ascii_alphabetic);
+    let keyword = Some(keyword.collect::<String>().to_uppercase()).filter(|word| !word.is_empty());
+    Some(Access { keyword, ..Access::new(Verb::Call, name.unwrap_or_default(), &[]) })
+}
+
+pub fn locks_rows(tokens: &[Token]) -> bool {
+    tokens.array_windows().any(|[first, mode]| first.is("for") && mode.is("update share no key"))
+        || tokens.iter().filter_map(Token::group).any(locks_rows)
 }
 
 pub fn accesses(tokens: &[Token]) -> Vec<Access> {
+    let tokens = executed(tokens);
     let Some((first, rest)) = tokens.split_first() else { return Vec::new() };
     let of = |verb, target: &[Token]| {
-        let name = name(target).filter(|name| !name.system);
-        Vec::from_iter(name.map(|name| access(verb, name.object, tokens)))
+        let name =
+            Name::parse(target).map(|name| Name { has_arguments: verb == Verb::Call, ..name });
+        Vec::from_iter(name.map(|name| Access::new(verb, name, tokens)))
     };
     match word(tokens, 0) {
         "with" => with(rest),
-        "select" => select(tokens),
+        "select" if after(rest, "into").is_empty() => select(tokens),
+        "select" => of(Verb::Insert, new_table(after(rest, "into"))),
+        "create" if word(new_table(rest), 0) == "table" && !after(rest, "as").is_empty() => {
+            of(Verb::Insert, new_table(after(rest, "table")))
+        }
         "table" => of(Verb::Select, rest),
         "insert" | "merge" => of(Verb::Insert, after(rest, "into")),
         "update" => of(Verb::Update, rest),
         "delete" => of(Verb::Delete, after(rest, "from")),
         "truncate" => items(rest).flat_map(|table| of(Verb::Delete, table)).collect(),
         "call" => of(Verb::Call, rest),
-        "do" => vec![access(Verb::Call, "DO", &[])],
-        "copy" if name(rest).is_none() => accesses(rest),
+        "do" => vec![Access::new(Verb::Call, Name { object: "DO".into(), ..Name::default() }, &[])],
+        "copy" if Name::parse(rest).is_none() => accesses(rest),
         "copy" if after(rest, "from").is_empty() => of(Verb::Select, rest),
         "copy" => of(Verb::Insert, rest),
         _ => first.group().map(accesses).unwrap_or_default(),
     }
 }
 
+/// Skips the options before the name of a table that a query creates.
+fn new_table(tokens: &[Token]) -> &[Token] {
+    let is_option = |token: &&Token| token.is("temp temporary unlogged if not exists");
+    &tokens[tokens.iter().take_while(is_option).count()..]
+}
+
 /// Returns the writes of a WITH clause, and then the access of the main statement.
 fn with(tokens: &[Token]) -> Vec<Access> {
-    let clause = before(tokens, "select insert update delete merge values table");
+    let clause = before(tokens, QUERIES);
     let mut main = accesses(&tokens[clause.len()..]);
     let mut names = Vec::new();
     let mut inner = Vec::new();
@@ -90,7 +121,7 @@ fn with(tokens: &[Token]) -> Vec<Access> {
         names.extend(before(definition, "as").iter().rev().find_map(Token::name));
         inner.extend(after(definition, "as").iter().filter_map(Token::group).flat_map(accesses));
     }
-    let is_table = |a: &Access| a.verb != Verb::Select || !names.contains(&a.object.as_str());
+    let is_table = |a: &Access| a.verb != Verb::Select || !names.contains(&a.name.object.as_str());
     main.retain(is_table);
     let (reads, mut found): (Vec<_>, Vec<_>) =
         inner.into_iter().partition(|a| a.verb == Verb::Select);
@@ -115,35 +146,20 @@ fn select(tokens: &[Token]) -> Vec<Access> {
             last.filter.extend(compared(after(tokens, "where")));
             return found;
         }
-        match name(source) {
-            Some(name) if name.system => return Vec::new(),
-            Some(name) if !name.has_arguments => {
-                return vec![access(Verb::Select, name.object, tokens)];
-            }
-            _ => {}
+        if let Some(name) = Name::parse(source).filter(|name| !name.has_arguments) {
+            return vec![Access::new(Verb::Select, name, tokens)];
         }
     }
-    let called = items(from).find_map(call);
-    let found = called.or_else(|| nested(before(tokens, "from where")));
-    Vec::from_iter(found.or_else(|| nested(after(tokens, "where"))))
+    Vec::from_iter(
+        subquery(before(tokens, "from where")).or_else(|| subquery(after(tokens, "where"))),
+    )
 }
 
-fn call(tokens: &[Token]) -> Option<Access> {
-    let name = name(tokens).filter(|name| name.has_arguments && !name.system)?;
-    let built_in = BUILT_IN.split(' ').any(|known| known == name.object)
-        || BUILT_IN_PREFIXES.split(' ').any(|prefix| name.object.starts_with(prefix));
-    (!built_in).then(|| access(Verb::Call, name.object, &[]))
-}
-
-/// Finds the first subquery or call in expressions.
-fn nested(tokens: &[Token]) -> Option<Access> {
-    (0..tokens.len()).find_map(|index| match &tokens[..=index] {
-        [.., Token::Group(inner)] if matches!(word(inner, 0), "select" | "with") => {
-            accesses(inner).pop()
-        }
-        [.., Token::Group(inner)] => nested(inner),
-        [.., Token::Symbol(b'.' | b':'), _] => None,
-        _ => call(&tokens[index..]),
+/// Finds the first subquery in expressions.
+fn subquery(tokens: &[Token]) -> Option<Access> {
+    tokens.iter().filter_map(Token::group).find_map(|inner| match word(inner, 0) {
+        "select" | "with" => accesses(inner).pop(),
+        _ => subquery(inner),
     })
 }
 

@@ -1,13 +1,12 @@
 //! Classifies SQL statements without parsing them fully.
 
 mod access;
-mod lexer;
 
 use std::sync::Arc;
 
-use access::{Access, accesses};
-pub use lexer::Operand;
-use lexer::{Token, after, items, operands, tokenize, word};
+pub use access::Access;
+use access::{accesses, is_inert, locks_rows, unknown};
+use seedlog_postgres::sql::{Operand, Token, Usage, after, items, operands, tokenize, word};
 
 /// A cursor is handled as a prepared statement whose name has this prefix, which sorts last.
 pub const CURSOR_PREFIX: &str = "\u{10ffff}";
@@ -18,6 +17,12 @@ pub struct Command {
     pub kind: Kind,
     pub accesses: Vec<Access>,
     pub operands: Vec<Operand>,
+    pub usage: Usage,
+    /// Whether it runs the functions and views that it names.
+    pub evaluates: bool,
+    pub locks_rows: bool,
+    /// The words and values of SET, RESET, DISCARD, or a statement that calls `set_config`.
+    pub setting: Vec<Operand>,
 }
 
 /// The effect of a statement on the state of its connection.
@@ -68,7 +73,37 @@ pub fn parse(sql: &[u8]) -> Vec<Arc<Command>> {
 }
 
 fn command(kind: Kind, tokens: &[Token]) -> Arc<Command> {
-    Arc::new(Command { kind, accesses: accesses(tokens), operands: operands(tokens) })
+    let usage = Usage::of_statement(tokens);
+    let mut setting = Vec::new();
+    if matches!(word(tokens, 0), "set" | "reset" | "discard")
+        || usage.names.iter().any(|name| name.object == "set_config")
+    {
+        flatten(tokens, &mut setting);
+    }
+    let mut accesses = accesses(tokens);
+    accesses.extend(unknown(tokens));
+    Arc::new(Command {
+        kind,
+        evaluates: !accesses.is_empty() || !is_inert(tokens),
+        accesses,
+        operands: operands(tokens),
+        usage,
+        locks_rows: locks_rows(tokens),
+        setting,
+    })
+}
+
+fn flatten(tokens: &[Token], flat: &mut Vec<Operand>) {
+    for token in tokens {
+        match token {
+            Token::Word(word) | Token::Quoted(word) => {
+                flat.push(Operand::Literal(word.clone().into()))
+            }
+            Token::Operand(operand) => flat.push(operand.clone()),
+            Token::Group(inner) => flatten(inner, flat),
+            Token::Symbol(_) => {}
+        }
+    }
 }
 
 fn kind(tokens: &[Token]) -> Kind {
@@ -92,7 +127,7 @@ fn kind(tokens: &[Token]) -> Kind {
             let list = tokens.get(2).and_then(Token::group).unwrap_or_default();
             Kind::Execute { name: second(), arguments: items(list).map(operands).collect() }
         }
-        ("fetch", _) => Kind::Execute { name: cursor(last()), arguments: Vec::new() },
+        ("fetch" | "move", _) => Kind::Execute { name: cursor(last()), arguments: Vec::new() },
         ("deallocate" | "discard", _) if word(tokens, tokens.len() - 1) == "all" => {
             Kind::DeallocateAll
         }

@@ -7,6 +7,7 @@ mod database;
 mod fields;
 mod request;
 mod rules;
+mod safety;
 mod session;
 mod tcp;
 #[cfg(test)]
@@ -26,6 +27,8 @@ use seedlog_proxy::{Address, Proxy, Upstream};
 pub use self::database::{TableReader, start_server};
 use self::request::Classifier;
 pub use self::rules::ProxyAction;
+pub use self::safety::Unsafe;
+pub use self::session::Usage;
 use self::session::{Endpoint, Traffic};
 use crate::call::{POSTGRES, Protocol};
 use crate::cluster::Firing;
@@ -102,8 +105,9 @@ impl<'a> Proxies<'a> {
             };
             dependencies.push(Dependency { classifier, upstream });
         }
-        let (traffic, listeners) = (Arc::new(Traffic::new(time_of)), RefCell::default());
-        Proxies { postgres, dependencies, traffic, listeners }
+        let scope = postgres.zip(tables).map(|(server, tables)| server.scope(&tables.database));
+        let traffic = Arc::new(Traffic::new(scope, time_of));
+        Proxies { postgres, dependencies, traffic, listeners: RefCell::default() }
     }
 
     /// Starts the proxies of an instance, or of the commands whose calls are not recorded. Returns
@@ -144,6 +148,21 @@ impl<'a> Proxies<'a> {
         Ok(values)
     }
 
+    /// Fails if a statement was refused because it would reach outside the trial's database.
+    pub fn check(&self) -> Result<(), Unsafe> {
+        self.traffic.lock().refusal.clone().map_or(Ok(()), Err)
+    }
+
+    /// Is like `check`, and also asks the server whether tokens have reached the user's database.
+    pub fn check_original(&self) -> Result<(), Unsafe> {
+        if let Some(server) = self.postgres
+            && let Some(dependency) = self.dependencies.first()
+        {
+            safety::check_original(server, &dependency.classifier.finder)?;
+        }
+        self.check()
+    }
+
     pub fn has_address(&self, address: SocketAddr) -> bool {
         self.listeners.borrow().iter().any(|listener| listener.proxy.address() == address)
     }
@@ -173,6 +192,11 @@ impl<'a> Proxies<'a> {
         self.traffic.lock().in_flight > 0
     }
 
+    /// Describes each dependency to which an instance has connected.
+    pub fn usage(&self) -> BTreeMap<Name, Usage> {
+        self.traffic.lock().usage.clone()
+    }
+
     /// Returns why connections could not be used.
     pub fn problems(&self) -> BTreeSet<String> {
         self.traffic.lock().problems.clone()
@@ -180,7 +204,8 @@ impl<'a> Proxies<'a> {
 
     /// Returns the most connections to PostgreSQL that were open at a time.
     pub fn max_connections(&self) -> usize {
-        self.traffic.lock().max_connections
+        let reads_catalog = self.traffic.scope.as_ref().is_some_and(|scope| scope.is_connected());
+        self.traffic.lock().max_connections + usize::from(reads_catalog)
     }
 
     /// Records the new calls, and returns the rules that have fired.

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use percent_encoding::percent_decode;
 use rustc_hash::FxBuildHasher;
 use seedlog::time::Instant;
-use seedlog_proxy::{Header, Request, Statement, StubResponse, Verb};
+use seedlog_proxy::{Header, Request, Statement, StatementDetails, StubResponse, Verb};
 
 use super::fields::{self, header, path_of};
 use super::tcp::Stream;
-use crate::call::{Access, Call, Operation, Protocol};
+use crate::call::{ANY_SCHEMA, Access, Call, Operation, Protocol};
 use crate::history::Name;
 use crate::inputs::{Finder, Inputs, token, uuid};
 use crate::spec::{Backend, Effect, Route, Test};
@@ -91,10 +91,19 @@ impl Classifier {
     }
 
     /// Returns the calls in a request.
-    pub fn calls(&self, request: &Request, origin: Origin<'_>, stream: &mut Stream) -> Vec<Call> {
+    pub fn calls(
+        &self,
+        request: &Request,
+        details: &[StatementDetails],
+        origin: Origin<'_>,
+        stream: &mut Stream,
+    ) -> Vec<Call> {
         match request {
             Request::Sql { statements, .. } => {
-                statements.iter().map(|statement| self.sql_call(origin, statement)).collect()
+                let described = statements.iter().zip(details);
+                described
+                    .map(|(statement, details)| self.sql_call(origin, statement, details))
+                    .collect()
             }
             Request::Http { method, target, headers, body } => {
                 vec![self.http_call(origin, method, target, headers, body)]
@@ -103,21 +112,36 @@ impl Classifier {
         }
     }
 
-    fn sql_call(&self, origin: Origin<'_>, statement: &Statement) -> Call {
+    fn sql_call(
+        &self,
+        origin: Origin<'_>,
+        statement: &Statement,
+        details: &StatementDetails,
+    ) -> Call {
         let Statement { verb, object, values, filter, overwrites } = statement;
+        let name =
+            &format!("{}{}", if details.is_ambiguous { ANY_SCHEMA } else { "" }, details.name);
         let call = match verb {
-            Verb::Select => self.call(origin, Access::Read, "SELECT", object),
-            Verb::Insert => self.call(origin, Access::Insert, "INSERT", object),
-            Verb::Update => self.call(origin, Access::Update, "UPDATE", object),
-            Verb::Delete => self.call(origin, Access::Delete, "DELETE", object),
-            Verb::Call => self.call(origin, Access::Write, "CALL", object),
+            Verb::Select => self.call(origin, Access::Read, "SELECT", name),
+            Verb::Insert => self.call(origin, Access::Insert, "INSERT", name),
+            Verb::Update => self.call(origin, Access::Update, "UPDATE", name),
+            Verb::Delete => self.call(origin, Access::Delete, "DELETE", name),
+            Verb::Call => {
+                self.call(origin, Access::Write, details.keyword.as_deref().unwrap_or("CALL"), name)
+            }
         };
+        // A replay file may omit the schema, and have CALL for a function that only reads.
+        let alias_verb = if details.is_function { "CALL" } else { &call.operation.verb };
+        let has_alias = details.name == *object || !details.is_name_in_public;
         let keys = if *verb == Verb::Insert { values } else { filter };
         Call {
             inputs: self.finder.in_values(values),
             sent: fields::of_sql(values),
             keys: keys.iter().take(MAX_KEYS).map(|key| FxBuildHasher.hash_one(key)).collect(),
             overwrites: *overwrites,
+            alias: has_alias.then(|| format!("{alias_verb} {}", object.escape_debug()).into()),
+            locks_rows: details.locks_rows,
+            is_foreign: details.is_foreign,
             ..call
         }
     }

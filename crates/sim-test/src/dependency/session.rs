@@ -4,11 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use seedlog::time::Instant;
-use seedlog_proxy::{Decision, Header, Interceptor, Request, Response, Session, Transaction};
+use seedlog_postgres::{Refusal, Scope};
+use seedlog_proxy::{
+    Decision, Header, Interceptor, Request, Response, Session, StatementDetails, Transaction, Verb,
+};
 
 use super::fields;
 use super::request::{Classifier, Identity, Origin};
 use super::rules::{Message, ProxyAction, Rules};
+use super::safety::Unsafe;
 use super::tcp::Stream;
 use crate::call::{Access, Call, CallError, Failure, Operation, Protocol};
 use crate::fault::When;
@@ -33,11 +37,6 @@ struct Accepted {
 }
 
 impl Accepted {
-    fn conflicts_with(&self, call: &Call, identity: Identity) -> bool {
-        let first = call.idempotency_key.and_then(|key| self.keys.get(&key));
-        first.is_some_and(|first| *first != identity.fingerprint)
-    }
-
     /// Adds a request. Returns whether it is new, if the server can tell.
     fn insert(&mut self, call: &Call, identity: Identity) -> Option<bool> {
         if let Some(key) = call.idempotency_key {
@@ -66,13 +65,25 @@ struct Subject {
     operation: Operation,
 }
 
+/// What the connections of the instances to one dependency have shown.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Usage {
+    pub uses_tls: bool,
+    pub has_tokens_in_responses: bool,
+}
+
 #[derive(Default)]
 pub struct State {
+    pub usage: BTreeMap<Name, Usage>,
+    /// Whether a command such as `--check` has read from PostgreSQL.
+    pub is_read_by_command: bool,
     /// The calls that are new or have changed, by their index in the history.
     pub changed: BTreeMap<usize, Call>,
     /// The number of requests with tokens that wait for their server.
     pub in_flight: usize,
     pub problems: BTreeSet<String>,
+    /// The first statement that a proxy has refused.
+    pub refusal: Option<Unsafe>,
     pub max_connections: usize,
     connections: usize,
     calls: usize,
@@ -81,9 +92,18 @@ pub struct State {
     accepted: BTreeMap<Operation, Accepted>,
 }
 
+impl State {
+    fn has_key_conflict(&self, call: &Call, identity: Identity) -> bool {
+        let accepted = self.accepted.get(&call.operation);
+        let first = call.idempotency_key.and_then(|key| accepted?.keys.get(&key));
+        first.is_some_and(|first| *first != identity.fingerprint)
+    }
+}
+
 /// What all connections of a trial share.
 pub struct Traffic {
     pub rules: Rules,
+    pub scope: Option<Arc<Scope>>,
     state: Mutex<State>,
     /// The same moment on the cluster's clock and on the system's.
     origin: Instant,
@@ -91,10 +111,11 @@ pub struct Traffic {
 }
 
 impl Traffic {
-    pub fn new(time_of: impl Fn(std::time::Instant) -> Instant) -> Traffic {
+    pub fn new(scope: Option<Scope>, time_of: impl Fn(std::time::Instant) -> Instant) -> Traffic {
         let created = std::time::Instant::now();
         Traffic {
             rules: Rules::default(),
+            scope: scope.map(Arc::new),
             state: Mutex::default(),
             origin: time_of(created),
             created,
@@ -125,6 +146,9 @@ impl Interceptor for Endpoint {
             return None;
         }
         let mut state = traffic.lock();
+        if instance.is_some() {
+            state.usage.entry(classifier.name.clone()).or_default();
+        }
         state.connections += usize::from(classifier.protocol == Protocol::Postgres);
         state.max_connections = state.max_connections.max(state.connections);
         Some(Box::new(Connection {
@@ -134,6 +158,7 @@ impl Interceptor for Endpoint {
             is_in_flight: false,
             identity: Identity::default(),
             stream: Stream::default(),
+            details: Vec::new(),
             sql_state: None,
         }))
     }
@@ -155,8 +180,10 @@ struct Connection {
     /// The identity of the current HTTP request.
     identity: Identity,
     stream: Stream,
+    /// The details of the current SQL request.
+    details: Vec<StatementDetails>,
     /// The SQLSTATE with which the current request fails.
-    sql_state: Option<String>,
+    sql_state: Option<&'static str>,
 }
 
 impl Connection {
@@ -179,6 +206,18 @@ impl Connection {
             call.failure.get_or_insert(Failure { at, error: error.clone() });
         }
         self.publish(0);
+    }
+
+    fn update_usage(&self, update: impl FnOnce(&mut Usage)) {
+        if let Endpoint { instance: Some(_), classifier, traffic } = &self.endpoint {
+            update(traffic.lock().usage.entry(classifier.name.clone()).or_default());
+        }
+    }
+
+    fn search_response(&self, bytes: &[u8]) {
+        if self.endpoint.classifier.finder.in_field(bytes).next().is_some() {
+            self.update_usage(|usage| usage.has_tokens_in_responses = true);
+        }
     }
 
     fn set_in_flight(&mut self, is_in_flight: bool) {
@@ -233,11 +272,16 @@ impl Connection {
         let Endpoint { classifier, traffic, .. } = &self.endpoint;
         if classifier.is_stub
             && let Some(OpenCall { call, .. }) = self.open.last_mut()
-            && let Some(accepted) = traffic.lock().accepted.get(&call.operation)
-            && accepted.conflicts_with(call, self.identity)
+            && traffic.lock().has_key_conflict(call, self.identity)
         {
             call.has_key_conflict = true;
             call.rows = Some(0);
+            let text = format!(
+                "{} got status {KEY_CONFLICT_STATUS} because a different request has had its \
+                 idempotency key; send the same body for the same key",
+                call.operation
+            );
+            self.problem(&text);
             return Decision::Fail(KEY_CONFLICT_STATUS);
         }
         Decision::Forward
@@ -260,12 +304,17 @@ impl Connection {
 impl Session for Connection {
     fn request(&mut self, request: &Request) -> Decision {
         let Endpoint { instance: Some(instance), classifier, traffic } = &self.endpoint else {
+            if let Request::Sql { statements, .. } = request {
+                let mut verbs = statements.iter().map(|statement| statement.verb);
+                self.endpoint.traffic.lock().is_read_by_command |=
+                    verbs.any(|verb| matches!(verb, Verb::Select | Verb::Call));
+            }
             return Decision::Forward;
         };
         self.identity = classifier.identity(request);
         self.sql_state = None;
         let origin = Origin { at: traffic.now(), by: instance };
-        for mut call in classifier.calls(request, origin, &mut self.stream) {
+        for mut call in classifier.calls(request, &self.details, origin, &mut self.stream) {
             let mut state = traffic.lock();
             state.transactions += 1;
             let first = self.open.first().filter(|_| classifier.protocol == Protocol::Postgres);
@@ -290,12 +339,19 @@ impl Session for Connection {
         match proxy_action {
             ProxyAction::Deliver => self.check_key(),
             ProxyAction::Fail(status) => Decision::Fail(status),
-            _ => Decision::Close,
+            ProxyAction::FailSql(code) => {
+                self.sql_state = Some(code);
+                Decision::Fail(0)
+            }
+            ProxyAction::Close | ProxyAction::Discard => Decision::Close,
         }
     }
 
     fn response(&mut self, response: &Response) -> bool {
         self.record_results(response);
+        if let Response::Tcp(bytes) = response {
+            self.search_response(bytes);
+        }
         let transaction = match response {
             Response::Sql { transaction, .. } => *transaction,
             Response::Http { status } if !is_success(*status) => Transaction::RolledBack,
@@ -328,7 +384,32 @@ impl Session for Connection {
         is_delivered
     }
 
+    fn started_tls(&mut self) {
+        self.update_usage(|usage| usage.uses_tls = true);
+    }
+
+    fn scope(&self) -> Option<Arc<Scope>> {
+        self.endpoint.traffic.scope.clone()
+    }
+
+    fn describe(&mut self, details: Vec<StatementDetails>) {
+        self.details = details;
+    }
+
+    fn refused(&mut self, refusal: &Refusal) {
+        let refused =
+            Unsafe::Refused { instance: self.endpoint.instance.clone(), refusal: refusal.clone() };
+        self.endpoint.traffic.lock().refusal.get_or_insert(refused);
+    }
+
+    fn committed_asynchronously(&mut self) {
+        for OpenCall { call, .. } in &mut self.open {
+            call.has_asynchronous_commit = true;
+        }
+    }
+
     fn http_content(&mut self, headers: &[Header], body: &[u8]) {
+        self.search_response(body);
         if let Some(open) = self.open.last_mut() {
             open.call.received = fields::of_response(headers, body);
         }
@@ -339,7 +420,7 @@ impl Session for Connection {
     }
 
     fn sql_state(&self) -> Option<&str> {
-        self.sql_state.as_deref()
+        self.sql_state
     }
 
     fn problem(&mut self, text: &str) {

@@ -12,8 +12,13 @@ use crate::spec::Spec;
 use crate::spec::tests::{spec, test_of};
 
 fn setup() -> (Test, Inputs) {
-    let route = "request = 'POST /pay/*'\nstatus = 201\nbody = 'paid {token}'";
-    let (http, route) = (vec!["api".into()], vec![toml::from_str(route).unwrap()]);
+    let routes = [
+        "request = 'POST /pay/*'\nstatus = 201\nbody = 'paid {token}'",
+        "request = 'POST /303/*'\nstatus = 303",
+        "request = 'POST /307/*'\nstatus = 307",
+    ];
+    let route = routes.map(|route| toml::from_str(route).unwrap()).into();
+    let http = vec!["api".into()];
     let test = test_of(Spec { http, route, ..spec() }).unwrap();
     let inputs = crate::inputs::build(&test, &Workspace::new(|| false).unwrap()).unwrap();
     (test, inputs)
@@ -48,6 +53,49 @@ fn a_call_counts_if_it_took_effect_and_its_key_is_new() {
 }
 
 #[test]
+fn repeats_and_redirects_follow_the_rules_of_http() {
+    let (test, inputs) = setup();
+    let proxies = Proxies::new(&test, &inputs, None, None, |_| Instant::ZERO);
+    let url = proxies.listen(Some(&"app#1".into())).unwrap().remove("api").unwrap();
+    let send = |start: &str, key: &str, body: &str| {
+        let mut stream = TcpStream::connect(url.trim_start_matches("http://")).unwrap();
+        let headers = format!("Idempotency-Key: {key}\r\nContent-Length: {}", body.len());
+        write!(stream, "{start}/731900001 HTTP/1.0\r\n{headers}\r\n\r\n{body}").unwrap();
+        stream.read_to_end(&mut Vec::new()).unwrap();
+        proxies.traffic.lock().changed.pop_last().unwrap().1
+    };
+    assert!(send("PUT /a", "", r#"{"a":1,"b":2}"#).has_effect());
+    assert!(!send("PUT /a", "", r#"{"b":2, "a":1}"#).has_effect());
+    assert!(send("PUT /a", "", "{}").has_effect());
+    let first = send("POST /pay", "k", "[731900001,731900001]");
+    assert_eq!(first.tokens, [0, 0]);
+    assert!(first.sent.contains_key("value.body[1]") && first.received.contains_key("value.body"));
+    let changed = send("POST /pay", "k", "[]");
+    assert!(changed.has_key_conflict && changed.failure.is_some() && !changed.has_effect());
+    assert!(send("POST /303", "", "").has_effect());
+    let moved = send("POST /307", "", "");
+    assert!(!moved.has_effect() && moved.failure.is_none());
+}
+
+#[test]
+fn a_tcp_request_without_a_token_is_recorded_if_it_may_write() {
+    let mut unknown = tcp::Stream::default();
+    assert!(unknown.classify(b"login", false).is_none());
+    unknown.classify(b"insert", true);
+    assert_eq!(unknown.classify(b"commit", false).unwrap().verb, crate::call::WITHOUT_TOKEN);
+    let mut redis = tcp::Stream::default();
+    assert_eq!(redis.classify(b"*2\r\n$4\r\nincr\r\n$1\r\nn\r\n", false).unwrap().verb, "INCR");
+    assert!(redis.classify(b"*1\r\n$4\r\nPING\r\n", false).is_none());
+}
+
+#[test]
+fn binary_values_have_the_fields_of_their_text() {
+    let binary = [vec![0, 7], 8_i64.to_be_bytes().into(), vec![0xab; 16], b"\x01[1]".into()];
+    let text = ["7", "8", "abababab-abab-abab-abab-abababababab", "[1]"].map(Vec::from);
+    assert_eq!(fields::of_sql(&binary), fields::of_sql(&text));
+}
+
+#[test]
 fn any_request_has_a_printable_operation_without_its_token() {
     let (test, inputs) = setup();
     let classifier = Classifier::new("api", Protocol::Tcp, &test, &inputs);
@@ -57,7 +105,7 @@ fn any_request_has_a_printable_operation_without_its_token() {
         let http = Request::Http { method, target, headers: Vec::new(), body };
         for request in [http, Request::Tcp(text.into())] {
             let origin = request::Origin { at: Instant::ZERO, by: &"app#1".into() };
-            for call in classifier.calls(&request, origin, &mut tcp::Stream::default()) {
+            for call in classifier.calls(&request, &[], origin, &mut tcp::Stream::default()) {
                 let name = call.operation.to_string();
                 prop_assert!(!name.contains(char::is_control) && !name.contains("7319"));
             }

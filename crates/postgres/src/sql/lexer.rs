@@ -82,20 +82,20 @@ fn in_word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_' || !byte.is_ascii()
 }
 
-struct Lexer<'a> {
-    rest: &'a [u8],
+pub(crate) struct Lexer<'a> {
+    pub rest: &'a [u8],
 }
 
 impl<'a> Lexer<'a> {
-    fn take(&mut self, count: usize) -> &'a [u8] {
+    pub fn take(&mut self, count: usize) -> &'a [u8] {
         self.rest.split_off(..count.min(self.rest.len())).unwrap_or_default()
     }
 
-    fn take_while(&mut self, accept: impl Fn(u8) -> bool) -> &'a [u8] {
+    pub fn take_while(&mut self, accept: impl Fn(u8) -> bool) -> &'a [u8] {
         self.take(self.rest.iter().take_while(|&&byte| accept(byte)).count())
     }
 
-    fn eat(&mut self, prefix: &[u8]) -> bool {
+    pub fn eat(&mut self, prefix: &[u8]) -> bool {
         self.rest.strip_prefix(prefix).map(|rest| self.rest = rest).is_some()
     }
 
@@ -120,7 +120,7 @@ impl<'a> Lexer<'a> {
         tokens
     }
 
-    fn skip_comments_and_spaces(&mut self) {
+    pub fn skip_comments_and_spaces(&mut self) {
         let mut depth = 0_usize;
         while let Some(next) = self.rest.first() {
             if self.eat(b"/*") {
@@ -137,7 +137,7 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    fn token(&mut self) -> Option<Token> {
+    pub fn token(&mut self) -> Option<Token> {
         self.skip_comments_and_spaces();
         let literal = |bytes| Token::Operand(Operand::Literal(bytes));
         Some(match *self.rest {

@@ -1,0 +1,168 @@
+//! Keeps the statements of a trial within its copy of the database.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::PREFIX;
+use crate::client::{Client, Error};
+use crate::objects::Objects;
+use crate::run::Run;
+use crate::sql::{Action, Operand, Reach, Usage};
+
+/// Why a statement must not run.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Refusal {
+    #[error(
+        "{0} would change your server outside the trial's copy of the database; each trial gets \
+         a new copy, so leave the statement out, or give --postgres an SQL file to use a private \
+         server"
+    )]
+    Shared(String),
+    #[error(
+        "{0} would affect the server or its other sessions; each trial gets a new copy of the \
+         database, so leave the statement out"
+    )]
+    Server(String),
+    #[error(
+        "{0} would write files or run programs on the server's machine; leave the statement out, \
+         or use COPY with STDIN or STDOUT"
+    )]
+    Machine(String),
+    #[error(
+        "{0} can reach another system, of which the test has no copy; remove it, or pass \
+         --allow-remote if the test may write there"
+    )]
+    Remote(String),
+    #[error("its effects are unknown, because the catalog cannot be read: {0}")]
+    Catalog(String),
+}
+
+#[derive(Clone, Copy)]
+pub struct Policy {
+    pub is_private: bool,
+    pub allows_remote: bool,
+}
+
+impl Policy {
+    pub fn check(self, objects: &Objects) -> Result<(), Refusal> {
+        match &objects.remote {
+            Some(remote) if !self.allows_remote => Err(Refusal::Remote(remote.clone())),
+            _ => Ok(()),
+        }
+    }
+}
+
+#[derive(Default)]
+struct State {
+    /// It is `None` after a change of the schema.
+    objects: Option<Arc<Objects>>,
+    client: Option<Client>,
+    /// The process IDs of the trial's own sessions.
+    sessions: BTreeSet<u32>,
+}
+
+/// The catalog of one copy, and the limits for its sessions.
+pub struct Scope {
+    run: Run,
+    database: String,
+    policy: Policy,
+    state: Mutex<State>,
+}
+
+impl Scope {
+    pub(crate) fn new(run: Run, database: &str, policy: Policy, objects: Arc<Objects>) -> Scope {
+        let state = Mutex::new(State { objects: Some(objects), ..State::default() });
+        Scope { run, database: database.into(), policy, state }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the committed objects. It has its own connection, so it affects no transaction.
+    pub fn objects(&self) -> Result<Arc<Objects>, Refusal> {
+        let mut state = self.state();
+        if let Some(objects) = &state.objects {
+            return Ok(objects.clone());
+        }
+        let objects = self.read(&mut state).map_err(|error| Refusal::Catalog(error.to_string()))?;
+        self.policy.check(&objects)?;
+        Ok(state.objects.insert(Arc::new(objects)).clone())
+    }
+
+    fn read(&self, state: &mut State) -> Result<Objects, Error> {
+        let mut client =
+            state.client.take().map_or_else(|| self.run.connect(&self.database), Ok)?;
+        let objects = Objects::read(&mut client)?;
+        state.client = Some(client);
+        Ok(objects)
+    }
+
+    /// Notes that a change of the schema may have been committed.
+    pub fn invalidate(&self) {
+        self.state().objects = None;
+    }
+
+    pub fn is_connected(&self) -> bool {
+        self.state().client.is_some()
+    }
+
+    pub fn add_session(&self, process_id: u32) {
+        self.state().sessions.insert(process_id);
+    }
+
+    /// Checks a statement with the routines that it can run, and returns whether it may change the
+    /// schema. `values` are its parameters and literals.
+    pub fn check(
+        &self,
+        usage: &Usage,
+        is_write: bool,
+        values: &[Vec<u8>],
+    ) -> Result<bool, Refusal> {
+        let objects = self.objects()?;
+        let mut changes_schema = usage.changes_schema || usage.is_dynamic;
+        usage.actions.iter().try_for_each(|action| self.permit(action, "", values))?;
+        for object in objects.reachable(&usage.names, is_write) {
+            changes_schema |= object.usage().changes_schema;
+            for action in &object.usage().actions {
+                self.permit(action, &format!(" in {}()", object.name.escape_debug()), &[])?;
+            }
+        }
+        let mut named = usage.names.iter().flat_map(|name| objects.find(name));
+        if named.any(|routine| routine.usage().runs_variable) {
+            for argument in values.iter().map(|value| Usage::of_code(value)) {
+                changes_schema |= self.check(&argument, true, &[])?;
+            }
+        }
+        Ok(changes_schema)
+    }
+
+    fn permit(&self, action: &Action, place: &str, values: &[Vec<u8>]) -> Result<(), Refusal> {
+        let name = format!("{}{place}", action.name);
+        match &action.reach {
+            Reach::Database(Some(database)) if *database == self.database => Ok(()),
+            Reach::Database(Some(database)) if database.starts_with(PREFIX) => {
+                Err(Refusal::Server(name))
+            }
+            Reach::Database(_) | Reach::Shared if self.policy.is_private => Ok(()),
+            Reach::Database(_) | Reach::Shared => Err(Refusal::Shared(name)),
+            Reach::Session(Some(process)) if self.is_own_session(process, values) => Ok(()),
+            Reach::Session(_) | Reach::Server | Reach::Subscription => Err(Refusal::Server(name)),
+            Reach::Machine => Err(Refusal::Machine(name)),
+            Reach::Remote if self.policy.allows_remote => Ok(()),
+            Reach::Remote => Err(Refusal::Remote(name)),
+        }
+    }
+
+    /// Some drivers cancel a slow query from another connection, with its process ID.
+    fn is_own_session(&self, process: &Operand, values: &[Vec<u8>]) -> bool {
+        let ((Operand::Literal(value), _) | (Operand::Parameter(_), [value])) = (process, values)
+        else {
+            return false;
+        };
+        let text = str::from_utf8(value).ok().and_then(|text| text.parse().ok());
+        let binary = value.iter().fold(0, |number, byte| number << 8 | u32::from(*byte));
+        self.state().sessions.contains(&text.unwrap_or(binary))
+    }
+}

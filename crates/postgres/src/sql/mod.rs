@@ -1,0 +1,10 @@
+//! Examines SQL without parsing it fully.
+
+mod lexer;
+mod reach;
+mod usage;
+
+pub(crate) use lexer::Lexer;
+pub use lexer::{Operand, Token, after, before, items, operands, tokenize, word};
+pub(crate) use reach::{Action, REMOTE_EXTENSIONS, Reach};
+pub use usage::{Name, Usage};
