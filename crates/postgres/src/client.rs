@@ -1,6 +1,5 @@
 //! A blocking client for the simple query protocol.
 
-use std::fmt;
 use std::io::{self, BufRead as _, BufReader, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::net::UnixStream;
@@ -88,47 +87,44 @@ pub mod code {
     pub const INTERNAL_ERROR: &str = "XX000";
 }
 
-#[derive(Debug)]
-pub struct Error {
-    /// The SQLSTATE, or empty if the error is not from the server.
-    pub code: String,
-    message: String,
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("{message}{}", advice(code))]
+    Server { code: String, message: String },
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error("the response is not in PostgreSQL's protocol")]
+    Malformed,
+    #[error("the authentication method is not supported")]
+    UnsupportedAuthentication,
+    #[error("the server closed the connection")]
+    Closed,
+    #[error("no response in {0:?}")]
+    Timeout(Duration),
+    #[error("interrupted")]
+    Interrupted,
 }
 
 impl Error {
     /// Returns the SQLSTATE of an error from the server.
     pub fn code(&self) -> Option<&str> {
-        Some(self.code.as_str()).filter(|code| !code.is_empty())
-    }
-
-    fn local(message: &str) -> Error {
-        Error { code: String::new(), message: message.to_owned() }
-    }
-
-    pub fn malformed() -> Error {
-        Error::local("the response is not in PostgreSQL's protocol")
+        if let Error::Server { code, .. } = self { Some(code) } else { None }
     }
 
     fn parse(body: &[u8]) -> Error {
         let body = String::from_utf8_lossy(body);
         let field = |tag| body.split('\0').find_map(|field| field.strip_prefix(tag)).unwrap_or("");
-        Error { code: field('C').to_owned(), message: field('M').replace(char::is_control, " ") }
-    }
-}
-
-impl From<io::Error> for Error {
-    fn from(error: io::Error) -> Error {
-        Error::local(&error.to_string())
-    }
-}
-
-impl fmt::Display for Error {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&self.message)?;
-        if self.code == code::TOO_MANY_CONNECTIONS {
-            formatter.write_str("; raise the connection limit, or run fewer trials at once")?;
+        Error::Server {
+            code: field('C').to_owned(),
+            message: field('M').replace(char::is_control, " "),
         }
-        Ok(())
+    }
+}
+
+fn advice(code: &str) -> &'static str {
+    match code {
+        code::TOO_MANY_CONNECTIONS => "; raise the connection limit, or run fewer trials at once",
+        _ => "",
     }
 }
 
@@ -193,13 +189,13 @@ impl Login {
             let (kind, data) = match (message.tag, message.body.split_first_chunk()) {
                 (b'R', Some((kind, data))) => (i32::from_be_bytes(*kind), data),
                 (b'E', _) => return Err(Error::parse(&message.body)),
-                _ => return Err(Error::malformed()),
+                _ => return Err(Error::Malformed),
             };
             match kind {
                 AUTH_OK => return Ok(()),
                 AUTH_CLEARTEXT => client.send(|out| frontend::password_message(password, out))?,
                 AUTH_MD5 => {
-                    let salt = data.try_into().map_err(|_| Error::malformed())?;
+                    let salt = data.try_into().map_err(|_| Error::Malformed)?;
                     let hash = md5_hash(self.user.as_bytes(), password, salt);
                     client.send(|out| frontend::password_message(hash.as_bytes(), out))?;
                 }
@@ -211,10 +207,7 @@ impl Login {
                     client.send(|out| frontend::sasl_response(scram.message(), out))?;
                 }
                 AUTH_SASL_FINAL => scram.finish(data)?,
-                _ => {
-                    let message = "the authentication method is not supported".to_owned();
-                    return Err(Error { code: code::INVALID_AUTHORIZATION.to_owned(), message });
-                }
+                _ => return Err(Error::UnsupportedAuthentication),
             }
             is_first = false;
         }
@@ -248,7 +241,7 @@ impl Client {
 
     /// Runs statements, and returns the only row of the last one.
     pub fn query_one(&mut self, sql: &str) -> Result<Row, Error> {
-        self.query(sql)?.pop().ok_or_else(Error::malformed)
+        self.query(sql)?.pop().ok_or(Error::Malformed)
     }
 
     /// Ends the session, and waits for its end. A copy of a database in use is delayed by 100 ms.
@@ -271,7 +264,7 @@ impl Client {
             // The server closes the connection after a fatal error.
             let message = self.receive().map_err(|error| failure.take().unwrap_or(error))?;
             match message.tag {
-                b'D' => rows.push(Row::parse(&message.body).ok_or_else(Error::malformed)?),
+                b'D' => rows.push(Row::parse(&message.body).ok_or(Error::Malformed)?),
                 b'C' => results.push(std::mem::take(&mut rows)),
                 b'E' => failure = Some(Error::parse(&message.body)),
                 b'Z' => return failure.map_or(Ok(results), Err),
@@ -293,7 +286,7 @@ impl Client {
             Ok(length @ 4..MAX_MESSAGE) => {
                 Ok(Message { tag: header[0], body: self.read(length - 4, deadline)? })
             }
-            _ => Err(Error::malformed()),
+            _ => Err(Error::Malformed),
         }
     }
 
@@ -301,7 +294,7 @@ impl Client {
         let mut bytes = Vec::new();
         while bytes.len() < length {
             match self.stream.fill_buf() {
-                Ok([]) => return Err(Error::local("the server closed the connection")),
+                Ok([]) => return Err(Error::Closed),
                 Ok(available) => {
                     let count = available.len().min(length - bytes.len());
                     bytes.extend_from_slice(&available[..count]);
@@ -309,9 +302,9 @@ impl Client {
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) if error.kind() != ErrorKind::WouldBlock => return Err(error.into()),
-                Err(_) if (self.is_interrupted)() => return Err(Error::local("interrupted")),
+                Err(_) if (self.is_interrupted)() => return Err(Error::Interrupted),
                 Err(_) if Instant::now() < deadline => {}
-                Err(_) => return Err(Error::local(&format!("no response in {:?}", self.timeout))),
+                Err(_) => return Err(Error::Timeout(self.timeout)),
             }
         }
         Ok(bytes)

@@ -61,12 +61,12 @@ pub struct Template {
 impl Template {
     pub fn create(run: Run, control: &mut Client) -> Result<Template, String> {
         let failure = |error: Error| {
-            let fix = match error.code.as_str() {
-                code::OBJECT_IN_USE => {
+            let fix = match error.code() {
+                Some(code::OBJECT_IN_USE) => {
                     "; close its other sessions, such as the application or a SQL console, until \
                     the test has started"
                 }
-                code::INSUFFICIENT_PRIVILEGE => "; connect as its owner or as a superuser",
+                Some(code::INSUFFICIENT_PRIVILEGE) => "; connect as its owner or as a superuser",
                 _ => "",
             };
             format!("cannot copy the PostgreSQL database {}: {error}{fix}", run.source)
@@ -174,8 +174,10 @@ impl Drop for Database {
 }
 
 fn read_failure(run: &Run, error: &Error) -> String {
-    let fix = match error.code.as_str() {
-        code::INSUFFICIENT_PRIVILEGE => "; use a role with SELECT on all tables and with BYPASSRLS",
+    let fix = match error.code() {
+        Some(code::INSUFFICIENT_PRIVILEGE) => {
+            "; use a role with SELECT on all tables and with BYPASSRLS"
+        }
         _ => "",
     };
     format!("cannot read a copy of the PostgreSQL database {}: {error}{fix}", run.source)

@@ -47,8 +47,8 @@ impl Objects {
         let extensions = format!("(string_to_array('{REMOTE_EXTENSIONS}', ' '))");
         let queries = include_str!("objects.sql").replace("($1)", &extensions);
         let results = client.batch(&format!("SET jit = off; {queries}"))?;
-        let [_, rows, uses, summary] = &results[..] else { return Err(Error::malformed()) };
-        let summary = summary.first().ok_or_else(Error::malformed)?;
+        let [_, rows, uses, summary] = &results[..] else { return Err(Error::Malformed) };
+        let summary = summary.first().ok_or(Error::Malformed)?;
         let mut objects = Objects {
             has_search_path: summary.is_true(0),
             has_asynchronous_commit: summary.is_true(1),

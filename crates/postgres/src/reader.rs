@@ -98,11 +98,11 @@ impl Reader {
             let is_locked = match self.attempt(baseline) {
                 Ok(Some(tables)) => return Ok(Some(tables)),
                 Ok(None) => false,
-                Err(error) => match error.code.as_str() {
-                    code::LOCK_NOT_AVAILABLE | code::DEADLOCK => true,
+                Err(error) => match error.code() {
+                    Some(code::LOCK_NOT_AVAILABLE | code::DEADLOCK) => true,
                     // A catalog function fails with an internal error if its object was dropped.
-                    code::INTERNAL_ERROR if self.schema.is_none() => false,
-                    code::UNDEFINED_TABLE | code::UNDEFINED_SCHEMA => false,
+                    Some(code::INTERNAL_ERROR) if self.schema.is_none() => false,
+                    Some(code::UNDEFINED_TABLE | code::UNDEFINED_SCHEMA) => false,
                     _ => return Err(error),
                 },
             };

@@ -214,9 +214,11 @@ fn interruptible(
 
 fn connect_failure(url: &Url, error: &Error) -> String {
     let fix = match error.code() {
-        None => "; check that the server is running there",
+        None if !matches!(error, Error::UnsupportedAuthentication) => {
+            "; check that the server is running there"
+        }
         Some(code::INVALID_PASSWORD) => "; set the password in the URL, PGPASSWORD or ~/.pgpass",
-        Some(code::INVALID_AUTHORIZATION) => {
+        None | Some(code::INVALID_AUTHORIZATION) => {
             "; check the user, and that pg_hba.conf accepts it with a password and without TLS"
         }
         Some(code::UNDEFINED_DATABASE) => "; end the URL with the name of the database to copy",

@@ -76,6 +76,22 @@ fn read(database: &mut Database) -> Vec<String> {
     tables.collect()
 }
 
+fn check_sequences_and_floats(server: &Server) {
+    let mut database = server.copy().unwrap();
+    let mut client = session(server, database.name());
+    let sql = "CREATE UNLOGGED TABLE f (s smallserial, x float8)";
+    client.query(sql).unwrap();
+    assert_eq!(database.unlogged_tables().unwrap(), ["f"]);
+    assert_eq!(database.advance_sequences(), Ok(2));
+    let sql = "INSERT INTO f (x) VALUES (0.1::float8 + 0.2), ('NaN'), ('-Infinity');
+        SELECT nextval('users_id_seq'), nextval('orders_id_seq')";
+    let ids = client.query_one(sql).unwrap();
+    assert!(
+        ids.number(0).min(ids.number(1)) > 1000 && ids.number(0).abs_diff(ids.number(1)) > 1000
+    );
+    assert_eq!(read(&mut database), ["f s+ x = 1 0.3 2 NaN 3 -Infinity"]);
+}
+
 /// Checks what the catalog says about the objects that a migration adds.
 fn check_objects(server: &Server, database: &str) {
     let scope = server.scope(database);
@@ -136,13 +152,14 @@ fn each_copy_reports_only_its_changes() {
     for (sql, expected) in [
         ("CREATE TABLE t (a int PRIMARY KEY); INSERT INTO t VALUES (1); COMMIT", "t a* = 1"),
         ("ALTER TABLE t RENAME a TO b", "t b* = 1"),
-        ("CREATE SEQUENCE hibernate_sequence", "t b*+ = 1"),
+        ("CREATE SEQUENCE hibernate_sequence", "t b* = 1"),
         ("DROP TABLE t; TRUNCATE users CASCADE", "users id*+ name ="),
     ] {
         client.query(sql).unwrap();
         assert_eq!(read(&mut second), [expected]);
     }
     check_objects(&server, second.name());
+    check_sequences_and_floats(&server);
     let directory = directory(&server);
     drop(server);
     assert!(!directory.parent().unwrap().exists());

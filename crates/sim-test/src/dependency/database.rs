@@ -47,7 +47,7 @@ pub fn start_server(
         .map_err(|line| {
             format!("{value}:{line}: is not UTF-8 text; save it as plain SQL in UTF-8")
         })?;
-    Server::start(sql.as_bytes(), &path, is_interrupted)
+    Server::load(sql.as_bytes(), &path, test.spec.allow_remote, is_interrupted)
 }
 
 /// The values of a row as the server returns them.

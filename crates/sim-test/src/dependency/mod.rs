@@ -211,6 +211,7 @@ impl<'a> Proxies<'a> {
     /// Records the new calls, and returns the rules that have fired.
     pub fn poll(&self, history: &mut History, now: Instant) -> Vec<Firing> {
         let firings = self.traffic.rules.take_firings();
+        history.database.is_read_by_command = self.traffic.lock().is_read_by_command;
         let changed = std::mem::take(&mut self.traffic.lock().changed);
         for (index, call) in changed {
             history.record_call(index, call, now);
