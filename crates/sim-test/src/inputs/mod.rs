@@ -32,7 +32,7 @@ pub use self::sample::Header;
 use self::template::{Template, Values};
 pub use self::tokens::{Finder, token, uuid};
 use crate::history::Partition;
-use crate::secrets::names_secret;
+use crate::secrets::Secret;
 use crate::spec::{Framing, Topic};
 
 const MAX_COUNT: usize = 10_000;
@@ -205,12 +205,10 @@ impl Inputs {
         self.path.render(&self.values(number))
     }
 
-    /// Returns the values of the headers that are named like secrets.
-    pub fn secrets(&self) -> BTreeSet<String> {
-        let patterns = self.streams.iter().chain(self.preloads.iter()).flat_map(|it| &it.patterns);
-        let headers = patterns.flat_map(|it| &it.headers).filter(|it| names_secret(&it.name));
-        let values = headers.flat_map(|it| &it.value).filter(|it| !it.has_token());
-        values.flat_map(|it| String::from_utf8(it.render(&Values::default()))).collect()
+    /// Returns the values of the headers and the fields that are named like secrets.
+    pub fn secrets(&self) -> BTreeSet<Secret> {
+        let streams = self.streams.iter().chain(self.preloads.iter());
+        streams.flat_map(|stream| &stream.patterns).flat_map(Pattern::secrets).collect()
     }
 
     pub fn value_format(&self) -> Option<Format> {

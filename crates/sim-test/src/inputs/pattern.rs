@@ -6,7 +6,8 @@ use super::codec::{Codec, Codecs};
 use super::json;
 use super::sample::{self, Header, Sample};
 use super::source::Source;
-use super::template::{Template, masked};
+use super::template::{Template, Values, masked};
+use crate::secrets::{self, Secret, names_secret};
 use crate::spec::Format;
 
 const DEFAULT_KEY: &str = "key-{key}";
@@ -39,6 +40,21 @@ impl Pattern {
 
     pub fn templates(&self) -> impl Iterator<Item = &Template> {
         self.key.iter().chain(&self.value).chain(self.headers.iter().flat_map(|it| &it.value))
+    }
+
+    pub fn secrets(&self) -> Vec<Secret> {
+        let mut found = Vec::new();
+        for template in self.templates() {
+            // A value with a token is not a secret. With this character, it matches no output.
+            let bytes = template.around_tokens(&Values::default()).join(&0);
+            let text = String::from_utf8_lossy(&bytes);
+            found.extend(secrets::in_document(&text));
+            let mut headers = self.headers.iter().filter(|header| names_secret(&header.name));
+            if headers.any(|header| header.value.as_ref() == Some(template)) {
+                found.push(text.into());
+            }
+        }
+        found
     }
 
     fn key_and_headers(&mut self) -> impl Iterator<Item = &mut Template> {

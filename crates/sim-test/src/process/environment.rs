@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use super::{replace_file, shell};
+use crate::secrets::VARIABLE_PREFIX;
 use crate::spec::{Test, Transport};
 
 /// The variables that get the address of the cluster. A more specific Spring property overrides a
@@ -82,8 +83,8 @@ const POSTGRES_VARIABLES: &[(&str, &[&str])] = &[
     ("disable", &["PGSSLMODE", "PGGSSENCMODE"]),
 ];
 
-/// What a command learns about its trial.
-#[derive(Clone, Debug, Default)]
+/// What a command learns about its trial. It has passwords, so it does not implement `Debug`.
+#[derive(Clone, Default)]
 pub struct Parameters {
     /// `{bootstrap}`.
     pub bootstrap: String,
@@ -137,6 +138,12 @@ impl Parameters {
             "dir" => Some(self.directory.display().to_string()),
             "inputs" => Some(self.inputs.display().to_string()),
             "instance" => self.instance.map(|number| number.to_string()),
+            // An older replay file may have a variable in place of a text such as `{auth}/token`.
+            _ if name.contains(VARIABLE_PREFIX) => {
+                Some(shell::fill(&variable(name)?, false, &|name| {
+                    self.dependencies.get(name).cloned()
+                }))
+            }
             _ => self.dependencies.get(name).cloned().or_else(|| variable(name)),
         }
     }

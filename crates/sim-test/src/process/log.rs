@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::lock;
-use crate::secrets::Secrets;
+use crate::secrets::{Redacted, Secrets};
 
 const FIRST_LINES: usize = 200;
 const LAST_LINES: usize = 2_000;
@@ -22,10 +22,9 @@ const BURST_TIME: Duration = Duration::from_millis(50);
 const JAVA_NOTICE: &str = "Picked up JAVA_TOOL_OPTIONS:";
 const ESCAPE: char = '\x1b';
 
-#[derive(Clone)]
 struct Line {
     at: Instant,
-    text: String,
+    text: Redacted,
 }
 
 #[derive(Default)]
@@ -52,12 +51,8 @@ impl Log {
                     return;
                 }
                 if is_line_start && !bytes.starts_with(JAVA_NOTICE.as_bytes()) {
-                    let mut text = secrets.redact(&plain(&String::from_utf8_lossy(&bytes)));
-                    if text.len() > MAX_LINE {
-                        text.truncate(text.floor_char_boundary(MAX_LINE));
-                        text.push_str("...");
-                    }
-                    self.push(text);
+                    let text = plain(&String::from_utf8_lossy(&bytes));
+                    self.add(secrets.redact(text).shortened(MAX_LINE));
                 }
                 is_line_start = bytes.ends_with(b"\n");
             }
@@ -65,7 +60,12 @@ impl Log {
         }
     }
 
-    pub(super) fn push(&self, text: String) {
+    /// Adds a message of the test that quotes nothing.
+    pub(super) fn push(&self, message: String) {
+        self.add(Secrets::default().redact(message));
+    }
+
+    fn add(&self, text: Redacted) {
         let line = Line { at: Instant::now(), text };
         let mut lines = lock(&self.0);
         if lines.first.len() < FIRST_LINES {
@@ -86,13 +86,14 @@ impl Log {
 
     pub fn lines(&self) -> Vec<(Instant, String)> {
         let lines = lock(&self.0);
-        let mut all = lines.first.clone();
+        let entry = |line: &Line| (line.at, line.text.to_string());
+        let mut all = Vec::from_iter(lines.first.iter().map(entry));
         if lines.omitted > 0 {
             let text = format!("({} lines omitted)", lines.omitted);
-            all.push(Line { at: lines.last[0].at, text });
+            all.push((lines.last[0].at, text));
         }
-        all.extend(lines.last.iter().cloned());
-        all.into_iter().map(|line| (line.at, line.text)).collect()
+        all.extend(lines.last.iter().map(entry));
+        all
     }
 }
 

@@ -9,6 +9,7 @@ mod kafka;
 mod normal;
 mod scheduler;
 
+use std::cell::RefCell;
 use std::sync::Mutex;
 use std::sync::atomic::AtomicUsize;
 use std::time::{Duration, Instant};
@@ -19,12 +20,13 @@ use strum::VariantArray as _;
 use crate::baseline::Baseline;
 use crate::cluster::Kafka;
 use crate::coverage::{Coverage, Example};
-use crate::dependency::{check_services, start_server, url_encoded};
+use crate::dependency::{check_services, start_server};
 use crate::diagnosis::{Cause, Diagnosis};
 use crate::fault::{Action, Fault};
 use crate::plan::validate;
 use crate::process::{Workspace, lock};
 use crate::report::{Outcome, describe_baseline};
+use crate::secrets::{Redact, Secrets};
 use crate::spec::Test;
 use crate::trial::{Context, Finished};
 use scheduler::Jobs;
@@ -100,16 +102,17 @@ struct Skipped {
 
 impl Skipped {
     fn parse(names: &[String]) -> Result<Skipped, String> {
-        let causes = || Cause::OF_APPLICATIONS.iter().copied().filter(|it| *it != Cause::Unknown);
+        let all = Cause::OF_APPLICATIONS.iter().chain(Cause::OF_CALLS).copied();
+        let causes = all.filter(|cause| *cause != Cause::Unknown);
         let mut skipped = Skipped::default();
         for name in names {
             if let Some(action) = Action::VARIANTS.iter().find(|it| it.name() == name) {
                 skipped.actions.push(*action);
-            } else if let Some(cause) = causes().find(|it| it.id() == name) {
+            } else if let Some(cause) = causes.clone().find(|it| it.id() == name) {
                 skipped.causes.push(cause);
             } else {
                 let actions = Action::VARIANTS.iter().map(|it| it.name());
-                let known: Vec<&str> = actions.chain(causes().map(Cause::id)).collect();
+                let known: Vec<&str> = actions.chain(causes.map(Cause::id)).collect();
                 let hint = suggestion(name, &known);
                 return Err(format!("skip: {name:?} is neither a fault nor a known cause; {hint}"));
             }
@@ -144,9 +147,7 @@ fn start_dependencies(
     check_services(test)?;
     let Some(given) = &test.spec.postgres else { return Ok(None) };
     (console.progress)("preparing PostgreSQL");
-    start_server(test, given, console.is_interrupted)
-        .map(Some)
-        .map_err(|reason| test.redact(&reason))
+    start_server(test, given, console.is_interrupted).map(Some)
 }
 
 /// Tests an application. A replay runs only the faults of its scenario. With `keeps_cluster`,
@@ -160,9 +161,40 @@ pub fn search(
     keeps_cluster: bool,
     console: &Console<'_>,
 ) -> Result<Outcome, String> {
+    // The inputs and the database add their secrets later.
+    let secrets = RefCell::new(test.secrets.clone());
+    let redact = |text: &str| secrets.borrow().redact(text.to_owned());
+    let console = Console {
+        progress: &|text| (console.progress)(&redact(text)),
+        line: &|text| (console.line)(&redact(text)),
+        detail: &|text| (console.detail)(&redact(text)),
+        is_interrupted: console.is_interrupted,
+    };
+    match run_on_cluster(test, is_replay, keeps_cluster, &console, &secrets) {
+        Ok(outcome) => Ok(secrets.borrow().redact(outcome).into_inner()),
+        Err(message) => Err(redact(&message).into_inner()),
+    }
+}
+
+impl Redact for Outcome {
+    fn hide(&mut self, secrets: &Secrets) {
+        self.summary.hide(secrets);
+        self.steps.iter_mut().chain(&mut self.log).for_each(|note| note.message.hide(secrets));
+        self.rows.iter_mut().for_each(|(_, text)| text.hide(secrets));
+        self.further.iter_mut().for_each(|outcome| outcome.hide(secrets));
+    }
+}
+
+fn run_on_cluster(
+    test: &Test,
+    is_replay: bool,
+    keeps_cluster: bool,
+    console: &Console<'_>,
+    secrets: &RefCell<Secrets>,
+) -> Result<Outcome, String> {
     let skipped = &Skipped::parse(&test.options.skip)?;
     let replayed = is_replay.then(|| replayed_faults(test)).transpose()?;
-    let mode = Mode { skipped, replayed, kafka: None, records: keeps_cluster };
+    let mode = Mode { skipped, replayed, kafka: None, records: keeps_cluster, secrets };
     let Some(options) = &test.kafka else { return run(test, mode, console) };
     kafka::with_cluster(options, console, |cluster, console| {
         let undecided = kafka::impossible_fault(cluster, replayed.unwrap_or_default());
@@ -181,10 +213,11 @@ struct Mode<'a> {
     replayed: Option<&'a [Fault]>,
     kafka: Option<&'a Kafka>,
     records: bool,
+    secrets: &'a RefCell<Secrets>,
 }
 
 fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, String> {
-    let Mode { skipped, replayed, kafka, records } = mode;
+    let Mode { skipped, replayed, kafka, records, secrets } = mode;
     if test.spec.port.is_none() && test.spec.reset.is_none() && test.is_shared() {
         (console.line)(
             "warning: trials share data outside {dir}, and there is no --reset that clears it",
@@ -194,10 +227,10 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, St
     let workspace = Workspace::new(console.is_interrupted)?;
     let inputs = crate::inputs::build(test, &workspace)?;
     let postgres = start_dependencies(test, console)?;
-    let passwords =
-        postgres.iter().flat_map(|it| [it.password().into(), url_encoded(it.password())]);
     let mut test = test.clone();
-    test.secrets = test.secrets.with(inputs.secrets().into_iter().chain(passwords));
+    test.secrets.extend(inputs.secrets());
+    test.secrets.extend(postgres.iter().map(|server| server.password().into()));
+    secrets.replace(test.secrets.clone());
     let test = &test;
     inputs.warnings.iter().for_each(|text| (console.line)(&format!("warning: {text}")));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

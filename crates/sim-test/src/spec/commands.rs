@@ -11,57 +11,63 @@ use super::{Process, SearchOptions, Spec, Test, is_url};
 use crate::fault::Fault;
 use crate::process::shell::{self, Quote};
 use crate::process::with_variables;
-use crate::secrets::{self, HIDDEN, Replaced, Secrets};
+use crate::secrets::{
+    self, Found, Redact, Redacted, Scanner, Secret, Secrets, Syntax, VARIABLE_PREFIX,
+};
 
 /// A command of a test, or another option that may contain a secret.
 struct Command<'a> {
     /// The option that gave it.
     label: String,
     words: &'a mut [String],
-    is_script: bool,
-}
-
-impl Command<'_> {
-    fn hidden(&self) -> Replaced {
-        secrets::replace(self.words, self.is_script, |_| HIDDEN.into())
-    }
+    syntax: Syntax,
 }
 
 /// Returns the commands of a test. `directory` is the working directory of the application.
 fn commands<'a>(spec: &'a mut Spec, directory: &Path) -> Vec<Command<'a>> {
     let mut all = Vec::new();
-    let mut add = |label: &str, is_script, words: &'a mut [String]| {
+    let mut add = |label: &str, syntax, words: &'a mut [String]| {
         if !words.is_empty() {
-            all.push(Command { label: label.into(), words, is_script });
+            all.push(Command { label: label.into(), words, syntax });
         }
     };
-    add("command", shell::is_script(&spec.command, directory), &mut spec.command);
+    add("command", Syntax::of_command(&spec.command, directory), &mut spec.command);
     for Process { name, command, env, .. } in &mut spec.process {
-        add(&format!("command of {name}"), shell::is_script(command, directory), command);
-        add(&format!("env of {name}"), false, env);
+        add(&format!("command of {name}"), Syntax::of_command(command, directory), command);
+        add(&format!("env of {name}"), Syntax::Arguments, env);
     }
-    add("env", false, &mut spec.env);
-    add("reset", true, spec.reset.as_mut_slice());
-    add("check", true, spec.check.as_mut_slice());
-    add("input-command", true, spec.input_command.as_mut_slice());
-    add("send-command", true, spec.send_command.as_mut_slice());
-    add("input-http", false, spec.input_http.as_mut_slice());
-    add("postgres", false, spec.postgres.as_mut_slice());
-    add("http", false, &mut spec.http);
-    add("tcp", false, &mut spec.tcp);
-    add("header", false, &mut spec.header);
+    add("env", Syntax::Arguments, &mut spec.env);
+    add("reset", Syntax::Script, spec.reset.as_mut_slice());
+    add("check", Syntax::Script, spec.check.as_mut_slice());
+    add("input-command", Syntax::Script, spec.input_command.as_mut_slice());
+    add("send-command", Syntax::Script, spec.send_command.as_mut_slice());
+    add("input-http", Syntax::Arguments, spec.input_http.as_mut_slice());
+    add("postgres", Syntax::Arguments, spec.postgres.as_mut_slice());
+    add("http", Syntax::Arguments, &mut spec.http);
+    add("tcp", Syntax::Arguments, &mut spec.tcp);
+    add("header", Syntax::Arguments, &mut spec.header);
+    add("key", Syntax::Record, spec.key.as_mut_slice());
+    add("value", Syntax::Record, spec.value.as_mut_slice());
     for (topic, format) in &mut spec.topic {
-        add(&format!("input-command of {topic}"), true, format.input_command.as_mut_slice());
-        add(&format!("header of {topic}"), false, &mut format.header);
+        add(&format!("key of {topic}"), Syntax::Record, format.key.as_mut_slice());
+        add(&format!("value of {topic}"), Syntax::Record, format.value.as_mut_slice());
+        add(
+            &format!("input-command of {topic}"),
+            Syntax::Script,
+            format.input_command.as_mut_slice(),
+        );
+        add(&format!("header of {topic}"), Syntax::Arguments, &mut format.header);
     }
     all
 }
 
 /// Collects the secrets of all commands. Fails if one refers to a variable that is not set.
 pub fn find_secrets(spec: &Spec, directory: &Path) -> Result<Secrets, String> {
+    let scanner = Scanner::new(spec.placeholders());
     let mut values = Vec::new();
     for command in commands(&mut spec.clone(), directory) {
-        values.extend(command.hidden().secrets.into_iter().map(|secret| secret.value));
+        let found = scanner.find(command.words, command.syntax);
+        values.extend(found.into_iter().map(|found| found.secret));
         for name in secrets::variables(command.words) {
             let Ok(value) = std::env::var(name) else {
                 return Err(format!(
@@ -70,7 +76,10 @@ pub fn find_secrets(spec: &Spec, directory: &Path) -> Result<Secrets, String> {
                     command.label
                 ));
             };
-            values.push(value);
+            // In a record, the name of the field decides.
+            if command.syntax != Syntax::Record {
+                values.push(value.into());
+            }
         }
     }
     Ok(Secrets::new(values))
@@ -93,16 +102,32 @@ impl Test {
     /// Hides the secrets of the commands and of the environment in some text.
     #[must_use]
     pub fn redact(&self, text: &str) -> String {
-        self.secrets.redact(text)
+        self.secrets.redact(text.to_owned()).into_inner()
+    }
+
+    /// Adds the secrets of `--template`. A user name there is often also that of the application.
+    pub(super) fn add_template_secrets(&mut self) {
+        let processes = self.processes.iter().map(|process| &*process.name);
+        let topics = self.inputs.iter().map(|topic| &topic.name).chain(&self.outputs);
+        let names = processes.chain(topics.map(|topic| &**topic));
+        let mut public: Vec<Secret> = names.map(Secret::from).collect();
+        public.extend(shell::PLACEHOLDERS.map(|name| format!("{{{name}}}").into()));
+        for template in &self.templates {
+            let found = secrets::in_document(&with_variables(&template.text));
+            self.secrets.extend(found.into_iter().filter(|secret| !public.contains(secret)));
+        }
     }
 
     /// Returns one printable line for each command, such as `reset: rm -f shop.db`.
     #[must_use]
     pub fn commands(&self) -> Vec<String> {
+        let scanner = Scanner::new(self.spec.placeholders());
         let mut lines = Vec::new();
         for command in commands(&mut self.spec.clone(), &self.application_directory) {
-            let mut words = command.hidden().words;
-            if !command.is_script {
+            let mut words = scanner.hide(command.words, command.syntax);
+            if command.syntax == Syntax::Record {
+                continue;
+            } else if command.syntax == Syntax::Arguments {
                 words = words.iter().map(|word| shell::quoted(word, Quote::None)).collect();
             }
             let text = printable(&self.redact(&words.join(" ")));
@@ -116,8 +141,8 @@ impl Test {
     pub fn servers(&self) -> Vec<String> {
         let Spec { postgres, http, tcp, .. } = &self.spec;
         let shown = |address: &str| {
-            let hidden = secrets::replace(&[with_variables(address)], false, |_| HIDDEN.into());
-            printable(&hidden.words.concat())
+            let hidden = Scanner::default().hide(&[with_variables(address)], Syntax::Arguments);
+            printable(&hidden.concat())
         };
         let mut lines = Vec::new();
         if let Some(given) = postgres {
@@ -147,55 +172,65 @@ impl Test {
 
     /// Returns a scenario that repeats the test with these faults, for the current directory.
     pub(crate) fn replay_file(&self, faults: &[Fault]) -> String {
-        #[derive(Serialize)]
-        struct Root<'a> {
-            test: Table<'a>,
-        }
-        #[derive(Serialize)]
-        struct Table<'a> {
-            #[serde(flatten)]
-            spec: Spec,
-            #[serde(flatten)]
-            options: &'a SearchOptions,
-        }
         // Replay files are shared, and each user consents to remote servers separately.
-        let mut spec =
-            Spec { fault: Some(faults.to_vec()), allow_remote: false, ..self.spec.clone() };
-        let notes = refer_to_secrets(commands(&mut spec, &self.application_directory));
-        let test = Table { spec, options: &self.options };
-        let test = toml::to_string(&Root { test }).expect("a test is serializable");
-        let lines: Vec<&str> = self.scenario.lines().filter(|it| !it.trim().is_empty()).collect();
-        format!("{}\n\n{notes}{test}", lines.join("\n"))
+        let spec = Spec { fault: Some(faults.to_vec()), allow_remote: false, ..self.spec.clone() };
+        let directory = &self.application_directory;
+        let table = ReplayTable { spec, options: &self.options, directory, notes: String::new() };
+        let lines: Vec<&str> =
+            self.scenario.lines().filter(|line| !line.trim().is_empty()).collect();
+        format!("{}\n\n{}", lines.join("\n"), self.secrets.redact(table).to_toml())
     }
 }
 
-/// Replaces secrets with references to variables, and returns comments that say what to set.
-fn refer_to_secrets(commands: Vec<Command<'_>>) -> String {
-    let mut taken = BTreeSet::new();
-    for command in &commands {
-        taken.extend(secrets::variables(command.words).into_iter().map(str::to_owned));
+/// The `[test]` table of a replay file.
+#[derive(Serialize)]
+struct ReplayTable<'a> {
+    #[serde(flatten)]
+    spec: Spec,
+    #[serde(flatten)]
+    options: &'a SearchOptions,
+    /// The working directory of the application.
+    #[serde(skip)]
+    directory: &'a Path,
+    /// Comments that say which variables to set.
+    #[serde(skip)]
+    notes: String,
+}
+
+impl Redacted<ReplayTable<'_>> {
+    fn to_toml(&self) -> String {
+        let root = BTreeMap::from([("test", &**self)]);
+        format!("{}{}", self.notes, toml::to_string(&root).expect("a test is serializable"))
     }
-    let names = (1..).map(|number| format!("SEEDLOG_SECRET_{number}"));
-    let mut names = names.filter(|name| !taken.contains(name));
-    let mut variables: BTreeMap<String, String> = BTreeMap::new();
-    let mut notes = String::new();
-    let mut noted = BTreeSet::new();
-    for command in commands {
-        let replaced = secrets::replace(command.words, command.is_script, |value| {
-            let next = || names.next().unwrap_or_default();
-            format!("{{env:{}}}", variables.entry(value.into()).or_insert_with(next))
-        });
-        command.words.clone_from_slice(&replaced.words);
-        for secret in replaced.secrets {
-            let name = &variables[&secret.value];
-            if noted.insert(name.clone()) {
-                let (secret_name, label) = (printable(&secret.label), &command.label);
-                let _ = writeln!(
-                    notes,
-                    "# Set the environment variable {name} to {secret_name} ({label})."
-                );
-            }
+}
+
+impl Redact for ReplayTable<'_> {
+    /// Replaces secrets with references to variables, so that the file still works.
+    fn hide(&mut self, _: &Secrets) {
+        let mut scanner = Scanner::new(self.spec.placeholders());
+        let commands = commands(&mut self.spec, self.directory);
+        let mut taken = BTreeSet::new();
+        for command in &commands {
+            taken.extend(secrets::variables(command.words).into_iter().map(str::to_owned));
+            scanner.remember(scanner.find(command.words, command.syntax));
+        }
+        let names = (1..).map(|number| format!("{VARIABLE_PREFIX}{number}"));
+        let mut names = names.filter(|name| !taken.contains(name));
+        let mut variables: BTreeMap<Secret, String> = BTreeMap::new();
+        for Command { label: option, words, syntax } in commands {
+            let replaced = scanner.replace(words, syntax, |Found { label, secret }| {
+                let name = variables.entry(secret).or_insert_with(|| {
+                    let name = names.next().unwrap_or_default();
+                    let label = printable(&label);
+                    let _ = writeln!(
+                        self.notes,
+                        "# Set the environment variable {name} to {label} ({option})."
+                    );
+                    name
+                });
+                format!("{{env:{name}}}")
+            });
+            words.clone_from_slice(&replaced);
         }
     }
-    notes
 }

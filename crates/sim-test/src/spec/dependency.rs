@@ -136,10 +136,10 @@ impl Spec {
         })
     }
 
-    /// Returns whether a placeholder belongs to a service.
-    pub(super) fn defines(&self, placeholder: &str) -> bool {
-        let mut names = self.http.iter().chain(&self.tcp).filter_map(|it| it.split('=').next());
-        names.any(|name| matches!(placeholder.strip_prefix(name), Some("" | "-host" | "-port")))
+    /// Returns the placeholders of the services.
+    pub(super) fn placeholders(&self) -> Vec<String> {
+        let names = self.http.iter().chain(&self.tcp).filter_map(|given| given.split('=').next());
+        names.flat_map(|name| ["", "-host", "-port"].map(|part| format!("{name}{part}"))).collect()
     }
 
     pub(super) fn services(&self) -> Result<Vec<Service>, String> {

@@ -16,7 +16,7 @@ const MAX_TEMPLATE: u64 = 1 << 20;
 const EXTENSIONS: [&str; 4] = ["template", "tmpl", "tpl", "in"];
 
 /// A configuration file with placeholders.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct ConfigTemplate {
     /// Its name in `{dir}`.
     pub name: OsString,
@@ -31,7 +31,7 @@ fn check_placeholders(spec: &Spec, line: &str) -> Result<(), String> {
         if let Some(variable) = name.strip_prefix("env:") {
             std::env::var(variable)
                 .map_err(|_| format!("the environment variable {variable} is not set; set it"))?;
-        } else if PLACEHOLDERS.contains(&name) || spec.defines(name) {
+        } else if PLACEHOLDERS.contains(&name) || spec.placeholders().contains(&name.into()) {
             continue;
         } else if name.starts_with("postgres") && spec.postgres.is_some() {
             let hint = suggestion(name, &PLACEHOLDERS);

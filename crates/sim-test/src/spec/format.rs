@@ -179,6 +179,8 @@ impl Transport {
             _ => ("", ""),
         };
         if !path.starts_with('/') || !method.chars().all(|it| it.is_ascii_alphabetic()) {
+            // A query may have a secret.
+            let route = route.split('?').next().unwrap_or(route);
             return Err(format!(
                 "input-http: expected a method and a path such as 'POST /orders', found {route:?}"
             ));

@@ -13,6 +13,7 @@ pub(crate) mod tests;
 mod waivers;
 
 use std::collections::BTreeSet;
+use std::fmt::{self, Debug, Formatter};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -91,7 +92,7 @@ pub struct KafkaOptions {
 }
 
 /// A validated test.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Test {
     pub spec: Spec,
     pub options: SearchOptions,
@@ -118,6 +119,13 @@ pub struct Test {
     pub idle: Duration,
     /// Whether the cluster keeps acknowledged records when a broker crashes.
     pub is_replicated: bool,
+}
+
+/// Leaves out the options, which may have secrets.
+impl Debug for Test {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Test").field("commands", &self.commands()).finish_non_exhaustive()
+    }
 }
 
 fn duration(key: &str, text: Option<&String>, default: u64) -> Result<Duration, String> {
@@ -330,6 +338,7 @@ impl Test {
             is_replicated,
         };
         test.check_waivers()?;
+        test.add_template_secrets();
         Ok(test)
     }
 

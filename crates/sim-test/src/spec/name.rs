@@ -2,8 +2,7 @@
 
 use std::path::Path;
 
-use crate::process::shell;
-use crate::secrets;
+use crate::secrets::{Scanner, Syntax};
 
 /// Programs that run the application, and their subcommands.
 const RUNNERS: &str = "sh bash zsh env exec timeout nice nohup setsid stdbuf time sudo taskset \
@@ -29,8 +28,8 @@ pub fn is_name(name: &str) -> bool {
 
 /// Names an application after its script, class or program.
 pub fn name_of(command: &[String]) -> String {
-    let is_script = shell::is_script(command, Path::new("."));
-    let text = secrets::replace(command, is_script, |_| secrets::HIDDEN.into()).words.join(" ");
+    let syntax = Syntax::of_command(command, Path::new("."));
+    let text = Scanner::default().hide(command, syntax).join(" ");
     for statement in text.split([';', '&', '|', '\n']) {
         let mut words = statement.split_whitespace().map(|it| it.trim_matches(['"', '\'', '(']));
         while let Some(word) = words.next() {

@@ -193,3 +193,20 @@ fn consent_to_remote_servers_is_shown_but_not_saved() {
     assert!(!test.replay_file(&[]).contains("allow-remote"));
     assert_eq!(test.rerun_options(), " --allow-remote");
 }
+
+#[test]
+fn a_replay_file_keeps_placeholders_and_has_no_copy_of_a_secret() {
+    let value = r#"{"token":"t-{token}","key":"a","user":{"password":"made-up-1"}}"#;
+    let spec = Spec {
+        command: vec!["app".into(), "made-up-1".into()],
+        value: Some(value.into()),
+        http: vec!["login".into()],
+        env: vec!["AUTH={login}/token".into()],
+        ..spec()
+    };
+    let test = test_of(spec).unwrap();
+    let file = test.replay_file(&[]);
+    assert!(!format!("{file}{test:?}").contains("made-up"), "{file}");
+    assert!(file.contains(&value.replace("made-up-1", "{env:SEEDLOG_SECRET_1}")), "{file}");
+    assert!(file.contains("AUTH={login}/token"), "{file}");
+}

@@ -1,0 +1,248 @@
+//! Keeps passwords and tokens out of logs, reports and replay files.
+//!
+//! `command` and `text` find them by their `names`. A [`Secret`] cannot be printed or serialized,
+//! and only [`Secrets::redact`] makes the [`Redacted`] values that are shown or saved.
+
+mod command;
+mod names;
+#[cfg(test)]
+mod tests;
+mod text;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::{self, Debug, Formatter};
+use std::ops::Deref;
+use std::path::Path;
+use std::sync::Arc;
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use serde_json::Value;
+
+pub use self::command::{Found, Scanner, Syntax, variables};
+pub use self::names::names_secret;
+use self::names::{Sensitivity, is_public_value};
+use self::text::Source;
+
+/// What is shown instead of a secret.
+const HIDDEN: &str = "***";
+/// The start of the names of the variables that stand for secrets in a replay file.
+pub const VARIABLE_PREFIX: &str = "SEEDLOG_SECRET_";
+/// Shorter values are too common to hide in the output of a program.
+const MIN_LENGTH: usize = 4;
+/// Shorter values are hidden only where they are a whole word.
+const MIN_LENGTH_IN_WORD: usize = 8;
+/// Default logins that are also words of reports, where hiding them would reveal them.
+const REPORT_WORDS: [&str; 7] =
+    ["test", "postgres", "kafka", "broker", "client", "consumer", "producer"];
+const RESERVED_IN_URL: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
+/// A password or a token. Only this module can read it.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Secret(String);
+
+impl<T: Into<String>> From<T> for Secret {
+    fn from(value: T) -> Secret {
+        Secret(value.into())
+    }
+}
+
+impl Debug for Secret {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.write_str(HIDDEN)
+    }
+}
+
+impl Secret {
+    /// Returns whether text that equals it is unlikely to be anything else.
+    fn is_distinctive(&self) -> bool {
+        self.0.len() >= MIN_LENGTH_IN_WORD && self.0.contains(char::is_numeric)
+    }
+
+    /// Returns what a program may print of it, such as the password of a JAAS entry, or a line of a
+    /// key.
+    fn parts(&self) -> BTreeSet<&str> {
+        let value = self.0.as_str();
+        let mut parts = BTreeSet::from([value]);
+        parts.extend(value.lines().map(|line| line.trim_end_matches('\\').trim()));
+        parts.extend(value.strip_prefix("Bearer ").or(value.strip_prefix("Basic ")));
+        parts.extend(
+            text::spans(value, Source::Argument).into_iter().map(|span| &value[span.bytes]),
+        );
+        parts.retain(|part| part.len() >= MIN_LENGTH);
+        parts
+    }
+}
+
+/// Returns a value with and without the escapes of URLs and configuration files.
+fn spellings(value: &str) -> [String; 8] {
+    let json = Value::from(value).to_string();
+    let xml = value.replace("&lt;", "<").replace("&gt;", ">").replace("&quot;", "\"");
+    [
+        value.into(),
+        json[1..json.len() - 1].into(),
+        serde_json::from_str(&format!("\"{value}\"")).unwrap_or_else(|_| value.replace('\\', "")),
+        utf8_percent_encode(value, RESERVED_IN_URL).to_string(),
+        utf8_percent_encode(value, NON_ALPHANUMERIC).to_string(),
+        percent_decode_str(value).decode_utf8_lossy().into(),
+        xml.replace("&apos;", "'").replace("&amp;", "&"),
+        value.replace("''", "'"),
+    ]
+}
+
+/// Returns the secrets in a configuration file or a record.
+pub fn in_document(document: &str) -> Vec<Secret> {
+    let mut secrets = Vec::new();
+    for span in text::spans(document, Source::Document) {
+        let value = &document[span.bytes];
+        let Some(reference) = value.strip_prefix("${") else {
+            secrets.push(value.into());
+            continue;
+        };
+        // The application resolves `${NAME:default}` or `${NAME:-default}`.
+        let mut parts = reference.trim_end_matches('}').splitn(2, ':');
+        secrets.extend(parts.next().and_then(|name| std::env::var(name).ok()).map(Secret));
+        secrets.extend(parts.next().map(|default| default.trim_start_matches('-').into()));
+    }
+    secrets
+}
+
+/// Returns the secrets in the environment of this process.
+fn in_environment(min_sensitivity: Sensitivity) -> Vec<Found> {
+    let mut found = Vec::new();
+    for (name, value) in std::env::vars_os() {
+        let name = name.to_string_lossy();
+        let value = value.to_string_lossy();
+        let is_file = value.starts_with('/') && Path::new(&*value).exists();
+        if Sensitivity::of(&name) >= min_sensitivity && !is_file {
+            found.push(Found { label: name.into(), secret: value.into() });
+            continue;
+        }
+        for span in text::spans(&value, Source::Argument) {
+            let label = format!("{} in {name}", span.label);
+            found.push(Found { label, secret: value[span.bytes].into() });
+        }
+    }
+    found
+}
+
+/// A value that may contain secrets.
+pub trait Redact {
+    fn hide(&mut self, secrets: &Secrets);
+}
+
+/// A value without the known secrets.
+#[derive(Clone, Debug)]
+pub struct Redacted<T = String>(T);
+
+impl<T> Redacted<T> {
+    pub fn into_inner(self) -> T {
+        self.0
+    }
+}
+
+impl<T> Deref for Redacted<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.0
+    }
+}
+
+impl Redacted {
+    /// Cuts the text. Doing that before the redaction could leave the start of a secret.
+    pub fn shortened(mut self, max_bytes: usize) -> Redacted {
+        if self.0.len() > max_bytes {
+            self.0.truncate(self.0.floor_char_boundary(max_bytes));
+            self.0.push_str("...");
+        }
+        self
+    }
+}
+
+/// The values to hide. Sample records can add thousands, so a search does not try each.
+#[derive(Clone, Default)]
+pub struct Secrets {
+    values: Arc<BTreeSet<String>>,
+    lengths_by_prefix: Arc<BTreeMap<[u8; MIN_LENGTH], BTreeSet<usize>>>,
+}
+
+impl Debug for Secrets {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Secrets").finish_non_exhaustive()
+    }
+}
+
+impl Secrets {
+    /// Combines these values with the secrets in the environment.
+    pub fn new(values: Vec<Secret>) -> Secrets {
+        let mut secrets = Secrets::default();
+        secrets.extend(values);
+        secrets.extend(in_environment(Sensitivity::Possible).into_iter().map(|found| found.secret));
+        secrets
+    }
+
+    pub fn extend(&mut self, more: impl IntoIterator<Item = Secret>) {
+        for secret in more {
+            for value in secret.parts().into_iter().flat_map(spellings) {
+                // A log has the lines of a value apart, and escapes can stand for line breaks.
+                value.lines().for_each(|line| self.insert(line.trim()));
+            }
+        }
+    }
+
+    fn insert(&mut self, value: &str) {
+        if let Some(prefix) = value.as_bytes().first_chunk()
+            && !is_public_value(value)
+            && !REPORT_WORDS.contains(&value)
+        {
+            let lengths = Arc::make_mut(&mut self.lengths_by_prefix).entry(*prefix).or_default();
+            lengths.insert(value.len());
+            Arc::make_mut(&mut self.values).insert(value.into());
+        }
+    }
+
+    pub fn redact<T: Redact>(&self, mut value: T) -> Redacted<T> {
+        value.hide(self);
+        Redacted(value)
+    }
+
+    /// Returns the end of the longest secret that starts at a character.
+    fn end_of_match(&self, text: &str, start: usize) -> Option<usize> {
+        let prefix = text.as_bytes()[start..].first_chunk::<MIN_LENGTH>()?;
+        let mut ends = self.lengths_by_prefix.get(prefix)?.iter().map(|length| start + length);
+        ends.rfind(|&end| {
+            text.get(start..end).is_some_and(|value| self.values.contains(value))
+                && (end - start >= MIN_LENGTH_IN_WORD
+                    || !(text[..start].ends_with(char::is_alphanumeric)
+                        || text[end..].starts_with(char::is_alphanumeric)))
+        })
+    }
+}
+
+impl Redact for String {
+    fn hide(&mut self, secrets: &Secrets) {
+        let mut shown = String::new();
+        let mut copied = 0;
+        for (start, _) in self.char_indices() {
+            let Some(end) = secrets.end_of_match(self, start) else { continue };
+            if start >= copied {
+                shown.push_str(&self[copied..start]);
+                shown.push_str(HIDDEN);
+            }
+            copied = copied.max(end);
+        }
+        self.replace_range(..copied, &shown);
+    }
+}
+
+impl Redact for Value {
+    fn hide(&mut self, secrets: &Secrets) {
+        match self {
+            Value::String(text) => text.hide(secrets),
+            Value::Array(items) => items.iter_mut().for_each(|item| item.hide(secrets)),
+            Value::Object(members) => members.values_mut().for_each(|value| value.hide(secrets)),
+            Value::Null | Value::Bool(_) | Value::Number(_) => {}
+        }
+    }
+}
