@@ -2,6 +2,7 @@
 //! Confluent's REST API. See `docs/reference/schema-registry.md`.
 
 mod avro;
+mod identity;
 mod json;
 mod limits;
 mod protobuf;
@@ -12,6 +13,7 @@ mod template;
 mod value;
 mod wire;
 
+pub use identity::IdKind;
 pub use registry::{Registry, Response};
 pub use schema::{Format, Schema};
 pub use wire::decode_protobuf;

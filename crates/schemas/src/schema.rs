@@ -7,6 +7,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::avro::{self, Avro};
+use crate::identity::IdKind;
 use crate::json::JsonSchema;
 use crate::limits::{Budget, RECORD_BYTES, SCHEMA_DEPTH};
 use crate::protobuf::{self, Protobuf};
@@ -76,11 +77,12 @@ impl Schema {
     }
 
     /// Decodes a value without framing. Returns `None` unless the schema describes all bytes.
+    /// Protobuf may also have unknown fields next to known ones.
     pub fn decode(&self, bytes: &[u8]) -> Option<Value> {
         match &*self.codec {
             _ if bytes.len() > RECORD_BYTES => None,
             Codec::Avro(avro) => avro.decode(bytes),
-            Codec::Protobuf(proto) => protobuf::decode(&proto.message, bytes),
+            Codec::Protobuf(proto) => protobuf::decode(std::slice::from_ref(&proto.message), bytes),
             Codec::Json(json) => {
                 serde_json::from_slice(bytes).ok().filter(|value| json.validate(value).is_ok())
             }
@@ -114,6 +116,15 @@ impl Schema {
     /// JSON text of a plausible value with placeholders. The token is in `token_field`, or else in
     /// the ID field. A schema without a field that can hold it gives a template without a token.
     pub fn template(&self, token_field: Option<&str>) -> Result<String, String> {
+        self.template_with_ids(token_field, &[])
+    }
+
+    /// The same with the token also in all ID fields of these kinds.
+    pub fn template_with_ids(
+        &self,
+        token_field: Option<&str>,
+        kinds: &[IdKind],
+    ) -> Result<String, String> {
         const FIX: &str = "cannot generate a value, so give a template or sample records";
         let shape = self.shape().ok_or_else(|| {
             self.error(format!("the required fields are recursive or exceed 256 KiB; {FIX}"))
@@ -122,7 +133,10 @@ impl Schema {
             Some(field) => Some(shape.find_path(field).map_err(|error| self.error(error))?),
             None => shape.id_path(&self.name()),
         };
-        let template = shape.render("", path.as_deref());
+        let mut paths = shape.token_paths("");
+        paths.retain(|path| IdKind::of(path).is_some_and(|kind| kinds.contains(&kind)));
+        paths.extend(path);
+        let template = shape.render("", &paths);
         for value in extremes(&template) {
             self.encode(&value).map_err(|error| format!("{error}; {FIX}"))?;
         }

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use crate::identity::{IdKind, words};
 use crate::limits::Budget;
 use crate::value::list;
 
@@ -37,7 +38,7 @@ impl Walk {
 
     /// Accounts for a literal that is copied from the schema.
     pub fn charge(&mut self, shape: Shape) -> Option<Shape> {
-        self.visit(shape.render("", None).len(), 0).map(|()| shape)
+        self.visit(shape.render("", &[]).len(), 0).map(|()| shape)
     }
 
     /// Builds a named type, unless it would contain itself.
@@ -110,23 +111,27 @@ impl Shape {
     /// A map with one entry, or with none if there is no value.
     pub fn map(key: &str, value: Option<Self>) -> Self {
         let entry = value.map(|shape| Member { name: key.into(), shape });
-        Self::plain(Self::Record(entry.into_iter().collect()).render("", None))
+        Self::plain(Self::Record(entry.into_iter().collect()).render("", &[]))
     }
 
-    pub fn render(&self, path: &str, token_path: Option<&str>) -> String {
+    pub fn render(&self, path: &str, token_paths: &[String]) -> String {
         let mut parts = Vec::new();
         match self {
-            Self::Leaf { token: Some(token), .. } if token_path == Some(path) => token.clone(),
+            Self::Leaf { token: Some(token), .. }
+                if token_paths.iter().any(|other| other == path) =>
+            {
+                token.clone()
+            }
             Self::Leaf { text, .. } => text.clone(),
             Self::Array(items) => {
                 for (index, item) in items.iter().enumerate() {
-                    parts.push(item.render(&join(path, &index.to_string()), token_path));
+                    parts.push(item.render(&join(path, &index.to_string()), token_paths));
                 }
                 format!("[{}]", parts.join(", "))
             }
             Self::Record(members) => {
                 for Member { name, shape } in members {
-                    let value = shape.render(&join(path, name), token_path);
+                    let value = shape.render(&join(path, name), token_paths);
                     parts.push(format!("{}: {value}", Value::from(name.as_str())));
                 }
                 format!("{{ {} }}", parts.join(", "))
@@ -135,7 +140,7 @@ impl Shape {
     }
 
     /// The paths of the fields that can hold a token.
-    fn token_paths(&self, path: &str) -> Vec<String> {
+    pub fn token_paths(&self, path: &str) -> Vec<String> {
         match self {
             Self::Leaf { token, .. } => token.iter().map(|_| path.to_owned()).collect(),
             Self::Array(items) => {
@@ -162,9 +167,14 @@ impl Shape {
                 "eventid" | "messageid" => 3,
                 // `orderId` in `OrderCreated`.
                 _ if stem.is_some_and(|stem| stem.len() > 2 && record.starts_with(stem)) => 4,
-                _ if words.last().is_some_and(|last| last == "id" || last == "uuid") => 5,
-                _ if is_time(&words) => 7,
-                _ => 6,
+                _ => match IdKind::of(path) {
+                    Some(IdKind::Record) => 5,
+                    Some(IdKind::Unknown) if stem.is_some() => 6,
+                    Some(IdKind::Unknown) => 7,
+                    Some(IdKind::Shared) => 8,
+                    None if is_time(&words) => 10,
+                    None => 9,
+                },
             };
             [usize::from(path.contains(".0")), rank, depth, usize::from(name != "id")]
         })
@@ -199,20 +209,6 @@ pub fn extremes(template: &str) -> [Value; 2] {
 
 fn join(path: &str, name: &str) -> String {
     if path.is_empty() { name.into() } else { format!("{path}.{name}") }
-}
-
-/// The lowercase words of an identifier.
-fn words(name: &str) -> Vec<String> {
-    let mut spaced = String::new();
-    let mut previous = ' ';
-    for c in name.chars() {
-        if c.is_uppercase() && previous.is_lowercase() {
-            spaced.push(' ');
-        }
-        spaced.push(if c.is_alphanumeric() { c } else { ' ' });
-        previous = c;
-    }
-    spaced.split_whitespace().map(str::to_lowercase).collect()
 }
 
 fn is_time(words: &[String]) -> bool {

@@ -92,10 +92,21 @@ impl<'a> Decoder<'a> {
     }
 }
 
-fn binary(logical: Option<Logical>, bytes: &[u8]) -> Option<String> {
+fn binary(logical: Option<Logical>, mut bytes: &[u8]) -> Option<String> {
     match logical {
         Some(Logical::Uuid) => Some(Uuid::from_slice(bytes).ok()?.to_string()),
-        Some(Logical::Decimal { .. }) if bytes.len() > DECIMAL_LIMIT.into() => None,
+        Some(Logical::Decimal { .. } | Logical::BigDecimal)
+            if bytes.len() > DECIMAL_LIMIT.into() =>
+        {
+            None
+        }
+        Some(Logical::BigDecimal) => {
+            let length = read_length(&mut bytes)?;
+            let unscaled = BigInt::from_signed_bytes_be(bytes.split_off(..length)?);
+            let scale = read_zigzag(&mut bytes)?;
+            let is_valid = bytes.is_empty() && scale.unsigned_abs() <= DECIMAL_LIMIT.into();
+            is_valid.then(|| BigDecimal::new(unscaled, scale).to_plain_string())
+        }
         Some(Logical::Decimal { precision, scale }) => {
             let decimal = BigDecimal::new(BigInt::from_signed_bytes_be(bytes), scale.into());
             (decimal.digits() <= precision.into()).then(|| decimal.to_plain_string())

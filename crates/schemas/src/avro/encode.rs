@@ -171,8 +171,14 @@ fn integer(logical: Option<Logical>, value: &Value) -> Option<i128> {
         Logical::TimeOfDay { unit_nanos } => {
             Some(epoch_nanos(&format!("1970-01-01T{}Z", value.as_str()?))? / unit_nanos)
         }
-        Logical::Uuid | Logical::Decimal { .. } => None,
+        Logical::Uuid | Logical::Decimal { .. } | Logical::BigDecimal => None,
     })
+}
+
+fn decimal(text: &str) -> Option<BigDecimal> {
+    let exact: BigDecimal =
+        (text.len() <= (2 * DECIMAL_LIMIT).into()).then(|| text.parse().ok())??;
+    (exact.fractional_digit_count().unsigned_abs() <= DECIMAL_LIMIT.into()).then_some(exact)
 }
 
 fn binary(logical: Option<Logical>, value: &Value, width: usize) -> Option<Vec<u8>> {
@@ -180,16 +186,21 @@ fn binary(logical: Option<Logical>, value: &Value, width: usize) -> Option<Vec<u
     if logical == Some(Logical::Uuid) {
         return Some(Uuid::try_parse(&text).ok()?.as_bytes().to_vec());
     }
+    if logical == Some(Logical::BigDecimal) {
+        let (unscaled, scale) = decimal(&text)?.into_bigint_and_exponent();
+        let digits = unscaled.to_signed_bytes_be();
+        let mut bytes = Vec::new();
+        write_length(digits.len(), &mut bytes);
+        bytes.extend(digits);
+        write_zigzag(scale, &mut bytes);
+        return Some(bytes);
+    }
     let Some(Logical::Decimal { precision, scale }) = logical else {
         // Avro's JSON encoding has one character for each byte.
         let latin1: Option<_> = text.chars().map(|c| u8::try_from(c).ok()).collect();
         return latin1.or(Some(text.into_bytes()));
     };
-    let exact: BigDecimal =
-        (text.len() <= (2 * DECIMAL_LIMIT).into()).then(|| text.parse().ok())??;
-    if exact.fractional_digit_count().unsigned_abs() > DECIMAL_LIMIT.into() {
-        return None;
-    }
+    let exact = decimal(&text)?;
     let scaled = exact.with_scale(scale.into());
     if scaled != exact || scaled.digits() > precision.into() {
         return None;
@@ -205,6 +216,7 @@ fn describe(ty: &Type) -> String {
         (_, Some(Logical::Decimal { precision, scale })) => {
             format!("a decimal of up to {precision} digits with {scale} after the point")
         }
+        (_, Some(Logical::BigDecimal)) => "a decimal".into(),
         (_, Some(_)) => format!("{} or an RFC 3339 time", ty.name),
         (Kind::Enum { symbols, .. }, _) => format!("one of {}", list(symbols.iter())),
         (Kind::Fixed(size), _) => format!("a string of {size} bytes"),

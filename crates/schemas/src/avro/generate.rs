@@ -22,7 +22,7 @@ impl Avro {
                 Logical::Timestamp { unit_nanos: 1_000_000 } => Shape::plain("{time}"),
                 Logical::Timestamp { unit_nanos: 1000 } => Shape::plain("{time:us}"),
                 Logical::Timestamp { .. } => Shape::plain(ISO_TIME),
-                Logical::TimeOfDay { .. } => Shape::plain("{index}"),
+                Logical::TimeOfDay { .. } | Logical::BigDecimal => Shape::plain("{index}"),
             });
         }
         Some(match &ty.kind {

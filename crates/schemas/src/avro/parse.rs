@@ -124,6 +124,9 @@ impl<'a> Parser<'a> {
         if depth > SCHEMA_DEPTH {
             return Err(too_deep().into());
         }
+        if is_error(json) {
+            json["type"] = "record".into();
+        }
         let keyword = json.as_str().or(json["type"].as_str()).unwrap_or("union").to_owned();
         let name = if is_named(json) { defined_name(json, owner) } else { keyword.clone() };
         let id = self.types.len();
@@ -239,8 +242,13 @@ impl<'a> Parser<'a> {
 /// Every name within a namespace holds a copy of it.
 const NAME_BYTES: usize = 1000;
 
+/// An error is a record for which generated code has an exception.
+fn is_error(json: &Value) -> bool {
+    json["type"] == "error" && json["fields"].is_array()
+}
+
 fn is_named(json: &Value) -> bool {
-    matches!(json["type"].as_str(), Some("record" | "enum" | "fixed"))
+    is_error(json) || matches!(json["type"].as_str(), Some("record" | "enum" | "fixed"))
 }
 
 fn namespace(full: &str) -> &str {
@@ -271,6 +279,7 @@ fn logical(json: &Value, kind: &Kind) -> Option<Logical> {
             let precision = number(&json["precision"]).filter(|digits| valid.contains(digits))?;
             Logical::Decimal { precision, scale }
         }
+        ("big-decimal", Kind::Bytes) => Logical::BigDecimal,
         ("date", Kind::Int) => Logical::Timestamp { unit_nanos: 86_400_000_000_000 },
         ("timestamp-millis", Kind::Long) => Logical::Timestamp { unit_nanos: 1_000_000 },
         ("timestamp-micros", Kind::Long) => Logical::Timestamp { unit_nanos: 1000 },

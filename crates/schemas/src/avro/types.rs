@@ -51,6 +51,7 @@ pub enum Kind {
 pub enum Logical {
     Uuid,
     Decimal { precision: u16, scale: u16 },
+    BigDecimal,
     Timestamp { unit_nanos: i128 },
     TimeOfDay { unit_nanos: i128 },
 }

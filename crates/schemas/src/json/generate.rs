@@ -50,7 +50,7 @@ impl Generator<'_> {
             for branch in branches {
                 walk.visit(0, depth)?;
                 match self.shape(&replace(schema, keyword, branch), name, depth + 1, walk) {
-                    Some(shape) if self.allows(schema, &shape.render("", None)) => {
+                    Some(shape) if self.allows(schema, &shape.render("", &[])) => {
                         return Some(shape);
                     }
                     shape => invalid = invalid.or(shape),
@@ -92,9 +92,7 @@ impl Generator<'_> {
                 schema["properties"].get(name).unwrap_or(&schema["additionalProperties"]);
             let shape = self.shape(property, name, depth, walk);
             if required.contains(&name)
-                || shape
-                    .as_ref()
-                    .is_some_and(|shape| self.allows(property, &shape.render("", None)))
+                || shape.as_ref().is_some_and(|shape| self.allows(property, &shape.render("", &[])))
             {
                 members.push(Member { name: name.into(), shape: shape? });
             }
@@ -181,7 +179,7 @@ fn strings(schema: &Value) -> Vec<String> {
     let common = ["USD", "US", "{key}", "12345", ""].map(String::from);
     let padded = ["x", "X", "1"].map(|letter| letter.repeat(length));
     let quoted = padded.iter().chain(&common).map(|text| format!("\"{text}\""));
-    quoted.chain([Shape::uuid().render("", None)]).collect()
+    quoted.chain([Shape::uuid().render("", &[])]).collect()
 }
 
 /// The multiples next to each bound, and the middle of the range.

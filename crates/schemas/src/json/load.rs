@@ -52,6 +52,8 @@ impl JsonSchema {
             }
             root["definitions"][key] = json;
         }
+        bundle.replace_anchors(&mut root);
+        bundle.references.retain(|reference| !bundle.anchors.contains_key(reference));
         let file = path.file_name().unwrap_or_default().to_string_lossy();
         let name = root["title"].as_str().or(file.split('.').next()).unwrap_or_default().into();
         let mut schema = Self { name, root, patterns: bundle.patterns, ..Self::default() };
@@ -86,6 +88,8 @@ struct Bundle {
     /// The `$id` of the current file.
     id: String,
     references: Vec<String>,
+    /// The JSON pointer for each relocated reference to an anchor.
+    anchors: BTreeMap<String, String>,
     patterns: BTreeMap<String, Regex>,
 }
 
@@ -93,8 +97,38 @@ impl Bundle {
     fn document(&mut self, json: &mut Value) -> Result<(), String> {
         self.id = json["$id"].as_str().unwrap_or_default().trim_end_matches('#').into();
         self.visit(json, 0).map_err(|error| error.to_string())?;
+        self.add_anchors(json, "");
         self.current += 1;
         Ok(())
+    }
+
+    fn add_anchors(&mut self, json: &Value, pointer: &str) {
+        // Up to draft 7, an anchor is an `$id` that is only a fragment.
+        let fragment = json["$id"].as_str().and_then(|id| id.strip_prefix('#'));
+        let name = json["$anchor"].as_str().or(json["$dynamicAnchor"].as_str()).or(fragment);
+        if let Some(name) = name.filter(|name| name.starts_with(is_anchor_start)) {
+            let target = in_bundle(self.current, pointer);
+            self.anchors.entry(in_bundle(self.current, name)).or_insert(target);
+        }
+        for (key, child) in json.as_object().into_iter().flatten() {
+            let key = key.replace('~', "~0").replace('/', "~1").replace('%', "%25");
+            self.add_anchors(child, &format!("{pointer}/{key}"));
+        }
+        for (index, child) in items(json).iter().enumerate() {
+            self.add_anchors(child, &format!("{pointer}/{index}"));
+        }
+    }
+
+    fn replace_anchors(&self, json: &mut Value) {
+        if let Some(pointer) = json["$ref"].as_str().and_then(|name| self.anchors.get(name)) {
+            json["$ref"] = pointer.as_str().into();
+        }
+        for child in json.as_object_mut().into_iter().flat_map(Map::values_mut) {
+            self.replace_anchors(child);
+        }
+        for child in json.as_array_mut().into_iter().flatten() {
+            self.replace_anchors(child);
+        }
     }
 
     fn visit(&mut self, json: &mut Value, depth: usize) -> Result<(), FieldError> {
@@ -165,10 +199,15 @@ impl Bundle {
                 self.files.len() - 1
             });
         }
-        match index {
-            0 => Ok(format!("#{pointer}")),
-            1..=IMPORTS => Ok(format!("#/definitions/file-{index}{pointer}")),
-            _ => Err(too_many_imports()),
-        }
+        if index > IMPORTS { Err(too_many_imports()) } else { Ok(in_bundle(index, pointer)) }
     }
+}
+
+fn is_anchor_start(character: char) -> bool {
+    character.is_ascii_alphabetic() || character == '_'
+}
+
+/// The reference in the bundle to a pointer or an anchor in the file with this index.
+fn in_bundle(file: usize, fragment: &str) -> String {
+    if file == 0 { format!("#{fragment}") } else { format!("#/definitions/file-{file}{fragment}") }
 }

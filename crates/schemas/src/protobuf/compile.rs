@@ -9,6 +9,7 @@ use prost_reflect::prost_types::DescriptorProto;
 use prost_reflect::{FileDescriptor, MessageDescriptor, Value};
 use protox::file::{File, FileResolver, GoogleFileResolver};
 
+use super::built_in;
 use super::options::without_custom_options;
 use crate::limits::{IMPORTS, SCHEMA_DEPTH, too_deep, too_many_imports};
 use crate::source;
@@ -157,34 +158,10 @@ struct Resolver(BTreeMap<String, File>);
 
 impl FileResolver for Resolver {
     fn open_file(&self, name: &str) -> Result<File, protox::Error> {
-        match (self.0.get(name), common_type(name)) {
+        match (self.0.get(name), built_in::source(name)) {
             (Some(file), _) => Ok(file.clone()),
             (None, Some(text)) => File::from_source(name, &text),
             (None, None) => GoogleFileResolver::new().open_file(name),
         }
     }
-}
-
-/// Types that Confluent's serializers import without registering them.
-fn common_type(name: &str) -> Option<String> {
-    let body = match name.strip_suffix(".proto")? {
-        "google/type/date" => "message Date { int32 year = 1; int32 month = 2; int32 day = 3; }",
-        "google/type/decimal" => "message Decimal { string value = 1; }",
-        "google/type/latlng" => "message LatLng { double latitude = 1; double longitude = 2; }",
-        "google/type/money" => {
-            "message Money { string currency_code = 1; int64 units = 2; int32 nanos = 3; }"
-        }
-        "google/type/timeofday" => {
-            "message TimeOfDay {
-               int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }"
-        }
-        "confluent/type/decimal" | "confluent/types/decimal" => {
-            "message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }"
-        }
-        // It only defines custom options.
-        "confluent/meta" => "",
-        _ => return None,
-    };
-    let package = name.rsplit_once('/')?.0.trim_end_matches('s').replace('/', ".");
-    Some(format!("syntax = 'proto3'; package {package}; {body}"))
 }

@@ -10,9 +10,12 @@ pub fn shape(ty: &MessageDescriptor, name: &str, depth: usize, walk: &mut Walk) 
         return single(&field.kind(), name, depth + 1, walk);
     }
     Some(Shape::plain(match well_known(ty).unwrap_or(ty.full_name()) {
-        "google.type.Date" => r#"{ "year": 2025, "month": 1, "day": 15 }"#,
+        "google.type.Date" | "google.type.DateTime" => r#"{ "year": 2025, "month": 1, "day": 15 }"#,
         "google.type.TimeOfDay" => r#"{ "hours": {key} }"#,
         "google.type.Money" => r#"{ "currency_code": "USD", "units": {index} }"#,
+        "google.type.TimeZone" => r#"{ "id": "UTC" }"#,
+        "google.type.PhoneNumber" => r#"{ "e164_number": "+1202555010{key}" }"#,
+        "google.type.Color" => r#"{ "red": 0.{key} }"#,
         "google.type.Decimal" => r#"{ "value": "{index}" }"#,
         "confluent.type.Decimal" => r#"{ "value": "AQ==" }"#,
         other if well_known(ty).is_none() => {

@@ -12,6 +12,7 @@ use prost_reflect::{
 };
 use serde_json::{Map, Value, json};
 
+use super::unknown;
 use crate::limits::Budget;
 use crate::value::{FieldError, float, items, list, number, text};
 
@@ -19,8 +20,16 @@ pub fn encode(ty: &MessageDescriptor, value: &Value) -> Result<Vec<u8>, FieldErr
     Mapper(Budget::for_record()).message(ty, value, 0)
 }
 
-pub fn decode(ty: &MessageDescriptor, bytes: &[u8]) -> Option<Value> {
-    Mapper(Budget::for_record()).json(&DynamicMessage::decode(ty.clone(), bytes).ok()?, 0)
+/// Decodes bytes as the first of these types that leaves the fewest unknown fields.
+pub fn decode(types: &[MessageDescriptor], bytes: &[u8]) -> Option<Value> {
+    let decoded = types.iter().filter_map(|ty| DynamicMessage::decode(ty.clone(), bytes).ok());
+    let mut messages = Vec::from_iter(decoded);
+    // With only unknown fields, the bytes are probably a different message.
+    messages.retain(|message| {
+        message.fields().next().is_some() || message.unknown_fields().next().is_none()
+    });
+    messages.sort_by_key(|message| message.unknown_fields().count());
+    messages.iter().find_map(|message| Mapper(Budget::for_record()).json(message, 0))
 }
 
 /// The name of a well-known type that has its own JSON form.
@@ -91,9 +100,16 @@ impl Mapper {
     }
 
     fn fields(&mut self, ty: &MessageDescriptor, value: &Value, depth: usize) -> Encoded {
-        let mut encoded = BTreeMap::new();
+        let mut encoded: BTreeMap<u32, Vec<u8>> = BTreeMap::new();
         let object = value.as_object().ok_or_else(|| FieldError::expected("an object", value))?;
         for (key, value) in object {
+            if let Some(number) = unknown::number_in(key)
+                && ty.get_field(number).is_none()
+                && let Some(bytes) = unknown::encode(key, value)
+            {
+                encoded.entry(number).or_default().extend(bytes);
+                continue;
+            }
             let field = ty.get_field_by_name(key).or_else(|| ty.get_field_by_json_name(key));
             let names = ty.fields().map(|field| field.name().to_owned());
             let field = field.ok_or_else(|| FieldError::unknown(key, names))?;
@@ -155,10 +171,9 @@ impl Mapper {
         Ok(out)
     }
 
-    /// Returns `None` for unknown fields: the bytes are probably a different message.
     fn json(&mut self, message: &DynamicMessage, depth: usize) -> Option<Value> {
         let ty = message.descriptor();
-        if message.unknown_fields().next().is_some()
+        if (message.unknown_fields().next().is_some() && !is_ordinary(&ty))
             || !required(&ty).all(|f| message.has_field(&f))
         {
             return None;
@@ -175,6 +190,10 @@ impl Mapper {
             self.0.consume(field.name().len(), depth).ok()?;
             let value = self.field_json(&field.kind(), &message.get_field(&field), depth + 2)?;
             object.insert(field.name().into(), value);
+        }
+        for field in message.unknown_fields() {
+            self.0.consume(0, depth).ok()?;
+            unknown::decode(field, &mut object)?;
         }
         if is_ordinary(&ty) {
             return Some(object.into());

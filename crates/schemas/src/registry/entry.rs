@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use md5::{Digest, Md5};
 use prost_reflect::FileDescriptor;
 use prost_reflect::prost::Message;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use uuid::Uuid;
 
 use crate::avro::Avro;
 use crate::json::JsonSchema;
@@ -28,6 +30,8 @@ pub struct Entry {
     is_descriptor: bool,
     /// The same for schemas that differ only in formatting.
     normalized: String,
+    /// A hash of the content, which identifies the schema in a header.
+    pub guid: Uuid,
     pub references: Vec<Reference>,
     pub parsed: Parsed,
     /// The size with all imports, because each entry has its own parsed copy of them.
@@ -72,7 +76,9 @@ impl Entry {
             _ => return Err("unknown schemaType; use AVRO, PROTOBUF or JSON".into()),
         };
         let is_descriptor = kind == "PROTOBUF" && protobuf::serialized(text).is_some();
-        Ok(Self { text: text.into(), is_descriptor, normalized, references, parsed, bytes })
+        let content = json!([kind, normalized, references]).to_string();
+        let guid = Uuid::from_bytes(Md5::digest(content).into());
+        Ok(Self { text: text.into(), is_descriptor, normalized, guid, references, parsed, bytes })
     }
 
     pub fn kind(&self) -> &'static str {
@@ -99,11 +105,11 @@ impl Entry {
             Parsed::Avro(avro) => avro.decode(bytes),
             Parsed::Protobuf(file) => {
                 let indexes = protobuf::read_indexes(&mut bytes)?;
-                [self.is_descriptor, !self.is_descriptor]
+                let types = [self.is_descriptor, !self.is_descriptor]
                     .into_iter()
                     .filter_map(|count_maps| protobuf::find_message(file, &indexes, count_maps))
-                    .filter(|message| !message.is_map_entry())
-                    .find_map(|message| protobuf::decode(&message, bytes))
+                    .filter(|message| !message.is_map_entry());
+                protobuf::decode(&Vec::from_iter(types), bytes)
             }
             Parsed::Json => serde_json::from_slice(bytes).ok(),
         }
@@ -121,7 +127,7 @@ impl Entry {
             (Parsed::Avro(_), "resolved") => &self.normalized,
             _ => &self.text,
         };
-        let mut body = json!({ "schema": text });
+        let mut body = json!({ "schema": text, "guid": self.guid.to_string() });
         if self.kind() != "AVRO" {
             body["schemaType"] = self.kind().into();
         }

@@ -87,6 +87,9 @@ impl Registry {
             (_, ["config", subject @ ..]) => LEVEL.handle(&mut self.levels, subject, request),
             (_, ["mode", subject @ ..]) => MODE.handle(&mut self.modes, subject, request),
             ("GET" | "HEAD", ["schemas", "ids", id, rest @ ..]) => self.by_id(id, rest, request),
+            ("GET" | "HEAD", ["schemas", "guids", guid, rest @ ..]) => {
+                self.by_guid(guid, rest, request)
+            }
             ("GET" | "HEAD", _) => self.get(route, request),
             ("POST", ["subjects", subject, "versions"]) => {
                 Ok(request.describe(&self.add(subject, self.submitted(request)?)?))
@@ -156,6 +159,17 @@ impl Registry {
             }
             _ => return Err(request.no_route()),
         })
+    }
+
+    fn by_guid(&self, guid: &str, rest: &[&str], request: &Request) -> Reply {
+        let parsed = guid.parse().ok();
+        let found = self.versions.iter().find(|version| Some(version.entry.guid) == parsed);
+        let found = found.ok_or(Code::SCHEMA_NOT_FOUND.with(format!("Schema {guid} not found")))?;
+        match rest {
+            [] => Ok(found.entry.describe(request.parameter("format"))),
+            ["ids"] => Ok(json!([{ "context": ".", "id": found.id }])),
+            _ => Err(request.no_route()),
+        }
     }
 
     fn submitted(&self, request: &Request) -> Result<Entry, ApiError> {

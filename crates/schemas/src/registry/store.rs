@@ -9,11 +9,15 @@ use serde_json::Value;
 use super::entry::{Entry, Parsed, Reference};
 use super::response::{ApiError, Code};
 use crate::limits::{
-    IMPORTS, MAX_SCHEMA_BYTES, REGISTRY_BYTES, REGISTRY_ENTRIES, SCHEMA_DEPTH, too_many_imports,
+    IMPORTS, MAX_SCHEMA_BYTES, RECORD_BYTES, REGISTRY_BYTES, REGISTRY_ENTRIES, SCHEMA_DEPTH,
+    too_many_imports,
 };
 use crate::protobuf::Sources;
 use crate::schema::{Codec, Schema};
 use crate::wire::read_schema_id;
+
+/// The first byte of a framing that has a GUID instead of an ID.
+const GUID_MAGIC: u8 = 1;
 
 /// A schema registry without I/O or a clock. Clones are independent.
 #[derive(Clone, Debug, Default)]
@@ -65,8 +69,14 @@ impl Registry {
         version.map(|version| version.id).map_err(|error| schema.error(error.message))
     }
 
-    /// Decodes a record in Confluent's framing with the schema that its ID names.
+    /// Decodes a record in Confluent's framing with the schema that its ID or GUID names. If
+    /// that is in a header, pass the header's value followed by the record.
     pub fn decode(&self, mut framed: &[u8]) -> Option<Value> {
+        if let [GUID_MAGIC, rest @ ..] = framed {
+            let (guid, payload) = rest.split_first_chunk()?;
+            let entry = self.schemas.values().find(|entry| entry.guid.as_bytes() == guid)?;
+            return (payload.len() <= RECORD_BYTES).then(|| entry.decode(payload))?;
+        }
         self.schemas.get(&read_schema_id(&mut framed)?)?.decode(framed)
     }
 

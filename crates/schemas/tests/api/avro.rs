@@ -52,3 +52,13 @@ fn names_resolve_in_lists_and_sibling_files() {
     assert_eq!(directory.load("a.avsc", whole).unwrap().id_field().unwrap(), "p.id");
     assert_eq!(generated(&load("a.avsc", "\"long\"").unwrap()), 123456789);
 }
+
+#[test]
+fn an_error_is_a_record_and_a_big_decimal_has_its_own_scale() {
+    let text = r#"{"type": "error", "name": "Refused", "fields": [
+        {"name": "total", "type": {"type": "bytes", "logicalType": "big-decimal"}}]}"#;
+    let schema = load("a.avsc", text).unwrap();
+    assert_eq!(generated(&schema), json!({"total": 42}));
+    assert_eq!(schema.encode(&json!({"total": "-0.05"})).unwrap(), [6, 2, 0xfb, 4]);
+    assert_eq!(schema.decode(&[6, 2, 0xfb, 4]), Some(json!({"total": "-0.05"})));
+}

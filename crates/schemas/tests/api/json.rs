@@ -1,5 +1,6 @@
 //! JSON Schema.
 
+use seedlog_schemas::IdKind;
 use serde_json::json;
 
 use crate::support::{Directory, JSON, assert_error, generated, load, with_field};
@@ -28,4 +29,25 @@ fn references_resolve_to_local_files_only() {
     directory.write("b.json", JSON);
     assert_eq!(directory.load("a.json", text).unwrap().id_field().unwrap(), "b.id");
     assert_error(load("a.json", r##"{"$ref": "#/x"}"##), "points to nothing");
+}
+
+#[test]
+fn an_anchor_belongs_to_its_file() {
+    let directory = Directory::new();
+    directory.write("b.json", r##"{"definitions": {"b": {"$id": "#size", "const": 2}}}"##);
+    let text = r##"{"properties": {"a": {"$ref": "#size"}, "b": {"$ref": "b.json#size"}},
+        "$defs": {"a/b": {"$anchor": "size", "const": 1}}}"##;
+    assert_eq!(generated(&directory.load("a.json", text).unwrap()), json!({"a": 1, "b": 2}));
+    assert_error(load("a.json", r##"{"$ref": "#size"}"##), "points to nothing");
+}
+
+#[test]
+fn the_token_goes_to_the_ids_that_differ_between_records() {
+    let text = r#"{"title": "Purchase", "properties": {
+        "customerId": {}, "receiptId": {}, "transactionId": {}, "idempotencyKey": {}}}"#;
+    let schema = load("a.json", text).unwrap();
+    assert_eq!(schema.id_field().unwrap(), "transactionId");
+    let tokens = |kinds| schema.template_with_ids(None, kinds).unwrap().matches("{token}").count();
+    assert_eq!(tokens(&[IdKind::Record]), 2);
+    assert_eq!(tokens(&[IdKind::Record, IdKind::Unknown]), 3);
 }

@@ -59,3 +59,29 @@ fn decoding_without_a_schema_is_strict() {
         assert_eq!(decode_protobuf(bad), None);
     }
 }
+
+#[test]
+fn unknown_fields_are_kept_next_to_known_ones() {
+    let schema = load("a.proto", "message A { optional int32 id = 1; }").unwrap();
+    let bytes = b"\x08\x01\x10\x07\x1a\x02hi\x22\x01\xff";
+    let value = json!({"id": 1, "2:varint": [7], "3:string": ["hi"], "4:bytes": ["/w=="]});
+    assert_eq!(schema.encode(&value).unwrap(), bytes);
+    assert_eq!(schema.decode(bytes), Some(value));
+    assert_eq!(schema.decode(&bytes[2..]), None);
+}
+
+#[test]
+fn the_common_types_are_built_in() {
+    let types = "Calendar_Period Color Date DateTime DayOfWeek Decimal Expr Fraction Interval \
+                 LatLng Localized_Text Money Month Phone_Number Postal_Address Quaternion \
+                 TimeOfDay";
+    for name in types.split(' ') {
+        let text = format!(
+            "import 'google/type/{}.proto'; import 'confluent/type/variant.proto';
+             message A {{ required google.type.{} a = 1; }}",
+            name.to_lowercase(),
+            name.replace('_', "")
+        );
+        generated(&load("a.proto", text).unwrap());
+    }
+}

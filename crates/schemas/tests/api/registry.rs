@@ -41,7 +41,8 @@ fn routes_have_confluents_responses_and_error_codes() {
         DELETE /subjects/a | {} | 40404
         GET /subjects | {} | []
         GET /subjects?deleted=true | {} | ["a"]
-        GET /schemas/ids/1 | {} | {"schema":"\"int\""}
+        GET /schemas/ids/1/schema | {} | "int"
+        GET /schemas/guids/1 | {} | 40403
         DELETE /subjects/a?permanent=true | {} | [1]
         GET /schemas/ids/1 | {} | 40403
         GET /other | {} | 404"#;
@@ -92,4 +93,16 @@ fn protobuf_converts_between_text_and_descriptors() {
         assert_eq!(call(&mut first, "POST /compatibility/subjects/s/versions/1", &other), 42205);
         assert_eq!(call(&mut first, "POST /subjects/s/versions", &other)["version"], 2);
     }
+}
+
+#[test]
+fn a_guid_names_a_schema_in_a_route_and_in_a_record() {
+    let mut registry = Registry::default();
+    let added = call(&mut registry, "POST /subjects/s/versions", &json!({"schema": "\"int\""}));
+    let guid: uuid::Uuid = added["guid"].as_str().unwrap().parse().unwrap();
+    for route in [format!("GET /schemas/guids/{guid}"), "GET /schemas/ids/1".into()] {
+        let expected = json!({"schema": "\"int\"", "guid": added["guid"]});
+        assert_eq!(call(&mut registry, &route, &json!({})), expected);
+    }
+    assert_eq!(registry.decode(&[&[1], &guid.as_bytes()[..], &[6]].concat()), Some(json!(3)));
 }
