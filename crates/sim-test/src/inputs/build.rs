@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use seedlog::ids::TopicName;
 use seedlog::time::millis;
-use seedlog_schemas::Registry;
+use seedlog_schemas::{IdKind, Registry};
 use seedlog_sim_live::server::wall_clock;
 use seedlog_sim_world::value::parse_duration;
 
@@ -167,6 +167,25 @@ fn check_record(input: &Input, transport: &Transport) -> Result<usize, String> {
 }
 
 impl Inputs {
+    /// Returns these inputs with the token in more ID fields of generated values, if they have any.
+    pub fn with_unique_ids(&self, test: &Test) -> Option<Inputs> {
+        let mut streams = self.streams.to_vec();
+        let mut is_changed = false;
+        for Stream { topic, patterns, .. } in &mut streams {
+            let format = test.spec.format_of_input(&topic.name);
+            if format.value_options() == 0
+                && let Some(codec) = &self.codecs(&topic.name).value
+            {
+                let kinds = [IdKind::Record, IdKind::Unknown];
+                let text = codec.schema.template_with_ids(format.token_field.as_deref(), &kinds);
+                let value = Template::parse(&text.ok()?, &[]).ok().filter(Template::has_token)?;
+                is_changed |= patterns[0].value.as_ref() != Some(&value);
+                patterns[0].value = Some(value);
+            }
+        }
+        is_changed.then(|| Inputs { streams: streams.into(), ..self.clone() })
+    }
+
     /// Encodes each of the user's records once, and sets the capacity and the finder.
     fn check(&mut self, transport: &Transport) -> Result<(), String> {
         let mut size = 1;

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use seedlog_schemas::IdKind;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Deserializer, Value};
 
@@ -52,13 +53,15 @@ impl Cursor<'_> {
     }
 }
 
-/// Returns the member `id` of an object, or else the first with a name such as `orderId`.
+/// Returns the member `id` of an object, or else the ID that is most likely to be unique.
 pub fn id_field(text: &str) -> Option<String> {
     let mut cursor = Cursor { text, at: text.find('{')? + 1 };
     let names = std::iter::from_fn(|| cursor.member()).map(|member| member.name);
     let is_id =
         |name: &String| name == "id" || ["Id", "_id", "ID"].iter().any(|it| name.ends_with(it));
-    names.filter(is_id).min_by_key(|name| name != "id")
+    names
+        .filter(is_id)
+        .min_by_key(|name| (name != "id", IdKind::of(name).unwrap_or(IdKind::Shared)))
 }
 
 /// Finds the value of a field, which is added if it is missing. A number stays a

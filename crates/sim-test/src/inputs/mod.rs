@@ -55,7 +55,7 @@ pub struct Input {
 }
 
 /// The records of one topic.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Stream {
     topic: Topic,
     patterns: Vec<Pattern>,

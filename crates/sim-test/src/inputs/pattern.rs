@@ -1,6 +1,7 @@
 //! Turns the options and the lines of one topic into records with a place for their token.
 
 use seedlog::ids::TopicName;
+use seedlog_schemas::IdKind;
 
 use super::codec::{Codec, Codecs};
 use super::json;
@@ -63,7 +64,13 @@ impl Pattern {
 }
 
 fn decoded_sample(line: &[u8], codecs: &Codecs) -> Result<Sample, String> {
-    let sample = sample::parse(line)?;
+    let mut sample = sample::parse(line)?;
+    // These headers name a schema in the registry that the sample came from.
+    sample.headers.retain(|header| match header.name.as_str() {
+        "__key_schema_id" => codecs.key.is_none(),
+        "__value_schema_id" => codecs.value.is_none(),
+        _ => true,
+    });
     let decode = |codec: &Option<Codec>, bytes| match (codec, bytes) {
         (Some(codec), Some(bytes)) => codec.to_json(bytes).map(Some),
         (_, bytes) => Ok(bytes),
@@ -102,7 +109,9 @@ impl Builder<'_> {
                 (Some(text), _) => (text.clone(), "value"),
                 (None, None) => (DEFAULT_VALUE.into(), "value"),
                 (None, Some(codec)) => (
-                    codec.schema.template(self.format.token_field.as_deref())?,
+                    codec
+                        .schema
+                        .template_with_ids(self.format.token_field.as_deref(), &[IdKind::Record])?,
                     "the generated value, which --value would replace",
                 ),
             };

@@ -183,3 +183,16 @@ fn no_template_or_sample_causes_a_panic() {
         prop_assert!(sample::parse(text.as_bytes()).is_err() || text.contains("payload"));
     });
 }
+
+#[test]
+fn more_generated_ids_can_be_made_unique() {
+    let schema = br#"{"properties": {"userId": {}, "id": {}, "eventId": {}, "receiptId": {}}}"#;
+    let spec = Spec { schema: vec!["a.json".into()], ..spec() };
+    let test = test_of(spec.clone()).unwrap();
+    let inputs = with_files(&[("a.json", schema)], spec).unwrap();
+    assert_eq!(text(&inputs, 0).matches(&token(0)).count(), 2);
+    let inputs = inputs.with_unique_ids(&test).unwrap();
+    assert_eq!(text(&inputs, 0).matches(&token(0)).count(), 3);
+    assert!(inputs.with_unique_ids(&test).is_none());
+    assert_eq!(json::id_field(r#"{"userId": 1, "orderId": 2}"#).unwrap(), "orderId");
+}

@@ -1,8 +1,8 @@
-//! Finds the form of the inputs that the application needs: their framing, and their event times.
+//! Finds the form of the inputs that the application needs: their framing, IDs and event times.
 
 use super::advice::{self, rejections};
 use super::{Results, Search, Undecided};
-use crate::baseline::{Baseline, late_inputs};
+use crate::baseline::{Baseline, late_inputs, outputs_of};
 use crate::history::Destination;
 use crate::inputs::Inputs;
 use crate::spec::{Framing, Test};
@@ -32,6 +32,17 @@ impl Attempt {
                     .iter()
                     .any(|(it, log)| log.end > 0 && Some(&it.topic) == test.outputs.first())
         })
+    }
+
+    /// Returns the number of inputs in the first pass that have an output.
+    fn inputs_with_output(&self) -> usize {
+        let traces = self.run().into_iter().flat_map(|run| &run.history.inputs);
+        traces.take(self.inputs.count()).filter(|trace| !outputs_of(trace).is_empty()).count()
+    }
+
+    /// Returns whether the application may have taken most inputs for copies of the others.
+    fn has_few_outputs(&self) -> bool {
+        (1..self.inputs.count() / self.inputs.topics() / 2).contains(&self.inputs_with_output())
     }
 
     /// Orders attempts by how well the application has accepted the inputs.
@@ -97,6 +108,20 @@ impl Search<'_> {
         })
     }
 
+    /// Tries unique values in more ID fields if most inputs have no output.
+    fn choose_ids(&self, first: Attempt) -> Result<Attempt, String> {
+        if !first.has_few_outputs() || !self.has_time() {
+            return Ok(first);
+        }
+        let Some(inputs) = first.inputs.with_unique_ids(self.context.test) else {
+            return Ok(first);
+        };
+        (self.console.line)("most inputs have no output; trying the token in more ID fields");
+        let second = self.try_inputs(inputs)?;
+        let is_better = second.inputs_with_output() > first.inputs_with_output();
+        Ok(if is_better && second.baseline.is_some() { second } else { first })
+    }
+
     /// Tries a fixed sequence if the application seems to need one.
     fn choose_times(&self, first: Attempt) -> Result<Attempt, String> {
         let test = self.context.test;
@@ -146,7 +171,15 @@ impl Search<'_> {
 
     pub(super) fn adapt_inputs(&self) -> Result<Attempt, String> {
         let mut candidates = self.choose_framing(self.try_inputs(self.context.inputs.clone())?)?;
-        let mut best = self.choose_instances(self.choose_times(candidates.remove(0))?)?;
+        let timed = self.choose_times(candidates.remove(0))?;
+        let mut best = self.choose_instances(self.choose_ids(timed)?)?;
+        if best.baseline.is_some() && best.has_few_outputs() {
+            (self.console.line)(
+                "warning: most inputs have no output; if the application takes them for \
+                 duplicates, name the field that it compares with --token-field, or put {token} \
+                 there in --value",
+            );
+        }
         let Some(other) = candidates.pop().filter(|_| !best.has_output(self.context.test)) else {
             return Ok(best);
         };
