@@ -9,7 +9,7 @@ mod kafka;
 mod normal;
 mod scheduler;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::sync::Mutex;
 use std::sync::atomic::AtomicUsize;
 use std::time::{Duration, Instant};
@@ -150,6 +150,22 @@ fn start_dependencies(
     start_server(test, given, console.is_interrupted).map(Some)
 }
 
+/// Shows the progress. After an interruption, names the databases that a second one would leave.
+fn progress_with_cleanup(console: &Console<'_>, databases: Option<String>) -> impl Fn(&str) {
+    let unannounced = Cell::new(databases);
+    move |activity| {
+        if (console.is_interrupted)()
+            && let Some(names) = unannounced.take()
+        {
+            (console.line)(&format!(
+                "dropping the PostgreSQL databases {names}; a second Ctrl-C leaves them until the \
+                 next test"
+            ));
+        }
+        (console.progress)(activity);
+    }
+}
+
 /// Tests an application. A replay runs only the faults of its scenario. With `keeps_cluster`,
 /// the outcome has the cluster of one trial.
 ///
@@ -227,6 +243,8 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, St
     let workspace = Workspace::new(console.is_interrupted)?;
     let inputs = crate::inputs::build(test, &workspace)?;
     let postgres = start_dependencies(test, console)?;
+    let databases = postgres.as_ref().and_then(seedlog_postgres::Server::created_databases);
+    let console = &Console { progress: &progress_with_cleanup(console, databases), ..*console };
     let mut test = test.clone();
     test.secrets.extend(inputs.secrets());
     test.secrets.extend(postgres.iter().map(|server| server.password().into()));

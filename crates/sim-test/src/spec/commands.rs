@@ -149,7 +149,7 @@ impl Test {
             lines.push(if is_url(given) {
                 format!("postgres: {}, and its foreign servers", shown(given))
             } else {
-                format!("postgres: the foreign servers in {}", shown(given))
+                format!("postgres: the foreign servers and psql commands in {}", shown(given))
             });
         }
         for (name, address) in http.iter().chain(tcp).filter_map(|given| given.split_once('=')) {

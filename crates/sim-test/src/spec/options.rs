@@ -127,6 +127,7 @@ pub struct Spec {
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub tcp: Vec<String>,
     /// Allow servers and brokers on other machines. The test creates databases or topics there.
+    /// Also allow foreign servers, dblink and psql's shell commands in what --postgres loads.
     #[arg(long, help_heading = "Databases and APIs")]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub allow_remote: bool,
