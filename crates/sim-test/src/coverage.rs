@@ -8,11 +8,11 @@ use seedlog::message::Api;
 use seedlog::time::Instant;
 
 use crate::baseline::Baseline;
-use crate::blind_spots::blind_spots_of_trial;
 use crate::claim::{Claim, Kind};
 use crate::diagnosis::Cause;
 use crate::fault::{Fault, Target};
 use crate::history::{RequestKind, process_of};
+use crate::inventory::Inventory;
 use crate::plan::{Case, Plan};
 use crate::trial::{End, Finished, Job, Miss, Round, State};
 use crate::verdict::{Delivery, Judgment, Problem, Reason, Violation, diversions, extra_tables};
@@ -143,6 +143,8 @@ pub struct Coverage {
     pub diverted_to: BTreeSet<String>,
     /// What trials have shown to be beyond the verdict.
     pub blind_spots: BTreeSet<String>,
+    /// The writes that only trials with faults have shown.
+    pub inventory: Inventory,
     pub dead_end: Option<DeadEnd>,
     pub inputs: u64,
     pub not_judged: BTreeMap<Reason, u64>,
@@ -230,7 +232,7 @@ impl Coverage {
         judgment: &Judgment,
     ) {
         self.count(trial, judgment);
-        self.blind_spots.extend(blind_spots_of_trial(baseline, &trial.history, claims));
+        self.inventory.merge(Inventory::of_trial(baseline, &trial.history, trial.settled));
         for (input, _) in
             judgment.results.iter().enumerate().filter(|it| *it.1 == Delivery::Diverted)
         {

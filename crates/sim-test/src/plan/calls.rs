@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Case, Planner, Position, Rank, SLOW_START, Tier, early_kill};
+use crate::baseline::Baseline;
 use crate::call::{Call, Protocol};
 use crate::fault::Action::{self, *};
 use crate::fault::When::{self, After, Before};
 use crate::fault::{CallPoint, Fault, Target};
-use crate::history::{History, process_of};
+use crate::history::{Destination, History, process_of};
 use crate::inventory::bookkeeping;
 
 /// The most calls of one kind for one input that get faults.
@@ -92,11 +93,19 @@ pub(super) struct Group<'a> {
 }
 
 impl<'a> Group<'a> {
-    pub fn is_bookkeeping(&self) -> bool {
+    /// Returns whether a framework or the user declares that the calls are no output. Those for an
+    /// input may still decide about its outputs, as a marker or an outbox does.
+    pub fn is_bookkeeping(&self, baseline: &Baseline) -> bool {
         let operation = &self.calls[0].operation;
         let is_known = match operation.protocol {
-            Protocol::Postgres => bookkeeping::is_table(&operation.object),
-            Protocol::Http => bookkeeping::is_route(operation),
+            Protocol::Postgres => {
+                bookkeeping::is_table(&operation.object)
+                    || baseline.scope.waives_output(&Destination::Table(operation.object.clone()))
+            }
+            Protocol::Http => {
+                bookkeeping::is_route(operation)
+                    || baseline.scope.waives_output(&Destination::Route(operation.clone()))
+            }
             Protocol::Tcp => false,
         };
         is_known && !self.calls.iter().any(|call| call.has_tokens())
@@ -143,7 +152,7 @@ impl Planner<'_> {
                 Protocol::Tcp => Target::Tcp,
                 Protocol::Postgres => Target::SqlStatement,
             };
-            if group.is_bookkeeping() {
+            if group.is_bookkeeping(self.baseline) {
                 ranked.extend(self.at(&group, target, AT_BOOKKEEPING));
             } else if first.is_read() {
                 ranked.extend(self.at(&group, target, AT_READ));

@@ -335,12 +335,15 @@ impl Planner<'_> {
     fn carries_data(&self, kind: &RequestKind) -> bool {
         kind.topic.as_ref().is_some_and(|topic| {
             self.baseline.history.has_tokens(topic)
+                || bookkeeping::is_state_topic(topic)
                 || self.baseline.judged.contains(&Destination::Topic(topic.clone()))
         })
     }
 
     fn is_bookkeeping(&self, kind: &RequestKind) -> bool {
-        kind.topic.as_deref().is_some_and(bookkeeping::is_topic) && !self.carries_data(kind)
+        let Some(topic) = &kind.topic else { return false };
+        let is_waived = self.baseline.scope.waives_output(&Destination::Topic(topic.clone()));
+        (is_waived || bookkeeping::is_topic(topic)) && !self.carries_data(kind)
     }
 
     /// Returns whether a kind of request ended soon after the first inputs, as the last writes of a
@@ -348,7 +351,6 @@ impl Planner<'_> {
     fn has_ceased(&self, kind: &RequestKind) -> bool {
         kind.api == Api::Produce
             && !self.carries_data(kind)
-            && !kind.topic.as_deref().is_some_and(bookkeeping::is_state_topic)
             && self.baseline.history.requests[kind] < self.steady_since()
     }
 

@@ -53,7 +53,7 @@ fn corresponding_calls(baseline: &Baseline, fault: &Fault) -> Vec<CallPoint> {
         group.process == fault.process
             && group.point.dependency == point.dependency
             && (!group.calls[0].is_read() || (has_same_object(group) && !needs_write))
-            && !group.is_bookkeeping()
+            && !group.is_bookkeeping(baseline)
             && planner.is_recurring(group)
     });
     groups.sort_by_key(|group| (group.point.occurrence, !has_same_object(group)));
@@ -100,21 +100,22 @@ fn later(fault: &Fault, steps: u8, pace: Pace) -> Fault {
 }
 
 impl Plan {
-    /// Returns the faults of a replay file with their last round at other moments.
+    /// Returns the faults of a replay file with their last round at other moments. Those that
+    /// depend least on timing come first.
     pub fn nearby(&self, baseline: &Baseline, faults: &[Fault]) -> Vec<Vec<Fault>> {
         let start = faults.iter().rposition(|fault| fault.new_round).unwrap_or(0);
         let (earlier, round) = faults.split_at(start);
         let Some(last) = round.last() else { return Vec::new() };
         let mut rounds = Vec::new();
-        for steps in 1..=LATER_MOMENTS {
-            let pace = Pace::of(baseline);
-            rounds.push(round.iter().map(|fault| later(fault, steps, pace)).collect());
-        }
         rounds.extend(
             on_other_side(last).map(|other| [&round[..round.len() - 1], &[other]].concat()),
         );
         if let [kill] = round {
             rounds.extend(self.with_delayed_writes(kill));
+        }
+        for steps in 1..=LATER_MOMENTS {
+            let pace = Pace::of(baseline);
+            rounds.push(round.iter().map(|fault| later(fault, steps, pace)).collect());
         }
         for round in &mut rounds {
             round[0].new_round = start > 0;
