@@ -1,5 +1,8 @@
-//! What happens to the instances of a trial.
+//! The instances of a trial, and what happens to them.
 
+use std::borrow::Borrow;
+use std::fmt::{self, Display, Formatter};
+use std::ops::Deref;
 use std::time::Duration;
 
 use seedlog::error::ErrorCode;
@@ -8,6 +11,49 @@ use seedlog::time::Instant;
 
 use crate::fault::Fault;
 use crate::history::Name;
+
+/// One start of a process, such as `billing#2`. Instances are ordered by their names.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Instance {
+    name: Name,
+    process_length: usize,
+}
+
+impl Instance {
+    /// `start` counts the instances of the process from 1.
+    pub fn new(process: &str, start: usize) -> Instance {
+        Instance { name: format!("{process}#{start}").into(), process_length: process.len() }
+    }
+
+    pub fn process(&self) -> &str {
+        &self.name[..self.process_length]
+    }
+
+    /// Returns the name under which the cluster and the proxies know it.
+    pub const fn name(&self) -> &Name {
+        &self.name
+    }
+}
+
+impl Deref for Instance {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.name
+    }
+}
+
+impl Borrow<str> for Instance {
+    fn borrow(&self) -> &str {
+        &self.name
+    }
+}
+
+impl Display for Instance {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)
+    }
+}
 
 /// Something that happened to an instance.
 #[derive(Clone, Debug)]
@@ -29,6 +75,16 @@ pub enum EventKind {
     Restarted,
     /// Its processes ended, for this reason. A kill has only its fault.
     Exited(String),
+    /// The test removed it from its groups before its session timeout.
+    SessionsExpired,
+    /// The test aborted its transaction with this ID before the timeout.
+    TransactionAborted(Name),
+    /// The test waited for a real cluster to end its sessions.
+    SessionsAwaited(Duration),
+    /// The test waited for a real cluster to end its transaction.
+    TransactionAwaited(Duration),
+    /// The test did not replace it until `--check` had run.
+    RestartHeld,
     /// It asked to join its group.
     Joined,
     /// It received an error.

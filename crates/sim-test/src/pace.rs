@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::baseline::{Baseline, Timing};
+use crate::spec::Test;
 
 const MAX_BURST: usize = 15;
 const MIN_INTERVAL: Duration = Duration::from_millis(60);
@@ -57,6 +58,8 @@ pub struct Limits {
     pub stall: Duration,
     /// The same while an instance starts.
     pub start: Duration,
+    /// Until an instance that is still starting is not expected to commit an earlier transaction.
+    pub recovery: Duration,
 }
 
 /// What the user has said about waiting.
@@ -64,6 +67,12 @@ pub struct Limits {
 pub struct IdleOption {
     pub time: Duration,
     pub is_given: bool,
+}
+
+impl IdleOption {
+    pub const fn of(test: &Test) -> IdleOption {
+        IdleOption { time: test.idle, is_given: test.spec.idle.is_some() }
+    }
 }
 
 impl Limits {
@@ -79,6 +88,15 @@ impl Limits {
         let short =
             if idle.is_given { long } else { quiet.max(secs(if is_rerun { 3 } else { 1 })) };
         let stall = secs(10).max(long + hold);
-        Limits { quiet, short, long, hold, stall, start: stall + timing.startup * 3 }
+        let startup = timing.startup * 3;
+        Limits {
+            quiet,
+            short,
+            long,
+            hold,
+            stall,
+            start: stall + startup,
+            recovery: stall - hold + startup,
+        }
     }
 }

@@ -1,6 +1,5 @@
 //! Where outputs go, if not to a topic.
 
-use std::collections::BTreeSet;
 use std::time::Instant;
 
 use crate::inputs::Inputs;
@@ -8,7 +7,7 @@ use crate::process::{COMMAND_TIMEOUT, Group, Parameters, Script, describe, repla
 
 /// The content of a sink at one moment.
 pub struct Snapshot {
-    /// The input of each row that has a token.
+    /// The input of each occurrence of a token. One line may have many rows.
     pub rows: Vec<usize>,
     /// Why the content is wrong, if the sink can tell.
     pub failure: Option<String>,
@@ -60,7 +59,7 @@ impl Sink<'_> {
         }
         let mut rows = Vec::new();
         for line in stdout.split(|byte| *byte == b'\n') {
-            rows.extend(self.inputs.finder.in_line(line).collect::<BTreeSet<usize>>());
+            rows.extend(self.inputs.finder.in_line(line));
         }
         self.running = None;
         Ok(Some(Snapshot { rows, failure }))

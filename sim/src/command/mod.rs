@@ -9,6 +9,7 @@ mod diff;
 mod execute;
 mod explain;
 mod fork;
+mod log;
 mod new;
 mod node;
 mod output;
@@ -72,7 +73,10 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> Result<u8, String> {
     match cli.command {
         Command::Check(args) => check::command(&args),
         Command::Run(args) => execute::command(&args),
-        Command::Test(args) => test::command(&args),
+        Command::Test(args) => {
+            log::open();
+            test::command(&args)
+        }
         Command::Serve(args) => serve::command(&args),
         Command::Do(args) => control::command(&args),
         Command::New(args) => new::command(&args),

@@ -6,16 +6,19 @@ mod log;
 mod producer;
 mod recorder;
 mod simulated;
+mod status;
 
 use std::time::Duration;
 
 use seedlog::time::Instant;
 use seedlog_sim_live::Control;
 
+use crate::event::Instance;
 use crate::history::{History, Name};
 use crate::inputs::Input;
 pub use kafka::{KafkaCluster, Target as Kafka};
 pub use simulated::SimulatedCluster;
+pub use status::{ClusterStatus, OpenTransaction};
 
 /// The session timeout of a member of a KIP-848 group, which the broker sets.
 const CONSUMER_SESSION_TIMEOUT: Duration = Duration::from_secs(45);
@@ -33,16 +36,6 @@ pub struct Firing {
     /// When the instance sent the request.
     pub sent: Instant,
     pub at: Instant,
-}
-
-/// The transactions of an instance that end together with its sessions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Expiry {
-    /// All, including one that a request on its way would open.
-    All,
-    Open,
-    /// The open ones whose timeout is not longer than the session timeout.
-    TimedOut,
 }
 
 /// What a trial needs from Kafka. All times are on the cluster's clock.
@@ -81,17 +74,12 @@ pub trait Cluster {
     fn times_fired(&self, rule: &str) -> u64;
 
     /// Begins to end the group memberships of an instance, as their timeouts would.
-    fn expire(&mut self, history: &History, instance: &Name, expiry: Expiry);
+    fn expire_sessions(&mut self, history: &mut History, instance: &Instance);
 
-    fn is_expiring(&self) -> bool;
+    /// Begins to end a transaction, as its timeout would.
+    fn expire_transaction(&mut self, history: &mut History, transaction: OpenTransaction);
 
-    /// Returns whether an expiry waits for a real timeout. The trial's clock stops meanwhile.
-    fn awaits_timeout(&self) -> bool {
-        false
-    }
-
-    /// Returns whether every replica is in sync.
-    fn is_healthy(&self) -> bool;
+    fn status(&self) -> ClusterStatus;
 
     /// Returns why a connection that did not speak Kafka's protocol was closed.
     fn protocol_error(&self) -> Option<&str>;

@@ -1,26 +1,30 @@
 //! A served cluster of the simulator, as the cluster of a trial.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use seedlog::event::TransactionState;
 use seedlog::ids::PartitionId;
+use seedlog::message::Request;
 use seedlog::time::Instant;
 use seedlog_sim_check::TransactionOutcome;
 use seedlog_sim_live::server::{Driver, RegistryServer};
-use seedlog_sim_live::{Control, Output, checkers};
+use seedlog_sim_live::{Control, Observed, Output, Stage, checkers};
 
 use super::feeder::Feeder;
 use super::log::{LogBatch, LogReader, LogUpdate};
 use super::producer::CLIENT;
 use super::recorder::{Recorder, add_software};
-use super::{Cluster, Expiry, Firing, session_timeout};
+use super::status::{Lookups, record_lookup};
+use super::{Cluster, ClusterStatus, Firing, OpenTransaction};
+use crate::event::{EventKind, Instance};
 use crate::history::{History, Logged, Name, Partition};
 use crate::inputs::{Input, Inputs};
 use crate::spec::Test;
 
 pub struct SimulatedCluster<'a> {
+    test: &'a Test,
     driver: Driver,
     bootstrap: String,
     feeder: Feeder,
@@ -28,6 +32,12 @@ pub struct SimulatedCluster<'a> {
     logs: LogReader<'a>,
     /// The commands that prepare the cluster or end sessions, until they have taken effect.
     awaited: BTreeSet<u32>,
+    /// The instances whose sessions were expired.
+    stopped: BTreeSet<Instance>,
+    /// The instance of each transaction that the test has aborted, until its ID is initialized.
+    aborted: BTreeMap<Name, Name>,
+    late_committer: Option<Name>,
+    lookups: Lookups,
 }
 
 impl<'a> SimulatedCluster<'a> {
@@ -54,10 +64,52 @@ impl<'a> SimulatedCluster<'a> {
         let awaited = elections.iter().map(|election| driver.control(election)).collect();
         let mut feeder = Feeder::default();
         feeder.prepare(&driver, history.offsets.keys());
-        let (recorder, logs) = (Recorder::new(inputs, registry), LogReader::new(test));
-        let mut cluster = SimulatedCluster { driver, bootstrap, feeder, recorder, logs, awaited };
+        let mut cluster = SimulatedCluster {
+            test,
+            driver,
+            bootstrap,
+            feeder,
+            recorder: Recorder::new(inputs, registry),
+            logs: LogReader::new(test),
+            awaited,
+            stopped: BTreeSet::new(),
+            aborted: BTreeMap::new(),
+            late_committer: None,
+            lookups: Lookups::new(),
+        };
         cluster.write(&inputs.preloaded()?);
         Ok(cluster)
+    }
+
+    /// Notices a request that shows that the test has aborted a transaction too early.
+    fn check_aborted(&mut self, seen: &Observed) {
+        if let Request::InitProducerId(init) = &*seen.request
+            && let Some(id) = &init.transactional_id
+        {
+            self.aborted.remove(id);
+        } else if let Request::EndTxn(end) = &*seen.request
+            && end.commit
+            && self.aborted.get(&end.transactional_id).is_some_and(|owner| *owner != seen.client)
+        {
+            self.late_committer = Some(seen.client.clone());
+        }
+    }
+
+    fn open_transactions(&self) -> Vec<OpenTransaction> {
+        let session = &self.driver.session;
+        let mut open = Vec::new();
+        for instance in &self.stopped {
+            for id in session.transactional_ids(instance) {
+                let transaction = session.run.watch.coordinators.transaction(id);
+                if transaction.is_some_and(|found| found.state == TransactionState::Ongoing) {
+                    open.push(OpenTransaction {
+                        id: id.clone(),
+                        instance: instance.name().clone(),
+                    });
+                }
+            }
+        }
+        open
     }
 
     /// Returns the unread batches of a partition, if it has a leader.
@@ -115,7 +167,11 @@ impl Cluster for SimulatedCluster<'_> {
                 Output::Close { conn } => self.feeder.finish(&mut self.driver, conn, None),
                 Output::Done { id, .. } => drop(self.awaited.remove(&id)),
                 Output::Observed(seen, stage) => {
+                    if matches!(stage, Stage::Sent) {
+                        self.check_aborted(&seen);
+                    }
                     let image = checkers(&self.driver.session.run).image();
+                    record_lookup(&mut self.lookups, self.test, &seen, &stage, image);
                     firings.extend(self.recorder.observe(history, seen, stage, image));
                 }
                 Output::Notice(_) => {}
@@ -165,35 +221,33 @@ impl Cluster for SimulatedCluster<'_> {
         self.driver.session.times_fired(rule)
     }
 
-    fn expire(&mut self, history: &History, instance: &Name, expiry: Expiry) {
-        let (session, client) = (&self.driver.session, history.clients.get(instance));
-        let mut controls = Vec::new();
-        for id in session.transactional_ids(instance) {
-            let state = session.run.watch.coordinators.transaction(id).map(|it| it.state);
-            let is_open = state == Some(TransactionState::Ongoing);
-            let timeout = client.and_then(|it| it.transaction_timeouts.get(id));
-            let has_timed_out = timeout.is_some_and(|it| *it <= session_timeout(history, instance));
-            if match expiry {
-                Expiry::All => true,
-                Expiry::Open => is_open,
-                Expiry::TimedOut => is_open && has_timed_out,
-            } {
-                controls.push(Control::FenceProducer(id.to_string()));
-            }
+    fn expire_sessions(&mut self, history: &mut History, instance: &Instance) {
+        self.stopped.insert(instance.clone());
+        let expiries = self.driver.session.member_expiries(instance);
+        if !expiries.is_empty() {
+            history.add_event(self.now(), instance.name(), EventKind::SessionsExpired);
         }
-        controls.extend(session.member_expiries(instance));
-        for control in controls {
-            self.awaited.insert(self.driver.control(&control));
-        }
+        self.awaited.extend(expiries.iter().map(|expiry| self.driver.control(expiry)));
     }
 
-    fn is_expiring(&self) -> bool {
-        !self.awaited.is_empty()
+    fn expire_transaction(&mut self, history: &mut History, transaction: OpenTransaction) {
+        let OpenTransaction { id, instance } = transaction;
+        history.add_event(self.now(), &instance, EventKind::TransactionAborted(id.clone()));
+        self.awaited.insert(self.driver.control(&Control::FenceProducer(id.to_string())));
+        self.aborted.insert(id, instance);
     }
 
-    fn is_healthy(&self) -> bool {
+    fn status(&self) -> ClusterStatus {
         let mut partitions = checkers(&self.driver.session.run).image().partitions();
-        partitions.all(|(_, state)| state.isr.len() == state.replicas.len())
+        ClusterStatus {
+            is_writing: self.is_writing(),
+            is_expiring: !self.awaited.is_empty(),
+            awaits_timeout: false,
+            is_healthy: partitions.all(|(_, state)| state.isr.len() == state.replicas.len()),
+            open_transactions: self.open_transactions(),
+            late_committer: self.late_committer.clone(),
+            lookups: self.lookups.clone(),
+        }
     }
 
     fn protocol_error(&self) -> Option<&str> {

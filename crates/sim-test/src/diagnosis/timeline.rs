@@ -11,8 +11,8 @@ use super::Cause;
 use crate::claim::Kind;
 use crate::content::{Change, field_name};
 use crate::history::{
-    Batch, Commit, Destination, EventKind, Fetch, History, Logged, Name, Record, Submission, Trace,
-    process_of,
+    Batch, Commit, Destination, Event, EventKind, Fetch, History, Logged, Name, Record, Submission,
+    Trace, process_of,
 };
 use crate::inputs::token;
 use crate::verdict::Problem;
@@ -194,31 +194,53 @@ fn starts_past(history: &History, input: usize) -> impl Iterator<Item = Fact> {
 }
 
 fn events(history: &History) -> Vec<Fact> {
-    let mut facts = Vec::new();
-    for event in &history.events {
-        let instance = &event.instance;
-        let (kind, text) = match &event.kind {
-            EventKind::Fault(fault) => (FactKind::Fault, fault.describe(instance)),
-            EventKind::Resumed => (FactKind::Lifecycle, format!("{instance} continued")),
-            EventKind::Unresponsive(time) => {
-                let text = format!(
-                    "{instance} made no progress for {} s, and got SIGTERM",
-                    time.as_secs()
-                );
-                (FactKind::Lifecycle, text)
-            }
-            EventKind::Restarted => (
-                FactKind::Lifecycle,
-                format!(
-                    "{instance} got SIGTERM, to see whether a restart delivers the missing output"
-                ),
-            ),
-            EventKind::Exited(detail) => (FactKind::Lifecycle, format!("{instance} {detail}")),
-            EventKind::Started | EventKind::Joined | EventKind::Error(..) => continue,
-        };
-        facts.push(Fact::new(event.at, kind, instance, text));
-    }
-    facts
+    // The first starts need no line.
+    let later = history.events.iter().skip_while(|event| {
+        matches!(event.kind, EventKind::Started | EventKind::Joined | EventKind::Error(..))
+    });
+    let facts = later.filter_map(|event| {
+        let is_fault = matches!(event.kind, EventKind::Fault(_));
+        let kind = if is_fault { FactKind::Fault } else { FactKind::Lifecycle };
+        Some(Fact::new(event.at, kind, &event.instance, describe(event)?))
+    });
+    facts.collect()
+}
+
+fn describe(Event { instance, kind, .. }: &Event) -> Option<String> {
+    Some(match kind {
+        EventKind::Started => format!("the test started {instance}"),
+        EventKind::Fault(fault) => fault.describe(instance),
+        EventKind::Resumed => format!("{instance} continued"),
+        EventKind::Unresponsive(time) => {
+            format!("{instance} made no progress for {} s, and got SIGTERM", time.as_secs())
+        }
+        EventKind::Restarted => {
+            format!("{instance} got SIGTERM, to see whether a restart delivers the missing output")
+        }
+        EventKind::Exited(detail) => format!("{instance} {detail}"),
+        EventKind::SessionsExpired => {
+            format!("the test removed {instance} from its group, as its session timeout would")
+        }
+        EventKind::TransactionAborted(id) => format!(
+            "the test aborted the open transaction {id:?} of {instance}, as its timeout would"
+        ),
+        EventKind::SessionsAwaited(time) => {
+            format!("the test waited {} s for the session of {instance} to end", time.as_secs())
+        }
+        EventKind::TransactionAwaited(time) => {
+            format!("the test waited {} s for the transaction of {instance} to end", time.as_secs())
+        }
+        EventKind::RestartHeld => format!("the test ran --check before it replaced {instance}"),
+        EventKind::Joined | EventKind::Error(..) => return None,
+    })
+}
+
+/// Returns whether the test, and no instance, ended the transaction of a batch.
+fn is_aborted_by_test(history: &History, batch: &Batch) -> bool {
+    let Some(id) = &batch.transactional_id else { return false };
+    let ended = history.end_of(batch).map_or(Instant::FAR, |end| end.at);
+    let abort = EventKind::TransactionAborted(id.clone());
+    history.events_of(&batch.by, batch.at).any(|event| event.kind == abort && event.at < ended)
 }
 
 /// Returns the errors that instances received.
@@ -276,6 +298,7 @@ fn send(history: &History, batch: &Batch) -> Fact {
     let state = match logged {
         Logged::Readable if batch.transactional_id.is_some() => "the transaction committed",
         Logged::Readable => "it is in the log",
+        Logged::Aborted if is_aborted_by_test(history, batch) => "the test aborted the transaction",
         Logged::Aborted => "the transaction was aborted",
         Logged::Absent if is_committed => "the transaction committed without it",
         Logged::Absent => "it is not in the log",

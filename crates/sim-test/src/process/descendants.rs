@@ -222,15 +222,17 @@ struct Socket {
     remote: SocketAddr,
 }
 
+pub fn socket_inodes(processes: &[Process]) -> BTreeSet<u32> {
+    let inodes = processes.iter().flat_map(Process::descriptors).filter_map(|descriptor| {
+        let target = fs::read_link(descriptor.path()).ok()?;
+        target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
+    });
+    inodes.collect()
+}
+
 /// Returns the TCP sockets that are in some states.
 fn sockets(processes: &[Process], states: &[&str]) -> Vec<Socket> {
-    let mut inodes = BTreeSet::new();
-    for descriptor in processes.iter().flat_map(Process::descriptors) {
-        let target = fs::read_link(descriptor.path()).unwrap_or_default();
-        if let Some(inode) = target.to_string_lossy().strip_prefix("socket:[") {
-            inodes.insert(inode.trim_end_matches(']').to_owned());
-        }
-    }
+    let inodes = socket_inodes(processes);
     if inodes.is_empty() {
         return Vec::new();
     }
@@ -244,7 +246,7 @@ fn sockets(processes: &[Process], states: &[&str]) -> Vec<Socket> {
             if states == [TCP_LISTEN] && fields.get(3) != Some(&TCP_LISTEN) {
                 break;
             } else if let [_, local, remote, state, _, _, _, _, _, inode, ..] = fields[..]
-                && inodes.contains(inode)
+                && inode.parse().is_ok_and(|inode| inodes.contains(&inode))
                 && states.contains(&state)
                 && let (Some(local), Some(remote)) = (parse_address(local), parse_address(remote))
             {

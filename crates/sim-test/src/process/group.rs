@@ -91,7 +91,7 @@ impl<'a> Group<'a> {
         Pid::from_raw(self.child.id().cast_signed())
     }
 
-    fn processes(&self) -> Vec<Process> {
+    pub(super) fn processes(&self) -> Vec<Process> {
         self.tag.map(|tag| self.workspace.tracker.processes(tag)).unwrap_or_default()
     }
 

@@ -6,6 +6,7 @@ mod group;
 mod log;
 pub mod port;
 pub mod shell;
+mod sockets;
 #[cfg(test)]
 mod tests;
 
@@ -27,6 +28,7 @@ use self::descendants::Tracker;
 pub use self::environment::{Parameters, with_variables};
 pub use self::group::Group;
 pub use self::log::Log;
+pub use self::sockets::{Peer, SocketWatcher};
 use crate::spec::Test;
 
 /// Cleans up when its input ends, which also happens when this process is killed. The last line

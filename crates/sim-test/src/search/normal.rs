@@ -12,6 +12,7 @@ use super::{Results, Search, Undecided, lock};
 use crate::baseline::{Baseline, Unrepeatable};
 use crate::call::Call;
 use crate::coverage::Example;
+use crate::inventory::Scope;
 use crate::spec::Test;
 use crate::trial::{Context, End, Finished, Hint, run_without_faults};
 
@@ -58,6 +59,7 @@ impl Search<'_> {
         };
         let trial = |is_aborted: &dyn Fn() -> bool| {
             run_without_faults(context, is_aborted, &|hint| *lock(&latest_hint) = Some(hint))
+                .map_err(|fatal| fatal.to_string())
         };
         let work = Repetition::new(2, &should_stop, &trial);
         let (mut runs, printed, started_at) = (Vec::new(), Mutex::new(Vec::new()), Instant::now());
@@ -136,8 +138,11 @@ impl Search<'_> {
             let reason = "the time ran out before the first fault; raise --budget";
             return Err(Box::new(Undecided::new(reason.into())));
         };
-        let reason = match Baseline::new([&one.history, &other.history], count, test.destinations())
-        {
+        let reason = match Baseline::with_scope(
+            [&one.history, &other.history],
+            count,
+            Scope::of(test),
+        ) {
             Ok(_) if let Some(reason) = unused_dependency(test, other) => {
                 return undecided(format!("without faults, {reason}"), other, None);
             }
@@ -191,8 +196,12 @@ impl Search<'_> {
             can_coexist = (has_several || one.observations.exits == other.observations.exits)
                 && is_settled(one) == is_settled(other);
             let is_repeatable = || {
-                Baseline::new([&one.history, &other.history], inputs.count(), test.destinations())
-                    .is_ok()
+                Baseline::with_scope(
+                    [&one.history, &other.history],
+                    inputs.count(),
+                    Scope::of(test),
+                )
+                .is_ok()
             };
             // Windows differ until the event times are fixed.
             let has_windows = !inputs.is_fixed && runs.iter().any(|run| shows_state(test, run));
@@ -227,11 +236,12 @@ impl Search<'_> {
         match self.compare(&runs) {
             Ok(mut baseline) => {
                 baseline.can_coexist = can_coexist;
-                baseline.content.ignored.clone_from(&self.context.test.spec.ignore_field);
                 if self.context.test.spec.reset.is_none() {
                     results.shared_files = shared_files(&runs);
                 }
-                results.sample = runs.pop().map(|trial| Example { trial, round: 0 });
+                let history = baseline.history.clone();
+                results.sample =
+                    runs.pop().map(|run| Example { trial: Finished { history, ..run }, round: 0 });
                 Ok(Some(baseline))
             }
             Err(undecided) => {

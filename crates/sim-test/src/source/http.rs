@@ -169,7 +169,7 @@ impl Source for HttpSource<'_> {
                 let Server { instance, address } = servers[index % servers.len()].clone();
                 let request = encode(self.inputs, self.method, input, address);
                 let thread = thread::spawn(move || call(address, &request));
-                queue.request = Some(Request { to: instance, thread });
+                queue.request = Some(Request { to: instance.name().clone(), thread });
             }
         }
         Ok(())

@@ -8,13 +8,14 @@ use std::net::SocketAddr;
 pub use self::command::CommandSource;
 pub use self::http::HttpSource;
 use crate::cluster::Cluster;
-use crate::history::{History, Name};
+use crate::event::Instance;
+use crate::history::History;
 use crate::inputs::Input;
 
 /// A running instance that accepts connections.
 #[derive(Clone, Debug)]
 pub struct Server {
-    pub instance: Name,
+    pub instance: Instance,
     pub address: SocketAddr,
 }
 

@@ -30,7 +30,9 @@ pub use self::target::Target;
 use super::log::{LogReader, LogUpdate};
 use super::producer::{CLIENT, InputProducer, commit_at_start};
 use super::recorder::{Recorder, add_software};
-use super::{Cluster, Expiry, Firing};
+use super::status::{Lookups, record_lookup};
+use super::{Cluster, ClusterStatus, Firing, OpenTransaction, session_timeout};
+use crate::event::{EventKind, Instance};
 use crate::history::{History, Name, Partition, Reader};
 use crate::inputs::{Input, Inputs};
 use crate::process::lock;
@@ -46,14 +48,16 @@ const MAX_WAIT: Duration = Duration::from_secs(20 * 60);
 /// The requests after which there is something new to read.
 const WRITES: [Api; 4] = [Api::Produce, Api::OffsetCommit, Api::EndTxn, Api::InitProducerId];
 
-/// An instance whose timeouts are running.
-struct Stopped {
+/// A timeout of a stopped instance that the trial waits for.
+struct Timeout {
     instance: Name,
-    expiry: Expiry,
+    /// `None` for its sessions.
+    transaction: Option<OpenTransaction>,
     since: Instant,
 }
 
 pub struct KafkaCluster<'a> {
+    test: &'a Test,
     proxy: Proxy,
     resources: Resources<'a>,
     bootstrap: String,
@@ -63,7 +67,11 @@ pub struct KafkaCluster<'a> {
     is_in_sync: bool,
     /// The topics to which the test or the proxy has sent records.
     produced: BTreeSet<TopicName>,
-    stopped: Vec<Stopped>,
+    /// The instances whose sessions were awaited, and their open transactions.
+    stopped: BTreeSet<Name>,
+    open_transactions: Vec<OpenTransaction>,
+    timeouts: Vec<Timeout>,
+    lookups: Lookups,
     last_write: Instant,
     next_read: Instant,
     next_poll: Instant,
@@ -94,7 +102,11 @@ impl<'a> KafkaCluster<'a> {
             leaders: BTreeMap::new(),
             is_in_sync: true,
             produced: BTreeSet::new(),
-            stopped: Vec::new(),
+            test,
+            stopped: BTreeSet::new(),
+            open_transactions: Vec::new(),
+            timeouts: Vec::new(),
+            lookups: Lookups::new(),
             last_write: Instant::ZERO,
             next_read: Instant::ZERO,
             next_poll: Instant::ZERO,
@@ -227,25 +239,46 @@ impl<'a> KafkaCluster<'a> {
         Ok(())
     }
 
-    /// Forgets the stopped instances that have timed out, and shows what the others wait for.
-    fn poll_timeouts(&mut self, history: &History) -> Result<(), String> {
-        let mut waiting = None;
-        for stopped in std::mem::take(&mut self.stopped) {
-            let Stopped { instance, expiry, since } = &stopped;
-            let mut pending = self.resources.pending_timeout(history, instance, *expiry)?;
-            // Such a request may still add a member or open a transaction.
-            if self.proxy.in_flight().any(|(by, it)| *by == **instance && it.api() != Api::Fetch) {
-                pending.get_or_insert("the last requests".into());
-            }
-            let Some(pending) = pending else { continue };
-            let time = self.now().since(*since);
-            let text = format!("waited {} s for {pending} of {instance}", time.as_secs());
-            if time > MAX_WAIT {
-                return Err(format!("{text}; shorten it"));
-            }
-            waiting = Some(text);
-            self.stopped.push(stopped);
+    /// Names what a timeout still waits for.
+    fn pending(&mut self, history: &History, timeout: &Timeout) -> Result<Option<String>, String> {
+        let Timeout { instance, transaction, .. } = timeout;
+        if let Some(transaction) = transaction {
+            let time = self.resources.open_transaction(&transaction.id)?;
+            let time = time.filter(|_| self.open_transactions.contains(transaction));
+            return Ok(time.map(|time| format!("the {} s transaction timeout", time.as_secs())));
+        } else if self.resources.has_session(instance)? {
+            let seconds = session_timeout(history, instance).as_secs();
+            return Ok(Some(format!("the {seconds} s session timeout")));
         }
+        // Such a request may still add a member or open a transaction.
+        let mut requests = self.proxy.in_flight();
+        let is_active =
+            requests.any(|(by, request)| *by == **instance && request.api() != Api::Fetch);
+        Ok(is_active.then(|| "the last requests".into()))
+    }
+
+    /// Records the timeouts that have passed, and shows what the others wait for.
+    fn poll_timeouts(&mut self, history: &mut History) -> Result<(), String> {
+        let mut waiting = None;
+        for timeout in std::mem::take(&mut self.timeouts) {
+            let instance = &timeout.instance;
+            let time = self.now().since(timeout.since);
+            if let Some(pending) = self.pending(history, &timeout)? {
+                let text = format!("waited {} s for {pending} of {instance}", time.as_secs());
+                if time > MAX_WAIT {
+                    return Err(format!("{text}; shorten it"));
+                }
+                waiting = Some(text);
+                self.timeouts.push(timeout);
+            } else if time.as_secs() > 0 {
+                let event = match timeout.transaction {
+                    Some(_) => EventKind::TransactionAwaited(time),
+                    None => EventKind::SessionsAwaited(time),
+                };
+                history.add_event(self.now(), instance, event);
+            }
+        }
+        self.open_transactions = self.resources.open_transactions(&self.stopped)?;
         lock(&self.resources.target.status).waiting = waiting;
         Ok(())
     }
@@ -334,6 +367,7 @@ impl Cluster for KafkaCluster<'_> {
                 let partitions = Subject::of(&seen.request, &self.proxy.image).partitions;
                 self.produced.extend(partitions.into_iter().map(|(topic, _)| topic));
             }
+            record_lookup(&mut self.lookups, self.test, &seen, &stage, &self.proxy.image);
             firings.extend(self.recorder.observe(history, seen, stage, &self.proxy.image));
         }
         firings
@@ -356,21 +390,28 @@ impl Cluster for KafkaCluster<'_> {
         self.proxy.times_fired(rule)
     }
 
-    fn expire(&mut self, _: &History, instance: &Name, expiry: Expiry) {
-        self.stopped.push(Stopped { instance: instance.clone(), expiry, since: self.now() });
+    fn expire_sessions(&mut self, _: &mut History, instance: &Instance) {
+        let instance = instance.name().clone();
+        self.stopped.insert(instance.clone());
+        self.timeouts.push(Timeout { instance, transaction: None, since: self.now() });
         self.next_poll = Instant::ZERO;
     }
 
-    fn is_expiring(&self) -> bool {
-        !self.stopped.is_empty()
+    fn expire_transaction(&mut self, _: &mut History, transaction: OpenTransaction) {
+        let instance = transaction.instance.clone();
+        self.timeouts.push(Timeout { instance, transaction: Some(transaction), since: self.now() });
     }
 
-    fn awaits_timeout(&self) -> bool {
-        self.is_expiring()
-    }
-
-    fn is_healthy(&self) -> bool {
-        self.is_in_sync
+    fn status(&self) -> ClusterStatus {
+        ClusterStatus {
+            is_writing: false,
+            is_expiring: !self.timeouts.is_empty(),
+            awaits_timeout: !self.timeouts.is_empty(),
+            is_healthy: self.is_in_sync,
+            open_transactions: self.open_transactions.clone(),
+            late_committer: None,
+            lookups: self.lookups.clone(),
+        }
     }
 
     fn protocol_error(&self) -> Option<&str> {

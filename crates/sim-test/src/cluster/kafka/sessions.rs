@@ -1,5 +1,6 @@
 //! The group memberships and the transactions of instances, as the coordinators report them.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use seedlog::error::ErrorCode;
@@ -13,8 +14,8 @@ use seedlog_sim_live::server::Injected;
 
 use super::client::{body, error_in, succeeded};
 use super::resources::Resources;
-use crate::cluster::{Expiry, session_timeout};
-use crate::history::{History, Name};
+use crate::cluster::OpenTransaction;
+use crate::history::Name;
 
 impl Resources<'_> {
     pub fn classic_members(&mut self, group: &Name) -> Result<Vec<Name>, String> {
@@ -50,28 +51,26 @@ impl Resources<'_> {
         Ok(transaction.filter(|it| &*it.state == "Ongoing").map(|it| it.timeout))
     }
 
-    /// Names a timeout that has yet to end a session or a transaction of a stopped instance.
-    pub fn pending_timeout(
-        &mut self,
-        history: &History,
-        instance: &Name,
-        expiry: Expiry,
-    ) -> Result<Option<String>, String> {
-        let session = session_timeout(history, instance);
+    pub fn has_session(&mut self, instance: &Name) -> Result<bool, String> {
         for group in Vec::from_iter(self.groups.keys().cloned()) {
             if self.is_member(&group, instance)? {
-                return Ok(Some(format!("the {} s session timeout", session.as_secs())));
+                return Ok(true);
             }
         }
-        for (id, user) in self.transactions.clone() {
-            if user == *instance
-                && let Some(timeout) = self.open_transaction(&id)?
-                && (expiry != Expiry::TimedOut || timeout <= session)
-            {
-                return Ok(Some(format!("the {} s transaction timeout", timeout.as_secs())));
+        Ok(false)
+    }
+
+    pub fn open_transactions(
+        &mut self,
+        instances: &BTreeSet<Name>,
+    ) -> Result<Vec<OpenTransaction>, String> {
+        let mut open = Vec::new();
+        for (id, instance) in self.transactions.clone() {
+            if instances.contains(&instance) && self.open_transaction(&id)?.is_some() {
+                open.push(OpenTransaction { id, instance });
             }
         }
-        Ok(None)
+        Ok(open)
     }
 
     /// Lets another member join a group and leave it during a commit.

@@ -23,6 +23,7 @@ pub struct Status {
 }
 
 pub struct Target {
+    pub bootstrap: Vec<SocketAddr>,
     pub brokers: BTreeMap<NodeId, SocketAddr>,
     pub status: Mutex<Status>,
     pub is_interrupted: fn() -> bool,
@@ -71,7 +72,7 @@ impl Target {
         if brokers.is_empty() {
             return Err(failed("it lists no brokers".into()));
         }
-        Ok(Target { brokers, status: Mutex::default(), is_interrupted })
+        Ok(Target { bootstrap: addresses, brokers, status: Mutex::default(), is_interrupted })
     }
 
     /// Returns why a kind of fault cannot be injected, if it cannot.
@@ -83,14 +84,6 @@ impl Target {
         } else {
             None
         }
-    }
-
-    pub fn is_broker(&self, peer: SocketAddr) -> bool {
-        let ip = peer.ip().to_canonical();
-        self.brokers.values().any(|broker| {
-            broker.port() == peer.port()
-                && (broker.ip() == ip || (broker.ip().is_loopback() && ip.is_loopback()))
-        })
     }
 
     /// Lists what the test has on the cluster, if it has anything.

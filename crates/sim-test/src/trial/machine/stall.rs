@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 
 use seedlog::message::Api;
 
-use super::Trial;
-use super::normal::{awaits_topics, has_output, silent_member};
+use super::app::App;
+use super::progress::{awaits_topics, has_output, silent_member};
 use crate::history::{EventKind, Trace};
+use crate::trial::error::Stall;
+use crate::trial::record::{Note, Observations};
 
 /// What Kafka's clients print if the brokers lack a protocol, and what the user can do.
 const UNSUPPORTED: [(&[&str], &str); 2] = [
@@ -22,36 +24,86 @@ const UNSUPPORTED: [(&[&str], &str); 2] = [
 ];
 
 fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
-    let all: BTreeSet<String> = items.into_iter().map(|it| it.to_string()).collect();
+    let all: BTreeSet<String> = items.into_iter().map(|item| item.to_string()).collect();
     all.into_iter().take(8).collect::<Vec<String>>().join(", ")
 }
 
-impl Trial<'_> {
+/// What only the driver has seen of the application.
+#[derive(Default)]
+pub struct Evidence {
+    pub log: Vec<Note>,
+    pub observations: Observations,
+    /// Why a connection that did not speak Kafka's protocol was closed.
+    pub protocol_error: Option<String>,
+}
+
+impl Evidence {
     fn unsupported_protocol(&self) -> Option<&'static str> {
-        self.supervisor.printed().find_map(|line| {
+        let lines = self.log.iter().map(|note| &note.message);
+        lines.filter(|line| line.contains("support")).find_map(|line| {
             let mentions = |patterns: &[&str]| patterns.iter().any(|mark| line.contains(mark));
-            let found = UNSUPPORTED.iter().find(|(patterns, _)| mentions(patterns));
-            found.filter(|_| line.contains("support")).map(|(_, text)| *text)
+            UNSUPPORTED.iter().find(|(patterns, _)| mentions(patterns)).map(|(_, text)| *text)
         })
     }
 
-    pub(super) fn exit_reason(&self) -> String {
+    /// Returns a clause with the addresses that the application uses besides the cluster's.
+    fn other_peers(&self) -> String {
+        let peers = &self.observations.peers;
+        if peers.is_empty() { String::new() } else { format!("; it connected to {}", list(peers)) }
+    }
+}
+
+impl App<'_> {
+    pub fn explain(&self, stall: Stall, evidence: &Evidence) -> String {
+        match stall {
+            Stall::NoCoordinators => "the cluster did not get its coordinators".into(),
+            Stall::SinkNotEmpty => {
+                "the sink has tokens before any input; clear it with --reset".into()
+            }
+            Stall::NoProgress => self.stall_reason(evidence),
+            Stall::NeverIdle => {
+                format!("the application did not come to rest: {}", self.stall_reason(evidence))
+            }
+            Stall::KeepsExiting => self.exit_reason(evidence),
+            Stall::Queued(table) => format!("inputs stay in table {table}, and have no output"),
+            Stall::AbortedTooEarly(instance) => format!(
+                "{instance} tried to commit the transaction of a stopped instance after the test \
+                 had aborted it; raise --idle, or use --kafka"
+            ),
+            Stall::Unreadable(reason) => reason,
+        }
+    }
+
+    /// Says how the inputs failed, and at which of several processes.
+    fn explain_rejection(&self, reason: &str) -> String {
+        let mut text = format!("no input was accepted: {} {reason}", list(self.test.origins()));
+        if let Some(role) = self.history.server.as_ref().filter(|_| self.test.processes.len() > 1) {
+            text += &format!(" at {}", role.process);
+        }
+        for wrong in self.wrong_servers {
+            let failure = wrong.failure.as_deref().unwrap_or("had no effect");
+            text += &format!(", and {failure} at {}", wrong.process);
+        }
+        text + "; check it, and the --value and --header"
+    }
+
+    fn exit_reason(&self, evidence: &Evidence) -> String {
         let last = self.history.events.iter().rev().find_map(|event| {
             let EventKind::Exited(how) = &event.kind else { return None };
             Some(format!("{} {how}", event.instance))
         });
-        let reason = self.unsupported_protocol().map(Into::into).or(last).unwrap_or_default();
+        let reason = evidence.unsupported_protocol().map(Into::into).or(last).unwrap_or_default();
         let has_read = self.history.inputs.iter().any(|trace| !trace.fetches.is_empty());
         let when = if has_read { "finishes" } else { "reads" };
         format!("the application keeps exiting before it {when} a record: {reason}")
     }
 
-    pub(super) fn stall_reason(&self) -> String {
-        let (test, history) = (self.context.test, &self.history);
-        let done = history.inputs.iter().filter(|it| has_output(test, it)).count();
+    fn stall_reason(&self, evidence: &Evidence) -> String {
+        let App { test, history, .. } = self;
+        let done = history.inputs.iter().filter(|trace| has_output(test, trace)).count();
         let rejected = history.inputs.iter().filter_map(|trace| trace.failure());
         if test.transport.needs_server() && history.server.is_none() {
-            let ports = list(&self.supervisor.observations.ports);
+            let ports = list(&evidence.observations.ports);
             let others = if ports.is_empty() { ports } else { format!("; it listens on {ports}") };
             format!(
                 "the application did not listen on the port in PORT, SERVER_PORT and {{http-port}}{others}"
@@ -59,23 +111,20 @@ impl Trial<'_> {
         } else if !history.inputs.iter().any(Trace::is_accepted)
             && let Some(reason) = rejected.min()
         {
-            let origin = list(test.origins());
-            format!(
-                "no input was accepted: {origin} {reason}; check it, and the --value and --header"
-            )
+            self.explain_rejection(reason)
         } else if history.clients.is_empty() {
-            self.explain_no_connection()
-        } else if history.inputs.is_empty() && !test.inputs.is_empty() {
+            self.explain_no_connection(evidence)
+        } else if !self.has_fetched_from_inputs() && !test.inputs.is_empty() {
             let fetches = history.requests.keys().filter(|kind| kind.api == Api::Fetch);
             let others = list(fetches.filter_map(|kind| kind.topic.as_ref()));
-            let reason = match self.unsupported_protocol() {
+            let reason = match evidence.unsupported_protocol() {
                 Some(reason) => format!(": {reason}"),
                 None if others.is_empty() => String::new(),
                 None => format!("; it fetched from {others}"),
             };
             format!(
                 "the application never fetched from {}{reason}",
-                list(test.inputs.iter().map(|it| &it.name))
+                list(test.inputs.iter().map(|topic| &topic.name))
             )
         } else if !self.have_all_started() {
             "an instance did not start".into()
@@ -83,9 +132,10 @@ impl Trial<'_> {
             format!("the application did not read {partition} to its end")
         } else if !history.unreadable.is_empty() {
             "the application left a transaction open".into()
-        } else if self.proxies.is_busy() {
+        } else if self.status.has_calls_in_flight {
             "a statement or an HTTP call got no response; it may be waiting for a lock".into()
-        } else if self.tables.as_ref().is_some_and(|it| it.read_at.is_none())
+        } else if test.spec.postgres.is_some()
+            && self.status.tables_read_at.is_none()
             && self.clock.idle() >= test.idle
         {
             "the tables could not be read, because the application keeps them locked".into()
@@ -94,7 +144,7 @@ impl Trial<'_> {
         } else if let Some(process) = silent_member(test, history).filter(|_| done > 0) {
             format!("{process} is a member of a group, and has not committed an offset")
         } else if (done == 0 || awaits_topics(test, history)) && test.spec.check.is_none() {
-            self.explain_no_output()
+            self.explain_no_output(evidence)
         } else if done == history.inputs.len() || (done == 0 && !history.checks.is_empty()) {
             "the application had not committed all inputs".into()
         } else if history.offsets.is_empty() {
@@ -109,33 +159,30 @@ impl Trial<'_> {
         }
     }
 
-    /// Returns a clause with the addresses that the application uses besides the cluster's.
-    fn other_peers(&self) -> String {
-        let mut peers = self.supervisor.observations.peers.clone();
-        peers.remove(&self.registry.address());
-        if peers.is_empty() { String::new() } else { format!("; it connected to {}", list(peers)) }
-    }
-
-    fn explain_no_connection(&self) -> String {
+    fn explain_no_connection(&self, evidence: &Evidence) -> String {
         const HINT: &str = "it must use the address in KAFKA_BOOTSTRAP_SERVERS or {bootstrap}; set \
                             another variable with --env NAME={bootstrap}, a file with --template, \
                             or a built-in port with --port";
-        let peers = self.other_peers();
-        match self.cluster.protocol_error() {
+        let peers = evidence.other_peers();
+        match &evidence.protocol_error {
             Some(error) => format!("the application never connected; {error}"),
-            None if self.supervisor.is_busy() && peers.is_empty() => {
+            None if self.supervisor.is_busy && peers.is_empty() => {
                 "the application was still using the CPU, and had not connected yet".into()
             }
             None => format!("the application never connected; {HINT}{peers}"),
         }
     }
 
-    fn explain_no_output(&self) -> String {
-        let (test, history) = (self.context.test, &self.history);
-        let written = history.logs.iter().filter(|(_, log)| log.end > 0).map(|(it, _)| &it.topic);
+    fn explain_no_output(&self, evidence: &Evidence) -> String {
+        let App { test, history, .. } = self;
+        let written = history
+            .logs
+            .iter()
+            .filter(|(_, log)| log.end > 0)
+            .map(|(partition, _)| &partition.topic);
         let (outputs, others): (Vec<_>, Vec<_>) = written
-            .filter(|it| !test.is_input(it) && !history.preloaded.contains(*it))
-            .partition(|it| test.outputs.contains(it));
+            .filter(|topic| !test.is_input(topic) && !history.preloaded.contains(*topic))
+            .partition(|topic| test.outputs.contains(topic));
         let named =
             if test.outputs.is_empty() { "a table or an API".into() } else { list(&test.outputs) };
         if !outputs.is_empty() {
@@ -144,7 +191,7 @@ impl Trial<'_> {
                  --schema TOPIC=FILE or --check"
             )
         } else if others.is_empty() {
-            format!("the application produced nothing in {named}{}", self.other_peers())
+            format!("the application produced nothing in {named}{}", evidence.other_peers())
         } else {
             format!("the application produced nothing in {named}; it wrote to {}", list(others))
         }

@@ -1,0 +1,59 @@
+//! What a trial needs to know of its cluster, besides the history.
+
+use std::collections::BTreeMap;
+
+use seedlog::message::Api;
+use seedlog::metadata::Image;
+use seedlog::time::Instant;
+use seedlog_sim_live::{Observed, Stage, Subject};
+
+use crate::history::Name;
+use crate::spec::Test;
+
+#[derive(Clone, Debug, Default)]
+pub struct ClusterStatus {
+    pub is_writing: bool,
+    /// Whether the end of a session or a transaction has begun, and has not taken effect.
+    pub is_expiring: bool,
+    /// Whether that takes a real timeout. The waits of the trial stop meanwhile.
+    pub awaits_timeout: bool,
+    /// Whether every replica is in sync.
+    pub is_healthy: bool,
+    /// Those of the instances whose sessions were expired.
+    pub open_transactions: Vec<OpenTransaction>,
+    /// An instance that tried to commit the transaction of another after the test had aborted it.
+    pub late_committer: Option<Name>,
+    pub lookups: Lookups,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OpenTransaction {
+    pub id: Name,
+    /// The last instance that has used the transactional ID.
+    pub instance: Name,
+}
+
+/// When each instance looked up offsets of an input topic.
+pub type Lookups = BTreeMap<Name, LookupTimes>;
+
+#[derive(Clone, Copy, Debug)]
+pub struct LookupTimes {
+    pub first: Instant,
+    pub last: Instant,
+}
+
+pub fn record_lookup(
+    lookups: &mut Lookups,
+    test: &Test,
+    seen: &Observed,
+    stage: &Stage,
+    image: &Image,
+) {
+    if seen.request.api() != Api::ListOffsets || !matches!(stage, Stage::Delivered(_)) {
+        return;
+    }
+    if Subject::of(&seen.request, image).partitions.iter().any(|(topic, _)| test.is_input(topic)) {
+        let times = LookupTimes { first: seen.at, last: seen.at };
+        lookups.entry(seen.client.clone()).or_insert(times).last = seen.at;
+    }
+}

@@ -1,0 +1,201 @@
+//! The processes of the application's instances.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::{Duration, Instant as RealInstant};
+
+use nix::sys::signal::Signal;
+
+use super::Context;
+use crate::cluster::Cluster;
+use crate::dependency::Proxies;
+use crate::event::Instance;
+use crate::history::History;
+use crate::process::{Group, Log, Parameters, port};
+use crate::trial::error::Fatal;
+use crate::trial::machine::{Event, Port, Probe};
+use crate::trial::record::{Note, Observations};
+
+pub const SAMPLE_INTERVAL: Duration = Duration::from_millis(400);
+const PROBE_INTERVAL: Duration = Duration::from_millis(50);
+/// What Spring for Apache Kafka prints by default.
+const SPRING_PATTERNS: [&str; 3] = ["o.s.k.", "org.springframework.kafka", "ntainer#"];
+
+/// Limits how often some work is done. The cluster waits meanwhile, so slow work is done rarely.
+pub struct Throttle {
+    interval: Duration,
+    next: RealInstant,
+}
+
+impl Throttle {
+    pub fn new(interval: Duration) -> Throttle {
+        Throttle { interval, next: RealInstant::now() }
+    }
+
+    /// Does the work if it is due.
+    pub fn run<T>(&mut self, work: impl FnOnce() -> T) -> Option<T> {
+        let started = RealInstant::now();
+        if started < self.next {
+            return None;
+        }
+        let result = work();
+        self.next = started + self.interval.max(started.elapsed() * 15);
+        Some(result)
+    }
+}
+
+struct Running<'a> {
+    group: Group<'a>,
+    http_port: u16,
+}
+
+impl Running<'_> {
+    fn find_port(&self, probe: &Probe) -> Option<Port> {
+        let assumed = probe.assumes_open.then(|| (Ipv4Addr::LOCALHOST, self.http_port).into());
+        let mut address = port::open_address(self.http_port).or(assumed);
+        if address.is_none()
+            && probe.accepts_other
+            && let [only] = Vec::from_iter(self.group.listening_ports())[..]
+        {
+            address = port::open_address(only);
+        }
+        address.map(|address| Port { address, is_own_choice: address.port() != self.http_port })
+    }
+}
+
+pub struct Instances<'a> {
+    context: &'a Context<'a>,
+    parameters: Parameters,
+    running: BTreeMap<Instance, Running<'a>>,
+    logs: BTreeMap<Instance, Log>,
+    /// The addresses of the cluster.
+    brokers: BTreeSet<SocketAddr>,
+    sampled: RealInstant,
+    probing: Throttle,
+    observing: Throttle,
+    pub observations: Observations,
+}
+
+impl<'a> Instances<'a> {
+    pub fn new(context: &'a Context<'a>, parameters: Parameters) -> Instances<'a> {
+        Instances {
+            context,
+            parameters,
+            running: BTreeMap::new(),
+            logs: BTreeMap::new(),
+            brokers: BTreeSet::new(),
+            sampled: RealInstant::now(),
+            probing: Throttle::new(PROBE_INTERVAL),
+            observing: Throttle::new(SAMPLE_INTERVAL),
+            observations: Observations::default(),
+        }
+    }
+
+    pub fn groups(&self) -> impl Iterator<Item = (&Instance, &Group<'a>)> {
+        self.running.iter().map(|(instance, running)| (instance, &running.group))
+    }
+
+    /// Starts an instance on its own ports. `number` is the value of `{instance}`.
+    pub fn start(
+        &mut self,
+        instance: Instance,
+        number: usize,
+        cluster: &mut dyn Cluster,
+        proxies: &Proxies<'_>,
+    ) -> Result<(), Fatal> {
+        let Context { test, workspace, .. } = *self.context;
+        let index = test.processes.iter().position(|process| process.name == instance.process());
+        let index = index.expect("an instance belongs to a process of the test");
+        let slot = (number - 1) * test.processes.len() + index;
+        let first_port = test.spec.port.unwrap_or(0);
+        let bootstrap =
+            cluster.listen(slot, instance.name(), first_port).map_err(Fatal::Cluster)?;
+        self.brokers.extend(bootstrap.split(',').flat_map(str::parse::<SocketAddr>));
+        let http_port = port::free().map_err(Fatal::Command)?;
+        let mut parameters = Parameters {
+            bootstrap,
+            dependencies: proxies.listen(Some(instance.name())).map_err(Fatal::Dependency)?,
+            instance: Some(number),
+            http_port: Some(http_port),
+            ..self.parameters.clone()
+        };
+        parameters.variables.extend(test.processes[index].env.iter().cloned());
+        parameters.render_templates(test).map_err(Fatal::Command)?;
+        let group = workspace
+            .start_application(&test.processes[index].command, test, &parameters)
+            .map_err(Fatal::Command)?;
+        self.logs.insert(instance.clone(), group.log.clone());
+        self.running.insert(instance, Running { group, http_port });
+        Ok(())
+    }
+
+    /// Returns whether a process got the signal.
+    pub fn signal(&self, instance: &Instance, signal: Signal) -> bool {
+        self.running.get(instance).is_some_and(|running| running.group.signal(signal))
+    }
+
+    pub fn remove(&mut self, instance: &Instance) {
+        self.running.remove(instance);
+    }
+
+    /// Returns the exits, and from time to time the use of the CPU.
+    pub fn poll(&mut self) -> Vec<Event> {
+        let mut events = Vec::new();
+        if self.sampled.elapsed() >= SAMPLE_INTERVAL {
+            self.sampled = RealInstant::now();
+            let times = self
+                .groups()
+                .map(|(instance, group)| (instance.clone(), group.busy_time().unwrap_or_default()));
+            events.push(Event::CpuTimes(times.collect()));
+        }
+        for (instance, Running { group, .. }) in &mut self.running {
+            if let Some(status) = group.status() {
+                let has_descendants = group.has_processes();
+                events.push(Event::Exited { instance: instance.clone(), status, has_descendants });
+            }
+        }
+        events
+    }
+
+    pub fn probe(&mut self, probes: Vec<Probe>) -> Vec<Event> {
+        let events = probes.into_iter().filter_map(|probe| {
+            let port = self.running.get(&probe.instance)?.find_port(&probe)?;
+            Some(Event::Listening { instance: probe.instance, port })
+        });
+        self.probing.run(|| events.collect()).unwrap_or_default()
+    }
+
+    /// Records the sockets and the files of the instances from time to time.
+    pub fn observe(&mut self) {
+        self.observing.run(|| {
+            for Running { group, .. } in self.running.values() {
+                let peers = group.peers().into_iter().filter(|peer| !self.brokers.contains(peer));
+                self.observations.peers.extend(peers);
+                self.observations.ports.extend(group.listening_ports());
+                self.observations.files.extend(group.written_files());
+            }
+        });
+    }
+
+    /// Kills the instances, and returns their output.
+    pub fn finish(&mut self, cluster: &dyn Cluster, history: &mut History) -> Vec<Note> {
+        for process in &self.context.test.processes {
+            let signature = history.signatures.entry(process.name.clone()).or_default();
+            signature.runs_bytewax = process.command.iter().any(|word| word.contains("bytewax"));
+        }
+        let mut notes = Vec::new();
+        for (instance, log) in &self.logs {
+            let signature = history.signatures.entry(instance.process().into()).or_default();
+            for (at, message) in log.lines() {
+                signature.logs_like_spring |=
+                    SPRING_PATTERNS.iter().any(|pattern| message.contains(pattern));
+                signature.logs_like_reactor |= message.contains("reactive-kafka-");
+                signature.logs_like_quix |= message.contains("[quixstreams]");
+                let process = instance.name().clone();
+                notes.push(Note { at: cluster.time_of(at), process, message });
+            }
+        }
+        self.running.clear();
+        notes
+    }
+}

@@ -1,0 +1,414 @@
+//! Connects a trial to its cluster, its proxies and its `instances`, and watches for a `bypass`.
+
+mod bypass;
+mod instances;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant as RealInstant};
+
+use seedlog::time::Instant;
+use seedlog_sim_live::Control;
+use seedlog_sim_live::server::RegistryServer;
+use tracing::{info, info_span};
+
+use self::bypass::Guard;
+use self::instances::Instances;
+use super::error::{Fatal, Stall, Stop};
+use super::machine::{Action, Event, Evidence, Hint, Purpose, Setup, Status, Trial};
+use super::record::{Finished, Job, Note, State};
+use crate::cluster::{Cluster, Firing, Kafka, KafkaCluster, SimulatedCluster};
+use crate::dependency::{Proxies, ProxyAction, TableReader};
+use crate::history::History;
+use crate::inputs::Inputs;
+use crate::process::{COMMAND_TIMEOUT, Group, Parameters, Script, Workspace, describe, lock};
+use crate::sink::{Sink, write_inputs};
+use crate::source::{CommandSource, HttpSource, Source, TopicSource};
+use crate::spec::{Test, Transport};
+
+/// The longest time between two looks at the processes and the logs.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The least time between two runs, so that a field with whole seconds differs between them.
+const STAGGER: Duration = Duration::from_millis(1_200);
+/// The time in which the listeners of a cluster close.
+const CLOSE_TIME: Duration = Duration::from_millis(50);
+
+/// What all trials of a test share.
+pub struct Context<'a> {
+    pub test: &'a Test,
+    pub inputs: &'a Inputs,
+    pub workspace: &'a Workspace,
+    pub runtime: &'a tokio::runtime::Handle,
+    pub postgres: Option<&'a seedlog_postgres::Server>,
+    pub kafka: Option<&'a Kafka>,
+    /// Whether trials record their clusters.
+    pub records: bool,
+    pub trials: &'a AtomicUsize,
+    /// The number of trials whose application has not fetched yet.
+    pub starting: &'a AtomicUsize,
+    /// When a trial last wrote its first input.
+    pub first_write: &'a Mutex<Option<RealInstant>>,
+}
+
+impl<'a> Context<'a> {
+    fn start_cluster(
+        &self,
+        registry: RegistryServer,
+        recording: Option<PathBuf>,
+        history: &History,
+    ) -> Result<Box<dyn Cluster + 'a>, String> {
+        let Context { test, inputs, .. } = *self;
+        Ok(match self.kafka {
+            Some(kafka) => Box::new(KafkaCluster::start(kafka, test, registry, inputs, history)?),
+            None => Box::new(SimulatedCluster::start(test, registry, recording, inputs, history)?),
+        })
+    }
+
+    fn script(&self, command: &'a str, parameters: &Parameters) -> Script<'a> {
+        let parameters = parameters.clone();
+        Script { test: self.test, workspace: self.workspace, command, parameters }
+    }
+
+    fn source(&self, parameters: &Parameters) -> Box<dyn Source + 'a> {
+        match &self.test.transport {
+            Transport::Kafka => Box::new(TopicSource),
+            Transport::Http { method, .. } => Box::new(HttpSource::new(self.inputs, method)),
+            Transport::Command(command) => {
+                Box::new(CommandSource::new(self.script(command, parameters), self.inputs))
+            }
+        }
+    }
+}
+
+/// The part of the search that has started a trial. It alone knows the user's budget.
+pub struct Caller<'a> {
+    pub is_aborted: &'a dyn Fn(Option<&Job>) -> bool,
+    pub next_job: &'a dyn Fn(State) -> Option<Job>,
+    pub hint: &'a dyn Fn(Hint),
+}
+
+/// Counts a trial as starting until it is dropped.
+struct Starting<'a>(&'a AtomicUsize);
+
+impl Drop for Starting<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+struct Reset<'a> {
+    group: Group<'a>,
+    started: RealInstant,
+}
+
+/// The fields are dropped in order, so commands end before the servers that they use.
+struct Driver<'a> {
+    context: &'a Context<'a>,
+    caller: &'a Caller<'a>,
+    trial: Trial<'a>,
+    deadline: Option<Instant>,
+    starting: Option<Starting<'a>>,
+    parameters: Parameters,
+    /// The names of the cluster's rules.
+    rules: BTreeSet<String>,
+    guard: Guard<'a>,
+    instances: Instances<'a>,
+    reset: Option<Reset<'a>>,
+    source: Box<dyn Source + 'a>,
+    sink: Option<Sink<'a>>,
+    cluster: Box<dyn Cluster + 'a>,
+    registry: RegistryServer,
+    proxies: Proxies<'a>,
+    tables: Option<TableReader>,
+}
+
+/// Runs a trial to its end.
+pub fn drive(
+    context: &Context<'_>,
+    purpose: Purpose<'_>,
+    caller: &Caller<'_>,
+) -> Result<Finished, Fatal> {
+    let number = context.trials.fetch_add(1, Ordering::Relaxed);
+    let _span = info_span!("trial", number).entered();
+    let _runtime = context.runtime.enter();
+    let root = context.workspace.directory.join(format!("trial-{number}"));
+    let recording = context.records.then(|| root.with_extension("rec"));
+    let trial = Trial::new(Setup { test: context.test, inputs: context.inputs, number }, purpose);
+    let mut driver = Driver::new(context, caller, trial, &root, recording.clone())?;
+    let stop = driver.run().err();
+    let finished = driver.finish(stop)?;
+    info!(end = %context.test.redact(&format!("{:?}", finished.end)), "the trial ends");
+    let _ = std::fs::remove_dir_all(root);
+    // The next trial needs the same ports.
+    if context.test.spec.port.is_some() {
+        std::thread::sleep(CLOSE_TIME);
+    }
+    Ok(Finished { recording, ..finished })
+}
+
+fn create_files(context: &Context<'_>, parameters: &Parameters) -> Result<(), Fatal> {
+    for path in [&parameters.directory, &parameters.temporary] {
+        std::fs::create_dir_all(path)
+            .map_err(|source| Fatal::Directory { path: path.clone(), source })?;
+    }
+    write_inputs(context.inputs, 0..context.inputs.count(), parameters).map_err(Fatal::Input)?;
+    parameters.render_templates(context.test).map_err(Fatal::Command)
+}
+
+fn sequence_note(history: &History) -> Option<Note> {
+    let first = history.inputs.first().filter(|_| history.database.advanced_sequences > 0)?;
+    let message = "the test advanced the sequences of its database, so that IDs differ by table";
+    Some(Note { at: first.written, process: "".into(), message: message.into() })
+}
+
+impl<'a> Driver<'a> {
+    fn new(
+        context: &'a Context<'a>,
+        caller: &'a Caller<'a>,
+        mut trial: Trial<'a>,
+        root: &Path,
+        recording: Option<PathBuf>,
+    ) -> Result<Driver<'a>, Fatal> {
+        let Context { test, inputs, postgres, .. } = *context;
+        context.starting.fetch_add(1, Ordering::Relaxed);
+        let starting = Some(Starting(context.starting));
+        let tables = postgres.map(|server| TableReader::new(server, test, inputs));
+        let tables = tables.transpose().map_err(Fatal::Dependency)?;
+        let registry = RegistryServer::start(inputs.registry.clone(), 0).map_err(Fatal::Cluster)?;
+        let cluster = context
+            .start_cluster(registry.clone(), recording, trial.history_mut())
+            .map_err(Fatal::Cluster)?;
+        let proxies =
+            Proxies::new(test, inputs, postgres, tables.as_ref(), |real| cluster.time_of(real));
+        let parameters = Parameters {
+            dependencies: proxies.listen(None).map_err(Fatal::Dependency)?,
+            bootstrap: cluster.bootstrap(),
+            directory: root.join("dir"),
+            inputs: root.join("inputs"),
+            temporary: root.join("tmp"),
+            registry: registry.url(),
+            variables: test.spec.env.clone(),
+            ..Parameters::default()
+        };
+        create_files(context, &parameters)?;
+        let check = test.spec.check.as_deref().map(|check| context.script(check, &parameters));
+        Ok(Driver {
+            context,
+            caller,
+            deadline: Some(Instant::ZERO),
+            starting,
+            rules: BTreeSet::new(),
+            guard: Guard::new(context, trial.job().is_none()),
+            instances: Instances::new(context, parameters.clone()),
+            reset: None,
+            source: context.source(&parameters),
+            sink: check.map(|script| Sink { script, inputs, running: None }),
+            trial,
+            parameters,
+            cluster,
+            registry,
+            proxies,
+            tables,
+        })
+    }
+
+    fn run(&mut self) -> Result<(), Stop> {
+        while let Some(deadline) = self.deadline {
+            if (self.caller.is_aborted)(self.trial.job()) {
+                return Err(Stop::Aborted);
+            }
+            let firings = self.serve(deadline.min(self.cluster.now() + POLL_INTERVAL))?;
+            self.record()?;
+            self.poll_commands()?;
+            self.handle(Event::Polled(Box::new(self.status(firings))))?;
+            if self.trial.job().is_none() {
+                self.instances.observe();
+            }
+        }
+        Ok(())
+    }
+
+    /// Lets the application run until some time, or until a rule fires.
+    fn serve(&mut self, until: Instant) -> Result<Vec<Firing>, Fatal> {
+        let history = self.trial.history_mut();
+        loop {
+            let pause = self.guard.poll(&self.instances)?;
+            let longest = until.since(self.cluster.now()).min(pause);
+            let mut firings = self.cluster.poll(history, longest);
+            firings.extend(self.proxies.poll(history, self.cluster.now()));
+            self.cluster.check().map_err(Fatal::Cluster)?;
+            self.proxies.check()?;
+            if !firings.is_empty() || self.cluster.now() >= until {
+                return Ok(firings);
+            }
+        }
+    }
+
+    /// Adds the new records, rows and responses to the history.
+    fn record(&mut self) -> Result<(), Stop> {
+        let servers = self.trial.servers();
+        let history = self.trial.history_mut();
+        self.cluster.read(history).map_err(Stall::Unreadable)?;
+        self.cluster.check().map_err(Fatal::Cluster)?;
+        self.source.poll(&*self.cluster, history, &servers).map_err(Fatal::Command)?;
+        if let Some(tables) = &mut self.tables {
+            tables.poll(history, self.cluster.now()).map_err(Stall::Unreadable)?;
+        }
+        Ok(())
+    }
+
+    fn poll_commands(&mut self) -> Result<(), Stop> {
+        let mut events = self.instances.poll();
+        events.extend(self.poll_reset()?);
+        if let Some(sink) = &mut self.sink {
+            events.extend(sink.poll().map_err(Fatal::Command)?.map(Event::SinkRead));
+        }
+        events.into_iter().try_for_each(|event| self.handle(event))
+    }
+
+    fn poll_reset(&mut self) -> Result<Option<Event>, Fatal> {
+        let Some(Reset { group, started }) = &mut self.reset else { return Ok(None) };
+        let reason = match group.output() {
+            Some((status, _)) if status.success() => {
+                self.reset = None;
+                self.proxies.check()?;
+                return Ok(Some(Event::ResetDone));
+            }
+            Some((status, _)) => describe(status),
+            None if started.elapsed() <= COMMAND_TIMEOUT => return Ok(None),
+            None => format!("did not end within {} s", COMMAND_TIMEOUT.as_secs()),
+        };
+        Err(Fatal::Reset(reason + &group.log.error_suffix()))
+    }
+
+    fn status(&self, firings: Vec<Firing>) -> Status {
+        let rules = self.rules.iter();
+        let files = self.parameters.directory.read_dir();
+        Status {
+            firings,
+            times_fired: rules.map(|rule| (rule.clone(), self.cluster.times_fired(rule))).collect(),
+            cluster: self.cluster.status(),
+            is_sending: !self.source.is_done(&*self.cluster, self.trial.history()),
+            has_calls_in_flight: self.proxies.is_busy(),
+            tables_read_at: self.tables.as_ref().and_then(|tables| tables.read_at),
+            registry_failures: self.registry.traffic().failed,
+            has_files: files.is_ok_and(|mut files| files.next().is_some()),
+        }
+    }
+
+    fn handle(&mut self, event: Event) -> Result<(), Stop> {
+        let output = self.trial.handle(self.cluster.now(), event)?;
+        self.deadline = output.deadline;
+        let mut results = Vec::new();
+        for action in output.actions {
+            self.perform(action, &mut results)?;
+        }
+        results.into_iter().try_for_each(|event| self.handle(event))
+    }
+
+    fn perform(&mut self, action: Action, results: &mut Vec<Event>) -> Result<(), Stop> {
+        let history = self.trial.history_mut();
+        match action {
+            Action::Reset => {
+                let command = self.context.test.spec.reset.as_deref().unwrap_or_default();
+                let script = self.context.script(command, &self.parameters);
+                let group = script.start().map_err(Fatal::Command)?;
+                self.reset = Some(Reset { group, started: RealInstant::now() });
+            }
+            Action::Start { instance, number } => {
+                self.instances.start(instance, number, &mut *self.cluster, &self.proxies)?;
+            }
+            Action::Signal { instance, signal } => {
+                if !self.instances.signal(&instance, signal) {
+                    results.push(Event::SignalMissed(instance));
+                }
+            }
+            Action::Remove(instance) => self.instances.remove(&instance),
+            Action::Probe(probes) => results.extend(self.instances.probe(probes)),
+            Action::ExpireSessions(instance) => self.cluster.expire_sessions(history, &instance),
+            Action::ExpireTransaction(open) => self.cluster.expire_transaction(history, open),
+            Action::PrepareInputs => results.extend(self.prepare_inputs()?),
+            Action::Send(inputs) => self.source.send(&mut *self.cluster, inputs),
+            Action::ReadSink(inputs) => {
+                if let Some(sink) = &mut self.sink {
+                    sink.begin_read(inputs).map_err(Fatal::Command)?;
+                }
+            }
+            Action::ReadTables { pause } => {
+                if let Some(tables) = &mut self.tables {
+                    tables.begin_read(self.cluster.now(), pause);
+                }
+            }
+            Action::Control(control) => self.control(&control),
+            Action::AddCallRule { rule, fault } => self.proxies.add_rule(&rule, &fault),
+            Action::Disconnect { process, dependency } => {
+                self.proxies.disconnect(&process, &dependency);
+            }
+            Action::FailRegistry { after_requests } => self.registry.fail_after(after_requests),
+            Action::RecoverRegistry => self.registry.recover(),
+            Action::RequestJob(state) => {
+                results.push(Event::NextJob((self.caller.next_job)(state)));
+            }
+            Action::Hint(hint) => (self.caller.hint)(hint),
+        }
+        Ok(())
+    }
+
+    /// Does what must precede the first input.
+    fn prepare_inputs(&mut self) -> Result<Option<Event>, Stop> {
+        self.guard.check(&self.instances).map_err(Fatal::Bypass)?;
+        let mut last = lock(self.context.first_write);
+        let is_staggered = self.context.inputs.is_fixed && self.trial.job().is_none();
+        if is_staggered && last.is_some_and(|at| at.elapsed() < STAGGER) {
+            return Ok(None);
+        }
+        *last = Some(RealInstant::now());
+        drop(last);
+        if let Some(tables) = &mut self.tables {
+            tables.prepare(self.trial.history_mut()).map_err(Stall::Unreadable)?;
+        }
+        self.starting = None;
+        Ok(Some(Event::InputsAllowed))
+    }
+
+    /// Applies a step of a fault to the proxies if they have its rule, and else to the cluster.
+    fn control(&mut self, control: &Control) {
+        let mut is_done = false;
+        if let Control::Release(rule) = control {
+            is_done = self.proxies.end_rule(rule, ProxyAction::Deliver);
+        } else if let Control::Drop(rule) = control {
+            is_done = self.proxies.end_rule(rule, ProxyAction::Discard);
+        } else if let Control::AddRule(rule) = control {
+            self.rules.insert(rule.name.clone());
+        }
+        if !is_done {
+            self.cluster.apply(control);
+        }
+    }
+
+    /// Ends the processes, and returns what was recorded.
+    fn finish(mut self, stop: Option<Stop>) -> Result<Finished, Fatal> {
+        let bypass = self.guard.check(&self.instances);
+        let history = self.trial.history_mut();
+        self.cluster.finish(history);
+        let mut log = self.instances.finish(&*self.cluster, history);
+        log.extend(sequence_note(history));
+        log.sort_by_key(|note| note.at);
+        // Harm to the user's systems comes before any failure that may follow from it.
+        self.proxies.check_original()?;
+        bypass?;
+        let traffic = self.registry.traffic();
+        history.registry_requests = traffic.requests;
+        let mut observations = self.instances.observations;
+        observations.missing_schema = traffic.not_found;
+        observations.peers.remove(&self.registry.address());
+        observations.peers.retain(|peer| !self.proxies.has_address(*peer));
+        observations.problems = self.proxies.problems();
+        observations.usage = self.proxies.usage();
+        observations.connections = self.proxies.max_connections();
+        let protocol_error = self.cluster.protocol_error().map(Into::into);
+        self.trial.finish(stop, Evidence { log, observations, protocol_error })
+    }
+}

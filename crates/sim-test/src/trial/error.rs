@@ -1,0 +1,117 @@
+//! Why a trial ends early.
+
+use std::fmt::{self, Display, Formatter};
+use std::path::PathBuf;
+
+use crate::dependency::Unsafe;
+use crate::fault::InvalidFault;
+use crate::history::Name;
+use crate::process::Peer;
+
+#[derive(Debug)]
+pub enum Stop {
+    /// The trial has no result, and the test goes on.
+    Stalled(Stall),
+    /// The search no longer needs the trial, or the budget is spent.
+    Aborted,
+    /// The test cannot go on.
+    Fatal(Fatal),
+}
+
+impl From<Stall> for Stop {
+    fn from(stall: Stall) -> Stop {
+        Stop::Stalled(stall)
+    }
+}
+
+impl From<Fatal> for Stop {
+    fn from(fatal: Fatal) -> Stop {
+        Stop::Fatal(fatal)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Stall {
+    NoCoordinators,
+    SinkNotEmpty,
+    NoProgress,
+    NeverIdle,
+    KeepsExiting,
+    /// Inputs stay in this table.
+    Queued(Name),
+    /// This instance tried to commit a transaction that the test had aborted.
+    AbortedTooEarly(Name),
+    /// The logs or the tables could not be read, for this reason.
+    Unreadable(String),
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum Fatal {
+    #[error("cannot create {}: {source}", path.display())]
+    Directory { path: PathBuf, source: std::io::Error },
+    #[error("reset: the command {0}")]
+    Reset(String),
+    #[error(transparent)]
+    Fault(#[from] InvalidFault),
+    #[error(transparent)]
+    Bypass(#[from] Bypass),
+    #[error(transparent)]
+    Unsafe(#[from] Unsafe),
+    #[error("{0}")]
+    Cluster(String),
+    #[error("{0}")]
+    Dependency(String),
+    #[error("{0}")]
+    Input(String),
+    #[error("{0}")]
+    Command(String),
+}
+
+/// A server of the user that the application may reach only through a proxy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum UserServer {
+    Kafka,
+    Postgres,
+    Http(Name),
+    Tcp(Name),
+}
+
+/// The application has connected to a server without its proxy.
+#[derive(Debug, thiserror::Error)]
+pub struct Bypass {
+    pub server: UserServer,
+    pub process: String,
+    pub peer: Peer,
+    /// Whether any trial had sent an input.
+    pub had_inputs: bool,
+}
+
+impl Display for Bypass {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let Bypass { server, process, peer, had_inputs } = self;
+        let option = match server {
+            UserServer::Kafka => "--kafka".into(),
+            UserServer::Postgres => "--postgres".into(),
+            UserServer::Http(name) => format!("--http {name}"),
+            UserServer::Tcp(name) => format!("--tcp {name}"),
+        };
+        let data = match server {
+            UserServer::Kafka => "topics or groups",
+            UserServer::Postgres => "your own databases",
+            UserServer::Http(_) | UserServer::Tcp(_) => "data",
+        };
+        let address = match server {
+            UserServer::Kafka => "bootstrap",
+            UserServer::Postgres => "postgres",
+            UserServer::Http(name) | UserServer::Tcp(name) => name,
+        };
+        write!(f, "{option}: {process} connected to {peer} without the proxy")?;
+        if *had_inputs {
+            let first = crate::inputs::token(0);
+            write!(f, ", and may have changed {data} there (inputs have IDs from {first} on)")?;
+        } else {
+            write!(f, "; no input was sent, so only its startup may have changed {data} there")?;
+        }
+        write!(f, "; every connection must use {{{address}}}, as in --env 'NAME={{{address}}}'")
+    }
+}

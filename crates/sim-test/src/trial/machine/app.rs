@@ -1,0 +1,257 @@
+//! What a trial knows of the application, with or without faults.
+
+use std::time::Duration;
+
+use seedlog::time::Instant;
+use seedlog_sim_live::Control;
+use tracing::debug;
+
+use super::clock::{Clock, Speed};
+use super::io::{Action, Status};
+use super::progress::has_output;
+use super::supervisor::Supervisor;
+use crate::baseline::Baseline;
+use crate::event::Instance;
+use crate::history::{Check, Destination, EventKind, History, Submission, Trace};
+use crate::inputs::Inputs;
+use crate::pace::{IdleOption, Limits, Pace};
+use crate::sink::Snapshot;
+use crate::spec::{Test, Transport};
+use crate::trial::error::{Fatal, Stall};
+use crate::trial::record::{End, Finished};
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(150);
+
+#[derive(Clone, Copy)]
+pub struct Setup<'a> {
+    pub test: &'a Test,
+    pub inputs: &'a Inputs,
+    /// The number of trials before this one.
+    pub number: usize,
+}
+
+/// A process that listens on a port, and did not take the inputs.
+#[derive(Clone, Debug)]
+pub struct WrongServer {
+    pub process: String,
+    /// How its requests failed, if they did.
+    pub failure: Option<String>,
+}
+
+impl WrongServer {
+    /// Returns the process that got the inputs of a run, if the run stalled without any output.
+    pub fn of(test: &Test, run: &Finished) -> Option<WrongServer> {
+        let inputs = &run.history.inputs;
+        let is_used = inputs.iter().any(|trace| {
+            has_output(test, trace) || !trace.batches.is_empty() || !trace.calls.is_empty()
+        });
+        if is_used || !matches!(run.end, End::Stalled(_)) {
+            return None;
+        }
+        Some(WrongServer {
+            process: run.history.server.as_ref()?.process.clone(),
+            failure: inputs.first()?.failure().map(Into::into),
+        })
+    }
+}
+
+pub struct App<'a> {
+    pub test: &'a Test,
+    pub inputs: &'a Inputs,
+    pub trial_number: usize,
+    /// `None` in a run without faults.
+    pub baseline: Option<&'a Baseline>,
+    pub wrong_servers: &'a [WrongServer],
+    pub limits: Limits,
+    pub history: History,
+    pub status: Status,
+    pub clock: Clock,
+    pub supervisor: Supervisor,
+    /// When the application could first have received an input.
+    pub first_ready: Option<Instant>,
+    pub are_inputs_allowed: bool,
+    /// The read of the sink that is in progress.
+    pub check: Option<Check>,
+    /// The number of inputs after which the application was idle for long enough.
+    pub settled: usize,
+    /// What the driver has to do after the current event.
+    pub actions: Vec<Action>,
+}
+
+fn new_history(setup: Setup<'_>, baseline: Option<&Baseline>) -> History {
+    let mut history = History {
+        is_fixed: setup.inputs.is_fixed,
+        preloaded: setup.test.preloads.iter().map(|preload| preload.topic.name.clone()).collect(),
+        ..History::default()
+    };
+    if let Some(baseline) = baseline {
+        history.stable_groups = Some(baseline.stable_groups.clone());
+        history.lineage = baseline.history.lineage.for_trial();
+        history.server.clone_from(&baseline.history.server);
+        for reader in baseline.history.offsets.keys() {
+            history.offsets.entry(reader.clone()).or_default();
+        }
+    }
+    history
+}
+
+impl<'a> App<'a> {
+    pub fn new(setup: Setup<'a>, baseline: Option<&'a Baseline>, is_rerun: bool) -> App<'a> {
+        let timing = baseline.map(|baseline| baseline.timing).unwrap_or_default();
+        App {
+            test: setup.test,
+            inputs: setup.inputs,
+            trial_number: setup.number,
+            baseline,
+            wrong_servers: &[],
+            limits: Limits::new(timing, IdleOption::of(setup.test), is_rerun),
+            history: new_history(setup, baseline),
+            status: Status::default(),
+            clock: Clock::default(),
+            supervisor: Supervisor::default(),
+            first_ready: None,
+            are_inputs_allowed: false,
+            check: None,
+            settled: 0,
+            actions: Vec::new(),
+        }
+    }
+
+    pub const fn now(&self) -> Instant {
+        self.clock.now()
+    }
+
+    /// Returns the run without faults, which may be this one.
+    pub fn normal(&self) -> &History {
+        self.baseline.map_or(&self.history, |baseline| &baseline.history)
+    }
+
+    pub const fn has_sink(&self) -> bool {
+        self.test.spec.check.is_some()
+    }
+
+    pub fn poll(&mut self) -> Result<(), Stall> {
+        let speed = if self.status.cluster.awaits_timeout {
+            Speed::Stopped
+        } else if !self.supervisor.is_busy {
+            Speed::Full
+        } else if self.have_all_started() {
+            Speed::Busy
+        } else {
+            Speed::BusyAtStart
+        };
+        // An application that keeps exiting without work makes no progress by starting again.
+        let History { active, joined, .. } = self.history;
+        let active = if self.supervisor.failed_starts > 0 { active } else { active.max(joined) };
+        self.clock.advance(active, speed);
+        self.forget_occasional_readers();
+        self.supervise();
+        self.watch_transactions()
+    }
+
+    pub fn add_event(&mut self, instance: &Instance, kind: EventKind) {
+        debug!(%instance, event = ?kind);
+        self.history.add_event(self.now(), instance.name(), kind);
+    }
+
+    pub fn control(&mut self, control: Control) {
+        self.actions.push(Action::Control(control));
+    }
+
+    /// Gives the application time to react to something that the trial has just done.
+    pub const fn restart_idle_time(&mut self) {
+        self.history.active = self.now();
+        self.clock.restart_idle_time();
+    }
+
+    /// Writes at least this many inputs, so that each topic gets the same number.
+    pub fn write(&mut self, count: usize) -> Result<(), Fatal> {
+        let first = self.history.inputs.len();
+        let end = (first + count).next_multiple_of(self.inputs.topics());
+        let mut records = Vec::new();
+        for number in first..end.min(self.inputs.capacity()) {
+            let record = self.inputs.get(number).map_err(Fatal::Input)?;
+            let key = record.key.as_ref().map(|key| key.escape_ascii().to_string().into());
+            let mut trace = Trace::new(self.now(), key, record.partition.clone());
+            if self.test.transport != Transport::Kafka {
+                trace.submission = Some(Submission::Pending);
+            }
+            self.history.inputs.push(trace);
+            records.push(record);
+        }
+        if !records.is_empty() {
+            self.actions.push(Action::Send(records));
+            self.status.is_sending = true;
+            self.restart_idle_time();
+        }
+        Ok(())
+    }
+
+    /// Begins to read the sink and the tables, unless that was done a moment ago.
+    pub fn read_sink(&mut self) {
+        let now = self.now();
+        let pause = CHECK_INTERVAL.max(self.clock.idle() / 8);
+        if self.test.spec.postgres.is_some() {
+            self.actions.push(Action::ReadTables { pause });
+        }
+        let is_due = self.history.checks.last().is_none_or(|last| now >= last.ended + pause);
+        if self.has_sink() && self.check.is_none() && is_due {
+            self.actions.push(Action::ReadSink(self.history.arrived_inputs()));
+            let inputs = self.history.inputs.len();
+            self.check = Some(Check { started: now, ended: now, inputs, failure: None });
+        }
+    }
+
+    /// Records a finished read of the sink. A change of its content is progress.
+    pub fn on_sink_read(&mut self, snapshot: Snapshot) {
+        let Some(check) = self.check.take() else { return };
+        let now = self.now();
+        let history = &mut self.history;
+        let has_new_rows = history.set_rows(&Destination::Sink, snapshot.rows.into_iter(), now);
+        if has_new_rows || history.check_failure().is_some() != snapshot.failure.is_some() {
+            // This check has already seen the change.
+            history.active = history.active.max(check.started);
+        }
+        history.checks.push(Check { ended: now, failure: snapshot.failure, ..check });
+    }
+
+    /// Returns for how long nothing is known to have changed. Returns `None` if the sink or the
+    /// tables have not been read since the last change.
+    pub fn known_idle(&self) -> Option<Duration> {
+        let mut read_at = Instant::FAR;
+        if self.has_sink() {
+            read_at = self.history.checks.last()?.started;
+        }
+        if self.test.spec.postgres.is_some() {
+            read_at = read_at.min(self.status.tables_read_at?);
+        }
+        let unknown = self.now().since(read_at.min(self.now()));
+        (read_at >= self.history.active).then(|| self.clock.idle().saturating_sub(unknown))
+    }
+}
+
+/// Writes some inputs at a fixed pace.
+#[derive(Clone, Copy, Debug)]
+pub struct Bursts {
+    /// The number of inputs in the trial after the last burst.
+    end: usize,
+    pace: Pace,
+    next: Instant,
+}
+
+impl Bursts {
+    pub fn new(app: &App<'_>, count: usize, pace: Pace) -> Bursts {
+        let end = (app.history.inputs.len() + count).min(app.inputs.capacity());
+        Bursts { end, pace, next: app.now() }
+    }
+
+    /// Writes a burst if one is due. Returns whether the interval after the last is over.
+    pub fn poll(&mut self, app: &mut App<'_>) -> Result<bool, Fatal> {
+        let left = self.end.saturating_sub(app.history.inputs.len());
+        if left > 0 && app.now() >= self.next {
+            app.write(left.min(self.pace.burst))?;
+            self.next = app.now() + self.pace.interval;
+        }
+        Ok(app.clock.has_reached(self.next) && left == 0)
+    }
+}

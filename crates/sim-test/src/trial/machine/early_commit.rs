@@ -1,0 +1,86 @@
+//! Finds a commit that has passed an input whose output is not written.
+
+use std::time::Duration;
+
+use seedlog::time::Instant;
+
+use super::app::App;
+use super::injection::Injection;
+use crate::baseline::Baseline;
+use crate::call::Call;
+use crate::history::{Commit, Destination, Name, process_of};
+use crate::trial::record::Round;
+use crate::verdict::missing;
+
+/// How long an output must be missing after its commit. A shorter wait may be for replication.
+const MIN_OUTPUT_LAG: Duration = Duration::from_millis(20);
+/// A client commits its partitions together or one after another.
+const RECENT_COMMITS: usize = 4;
+
+pub struct EarlyCommits<'a> {
+    pub app: &'a App<'a>,
+    pub baseline: &'a Baseline,
+    pub round: &'a Round,
+    pub process: &'a str,
+    /// The fault that delays outputs now.
+    pub delay: Option<&'a Injection>,
+}
+
+impl EarlyCommits<'_> {
+    /// Returns a live instance of the process that has made such a commit.
+    pub fn committer(&self) -> Option<Name> {
+        let delayed_since = self.delayed_without_tokens();
+        let commit = (self.app.history.commits.iter().rev())
+            .take_while(|commit| commit.at >= self.round.started_at)
+            .filter(|commit| process_of(&commit.by) == self.process)
+            .filter(|commit| commit.transactional_id.is_none())
+            .filter(|commit| self.app.now() >= commit.at + MIN_OUTPUT_LAG)
+            .take(RECENT_COMMITS)
+            .find(|commit| self.is_early(commit, delayed_since))?;
+        self.app.supervisor.is_alive(&commit.by).then(|| commit.by.clone())
+    }
+
+    fn is_early(&self, commit: &Commit, delayed_since: Option<Instant>) -> bool {
+        let inputs = &self.app.history.inputs;
+        (self.round.inputs.start..inputs.len()).rev().any(|input| {
+            let is_delayed = delayed_since.is_some_and(|since| inputs[input].written >= since);
+            inputs[input].records.iter().any(|record| commit.passes(record))
+                && (is_delayed || self.lacks_call(input) || self.lacks_record(input))
+        })
+    }
+
+    /// Returns when a delay of outputs without tokens began. Only the outputs of the inputs since
+    /// then are known to be missing.
+    fn delayed_without_tokens(&self) -> Option<Instant> {
+        let delay = self.delay?;
+        let normal = &self.baseline.history;
+        let has_tokens = match delay.fault.trigger.call() {
+            Some(_) => normal.calls.iter().any(|call| call.has_tokens() && self.is_delayed(call)),
+            None => normal.has_tokens(delay.fault.trigger.topic()?),
+        };
+        delay.victim.as_ref().filter(|_| !has_tokens).map(|victim| victim.at)
+    }
+
+    /// Returns whether a call is of the delayed kind, and has taken effect.
+    fn is_delayed(&self, call: &Call) -> bool {
+        let point = self.delay.and_then(|delay| delay.fault.trigger.call());
+        point.is_some_and(|point| point.matches(call)) && call.committed.is_some()
+    }
+
+    fn lacks_call(&self, input: usize) -> bool {
+        let mut expected = self.baseline.history.calls_of(input % self.baseline.count());
+        expected.any(|call| self.is_delayed(call))
+            && !self.app.history.calls_of(input).any(|call| self.is_delayed(call))
+    }
+
+    fn lacks_record(&self, input: usize) -> bool {
+        let history = &self.app.history;
+        self.baseline.history.batches_of(input % self.baseline.count()).any(|expected| {
+            let topic = &expected.to.topic;
+            process_of(&expected.by) == self.process
+                && history.inputs[input].outputs_in(topic).next().is_none()
+                && missing(self.baseline, history, input)
+                    .contains(&Destination::Topic(topic.clone()))
+        })
+    }
+}

@@ -1,0 +1,248 @@
+//! Writes the inputs of a round, and arms and fires its faults among them.
+
+use std::time::Duration;
+
+use seedlog::message::Api;
+use seedlog::time::Instant;
+use tracing::debug;
+
+use super::app::App;
+use super::clock::WaitStart;
+use super::early_commit::EarlyCommits;
+use super::injection::Injection;
+use crate::baseline::Baseline;
+use crate::cluster::Firing;
+use crate::event::Instance;
+use crate::fault::{Fault, Trigger};
+use crate::history::Name;
+use crate::pace::Pace;
+use crate::plan::lets_pass;
+use crate::trial::error::Fatal;
+use crate::trial::record::{Miss, Round};
+
+/// The bursts that follow a fault, so that work queues up behind it.
+const BURSTS_AFTER: usize = 2;
+/// The number of bursts in a round that waits for an early commit, if they come in time.
+const MIN_BURSTS: usize = 8;
+/// The bursts that a slow application may have to finish before it sends a request.
+const BACKLOG_BURSTS: usize = 4;
+/// How long a fault waits for the first acknowledgment of a trial.
+const WARM_UP: Duration = Duration::from_secs(2);
+/// Clients send a heartbeat every 3 s by default.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(4);
+
+pub struct Faults<'a> {
+    baseline: &'a Baseline,
+    pace: Pace,
+    injections: Vec<Injection>,
+    first_input: usize,
+    next_burst: Instant,
+    /// The bursts since a fault last waited for inputs.
+    bursts_after: usize,
+    /// When the last fault was armed or ended.
+    waiting_since: WaitStart,
+    miss: Option<Miss>,
+}
+
+impl<'a> Faults<'a> {
+    pub fn new(baseline: &'a Baseline, injections: Vec<Injection>, first_input: usize) -> Self {
+        Faults {
+            baseline,
+            pace: Pace::of(baseline),
+            injections,
+            first_input,
+            next_burst: Instant::ZERO,
+            bursts_after: 0,
+            waiting_since: WaitStart::default(),
+            miss: None,
+        }
+    }
+
+    pub fn fired(&self) -> impl Iterator<Item = &Fault> {
+        let fired = self.injections.iter().filter(|injection| injection.victim.is_some());
+        fired.map(|injection| &injection.planned)
+    }
+
+    /// Returns the first fault that has not fired.
+    pub fn pending(&self) -> Option<&Injection> {
+        self.injections.iter().find(|injection| injection.victim.is_none())
+    }
+
+    fn pending_mut(&mut self) -> Option<&mut Injection> {
+        self.injections.iter_mut().find(|injection| injection.victim.is_none())
+    }
+
+    pub fn is_active(&self) -> bool {
+        self.injections.iter().any(Injection::is_active)
+    }
+
+    fn is_joining(&self) -> bool {
+        self.injections.iter().any(Injection::is_joining)
+    }
+
+    /// Returns why the round tested nothing, if it did not. It must be over.
+    pub fn miss(&self, app: &App<'_>) -> Option<Miss> {
+        self.miss.or_else(|| self.injections.iter().find_map(|injection| injection.miss(app)))
+    }
+
+    pub fn disarm(&self, app: &mut App<'_>) {
+        self.injections.iter().for_each(|injection| injection.disarm(app));
+    }
+
+    pub fn on_signal_missed(&mut self, instance: &Instance) {
+        self.injections.iter_mut().for_each(|injection| injection.on_signal_missed(instance));
+    }
+
+    /// Fires the fault that is due, and continues the others.
+    pub fn poll(&mut self, app: &mut App<'_>, round: &Round) {
+        for firing in std::mem::take(&mut app.status.firings) {
+            self.on_firing(app, &firing);
+        }
+        if let Some(instance) = self.victim_without_rule(app, round)
+            && let Some(injection) = self.pending_mut()
+        {
+            injection.fire(app, &instance, app.now(), 0);
+        }
+        for injection in self.injections.iter_mut().rev() {
+            injection.advance(app);
+        }
+        self.arm(app, 0);
+    }
+
+    fn on_firing(&mut self, app: &mut App<'_>, firing: &Firing) {
+        let baseline = self.baseline;
+        let Some(injection) = self.pending_mut().filter(|next| next.rule == firing.rule) else {
+            return;
+        };
+        if lets_pass(&injection.fault, baseline, &app.history, &firing.instance, injection.passed) {
+            injection.let_pass(app);
+            self.waiting_since = app.clock.start_wait();
+        } else {
+            let at = if injection.fault.trigger.is_before() { firing.sent } else { firing.at };
+            injection.fire(app, &firing.instance, at, firing.broker);
+        }
+    }
+
+    /// Returns the instance at which a fault fires now, if it has no rule.
+    fn victim_without_rule(&self, app: &App<'_>, round: &Round) -> Option<Name> {
+        let injection = self.pending().filter(|next| next.is_armed)?;
+        match injection.fault.trigger {
+            Trigger::EarlyCommit => {
+                let delay = self.injections.iter().find(|other| other.is_delaying_output());
+                let process = &injection.fault.process;
+                EarlyCommits { app, baseline: self.baseline, round, process, delay }.committer()
+            }
+            Trigger::Registry { .. } => {
+                let has_failed = app.status.registry_failures > injection.registry_failures;
+                let last = app.history.events.last().filter(|_| has_failed)?;
+                Some(last.instance.clone())
+            }
+            Trigger::Request { .. } | Trigger::Call { .. } => None,
+        }
+    }
+
+    fn written(&self, app: &App<'_>) -> usize {
+        app.history.inputs.len() - self.first_input
+    }
+
+    /// Returns the most inputs that the round can write before its last ones.
+    fn max_inputs(&self, app: &App<'_>) -> usize {
+        let count = self.baseline.count();
+        if self.baseline.can_repeat {
+            let reserved = if self.baseline.buffers { count } else { count.min(100) };
+            (app.inputs.capacity() - reserved).saturating_sub(self.first_input)
+        } else {
+            let needed = self.injections.iter().map(|injection| injection.fault.after_inputs);
+            needed.fold(count * 3 / 4, usize::max).clamp(1, count)
+        }
+    }
+
+    /// Arms the first fault that has not fired, if it has enough inputs with the `upcoming` ones.
+    pub fn arm(&mut self, app: &mut App<'_>, upcoming: usize) {
+        let Some(next @ Injection { fault, is_armed: false, .. }) = self.pending() else { return };
+        if fault.trigger.call().is_some() && next.is_pause() && self.is_joining() {
+            return;
+        }
+        let written = self.written(app) + upcoming;
+        // The first request of a producer is a case of its own.
+        let needs_warm_up =
+            fault.after_inputs > 1 && fault.trigger.api() == Some(Api::Produce) && !fault.is_last;
+        let is_ready = written >= fault.after_inputs && (!needs_warm_up || is_warm(app));
+        if (is_ready || written >= self.max_inputs(app))
+            && let Some(next) = self.pending_mut()
+        {
+            next.arm(app);
+        }
+    }
+
+    /// Writes a burst if one is due. Returns whether the faults are over, or have waited in vain.
+    pub fn feed(&mut self, app: &mut App<'_>) -> Result<bool, Fatal> {
+        let is_awaited = self.is_awaited(app);
+        let is_waiting = self.pending().is_some_and(|next| next.is_armed)
+            && self.next_burst > Instant::ZERO
+            && !self.is_active()
+            && app.have_all_started();
+        if !is_waiting {
+            self.waiting_since = app.clock.start_wait();
+        } else if is_awaited && app.clock.waited(self.waiting_since) >= self.request_timeout(app) {
+            debug!("the request of the fault did not come");
+            if self.injections.iter().all(Injection::is_optional) && !self.has_committed(app) {
+                self.miss = Some(Miss::NoCommit);
+            }
+            return Ok(true);
+        }
+        let is_last = self.injections.iter().any(|fault| fault.is_armed && fault.fault.is_last);
+        let left = if is_last { 0 } else { self.max_inputs(app).saturating_sub(self.written(app)) };
+        let wants_input =
+            left > 0 && (is_awaited || self.is_joining() || self.bursts_after < BURSTS_AFTER);
+        if !app.status.cluster.awaits_timeout && app.clock.has_reached(self.next_burst) {
+            self.next_burst = app.now() + self.pace.interval;
+            if wants_input {
+                self.write_burst(app, left)?;
+                self.bursts_after = if is_awaited { 0 } else { self.bursts_after + 1 };
+            }
+        }
+        Ok(!(is_awaited || self.is_active() || wants_input))
+    }
+
+    fn write_burst(&mut self, app: &mut App<'_>, most: usize) -> Result<(), Fatal> {
+        // While an instance starts, a few inputs at a time keep the backlog short.
+        let is_starting = self.is_joining() || !app.have_all_started();
+        let burst = if is_starting { self.pace.burst.div_ceil(5) } else { self.pace.burst };
+        self.arm(app, burst.min(most));
+        app.write(burst.min(most))
+    }
+
+    /// Returns whether inputs must go on arriving for a fault that has not fired.
+    fn is_awaited(&self, app: &App<'_>) -> bool {
+        let Some(next) = self.pending() else { return false };
+        // Alone, an early commit is tested by a commit that comes while inputs are arriving.
+        let wanted = (MIN_BURSTS * self.pace.burst).min(self.max_inputs(app));
+        !next.is_optional()
+            || (self.injections.len() == 1
+                && (self.written(app) < wanted || !self.has_committed(app)))
+    }
+
+    /// Returns whether the process of the next fault has committed more than the first burst.
+    fn has_committed(&self, app: &App<'_>) -> bool {
+        let end = app.history.inputs.len();
+        let later = end.min(self.first_input + self.pace.burst)..end;
+        self.pending().is_some_and(|next| app.history.has_committed(&next.fault.process, later))
+    }
+
+    /// Returns how long an armed fault waits for its request.
+    fn request_timeout(&self, app: &App<'_>) -> Duration {
+        let backlog = u32::try_from(BACKLOG_BURSTS * self.pace.burst).unwrap_or(0);
+        let timeout = app.limits.hold * 3 / 2 + self.baseline.timing.per_input * backlog;
+        let api = self.pending().and_then(|next| next.fault.trigger.api());
+        if api == Some(Api::Heartbeat) { timeout + HEARTBEAT_INTERVAL } else { timeout }
+    }
+}
+
+/// Returns whether a producer has got a response since the first input, or has had the time.
+fn is_warm(app: &App<'_>) -> bool {
+    let Some(first) = app.history.inputs.first() else { return false };
+    let mut batches = app.history.batches.iter();
+    app.now() > first.written + WARM_UP
+        || batches.any(|batch| batch.response.is_some() && batch.at >= first.written)
+}

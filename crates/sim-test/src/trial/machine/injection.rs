@@ -1,0 +1,338 @@
+//! Takes one fault through its steps, and finds out whether it had its effect.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use nix::sys::signal::Signal;
+use seedlog::message::Api;
+use seedlog::time::Instant;
+use seedlog_sim_live::Control;
+use tracing::debug;
+
+use super::app::App;
+use super::clock::WaitStart;
+use super::io::Action;
+use crate::event::Instance;
+use crate::fault::{Effect, Fault, InvalidFault, ParsedFault, Step, Trigger};
+use crate::history::{EventKind, History};
+use crate::trial::record::Miss;
+
+/// The longest that a repeated error lasts.
+const MAX_REPETITION: Duration = Duration::from_secs(40);
+/// The time in which an instance reads a response.
+const READ_TIME: Duration = Duration::from_millis(10);
+
+/// The instance at which a fault fired.
+#[derive(Clone, Debug)]
+pub struct Victim {
+    pub instance: Instance,
+    pub at: Instant,
+}
+
+pub struct Injection {
+    pub planned: Fault,
+    pub fault: ParsedFault,
+    pub rule: String,
+    pub is_armed: bool,
+    /// The number of matching requests that it has let pass.
+    pub passed: usize,
+    pub victim: Option<Victim>,
+    /// The index of its event in the history.
+    event: usize,
+    steps: VecDeque<Step>,
+    /// When the current step began.
+    since: Instant,
+    waiting_since: WaitStart,
+    /// The instance that it has started.
+    joiner: Option<Instance>,
+    /// Whether it has sent a signal since the last poll.
+    has_signaled: bool,
+    miss: Option<Miss>,
+    /// The failed requests to the registry before it was armed.
+    pub registry_failures: u64,
+}
+
+impl Injection {
+    pub fn new(planned: &Fault, rule: String) -> Result<Injection, InvalidFault> {
+        Ok(Injection {
+            planned: planned.clone(),
+            fault: planned.parse()?,
+            rule,
+            is_armed: false,
+            passed: 0,
+            victim: None,
+            event: 0,
+            steps: VecDeque::new(),
+            since: Instant::ZERO,
+            waiting_since: WaitStart::default(),
+            joiner: None,
+            has_signaled: false,
+            miss: None,
+            registry_failures: 0,
+        })
+    }
+
+    pub fn is_active(&self) -> bool {
+        !self.steps.is_empty()
+    }
+
+    /// Returns whether a correct application never meets it.
+    pub fn is_optional(&self) -> bool {
+        self.fault.trigger == Trigger::EarlyCommit
+    }
+
+    pub const fn is_pause(&self) -> bool {
+        self.planned.action.is_pause()
+    }
+
+    pub fn is_delaying_output(&self) -> bool {
+        self.is_active() && self.planned.action.delays_output()
+    }
+
+    /// Returns whether a new instance is joining, which should meet records in flight.
+    pub fn is_joining(&self) -> bool {
+        self.is_active() && self.joiner.is_some()
+    }
+
+    pub fn arm(&mut self, app: &mut App<'_>) {
+        debug!(rule = self.rule, trigger = ?self.fault.trigger, "the fault is armed");
+        self.is_armed = true;
+        self.registry_failures = app.status.registry_failures;
+        app.actions.extend(match self.fault.trigger {
+            Trigger::Request { .. } => {
+                self.fault.rule(&self.rule).map(Control::AddRule).map(Action::Control)
+            }
+            Trigger::Call { .. } => {
+                let fault = Box::new(self.planned.clone());
+                Some(Action::AddCallRule { rule: self.rule.clone(), fault })
+            }
+            Trigger::Registry { after_requests } => Some(Action::FailRegistry { after_requests }),
+            Trigger::EarlyCommit => None,
+        });
+    }
+
+    /// Delivers the request that its rule holds, and waits for the next.
+    pub fn let_pass(&mut self, app: &mut App<'_>) {
+        debug!(rule = self.rule, "no input is in the state that the fault aims at");
+        self.passed += 1;
+        let next = format!("{}-{}", self.rule, self.passed);
+        let holding = std::mem::replace(&mut self.rule, next);
+        self.arm(app);
+        app.control(Control::Release(holding));
+    }
+
+    /// Removes the rule of a fault that has not fired, so that it cannot fire in a later round.
+    pub fn disarm(&self, app: &mut App<'_>) {
+        if !self.is_armed || self.victim.is_some() {
+            return;
+        }
+        match self.fault.trigger {
+            Trigger::Request { .. } | Trigger::Call { .. } => {
+                app.control(Control::Release(self.rule.clone()));
+            }
+            Trigger::Registry { .. } => app.actions.push(Action::RecoverRegistry),
+            Trigger::EarlyCommit => {}
+        }
+    }
+
+    pub fn fire(&mut self, app: &mut App<'_>, name: &str, at: Instant, broker: u32) {
+        let Some(instance) = app.supervisor.find(name).map(|found| found.id.clone()) else {
+            return;
+        };
+        debug!(rule = self.rule, %instance, "the fault fires");
+        self.steps = self.fault.steps(&self.rule, &instance, broker).into();
+        // After a pause as long as a real session, a client may discard a response that it has not
+        // read. So in every other trial, the application begins to process the records first.
+        if self.is_pause()
+            && self.fault.trigger.api() == Some(Api::Fetch)
+            && app.test.kafka.is_some()
+            && app.trial_number.is_multiple_of(2)
+        {
+            self.steps.push_front(Step::Sleep(READ_TIME));
+            self.steps.push_front(Step::Apply(Control::Release(self.rule.clone())));
+        }
+        self.begin_step(app);
+        self.event = app.history.events.len();
+        app.history.add_event(at, instance.name(), EventKind::Fault(self.planned.clone()));
+        self.victim = Some(Victim { instance, at });
+    }
+
+    const fn begin_step(&mut self, app: &App<'_>) {
+        self.since = app.now();
+        self.waiting_since = app.clock.start_wait();
+    }
+
+    /// Continues the fault as far as it can go.
+    pub fn advance(&mut self, app: &mut App<'_>) {
+        self.has_signaled = false;
+        let Some(victim) = self.victim.clone() else { return };
+        while let Some(step) = self.steps.front().cloned()
+            && self.step(app, &victim, &step)
+        {
+            debug!(rule = self.rule, ?step, "a step of the fault is done");
+            self.steps.pop_front();
+            self.begin_step(app);
+            app.restart_idle_time();
+        }
+    }
+
+    /// Returns whether the step is done.
+    fn step(&mut self, app: &mut App<'_>, victim: &Victim, step: &Step) -> bool {
+        let instance = &victim.instance;
+        let limits = app.limits;
+        let waited = app.clock.waited(self.waiting_since);
+        let is_alive = app.supervisor.is_alive(instance);
+        match step {
+            Step::Apply(control) => app.control(control.clone()),
+            Step::Signal(signal) => self.signal(app, instance, *signal),
+            Step::RecoverRegistry => app.actions.push(Action::RecoverRegistry),
+            Step::Disconnect => {
+                app.actions.extend(self.fault.trigger.call().map(|point| Action::Disconnect {
+                    process: self.fault.process.clone(),
+                    dependency: point.dependency.clone(),
+                }));
+            }
+            Step::Sleep(time) => return app.clock.has_reached(self.since + *time),
+            Step::Exit => return !is_alive,
+            Step::Takeover => return self.has_taken_over(app, waited),
+            Step::Rejoin => {
+                let mut events = app.history.events_of(instance, victim.at);
+                let has_noticed = events.any(|event| event.kind == EventKind::Joined);
+                let is_member = app.history.is_member(instance.process());
+                return has_noticed || !is_alive || !is_member || waited >= limits.long;
+            }
+            Step::Join => return self.has_joined(app, instance.process(), waited),
+            Step::Hold if is_alive && waited < limits.hold => return false,
+            Step::Hold if is_alive => app.control(Control::Release(self.rule.clone())),
+            Step::Hold => app.control(Control::Drop(self.rule.clone())),
+            Step::Pipeline => {
+                return is_pipelined(&app.history, victim) || waited >= limits.quiet;
+            }
+            Step::Attempts(count) => return !is_alive || self.has_given_up(app, victim, *count),
+        }
+        true
+    }
+
+    fn signal(&mut self, app: &mut App<'_>, instance: &Instance, signal: Signal) {
+        self.has_signaled = true;
+        if !app.supervisor.is_alive(instance) {
+            return self.on_signal_missed(instance);
+        }
+        app.signal(instance, signal);
+        if signal == Signal::SIGCONT {
+            return app.add_event(instance, EventKind::Resumed);
+        } else if self.fault.effect == Effect::LongPause {
+            app.extend_pause(instance);
+        }
+        if !self.fault.trigger.is_before() || self.kills_after_delay() {
+            // The instance has run on since the rule fired.
+            let event = &mut app.history.events[self.event];
+            event.at = event.at.max(app.clock.now());
+        }
+    }
+
+    const fn kills_after_delay(&self) -> bool {
+        matches!(self.fault.effect, Effect::HoldAndKill(_))
+    }
+
+    pub fn on_signal_missed(&mut self, instance: &Instance) {
+        let is_victim = self.victim.as_ref().is_some_and(|victim| victim.instance == *instance);
+        // An instance that has exited during the delay has lost its requests too.
+        if self.has_signaled && is_victim && !self.kills_after_delay() {
+            self.miss = Some(Miss::SignalNotReceived);
+        }
+    }
+
+    fn times_fired(&self, app: &App<'_>) -> u64 {
+        app.status.times_fired.get(&self.rule).copied().unwrap_or(0)
+    }
+
+    /// Returns whether a repeated error is used up, or the instance has stopped trying.
+    fn has_given_up(&self, app: &App<'_>, victim: &Victim, attempts: u64) -> bool {
+        let errors = self.fault.received_errors(&app.history, &victim.instance, victim.at);
+        let received = u64::try_from(errors.len()).unwrap_or(u64::MAX);
+        let last = errors.into_iter().max().unwrap_or(victim.at);
+        // With work left, the application may be waiting for its next attempt.
+        let has_stopped = app.now().since(last) >= app.limits.long
+            && app.is_caught_up(!app.history.offsets.is_empty());
+        self.times_fired(app).max(received) >= attempts
+            || has_stopped
+            || app.now() >= self.since + MAX_REPETITION
+    }
+
+    fn has_taken_over(&mut self, app: &mut App<'_>, waited: Duration) -> bool {
+        let limits = app.limits;
+        if !app.have_all_started() {
+            let is_late = waited >= limits.start;
+            self.miss = self.miss.or(is_late.then_some(Miss::NoTakeover));
+            return is_late;
+        } else if app.awaits_expiry() {
+            return false;
+        }
+        let is_read = app.unread(false).is_none();
+        if is_read {
+            // A check that passes now shows that the paused instance does the damage.
+            app.read_sink();
+        }
+        let is_done = is_read && app.known_idle().is_some_and(|idle| idle >= limits.quiet);
+        // The paused instance may hold a lock or a transaction that the others wait for.
+        is_done || app.clock.idle() >= limits.hold.max(limits.long)
+    }
+
+    fn has_joined(&mut self, app: &mut App<'_>, process: &str, waited: Duration) -> bool {
+        let joiner = self.joiner.get_or_insert_with(|| app.start(process));
+        let client = app.history.clients.get(joiner.name());
+        let Some(client) = client.filter(|client| client.has_started) else {
+            let is_late = waited >= app.limits.start || !app.supervisor.is_alive(joiner);
+            self.miss = is_late.then_some(Miss::NoTakeover);
+            return is_late;
+        };
+        // It may get no partition.
+        !client.positions.is_empty() || app.now().since(client.connected) >= app.limits.stall
+    }
+
+    /// Returns why the fault tested nothing, if it did not. Its round must be over.
+    pub fn miss(&self, app: &App<'_>) -> Option<Miss> {
+        let Some(victim) = &self.victim else {
+            return (!self.is_optional()).then_some(Miss::NoRequest(self.planned.request));
+        };
+        match self.fault.trigger {
+            Trigger::EarlyCommit | Trigger::Registry { .. } => None,
+            Trigger::Call { .. } => self.miss,
+            Trigger::Request { .. } if self.fault.error().is_some() => {
+                let errors = self.fault.received_errors(&app.history, &victim.instance, victim.at);
+                let Some(first) = errors.into_iter().min() else {
+                    return Some(Miss::ErrorNotReceived);
+                };
+                is_hidden(&app.history, victim, first).then_some(Miss::HiddenByRebalance)
+            }
+            Trigger::Request { .. } => {
+                self.miss.or((self.times_fired(app) == 0).then_some(Miss::NoChange))
+            }
+        }
+    }
+}
+
+/// Returns whether the victim's held request has a later one for the same partition.
+fn is_pipelined(history: &History, victim: &Victim) -> bool {
+    let recent = history.batches.iter().rev().take_while(|batch| batch.at >= victim.at);
+    let mut waiting: Vec<_> = recent
+        .filter(|batch| *batch.by == *victim.instance && batch.response.is_none())
+        .map(|batch| &batch.to)
+        .collect();
+    waiting.pop().is_some_and(|oldest| waiting.contains(&oldest))
+}
+
+/// Returns whether the transaction that got an error at some time was aborted after the instance
+/// had been told of a rebalance, so that the error made no difference.
+fn is_hidden(history: &History, victim: &Victim, error: Instant) -> bool {
+    let mut ends = history.transaction_ends.iter().filter(|end| *end.by == *victim.instance);
+    let Some(end) = ends.find(|end| end.at >= error).filter(|end| !end.is_commit) else {
+        return false;
+    };
+    history.events_of(&victim.instance, victim.at).any(|event| {
+        let is_notice =
+            matches!(event.kind, EventKind::Error(Api::Heartbeat, _) | EventKind::Joined);
+        is_notice && event.at <= end.at
+    })
+}

@@ -1,0 +1,139 @@
+//! What a trial learns from its driver, and what it asks the driver to do.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use nix::sys::signal::Signal;
+use seedlog::time::Instant;
+use seedlog_sim_live::Control;
+
+use crate::cluster::{ClusterStatus, Firing, OpenTransaction};
+use crate::event::Instance;
+use crate::fault::Fault;
+use crate::inputs::Input;
+use crate::sink::Snapshot;
+use crate::trial::record::{Job, State};
+
+pub enum Event {
+    /// The history has all traffic until now.
+    Polled(Box<Status>),
+    /// The command of an instance has ended. This repeats until the instance is removed.
+    Exited {
+        instance: Instance,
+        status: ExitStatus,
+        has_descendants: bool,
+    },
+    /// A signal for an instance reached no process.
+    SignalMissed(Instance),
+    /// The total time for which each instance has used or waited for a CPU.
+    CpuTimes(BTreeMap<Instance, Duration>),
+    Listening {
+        instance: Instance,
+        port: Port,
+    },
+    ResetDone,
+    SinkRead(Snapshot),
+    InputsAllowed,
+    NextJob(Option<Job>),
+}
+
+/// The state of everything around the application.
+#[derive(Default)]
+pub struct Status {
+    /// The rules that have fired since the last poll.
+    pub firings: Vec<Firing>,
+    /// How often each rule of the cluster has taken effect.
+    pub times_fired: BTreeMap<String, u64>,
+    pub cluster: ClusterStatus,
+    /// Whether any input has neither arrived nor failed.
+    pub is_sending: bool,
+    /// Whether a dependency is working on a call with tokens.
+    pub has_calls_in_flight: bool,
+    /// When the last successful read of the tables began.
+    pub tables_read_at: Option<Instant>,
+    pub registry_failures: u64,
+    /// Whether `{dir}` has any file.
+    pub has_files: bool,
+}
+
+/// Where an instance accepts connections.
+#[derive(Clone, Copy, Debug)]
+pub struct Port {
+    pub address: SocketAddr,
+    /// Whether it is not `{http-port}`.
+    pub is_own_choice: bool,
+}
+
+/// A request to find the port of an instance.
+#[derive(Debug)]
+pub struct Probe {
+    pub instance: Instance,
+    /// Whether `{http-port}` counts even if it accepts no connection.
+    pub assumes_open: bool,
+    /// Whether another port counts, if it is the only one.
+    pub accepts_other: bool,
+}
+
+/// The driver carries out actions in order.
+#[derive(Debug)]
+pub enum Action {
+    /// Runs `--reset`, and reports [`Event::ResetDone`].
+    Reset,
+    /// `number` is the value of `{instance}`.
+    Start {
+        instance: Instance,
+        number: usize,
+    },
+    Signal {
+        instance: Instance,
+        signal: Signal,
+    },
+    /// Kills whatever is left of an instance.
+    Remove(Instance),
+    /// Reports [`Event::Listening`] for the open ports. The driver may skip it, because it repeats.
+    Probe(Vec<Probe>),
+    ExpireSessions(Instance),
+    ExpireTransaction(OpenTransaction),
+    /// Repeats until [`Event::InputsAllowed`].
+    PrepareInputs,
+    Send(Vec<Input>),
+    /// Runs `--check` for some inputs, and reports [`Event::SinkRead`].
+    ReadSink(Vec<usize>),
+    /// Reads the tables, unless the last read ended less than `pause` ago.
+    ReadTables {
+        pause: Duration,
+    },
+    Control(Control),
+    AddCallRule {
+        rule: String,
+        fault: Box<Fault>,
+    },
+    Disconnect {
+        process: String,
+        dependency: String,
+    },
+    FailRegistry {
+        after_requests: u64,
+    },
+    RecoverRegistry,
+    /// Reports [`Event::NextJob`].
+    RequestJob(State),
+    Hint(Hint),
+}
+
+/// Something that the user should know before a run ends.
+#[derive(Clone, Debug)]
+pub enum Hint {
+    /// The application handles so many inputs per minute.
+    Slow(u128),
+    /// This process has not committed yet.
+    AwaitsCommit(String),
+}
+
+pub struct Output {
+    pub actions: Vec<Action>,
+    /// The latest time for the next [`Event::Polled`], or `None` if the trial has settled.
+    pub deadline: Option<Instant>,
+}

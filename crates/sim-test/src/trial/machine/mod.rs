@@ -1,0 +1,242 @@
+//! A trial as a state machine: it takes the time and an event, and returns actions and a deadline.
+//!
+//! - `io` has the events and the actions, and `clock` the kinds of time.
+//! - `app` is what every trial knows of the application. Its `supervisor` keeps the instances
+//!   running, `progress` tells how far they are, and `transactions` ends those that they leave.
+//! - `normal` is a run without faults. `rounds` injects one case after another: `faults` decides
+//!   when each fires, `injection` takes it through its steps, and `drain` waits for the result.
+//! - `stall` says why a trial could not finish.
+
+mod app;
+mod clock;
+mod drain;
+mod early_commit;
+mod faults;
+mod injection;
+mod io;
+mod normal;
+mod progress;
+mod rounds;
+mod stall;
+mod supervisor;
+mod transactions;
+
+use std::time::Duration;
+
+use seedlog::time::Instant;
+use tracing::debug;
+
+use self::app::App;
+pub use self::app::{Setup, WrongServer};
+use self::clock::Speed;
+pub use self::io::{Action, Event, Hint, Output, Port, Probe, Status};
+use self::normal::Normal;
+pub use self::progress::silent_member;
+use self::rounds::Rounds;
+pub use self::stall::Evidence;
+use super::error::{Fatal, Stall, Stop};
+use super::record::{End, Finished, Job};
+use crate::baseline::Baseline;
+use crate::history::History;
+use crate::source::Server;
+
+const BOOT_TIMEOUT: Duration = Duration::from_secs(30);
+
+pub enum Purpose<'a> {
+    /// A run without faults, whose inputs go to none of some processes.
+    Normal { wrong_servers: &'a [WrongServer] },
+    /// The application resumes as one that has run before. A rerun waits longer.
+    Faults { baseline: &'a Baseline, first: Job, is_rerun: bool },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    New,
+    Booting {
+        until: Instant,
+    },
+    Resetting,
+    /// A sink that trials share must be empty.
+    CheckingSink,
+    Running,
+    Settled,
+}
+
+enum Script<'a> {
+    Normal(Normal),
+    Rounds(Box<Rounds<'a>>),
+}
+
+pub struct Trial<'a> {
+    stage: Stage,
+    app: App<'a>,
+    script: Script<'a>,
+}
+
+impl<'a> Trial<'a> {
+    pub fn new(setup: Setup<'a>, purpose: Purpose<'a>) -> Trial<'a> {
+        let stage = Stage::New;
+        match purpose {
+            Purpose::Normal { wrong_servers } => {
+                let app = App { wrong_servers, ..App::new(setup, None, false) };
+                Trial { stage, app, script: Script::Normal(Normal::Starting) }
+            }
+            Purpose::Faults { baseline, first, is_rerun } => {
+                let script = Script::Rounds(Box::new(Rounds::new(baseline, first, is_rerun)));
+                Trial { stage, app: App::new(setup, Some(baseline), is_rerun), script }
+            }
+        }
+    }
+
+    pub const fn history(&self) -> &History {
+        &self.app.history
+    }
+
+    /// The driver records traffic here, and then reports [`Event::Polled`].
+    pub const fn history_mut(&mut self) -> &mut History {
+        &mut self.app.history
+    }
+
+    pub fn job(&self) -> Option<&Job> {
+        match &self.script {
+            Script::Normal(_) => None,
+            Script::Rounds(rounds) => Some(rounds.job()),
+        }
+    }
+
+    /// Returns the instances that a load balancer would use.
+    pub fn servers(&self) -> Vec<Server> {
+        let role = self.app.history.server.as_ref();
+        role.map(|role| self.app.supervisor.servers(&role.process)).unwrap_or_default()
+    }
+
+    /// # Errors
+    /// Returns why the trial ends early. Only [`Trial::finish`] may follow.
+    pub fn handle(&mut self, now: Instant, event: Event) -> Result<Output, Stop> {
+        let app = &mut self.app;
+        app.clock.set(now);
+        match event {
+            Event::Polled(status) => {
+                app.status = *status;
+                self.poll()?;
+            }
+            Event::Exited { instance, status, has_descendants } => {
+                app.on_exit(&instance, status, has_descendants);
+            }
+            Event::CpuTimes(times) => app.supervisor.on_cpu_times(&times, now),
+            Event::Listening { instance, port } => app.supervisor.on_listening(&instance, port),
+            Event::InputsAllowed => app.are_inputs_allowed = true,
+            Event::ResetDone => self.check_sink()?,
+            Event::SinkRead(snapshot) if self.stage == Stage::CheckingSink => {
+                if !snapshot.rows.is_empty() {
+                    return Err(Stall::SinkNotEmpty.into());
+                }
+                self.run()?;
+            }
+            Event::SinkRead(snapshot) => app.on_sink_read(snapshot),
+            Event::SignalMissed(instance) => {
+                if let Script::Rounds(rounds) = &mut self.script {
+                    rounds.faults.on_signal_missed(&instance);
+                }
+            }
+            Event::NextJob(job) => {
+                if let Script::Rounds(rounds) = &mut self.script {
+                    rounds.on_job(app, job)?;
+                }
+            }
+        }
+        Ok(Output {
+            actions: std::mem::take(&mut self.app.actions),
+            deadline: (self.stage != Stage::Settled).then_some(self.app.clock.deadline()),
+        })
+    }
+
+    fn enter(&mut self, stage: Stage) {
+        debug!(?stage, "the trial enters a stage");
+        self.stage = stage;
+    }
+
+    fn poll(&mut self) -> Result<(), Stop> {
+        let app = &mut self.app;
+        if self.stage != Stage::Running {
+            app.clock.advance(Instant::ZERO, Speed::Stopped);
+        }
+        match self.stage {
+            Stage::New => self.enter(Stage::Booting { until: self.app.now() + BOOT_TIMEOUT }),
+            Stage::Booting { until } => self.await_cluster(until)?,
+            Stage::Resetting | Stage::CheckingSink | Stage::Settled => {}
+            Stage::Running => {
+                app.poll()?;
+                let is_settled = match &mut self.script {
+                    Script::Normal(normal) => normal.poll(app)?,
+                    Script::Rounds(rounds) => rounds.poll(app)?,
+                };
+                if is_settled {
+                    self.enter(Stage::Settled);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn await_cluster(&mut self, until: Instant) -> Result<(), Stop> {
+        let app = &mut self.app;
+        if app.status.cluster.is_writing || app.status.cluster.is_expiring {
+            if app.clock.has_reached(until) {
+                return Err(Stall::NoCoordinators.into());
+            }
+        } else if app.test.spec.reset.is_some() {
+            app.actions.push(Action::Reset);
+            self.enter(Stage::Resetting);
+        } else {
+            self.check_sink()?;
+        }
+        Ok(())
+    }
+
+    fn check_sink(&mut self) -> Result<(), Fatal> {
+        let app = &mut self.app;
+        if app.baseline.is_some() || !app.test.is_shared() || !app.has_sink() {
+            return self.run();
+        }
+        app.actions.push(Action::ReadSink((0..app.inputs.count()).collect()));
+        self.enter(Stage::CheckingSink);
+        Ok(())
+    }
+
+    fn run(&mut self) -> Result<(), Fatal> {
+        self.enter(Stage::Running);
+        match &mut self.script {
+            Script::Normal(_) => Ok(()),
+            Script::Rounds(rounds) => rounds.begin_round(&mut self.app),
+        }
+    }
+
+    /// Returns what was recorded, unless the test cannot go on.
+    pub fn finish(self, stop: Option<Stop>, evidence: Evidence) -> Result<Finished, Fatal> {
+        let Trial { app, script, .. } = self;
+        let end = match stop {
+            None => End::Settled,
+            Some(Stop::Stalled(stall)) => End::Stalled(app.explain(stall, &evidence)),
+            Some(Stop::Aborted) => End::Aborted(app.explain(Stall::NoProgress, &evidence)),
+            Some(Stop::Fatal(fatal)) => return Err(fatal),
+        };
+        let Evidence { log, mut observations, .. } = evidence;
+        observations.exits = app.supervisor.failures;
+        observations.is_detached = app.supervisor.has_detached();
+        Ok(Finished {
+            rounds: match script {
+                Script::Normal(_) => Vec::new(),
+                Script::Rounds(rounds) => rounds.finish(),
+            },
+            settled: app.settled,
+            end,
+            log,
+            observations,
+            idle: app.clock.idle(),
+            ended: app.now(),
+            history: app.history,
+            recording: None,
+        })
+    }
+}

@@ -1,0 +1,232 @@
+//! A run without faults, which has nothing to be compared with.
+
+use std::time::Duration;
+
+use seedlog::time::Instant;
+use tracing::debug;
+
+use super::app::{App, Bursts};
+use super::drain::JUDGE_INTERVAL;
+use super::io::{Action, Hint};
+use super::progress::{awaits_topics, has_output, silent_member};
+use crate::baseline::{Timing, longest_gap, second_pass};
+use crate::call::Call;
+use crate::history::{EventKind, Trace};
+use crate::pace::{IdleOption, Limits, Pace};
+use crate::roles;
+use crate::trial::error::{Stall, Stop};
+
+/// How long an idle application may take to connect and to fetch.
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long it may take for its first commit. Clients commit every 5 s by default, Kafka Streams
+/// every 30 s, and Kafka Connect every 60 s.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(6);
+const MEMBER_COMMIT_TIMEOUT: Duration = Duration::from_secs(70);
+const MAX_FAILED_STARTS: u32 = 3;
+/// The time after which a run says that the application is slow.
+const SLOW_AFTER: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pass {
+    First,
+    Second,
+    /// More inputs show whether the missing outputs are in a buffer.
+    Flush,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Normal {
+    Starting,
+    Writing {
+        pass: Pass,
+        bursts: Bursts,
+    },
+    /// Waits until the application has done all that it does for the inputs so far.
+    Draining {
+        pass: Pass,
+        next_check: Instant,
+    },
+    Settled,
+}
+
+impl Normal {
+    /// Returns whether the run has settled.
+    pub fn poll(&mut self, app: &mut App<'_>) -> Result<bool, Stop> {
+        if app.supervisor.failed_starts >= MAX_FAILED_STARTS {
+            return Err(Stall::KeepsExiting.into());
+        }
+        while let Some(phase) = self.next_phase(app)? {
+            debug!(?phase, "the run without faults enters a phase");
+            *self = phase;
+        }
+        Ok(matches!(self, Normal::Settled))
+    }
+
+    fn next_phase(&mut self, app: &mut App<'_>) -> Result<Option<Normal>, Stop> {
+        Ok(match self {
+            Normal::Starting if app.clock.idle() >= START_TIMEOUT.max(app.test.idle * 3) => {
+                return Err(Stall::NoProgress.into());
+            }
+            Normal::Starting => app.poll_ready().then(|| begin_pass(app, Pass::First)),
+            Normal::Writing { pass, bursts } => {
+                let next_check = app.now() + JUDGE_INTERVAL;
+                bursts.poll(app)?.then_some(Normal::Draining { pass: *pass, next_check })
+            }
+            Normal::Draining { pass, next_check } => {
+                if !app.clock.has_reached(*next_check) {
+                    return Ok(None);
+                }
+                *next_check = app.now() + JUDGE_INTERVAL;
+                if app.is_caught_up(false) {
+                    app.read_sink();
+                }
+                app.actions.extend(hint(app).map(Action::Hint));
+                is_finished(app, *pass)?.then(|| end_pass(app, *pass))
+            }
+            Normal::Settled => None,
+        })
+    }
+}
+
+fn begin_pass(app: &mut App<'_>, pass: Pass) -> Normal {
+    let count = app.inputs.count();
+    if pass != Pass::First {
+        app.history.passes.push(app.history.inputs.len());
+    }
+    let is_short = pass == Pass::Second && !app.history.is_fixed;
+    let length = if is_short { second_pass(count) } else { count };
+    Normal::Writing { pass, bursts: Bursts::new(app, length, Pace::initial(count)) }
+}
+
+fn end_pass(app: &mut App<'_>, pass: Pass) -> Normal {
+    match pass {
+        Pass::First => {
+            app.history.tables_after_first_pass = app.history.tables.clone();
+            begin_pass(app, Pass::Second)
+        }
+        Pass::Second if !app.history.is_fixed && !is_whole(app, pass) => {
+            begin_pass(app, Pass::Flush)
+        }
+        Pass::Second | Pass::Flush => Normal::Settled,
+    }
+}
+
+/// Returns whether every input of the first pass has an output in every destination, or every later
+/// input has as many as in the first pass.
+fn is_whole(app: &App<'_>, pass: Pass) -> bool {
+    let history = &app.history;
+    let (first, later) = history.inputs.split_at(app.inputs.count());
+    app.test.destinations().iter().chain(&roles::sinks(history)).all(|destination| {
+        let outputs = |trace: &Trace| trace.arrivals(destination).len();
+        if history.is_fixed || pass == Pass::First {
+            return history.inputs.iter().all(|trace| outputs(trace) > 0);
+        }
+        later.iter().zip(first.iter().cycle()).all(|(new, old)| outputs(new) >= outputs(old))
+    })
+}
+
+/// Returns how often an instance that had fetched has exited since the last output or commit.
+fn exits_without_progress(app: &App<'_>) -> u32 {
+    let history = &app.history;
+    let outputs = history.inputs.iter().flat_map(Trace::outputs).map(|record| record.at);
+    let progress = outputs.chain(history.commits.last().map(|commit| commit.at)).max();
+    let exits = history.events.iter().filter(|event| {
+        matches!(event.kind, EventKind::Exited(_))
+            && Some(event.at) > progress
+            && app.has_fetched(&event.instance)
+    });
+    exits.count().try_into().unwrap_or(u32::MAX)
+}
+
+/// Returns whether everything is committed, or no further commit is expected.
+fn is_committed(app: &App<'_>) -> bool {
+    if app.is_caught_up(true) {
+        return true;
+    } else if app.clock.idle() < COMMIT_TIMEOUT {
+        return false;
+    }
+    let timeout = match silent_member(app.test, &app.history) {
+        Some(_) => MEMBER_COMMIT_TIMEOUT,
+        None => Timing::of(&app.history, app.inputs.count()).commit_delay * 2 + COMMIT_TIMEOUT,
+    };
+    app.clock.idle() >= timeout
+}
+
+/// Returns whether the application has had any effect that can be judged.
+fn is_working(App { test, history, .. }: &App<'_>) -> bool {
+    if !history.checks.is_empty() {
+        return history.check_failure().is_none();
+    }
+    let has_written = history.inputs.iter().any(|trace| has_output(test, trace))
+        || (history.is_fixed && !history.updates.is_empty())
+        || history.calls_since_first_input().any(Call::has_effect);
+    has_written && !awaits_topics(test, history)
+}
+
+fn is_finished(app: &App<'_>, pass: Pass) -> Result<bool, Stall> {
+    let App { test, history, .. } = app;
+    if exits_without_progress(app) > MAX_FAILED_STARTS {
+        return Err(Stall::KeepsExiting);
+    } else if history.inputs.iter().all(|trace| trace.failure().is_some()) {
+        return Err(Stall::NoProgress);
+    }
+    let timing = Timing { gap: longest_gap(history), ..Timing::default() };
+    let limits = Limits::new(timing, IdleOption::of(test), false);
+    if app.is_caught_up(false)
+        && let Some(required) = required_idle_time(app, pass, &limits)
+        && app.known_idle().is_some_and(|idle| idle >= required)
+    {
+        return Ok(true);
+    }
+    // Outputs without tokens will not get any by waiting.
+    let is_opaque = !(is_working(app) || history.updates.is_empty() || app.has_sink());
+    if app.clock.idle() >= limits.long * if is_opaque { 1 } else { 4 } && is_committed(app) {
+        return Err(Stall::NoProgress);
+    }
+    Ok(false)
+}
+
+/// Returns the idle time after which a pass is over, or `None` if it needs further progress.
+fn required_idle_time(app: &App<'_>, pass: Pass, limits: &Limits) -> Option<Duration> {
+    let spec = &app.test.spec;
+    let is_fixed = app.history.is_fixed;
+    let is_working = is_working(app);
+    let is_whole = is_working && is_whole(app, pass);
+    if pass == Pass::First && (is_whole || is_fixed) {
+        // No option names the tables and routes, so a timer may still bring another.
+        if spec.has_dependencies() {
+            return Some(limits.long);
+        }
+        return Some(if is_whole { Duration::ZERO } else { Limits::BEFORE_JUMP });
+    }
+    if !is_committed(app) {
+        None
+    } else if !is_whole {
+        // Inputs without an output are filtered, unless the application is slow.
+        (is_working || (pass != Pass::First && !is_fixed)).then_some(limits.long)
+    } else if spec.idle.is_some()
+        || app.history.has_indirect_outputs()
+        || (spec.postgres.is_some() && is_fixed)
+    {
+        Some(limits.long)
+    } else {
+        Some(limits.quiet)
+    }
+}
+
+fn hint(app: &App<'_>) -> Option<Hint> {
+    let App { test, history, clock, .. } = app;
+    if clock.idle() > COMMIT_TIMEOUT
+        && let Some(process) = silent_member(test, history)
+    {
+        return Some(Hint::AwaitsCommit(process.into()));
+    }
+    let done = history.inputs.iter().filter(|trace| has_output(test, trace)).count();
+    let elapsed = app.now().since(history.inputs.first()?.written);
+    let is_slow = elapsed > SLOW_AFTER
+        && clock.idle() < elapsed / 2
+        && history.passes.is_empty()
+        && (2..history.inputs.len() / 2).contains(&done);
+    let done = u128::try_from(done).ok()?;
+    is_slow.then(|| Hint::Slow(done * 60_000 / elapsed.as_millis()))
+}

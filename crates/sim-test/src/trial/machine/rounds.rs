@@ -1,0 +1,354 @@
+//! Lets one running application meet several cases in turn, each in a round with its own inputs.
+//!
+//! A round writes inputs until its faults have fired, waits for the recovery, and writes a few
+//! more, so that a commit passes whatever was skipped. It ends when every input is decided.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use seedlog::time::Instant;
+use tracing::{debug, info};
+
+use super::app::{App, Bursts};
+use super::clock::WaitStart;
+use super::drain::Drain;
+use super::faults::Faults;
+use super::injection::Injection;
+use super::io::Action;
+use crate::baseline::Baseline;
+use crate::claim::highest_bound;
+use crate::fault::describe_all;
+use crate::history::{Batch, EventKind};
+use crate::pace::{Limits, Pace};
+use crate::trial::error::{Fatal, Stall, Stop};
+use crate::trial::record::{Job, Miss, Round, State};
+use crate::verdict::{Judgment, extra_tables, missing};
+
+/// The least number of inputs that follow a recovery.
+const MIN_TAIL: usize = 8;
+/// The time between two bursts that no fault waits for.
+const QUICK_INTERVAL: Duration = Duration::from_millis(10);
+/// A little more than the default `delivery.timeout.ms` of the Java producer.
+const MAX_RETRY_TIME: Duration = Duration::from_secs(130);
+
+#[derive(Debug, strum::IntoStaticStr)]
+enum Phase {
+    Starting,
+    Injecting,
+    Recovering,
+    WritingTail(Bursts),
+    /// A fixed sequence waits until the application is idle, because the event time jumps next.
+    AwaitingJump,
+    WritingSecondPass(Bursts),
+    Draining(Drain),
+    AwaitingCluster {
+        until: Instant,
+    },
+    AwaitingJob,
+    /// No round follows that could see a late output.
+    DrainingLast(Drain),
+    Settled,
+}
+
+pub struct Rounds<'a> {
+    baseline: &'a Baseline,
+    is_rerun: bool,
+    phase: Phase,
+    state: State,
+    finished: Vec<Round>,
+    round: Round,
+    pub faults: Faults<'a>,
+    /// When the round began, or a send last failed in it.
+    working_since: WaitStart,
+    has_expired_again: bool,
+}
+
+const fn new_round(job: Job, first_input: usize) -> Round {
+    Round {
+        job,
+        started_at: Instant::ZERO,
+        inputs: first_input..first_input,
+        fired: Vec::new(),
+        miss: None,
+        is_complete: false,
+        was_restarted: false,
+    }
+}
+
+impl<'a> Rounds<'a> {
+    pub fn new(baseline: &'a Baseline, first: Job, is_rerun: bool) -> Rounds<'a> {
+        Rounds {
+            baseline,
+            is_rerun,
+            phase: Phase::Starting,
+            state: State::default(),
+            finished: Vec::new(),
+            round: new_round(first, 0),
+            faults: Faults::new(baseline, Vec::new(), 0),
+            working_since: WaitStart::default(),
+            has_expired_again: false,
+        }
+    }
+
+    pub const fn job(&self) -> &Job {
+        &self.round.job
+    }
+
+    pub fn begin_round(&mut self, app: &mut App<'_>) -> Result<(), Fatal> {
+        let number = self.finished.len() + 1;
+        let planned = &self.round.job.case.faults;
+        info!(number, faults = describe_all(planned), "a round begins");
+        let injections = (1..)
+            .zip(planned)
+            .map(|(index, fault)| Injection::new(fault, format!("fault-{number}-{index}")))
+            .collect::<Result<_, _>>()?;
+        self.faults = Faults::new(self.baseline, injections, self.round.inputs.start);
+        self.faults.arm(app, 0);
+        self.round.started_at = app.now();
+        self.working_since = app.clock.start_wait();
+        self.has_expired_again = false;
+        self.enter(Phase::Starting);
+        Ok(())
+    }
+
+    fn end_round(&mut self, app: &App<'_>, is_unknown: bool) {
+        self.round.is_complete = true;
+        self.round.miss = self.faults.miss(app).or(is_unknown.then_some(Miss::UnknownInputs));
+        self.round.fired = self.faults.fired().cloned().collect();
+        info!(miss = ?self.round.miss, "the round ends");
+    }
+
+    pub fn on_job(&mut self, app: &mut App<'_>, job: Option<Job>) -> Result<(), Fatal> {
+        let Some(job) = job else {
+            self.enter(self.last_drain(app));
+            return Ok(());
+        };
+        self.end_round(app, false);
+        let next = new_round(job, app.history.inputs.len());
+        self.finished.push(std::mem::replace(&mut self.round, next));
+        self.begin_round(app)
+    }
+
+    pub fn finish(mut self) -> Vec<Round> {
+        self.round.fired = self.faults.fired().cloned().collect();
+        self.finished.push(self.round);
+        self.finished
+    }
+
+    /// Returns whether the trial has settled.
+    pub fn poll(&mut self, app: &mut App<'_>) -> Result<bool, Stop> {
+        self.faults.poll(app, &self.round);
+        check_before_restart(app);
+        self.watch_progress(app)?;
+        while let Some(phase) = self.next_phase(app)? {
+            self.enter(phase);
+        }
+        Ok(matches!(self.phase, Phase::Settled))
+    }
+
+    fn enter(&mut self, phase: Phase) {
+        debug!(phase = <&str>::from(&phase), "the round enters a phase");
+        self.phase = phase;
+    }
+
+    fn next_phase(&mut self, app: &mut App<'_>) -> Result<Option<Phase>, Fatal> {
+        Ok(match &mut self.phase {
+            Phase::Starting => app.poll_ready().then_some(Phase::Injecting),
+            Phase::Injecting => self.faults.feed(app)?.then(|| self.end_injection(app)),
+            // A fault may also fire later, and everything else then waits for it.
+            _ if self.faults.is_active() => None,
+            Phase::Recovering => app.has_recovered().then(|| {
+                self.round.inputs.end = app.history.inputs.len();
+                Phase::WritingTail(self.large_bursts(app, self.tail(app), QUICK_INTERVAL))
+            }),
+            Phase::WritingTail(bursts) if app.history.is_fixed => {
+                bursts.poll(app)?.then_some(Phase::AwaitingJump)
+            }
+            Phase::AwaitingJump => {
+                let is_idle = app.has_recovered() && app.clock.idle() >= Limits::BEFORE_JUMP;
+                is_idle.then(|| self.second_pass(app))
+            }
+            Phase::WritingTail(bursts) | Phase::WritingSecondPass(bursts) => {
+                bursts.poll(app)?.then(|| Phase::Draining(self.drain(app, Duration::ZERO)))
+            }
+            Phase::Draining(drain) => {
+                drain.poll(app, self.baseline).map(|judgment| self.after_drain(app, &judgment))
+            }
+            Phase::AwaitingCluster { .. } if app.status.cluster.is_healthy => {
+                app.actions.push(Action::RequestJob(self.state));
+                Some(Phase::AwaitingJob)
+            }
+            Phase::AwaitingCluster { until } => {
+                app.clock.has_reached(*until).then(|| self.last_drain(app))
+            }
+            Phase::DrainingLast(drain) => drain.poll(app, self.baseline).map(|judgment| {
+                self.end_round(app, judgment.is_unknown(&app.test.claims));
+                Phase::Settled
+            }),
+            Phase::AwaitingJob | Phase::Settled => None,
+        })
+    }
+
+    fn end_injection(&self, app: &mut App<'_>) -> Phase {
+        // The first output of a window or a cache may need the second pass.
+        if !self.baseline.has_windows() && !self.baseline.content.has_aggregates() {
+            self.faults.disarm(app);
+        }
+        Phase::Recovering
+    }
+
+    fn large_bursts(&self, app: &App<'_>, count: usize, interval: Duration) -> Bursts {
+        let burst = Pace::of(self.baseline).burst.max(self.baseline.count() / 8);
+        Bursts::new(app, count, Pace { burst, interval })
+    }
+
+    fn second_pass(&self, app: &App<'_>) -> Phase {
+        let is_pending = self.faults.pending().is_some_and(|next| !next.is_optional());
+        let interval = if is_pending { Pace::of(self.baseline).interval } else { QUICK_INTERVAL };
+        Phase::WritingSecondPass(self.large_bursts(app, self.baseline.count(), interval))
+    }
+
+    fn drain(&self, app: &App<'_>, min_idle: Duration) -> Drain {
+        // A fault can duplicate the inputs of the round before it.
+        let first = self.finished.last().map_or(0, |round| round.inputs.start);
+        Drain::new(app.now(), first, min_idle)
+    }
+
+    fn last_drain(&self, app: &App<'_>) -> Phase {
+        Phase::DrainingLast(self.drain(app, app.limits.quiet))
+    }
+
+    fn after_drain(&mut self, app: &App<'_>, judgment: &Judgment) -> Phase {
+        let claims = &app.test.claims;
+        self.state.rounds += 1;
+        self.state.have_leaders_moved |=
+            self.faults.fired().any(|fault| fault.action.moves_leaders());
+        let has_held = judgment.violations(claims).is_empty() && !judgment.is_unknown(claims);
+        if has_held && self.can_continue(app) {
+            Phase::AwaitingCluster { until: app.now() + app.limits.long }
+        } else {
+            self.last_drain(app)
+        }
+    }
+
+    /// Returns whether another round would mean what it means in a trial of its own.
+    fn can_continue(&self, app: &App<'_>) -> bool {
+        let inputs = &app.history.inputs;
+        let is_rejecting = inputs.last().is_some_and(|last| last.failure().is_some())
+            && self.baseline.has_output(inputs.len() - 1);
+        let affects_next = highest_bound(&app.test.claims) > 0
+            || self.faults.fired().any(|fault| fault.action.adds_instance());
+        self.baseline.can_repeat
+            && !is_rejecting
+            && inputs.len() * 2 <= app.inputs.capacity()
+            && (self.is_rerun || !affects_next)
+    }
+
+    /// Returns the number of inputs that follow the recovery.
+    fn tail(&self, app: &App<'_>) -> usize {
+        let inputs = app.inputs;
+        let rest = inputs.count().saturating_sub(app.history.inputs.len());
+        if !self.baseline.can_repeat {
+            return rest;
+        }
+        // A bound can be exceeded only if more inputs than that follow the fault.
+        let bound = highest_bound(&app.test.claims);
+        if bound > 0 || self.baseline.buffers {
+            let passes = 1 + usize::from(bound > 0 && self.baseline.buffers);
+            return (inputs.count() * passes + bound.min(inputs.capacity())).min(inputs.capacity());
+        }
+        let tail = self.inputs_for_all_partitions(app).max(MIN_TAIL);
+        // A check may expect all of the user's inputs. A rerun gets them if that is quick.
+        let time = self.baseline.timing.per_input * u32::try_from(rest).unwrap_or(u32::MAX);
+        let needs_all = app.has_sink() || (self.is_rerun && time < app.limits.short);
+        if needs_all { tail.max(rest) } else { tail }
+    }
+
+    /// Returns how many inputs give one to each partition, if possible one with an output.
+    fn inputs_for_all_partitions(&self, app: &App<'_>) -> usize {
+        let written = app.history.inputs.len();
+        let mut have_output = BTreeMap::new();
+        let mut needed = 0;
+        for input in written..written + app.inputs.count() {
+            let Ok(record) = app.inputs.get(input) else { break };
+            let has_output = self.baseline.has_output(input);
+            if have_output.get(&record.partition) < Some(&has_output) {
+                have_output.insert(record.partition, has_output);
+                needed = input + 1 - written;
+            }
+        }
+        needed
+    }
+
+    /// Restarts an application that makes no progress, and ends the trial if that does not help.
+    fn watch_progress(&mut self, app: &mut App<'_>) -> Result<(), Stall> {
+        let has_started = app.have_all_started();
+        // An instance that waits to join may be waiting for a dead member.
+        if !has_started
+            && !self.has_expired_again
+            && app.status.cluster.is_healthy
+            && app.clock.idle() >= self.baseline.timing.startup + app.limits.hold
+        {
+            self.has_expired_again = true;
+            app.supervisor.expire_again(app.clock.now());
+        }
+        self.limit_duration(app)?;
+        let limit = if has_started { app.limits.stall } else { app.limits.start };
+        if app.clock.idle() < limit || self.faults.is_active() {
+            return Ok(());
+        }
+        debug!(has_started, unread = ?app.unread(false), "the application makes no progress");
+        // Another restart cannot help if the last one already followed all inputs.
+        let is_hopeless = self.round.was_restarted
+            || app.history.restarted_after == app.history.inputs.len().max(1);
+        self.round.was_restarted = true;
+        if !is_hopeless {
+            // A health check would do the same. It also makes a client commit without its timer.
+            app.terminate_all(&EventKind::Unresponsive(limit));
+            return Ok(());
+        }
+        if app.known_idle().is_some() {
+            app.settled = app.history.inputs.len();
+        }
+        let queue = (0..app.history.inputs.len())
+            .filter(|input| !missing(self.baseline, &app.history, *input).is_empty())
+            .find_map(|input| extra_tables(self.baseline, &app.history, input).next());
+        Err(queue.cloned().map_or(Stall::NoProgress, Stall::Queued))
+    }
+
+    /// Fails if the round takes far longer than its faults and inputs explain.
+    fn limit_duration(&mut self, app: &App<'_>) -> Result<(), Stall> {
+        let failure = app.history.batches.last().and_then(Batch::failure);
+        let is_retrying = failure.is_some_and(|reply| app.now().since(reply.at) < app.limits.short);
+        if is_retrying && app.now().since(self.round.started_at) < MAX_RETRY_TIME {
+            self.working_since = app.clock.start_wait();
+        }
+        let written = app.history.inputs.len() - self.round.inputs.start;
+        let work = self.baseline.timing.per_input * u32::try_from(written).unwrap_or(0);
+        let expected = self.round.job.case.duration(self.baseline) + work + app.limits.start;
+        if app.clock.waited(self.working_since) > expected * 4 {
+            return Err(Stall::NeverIdle);
+        }
+        Ok(())
+    }
+}
+
+/// Reads the sink between the end of an instance and the restart. That tells which of the two does
+/// the damage.
+fn check_before_restart(app: &mut App<'_>) {
+    if !app.has_sink() || app.history.inputs.is_empty() {
+        return;
+    }
+    let last_check = app.history.checks.last().map(|check| check.started);
+    let unchecked = (app.history.events.iter().rfind(|event| event.is_stop()))
+        .filter(|stop| last_check <= Some(stop.at) && !app.supervisor.is_alive(&stop.instance))
+        .and_then(|stop| app.supervisor.find(&stop.instance))
+        .map(|stopped| stopped.id.clone());
+    if let Some(instance) = &unchecked {
+        if !app.supervisor.is_held {
+            app.add_event(instance, EventKind::RestartHeld);
+        }
+        app.read_sink();
+    }
+    app.supervisor.is_held = unchecked.is_some();
+}

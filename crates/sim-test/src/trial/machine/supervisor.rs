@@ -1,0 +1,361 @@
+//! Keeps the instances of the application running.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use nix::sys::signal::Signal;
+use seedlog::time::Instant;
+use tracing::debug;
+
+use super::app::App;
+use super::io::{Action, Port, Probe};
+use crate::event::Instance;
+use crate::history::{EventKind, ServerRole};
+use crate::process::describe;
+use crate::source::Server;
+use crate::spec::Transport;
+
+/// The time between SIGTERM and SIGKILL.
+const GRACE: Duration = Duration::from_secs(10);
+/// The delay before a restart, for each exit since the application last fetched a record.
+const BACKOFF: Duration = Duration::from_millis(200);
+/// The time in which the requests that an instance has already sent arrive.
+const IN_FLIGHT: Duration = Duration::from_millis(30);
+/// A process that does not fetch has started when it has been idle for this long.
+const IDLE_START: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RunState {
+    Running,
+    /// A long pause outlasts the timeout of any transaction.
+    Paused {
+        is_long: bool,
+    },
+    Ended,
+}
+
+pub struct Supervised {
+    pub id: Instance,
+    /// The value of `{instance}`, which no other live instance of its process has.
+    number: usize,
+    pub state: RunState,
+    /// When it was last paused or ended.
+    pub stopped_at: Instant,
+    /// When SIGKILL follows its SIGTERM.
+    kill_at: Option<Instant>,
+    expire_sessions_at: Option<Instant>,
+    /// Whether it has run on after its command exited.
+    is_detached: bool,
+    busy_time: Duration,
+    /// When it last needed the CPU, and whether it has ever been idle for `IDLE_START`.
+    busy_at: Instant,
+    pub was_idle: bool,
+    /// Known only if inputs are sent to a port.
+    pub port: Option<Port>,
+}
+
+impl Supervised {
+    fn stop(&mut self, state: RunState, now: Instant) {
+        self.state = state;
+        self.stopped_at = now;
+        self.expire_sessions_at = Some(now + IN_FLIGHT);
+    }
+}
+
+#[derive(Default)]
+pub struct Supervisor {
+    instances: Vec<Supervised>,
+    /// The processes that have exited because they had nothing left to do.
+    finished: BTreeSet<String>,
+    /// No instance starts before this time, or while `is_held`.
+    restart_at: Instant,
+    pub is_held: bool,
+    /// The number of instances in a row that exited without fetching a record.
+    pub failed_starts: u32,
+    /// The number of instances that exited with an error.
+    pub failures: u32,
+    exited_at: Instant,
+    sampled_at: Instant,
+    /// Whether the instances recently used or waited for half a CPU.
+    pub is_busy: bool,
+}
+
+impl Supervisor {
+    /// Returns the instance that has a name in the history.
+    pub fn find(&self, name: &str) -> Option<&Supervised> {
+        self.instances.iter().find(|instance| *instance.id == *name)
+    }
+
+    fn get_mut(&mut self, id: &Instance) -> &mut Supervised {
+        let found = self.instances.iter_mut().find(|instance| instance.id == *id);
+        found.expect("the supervisor has started the instance")
+    }
+
+    pub fn of_process(&self, process: &str) -> impl Iterator<Item = &Supervised> {
+        self.instances.iter().filter(move |instance| instance.id.process() == process)
+    }
+
+    fn alive(&self) -> impl Iterator<Item = &Supervised> {
+        self.instances.iter().filter(|instance| instance.state != RunState::Ended)
+    }
+
+    pub fn running(&self) -> impl Iterator<Item = &Supervised> {
+        self.instances.iter().filter(|instance| instance.state == RunState::Running)
+    }
+
+    pub fn running_of(&self, process: &str) -> impl Iterator<Item = &Supervised> {
+        self.of_process(process).filter(|instance| instance.state == RunState::Running)
+    }
+
+    pub fn is_alive(&self, name: &str) -> bool {
+        self.alive().any(|instance| *instance.id == *name)
+    }
+
+    pub fn has_finished_job(&self) -> bool {
+        !self.finished.is_empty()
+    }
+
+    pub fn has_detached(&self) -> bool {
+        self.instances.iter().any(|instance| instance.is_detached)
+    }
+
+    pub fn servers(&self, process: &str) -> Vec<Server> {
+        let serving = self.running_of(process).filter(|instance| instance.kill_at.is_none());
+        let servers = serving.filter_map(|instance| {
+            Some(Server { instance: instance.id.clone(), address: instance.port?.address })
+        });
+        servers.collect()
+    }
+
+    pub fn on_listening(&mut self, instance: &Instance, port: Port) {
+        debug!(%instance, address = %port.address, "the instance listens");
+        self.get_mut(instance).port = Some(port);
+    }
+
+    pub fn on_cpu_times(&mut self, times: &BTreeMap<Instance, Duration>, now: Instant) {
+        let interval = now.since(self.sampled_at);
+        let mut busy = Duration::ZERO;
+        for (id, total) in times {
+            let instance = self.get_mut(id);
+            let used = total.saturating_sub(instance.busy_time);
+            instance.busy_time = *total;
+            busy += used;
+            if used * 2 > interval {
+                instance.busy_at = now;
+            }
+            instance.was_idle |= now >= instance.busy_at + IDLE_START;
+        }
+        self.is_busy = busy * 2 > interval;
+        self.sampled_at = now;
+    }
+
+    /// Ends the sessions of the instances that have ended. A new coordinator may know them again.
+    pub fn expire_again(&mut self, now: Instant) {
+        for instance in &mut self.instances {
+            if instance.state == RunState::Ended {
+                instance.expire_sessions_at.get_or_insert(now);
+            }
+        }
+    }
+}
+
+impl<'a> App<'a> {
+    /// Returns a process that has too few running instances.
+    pub fn missing_process(&self) -> Option<&'a str> {
+        let missing = self.test.processes.iter().find(|process| {
+            let running = self.supervisor.running_of(&process.name).count();
+            u32::try_from(running).is_ok_and(|running| running < process.instances.unwrap_or(1))
+                && !self.supervisor.finished.contains(&process.name)
+        });
+        missing.map(|process| &*process.name)
+    }
+
+    pub fn start(&mut self, process: &str) -> Instance {
+        let id = Instance::new(process, self.supervisor.of_process(process).count() + 1);
+        let siblings = self.supervisor.alive().filter(|other| other.id.process() == process);
+        let taken: BTreeSet<usize> = siblings.map(|other| other.number).collect();
+        let number = (1..).find(|number| !taken.contains(number)).unwrap_or(1);
+        self.supervisor.instances.push(Supervised {
+            id: id.clone(),
+            number,
+            state: RunState::Running,
+            stopped_at: Instant::ZERO,
+            kill_at: None,
+            expire_sessions_at: None,
+            is_detached: false,
+            busy_time: Duration::ZERO,
+            busy_at: self.clock.now(),
+            was_idle: false,
+            port: None,
+        });
+        self.actions.push(Action::Start { instance: id.clone(), number });
+        self.add_event(&id, EventKind::Started);
+        self.history.joined = self.now();
+        if self.supervisor.failed_starts == 0 {
+            self.clock.restart_idle_time();
+        }
+        id
+    }
+
+    /// Sends a signal to a live instance. After SIGKILL and SIGSTOP, its sessions end.
+    pub fn signal(&mut self, id: &Instance, signal: Signal) {
+        let now = self.now();
+        self.actions.push(Action::Signal { instance: id.clone(), signal });
+        let instance = self.supervisor.get_mut(id);
+        if signal == Signal::SIGTERM {
+            instance.kill_at.get_or_insert(now + GRACE);
+        } else if signal == Signal::SIGSTOP {
+            instance.stop(RunState::Paused { is_long: false }, now);
+        } else if signal == Signal::SIGCONT {
+            instance.state = RunState::Running;
+        } else if signal == Signal::SIGKILL {
+            self.remove(id);
+        }
+    }
+
+    /// Lets the pause of an instance outlast its transactions.
+    pub fn extend_pause(&mut self, id: &Instance) {
+        self.supervisor.get_mut(id).state = RunState::Paused { is_long: true };
+    }
+
+    /// Sends SIGTERM to the running instances, and returns them.
+    pub fn terminate_all(&mut self, reason: &EventKind) -> Vec<Instance> {
+        let running: Vec<Instance> =
+            self.supervisor.running().map(|instance| instance.id.clone()).collect();
+        for instance in &running {
+            self.add_event(instance, reason.clone());
+            self.signal(instance, Signal::SIGTERM);
+        }
+        self.restart_idle_time();
+        running
+    }
+
+    fn remove(&mut self, id: &Instance) {
+        self.supervisor.get_mut(id).stop(RunState::Ended, self.clock.now());
+        self.actions.push(Action::Remove(id.clone()));
+    }
+
+    pub fn on_exit(&mut self, id: &Instance, status: ExitStatus, has_descendants: bool) {
+        let has_started = self.has_begun_to_read(id);
+        let has_work = self.has_work();
+        let instance = self.supervisor.get_mut(id);
+        let is_terminated = instance.kill_at.is_some();
+        let is_success = status.success() && !is_terminated;
+        // A shell exits at once on SIGTERM, while its children may still be shutting down.
+        let may_run_on = is_terminated || instance.is_detached || (is_success && !has_started);
+        if may_run_on && has_descendants {
+            instance.is_detached |= is_success;
+            return;
+        }
+        let description = if is_terminated {
+            "shut down".into()
+        } else if instance.is_detached {
+            "ended".into()
+        } else {
+            describe(status)
+        };
+        if is_success && has_started && !has_work && !instance.is_detached {
+            self.supervisor.finished.insert(id.process().into());
+        } else {
+            self.supervisor.failures += u32::from(!is_success);
+            self.schedule_restart(id);
+        }
+        self.remove(id);
+        self.add_event(id, EventKind::Exited(description));
+    }
+
+    fn schedule_restart(&mut self, exited: &Instance) {
+        let has_fetched = self.has_fetched(exited);
+        let supervisor = &mut self.supervisor;
+        supervisor.failed_starts = if has_fetched { 0 } else { supervisor.failed_starts + 1 };
+        supervisor.exited_at = self.clock.now();
+        supervisor.restart_at = supervisor.exited_at + BACKOFF * supervisor.failed_starts.min(5);
+    }
+
+    /// Starts instances once the cluster has forgotten their predecessors.
+    pub fn supervise(&mut self) {
+        self.kill_overdue();
+        if self.history.active > self.supervisor.exited_at {
+            self.supervisor.failed_starts = 0;
+        }
+        // A batch job is started again only when it has new records.
+        if self.supervisor.has_finished_job() && self.has_work() {
+            self.supervisor.finished.clear();
+        }
+        for instance in &mut self.supervisor.instances {
+            if instance.expire_sessions_at.take_if(|at| self.clock.has_reached(*at)).is_some() {
+                self.actions.push(Action::ExpireSessions(instance.id.clone()));
+                self.status.cluster.is_expiring = true;
+            }
+        }
+        while let Some(process) = self.missing_process()
+            && self.may_start()
+            && self.clock.has_reached(self.supervisor.restart_at)
+        {
+            self.start(process);
+        }
+        if self.test.transport.needs_server() {
+            self.probe();
+            self.choose_server();
+        }
+    }
+
+    fn kill_overdue(&mut self) {
+        let overdue: Vec<Instance> = (self.supervisor.alive())
+            .filter(|instance| instance.kill_at.is_some_and(|at| self.clock.has_reached(at)))
+            .map(|instance| instance.id.clone())
+            .collect();
+        for instance in &overdue {
+            self.supervisor.failures += 1;
+            self.schedule_restart(instance);
+            self.remove(instance);
+            let description = format!("was killed {} s after SIGTERM", GRACE.as_secs());
+            self.add_event(instance, EventKind::Exited(description));
+        }
+    }
+
+    fn may_start(&self) -> bool {
+        let Supervisor { instances, is_held, .. } = &self.supervisor;
+        let cluster = &self.status.cluster;
+        // An open transaction must not time out while the test holds the replacement back.
+        let is_urgent = cluster.awaits_timeout && !cluster.open_transactions.is_empty();
+        // Each instance must read its addresses from the files before they are written again.
+        let are_files_free = self.test.templates.is_empty() || self.have_running_started();
+        instances.iter().all(|instance| instance.expire_sessions_at.is_none())
+            && (!cluster.is_expiring || is_urgent)
+            && !is_held
+            && are_files_free
+    }
+
+    fn probe(&mut self) {
+        let role = self.history.server.as_ref();
+        let unknown = self.supervisor.alive().filter(|instance| instance.port.is_none());
+        let probes = unknown.map(|instance| Probe {
+            instance: instance.id.clone(),
+            // A command may use UDP, which does not show when the port is open.
+            assumes_open: instance.was_idle && matches!(self.test.transport, Transport::Command(_)),
+            // A port for metrics may open first, so another port counts only after the start.
+            accepts_other: role.map_or(instance.was_idle, |role| role.chooses_port),
+        });
+        let probes: Vec<Probe> = probes.collect();
+        if !probes.is_empty() {
+            self.actions.push(Action::Probe(probes));
+        }
+    }
+
+    /// Gives the inputs to the first process that listens, and is not known to be the wrong one.
+    fn choose_server(&mut self) {
+        if self.history.server.is_some() || !self.have_all_started() {
+            return;
+        }
+        let roles = self.supervisor.alive().filter_map(|instance| {
+            let chooses_port = instance.port?.is_own_choice;
+            Some(ServerRole { process: instance.id.process().into(), chooses_port })
+        });
+        self.history.server = roles
+            .filter(|role| self.wrong_servers.iter().all(|wrong| wrong.process != role.process))
+            .min_by_key(|role| role.chooses_port)
+            .inspect(|role| debug!(role.process, "the inputs go to this process"));
+    }
+}

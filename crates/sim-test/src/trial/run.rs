@@ -1,0 +1,62 @@
+//! Runs one trial to its end, for the search.
+
+use super::driver::{Caller, Context, drive};
+use super::error::Fatal;
+use super::machine::{Hint, Purpose, WrongServer};
+use super::record::{Finished, Job, State};
+use crate::baseline::Baseline;
+use crate::history::Trace;
+
+/// Gives a trial its cases.
+pub trait Schedule {
+    /// Returns the case that follows a round without a violation.
+    fn next(&self, state: State) -> Option<Job>;
+
+    fn is_aborted(&self, current: &Job) -> bool;
+
+    /// Returns whether the trial confirms a failure, and therefore takes more time.
+    fn is_rerun(&self) -> bool;
+}
+
+/// Runs a trial until the schedule has no further case for it, or a claim is violated.
+///
+/// # Errors
+/// Returns a one-line message if the test cannot go on.
+pub fn run_with_faults(
+    context: &Context<'_>,
+    baseline: &Baseline,
+    first: Job,
+    schedule: &dyn Schedule,
+) -> Result<Finished, String> {
+    let caller = Caller {
+        is_aborted: &|job| job.is_some_and(|job| schedule.is_aborted(job)),
+        next_job: &|state| schedule.next(state),
+        hint: &|_| {},
+    };
+    let purpose = Purpose::Faults { baseline, first, is_rerun: schedule.is_rerun() };
+    drive(context, purpose, &caller).map_err(|fatal| fatal.to_string())
+}
+
+/// Runs the application without faults. If the inputs went to the port of a process that does not
+/// take them, it runs again with another.
+pub fn run_without_faults(
+    context: &Context<'_>,
+    is_aborted: &dyn Fn() -> bool,
+    hint: &dyn Fn(Hint),
+) -> Result<Finished, Fatal> {
+    let caller = Caller { is_aborted: &|_| is_aborted(), next_job: &|_| None, hint };
+    let mut best = drive(context, Purpose::Normal { wrong_servers: &[] }, &caller)?;
+    let mut wrong_servers = Vec::from_iter(WrongServer::of(context.test, &best));
+    while (1..context.test.processes.len()).contains(&wrong_servers.len()) {
+        let run = drive(context, Purpose::Normal { wrong_servers: &wrong_servers }, &caller)?;
+        if run.history.server.is_none() {
+            break;
+        }
+        let Some(wrong) = WrongServer::of(context.test, &run) else { return Ok(run) };
+        wrong_servers.push(wrong);
+        if !best.history.inputs.iter().any(Trace::is_accepted) {
+            best = run;
+        }
+    }
+    Ok(best)
+}
