@@ -22,6 +22,7 @@ fn failure(call: &Call) -> Option<String> {
         CallError::Disconnected => "lost its connection".into(),
         error if error.is_unique_violation() => "got a unique violation".into(),
         CallError::SqlState(code) if code == "40001" => "got a serialization failure".into(),
+        CallError::SqlState(code) if code == "25006" => "found the database read-only".into(),
         CallError::SqlState(code) => format!("got SQLSTATE {}", code.escape_debug()),
     })
 }
@@ -39,7 +40,8 @@ fn statement(call: &Call, row: Option<&str>) -> String {
             format!("looked it up in {table}")
         }
         Access::Read => format!("read {subject} from {table}"),
-        Access::Write => format!("called {table}"),
+        Access::Write if &*call.operation.verb == "CALL" => format!("called {table}"),
+        Access::Write => format!("sent {}", call.operation),
         Access::Insert | Access::Update | Access::Delete if is_empty => {
             format!("sent {}, which changed no row", call.operation)
         }
@@ -78,6 +80,7 @@ fn request(call: &Call, earlier: &[&Call]) -> Fact {
     let is_write = call.operation.protocol == Protocol::Http && !call.is_read();
     let key = match (call.idempotency_key, same.next_back()) {
         _ if !is_write => "",
+        _ if call.has_key_conflict => " with the idempotency key of a different request",
         (None, _) => " without an idempotency key",
         (key, Some(other)) if key == other.idempotency_key => " with the same idempotency key",
         (Some(_), Some(_)) => " with a different idempotency key",
@@ -87,6 +90,7 @@ fn request(call: &Call, earlier: &[&Call]) -> Fact {
     let effect = match call.committed {
         None if call.executed.is_none() => "; no response came from the server",
         Some(_) if is_write && call.is_change() => "; it took effect",
+        Some(_) if is_write && call.idempotency_key.is_none() => "; the repeat had no effect",
         Some(_) if is_write => "; the key had been used, so it had no effect",
         Some(_) if call.failure.is_some() => "; the server had handled it",
         Some(_) | None => "",

@@ -6,15 +6,18 @@ use std::collections::BTreeSet;
 use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 
-use super::{Cause, Evidence, Explanation, explained};
+use super::step::Step;
+use super::{Cause, Detail, Evidence, Explanation, explained, explained_with};
 use crate::call::{Access, Call, Operation, Protocol};
-use crate::history::{Destination, History, Name, Submission, process_of};
+use crate::history::{Commit, Destination, History, Name, Submission, process_of};
 use crate::verdict::Problem;
 
 /// When an instance declared an input done, with a commit or a response.
 struct Completion<'a> {
     at: Instant,
     by: &'a Name,
+    /// `None` for a response.
+    commit: Option<&'a Commit>,
 }
 
 /// A write that rests on a read of a row that another instance has changed in between.
@@ -35,27 +38,62 @@ pub fn outbox_removal(history: &History, input: usize) -> Option<&Call> {
     })
 }
 
+/// Returns whether one operation of an instance failed in several transactions.
+fn has_failed_repeatedly(calls: &[&Call], instance: &Name) -> bool {
+    let failed = calls.iter().filter(|call| call.by == *instance && call.failure.is_some());
+    failed.clone().any(|call| {
+        let mut same = failed.clone().filter(|other| other.operation == call.operation);
+        same.any(|other| other.transaction != call.transaction)
+    })
+}
+
+/// Explains an output that a redelivery left out because it found an earlier write.
+fn explain_marker(
+    marker: &Call,
+    destination: &Destination,
+    step: Option<Step<'_>>,
+) -> Option<Explanation> {
+    let is_in_database = marker.operation.protocol == Protocol::Postgres;
+    if is_in_database && matches!(destination, Destination::Topic(_) | Destination::Route(_)) {
+        return explained(Cause::DualWrite, &marker.by);
+    }
+    let detail = step
+        .and_then(|step| step.operation())
+        .filter(|work| is_in_database && work.dependency == marker.operation.dependency)
+        .map(|work| Detail::SkippedWrite { marker: marker.operation.clone(), work: work.clone() });
+    explained_with(Cause::MarkerInSeparateTransaction, &marker.by, detail)
+}
+
 impl<'a> Evidence<'a> {
     fn baseline_calls(&self, input: usize) -> impl DoubleEndedIterator<Item = &'a Call> {
-        self.baseline.history.calls_of(input % self.baseline.count())
+        self.baseline.history.calls_of(self.normal_input(input))
     }
 
-    /// Returns the process that writes the output of an input without faults, if that is visible.
-    fn writer(&self, input: usize, destination: &Destination) -> Option<&'a str> {
-        let mut batches = self.baseline.history.batches_of(input % self.baseline.count());
-        let batch = batches.find(|batch| Some(&batch.to.topic) == destination.topic());
-        let call = self.baseline_calls(input).find(|call| destination.is_written_by(call));
-        batch.map(|it| &it.by).or(call.map(|it| &it.by)).map(|by| process_of(by))
-    }
-
-    fn completion(&self, input: usize, process: Option<&str>) -> Option<Completion<'a>> {
-        let trace = &self.history.inputs[input];
-        let commits = trace.records.iter().flat_map(|record| self.history.commits_past(record));
-        let mut all = Vec::from_iter(commits.map(|it| Completion { at: it.at, by: &it.by }));
-        if let Some(Submission::Accepted { at, by: Some(by) }) = &trace.submission {
-            all.insert(0, Completion { at: *at, by });
+    fn completion(&self, input: usize, step: Option<Step<'a>>) -> Option<Completion<'a>> {
+        if let Some(commit) = self.commit_at(input, step) {
+            return Some(Completion { at: commit.at, by: &commit.by, commit: Some(commit) });
         }
-        all.into_iter().rfind(|it| process.is_none_or(|process| process == process_of(it.by)))
+        let submission = self.history.inputs[input].submission.as_ref()?;
+        let Submission::Accepted { at, by: Some(by) } = submission else { return None };
+        let is_responder = step.is_none_or(|step| step.process == process_of(by));
+        is_responder.then_some(Completion { at: *at, by, commit: None })
+    }
+
+    /// Returns the calls for an input since it reached a step.
+    fn calls_at(&self, input: usize, step: Option<Step<'a>>) -> Vec<&'a Call> {
+        let topic = step.and_then(|step| step.input_topic());
+        let mut fetches = self.history.inputs[input].fetches.iter();
+        let fetch = fetches.find(|fetch| Some(&fetch.topic) == topic);
+        let normal: Vec<&Call> = self.baseline_calls(input).collect();
+        self.history
+            .calls_of(input)
+            .filter(|call| fetch.is_none_or(|fetch| fetch.at <= call.at))
+            .filter(|call| step.is_none_or(|step| step.process == process_of(&call.by)))
+            // The application may also log that it skips the input.
+            .filter(|call| {
+                normal.iter().any(|usual| usual.operation.has_same_object(&call.operation))
+            })
+            .collect()
     }
 
     /// Explains a missing output by the calls for its input.
@@ -63,17 +101,26 @@ impl<'a> Evidence<'a> {
         &self,
         input: usize,
         destination: &Destination,
+        step: Option<Step<'a>>,
     ) -> Option<Explanation> {
-        let (history, trace) = (self.history, &self.history.inputs[input]);
+        let history = self.history;
+        let trace = &history.inputs[input];
+        let calls = self.calls_at(input, step);
         let sent = history.batches_of(input).rfind(|it| Some(&it.to.topic) == destination.topic());
-        let write = history.calls_of(input).rfind(|call| destination.is_written_by(call));
+        let write = history.calls_of(input).rfind(|call| match step {
+            Some(step) => step.is_attempted_by(call),
+            None => destination.is_written_by(call),
+        });
         if sent.is_some_and(|it| {
             it.acks == Acks::None || it.acknowledged().is_some() || self.is_overtaken(it)
         }) {
             return None;
-        } else if let Some(write) = write.filter(|it| self.reused_key(it, input).is_some()) {
-            return explained(Cause::IdempotencyKeyReused, &write.by);
+        } else if let Some(call) = write.or(calls.last().copied())
+            && let Some(cause) = self.misused_key(call, input)
+        {
+            return explained(cause, &call.by);
         } else if let Some(removal) = outbox_removal(history, input)
+            && step.is_none_or(|step| step.input_topic().is_none())
             && self.is_relayed(input, destination)
         {
             return match destination {
@@ -83,15 +130,10 @@ impl<'a> Evidence<'a> {
                 }
             };
         }
-        let writer = self.writer(input, destination);
-        let is_writer = |name: &str| writer.is_none_or(|it| it == process_of(name));
-        let mut calls: Vec<&Call> =
-            history.calls_of(input).filter(|it| is_writer(&it.by)).collect();
-        // The application may also log that it skips the input.
-        calls.retain(|call| {
-            self.baseline_calls(input).any(|it| it.operation.has_same_object(&call.operation))
+        let is_first_step = step.is_none_or(|step| {
+            !trace.fetches.iter().any(|fetch| step.input_topic() == Some(&fetch.topic))
         });
-        if trace.failure().is_some() && sent.is_none_or(|it| is_writer(&it.by)) {
+        if trace.failure().is_some() && is_first_step {
             // Nothing repeats a request that has failed halfway.
             let is_in_database = destination.table().is_some()
                 && trace.records.is_empty()
@@ -99,62 +141,73 @@ impl<'a> Evidence<'a> {
             let cause = if is_in_database { Cause::SplitTransaction } else { Cause::DualWrite };
             return explained(cause, &calls.first()?.by);
         }
-        let done = self.completion(input, writer)?;
+        let done = self.completion(input, step)?;
         let attempted = sent.map(|batch| batch.at).or(write.map(|call| call.at));
         if let Some(marker) = self.blocking_marker(&calls, destination, attempted, &done) {
-            let is_dual = marker.operation.protocol == Protocol::Postgres
-                && matches!(destination, Destination::Topic(_) | Destination::Route(_));
-            let cause = if is_dual { Cause::DualWrite } else { Cause::MarkerInSeparateTransaction };
-            return explained(cause, &marker.by);
+            return explain_marker(marker, destination, step);
+        } else if sent.is_some() {
+            return None;
         }
-        let failed = if sent.is_none() { self.last_failure(input, &done) } else { None };
-        let failed_at = failed.and_then(|call| call.failure.as_ref()).map(|failure| failure.at);
+        let failed = self.last_failure(input, &done, step);
         // A client that closes may commit what it has fetched, although the error was not ignored.
-        let has_continued = self.stopped(done.by).is_none()
-            || !self.was_interrupted(done.by)
-            || history.calls.iter().any(|it| it.by == *done.by && it.at > done.at);
-        let is_response = trace.is_accepted() && trace.fetches.is_empty();
-        let cause = match failed_at {
-            Some(at) if at <= done.at && has_continued => {
-                let repeats = failed.is_some_and(|call| call.occurrence > 1)
-                    && calls.iter().any(|call| call.occurrence == 1 && call.failure.is_some());
-                if repeats && !is_response {
-                    Cause::RetriesExhausted
-                } else {
-                    Cause::SwallowedError
-                }
+        let is_interrupted = self.was_interrupted(done.by);
+        let has_continued = !is_interrupted
+            || history.calls.iter().any(|call| call.by == *done.by && call.at > done.at);
+        let failure = failed.and_then(|call| call.failure.as_ref());
+        let is_skipped = has_continued && failure.is_some_and(|failure| failure.at <= done.at);
+        let is_unwritten = match step {
+            Some(step) => step.operation().is_some(),
+            None => destination.topic().is_none() && !write.is_some_and(Call::has_effect),
+        };
+        let Some(commit) = done.commit else {
+            if is_skipped {
+                let detail = Some(Detail::SuccessResponse);
+                return explained_with(Cause::SwallowedError, done.by, detail);
             }
-            _ if destination.topic().is_some() || write.is_some_and(Call::has_effect) => {
-                return None;
-            }
-            _ if is_response && self.baseline_calls(input).next().is_some() => {
-                let is_cut_short = failed.is_some() || self.was_interrupted(done.by);
-                is_cut_short.then_some(Cause::ResponseBeforeAck)?
-            }
-            Some(_) => Cause::CommitBeforeProcessing,
-            None => return None,
+            let is_early = is_unwritten
+                && (failed.is_some() || is_interrupted)
+                && self.baseline_calls(input).next().is_some();
+            return if is_early { explained(Cause::ResponseBeforeAck, done.by) } else { None };
+        };
+        failed?;
+        // Other workers go on while the one whose call failed stops the process.
+        let is_overtaken = is_unwritten
+            && (is_interrupted || !is_skipped)
+            && step.is_some_and(|step| self.commits_highest_offset(&step, commit));
+        let cause = if is_overtaken {
+            Cause::HighestOffset
+        } else if !is_skipped {
+            is_unwritten.then_some(Cause::CommitBeforeProcessing)?
+        } else if has_failed_repeatedly(&calls, done.by) {
+            Cause::RetriesExhausted
+        } else {
+            Cause::SwallowedError
         };
         explained(cause, done.by)
     }
 
     /// Returns whether an output follows a poll of its input without faults.
     fn is_relayed(&self, input: usize, destination: &Destination) -> bool {
-        let normal = input % self.baseline.count();
+        let normal = self.normal_input(input);
         let arrivals = self.baseline.history.inputs[normal].arrivals(destination);
         let poll = self.baseline_calls(input).find(|call| call.has_polled(normal));
         poll.is_some_and(|poll| arrivals.iter().all(|at| *at >= poll.at))
     }
 
-    /// Returns the call for other inputs whose idempotency key made a call have no effect.
-    fn reused_key(&self, call: &Call, input: usize) -> Option<&'a Call> {
-        if call.idempotency_key.is_none() || call.rows != Some(0) {
-            return None;
-        }
-        self.history.calls.iter().find(|other| {
-            (other.idempotency_key, &other.operation) == (call.idempotency_key, &call.operation)
+    /// Explains a call that an API ignored or rejected because it knew the idempotency key.
+    fn misused_key(&self, call: &Call, input: usize) -> Option<Cause> {
+        let key = call.idempotency_key?;
+        let first = self.history.calls.iter().find(|other| {
+            other.idempotency_key == Some(key)
+                && other.operation == call.operation
+                && other.at < call.at
                 && other.has_effect()
-                && !other.inputs.contains(&input)
-        })
+        })?;
+        if first.inputs.contains(&input) {
+            call.has_key_conflict.then_some(Cause::IdempotencyBodyChanged)
+        } else {
+            (call.has_key_conflict || call.rows == Some(0)).then_some(Cause::IdempotencyKeyReused)
+        }
     }
 
     /// Returns a write that a later attempt for the same input found, and then went no further.
@@ -170,7 +223,16 @@ impl<'a> Evidence<'a> {
         let has_result = check.executed.is_some()
             && check.failure.as_ref().is_none_or(|failure| failure.error.is_unique_violation());
         let mut earlier = calls.iter().filter(|call| call.at < check.at);
-        let is_repeated = earlier.clone().any(|call| call.operation == check.operation);
+        // The later attempt may look at the row with further statements.
+        let mut same = calls.iter().filter(|call| call.operation.has_same_object(&check.operation));
+        let is_repeated = same.any(|repeat| {
+            (repeat.at == check.at || !repeat.has_effect())
+                && earlier.clone().any(|call| {
+                    call.operation == repeat.operation
+                        && call.at < repeat.at
+                        && (repeat.at == check.at || call.by != repeat.by || !call.is_read())
+                })
+        });
         let marker = earlier.find(|call| {
             call.has_effect()
                 && call.operation.has_same_object(&check.operation)
@@ -188,9 +250,19 @@ impl<'a> Evidence<'a> {
     }
 
     /// Returns the failed call that ended the last attempt to process an input.
-    fn last_failure(&self, input: usize, done: &Completion<'_>) -> Option<&'a Call> {
-        let (history, trace) = (self.history, &self.history.inputs[input]);
-        let fetch = trace.fetches.iter().rfind(|it| it.by == *done.by && it.at <= done.at);
+    fn last_failure(
+        &self,
+        input: usize,
+        done: &Completion<'_>,
+        step: Option<Step<'a>>,
+    ) -> Option<&'a Call> {
+        let history = self.history;
+        let trace = &history.inputs[input];
+        let fetch = trace.fetches.iter().rfind(|fetch| {
+            fetch.by == *done.by
+                && fetch.at <= done.at
+                && done.commit.is_some_and(|commit| commit.of.topic == fetch.topic)
+        });
         let since = fetch.map_or(trace.written, |fetch| fetch.at);
         let calls = history.calls.iter().filter(|call| call.by == *done.by && call.at >= since);
         let mut calls = calls.filter(|call| {
@@ -206,8 +278,10 @@ impl<'a> Evidence<'a> {
                 other.operation == call.operation
                     && other.failure.iter().zip(&call.failure).any(|(a, b)| a.error == b.error)
             };
+            // If the step is unfinished, a later call of its kind was for another row.
+            let is_missing = step.is_some_and(|step| step.is_attempted_by(call));
             call.failure.is_some()
-                && (call.inputs.is_empty() || !retries.clone().any(is_retry))
+                && (call.inputs.is_empty() || is_missing || !retries.clone().any(is_retry))
                 && !self.baseline.history.calls.iter().any(is_usual)
         })
     }
@@ -233,6 +307,13 @@ impl<'a> Evidence<'a> {
             Destination::Topic(_) => return None,
             Destination::Route(_) if writes.iter().all(|it| it.idempotency_key.is_some()) => {
                 Cause::IdempotencyKeyChanged
+            }
+            Destination::Route(route)
+                if matches!(&*route.verb, "PUT" | "DELETE")
+                    && writes.iter().any(|call| call.sent != last.sent) =>
+            {
+                let detail = Some(Detail::DifferentRequest);
+                return explained_with(Cause::RetryWithoutIdempotencyKey, &last.by, detail);
             }
             Destination::Route(_) => Cause::RetryWithoutIdempotencyKey,
             Destination::Table(_) | Destination::Sink => self.kind_of_repetition(*input, last),
@@ -342,10 +423,8 @@ impl<'a> Evidence<'a> {
         input: usize,
         table: &Destination,
     ) -> Option<Explanation> {
-        let is_write = |call: &&Call| call.has_effect() && table.is_written_by(call);
-        let is_unfinished = self.history.calls_of(input).filter(is_write).count()
-            < self.baseline_calls(input).filter(is_write).count();
-        if is_unfinished { self.explain_loss_by_calls(input, table) } else { None }
+        let step = self.failed_step(input, table)?;
+        self.explain_loss_by_calls(input, &step.destination(table), Some(step))
     }
 
     /// Returns the inputs for which a transaction failed or was repeated, the latest first.
@@ -373,7 +452,7 @@ impl<'a> Evidence<'a> {
         let history = self.history;
         // Inputs that were finished before the fault are rightly skipped, so only the last counts.
         if let Some(input) = self.interrupted_inputs().next()
-            && let Some(explanation) = self.explain_loss_by_calls(input, destination)
+            && let Some(explanation) = self.explain_loss_by_calls(input, destination, None)
         {
             return Some(Explanation { input: Some(input), ..explanation });
         }

@@ -1,23 +1,15 @@
 //! The conditions of the causes of a loss.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
 use seedlog::error::ErrorCode;
-use seedlog::ids::TopicName;
 use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 
-use super::{Cause, Evidence, Explanation, explained};
+use super::step::Step;
+use super::{Cause, Detail, Evidence, Explanation, explained, explained_with};
 use crate::claim::Kind;
 use crate::fault::Action;
-use crate::history::{Batch, Commit, Destination, EventKind, Fetch, History, Logged, process_of};
+use crate::history::{Batch, Commit, Destination, EventKind, Fetch, Logged, process_of};
 use crate::verdict::{Problem, missing};
-
-/// A producer sends what it has within this time, unless its requests are delayed.
-const LINGER: Duration = Duration::from_millis(50);
-/// The time above which the outputs of one fetch count as produced one by one.
-const MAX_BATCH_SPREAD: Duration = Duration::from_millis(25);
 
 /// The step of a pipeline at which an input was lost.
 struct Loss<'a> {
@@ -28,19 +20,11 @@ struct Loss<'a> {
     fetches: Vec<&'a Fetch>,
     /// The attempts to write the missing output.
     attempts: Vec<&'a Batch>,
-    /// The topic in which that output is missing, if it has tokens.
-    topic: Option<&'a TopicName>,
-    is_in_sink: bool,
+    /// `None` if the traffic does not show who writes that output.
+    step: Option<Step<'a>>,
 }
 
 impl<'a> Evidence<'a> {
-    /// Returns the first batch that has a missing output of an input without faults.
-    fn baseline_batch(&self, input: usize) -> Option<&'a Batch> {
-        let missing = missing(self.baseline, self.history, input);
-        let mut normal = self.baseline.history.batches_of(input % self.baseline.count());
-        normal.find(|it| missing.contains(&Destination::Topic(it.to.topic.clone())))
-    }
-
     /// Returns whether the application had an input during an outage of the schema registry.
     pub(super) fn during_registry_outage(&self, input: usize) -> bool {
         let trace = &self.history.inputs[input];
@@ -52,19 +36,23 @@ impl<'a> Evidence<'a> {
             })
     }
 
-    fn loss(&self, problem: &Problem) -> Option<Loss<'a>> {
-        let (history, input) = (self.history, problem.input);
+    /// Returns the commit with which a step passed an input.
+    pub(super) fn commit_at(&self, input: usize, step: Option<Step<'a>>) -> Option<&'a Commit> {
+        let topic = step.and_then(|step| step.input_topic());
+        let records = self.history.inputs[input].records.iter();
+        let records =
+            records.filter(|record| topic.is_none_or(|topic| *topic == record.partition.topic));
+        // The traffic does not show which of several groups leads to the output.
+        records
+            .flat_map(|record| self.history.commits_past(record))
+            .rfind(|commit| step.is_none_or(|step| step.process == process_of(&commit.by)))
+    }
+
+    fn loss(&self, input: usize, step: Option<Step<'a>>) -> Option<Loss<'a>> {
+        let history = self.history;
         let trace = &history.inputs[input];
         let missing = missing(self.baseline, history, input);
-        let normal = self.baseline_batch(input);
-        let commit = trace.records.iter().rev().find_map(|record| {
-            let mut commits = history.commits_past(record);
-            if let Some(normal) = normal {
-                commits.retain(|it| process_of(&it.by) == process_of(&normal.by));
-            }
-            // The traffic does not show which of several groups leads to the output.
-            commits.pop()
-        })?;
+        let commit = self.commit_at(input, step)?;
         let is_same_process = |instance: &str| process_of(instance) == process_of(&commit.by);
         let attempts = history.batches_of(input).filter(|batch| {
             let topic = Destination::Topic(batch.to.topic.clone());
@@ -81,42 +69,45 @@ impl<'a> Evidence<'a> {
             commit,
             fetches: fetches.filter(|fetch| fetch.at <= commit.at).collect(),
             attempts: attempts.collect(),
-            topic: normal.map(|batch| &batch.to.topic),
-            is_in_sink: problem.destination.topic().is_none(),
+            step,
         })
     }
 
     pub(super) fn explain_loss(&self, problem: &Problem) -> Option<Explanation> {
+        let input = problem.input;
+        let trace = &self.history.inputs[input];
+        let step = self.failed_step(input, &problem.destination);
+        let destination = match step {
+            Some(step) => step.destination(&problem.destination),
+            None => problem.destination.clone(),
+        };
         // A row that was in the sink and vanished was not lost on its way there.
-        let trace = &self.history.inputs[problem.input];
-        if trace.has_deleted_row(&problem.destination) {
+        if step.is_none() && trace.has_deleted_row(&destination) {
             return None;
         } else if !self.history.calls.is_empty()
-            && let found @ Some(_) = self.explain_loss_by_calls(problem.input, &problem.destination)
+            && let found @ Some(_) = self.explain_loss_by_calls(input, &destination, step)
         {
             return found;
         }
         // The same goes for a committed row that no read has seen.
-        if self
-            .history
-            .calls_of(problem.input)
-            .any(|it| it.has_effect() && problem.destination.is_written_by(it))
-            && trace.arrivals(&problem.destination).is_empty()
+        let mut effects = self.history.calls_of(input).filter(|call| call.has_effect());
+        if step.is_none()
+            && effects.any(|call| destination.is_written_by(call))
+            && trace.arrivals(&destination).is_empty()
         {
             return None;
         }
-        let Some(mut loss) = self.loss(problem) else {
-            let normal = self.baseline_batch(problem.input);
-            let commits = normal.is_some_and(|it| self.baseline.commits(process_of(&it.by)));
-            let is_first_step = trace.submission.is_some() && trace.records.is_empty();
-            let explanation = self.explain_loss_without_commit(problem.input, normal);
-            return if !commits || is_first_step { explanation } else { None };
+        let Some(mut loss) = self.loss(input, step) else {
+            let commits = step.is_some_and(|step| {
+                step.input_topic().is_some() && self.baseline.commits(step.process)
+            });
+            return if commits { None } else { self.explain_loss_without_commit(input, step) };
         };
         let by = &loss.commit.by;
-        let Some(fetched) = loss.fetches.iter().rfind(|fetch| fetch.by == *by).map(|it| it.at)
+        let Some(fetched) =
+            loss.fetches.iter().rfind(|fetch| fetch.by == *by).map(|fetch| fetch.at)
         else {
-            let is_skipped = self.stopped(by).is_none() || loss.fetches.is_empty();
-            return if is_skipped { explained(Cause::Skipped, by) } else { None };
+            return self.explain_unfetched(&loss);
         };
         let is_opaque = problem.destination == Destination::Sink && loss.attempts.is_empty();
         if is_opaque && let Some(batch) = self.opaque_failure(&loss, fetched) {
@@ -134,6 +125,29 @@ impl<'a> Evidence<'a> {
         match loss.attempts.last() {
             Some(last) if last.by == *by => self.explain_failed_write(&loss, last),
             Some(_) | None => self.explain_unsent(&loss),
+        }
+    }
+
+    /// Explains a commit past an input that the committer never fetched, by where it began to read.
+    fn explain_unfetched(&self, loss: &Loss<'a>) -> Option<Explanation> {
+        let history = self.history;
+        let Commit { by, of, group, .. } = loss.commit;
+        let mut records = history.inputs[loss.input].records.iter();
+        let record = records.find(|record| loss.commit.passes(record))?;
+        let start = history.clients.get(by).and_then(|client| client.starts.get(of));
+        let Some(start) = start.filter(|start| start.offset > record.offset) else {
+            return if loss.fetches.is_empty() { explained(Cause::Skipped, by) } else { None };
+        };
+        let mut earlier = history.commits.iter().filter(|commit| commit.at <= start.at);
+        let has_offset = earlier.any(|commit| commit.of == *of && commit.group == *group);
+        // Some clients look up both ends of a partition. The end is past all fetched records.
+        let is_reset = start.is_at_end || loss.fetches.is_empty();
+        if is_reset && !has_offset {
+            explained_with(Cause::Skipped, by, Some(Detail::NoCommittedOffset))
+        } else if !is_reset && (has_offset || !history.is_member(process_of(by))) {
+            explained(Cause::PositionBeforeAck, by)
+        } else {
+            None
         }
     }
 
@@ -220,7 +234,8 @@ impl<'a> Evidence<'a> {
         } else if last.acknowledged().is_some_and(|at| at <= commit.at) {
             return None;
         } else {
-            self.kind_of_early_commit(loss)
+            let kind = loss.step.map(|step| self.kind_of_early_commit(loss.input, &step, commit));
+            kind.unwrap_or(Cause::CommitBeforeAck)
         };
         explained(cause, &commit.by)
     }
@@ -253,15 +268,18 @@ impl<'a> Evidence<'a> {
             return explained(Cause::AbortWithoutRewind, &commit.by);
         }
         // An instance that lives on has dropped the record for a reason that the traffic hides.
-        self.stopped(&commit.by)?;
+        if !self.was_interrupted(&commit.by) {
+            return None;
+        }
         let is_same_process = |batch: &&Batch| process_of(&batch.by) == process_of(&commit.by);
         let mut normal = self.baseline.history.batches.iter().filter(is_same_process);
+        let is_call = loss.step.is_some_and(|step| step.operation().is_some());
         let cause = match normal.next_back() {
             _ if self.drops_new_inputs(loss) => return None,
-            Some(batch) if batch.transactional_id.is_some() => {
+            Some(batch) if batch.transactional_id.is_some() && !is_call => {
                 commit.transactional_id.is_none().then_some(Cause::CommitOutsideTransaction)?
             }
-            Some(batch) if batch.has_tokens && !loss.is_in_sink => self.kind_of_early_commit(loss),
+            _ if let Some(step) = loss.step => self.kind_of_early_commit(loss.input, &step, commit),
             Some(batch) if !batch.has_tokens => Cause::CommitBeforeAck,
             Some(_) | None => Cause::CommitBeforeProcessing,
         };
@@ -310,73 +328,8 @@ impl<'a> Evidence<'a> {
             && handles_others
             && self.judgment.of(Kind::Lost).all(|problem| is_redelivered(problem.input))
     }
-
-    /// Narrows down a commit that came before the acknowledgment of an output.
-    fn kind_of_early_commit(&self, loss: &Loss<'a>) -> Cause {
-        let (normal, commit) = (&self.baseline.history, loss.commit);
-        let is_early_without_faults = normal.inputs.iter().enumerate().any(|(input, trace)| {
-            let commit = trace.records.first().and_then(|record| normal.commit_past(record));
-            let times = commit.zip(normal.batches_of(input).next());
-            times.is_some_and(|(commit, batch)| batch.at.since(commit.at) > LINGER)
-        });
-        let is_delayed = self
-            .faults(Some(&commit.by))
-            .any(|(_, fault)| fault.action.delays_output() || fault.action == Action::BrokerCrash);
-        let had_time = self.stopped(&commit.by).is_some_and(|at| at.since(commit.at) > LINGER);
-        let is_unprocessed = loss.attempts.is_empty() && !is_delayed;
-        let is_slow = processes_slowly(normal);
-        if self.commits_after_acks(loss, self.history) && self.commits_after_acks(loss, normal) {
-            Cause::HighestOffset
-        } else if (is_early_without_faults && is_slow) || (is_unprocessed && (is_slow || had_time))
-        {
-            Cause::CommitBeforeProcessing
-        } else {
-            Cause::CommitBeforeAck
-        }
-    }
-
-    /// Returns whether each commit came after the acknowledgment for the last input that it covers.
-    fn commits_after_acks(&self, loss: &Loss<'a>, history: &History) -> bool {
-        let mut inputs = BTreeMap::new();
-        for (input, trace) in history.inputs.iter().enumerate() {
-            inputs.extend(trace.records.iter().map(|it| ((&it.partition, it.offset + 1), input)));
-        }
-        let commits = history.commits.iter().filter(|it| it.group == loss.commit.group);
-        let each = commits.filter_map(|commit| {
-            let input = *inputs.get(&(&commit.of, commit.offset))?;
-            let is_same_process = |batch: &&Batch| {
-                process_of(&batch.by) == process_of(&commit.by)
-                    && Some(&batch.to.topic) == loss.topic
-            };
-            self.baseline
-                .history
-                .batches_of(input % self.baseline.count())
-                .find(is_same_process)?;
-            let mut acks =
-                history.batches_of(input).filter(is_same_process).filter_map(Batch::acknowledged);
-            Some(acks.any(|at| at <= commit.at))
-        });
-        each.min() == Some(true)
-    }
 }
 
 pub const fn is_retriable(error: ErrorCode) -> bool {
     matches!(error, ErrorCode::NotEnoughReplicas | ErrorCode::NotLeaderOrFollower)
-}
-
-/// Returns whether the outputs for one fetch are spread over time, as slow processing does.
-fn processes_slowly(history: &History) -> bool {
-    let mut sends: BTreeMap<Instant, Vec<Instant>> = BTreeMap::new();
-    for (input, trace) in history.inputs.iter().enumerate() {
-        if let (Some(fetch), Some(batch)) =
-            (trace.fetches.first(), history.batches_of(input).next())
-        {
-            sends.entry(fetch.at).or_default().push(batch.at);
-        }
-    }
-    let is_spread = |times: &&Vec<Instant>| {
-        let span = times.iter().min().zip(times.iter().max());
-        span.is_some_and(|(first, last)| last.since(*first) > MAX_BATCH_SPREAD)
-    };
-    2 * sends.values().filter(is_spread).count() > sends.len()
 }

@@ -2,18 +2,22 @@
 //!
 //! `loss`, `producer`, `duplicate`, `order`, `state` and `dependency` have the conditions of each
 //! cause, and `check` has those for a check without tokens. If none is met, the cause is unknown.
+//! `step` finds where a pipeline lost an input, and `fix` words the advice.
 //! `timeline` and `calls` list the facts about one affected input.
 
 mod calls;
 mod check;
 mod dependency;
 mod duplicate;
+mod early_commit;
+mod fix;
 mod known_issue;
 mod loss;
 mod order;
 mod producer;
 mod software;
 mod state;
+mod step;
 mod timeline;
 
 use std::collections::BTreeSet;
@@ -24,10 +28,12 @@ pub use seedlog_sim_run::cause::{Cause, Culprit, Software};
 use seedlog_sim_run::delivery::counted;
 
 use crate::baseline::Baseline;
+use crate::call::Operation;
 use crate::claim::Kind;
 use crate::fault::Fault;
 use crate::history::{Batch, EventKind, History, Name, process_of};
 use crate::verdict::{Judgment, Problem, Violation};
+use fix::Fix;
 pub use known_issue::KnownIssue;
 pub use software::recognize;
 pub use timeline::{Fact, FactKind};
@@ -46,6 +52,8 @@ pub struct Diagnosis {
     pub input: Option<usize>,
     pub timeline: Vec<Fact>,
     pub cause: Cause,
+    pub fix: String,
+    pub culprit: Option<Culprit>,
     pub software: Software,
     pub library: Option<String>,
 }
@@ -56,11 +64,28 @@ struct Explanation {
     instance: Name,
     /// The input that shows it, if the violation names none.
     input: Option<usize>,
+    detail: Option<Detail>,
+}
+
+/// Evidence that allows a more exact fix than the cause alone.
+enum Detail {
+    /// An instance began to read after the input, in a partition without a committed offset.
+    NoCommittedOffset,
+    /// A redelivery found the row of one statement, and left out another in the same database.
+    SkippedWrite { marker: Operation, work: Operation },
+    /// The input was a request, and not a record.
+    SuccessResponse,
+    /// A call with an idempotent method was repeated with other values.
+    DifferentRequest,
 }
 
 /// Explains a violation with a cause that an instance shows.
 fn explained(cause: Cause, instance: &Name) -> Option<Explanation> {
-    Some(Explanation { cause, instance: instance.clone(), input: None })
+    explained_with(cause, instance, None)
+}
+
+fn explained_with(cause: Cause, instance: &Name, detail: Option<Detail>) -> Option<Explanation> {
+    Some(Explanation { cause, instance: instance.clone(), input: None, detail })
 }
 
 /// Everything that a cause can rest on.
@@ -125,6 +150,11 @@ pub fn diagnose(
         timeline::add_unread_table(&mut timeline, fetch, table);
     }
     timeline.extend(change.map(|change| timeline::change(change, &timeline)));
+    timeline.extend(problem.and_then(|problem| evidence.step_fact(problem, timeline.last()?)));
+    let fix = match &explanation {
+        Some(explanation) => evidence.fix(explanation, software),
+        None => Fix::from_catalog(cause, software),
+    };
     Diagnosis {
         violation,
         summary,
@@ -132,6 +162,8 @@ pub fn diagnose(
         input,
         timeline,
         cause,
+        fix: fix.text,
+        culprit: fix.culprit,
         software,
         library: software::library(software, &signature),
     }
@@ -177,11 +209,28 @@ impl<'a> Evidence<'a> {
                 Kind::Reordered => self.explain_order(problem),
                 Kind::Changed => None,
             };
-            if explanation.is_some() {
-                return (Some(problem), explanation);
+            let Some(explanation) = explanation else { continue };
+            // The first input may have been in flight while the others still waited in a queue.
+            if explanation.cause == Cause::CommitBeforeAck
+                && let Some(last) = self.judgment.of(kind).last()
+                && let Some(later) = self.explain_loss(last)
+                && later.cause == Cause::CommitBeforeProcessing
+            {
+                return (Some(last), Some(later));
             }
+            return (Some(problem), Some(explanation));
         }
         (self.judgment.of(kind).next(), None)
+    }
+
+    /// Returns the line that follows the result of a lost input in a pipeline.
+    fn step_fact(&self, problem: &Problem, result: &Fact) -> Option<Fact> {
+        if problem.kind != Kind::Lost || !self.is_pipeline(problem.input) {
+            return None;
+        }
+        let step = self.failed_step(problem.input, &problem.destination)?;
+        let location = Some(step.destination(&problem.destination).location());
+        Some(Fact { text: step.describe(problem.input), location, ..result.clone() })
     }
 
     /// Returns the faults of an instance, or of all, with their times.

@@ -3,18 +3,19 @@
 
 use seedlog::message::produce::Acks;
 
+use super::step::Step;
 use super::{Cause, Evidence, Explanation, explained};
-use crate::history::{Batch, Logged, Submission, process_of};
+use crate::history::{Logged, Submission, process_of};
 
 impl Evidence<'_> {
-    /// `normal` is the batch that has the missing output without faults.
     pub(super) fn explain_loss_without_commit(
         &self,
         input: usize,
-        normal: Option<&Batch>,
+        step: Option<Step<'_>>,
     ) -> Option<Explanation> {
         let (history, trace) = (self.history, &self.history.inputs[input]);
-        let is_writer = |name: &str| normal.is_none_or(|it| process_of(&it.by) == process_of(name));
+        let is_writer = |name: &str| step.is_none_or(|step| step.process == process_of(name));
+        let topic = step.and_then(|step| step.output_topic());
         let fetch = trace.fetches.iter().rfind(|fetch| is_writer(&fetch.by));
         let responder = match &trace.submission {
             Some(Submission::Accepted { at, by: Some(by) }) if is_writer(by) => Some((*at, by)),
@@ -26,8 +27,7 @@ impl Evidence<'_> {
             (None, None) => Cause::DoneBeforeAck,
         };
         let mut attempts = history.batches_of(input);
-        let attempt =
-            attempts.rfind(|it| normal.is_some_and(|normal| normal.to.topic == it.to.topic));
+        let attempt = attempts.rfind(|batch| topic == Some(&batch.to.topic));
         let by = attempt.map(|it| &it.by).or(fetch.map(|it| &it.by)).or(responder.map(|it| it.1));
         let is_interrupted = by.is_none_or(|by| self.was_interrupted(by));
         let has_failed = attempt.is_some_and(|it| it.failure().is_some());
@@ -43,7 +43,7 @@ impl Evidence<'_> {
                 return explained(Cause::RegistryErrorSkipped, by);
             }
             // The process may also have lost it on its way to a database.
-            let is_direct = normal.is_some() || fetch.is_some();
+            let is_direct = topic.is_some() || fetch.is_some();
             return if is_interrupted && is_direct { explained(too_early, by) } else { None };
         };
         let is_discarded =

@@ -3,6 +3,28 @@
 use super::Software;
 use crate::history::Signature;
 
+/// Software whose users change its settings, and not its use of the client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Product {
+    Flink,
+    ConnectSource,
+    SyslogNg,
+}
+
+/// Recognizes a product by its client IDs, or by the name of its process.
+pub fn product(process: &str, signature: Option<&Signature>) -> Option<Product> {
+    let names = &signature?.names;
+    if names.iter().any(|name| name.ends_with("-enumerator-admin-client")) {
+        Some(Product::Flink)
+    } else if names.iter().any(|name| name.starts_with("connector-producer-")) {
+        Some(Product::ConnectSource)
+    } else if process == "syslog-ng" {
+        Some(Product::SyslogNg)
+    } else {
+        None
+    }
+}
+
 /// Returns the framework of a process, or else its client.
 pub fn recognize(signature: &Signature) -> Software {
     let is = |name: &str| signature.names.contains(name);

@@ -1,5 +1,7 @@
 //! Each cause with a history that shows it, and similar histories that do not.
 
+use std::ops::Range;
+
 use seedlog::error::ErrorCode::{InvalidProducerEpoch, NotEnoughReplicas, UnknownServerError};
 use seedlog::message::{Api, produce};
 
@@ -7,6 +9,7 @@ use super::builder::Sent::*;
 use super::builder::*;
 use super::calls;
 use crate::baseline::Baseline;
+use crate::call::{Call, CallError, Failure};
 use crate::claim::Kind;
 use crate::diagnosis::Cause::{self, *};
 use crate::diagnosis::{Culprit, Diagnosis, Software, diagnose, recognize};
@@ -14,6 +17,7 @@ use crate::fault::Action::{BrokerCrash, Hold, Kill, Pause, RegistryOutage};
 use crate::history::{Destination, EventKind, Signature, Start};
 use crate::verdict::Violation;
 
+const LOST: Violation = Violation::Claim(Kind::Lost);
 const FAILED: Sent = Rejected(UnknownServerError);
 
 /// A history with four inputs, and the cause that it must get.
@@ -33,6 +37,15 @@ pub const fn row(
 
 fn early_committer() -> Baseline {
     baseline_of(|it, inputs| _ = it.fetch(inputs.clone()).commit(inputs.end).send(inputs, Written))
+}
+
+fn background_worker() -> Baseline {
+    baseline_of(|app, inputs| {
+        app.fetch(inputs.clone()).commit(inputs.end);
+        for input in inputs {
+            app.send(input..input + 1, Written);
+        }
+    })
 }
 
 fn auditor() -> Baseline {
@@ -64,8 +77,13 @@ const LOSSES: &[Row] = &[
     row(CommitBeforeAck, early_committer, |it| {
         it.fetch(0..4).fault(Hold).commit(4).send(0..4, Dropped).fault(Kill)
     }),
-    row(CommitBeforeProcessing, early_committer, |it| {
-        it.fetch(0..4).commit(4).wait(99).fault(Kill)
+    // On a busy machine, an output can stay in the producer for any time.
+    row(CommitBeforeAck, early_committer, |app| app.fetch(0..4).commit(4).wait(999).fault(Kill)),
+    row(CommitBeforeProcessing, background_worker, |app| {
+        app.fetch(0..4).send(0..1, Dropped).commit(4).fault(Kill)
+    }),
+    row(CommitBeforeAck, background_worker, |app| {
+        app.fetch(0..4).send(0..4, Dropped).commit(4).fault(Kill)
     }),
     row(CommitBeforeProcessing, inserter, |it| it.fetch(0..4).commit(4).fault(Kill)),
     // The restart has emptied the sink.
@@ -270,6 +288,66 @@ const CHANGES: &[Row] = &[
     row(Unknown, counter, |it| it.handle(0..4).count(2..4, 0)),
 ];
 
+fn rejected(call: &mut Call) {
+    call.committed = None;
+    call.failure = Some(Failure { at: call.at, error: CallError::Status(409) });
+}
+
+fn with_key(call: &mut Call) {
+    call.idempotency_key = Some(call.inputs[0].try_into().unwrap());
+}
+
+fn charger() -> Baseline {
+    calls::caller(&["POST /charges"])
+}
+
+fn worker_pool() -> Baseline {
+    baseline_of(|app, inputs| {
+        app.fetch(inputs.clone());
+        for input in inputs.clone().rev() {
+            app.ok("POST /charges", input..input + 1);
+        }
+        app.commit(inputs.end);
+    })
+}
+
+fn fail_first_call(app: &mut Builder) -> &mut Builder {
+    app.fetch(0..4).call("POST /charges", 0..1, rejected).ok("POST /charges", 1..3).commit(3);
+    app.ok("POST /charges", 3..4).commit(4)
+}
+
+#[rustfmt::skip]
+const FAILED_CALLS: &[Row] = &[
+    row(HighestOffset, worker_pool, |app| {
+        app.fetch(0..4).ok("POST /charges", 1..4).commit(4).fault(Kill)
+    }),
+    row(HighestOffset, worker_pool, |app| fail_first_call(app).fault(Kill)),
+    row(SwallowedError, worker_pool, fail_first_call),
+    row(SwallowedError, charger, |app| fail_first_call(app).fault(Kill)),
+    row(RetriesExhausted, charger, |app| {
+        app.fetch(0..4).call("POST /charges", 0..4, rejected);
+        app.call("POST /charges", 0..4, rejected).commit(4)
+    }),
+    // The second child row is not a retry of the first.
+    row(SwallowedError, || calls::caller(&["INSERT items", "INSERT items"]), |app| {
+        app.fetch(0..4).call("INSERT items", 0..4, rejected).ok("INSERT items", 0..4).commit(4)
+    }),
+    row(MarkerInSeparateTransaction, || calls::caller(&["INSERT orders", "INSERT items"]), |app| {
+        app.fetch(0..4).ok("INSERT orders", 0..4).fault(Kill).start("app#2").fetch(0..4);
+        app.call("INSERT orders", 0..4, |call| call.rows = Some(0));
+        app.ok("SELECT orders", 0..4).commit(4)
+    }),
+    row(IdempotencyBodyChanged, || calls::caller(&["POST /charges", "INSERT paid"]), |app| {
+        app.fetch(0..4).call("POST /charges", 0..4, with_key).fault(Kill).start("app#2");
+        app.fetch(0..4).call("POST /charges", 0..4, |call| {
+            with_key(call);
+            rejected(call);
+            call.has_key_conflict = true;
+        });
+        app.commit(4)
+    }),
+];
+
 fn diagnosis(row: &Row, violation: Violation) -> Diagnosis {
     let (baseline, mut builder) = ((row.baseline)(), Builder::new());
     (row.act)(builder.inputs(4));
@@ -294,6 +372,7 @@ fn each_cause_needs_its_evidence() {
         (Violation::Claim(Kind::Lost), OTHER_LOSSES),
         (Violation::Claim(Kind::Changed), CHANGES),
         (Violation::Check, CHECKS),
+        (LOST, FAILED_CALLS),
         (Violation::Claim(Kind::Lost), calls::LOSSES),
         (Violation::Claim(Kind::Duplicated), calls::DUPLICATES),
         (Violation::Check, calls::CHECKS),
@@ -303,7 +382,7 @@ fn each_cause_needs_its_evidence() {
             assert_eq!(diagnosis(row, violation).cause, row.cause, "{violation:?}, row {number}");
         }
     }
-    for cause in Cause::OF_APPLICATIONS {
+    for cause in Cause::OF_APPLICATIONS.iter().chain(Cause::OF_CALLS) {
         assert!(
             tables.iter().any(|(_, rows)| rows.iter().any(|it| it.cause == *cause)),
             "{cause:?}"
@@ -346,4 +425,80 @@ fn a_fix_uses_the_terms_of_the_software() {
     }
     assert_eq!(SequenceReused.culprit(Software::Other), Some(Culprit::ClientLibrary));
     assert_eq!(Unknown.culprit(Software::Streams), None);
+}
+
+fn request_payment(app: &mut Builder, inputs: Range<usize>) -> &mut Builder {
+    app.by("app#1").fetch(inputs.clone()).send_to("charge", inputs.clone(), Written);
+    app.commit(inputs.end).by("payment#1").fetch_from("charge", inputs.clone());
+    app.commit_in("charge", inputs.end)
+}
+
+fn confirm_payment(app: &mut Builder, inputs: Range<usize>) -> &mut Builder {
+    request_payment(app, inputs.clone()).send_to("paid", inputs.clone(), Written);
+    app.by("app#1").fetch_from("paid", inputs)
+}
+
+fn saga() -> Baseline {
+    baseline_of(|app, inputs| {
+        confirm_payment(app, inputs.clone()).ok("INSERT receipts", inputs.clone());
+        app.commit_in("paid", inputs.end);
+    })
+}
+
+#[test]
+fn a_loss_in_a_pipeline_names_its_step_with_or_without_a_cause() {
+    let payment = "payment reads charge and writes to paid";
+    for (row, step) in [
+        (row(CommitBeforeAck, saga, |app| request_payment(app, 0..4).fault(Kill)), payment),
+        (row(Unknown, saga, |app| request_payment(app, 0..4)), payment),
+        (
+            row(Unknown, saga, |app| confirm_payment(app, 0..4).commit_in("paid", 4)),
+            "app reads paid and sends INSERT receipts to store",
+        ),
+    ] {
+        let diagnosis = diagnosis(&row, LOST);
+        assert_eq!(diagnosis.cause, row.cause);
+        let expected = format!("input 731900001 was lost at the step where {step}");
+        assert_eq!(diagnosis.timeline.last().unwrap().text, expected);
+    }
+}
+
+fn with_client_id<'a>(app: &'a mut Builder, id: &str) -> &'a mut Builder {
+    app.history.signatures.entry("app".into()).or_default().names.insert(id.into());
+    app
+}
+
+fn restart_at_offset_2(app: &mut Builder, is_at_end: bool) -> &mut Builder {
+    let partition = app.history.inputs[0].partition.clone();
+    let at = app.fault(Kill).start("app#2").history.active;
+    app.client().starts.insert(partition, Start { at, offset: 2, is_at_end });
+    app.handle(2..4)
+}
+
+#[test]
+fn a_fix_names_a_setting_only_with_evidence() {
+    let flink = row(CommitBeforeAck, early_committer, |app| {
+        with_client_id(app, "copy-enumerator-admin-client").fetch(0..4).commit(4).fault(Kill)
+    });
+    let flink_without_kafka_sink = row(CommitBeforeProcessing, inserter, flink.act);
+    let connect = row(FailedSendDropped, producer, |app| {
+        with_client_id(app, "connector-producer-copy-0").accept(None).send(0..4, FAILED).restart()
+    });
+    let reset = row(Skipped, copier, |app| restart_at_offset_2(app.fetch(0..2), true));
+    let checkpoint = row(PositionBeforeAck, copier, |app| {
+        restart_at_offset_2(app.handle(0..1).fetch(1..2), false)
+    });
+    for (row, setting, is_named) in [
+        (flink, "AT_LEAST_ONCE", true),
+        (flink_without_kafka_sink, "AT_LEAST_ONCE", false),
+        (connect, "errors.tolerance=none", true),
+        (reset, "auto.offset.reset", true),
+        (checkpoint, "auto.offset.reset", false),
+        (row(Skipped, copier, |app| app.handle(2..4)), "auto.offset.reset", false),
+    ] {
+        let Diagnosis { cause, fix, culprit, .. } = diagnosis(&row, LOST);
+        assert_eq!(cause, row.cause);
+        assert_eq!(fix.contains(setting), is_named, "{fix}");
+        assert_eq!(culprit == Some(Culprit::Settings), is_named, "{fix}");
+    }
 }

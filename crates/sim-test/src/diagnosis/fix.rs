@@ -1,0 +1,187 @@
+//! Words the fix for a cause. A fix names a call or a setting only if the history shows that it
+//! applies.
+
+use seedlog::message::Api;
+
+use super::software::{Product, product};
+use super::{Cause, Culprit, Detail, Evidence, Explanation, Software};
+use crate::history::process_of;
+
+pub struct Fix {
+    pub text: String,
+    pub culprit: Option<Culprit>,
+}
+
+const NEXT_COMMIT: &str =
+    "leaving out one commit is not enough, because the next one passes the record";
+
+/// The setting of a product that removes some causes of missing or repeated records in a topic.
+struct Setting {
+    product: Product,
+    causes: &'static [Cause],
+    /// Whether it is for a product that already uses transactions.
+    with_transactions: bool,
+    text: &'static str,
+}
+
+const SETTINGS: &[Setting] = &[
+    Setting {
+        product: Product::Flink,
+        causes: &[
+            Cause::CommitBeforeAck,
+            Cause::CommitBeforeProcessing,
+            Cause::HighestOffset,
+            Cause::PositionBeforeAck,
+            Cause::IgnoredSendError,
+            Cause::RetriesExhausted,
+            Cause::FailedSendDropped,
+        ],
+        with_transactions: false,
+        text: "give the KafkaSink DeliveryGuarantee.AT_LEAST_ONCE (sink.delivery-guarantee in \
+               SQL), so that each checkpoint waits for the output; this needs checkpointing",
+    },
+    Setting {
+        product: Product::Flink,
+        causes: &[Cause::Reprocessing, Cause::Zombie, Cause::Resend],
+        with_transactions: false,
+        text: "give the KafkaSink DeliveryGuarantee.EXACTLY_ONCE (sink.delivery-guarantee in \
+               SQL), or let the readers deduplicate",
+    },
+    Setting {
+        product: Product::Flink,
+        causes: &[
+            Cause::CommitOutsideTransaction,
+            Cause::PositionBeforeAck,
+            Cause::TransactionRepeated,
+        ],
+        with_transactions: true,
+        text: "the job must restart from its latest checkpoint (execution.state-recovery.path), \
+               and before the sink's transaction.timeout.ms has passed",
+    },
+    Setting {
+        product: Product::ConnectSource,
+        causes: &[Cause::FailedSendDropped, Cause::IgnoredSendError, Cause::RetriesExhausted],
+        with_transactions: false,
+        text: "set errors.tolerance=none for the connector",
+    },
+    Setting {
+        product: Product::ConnectSource,
+        causes: &[Cause::Acks],
+        with_transactions: false,
+        text: "set producer.override.acks=all for the connector",
+    },
+    Setting {
+        product: Product::ConnectSource,
+        causes: &[Cause::RetryWithoutIdempotence],
+        with_transactions: false,
+        text: "set producer.override.enable.idempotence=true for the connector",
+    },
+    Setting {
+        product: Product::ConnectSource,
+        causes: &[Cause::Reprocessing, Cause::ResendAfterRestart],
+        with_transactions: false,
+        text: "set exactly.once.source.support=enabled on distributed workers if the connector \
+               supports it, or let the readers deduplicate",
+    },
+    Setting {
+        product: Product::SyslogNg,
+        causes: &[Cause::DoneBeforeAck, Cause::FailedSendDropped],
+        with_transactions: false,
+        text: "set sync-send(yes) in the Kafka destination",
+    },
+];
+
+/// Returns the setting with which a consumer starts at the beginning of a partition.
+fn earliest_offset(software: Software, product: Option<Product>) -> &'static str {
+    if product == Some(Product::Flink) {
+        return "OffsetsInitializer.committedOffsets(OffsetResetStrategy.EARLIEST)";
+    }
+    match software {
+        Software::KafkaGo => "StartOffset: kafka.FirstOffset",
+        Software::Sarama | Software::Watermill => "Consumer.Offsets.Initial = sarama.OffsetOldest",
+        Software::FranzGo => "kgo.NewOffset().AtStart()",
+        Software::KafkaJs => "fromBeginning: true",
+        Software::Aiokafka | Software::Quix => "auto_offset_reset=\"earliest\"",
+        Software::Faust => "consumer_auto_offset_reset=\"earliest\"",
+        Software::Spring => "spring.kafka.consumer.auto-offset-reset=earliest",
+        Software::Connect => "consumer.override.auto.offset.reset=earliest",
+        Software::Streams
+        | Software::Reactor
+        | Software::Bytewax
+        | Software::Librdkafka
+        | Software::Other => "auto.offset.reset=earliest",
+    }
+}
+
+impl Fix {
+    pub fn from_catalog(cause: Cause, software: Software) -> Fix {
+        Fix { text: cause.fix(software).into(), culprit: cause.culprit(software) }
+    }
+
+    fn setting(text: impl Into<String>) -> Fix {
+        Fix { text: text.into(), culprit: Some(Culprit::Settings) }
+    }
+}
+
+impl Evidence<'_> {
+    pub(super) fn fix(&self, explanation: &Explanation, software: Software) -> Fix {
+        let cause = explanation.cause;
+        let process = process_of(&explanation.instance);
+        let product = product(process, self.history.signatures.get(process));
+        if let Some(setting) = product.and_then(|product| self.setting(product, process, cause)) {
+            return Fix::setting(setting.text);
+        }
+        let is_connect = software == Software::Connect || product == Some(Product::ConnectSource);
+        if is_connect && cause == Cause::RegistryErrorSkipped {
+            return Fix::setting("set errors.tolerance=none for the connector");
+        }
+        let mut fix = Fix::from_catalog(cause, software);
+        match &explanation.detail {
+            Some(Detail::NoCommittedOffset) => {
+                return Fix::setting(format!(
+                    "start at the beginning of a partition that has no committed offset, with {}",
+                    earliest_offset(software, product)
+                ));
+            }
+            Some(Detail::SkippedWrite { marker, work }) => {
+                fix.text = format!(
+                    "send {marker} and {work} in one transaction, because a redelivery skips the \
+                     second when it finds the row of the first"
+                );
+            }
+            Some(Detail::SuccessResponse) => {
+                fix.text = "after a failed call, repeat it or respond with an error".into();
+            }
+            Some(Detail::DifferentRequest) => {
+                fix.text = "derive the path and the body from the input, so that a repeated call \
+                            is identical, or send an Idempotency-Key header"
+                    .into();
+            }
+            None if fix.text != cause.general_fix() || !self.baseline.commits(process) => {}
+            None if cause == Cause::SwallowedError => {
+                fix.text = format!(
+                    "after a failed call, retry without a limit, seek back to the record, or stop \
+                     without committing; {NEXT_COMMIT}"
+                );
+            }
+            None if cause == Cause::IgnoredSendError => {
+                fix.text = format!("{}; {NEXT_COMMIT}", fix.text);
+            }
+            None => {}
+        }
+        fix
+    }
+
+    fn setting(&self, product: Product, process: &str, cause: Cause) -> Option<&'static Setting> {
+        let normal = &self.baseline.history;
+        let mut problems = self.judgment.problems.iter();
+        let affects_topic = normal.has_sent(process, Api::Produce)
+            && problems.any(|problem| problem.destination.topic().is_some());
+        let has_transactions = normal.has_sent(process, Api::EndTxn);
+        SETTINGS.iter().filter(|_| affects_topic).find(|setting| {
+            setting.product == product
+                && setting.with_transactions == has_transactions
+                && setting.causes.contains(&cause)
+        })
+    }
+}
