@@ -26,7 +26,7 @@ with recursive x(i) as (select * from a) select * from x
     Select a [] []
 select exists(select from a where id = any(array[1, 2]))
     Select a [1 2] [1 2]
-create function pay(int) returns int as ''; select pay(1); select * from s.pay(2); call p(); do $$x$$
+create function pay(int) as ''; select pay(1); select * from s.pay(2); call p(); do $$x$$
     Call pay [1] [], Call pay [2] [], Call p [] [], Call DO [x] []
 select 1; select now(), nextval('s'); select * from pg_catalog.pg_type; truncate table a, b
     Delete a [] [], Delete b [] []
