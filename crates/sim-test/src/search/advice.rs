@@ -3,7 +3,8 @@
 
 use seedlog::message::Api;
 
-use crate::spec::{Backend, Service, Test, Transport};
+use crate::dependency::Usage;
+use crate::spec::{Service, Test, Transport};
 use crate::trial::Finished;
 
 const ERROR_WORDS: [&str; 12] = [
@@ -119,13 +120,31 @@ pub fn unused_dependency(test: &Test, run: &Finished) -> Option<String> {
         return Some(text.into());
     }
     let mut services = test.services.iter().filter(|_| !run.history.inputs.is_empty());
-    let Service { name, backend } = services.find(|service| is_unused(&service.name))?;
-    let condition =
-        if matches!(backend, Backend::Tcp(_)) { " with a token in plain text" } else { "" };
-    Some(format!(
-        "{name} got no request{condition}; the application must use {{{name}}}, as an argument \
-         or with --env NAME={{{name}}}"
-    ))
+    let Service { name, .. } = services.find(|service| is_unused(&service.name))?;
+    Some(unused_service(name, run.observations.usage.get(name)))
+}
+
+/// Says why a service got no call. `usage` is `None` if no instance connected to it.
+fn unused_service(name: &str, usage: Option<&Usage>) -> String {
+    match usage {
+        None => format!(
+            "{name} got no request; the application must use {{{name}}}, as an argument or with \
+             --env NAME={{{name}}}"
+        ),
+        Some(usage) if usage.uses_tls => format!(
+            "the application uses TLS with {name}, which hides its requests; turn TLS off in its \
+             client for the test"
+        ),
+        Some(usage) if usage.has_tokens_in_responses => format!(
+            "{name} has tokens only in its responses, and faults need a request with one; remove \
+             --tcp {name} and give the application the server's own address, which leaves failures \
+             of that server untested"
+        ),
+        Some(_) => format!(
+            "the application connected to {name}, but no request had a token in plain text; put \
+             {{token}} in a field that it sends there"
+        ),
+    }
 }
 
 /// Returns what was seen, each with an option. `unused` describes an unused dependency.
@@ -151,4 +170,22 @@ pub fn advice(test: &Test, run: &Finished, unused: Option<String>) -> Vec<String
         ));
     }
     all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_application_that_never_connected_is_told_to_use_the_placeholder() {
+        assert!(unused_service("db", None).contains("must use {db}"));
+        for (usage, expected) in [
+            (Usage { uses_tls: true, ..Usage::default() }, "turn TLS off"),
+            (Usage { has_tokens_in_responses: true, ..Usage::default() }, "remove --tcp db"),
+            (Usage::default(), "put {token}"),
+        ] {
+            let text = unused_service("db", Some(&usage));
+            assert!(text.contains(expected) && !text.contains("{db}"), "{text}");
+        }
+    }
 }
