@@ -30,9 +30,10 @@ use seedlog_sim_run::delivery::counted;
 use crate::baseline::Baseline;
 use crate::call::Operation;
 use crate::claim::Kind;
+use crate::content::Change;
 use crate::fault::Fault;
 use crate::history::{Batch, EventKind, History, Name, process_of};
-use crate::verdict::{Judgment, Problem, Violation};
+use crate::verdict::{Judgment, Problem, Violation, unfinished};
 use fix::Fix;
 pub use known_issue::KnownIssue;
 pub use software::recognize;
@@ -88,6 +89,14 @@ fn explained_with(cause: Cause, instance: &Name, detail: Option<Detail>) -> Opti
     Some(Explanation { cause, instance: instance.clone(), input: None, detail })
 }
 
+/// The part of a violation that the report follows.
+#[derive(Default)]
+struct Example<'a> {
+    problem: Option<&'a Problem>,
+    change: Option<&'a Change>,
+    explanation: Option<Explanation>,
+}
+
 /// Everything that a cause can rest on.
 #[derive(Clone, Copy)]
 struct Evidence<'a> {
@@ -104,29 +113,7 @@ pub fn diagnose(
     violation: Violation,
 ) -> Diagnosis {
     let evidence = Evidence { baseline, history, judgment };
-    let (summary, count, problem, explanation);
-    let mut change = None;
-    match violation {
-        Violation::Claim(kind @ Kind::Changed) => {
-            (summary, count) = (summarize(history, judgment, kind), judgment.count(kind));
-            let limit = if history.tables.is_empty() { MAX_EXAMINED } else { MAX_ROWS };
-            let mut changes = judgment.changes.iter().take(limit);
-            change = changes
-                .find(|it| evidence.explain_change(it).is_some())
-                .or(judgment.changes.first());
-            (problem, explanation) = (None, change.and_then(|it| evidence.explain_change(it)));
-        }
-        Violation::Check => {
-            summary = format!("the check command {}", history.check_failure().unwrap_or("failed"));
-            (count, problem, explanation) =
-                (0, None, evidence.explain_table(None).or_else(|| evidence.explain_check()));
-        }
-        Violation::Claim(kind) => {
-            (summary, count) = (summarize(history, judgment, kind), judgment.count(kind));
-            let (found, cause) = evidence.explain(kind);
-            (problem, explanation) = (found, cause);
-        }
-    }
+    let Example { problem, change, explanation } = evidence.example(violation);
     let process = explanation.as_ref().map(|it| process_of(&it.instance));
     let signature = process.and_then(|it| history.signatures.get(it)).cloned().unwrap_or_default();
     let software = recognize(&signature);
@@ -149,6 +136,11 @@ pub fn diagnose(
     {
         timeline::add_unread_table(&mut timeline, fetch, table);
     }
+    if let Some(column) = problem.and_then(|problem| evidence.unfinished_column(problem)) {
+        // The row exists, so the column replaces the line about a missing output.
+        timeline.pop();
+        timeline.push(timeline::change(&column, &timeline));
+    }
     timeline.extend(change.map(|change| timeline::change(change, &timeline)));
     timeline.extend(problem.and_then(|problem| evidence.step_fact(problem, timeline.last()?)));
     let fix = match &explanation {
@@ -157,8 +149,11 @@ pub fn diagnose(
     };
     Diagnosis {
         violation,
-        summary,
-        count,
+        summary: evidence.summarize(violation),
+        count: match violation {
+            Violation::Check => 0,
+            Violation::Claim(kind) => judgment.count(kind),
+        },
         input,
         timeline,
         cause,
@@ -174,34 +169,81 @@ pub fn outline(history: &History, time: Range<Instant>) -> Vec<Fact> {
     timeline::of(history, time, None, None, Vec::new())
 }
 
-fn summarize(history: &History, judgment: &Judgment, kind: Kind) -> String {
-    if let keys @ 1.. = judgment.keys(kind) {
-        let topics: BTreeSet<String> =
-            judgment.changes.iter().map(|it| it.destination.to_string()).collect();
-        let is_table = judgment.changes.iter().all(|it| it.destination.table().is_some());
-        let unit = if is_table { "row" } else { "key" };
-        let (keys, topics) =
-            (counted(keys.try_into().unwrap_or(0), unit), Vec::from_iter(topics).join(", "));
-        return format!("the last value of {keys} in {topics} differs from the run without faults");
-    }
-    let destinations: BTreeSet<String> =
-        judgment.of(kind).map(|problem| problem.destination.to_string()).collect();
-    let destinations = Vec::from_iter(destinations).join(", ");
-    let effect = match kind {
-        Kind::Lost => format!("never reached {destinations}"),
-        Kind::Duplicated => format!("reached {destinations} too often"),
-        Kind::Changed => format!("reached {destinations} with different content"),
-        Kind::Reordered => format!("reached {destinations} after a later record with the same key"),
-    };
-    let all = counted(history.inputs.len().try_into().unwrap_or(u64::MAX), "record");
-    let origins: BTreeSet<&str> = history.inputs.iter().map(|it| &*it.partition.topic).collect();
-    format!("{} of {all} of {} {effect}", judgment.count(kind), Vec::from_iter(origins).join(", "))
+fn join<T: ToString>(names: impl Iterator<Item = T>) -> String {
+    let names: BTreeSet<String> = names.map(|name| name.to_string()).collect();
+    Vec::from_iter(names).join(", ")
 }
 
 impl<'a> Evidence<'a> {
+    fn summarize(&self, violation: Violation) -> String {
+        let Evidence { history, judgment, .. } = self;
+        let Violation::Claim(kind) = violation else {
+            return format!("the check command {}", history.check_failure().unwrap_or("failed"));
+        };
+        if let keys @ 1.. = judgment.keys(kind) {
+            let changed = judgment.changes.iter().map(|change| &change.destination);
+            let is_table = changed.clone().all(|destination| destination.table().is_some());
+            let keys = counted(keys.try_into().unwrap_or(0), if is_table { "row" } else { "key" });
+            let names = join(changed);
+            return format!(
+                "the last value of {keys} in {names} differs from the run without faults"
+            );
+        }
+        let names = join(judgment.of(kind).map(|problem| &problem.destination));
+        let effect = match kind {
+            Kind::Lost => self.summarize_losses(),
+            Kind::Duplicated => format!("reached {names} too often"),
+            Kind::Changed => format!("reached {names} with different content"),
+            Kind::Reordered => format!("reached {names} after a later record with the same key"),
+        };
+        let all = counted(history.inputs.len().try_into().unwrap_or(u64::MAX), "record");
+        let origins = join(history.inputs.iter().map(|trace| &trace.partition.topic));
+        format!("{} of {all} of {origins} {effect}", judgment.count(kind))
+    }
+
+    fn summarize_losses(&self) -> String {
+        let mut parts = Vec::new();
+        for (verb, is_unfinished) in [("never reached", false), ("stayed unfinished in", true)] {
+            let losses = self.judgment.of(Kind::Lost);
+            let losses =
+                losses.filter(|loss| self.unfinished_column(loss).is_some() == is_unfinished);
+            let names = join(losses.map(|loss| &loss.destination));
+            if !names.is_empty() {
+                parts.push(format!("{verb} {names}"));
+            }
+        }
+        parts.join(", or ")
+    }
+
+    /// Returns the column that shows a loss, if the row of the input exists.
+    fn unfinished_column(&self, problem: &Problem) -> Option<Change> {
+        unfinished(self.baseline, self.history, problem.input, &problem.destination)
+            .filter(|_| problem.kind == Kind::Lost)
+    }
+
+    fn example(&self, violation: Violation) -> Example<'a> {
+        match violation {
+            Violation::Check => Example {
+                explanation: self.explain_table(None).or_else(|| self.explain_check()),
+                ..Example::default()
+            },
+            Violation::Claim(Kind::Changed) => {
+                let limit = if self.history.tables.is_empty() { MAX_EXAMINED } else { MAX_ROWS };
+                let mut changes = self.judgment.changes.iter().take(limit);
+                let change = changes.find(|change| self.explain_change(change).is_some());
+                Example {
+                    problem: None,
+                    change: change.or(self.judgment.changes.first()),
+                    explanation: change.and_then(|change| self.explain_change(change)),
+                }
+            }
+            Violation::Claim(kind) => self.explain(kind),
+        }
+    }
+
     /// Returns the first affected input whose cause is known, or else the first. Later inputs often
     /// suffer from what happened to an earlier one.
-    fn explain(&self, kind: Kind) -> (Option<&'a Problem>, Option<Explanation>) {
+    fn explain(&self, kind: Kind) -> Example<'a> {
         for problem in self.judgment.of(kind).take(MAX_EXAMINED) {
             let explanation = match kind {
                 Kind::Lost => self.explain_loss(problem),
@@ -216,11 +258,15 @@ impl<'a> Evidence<'a> {
                 && let Some(later) = self.explain_loss(last)
                 && later.cause == Cause::CommitBeforeProcessing
             {
-                return (Some(last), Some(later));
+                return Example { problem: Some(last), change: None, explanation: Some(later) };
             }
-            return (Some(problem), Some(explanation));
+            return Example {
+                problem: Some(problem),
+                change: None,
+                explanation: Some(explanation),
+            };
         }
-        (self.judgment.of(kind).next(), None)
+        Example { problem: self.judgment.of(kind).next(), ..Example::default() }
     }
 
     /// Returns the line that follows the result of a lost input in a pipeline.
