@@ -85,6 +85,10 @@ pub enum EventKind {
     TransactionAwaited(Duration),
     /// The test did not replace it until `--check` had run.
     RestartHeld,
+    /// The test delayed its next request of a kind, as a step of a fault.
+    RequestDelayed(Api, Duration),
+    /// The test restarted the broker that had crashed at its request.
+    BrokerRestarted,
     /// It asked to join its group.
     Joined,
     /// It received an error.

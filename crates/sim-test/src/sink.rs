@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use crate::inputs::Inputs;
+use crate::inputs::{Finder, Inputs};
 use crate::process::{COMMAND_TIMEOUT, Group, Parameters, Script, describe, replace_file};
 
 /// The content of a sink at one moment.
@@ -57,11 +57,23 @@ impl Sink<'_> {
             let last: String = last.filter(|it| !it.is_control()).take(200).collect();
             failure = Some(format!("{}{last}", describe(status)));
         }
-        let mut rows = Vec::new();
-        for line in stdout.split(|byte| *byte == b'\n') {
-            rows.extend(self.inputs.finder.in_line(line));
-        }
+        let rows = tokens(&self.inputs.finder, &stdout);
         self.running = None;
         Ok(Some(Snapshot { rows, failure }))
+    }
+}
+
+fn tokens(finder: &Finder, output: &[u8]) -> Vec<usize> {
+    output.split(|byte| *byte == b'\n').flat_map(|line| finder.in_line(line)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_occurrence_of_a_token_counts() {
+        let output = b"[731900001, 731900002, 731900001]\n731900002";
+        assert_eq!(tokens(&Finder::new(2), output), [0, 1, 0, 1]);
     }
 }

@@ -18,7 +18,9 @@ use crate::history::{History, Name};
 use crate::inputs::Input;
 pub use kafka::{KafkaCluster, Target as Kafka};
 pub use simulated::SimulatedCluster;
-pub use status::{ClusterStatus, OpenTransaction};
+#[cfg(test)]
+pub use status::LookupTimes;
+pub use status::{ClusterStatus, OpenTransaction, may_bring_work};
 
 /// The session timeout of a member of a KIP-848 group, which the broker sets.
 const CONSUMER_SESSION_TIMEOUT: Duration = Duration::from_secs(45);

@@ -33,13 +33,19 @@ pub struct OpenTransaction {
     pub instance: Name,
 }
 
-/// When each instance looked up offsets of an input topic.
+/// When each instance looked up offsets of a topic that may bring it work.
 pub type Lookups = BTreeMap<Name, LookupTimes>;
 
 #[derive(Clone, Copy, Debug)]
 pub struct LookupTimes {
     pub first: Instant,
     pub last: Instant,
+}
+
+/// Returns whether a topic is an input, or may connect two processes.
+pub fn may_bring_work(test: &Test, topic: &str) -> bool {
+    let is_preloaded = test.preloads.iter().any(|preload| *preload.topic.name == *topic);
+    test.is_input(topic) || (test.processes.len() > 1 && !is_preloaded)
 }
 
 pub fn record_lookup(
@@ -52,7 +58,8 @@ pub fn record_lookup(
     if seen.request.api() != Api::ListOffsets || !matches!(stage, Stage::Delivered(_)) {
         return;
     }
-    if Subject::of(&seen.request, image).partitions.iter().any(|(topic, _)| test.is_input(topic)) {
+    let partitions = Subject::of(&seen.request, image).partitions;
+    if partitions.iter().any(|(topic, _)| may_bring_work(test, topic)) {
         let times = LookupTimes { first: seen.at, last: seen.at };
         lookups.entry(seen.client.clone()).or_insert(times).last = seen.at;
     }

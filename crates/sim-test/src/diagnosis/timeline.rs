@@ -230,6 +230,12 @@ fn describe(Event { instance, kind, .. }: &Event) -> Option<String> {
         EventKind::TransactionAwaited(time) => {
             format!("the test waited {} s for the transaction of {instance} to end", time.as_secs())
         }
+        EventKind::RequestDelayed(api, time) => format!(
+            "the test delayed the next {} of {instance} by {} ms",
+            api.name(),
+            time.as_millis()
+        ),
+        EventKind::BrokerRestarted => "the test restarted the broker".into(),
         EventKind::RestartHeld => format!("the test ran --check before it replaced {instance}"),
         EventKind::Joined | EventKind::Error(..) => return None,
     })

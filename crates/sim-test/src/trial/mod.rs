@@ -10,6 +10,8 @@ mod error;
 mod machine;
 mod record;
 mod run;
+#[cfg(test)]
+mod tests;
 
 pub use driver::Context;
 pub use machine::{Hint, silent_member};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use seedlog::message::Api;
 use seedlog::time::Instant;
-use seedlog_sim_live::Control;
+use seedlog_sim_live::{ClientEffect, Control};
 use tracing::debug;
 
 use super::app::App;
@@ -183,7 +183,7 @@ impl Injection {
         let waited = app.clock.waited(self.waiting_since);
         let is_alive = app.supervisor.is_alive(instance);
         match step {
-            Step::Apply(control) => app.control(control.clone()),
+            Step::Apply(control) => apply(app, instance, control),
             Step::Signal(signal) => self.signal(app, instance, *signal),
             Step::RecoverRegistry => app.actions.push(Action::RecoverRegistry),
             Step::Disconnect => {
@@ -311,6 +311,19 @@ impl Injection {
             }
         }
     }
+}
+
+/// Applies a step, and records it if the description of its fault does not mention it.
+fn apply(app: &mut App<'_>, victim: &Instance, control: &Control) {
+    if let Control::AddRule(rule) = control
+        && let ClientEffect::Delay(time) = rule.effect
+        && app.history.has_sent(victim.process(), rule.api)
+    {
+        app.add_event(victim, EventKind::RequestDelayed(rule.api, time));
+    } else if matches!(control, Control::StartBroker(_)) {
+        app.add_event(victim, EventKind::BrokerRestarted);
+    }
+    app.control(control.clone());
 }
 
 /// Returns whether the victim's held request has a later one for the same partition.

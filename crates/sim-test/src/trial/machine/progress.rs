@@ -10,6 +10,7 @@ use tracing::debug;
 use super::app::App;
 use super::io::Action;
 use super::supervisor::Supervised;
+use crate::cluster::may_bring_work;
 use crate::event::Instance;
 use crate::history::{Client, History, Partition, Reader, RequestKind, Trace, process_of};
 use crate::spec::{Test, Transport};
@@ -69,20 +70,22 @@ impl App<'_> {
     /// Returns whether a process fetches only when the end offsets show records, as Spark does.
     fn fetches_on_demand(&self, process: &str) -> bool {
         let normal = self.normal();
-        let Some(first) = normal.inputs.first() else { return false };
+        let first_input = normal.inputs.first().map_or(Instant::FAR, |trace| trace.written);
         let mut starts = clients_of(normal, process).flat_map(|client| &client.starts);
         let mut instances = self.supervisor.of_process(process);
-        !starts.any(|(from, start)| self.test.is_input(&from.topic) && start.at <= first.written)
+        !starts
+            .any(|(from, start)| may_bring_work(self.test, &from.topic) && start.at <= first_input)
             && instances.any(|instance| self.status.cluster.lookups.contains_key(&*instance.id))
     }
 
-    /// Returns whether an instance watches the end offsets of the inputs instead of fetching. Any
+    /// Returns whether an instance watches the end offsets of its topics instead of fetching. Any
     /// consumer may look them up while it starts, so one lookup does not show that.
     fn is_watching_offsets(&self, instance: &Instance) -> bool {
         let Some(lookups) = self.status.cluster.lookups.get(instance.name()) else { return false };
-        if !self.normal().inputs.is_empty() {
-            return self.fetches_on_demand(instance.process())
-                && self.now() >= lookups.first + LOOKUP_TIME;
+        if !self.fetches_on_demand(instance.process()) {
+            return false;
+        } else if !self.normal().inputs.is_empty() {
+            return self.now() >= lookups.first + LOOKUP_TIME;
         }
         let is_polling = lookups.last >= lookups.first + POLLING_TIME;
         self.now() >= lookups.first + POLLING_TIME
@@ -138,8 +141,9 @@ impl App<'_> {
             return self.have_all_started()
                 && (history.server.is_some() || !test.transport.needs_server());
         }
-        self.has_fetched_from_inputs()
-            || self.supervisor.running().any(|instance| self.is_watching_offsets(&instance.id))
+        let mut running = self.supervisor.running();
+        let is_watched = running.any(|instance| self.is_watching_offsets(&instance.id));
+        self.has_fetched_from_inputs() || (is_watched && self.have_all_started())
     }
 
     pub fn has_fetched_from_inputs(&self) -> bool {
@@ -162,7 +166,7 @@ impl App<'_> {
             }
             !test.is_input(&partition.topic)
                 || position.is_some()
-                || supervisor.running().any(is_watching)
+                || supervisor.running().all(is_watching)
         });
         let are_waiting =
             supervisor.running().all(|instance| match history.clients.get(instance.id.name()) {
@@ -234,7 +238,12 @@ impl App<'_> {
             return is_at_end;
         }
         // It never asks for the end offset, and after a restart it may have nothing to fetch.
-        let last = history.inputs.iter().rfind(|trace| trace.partition == *partition);
+        let last = history.inputs.iter().rfind(|trace| {
+            trace
+                .records
+                .iter()
+                .any(|record| record.partition == *partition && record.offset + 1 == end)
+        });
         last.iter().flat_map(|trace| &trace.fetches).any(|fetch| {
             fetch.topic == partition.topic
                 && supervisor.of_process(process).any(|instance| *instance.id == *fetch.by)
