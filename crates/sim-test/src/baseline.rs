@@ -166,6 +166,7 @@ pub enum Unrepeatable {
 
 impl Baseline {
     /// Compares two runs of a test without further options.
+    #[cfg(test)]
     pub fn new(
         runs: [&History; 2],
         count: usize,

@@ -48,12 +48,3 @@ pub fn unjudged_order(baseline: &Baseline, claims: &[Claim]) -> Option<String> {
     };
     Some(format!("the claim reordered cannot be judged: {reason}"))
 }
-
-/// Returns what a trial has shown that the runs without faults did not.
-pub fn blind_spots_of_trial(
-    baseline: &Baseline,
-    history: &crate::history::History,
-    _: &[Claim],
-) -> Vec<String> {
-    crate::inventory::Inventory::of_trial(baseline, history, 0).unknown().collect()
-}

@@ -141,8 +141,6 @@ pub struct Coverage {
     pub diverted: u64,
     /// The topics and tables that got diverted inputs.
     pub diverted_to: BTreeSet<String>,
-    /// What trials have shown to be beyond the verdict.
-    pub blind_spots: BTreeSet<String>,
     /// The writes that only trials with faults have shown.
     pub inventory: Inventory,
     pub dead_end: Option<DeadEnd>,

@@ -20,6 +20,8 @@ use crate::history::{Field, Fields};
 const MAX_VALUE: usize = 200;
 /// A time this close to the present comes from a clock, in some time zone.
 const CLOCK_RANGE: u64 = 15 * 3_600_000;
+const KEY_SCHEMA_HEADER: &str = "__key_schema_id";
+const VALUE_SCHEMA_HEADER: &str = "__value_schema_id";
 
 pub struct Decoder<'a> {
     pub inputs: &'a Inputs,
@@ -42,6 +44,18 @@ fn header_fields(headers: &[u8]) -> Vec<&[u8]> {
 }
 
 impl Decoder<'_> {
+    /// Returns a key or a value after its schema ID, if this header of the record has one.
+    fn framed(
+        &self,
+        record: &RecordView<'_>,
+        header: &str,
+        bytes: Option<&[u8]>,
+    ) -> Option<Vec<u8>> {
+        let fields = header_fields(record.headers);
+        let [_, id] = fields.as_chunks().0.iter().rfind(|[name, _]| *name == header.as_bytes())?;
+        Some([*id, bytes?].concat()).filter(|bytes| (self.registry)(bytes).is_some())
+    }
+
     fn with_schema(&self, codec: Option<&Codec>, bytes: &[u8]) -> Option<Value> {
         (self.registry)(bytes).or_else(|| codec?.decode(bytes))
     }
@@ -50,7 +64,12 @@ impl Decoder<'_> {
     pub fn tokens(&self, topic: &str, record: &RecordView<'_>) -> BTreeSet<usize> {
         let (finder, codecs) = (&self.inputs.finder, self.inputs.codecs(topic));
         let headers = header_fields(record.headers).into_iter().map(|it| (Some(it), None));
-        let fields = [(record.key, codecs.key.as_ref()), (record.value, codecs.value.as_ref())];
+        let key = self.framed(record, KEY_SCHEMA_HEADER, record.key);
+        let value = self.framed(record, VALUE_SCHEMA_HEADER, record.value);
+        let fields = [
+            (key.as_deref().or(record.key), codecs.key.as_ref()),
+            (value.as_deref().or(record.value), codecs.value.as_ref()),
+        ];
         let (mut found, mut undecoded) = (BTreeSet::new(), Vec::new());
         for (field, codec) in fields.into_iter().chain(headers) {
             let Some(field) = field else { continue };
@@ -76,8 +95,10 @@ impl Decoder<'_> {
             let decode = |bytes| self.with_schema(codec, bytes).unwrap_or_else(|| guess(bytes));
             flatten(path, &bytes.map_or(Value::Null, decode), now, &mut fields);
         };
-        add("key".into(), codecs.key.as_ref(), record.key);
-        add("value".into(), codecs.value.as_ref(), record.value);
+        let key = self.framed(record, KEY_SCHEMA_HEADER, record.key);
+        let value = self.framed(record, VALUE_SCHEMA_HEADER, record.value);
+        add("key".into(), codecs.key.as_ref(), key.as_deref().or(record.key));
+        add("value".into(), codecs.value.as_ref(), value.as_deref().or(record.value));
         for [name, value] in header_fields(record.headers).as_chunks().0 {
             add(format!("headers.{}", name.escape_ascii()), None, Some(value));
         }

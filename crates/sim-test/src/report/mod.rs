@@ -19,6 +19,7 @@ use crate::coverage::{Coverage, Example};
 use crate::diagnosis::{Culprit, Diagnosis, Fact, KnownIssue, outline};
 use crate::fault::{Fault, describe_all};
 use crate::search::{Finding, Reruns, Results};
+use crate::secrets::{Redact, Secrets};
 use crate::spec::Test;
 use crate::trial::{End, Finished, Note};
 use crate::verdict::Violation;
@@ -82,7 +83,7 @@ impl Outcome {
         let postgres = test.spec.postgres.iter().map(|_| POSTGRES.into());
         Outcome {
             verdict,
-            summary: test.redact(&summary),
+            summary,
             steps: Vec::new(),
             rows: Vec::new(),
             log: Vec::new(),
@@ -112,9 +113,8 @@ impl Outcome {
         test: &Test,
         trial: &Finished,
         faults: &[Fault],
-        mut facts: Vec<Fact>,
+        facts: Vec<Fact>,
     ) -> Outcome {
-        facts.iter_mut().for_each(|fact| fact.text = test.redact(&fact.text));
         let note = |fact: &Fact| Note { at: fact.at, process: "".into(), message: fact.line() };
         self.steps = facts.iter().map(note).collect();
         (self.facts, self.log) = (facts, trial.log.clone());
@@ -146,7 +146,7 @@ impl Outcome {
         );
         let library = library.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
         outcome.rows.push(("cause", cause.text().into()));
-        outcome.rows.extend(cause.culprit(*software).map(|culprit| {
+        outcome.rows.extend(diagnosis.culprit.map(|culprit| {
             let text = match culprit {
                 Culprit::Application => "the application, or the framework that it uses".into(),
                 Culprit::Settings => "the application's settings".into(),
@@ -160,7 +160,7 @@ impl Outcome {
         if let Some(issue) = KnownIssue::find(*software, *cause) {
             outcome.rows.push(("known", issue.text()));
         }
-        outcome.rows.push(("fix", cause.fix(*software).into()));
+        outcome.rows.push(("fix", diagnosis.fix.clone()));
         outcome.advice_rows = outcome.rows.len();
         if matches!(violation, Violation::Check | Violation::Claim(Kind::Lost)) {
             let text = format!(
@@ -236,7 +236,7 @@ impl Outcome {
             (Some(finding), _) => (Outcome::of_finding(test, finding), Some(&finding.trial)),
             (None, Some(first)) => {
                 let mut outcome = Outcome::plain(test, Verdict::Undecided, first.reason.clone());
-                outcome.rows.extend(first.hints.iter().map(|hint| ("hint", test.redact(hint))));
+                outcome.rows.extend(first.hints.iter().map(|hint| ("hint", hint.clone())));
                 outcome.trial_rows = outcome.rows.len();
                 outcome.advice_rows = outcome.rows.len();
                 match &first.example {
@@ -271,8 +271,8 @@ impl Outcome {
         outcome.totals = Totals { json: totals(coverage, time), grid: page::grid(coverage) };
         let outputs = results.baseline.iter().flat_map(|it| &it.judged).map(ToString::to_string);
         outcome.totals.json.insert("outputs".into(), outputs.collect());
-        outcome.totals.json.insert("writes".into(), writes::json(test, &results));
-        let undecided = undecided.iter().map(|it| test.redact(&it.reason));
+        outcome.totals.json.insert("writes".into(), writes::json(&results));
+        let undecided = undecided.iter().map(|it| it.reason.clone());
         outcome.totals.json.insert("doubts".into(), undecided.collect());
         let kafka = test.kafka.as_ref().map(|it| it.bootstrap.clone());
         outcome.totals.json.insert("kafka".into(), kafka.into());
@@ -346,7 +346,7 @@ impl Outcome {
             };
             json.extend(object(json!({
                 "kind": kind, "count": count, "cause": cause.id(), "explanation": cause.text(),
-                "fix": cause.fix(*software), "culprit": cause.culprit(*software).map(Culprit::key),
+                "fix": diagnosis.fix, "culprit": diagnosis.culprit.map(Culprit::key),
                 "client": library, "faults": faults, "reproduced": reruns.reproduced,
                 "reruns": reruns.count, "reruns_without_result": reruns.without_result,
                 "known_issue": KnownIssue::find(*software, *cause).map(KnownIssue::link),
@@ -366,6 +366,20 @@ impl Outcome {
         );
         json.insert("text".into(), self.text().into());
         json.into()
+    }
+}
+
+impl Redact for Outcome {
+    fn hide(&mut self, secrets: &Secrets) {
+        self.summary.hide(secrets);
+        self.steps.iter_mut().chain(&mut self.log).for_each(|note| note.message.hide(secrets));
+        self.rows.iter_mut().for_each(|(_, text)| text.hide(secrets));
+        self.further.iter_mut().for_each(|outcome| outcome.hide(secrets));
+        self.facts.iter_mut().for_each(|fact| fact.text.hide(secrets));
+        self.inputs.iter_mut().for_each(|origin| origin.hide(secrets));
+        self.finding.iter_mut().for_each(|finding| finding.diagnosis.fix.hide(secrets));
+        self.totals.json.values_mut().for_each(|value| value.hide(secrets));
+        self.totals.grid.hide(secrets);
     }
 }
 

@@ -156,10 +156,10 @@ pub fn undecided_by_coverage(coverage: &Coverage) -> Option<Undecided> {
     Some(Undecided { example, faults, ..Undecided::new(reason) })
 }
 
-/// Returns a reason if inputs ended in a topic whose purpose is unknown, or a table hides a result.
+/// Returns a reason if a trial had an unknown write, or inputs ended in a topic of unknown purpose.
 pub fn undecided_by_judgment(coverage: &Coverage) -> Option<Undecided> {
-    if let Some(reason) = coverage.blind_spots.first() {
-        return Some(Undecided::new(reason.clone()));
+    if let Some(reason) = coverage.inventory.unknown().next() {
+        return Some(Undecided::new(reason));
     }
     let DeadEnd { topic, example } = coverage.dead_end.as_ref()?;
     let reason = format!(
@@ -194,7 +194,7 @@ pub fn by_request(coverage: &Coverage) -> BTreeMap<(&str, &'static str), FaultCo
 pub fn overview(test: &Test, results: &Results) -> Vec<Row> {
     let (coverage, mut rows) = (&results.coverage, Vec::new());
     rows.extend(results.baseline.as_ref().map(|it| ("normal", describe_baseline(it))));
-    rows.extend(super::writes::rows(test, results));
+    rows.extend(super::writes::rows(results));
     if let Some(baseline) = results.baseline.as_ref().filter(|_| test.compares_content()) {
         let mut fields = Vec::from_iter(baseline.content.uncompared());
         if fields.len() > MAX_FIELDS {

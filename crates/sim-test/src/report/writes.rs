@@ -9,18 +9,17 @@ use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::inventory::{Inventory, Method, Status};
 use crate::search::Results;
-use crate::spec::Test;
 
 /// Returns the writes of all trials.
 fn inventory(results: &Results) -> Inventory {
-    let mut inventory = Inventory::default();
+    let mut inventory = results.coverage.inventory.clone();
     if let Some(baseline) = &results.baseline {
         inventory.merge(baseline.inventory.clone());
     }
     inventory
 }
 
-pub fn rows(test: &Test, results: &Results) -> Vec<Row> {
+pub fn rows(results: &Results) -> Vec<Row> {
     let mut groups: BTreeMap<Row, Vec<String>> = BTreeMap::new();
     for (subject, status) in &inventory(results).entries {
         let text = match status {
@@ -39,7 +38,7 @@ pub fn rows(test: &Test, results: &Results) -> Vec<Row> {
         rows.extend(unordered(baseline).map(|text| ("unjudged", text)));
         rows.extend(weak_durability(baseline).map(|text| ("missed", text)));
     }
-    rows.into_iter().map(|(label, text)| (label, test.redact(&text))).collect()
+    rows
 }
 
 /// Names the outputs that the claim `reordered` does not cover.
@@ -65,7 +64,7 @@ fn weak_durability(baseline: &Baseline) -> Option<String> {
         .then(|| format!("a crash of PostgreSQL, which would lose {}", risks.join(", and ")))
 }
 
-pub fn json(test: &Test, results: &Results) -> Value {
+pub fn json(results: &Results) -> Value {
     let entries = inventory(results).entries.into_iter().map(|(subject, status)| {
         let option = match &status {
             Status::Unknown(gap) => Some(gap.waiver(&subject)),
@@ -73,10 +72,10 @@ pub fn json(test: &Test, results: &Results) -> Value {
             Status::Judged(_) | Status::Exempt(_) => None,
         };
         json!({
-            "name": test.redact(&subject.to_string()),
+            "name": subject.to_string(),
             "status": status.key(),
-            "detail": test.redact(&status.describe(&subject)),
-            "option": option.map(|option| test.redact(&option)),
+            "detail": status.describe(&subject),
+            "option": option,
         })
     });
     entries.collect()

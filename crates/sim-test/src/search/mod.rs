@@ -192,15 +192,6 @@ pub fn search(
     }
 }
 
-impl Redact for Outcome {
-    fn hide(&mut self, secrets: &Secrets) {
-        self.summary.hide(secrets);
-        self.steps.iter_mut().chain(&mut self.log).for_each(|note| note.message.hide(secrets));
-        self.rows.iter_mut().for_each(|(_, text)| text.hide(secrets));
-        self.further.iter_mut().for_each(|outcome| outcome.hide(secrets));
-    }
-}
-
 fn run_on_cluster(
     test: &Test,
     is_replay: bool,
