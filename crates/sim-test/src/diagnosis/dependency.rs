@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 
-use super::step::Step;
+use super::step::{Step, is_poll};
 use super::{Cause, Detail, Evidence, Explanation, explained, explained_with};
 use crate::call::{Access, Call, Operation, Protocol};
 use crate::history::{Commit, Destination, History, Name, Submission, process_of};
@@ -29,7 +29,7 @@ pub struct Race<'a> {
 
 /// Returns the committed call that deleted or marked the outbox row of an input.
 pub fn outbox_removal(history: &History, input: usize) -> Option<&Call> {
-    let poll = history.calls_of(input).rfind(|call| call.has_polled(input))?;
+    let poll = history.calls_of(input).rfind(|call| is_poll(history, call, input))?;
     let later = history.calls.iter().filter(|call| call.by == poll.by && call.at >= poll.at);
     later.filter(|call| call.has_effect()).find(|call| {
         matches!(call.operation.access, Access::Delete | Access::Update)
@@ -190,7 +190,8 @@ impl<'a> Evidence<'a> {
     fn is_relayed(&self, input: usize, destination: &Destination) -> bool {
         let normal = self.normal_input(input);
         let arrivals = self.baseline.history.inputs[normal].arrivals(destination);
-        let poll = self.baseline_calls(input).find(|call| call.has_polled(normal));
+        let poll =
+            self.baseline_calls(input).find(|call| is_poll(&self.baseline.history, call, normal));
         poll.is_some_and(|poll| arrivals.iter().all(|at| *at >= poll.at))
     }
 

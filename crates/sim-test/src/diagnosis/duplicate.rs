@@ -5,6 +5,7 @@ use std::time::Duration;
 use seedlog::message::Api;
 use seedlog::time::Instant;
 
+use super::step::is_poll;
 use super::{Cause, Evidence, Explanation, explained};
 use crate::call::Access;
 use crate::history::{Batch, Destination, EventKind, Fetch, Logged, Trace, process_of};
@@ -34,7 +35,7 @@ impl<'a> Evidence<'a> {
         let normal = normal.filter(|it| process_of(&it.by) == process_of(&first.by)).count();
         let is_refetched =
             fetches.iter().filter(is_same_process).filter(|it| it.at <= last.at).count() > normal;
-        let mut polls = history.calls_of(input).filter(|call| call.has_polled(input));
+        let mut polls = history.calls_of(input).filter(|call| is_poll(history, call, input));
         let mut writes = history
             .calls_of(input)
             .filter(|it| it.operation.access == Access::Insert && it.has_effect());

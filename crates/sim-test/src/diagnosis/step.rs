@@ -48,7 +48,7 @@ impl<'a> Step<'a> {
         let fetch = fetches.rfind(|fetch| *fetch.by == *instance && fetch.at <= at);
         let since = fetch.map_or(Instant::ZERO, |fetch| fetch.at);
         let poll = history.calls_of(input).rfind(|call| {
-            *call.by == *instance && (since..at).contains(&call.at) && call.has_polled(input)
+            *call.by == *instance && (since..at).contains(&call.at) && is_poll(history, call, input)
         });
         let origin = match (poll, fetch) {
             (Some(poll), _) => Origin::Poll(&poll.operation),
@@ -122,6 +122,24 @@ impl<'a> Step<'a> {
         let process = self.process;
         format!("input {} was lost at the step where {process} {origin}{write}", token(input))
     }
+}
+
+/// Returns whether a call found an input while it looked for any work. A lookup by a generated ID
+/// has no token either, but its values always choose the same input.
+pub fn is_poll(history: &History, call: &Call, input: usize) -> bool {
+    let mut similar = history.calls.iter().filter(|other| {
+        other.operation == call.operation
+            && other.inputs.is_empty()
+            && other.keys.len() == call.keys.len()
+            && process_of(&other.by) == process_of(&call.by)
+    });
+    call.has_polled(input)
+        && (call.keys.is_empty()
+            || similar.any(|other| match other.returned[..] {
+                [] => false,
+                [only] => only != input && other.keys == call.keys,
+                _ => true,
+            }))
 }
 
 /// Returns the writes for an input in a run without faults, in order.

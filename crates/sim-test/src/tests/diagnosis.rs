@@ -440,7 +440,12 @@ fn confirm_payment(app: &mut Builder, inputs: Range<usize>) -> &mut Builder {
 
 fn saga() -> Baseline {
     baseline_of(|app, inputs| {
-        confirm_payment(app, inputs.clone()).ok("INSERT receipts", inputs.clone());
+        // A lookup by a generated ID is not where the step gets its input.
+        confirm_payment(app, inputs.clone()).call("SELECT orders", inputs.clone(), |call| {
+            call.returned = std::mem::take(&mut call.inputs);
+            call.keys = vec![call.transaction];
+        });
+        app.ok("INSERT receipts", inputs.clone());
         app.commit_in("paid", inputs.end);
     })
 }
