@@ -123,6 +123,15 @@ fn a_fault_that_a_proxy_cannot_cause_is_named_and_undecided() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn a_connection_without_the_proxy_stops_the_test_before_any_input() {
+    let Some(cluster) = Cluster::start() else { return };
+    let arguments = ["--", "kcat", "-b", &cluster.bootstrap, "-C", "-t", "orders"];
+    let (code, output) = finish(cluster.test("kafka-bypass", &arguments));
+    assert!(code == Some(2) && output.contains("without the proxy; no input was sent"), "{output}");
+}
+
+#[test]
 fn a_file_cannot_allow_a_remote_cluster() {
     let directory = directory("kafka-remote");
     std::fs::write(directory.join("test.toml"), "[test]\nallow-remote = true\n").expect("writable");

@@ -1,7 +1,7 @@
 //! Finds out what the new sockets of a command are connected to.
 //!
-//! It asks Linux with sock_diag(7), because `/proc/net` does not show the peer of a Unix socket, and
-//! takes longer to read than a short connection lasts.
+//! It asks Linux with sock_diag(7), because `/proc/net` does not show the peer of a Unix socket,
+//! and takes longer to read than a short connection lasts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Formatter};
@@ -10,6 +10,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use nix::unistd::Pid;
 use socket2::{Domain, Protocol, Socket, Type};
 
 use super::Group;
@@ -64,8 +65,8 @@ struct Connection {
 pub struct SocketWatcher {
     processes: Vec<Process>,
     looks: u32,
-    /// The look at which each inode was first seen.
-    first_seen: BTreeMap<u32, u32>,
+    /// How often each inode was looked up.
+    lookups: BTreeMap<u32, u32>,
 }
 
 impl SocketWatcher {
@@ -77,17 +78,26 @@ impl SocketWatcher {
         self.looks += 1;
         let mut inodes = descendants::socket_inodes(&self.processes);
         inodes.retain(|inode| {
-            self.looks < *self.first_seen.entry(*inode).or_insert(self.looks) + LOOKUPS
+            let lookups = self.lookups.entry(*inode).or_default();
+            *lookups += 1;
+            *lookups <= LOOKUPS
         });
         if inodes.is_empty() {
             return Vec::new();
         }
-        // Some sandboxes have only `/proc`.
-        let mut peers = peers_of(&inodes, AF_INET)
-            .unwrap_or_else(|_| group.peers().into_iter().map(Peer::Tcp).collect());
-        peers.extend(peers_of(&inodes, AF_INET6).unwrap_or_default());
-        peers.extend(peers_of(&inodes, AF_UNIX).unwrap_or_default());
-        peers
+        let Ok(mut found) = connections(&inodes, AF_INET) else {
+            // Some sandboxes have only `/proc`.
+            return group.peers().into_iter().map(Peer::Tcp).collect();
+        };
+        found.extend(connections(&inodes, AF_INET6).unwrap_or_default());
+        found.extend(connections(&inodes, AF_UNIX).unwrap_or_default());
+        // Until its `exec` has closed them, a new command has the sockets of the proxies.
+        let inherited = descendants::socket_inodes(Process::read(Pid::this()).as_slice());
+        found.retain(|connection| !inherited.contains(&connection.inode));
+        for connection in &found {
+            self.lookups.insert(connection.inode, LOOKUPS);
+        }
+        found.into_iter().map(|connection| connection.peer).collect()
     }
 }
 
@@ -107,13 +117,13 @@ fn dump_request(family: u8) -> Vec<u8> {
     request
 }
 
-fn peers_of(inodes: &BTreeSet<u32>, family: u8) -> io::Result<Vec<Peer>> {
+fn connections(inodes: &BTreeSet<u32>, family: u8) -> io::Result<Vec<Connection>> {
     let protocol = Some(Protocol::from(NETLINK_SOCK_DIAG));
     let mut socket = Socket::new(Domain::from(AF_NETLINK), Type::DGRAM, protocol)?;
     socket.set_read_timeout(Some(Duration::from_secs(1)))?;
     socket.write_all(&dump_request(family))?;
     let parse = if family == AF_UNIX { parse_unix } else { parse_tcp };
-    let mut peers = Vec::new();
+    let mut found = Vec::new();
     let mut buffer = vec![0; 32 << 10];
     loop {
         let length = socket.read(&mut buffer)?;
@@ -123,13 +133,12 @@ fn peers_of(inodes: &BTreeSet<u32>, family: u8) -> io::Result<Vec<Peer>> {
                 Some(SOCK_DIAG_BY_FAMILY) => {}
                 // The last message has an error code.
                 Some(NLMSG_DONE) if bytes_at(message, HEADER_SIZE) == Some([0; 4]) => {
-                    return Ok(peers);
+                    return Ok(found);
                 }
                 Some(_) | None => return Err(io::ErrorKind::Unsupported.into()),
             }
             let connection = message.get(HEADER_SIZE..).and_then(parse);
-            let own = connection.filter(|connection| inodes.contains(&connection.inode));
-            peers.extend(own.map(|connection| connection.peer));
+            found.extend(connection.filter(|connection| inodes.contains(&connection.inode)));
         }
     }
 }
@@ -178,8 +187,6 @@ mod tests {
     use std::net::{TcpListener, TcpStream};
     use std::os::unix::net::{UnixListener, UnixStream};
 
-    use nix::unistd::Pid;
-
     use super::*;
     use crate::process::Workspace;
 
@@ -196,9 +203,9 @@ mod tests {
         let inodes = descendants::socket_inodes(&[Process::read(Pid::this()).unwrap()]);
         for (family, peer) in [(AF_INET, Peer::Tcp(address)), (AF_UNIX, Peer::Unix(path))] {
             // A kernel can be built without sock_diag.
-            let Ok(peers) = peers_of(&inodes, family) else { continue };
-            assert!(peers.contains(&peer), "{peers:?}");
-            assert_eq!(peers_of(&BTreeSet::new(), family).unwrap(), []);
+            let Ok(found) = connections(&inodes, family) else { continue };
+            assert!(found.iter().any(|connection| connection.peer == peer), "{peer}");
+            assert!(connections(&BTreeSet::new(), family).unwrap().is_empty());
         }
     }
 }

@@ -106,7 +106,8 @@ impl App<'_> {
             let ports = list(&evidence.observations.ports);
             let others = if ports.is_empty() { ports } else { format!("; it listens on {ports}") };
             format!(
-                "the application did not listen on the port in PORT, SERVER_PORT and {{http-port}}{others}"
+                "the application did not listen on the port in PORT, SERVER_PORT and \
+                 {{http-port}}{others}"
             )
         } else if !history.inputs.iter().any(Trace::is_accepted)
             && let Some(reason) = rejected.min()
