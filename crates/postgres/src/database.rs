@@ -1,5 +1,6 @@
 //! The template of a run, and its copies.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use postgres_protocol::escape::{escape_identifier, escape_literal};
@@ -129,8 +130,9 @@ impl Database {
     /// next. An ID then cannot be taken for that of another table, or for a count. Returns the
     /// number of sequences.
     pub fn advance_sequences(&self) -> Result<usize, String> {
-        // Hibernate takes IDs in blocks of 50.
-        let shift = self.number % 20 * 50;
+        // Some drivers send a number below 32,768 in two bytes, which can look like text. Hibernate
+        // takes IDs in blocks of 50.
+        let shift = 30_000 + self.number % 20 * 50;
         Ok(self.query(&include_str!("sequences.sql").replace("$1", &shift.to_string()))?.len())
     }
 
@@ -142,6 +144,22 @@ impl Database {
             WHERE relkind = 'r' AND relpersistence = 'u' ORDER BY 1",
         )?;
         Ok(rows.iter().map(|row| row.text(0).to_owned()).collect())
+    }
+
+    /// Returns the tables with a foreign key to each table.
+    pub fn referring_tables(&self) -> Result<BTreeMap<String, Vec<String>>, String> {
+        let rows = self.query(
+            "WITH names AS (
+                SELECT c.oid, concat(nullif(nspname, 'public') || '.', relname) AS name
+                FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace)
+            SELECT parent.name, child.name FROM pg_constraint
+            JOIN names parent ON parent.oid = confrelid JOIN names child ON child.oid = conrelid",
+        )?;
+        let mut all: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for row in rows {
+            all.entry(row.text(0).to_owned()).or_default().push(row.text(1).to_owned());
+        }
+        Ok(all)
     }
 
     /// Reads the tables that differ from the template, in one snapshot and in order of name.

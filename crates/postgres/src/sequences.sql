@@ -7,6 +7,11 @@ WITH sequences AS MATERIALIZED (
         AND has_sequence_privilege(seqrelid, 'SELECT, USAGE')
         AND seqrelid NOT IN (
             SELECT objid FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'e')
+        -- A smallint that refers to its table could overflow.
+        AND seqrelid NOT IN (
+            SELECT objid FROM pg_depend JOIN pg_constraint ON confrelid = refobjid
+                JOIN pg_attribute ON attrelid = conrelid AND attnum = ANY (conkey)
+            WHERE classid = 'pg_class'::regclass AND atttypid = 'int2'::regtype)
 ), positions AS MATERIALIZED (
     SELECT *, coalesce(pg_sequence_last_value(seqrelid), seqstart) AS position FROM sequences
 )

@@ -123,6 +123,8 @@ pub fn longest_gap(history: &History) -> Duration {
         outputs.extend(history.updates.iter().map(|update| update.at).filter(|at| *at > last));
     }
     let mut all: BTreeSet<Instant> = history.inputs.iter().map(|trace| trace.written).collect();
+    // A row whose statement is unknown has the time of its input.
+    outputs.retain(|at| !all.contains(at));
     all.extend(&outputs);
     let gaps = outputs.iter().filter_map(|at| Some(at.since(*all.range(..at).next_back()?)));
     gaps.max().unwrap_or_default()

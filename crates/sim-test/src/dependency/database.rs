@@ -110,6 +110,7 @@ impl Worker {
         Ok(DatabaseFacts {
             advanced_sequences: self.database.advance_sequences()?,
             unlogged_tables: self.database.unlogged_tables()?,
+            referring_tables: self.database.referring_tables()?,
             tables_at_start: self.read()?,
             is_read_by_command: false,
         })

@@ -151,6 +151,8 @@ pub struct DatabaseFacts {
     pub tables_at_start: Option<Tables>,
     pub advanced_sequences: usize,
     pub unlogged_tables: Vec<String>,
+    /// The tables with a foreign key to each table.
+    pub referring_tables: BTreeMap<String, Vec<String>>,
     /// Whether a command such as `--check` has read it.
     pub is_read_by_command: bool,
 }

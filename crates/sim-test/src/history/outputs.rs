@@ -98,8 +98,6 @@ impl History {
 
     /// Records a new call, or the new state of a known one.
     pub fn record_call(&mut self, index: usize, mut call: Call, now: Instant) {
-        call.inputs.retain(|input| *input < self.inputs.len());
-        call.returned.retain(|input| *input < self.inputs.len());
         let route = Destination::Route(call.operation.clone());
         let known = self.calls.get(index);
         let is_counted = known.is_some_and(|known| known.has_effect() && !known.inputs.is_empty());
@@ -108,7 +106,10 @@ impl History {
                 Some(known) => known.inputs.clone(),
                 None => self.inputs_by_id(index, &call, &route),
             };
+            call.returned = self.lineage.inputs_returned_by(&call);
         }
+        call.inputs.retain(|input| *input < self.inputs.len());
+        call.returned.retain(|input| *input < self.inputs.len());
         for input in call.inputs.iter().chain(&call.returned) {
             let trace = &mut self.inputs[*input];
             // An application may poll the same rows forever.
@@ -140,8 +141,7 @@ impl History {
         {
             return Vec::new();
         }
-        let mut inputs = self.lineage.inputs_of(route, &call.sent, call.at);
-        inputs.retain(|input| *input < self.inputs.len());
+        let inputs = self.lineage.inputs_of(route, &call.sent, call.at);
         if inputs.is_empty() && self.lineage.may_follow(route) {
             self.lineage.unattributed.push(Unattributed {
                 at: call.at,

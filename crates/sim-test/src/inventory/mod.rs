@@ -50,6 +50,8 @@ pub enum Method {
     Tables,
     /// Each input has its statements, in a transaction with its token.
     Statements,
+    /// Judged rows refer to its rows, which never change.
+    ForeignKey,
     LastValues,
     Check,
     /// It gets inputs only after a fault.
@@ -147,6 +149,7 @@ impl Status {
             Status::Judged(Method::LastValues) => {
                 "by the last values, in which a lost or duplicated input shows as a change"
             }
+            Status::Judged(Method::ForeignKey) => "by the foreign keys of judged rows",
             Status::Judged(Method::Check) => "only as far as --check reads it",
             Status::Judged(Method::Diversion) => "as a place for failed or retried inputs",
             Status::Exempt(Exemption::Bookkeeping) => "as bookkeeping",

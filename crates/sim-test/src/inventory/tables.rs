@@ -191,10 +191,26 @@ impl Survey<'_> {
         after_faults.difference(&without_faults).next().cloned()
     }
 
+    /// Returns whether rows are inserted when first needed, and judged rows cannot exist without
+    /// them.
+    fn is_lookup_table(&self, name: &Name) -> bool {
+        let normal = &self.baseline.history;
+        let mut children = normal.database.referring_tables.get(&**name).into_iter().flatten();
+        let rows = |history: &History| history.table(name).map_or(0, |table| table.rows.len());
+        children.any(|child| self.baseline.judged.contains(&Destination::Table((**child).into())))
+            && normal.tables_after_first_pass.get(name) == normal.tables.get(name)
+            && self
+                .changes(name)
+                .all(|call| call.operation.access == Access::Insert && call.overwrites)
+            && (rows(self.history) <= rows(normal) || !self.scope.claims(Kind::Duplicated))
+    }
+
     /// Returns the status of a table that does not keep tokens, such as one with balances.
     fn state(&self, name: &Name) -> Status {
         if let Some(method) = self.method_for_totals() {
             return Status::Judged(method);
+        } else if self.is_lookup_table(name) {
+            return Status::Judged(Method::ForeignKey);
         }
         let count = self.baseline.count();
         let normal = statements_by_input(self, &self.baseline.history, name);

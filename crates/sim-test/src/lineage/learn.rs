@@ -204,7 +204,13 @@ pub fn learn(runs: &mut [History; 2], count: usize) {
     }
     links.primary.extend(generated_keys(&runs[1]));
     links.origins.extend(links.primary.clone());
-    runs[1].lineage.links = Arc::new(links);
+    let [_, run] = runs;
+    run.lineage.links = Arc::new(links);
+    for (index, call) in run.calls.clone().into_iter().enumerate() {
+        if !run.lineage.inputs_returned_by(&call).is_empty() {
+            run.record_call(index, call, Instant::ZERO);
+        }
+    }
 }
 
 /// Returns the destinations that have shown which of their fields are IDs.

@@ -15,7 +15,7 @@ use seedlog::time::Instant;
 
 use self::id::is_id_name;
 pub use self::learn::learn;
-use crate::call::{Call, Protocol};
+use crate::call::{Access, Call, Operation, Protocol};
 use crate::content::{field_name, without_indexes};
 use crate::history::{Destination, Fetch, Fields, History, Record, Tables};
 
@@ -193,6 +193,21 @@ impl Lineage {
             self.owner(self.links.origins_of(destination, path)?, &id::normalized(field)?, at)
         });
         owners.collect::<BTreeSet<usize>>().into_iter().collect()
+    }
+
+    /// Returns the inputs of the rows without tokens that a statement has found, as the relay of an
+    /// outbox does. They have the IDs with which they were inserted.
+    pub fn inputs_returned_by(&self, call: &Call) -> Vec<usize> {
+        if call.has_tokens() || call.operation.protocol != Protocol::Postgres {
+            return Vec::new();
+        }
+        let insert =
+            Operation { access: Access::Insert, verb: "INSERT".into(), ..call.operation.clone() };
+        let insert = Destination::Route(insert);
+        match self.links.fields.contains_key(&insert) {
+            true => self.inputs_of(&insert, &call.received, call.at),
+            false => Vec::new(),
+        }
     }
 
     /// Binds the IDs of all rows, and gives each row without a token the input of its parent.

@@ -26,7 +26,7 @@ use crate::fault::{Action, Fault};
 use crate::plan::validate;
 use crate::process::{Workspace, lock};
 use crate::report::{Outcome, describe_baseline};
-use crate::secrets::{Redact, Secrets};
+use crate::secrets::Secrets;
 use crate::spec::Test;
 use crate::trial::{Context, Finished};
 use scheduler::Jobs;
