@@ -188,16 +188,4 @@ impl Fault {
     pub fn is_optional(&self) -> bool {
         self.when == When::EarlyCommit
     }
-
-    pub fn error(&self) -> Option<seedlog::error::ErrorCode> {
-        self.parse().ok()?.error()
-    }
-
-    pub fn rule(&self, name: &str) -> Option<seedlog_sim_live::ClientRule> {
-        self.parse().ok()?.rule(name)
-    }
-
-    pub fn steps(&self, rule: &str, instance: &str, broker: u32) -> Vec<Step> {
-        self.parse().map(|fault| fault.steps(rule, instance, broker)).unwrap_or_default()
-    }
 }
