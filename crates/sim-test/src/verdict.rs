@@ -380,7 +380,11 @@ impl Judge<'_> {
             calls.chain(history.batches_of(input).filter_map(|it| Some(it.failure()?.at))).max();
         let is_recorded =
             |at| history.calls_of(input).any(|call| call.has_effect() && call.at > at);
-        !failed.is_some_and(is_recorded)
+        // A row with its token may have been there from the start.
+        let has_written = history.calls_of(input).any(Call::has_effect)
+            || history.inputs[input].outputs().next().is_some();
+        has_written
+            && !failed.is_some_and(is_recorded)
             && expected.clone().any(|destination| destination.table().is_some())
             && expected.any(|destination| !history.inputs[input].arrivals(destination).is_empty())
     }
