@@ -1,6 +1,6 @@
 //! The lines of a timeline that are about calls.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::dependency::{Race, outbox_removal};
 use super::timeline::{Fact, FactKind};
@@ -105,6 +105,9 @@ pub fn of(history: &History, input: Option<usize>) -> Vec<Fact> {
     let mut calls: Vec<&Call> = input.iter().flat_map(|it| history.calls_of(*it)).collect();
     let removal = input.and_then(|input| outbox_removal(history, input));
     let transactions = Vec::from_iter(calls.iter().chain(&removal).map(|call| call.transaction));
+    let attributed = history.calls.iter().filter(|call| !call.inputs.is_empty());
+    let mut of_others: BTreeSet<u64> = attributed.map(|call| call.transaction).collect();
+    of_others.retain(|transaction| input.is_some() && !transactions.contains(transaction));
     let mut latest = BTreeMap::new();
     calls.extend(history.calls_since_first_input().filter(|call| {
         if call.has_tokens() {
@@ -112,7 +115,9 @@ pub fn of(history: &History, input: Option<usize>) -> Vec<Fact> {
         }
         let follows = latest.get(&call.by).zip(input).is_some_and(|(it, input)| **it == [input]);
         let is_related = call.is_change() && (follows || transactions.contains(&call.transaction));
-        !call.has_tokens() && (is_related || call.failure.is_some())
+        !call.has_tokens()
+            && !of_others.contains(&call.transaction)
+            && (is_related || call.failure.is_some())
     }));
     calls.sort_by_key(|call| (call.transaction, call.at));
     let (mut facts, mut done) = (Vec::new(), 0);

@@ -75,7 +75,8 @@ impl<'a> Evidence<'a> {
         }
         let submission = self.history.inputs[input].submission.as_ref()?;
         let Submission::Accepted { at, by: Some(by) } = submission else { return None };
-        let is_responder = step.is_none_or(|step| step.process == process_of(by));
+        let is_responder =
+            step.is_none_or(|step| step.process == process_of(by) && !step.is_relay());
         is_responder.then_some(Completion { at: *at, by, commit: None })
     }
 
@@ -131,7 +132,8 @@ impl<'a> Evidence<'a> {
             };
         }
         let is_first_step = step.is_none_or(|step| {
-            !trace.fetches.iter().any(|fetch| step.input_topic() == Some(&fetch.topic))
+            !step.is_relay()
+                && !trace.fetches.iter().any(|fetch| step.input_topic() == Some(&fetch.topic))
         });
         if trace.failure().is_some() && is_first_step {
             // Nothing repeats a request that has failed halfway.

@@ -6,6 +6,7 @@ use seedlog::time::Instant;
 
 use super::step::Step;
 use super::{Cause, Detail, Evidence, Explanation, explained, explained_with};
+use crate::call::Protocol;
 use crate::claim::Kind;
 use crate::fault::Action;
 use crate::history::{Batch, Commit, Destination, EventKind, Fetch, Logged, process_of};
@@ -38,6 +39,9 @@ impl<'a> Evidence<'a> {
 
     /// Returns the commit with which a step passed an input.
     pub(super) fn commit_at(&self, input: usize, step: Option<Step<'a>>) -> Option<&'a Commit> {
+        if step.is_some_and(|step| step.is_relay()) {
+            return None;
+        }
         let topic = step.and_then(|step| step.input_topic());
         let records = self.history.inputs[input].records.iter();
         let records =
@@ -231,7 +235,8 @@ impl<'a> Evidence<'a> {
             } else {
                 Cause::IgnoredSendError
             }
-        } else if last.acknowledged().is_some_and(|at| at <= commit.at) {
+        } else if last.acknowledged().is_some_and(|at| at <= commit.at) || self.may_be_relayed(loss)
+        {
             return None;
         } else {
             let kind = loss.step.map(|step| self.kind_of_early_commit(loss.input, &step, commit));
@@ -268,7 +273,7 @@ impl<'a> Evidence<'a> {
             return explained(Cause::AbortWithoutRewind, &commit.by);
         }
         // An instance that lives on has dropped the record for a reason that the traffic hides.
-        if !self.was_interrupted(&commit.by) {
+        if !self.was_interrupted(&commit.by) || self.may_be_relayed(loss) {
             return None;
         }
         let is_same_process = |batch: &&Batch| process_of(&batch.by) == process_of(&commit.by);
@@ -284,6 +289,21 @@ impl<'a> Evidence<'a> {
             Some(_) | None => Cause::CommitBeforeProcessing,
         };
         explained(cause, &commit.by)
+    }
+
+    /// Returns whether the input was stored before its commit, in a table from which the
+    /// application reads rows of unknown inputs. That commit may be correct.
+    fn may_be_relayed(&self, loss: &Loss<'a>) -> bool {
+        let mut effects = self.history.calls_of(loss.input).filter(|call| call.has_effect());
+        effects.any(|write| {
+            write.committed <= Some(loss.commit.at)
+                && self.baseline.history.calls_since_first_input().any(|read| {
+                    read.is_read()
+                        && !read.has_tokens()
+                        && read.operation.protocol == Protocol::Postgres
+                        && read.operation.has_same_object(&write.operation)
+                })
+        })
     }
 
     /// Returns whether the committer was fenced after its only fetch of the input, and passed the

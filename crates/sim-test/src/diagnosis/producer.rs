@@ -14,11 +14,13 @@ impl Evidence<'_> {
         step: Option<Step<'_>>,
     ) -> Option<Explanation> {
         let (history, trace) = (self.history, &self.history.inputs[input]);
-        let is_writer = |name: &str| step.is_none_or(|step| step.process == process_of(name));
+        let is_receiver = |name: &str| {
+            step.is_none_or(|step| step.process == process_of(name) && !step.is_relay())
+        };
         let topic = step.and_then(|step| step.output_topic());
-        let fetch = trace.fetches.iter().rfind(|fetch| is_writer(&fetch.by));
+        let fetch = trace.fetches.iter().rfind(|fetch| is_receiver(&fetch.by));
         let responder = match &trace.submission {
-            Some(Submission::Accepted { at, by: Some(by) }) if is_writer(by) => Some((*at, by)),
+            Some(Submission::Accepted { at, by: Some(by) }) if is_receiver(by) => Some((*at, by)),
             Some(_) | None => None,
         };
         let too_early = match (fetch, responder) {

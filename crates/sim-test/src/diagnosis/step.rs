@@ -70,6 +70,11 @@ impl<'a> Step<'a> {
         if let Write::Call(operation) = self.write { Some(operation) } else { None }
     }
 
+    /// Returns whether it takes its work from a table, so that no offset or response confirms it.
+    pub const fn is_relay(&self) -> bool {
+        matches!(self.origin, Origin::Poll(_))
+    }
+
     pub fn is_attempted_by(&self, call: &Call) -> bool {
         self.operation() == Some(&call.operation) && process_of(&call.by) == self.process
     }
@@ -111,12 +116,12 @@ impl<'a> Step<'a> {
 
     pub fn describe(&self, input: usize) -> String {
         let origin = match self.origin {
-            Origin::Topic(topic) => format!("reads {topic} and "),
+            Origin::Topic(topic) => format!("reads topic {topic} and "),
             Origin::Poll(poll) => format!("reads table {} and ", poll.object),
             Origin::Other => String::new(),
         };
         let write = match self.write {
-            Write::Record(topic) => format!("writes to {topic}"),
+            Write::Record(topic) => format!("writes to topic {topic}"),
             Write::Call(operation) => format!("sends {operation} to {}", operation.dependency),
         };
         let process = self.process;

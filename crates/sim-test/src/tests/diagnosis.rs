@@ -311,6 +311,17 @@ fn worker_pool() -> Baseline {
     })
 }
 
+fn store(app: &mut Builder, inputs: Range<usize>) -> &mut Builder {
+    app.fetch(inputs.clone()).ok("INSERT events", inputs.clone()).commit(inputs.end)
+}
+
+fn hidden_relay() -> Baseline {
+    baseline_of(|app, inputs| {
+        store(app, inputs.clone()).call("SELECT events", 0..1, |call| call.inputs.clear());
+        app.send(inputs, Written);
+    })
+}
+
 fn fail_first_call(app: &mut Builder) -> &mut Builder {
     app.fetch(0..4).call("POST /charges", 0..1, rejected).ok("POST /charges", 1..3).commit(3);
     app.ok("POST /charges", 3..4).commit(4)
@@ -322,6 +333,7 @@ const FAILED_CALLS: &[Row] = &[
         app.fetch(0..4).ok("POST /charges", 1..4).commit(4).fault(Kill)
     }),
     row(HighestOffset, worker_pool, |app| fail_first_call(app).fault(Kill)),
+    row(Unknown, hidden_relay, |app| store(app, 0..4).fault(Kill)),
     row(SwallowedError, worker_pool, fail_first_call),
     row(SwallowedError, charger, |app| fail_first_call(app).fault(Kill)),
     row(RetriesExhausted, charger, |app| {
@@ -452,13 +464,13 @@ fn saga() -> Baseline {
 
 #[test]
 fn a_loss_in_a_pipeline_names_its_step_with_or_without_a_cause() {
-    let payment = "payment reads charge and writes to paid";
+    let payment = "payment reads topic charge and writes to topic paid";
     for (row, step) in [
         (row(CommitBeforeAck, saga, |app| request_payment(app, 0..4).fault(Kill)), payment),
         (row(Unknown, saga, |app| request_payment(app, 0..4)), payment),
         (
             row(Unknown, saga, |app| confirm_payment(app, 0..4).commit_in("paid", 4)),
-            "app reads paid and sends INSERT receipts to store",
+            "app reads topic paid and sends INSERT receipts to store",
         ),
     ] {
         let diagnosis = diagnosis(&row, LOST);
