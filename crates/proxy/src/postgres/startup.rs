@@ -137,7 +137,13 @@ fn log_in(client: &mut Peer, server: &mut Peer, session: &mut dyn Session) -> io
                 }
             }
             (backend::ERROR, _) => {
-                session.problem(&format!("the login failed: {}", message.error_field(b'M')));
+                let mut problem = format!("the login failed: {}", message.error_field(b'M'));
+                // SQLSTATE class 28 is "invalid authorization specification".
+                if message.error_field(b'C').starts_with("28") {
+                    problem += "; pass {postgres-user} and {postgres-password} to the \
+                                application with --env";
+                }
+                session.problem(&problem);
                 client.flush()?;
                 return Err(ErrorKind::PermissionDenied.into());
             }
