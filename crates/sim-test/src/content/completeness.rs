@@ -6,11 +6,16 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Change, Content, Shape, Stability, has_word, text, text_as, values, without_indexes};
+use super::{
+    Change, Content, Shape, Stability, count_set, has_word, is_unset, text, text_as, values,
+    without_indexes,
+};
 use crate::call::{Access, Call, Protocol};
 use crate::history::{Destination, Field, Fields, History, Trace};
 
 const STATUS_WORDS: &[&str] = &["phase", "stage", "state", "status", "step"];
+/// A column with more final values than this may have others that no run has shown.
+const MAX_STATUSES: usize = 4;
 /// The words for columns that say how a row was processed. A retry may change them.
 const RETRY_WORDS: &[&str] = &[
     "attempt",
@@ -125,13 +130,17 @@ impl Profile {
             return (!is_complete).then(|| others.pop().unwrap_or("null".into()));
         }
         // A status may depend on earlier inputs, as on the stock, but must still be a final one.
-        if let Some(statuses) = self.final_statuses.get(path).filter(|all| all.len() <= 4) {
+        if let Some(statuses) =
+            self.final_statuses.get(path).filter(|all| all.len() <= MAX_STATUSES)
+        {
             let finished = found.iter().filter(|status| statuses.contains(*status)).count();
             let other = found.iter().find(|status| !statuses.contains(*status));
             return other.filter(|_| finished < expected.len()).cloned();
         }
-        let is_null = super::count_set(found) < super::count_set(expected);
-        (is_null && self.shape.has_stable_nulls(path)).then(|| "null".into())
+        let is_null = count_set(found) < count_set(expected);
+        let unset = found.iter().find(|value| is_unset(value));
+        (is_null && self.shape.has_stable_nulls(path))
+            .then(|| unset.cloned().unwrap_or("null".into()))
     }
 }
 
@@ -175,15 +184,18 @@ impl Content {
             let found = found.get(path).map_or(&[][..], Vec::as_slice);
             let Some(value) = profile.wrong_value(path, &expected, found) else { continue };
             let is_status = profile.final_statuses.contains_key(path);
-            if self.is_ignored(path) || has_word(path, RETRY_WORDS) {
-                continue;
-            }
             let normal_writes = normal.writes(destination);
             let writes = actual.writes(destination);
             let is_time = normal_rows.iter().any(|row| row.get(path) == Some(&Field::Clock));
-            let is_unset = value == "null" || value == "\"f\"";
+            let is_unset = is_unset(&value) || value == "\"f\"";
+            let lacks_write = lacks_write(&normal_writes, &writes);
+            let is_about_retries =
+                has_word(path, RETRY_WORDS) && !(lacks_write && (is_unset || is_status));
+            if is_about_retries || self.is_ignored(path) {
+                continue;
+            }
             let is_loss = is_time
-                || lacks_write(&normal_writes, &writes)
+                || lacks_write
                 || ((is_status || is_unset)
                     && (profile.has_hidden_updates
                         || is_intermediate(&normal_writes, &writes, &value)));

@@ -128,9 +128,13 @@ pub fn has_word(path: &str, candidates: &[&str]) -> bool {
     words(path).iter().any(|word| candidates.contains(&word.as_str()))
 }
 
-/// Counts the values that are not NULL.
+/// Returns whether a value is NULL, or the empty text or zero time that Go writes instead.
+fn is_unset(value: &str) -> bool {
+    value == "null" || value == "\"\"" || value.starts_with("\"0001-01-01")
+}
+
 fn count_set(values: &[String]) -> usize {
-    values.iter().filter(|value| *value != "null").count()
+    values.iter().filter(|value| !is_unset(value)).count()
 }
 
 /// Returns whether some text seems to contain a date or a Unix time.

@@ -195,7 +195,8 @@ impl Gap {
                     .into()
             }
             Gap::OnlyAfterFault => {
-                "is written only after a fault, so no run without faults shows what is right".into()
+                "is written only in trials with faults, so it has nothing to be compared with"
+                    .into()
             }
             Gap::Late => "gets its writes too late to be seen as an output; raise --idle".into(),
             Gap::Statements => "had a missing or repeated statement after a fault; to see whether \

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog::ids::TopicName;
+use seedlog::message::Api;
 use seedlog::time::Instant;
 
 use super::{Exemption, Gap, Inventory, Method, Scope, Status, Subject, bookkeeping};
@@ -37,7 +38,8 @@ pub fn find_outputs(runs: [&History; 2], count: usize, scope: &Scope) -> Outputs
         });
         if judged.contains(&destination)
             || scope.waives_output(&destination)
-            || is_internal(runs[1], topic)
+            || is_bookkeeping(runs[1], topic)
+            || is_state(runs[1], topic)
             || counts[0] != counts[1]
         {
             continue;
@@ -58,16 +60,20 @@ fn is_consumed(history: &History, topic: &TopicName) -> bool {
 }
 
 /// Returns whether a topic has the state of a stream processor. Kafka Streams and Faust name it
-/// after their group, and Quix Streams puts that after a prefix.
-fn is_state(history: &History, topic: &str) -> bool {
+/// after their group, and Quix Streams puts that after a prefix. They all create or read it.
+fn is_state(history: &History, topic: &TopicName) -> bool {
+    let creates_topics = history.requests.keys().any(|kind| kind.api == Api::CreateTopics);
     bookkeeping::is_state_topic(topic)
+        && (creates_topics || history.is_read(topic))
         && history.offsets.keys().any(|reader| {
             topic.split_once(&*reader.group).is_some_and(|(_, rest)| rest != "-changelog")
         })
 }
 
-fn is_internal(history: &History, topic: &str) -> bool {
-    bookkeeping::is_topic(topic) || is_state(history, topic)
+/// Returns whether a topic belongs to a framework. Its name is not enough if most inputs reach it.
+fn is_bookkeeping(history: &History, topic: &str) -> bool {
+    let inputs = history.inputs.iter().filter(|trace| trace.outputs_in(topic).next().is_some());
+    bookkeeping::is_topic(topic) && 2 * inputs.count() <= history.inputs.len()
 }
 
 /// When an instance made a write.
@@ -283,7 +289,7 @@ impl<'a> Survey<'a> {
     fn topic(&self, topic: &TopicName, others: &[Write<'_>]) -> Option<Status> {
         let destination = Destination::Topic(topic.clone());
         let is_named = self.scope.named.contains(&destination);
-        if !is_named && bookkeeping::is_topic(topic) {
+        if !is_named && is_bookkeeping(&self.baseline.history, topic) {
             return Some(Status::Exempt(Exemption::Bookkeeping));
         } else if !is_named && is_state(&self.baseline.history, topic) {
             return Some(Status::Judged(Method::LaterOutputs));

@@ -48,6 +48,7 @@ fn statements_by_input(survey: &Survey<'_>, history: &History, table: &str) -> O
         }
     }
     let mut counts = vec![0; history.inputs.len()];
+    let mut assignments = BTreeSet::new();
     for calls in transactions.values() {
         let mut owner = calls.iter().find(|call| !call.inputs.is_empty());
         for call in calls {
@@ -58,6 +59,9 @@ fn statements_by_input(survey: &Survey<'_>, history: &History, table: &str) -> O
                 continue;
             }
             match owner {
+                // To write the same values with the same token again changes nothing.
+                Some(_)
+                    if call.overwrites && call.has_tokens() && !assignments.insert(&call.sent) => {}
                 Some(owner) => owner.inputs.iter().for_each(|input| counts[*input] += 1),
                 None if survey.is_at_start(Write::of(call)) => {}
                 None => return None,

@@ -108,9 +108,11 @@ impl Links {
         if let Some(links) = self.fields.get(destination) {
             return links.get(&path);
         }
-        // A dead-letter topic has the fields of the topic that it serves.
+        // A dead-letter topic has the fields of the topic that it serves. An outbox, which is empty
+        // at the end of a run, has them inside a column.
         let is_linked = self.fields.values().any(|links| links.contains_key(&path));
-        (is_linked || is_id_name(&path)).then_some(&self.primary)
+        let is_in_column = destination.table().is_some() && field_name(&path).contains('.');
+        (is_linked || is_in_column || is_id_name(&path)).then_some(&self.primary)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Runs the application twice without faults, and derives the baseline.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -26,6 +27,16 @@ fn shared_files(runs: &[Finished]) -> Option<String> {
     let common = first.ancestors().find(|it| files.iter().all(|file| file.starts_with(it)));
     let common = common.filter(|it| it.components().count() > 2).unwrap_or(first);
     Some(common.display().to_string())
+}
+
+/// Returns the servers that every run has used without a proxy, other than its own.
+fn other_servers(runs: &[Finished]) -> Vec<SocketAddr> {
+    let peers = runs.iter().take(1).flat_map(|run| run.observations.peers.iter().copied());
+    let is_other = |peer: &SocketAddr| {
+        let mut all = runs.iter().map(|run| &run.observations);
+        all.all(|seen| seen.peers.contains(peer) && !seen.ports.contains(&peer.port()))
+    };
+    peers.filter(is_other).collect()
 }
 
 /// Returns why faults could show nothing about the dependencies of the application.
@@ -236,6 +247,7 @@ impl Search<'_> {
         match self.compare(&runs) {
             Ok(mut baseline) => {
                 baseline.can_coexist = can_coexist;
+                results.other_servers = other_servers(&runs);
                 if self.context.test.spec.reset.is_none() {
                     results.shared_files = shared_files(&runs);
                 }

@@ -1,8 +1,10 @@
 //! Every write is judged, waived, exempt or unknown.
 
+use std::sync::Arc;
+
 use super::service::{Service, exactly_once, test, test_with};
 use crate::call::WITHOUT_TOKEN;
-use crate::history::Destination;
+use crate::history::{Destination, Update};
 use crate::inventory::Status::{Exempt, Judged, Unknown, Waived};
 use crate::inventory::{Exemption, Gap, Method};
 
@@ -89,6 +91,48 @@ fn bookkeeping_needs_no_option() {
     });
     let statuses = tested.inventory.entries.values();
     assert_eq!(statuses.filter(|status| **status == Exempt(Exemption::Bookkeeping)).count(), 4);
+}
+
+#[test]
+fn the_name_of_a_topic_does_not_exempt_the_outputs_in_it() {
+    for topic in ["heartbeats", "billing-order-changelog"] {
+        let tested = test(|service| {
+            if !order(service).is_hit() {
+                service.send(topic, "ref=TOKEN");
+            }
+        });
+        assert_eq!(tested.results, ".L..", "{topic}");
+    }
+}
+
+#[test]
+fn an_output_without_tokens_needs_a_check() {
+    let handle = |service: &mut Service| {
+        let history = &mut service.send("ledger", "n=1").builder.history;
+        let fields = Arc::default();
+        history.updates.push(Update { at: history.active, topic: "ledger".into(), fields });
+    };
+    let mut scope = exactly_once();
+    scope.named.insert(Destination::Topic("ledger".into()));
+    let status = test_with(scope.clone(), handle).status("topic ledger");
+    assert_eq!(status, Some(Unknown(Gap::NoInput)));
+    scope.named.insert(Destination::Sink);
+    assert_eq!(test_with(scope, handle).status("topic ledger"), Some(Judged(Method::Check)));
+}
+
+#[test]
+fn a_lookup_table_is_judged_only_with_a_foreign_key() {
+    for (child, expected) in [("orders", Judged(Method::ForeignKey)), ("x", Unknown(Gap::NoInput))]
+    {
+        let tested = test(|service| {
+            let referring = &mut service.builder.history.database.referring_tables;
+            referring.insert("shops".into(), vec![child.into()]);
+            if order(service).input == 0 {
+                service.insert("shops", "name=main");
+            }
+        });
+        assert_eq!(tested.status("table shops"), Some(expected));
+    }
 }
 
 #[test]

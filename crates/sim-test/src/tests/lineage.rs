@@ -1,6 +1,8 @@
 //! Outputs without tokens, and work that the number of outputs does not show.
 
 use super::service::{Service, exactly_once, test, test_with};
+use crate::history::Fields;
+use crate::inputs::add_column;
 
 type Step = fn(&mut Service) -> &mut Service;
 
@@ -117,4 +119,15 @@ fn a_second_debit_does_not_stand_in_for_a_credit() {
         });
         assert_eq!(tested.results, ".D..");
     }
+}
+
+#[test]
+fn a_decimal_column_keeps_all_its_digits() {
+    let read = |text: &str| {
+        let mut fields = Fields::new();
+        add_column(&mut fields, "balance", Some(text.as_bytes()));
+        fields
+    };
+    assert_ne!(read("123456789012345.01"), read("123456789012345.02"));
+    assert_eq!(read("100.00"), read("100"));
 }
