@@ -56,6 +56,8 @@ pub enum Method {
     Check,
     /// It gets inputs only after a fault.
     Diversion,
+    /// After a fault, it also got writes without an input, which no claim forbids.
+    DespiteExtraWrites,
 }
 
 /// Why a write needs no judgment.
@@ -152,6 +154,9 @@ impl Status {
             Status::Judged(Method::ForeignKey) => "by the foreign keys of judged rows",
             Status::Judged(Method::Check) => "only as far as --check reads it",
             Status::Judged(Method::Diversion) => "as a place for failed or retried inputs",
+            Status::Judged(Method::DespiteExtraWrites) => {
+                "for losses; trials with faults also had writes there that belong to no input"
+            }
             Status::Exempt(Exemption::Bookkeeping) => "as bookkeeping",
             Status::Exempt(Exemption::AtStart) => "as part of the application's start",
             Status::Exempt(Exemption::Lookup) => "as a lookup",

@@ -128,7 +128,7 @@ impl Inventory {
             None => true,
             Some(Status::Unknown(_) | Status::Waived) => false,
             Some(Status::Judged(_) | Status::Exempt(_)) => {
-                matches!(status, Status::Unknown(_) | Status::Waived)
+                *status >= Status::Judged(Method::DespiteExtraWrites)
             }
         });
         inventory
@@ -203,12 +203,16 @@ impl<'a> Survey<'a> {
         })
     }
 
-    /// Returns whether writes without an input matter in a destination with counted outputs. After
-    /// a fault, they can be extra outputs but cannot hide a missing one.
-    pub fn minds_extra_writes(&self, destination: &Destination) -> bool {
-        !self.is_trial
-            || !self.history.lineage.follows(destination)
-            || (self.scope.claims(Kind::Duplicated) && self.baseline.judged.contains(destination))
+    /// Returns the status of a destination that has counted outputs, and writes without an input.
+    /// After a fault, those can be duplicates or wrong outputs, but cannot hide a missing one.
+    pub fn with_extra_writes(&self, destination: &Destination) -> Status {
+        let is_limited = (self.scope.claims(Kind::Duplicated) || self.scope.claims(Kind::Changed))
+            && self.baseline.judged.contains(destination);
+        if self.is_trial && !is_limited {
+            Status::Judged(Method::DespiteExtraWrites)
+        } else {
+            Status::Unknown(Gap::SomeWithoutInput)
+        }
     }
 
     /// Returns the status of a destination that gets inputs only in a trial.
@@ -242,10 +246,7 @@ impl<'a> Survey<'a> {
         let is_counted =
             self.baseline.judged.contains(destination) || self.baseline.steps.contains(destination);
         Some(if is_counted && self.baseline.total(destination) > 0 {
-            match has_others && self.minds_extra_writes(destination) {
-                true => Status::Unknown(Gap::SomeWithoutInput),
-                false => self.counted(destination),
-            }
+            if has_others { self.with_extra_writes(destination) } else { self.counted(destination) }
         } else if has_others {
             Status::Unknown(if is_new { Gap::OnlyAfterFault } else { Gap::NoInput })
         } else if has_inputs && self.is_trial {
@@ -303,7 +304,9 @@ impl<'a> Survey<'a> {
             Some(Status::Unknown(_)) if has_totals && self.scope.claims(Kind::Changed) => {
                 Some(Status::Judged(Method::LastValues))
             }
-            Some(Status::Unknown(_)) if has_totals && self.scope.has_check() => {
+            Some(Status::Unknown(_) | Status::Judged(Method::DespiteExtraWrites))
+                if has_totals && self.scope.has_check() =>
+            {
                 Some(Status::Judged(Method::Check))
             }
             status => status,

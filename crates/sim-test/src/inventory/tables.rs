@@ -157,15 +157,14 @@ impl Survey<'_> {
         let has_others = if self.is_trial {
             self.settled == self.history.inputs.len()
                 && others.len() > rows_without_input(normal.table(name)).len()
-                && self.minds_extra_writes(&destination)
         } else {
             let halfway = normal.tables_after_first_pass.get(name);
             halfway.is_some_and(|table| rows_without_input(Some(table)) != others)
         };
-        if has_others {
-            Status::Unknown(Gap::SomeWithoutInput)
-        } else if let Some(path) = self.changed_column(&destination) {
+        if let Some(path) = self.changed_column(&destination) {
             Status::Unknown(Gap::Column(field_name(&path).into()))
+        } else if has_others {
+            self.with_extra_writes(&destination)
         } else {
             self.counted(&destination)
         }

@@ -29,7 +29,7 @@ pub struct Spec {
     #[arg(long, value_name = "CLAIM=BOUND", value_delimiter = ',')]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub claim: Vec<String>,
-    /// A field that `changed` does not compare, such as `worker` or `headers.attempt`.
+    /// A field or column that is not compared, such as `worker` or `headers.attempt`.
     #[arg(long, value_name = "FIELD", value_delimiter = ',')]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub ignore_field: Vec<String>,
@@ -131,8 +131,8 @@ pub struct Spec {
     #[arg(long, help_heading = "Databases and APIs")]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub allow_remote: bool,
-    /// A shell command that prints the tokens in a database or another sink. If it prints none,
-    /// its exit code decides.
+    /// A shell command that prints the tokens in a database or another sink. Each occurrence
+    /// counts. If it prints none, its exit code decides.
     #[arg(long, value_name = "COMMAND", help_heading = "Other sinks")]
     pub check: Option<String>,
     /// A shell command that clears the sink before each trial.

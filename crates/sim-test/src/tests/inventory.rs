@@ -83,6 +83,20 @@ fn tokens_in_some_writes_do_not_cover_the_others() {
 }
 
 #[test]
+fn an_extra_record_after_a_fault_may_be_a_duplicate_but_is_no_loss() {
+    let handle = |service: &mut Service| {
+        if order(service).send("events", "order=ID").is_hit() {
+            service.send("events", "order=7");
+        }
+    };
+    assert_eq!(test(handle).status("topic events"), Some(Unknown(Gap::SomeWithoutInput)));
+    let mut scope = exactly_once();
+    scope.claims.truncate(1);
+    let status = test_with(scope, handle).status("topic events");
+    assert_eq!(status, Some(Judged(Method::DespiteExtraWrites)));
+}
+
+#[test]
 fn bookkeeping_needs_no_option() {
     let tested = test(|service| {
         order(service).update("shedlock", "until=NOW").send("mm2-offsets.a.internal", "n=1");
