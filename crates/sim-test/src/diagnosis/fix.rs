@@ -5,7 +5,8 @@ use seedlog::message::Api;
 
 use super::software::{Product, product};
 use super::{Cause, Culprit, Detail, Evidence, Explanation, Software};
-use crate::history::process_of;
+use crate::history::{Destination, process_of};
+use crate::verdict::excess;
 
 pub struct Fix {
     pub text: String,
@@ -124,7 +125,12 @@ impl Fix {
 }
 
 impl Evidence<'_> {
-    pub(super) fn fix(&self, explanation: &Explanation, software: Software) -> Fix {
+    pub(super) fn fix(
+        &self,
+        explanation: &Explanation,
+        software: Software,
+        input: Option<usize>,
+    ) -> Fix {
         let cause = explanation.cause;
         let process = process_of(&explanation.instance);
         let product = product(process, self.history.signatures.get(process));
@@ -157,6 +163,15 @@ impl Evidence<'_> {
                             is identical, or send an Idempotency-Key header"
                     .into();
             }
+            None if cause == Cause::NonIdempotentWrite
+                && input.is_some_and(|input| self.is_read_from_several_records(input)) =>
+            {
+                fix.text =
+                    "store the ID of each input under a unique key, in the same transaction \
+                            as the write, and skip the write for a known ID; the offset cannot \
+                            serve as that ID, because a topic has the input twice"
+                        .into();
+            }
             None if fix.text != cause.general_fix() || !self.baseline.commits(process) => {}
             None if cause == Cause::SwallowedError => {
                 fix.text = format!(
@@ -170,6 +185,12 @@ impl Evidence<'_> {
             None => {}
         }
         fix
+    }
+
+    fn is_read_from_several_records(&self, input: usize) -> bool {
+        let excess = excess(self.baseline, self.history, input);
+        let mut topics = excess.iter().filter_map(Destination::topic);
+        topics.any(|topic| self.history.is_read(topic))
     }
 
     fn setting(&self, product: Product, process: &str, cause: Cause) -> Option<&'static Setting> {

@@ -144,7 +144,7 @@ pub fn diagnose(
     timeline.extend(change.map(|change| timeline::change(change, &timeline)));
     timeline.extend(problem.and_then(|problem| evidence.step_fact(problem, timeline.last()?)));
     let fix = match &explanation {
-        Some(explanation) => evidence.fix(explanation, software),
+        Some(explanation) => evidence.fix(explanation, software, input),
         None => Fix::from_catalog(cause, software),
     };
     Diagnosis {
