@@ -219,6 +219,13 @@ impl Search<'_> {
         }
         if let Some(kill) = best.faults.last_mut().filter(|fault| fault.action == Action::Kill) {
             kill.state = harmful_state(baseline, &best.failures);
+            if kill.state.is_some() && best.reruns.reproduced < best.reruns.count {
+                // The report should count the reruns of the faults as the replay file has them.
+                let aimed = self.attempt(baseline, &best.faults, violation, "aiming the fault")?;
+                if !aimed.failures.is_empty() {
+                    best = aimed;
+                }
+            }
         }
         Ok(finding(best, found_after))
     }
