@@ -121,6 +121,22 @@ pub struct DeadEnd {
     pub example: Example,
 }
 
+/// The first unknown write that a trial has shown, with the round by whose end it was known.
+pub struct UnknownWrite {
+    pub reason: String,
+    pub example: Example,
+}
+
+impl UnknownWrite {
+    fn find(baseline: &Baseline, trial: &Finished) -> Option<UnknownWrite> {
+        (0..trial.rounds.len()).find_map(|round| {
+            let end = trial.rounds.get(round + 1).map_or(trial.settled, |next| next.inputs.start);
+            let reason = Inventory::of_trial(baseline, &trial.history, end).unknown().next()?;
+            Some(UnknownWrite { reason, example: Example { trial: trial.clone(), round } })
+        })
+    }
+}
+
 #[derive(Default)]
 pub struct Coverage {
     plan: Option<Plan>,
@@ -143,6 +159,7 @@ pub struct Coverage {
     pub diverted_to: BTreeSet<String>,
     /// The writes that only trials with faults have shown.
     pub inventory: Inventory,
+    pub unknown_write: Option<UnknownWrite>,
     pub dead_end: Option<DeadEnd>,
     pub inputs: u64,
     pub not_judged: BTreeMap<Reason, u64>,
@@ -231,6 +248,9 @@ impl Coverage {
     ) {
         self.count(trial, judgment);
         self.inventory.merge(Inventory::of_trial(baseline, &trial.history, trial.settled));
+        if self.unknown_write.is_none() && self.inventory.unknown().next().is_some() {
+            self.unknown_write = UnknownWrite::find(baseline, trial);
+        }
         for (input, _) in
             judgment.results.iter().enumerate().filter(|it| *it.1 == Delivery::Diverted)
         {

@@ -86,8 +86,12 @@ pub enum Gap {
     Late,
     /// Statements were missing or repeated after a fault.
     Statements,
-    /// This column ended with another value after a fault.
-    Column(String),
+    /// A column ended with another value after a fault.
+    Column {
+        name: String,
+        found: String,
+        expected: String,
+    },
     Foreign,
     NoCheck,
     UnknownProtocol,
@@ -171,8 +175,8 @@ impl Status {
 impl Gap {
     /// Returns the option that accepts it.
     pub fn waiver(&self, subject: &Subject) -> String {
-        if let Gap::Column(column) = self {
-            format!("--ignore-field {}", shell_word(column))
+        if let Gap::Column { name, .. } = self {
+            format!("--ignore-field {}", shell_word(name))
         } else {
             subject.waiver()
         }
@@ -207,9 +211,9 @@ impl Gap {
             Gap::Statements => "had a missing or repeated statement after a fault; to see whether \
                 that changes its rows, pass --claim changed=0"
                 .into(),
-            Gap::Column(column) => format!(
-                "had another value in its column {column} after a fault; to judge that, pass \
-                 --claim changed=0"
+            Gap::Column { name, found, expected } => format!(
+                "had a row whose {name} was {found} instead of {expected} after a fault; to judge \
+                 that, pass --claim changed=0"
             ),
             Gap::Foreign => "writes to a foreign server, which the test does not read".into(),
             Gap::NoCheck => {

@@ -187,7 +187,7 @@ impl<'a> Survey<'a> {
 
     /// Returns whether a write was made in a round that has ended. The ID in a later one may be in
     /// a row that was never read.
-    fn is_settled(&self, write: Write<'_>) -> bool {
+    pub fn is_settled(&self, write: Write<'_>) -> bool {
         self.history.inputs.get(self.settled).is_none_or(|trace| write.at < trace.written)
     }
 

@@ -6,7 +6,7 @@ use super::survey::{Survey, Write};
 use super::{Exemption, Gap, Method, Status, Subject, bookkeeping};
 use crate::call::{Access, Call, Operation};
 use crate::claim::Kind;
-use crate::content::{field_name, has_word};
+use crate::content::{Change, field_name, has_word};
 use crate::history::{Destination, History, Name, Row, Table};
 use crate::roles::Role;
 use crate::verdict::{deviations, missing};
@@ -130,6 +130,13 @@ impl Survey<'_> {
             Some(Role::Emptied) => Status::Judged(Method::LaterOutputs),
             Some(Role::State | Role::Sink) => self.state(name),
             None if has_inputs => self.diversion(&destination),
+            None if self
+                .changes(name)
+                .next()
+                .is_some_and(|call| !self.is_settled(Write::of(call))) =>
+            {
+                return None;
+            }
             None if is_new => Status::Unknown(Gap::OnlyAfterFault),
             None if self.changes(name).next().is_some() => Status::Unknown(Gap::Late),
             None => Status::Exempt(Exemption::AtStart),
@@ -161,8 +168,12 @@ impl Survey<'_> {
             let halfway = normal.tables_after_first_pass.get(name);
             halfway.is_some_and(|table| rows_without_input(Some(table)) != others)
         };
-        if let Some(path) = self.changed_column(&destination) {
-            Status::Unknown(Gap::Column(field_name(&path).into()))
+        if let Some(change) = self.changed_column(&destination) {
+            Status::Unknown(Gap::Column {
+                name: field_name(&change.path).into(),
+                found: change.found.unwrap_or_default(),
+                expected: change.expected.unwrap_or_default(),
+            })
         } else if has_others {
             self.with_extra_writes(&destination)
         } else {
@@ -171,8 +182,8 @@ impl Survey<'_> {
     }
 
     /// Returns a column whose value may show a loss or a duplicate, but does not prove one.
-    fn changed_column(&self, table: &Destination) -> Option<String> {
-        let mut after_faults = BTreeSet::new();
+    fn changed_column(&self, table: &Destination) -> Option<Change> {
+        let mut after_faults = Vec::new();
         // These depend on earlier inputs, as when the stock runs out.
         let mut without_faults = BTreeSet::new();
         for input in 0..self.settled {
@@ -187,11 +198,11 @@ impl Survey<'_> {
                 if !self.history.is_disturbed(input) {
                     without_faults.insert(deviation.change.path);
                 } else if deviation.is_status || self.scope.claims(Kind::Duplicated) {
-                    after_faults.insert(deviation.change.path);
+                    after_faults.push(deviation.change);
                 }
             }
         }
-        after_faults.difference(&without_faults).next().cloned()
+        after_faults.into_iter().find(|change| !without_faults.contains(&change.path))
     }
 
     /// Returns whether rows are inserted when first needed, and judged rows cannot exist without

@@ -240,7 +240,13 @@ impl Outcome {
                 outcome.trial_rows = outcome.rows.len();
                 outcome.advice_rows = outcome.rows.len();
                 match &first.example {
-                    Some(example) => (outcome.with_round(test, example), Some(&example.trial)),
+                    Some(example) => {
+                        let mut outcome = outcome.with_round(test, example);
+                        if !first.faults.is_empty() {
+                            outcome.replay = Some(test.replay_file(&first.faults));
+                        }
+                        (outcome, Some(&example.trial))
+                    }
                     None => {
                         let trial = sample.as_ref().map(|it| &it.trial);
                         outcome.replay = trial.map(|_| test.replay_file(&first.faults));

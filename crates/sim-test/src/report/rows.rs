@@ -9,7 +9,7 @@ use seedlog_sim_run::print::seconds;
 use super::{Row, number};
 use crate::baseline::Baseline;
 use crate::claim::Kind;
-use crate::coverage::{Coverage, DeadEnd, Entry, Status};
+use crate::coverage::{Coverage, DeadEnd, Entry, Status, UnknownWrite};
 use crate::fault::describe_all;
 use crate::history::Destination;
 use crate::roles::Role;
@@ -152,14 +152,19 @@ pub fn undecided_by_coverage(coverage: &Coverage) -> Option<Undecided> {
     };
     let example =
         coverage.missed.clone().filter(|_| missing.iter().any(|it| it.status != Status::Waiting));
-    let faults = missing.first().map(|entry| entry.case.faults.clone()).unwrap_or_default();
+    let first = missing.first().filter(|_| example.is_none());
+    let faults = first.map(|entry| entry.case.faults.clone()).unwrap_or_default();
     Some(Undecided { example, faults, ..Undecided::new(reason) })
 }
 
 /// Returns a reason if a trial had an unknown write, or inputs ended in a topic of unknown purpose.
 pub fn undecided_by_judgment(coverage: &Coverage) -> Option<Undecided> {
-    if let Some(reason) = coverage.inventory.unknown().next() {
-        return Some(Undecided::new(reason));
+    if let Some(UnknownWrite { reason, example }) = &coverage.unknown_write {
+        return Some(Undecided {
+            example: Some(example.clone()),
+            faults: example.trial.faults_in(0..=example.round),
+            ..Undecided::new(reason.clone())
+        });
     }
     let DeadEnd { topic, example } = coverage.dead_end.as_ref()?;
     let reason = format!(

@@ -68,7 +68,7 @@ pub struct Reruns {
 pub struct Undecided {
     pub reason: String,
     pub example: Option<Example>,
-    /// Without such a trial, the faults for the replay file.
+    /// The faults for the replay file, unless they are those of that trial's round.
     pub faults: Vec<Fault>,
     /// What was seen, each with an option that may help.
     pub hints: Vec<String>,

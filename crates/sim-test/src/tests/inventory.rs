@@ -171,7 +171,8 @@ fn a_column_that_a_redelivery_changes_is_unknown() {
             service.update("orders", "id=ID sum=10");
         }
     });
-    assert_eq!(tested.status("table orders"), Some(Unknown(Gap::Column("sum".into()))));
+    let gap = Gap::Column { name: "sum".into(), found: "10".into(), expected: "5".into() };
+    assert_eq!(tested.status("table orders"), Some(Unknown(gap)));
 }
 
 #[test]

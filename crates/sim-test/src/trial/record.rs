@@ -136,3 +136,16 @@ pub struct Finished {
     pub ended: Instant,
     pub recording: Option<PathBuf>,
 }
+
+impl Finished {
+    /// Returns the faults that fired in some rounds, as a replay file has them.
+    pub fn faults_in(&self, rounds: std::ops::RangeInclusive<usize>) -> Vec<Fault> {
+        let mut faults = Vec::new();
+        for round in self.rounds.get(rounds).unwrap_or_default() {
+            for (index, fault) in round.fired.iter().enumerate() {
+                faults.push(Fault { new_round: index == 0 && !faults.is_empty(), ..fault.clone() });
+            }
+        }
+        faults
+    }
+}

@@ -48,17 +48,6 @@ fn rounds_of(faults: &[Fault], id: usize) -> VecDeque<Job> {
     rounds.into_iter().map(|faults| Job { id, case: case(faults) }).collect()
 }
 
-/// Returns the faults that fired in some rounds of a trial, as a replay file has them.
-fn faults_of(trial: &Finished, rounds: std::ops::RangeInclusive<usize>) -> Vec<Fault> {
-    let mut faults = Vec::new();
-    for round in trial.rounds.get(rounds).unwrap_or_default() {
-        for (index, fault) in round.fired.iter().enumerate() {
-            faults.push(Fault { new_round: index == 0 && !faults.is_empty(), ..fault.clone() });
-        }
-    }
-    faults
-}
-
 /// Returns whether all faults of a trial had their effect, and all its inputs were decided.
 fn has_result(trial: &Finished, faults: &[Fault]) -> bool {
     trial.rounds.len() == rounds_of(faults, 0).len()
@@ -192,7 +181,7 @@ impl Search<'_> {
         let mut best: Option<Attempt> = None;
         for rounds in candidates {
             if best.as_ref().is_none_or(|it| it.failures.is_empty()) {
-                let faults = faults_of(trial, rounds);
+                let faults = trial.faults_in(rounds);
                 best =
                     Some(self.attempt(baseline, &faults, violation, "confirming the failure")?);
             }
