@@ -128,12 +128,14 @@ impl Database {
 
     /// Makes each sequence continue in a range of its own, which also differs from one copy to the
     /// next. An ID then cannot be taken for that of another table, or for a count. Returns the
-    /// number of sequences.
-    pub fn advance_sequences(&self) -> Result<usize, String> {
-        // Some drivers send a number below 32,768 in two bytes, which can look like text. Hibernate
-        // takes IDs in blocks of 50.
-        let shift = 30_000 + self.number % 20 * 50;
-        Ok(self.query(&include_str!("sequences.sql").replace("$1", &shift.to_string()))?.len())
+    /// number of sequences. With `keeps_ids_short`, the ranges overlap, and only their starts
+    /// differ.
+    pub fn advance_sequences(&self, keeps_ids_short: bool) -> Result<usize, String> {
+        // Some drivers send a number below 32,768 in two bytes, which can look like text.
+        let start = if keeps_ids_short { self.number % 10 } else { 30_000 + self.number % 20 * 50 };
+        let distance = if keeps_ids_short { "10" } else { "10000" };
+        let sql = include_str!("sequences.sql").replace("$1", &start.to_string());
+        Ok(self.query(&sql.replace("$2", distance))?.len())
     }
 
     /// Returns the names of the tables that a crash of the server would empty.

@@ -1,6 +1,6 @@
--- Advances the Nth sequence by N * 10,000 + $1, unless that could exhaust it.
+-- Advances the Nth sequence by N * $2 + $1, unless that could exhaust it.
 WITH sequences AS MATERIALIZED (
-    SELECT seqrelid, seqstart, seqmax, row_number() OVER (ORDER BY seqrelid) * 10000 + $1 AS gap
+    SELECT seqrelid, seqstart, seqmax, row_number() OVER (ORDER BY seqrelid) * $2 + $1 AS gap
     FROM pg_sequence JOIN pg_class ON oid = seqrelid
     WHERE relpersistence <> 't' AND seqincrement > 0 AND NOT seqcycle
         AND has_sequence_privilege(seqrelid, 'UPDATE')

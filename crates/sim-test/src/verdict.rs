@@ -362,11 +362,8 @@ impl Judge<'_> {
 
     /// Returns whether the application takes work from a table.
     fn is_queue(&self, table: &Name) -> bool {
-        let is_poll = |call: &Call| {
-            call.operation.is_on_table(table) && call.returned.iter().any(|it| call.has_polled(*it))
-        };
         self.baseline.role(table) == Some(Role::Emptied)
-            || (!is_dead_letter_name(table) && self.history.calls.iter().any(is_poll))
+            || (!is_dead_letter_name(table) && self.history.is_polled(table))
     }
 
     /// Returns whether an input that goes to a table has some of its outputs. Even a failed request

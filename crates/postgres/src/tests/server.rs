@@ -82,7 +82,7 @@ fn check_sequences_and_floats(server: &Server) {
     let sql = "CREATE UNLOGGED TABLE f (s smallserial, x float8)";
     client.query(sql).unwrap();
     assert_eq!(database.unlogged_tables().unwrap(), ["f"]);
-    assert_eq!(database.advance_sequences(), Ok(2));
+    assert_eq!(database.advance_sequences(false), Ok(2));
     let sql = "INSERT INTO f (x) VALUES (0.1::float8 + 0.2), ('NaN'), ('-Infinity');
         SELECT nextval('users_id_seq'), nextval('orders_id_seq')";
     let ids = client.query_one(sql).unwrap();

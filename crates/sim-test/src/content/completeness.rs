@@ -7,8 +7,8 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    Change, Content, Shape, Stability, count_set, has_word, is_unset, text, text_as, values,
-    without_indexes,
+    Change, Content, Shape, Stability, count_set, has_word, is_unset, number, text, text_as,
+    values, without_indexes,
 };
 use crate::call::{Access, Call, Protocol};
 use crate::history::{Destination, Field, Fields, History, Trace};
@@ -50,9 +50,7 @@ pub struct Profile {
     final_statuses: BTreeMap<String, BTreeSet<String>>,
     /// Whether the number of occurrences of a token differs without faults.
     occurrences_vary: bool,
-    /// Whether rows may change after they are inserted.
-    is_updated: bool,
-    /// Whether such a change can come from a statement that names no input or no table.
+    /// Whether a row can be updated by a statement that names no input or no table.
     has_hidden_updates: bool,
 }
 
@@ -60,6 +58,8 @@ pub struct Profile {
 pub struct Deviation {
     pub change: Change,
     pub is_status: bool,
+    /// Whether it is a greater number, as after a repeated addition.
+    pub has_grown: bool,
     /// Whether it shows that a step is missing. Otherwise only the claim `changed` can judge it.
     pub is_loss: bool,
 }
@@ -108,7 +108,6 @@ impl Profile {
                 operation.protocol == Protocol::Postgres && operation.access == Access::Write;
             let is_update = destination.is_written_by(call)
                 && (operation.access == Access::Update || !call.overwrites || call.occurrence > 1);
-            profile.is_updated |= is_routine || is_update;
             profile.has_hidden_updates |= is_routine || (is_update && !call.has_tokens());
         }
         profile
@@ -199,19 +198,21 @@ impl Content {
                 || ((is_status || is_unset)
                     && (profile.has_hidden_updates
                         || is_intermediate(&normal_writes, &writes, &value)));
-            if is_loss || is_status || profile.is_updated {
-                let change = Change {
-                    destination: destination.clone(),
-                    input: Some(actual.input),
-                    key: String::new(),
-                    path: path.into(),
-                    expected: expected.into_iter().find(|text| *text != value),
-                    found: Some(value),
-                    stability: Stability::Constant,
-                    at: actual.history.active,
-                };
-                deviations.push(Deviation { change, is_status, is_loss });
-            }
+            let expected = expected.iter().filter(|text| **text != value);
+            let expected = expected.min_by_key(|text| found.contains(text)).cloned();
+            let numbers = number(&value).zip(expected.as_deref().and_then(number));
+            let has_grown = !is_status && numbers.is_some_and(|(found, normal)| found > normal);
+            let change = Change {
+                destination: destination.clone(),
+                input: Some(actual.input),
+                key: String::new(),
+                path: path.into(),
+                expected,
+                found: Some(value),
+                stability: Stability::Constant,
+                at: actual.history.active,
+            };
+            deviations.push(Deviation { change, is_status, has_grown, is_loss });
         }
         deviations
     }

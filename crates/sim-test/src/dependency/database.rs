@@ -71,6 +71,7 @@ struct Worker {
     database: Database,
     spec: Spec,
     finder: Finder,
+    keeps_ids_short: bool,
     /// The rows of the last read by table, most of which the next read has too.
     converted: BTreeMap<String, BTreeMap<Values, Row>>,
 }
@@ -108,7 +109,7 @@ impl Worker {
 
     fn prepare(&mut self) -> Result<DatabaseFacts, String> {
         Ok(DatabaseFacts {
-            advanced_sequences: self.database.advance_sequences()?,
+            advanced_sequences: self.database.advance_sequences(self.keeps_ids_short)?,
             unlogged_tables: self.database.unlogged_tables()?,
             referring_tables: self.database.referring_tables()?,
             tables_at_start: self.read()?,
@@ -141,6 +142,7 @@ impl TableReader {
             database: server.copy()?,
             spec: test.spec.clone(),
             finder: inputs.finder.clone(),
+            keeps_ids_short: inputs.keeps_ids_short,
             converted: BTreeMap::new(),
         };
         let database = worker.database.name().to_owned();

@@ -535,6 +535,12 @@ impl History {
             || self.batches_of(input).any(|batch| batch.failure().is_some())
     }
 
+    /// Returns whether the application finds inputs in a table without knowing them.
+    pub fn is_polled(&self, table: &str) -> bool {
+        let mut calls = self.calls.iter().filter(|call| call.operation.is_on_table(table));
+        calls.any(|call| call.returned.iter().any(|input| call.has_polled(*input)))
+    }
+
     /// Returns whether an input may have more work left when all its tokens have arrived.
     pub fn has_indirect_outputs(&self) -> bool {
         let mut writes = self.calls_since_first_input().filter(|call| call.has_effect());

@@ -141,6 +141,7 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, String> {
         first_time: first_day * DAY + TIME_OFFSET,
         time_step,
         is_fixed: spec.time_step.is_some() || test.compares_content(),
+        keeps_ids_short: false,
         warnings,
     };
     inputs.check(&test.transport)?;

@@ -87,6 +87,8 @@ pub struct Inputs {
     /// Whether every trial gets the same two passes, with the same event times. The second closes
     /// the windows of the first.
     pub is_fixed: bool,
+    /// Whether the database's sequences are advanced by only a little before the first input.
+    pub keeps_ids_short: bool,
     pub warnings: Vec<String>,
 }
 

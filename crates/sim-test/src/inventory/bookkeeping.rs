@@ -1,6 +1,6 @@
 //! Recognizes what frameworks write for their own use: migrations, locks and internal topics.
 
-use crate::call::{Operation, Protocol};
+use crate::call::Call;
 
 /// The tables of migration tools, locks and schedulers, in lower case.
 const TABLES: &[&str] = &[
@@ -68,9 +68,10 @@ pub fn is_state_topic(topic: &str) -> bool {
         || topic.starts_with("repartition__")
 }
 
-/// Returns whether a route issues OAuth tokens or takes OpenTelemetry data.
-pub fn is_route(route: &Operation) -> bool {
-    let path = &*route.object;
-    route.protocol == Protocol::Http
-        && (path.ends_with("/token") || ["/v1/traces", "/v1/metrics", "/v1/logs"].contains(&path))
+/// Returns whether an HTTP call requests an OAuth token or exports OpenTelemetry data.
+pub fn is_call(call: &Call) -> bool {
+    let path = &*call.operation.object;
+    let is_oauth = path.contains("auth") || call.sent.keys().any(|key| key.ends_with("grant_type"));
+    (path.ends_with("/token") && is_oauth)
+        || ["/v1/traces", "/v1/metrics", "/v1/logs"].contains(&path)
 }

@@ -1,12 +1,13 @@
 //! Lists everything that the application writes, and how each is accounted for.
 //!
-//! A write is unknown unless a rule in `survey` or `tables` recognizes it, or an option in `scope`
-//! waives it. Any unknown write keeps a test from holding. The report prints the same list.
+//! A write is unknown unless a rule in `survey`, `tables` or `totals` recognizes it, or an option
+//! in `scope` waives it. Any unknown write keeps a test from holding. The report prints the list.
 
 pub mod bookkeeping;
 mod scope;
 mod survey;
 mod tables;
+mod totals;
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
@@ -92,6 +93,8 @@ pub enum Gap {
         found: String,
         expected: String,
     },
+    /// A row that is deleted without faults has stayed.
+    Leftover,
     Foreign,
     NoCheck,
     UnknownProtocol,
@@ -215,6 +218,9 @@ impl Gap {
                 "had a row whose {name} was {found} instead of {expected} after a fault; to judge \
                  that, pass --claim changed=0"
             ),
+            Gap::Leftover => "kept the row of an input after a fault; without faults, the \
+                application deletes that row"
+                .into(),
             Gap::Foreign => "writes to a foreign server, which the test does not read".into(),
             Gap::NoCheck => {
                 "gets writes that nothing reads back; to judge them, pass --check with \
@@ -235,7 +241,7 @@ impl Gap {
 fn advice_without_tokens(subject: &Subject) -> String {
     match subject {
         Subject::Output(Destination::Topic(topic)) => format!(
-            "to compare totals, pass --output {topic} --claim changed=0; to decode binary \
+            "to compare totals in an --output, pass --claim changed=0; to decode binary \
              records, pass --schema {topic}=FILE"
         ),
         Subject::Output(Destination::Table(_)) => {

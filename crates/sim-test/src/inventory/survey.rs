@@ -334,7 +334,7 @@ impl<'a> Survey<'a> {
         let destination = Destination::Route(route.clone());
         if calls.iter().all(|call| call.is_read()) {
             return Some(Status::Exempt(Exemption::Lookup));
-        } else if bookkeeping::is_route(route) && !self.baseline.judged.contains(&destination) {
+        } else if bookkeeping::is_call(calls[0]) && !self.baseline.judged.contains(&destination) {
             return Some(Status::Exempt(Exemption::Bookkeeping));
         }
         // A call that has no effect without faults would look like a filter.

@@ -1,15 +1,15 @@
 //! Accounts for the tables and the statements of a history.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::survey::{Survey, Write};
 use super::{Exemption, Gap, Method, Status, Subject, bookkeeping};
-use crate::call::{Access, Call, Operation};
+use crate::call::{Call, Operation};
 use crate::claim::Kind;
 use crate::content::{Change, field_name, has_word};
-use crate::history::{Destination, History, Name, Row, Table};
+use crate::history::{Destination, Name, Row, Table};
 use crate::roles::Role;
-use crate::verdict::{deviations, missing};
+use crate::verdict::deviations;
 
 /// The other columns of a table in which a consumer keeps its offsets.
 const OFFSET_TABLE_WORDS: &[&str] = &[
@@ -34,41 +34,9 @@ fn has_only_offsets(name: &str, table: &Table) -> bool {
     let others = row.fields.keys().filter(|path| !has_word(path, OFFSET_TABLE_WORDS)).count();
     let has_offset = row.fields.keys().any(|path| has_word(path, &["offset", "position"]));
     let has_partition = row.fields.keys().any(|path| has_word(path, &["part", "partition"]));
+    let is_named = has_word(name, &["offset", "offsets"]);
     (has_offset && has_partition && others == 0)
-        || (has_word(name, &["offset", "offsets"]) && others <= 2)
-}
-
-/// Counts the committed statements on a table for each input. One without a token belongs to the
-/// nearest write with a token in its transaction. Returns `None` if a change has no such write.
-fn statements_by_input(survey: &Survey<'_>, history: &History, table: &str) -> Option<Vec<usize>> {
-    let mut transactions: BTreeMap<u64, Vec<&Call>> = BTreeMap::new();
-    for call in history.calls_since_first_input() {
-        if call.committed.is_some() && !call.is_read() {
-            transactions.entry(call.transaction).or_default().push(call);
-        }
-    }
-    let mut counts = vec![0; history.inputs.len()];
-    let mut assignments = BTreeSet::new();
-    for calls in transactions.values() {
-        let mut owner = calls.iter().find(|call| !call.inputs.is_empty());
-        for call in calls {
-            if !call.inputs.is_empty() {
-                owner = Some(call);
-            }
-            if !call.operation.is_on_table(table) || !call.is_change() {
-                continue;
-            }
-            match owner {
-                // To write the same values with the same token again changes nothing.
-                Some(_)
-                    if call.overwrites && call.has_tokens() && !assignments.insert(&call.sent) => {}
-                Some(owner) => owner.inputs.iter().for_each(|input| counts[*input] += 1),
-                None if survey.is_at_start(Write::of(call)) => {}
-                None => return None,
-            }
-        }
-    }
-    Some(counts)
+        || (is_named && (has_offset || has_partition) && others <= 1)
 }
 
 fn rows_without_input(table: Option<&Table>) -> Vec<&Row> {
@@ -105,7 +73,7 @@ impl Survey<'_> {
     }
 
     /// Returns the statements that changed a table after their instance had started.
-    fn changes<'b>(&'b self, table: &'b str) -> impl Iterator<Item = &'b Call> {
+    pub(super) fn changes<'b>(&'b self, table: &'b str) -> impl Iterator<Item = &'b Call> {
         self.history.calls.iter().filter(move |call| {
             call.has_effect()
                 && call.operation.is_on_table(table)
@@ -127,8 +95,8 @@ impl Survey<'_> {
         let has_inputs = table.iter().flat_map(|it| &it.rows).any(|row| !row.inputs.is_empty());
         let is_new = self.is_trial && self.normal_status(&destination).is_none();
         Some(match role {
-            Some(Role::Emptied) => Status::Judged(Method::LaterOutputs),
-            Some(Role::State | Role::Sink) => self.state(name),
+            Some(Role::Emptied) => self.emptied(name),
+            Some(Role::State | Role::Sink) => self.totals(name),
             None if has_inputs => self.diversion(&destination),
             None if self
                 .changes(name)
@@ -144,7 +112,7 @@ impl Survey<'_> {
     }
 
     /// Returns the method for rows that belong to no input, if an option provides one.
-    fn method_for_totals(&self) -> Option<Method> {
+    pub(super) fn method_for_totals(&self) -> Option<Method> {
         if self.scope.claims(Kind::Changed) {
             Some(Method::LastValues)
         } else {
@@ -197,7 +165,7 @@ impl Survey<'_> {
             for deviation in found {
                 if !self.history.is_disturbed(input) {
                     without_faults.insert(deviation.change.path);
-                } else if deviation.is_status || self.scope.claims(Kind::Duplicated) {
+                } else if !deviation.has_grown || self.scope.claims(Kind::Duplicated) {
                     after_faults.push(deviation.change);
                 }
             }
@@ -205,58 +173,20 @@ impl Survey<'_> {
         after_faults.into_iter().find(|change| !without_faults.contains(&change.path))
     }
 
-    /// Returns whether rows are inserted when first needed, and judged rows cannot exist without
-    /// them.
-    fn is_lookup_table(&self, name: &Name) -> bool {
-        let normal = &self.baseline.history;
-        let mut children = normal.database.referring_tables.get(&**name).into_iter().flatten();
-        let rows = |history: &History| history.table(name).map_or(0, |table| table.rows.len());
-        children.any(|child| self.baseline.judged.contains(&Destination::Table((**child).into())))
-            && normal.tables_after_first_pass.get(name) == normal.tables.get(name)
-            && self
-                .changes(name)
-                .all(|call| call.operation.access == Access::Insert && call.overwrites)
-            && (rows(self.history) <= rows(normal) || !self.scope.claims(Kind::Duplicated))
-    }
-
-    /// Returns the status of a table that does not keep tokens, such as one with balances.
-    fn state(&self, name: &Name) -> Status {
-        if let Some(method) = self.method_for_totals() {
-            return Status::Judged(method);
-        } else if self.is_lookup_table(name) {
-            return Status::Judged(Method::ForeignKey);
-        }
-        let count = self.baseline.count();
-        let normal = statements_by_input(self, &self.baseline.history, name);
-        let Some(normal) = normal.filter(|counts| counts.iter().any(|found| *found > 0)) else {
-            return Status::Unknown(Gap::NoInput);
-        };
-        let Some(found) = statements_by_input(self, self.history, name) else {
-            return Status::Unknown(Gap::Statements);
-        };
-        // Whichever input comes first creates a shared row, such as that of a customer.
-        let creates_shared_rows = normal[count..].iter().all(|found| *found == 0)
-            && self.changes(name).all(|call| call.operation.access == Access::Insert);
-        if creates_shared_rows {
-            let rows = |history: &History| history.table(name).map_or(0, |table| table.rows.len());
-            let is_final = self.settled >= count && self.settled == self.history.inputs.len();
-            return match is_final && rows(self.history) != rows(&self.baseline.history) {
-                true => Status::Unknown(Gap::Statements),
-                false => Status::Judged(Method::Statements),
-            };
-        }
-        let differs = (0..self.settled).any(|input| {
-            let expected = normal[input % count];
-            let is_repeated = found[input] > expected && self.scope.claims(Kind::Duplicated);
-            let is_missing = found[input] < expected
-                && self.history.inputs[input].failure().is_none()
-                && missing(self.baseline, self.history, input).is_empty();
-            is_repeated || is_missing
-        });
-        match (differs, self.is_trial) {
-            (false, _) => Status::Judged(Method::Statements),
-            (true, true) => Status::Unknown(Gap::Statements),
-            (true, false) => Status::Unknown(Gap::NoInput),
+    /// Returns the status of a table whose rows are deleted again. If no relay polls it, the
+    /// deletion may be the last step of an input.
+    fn emptied(&self, name: &Name) -> Status {
+        let history = self.history;
+        let table = Destination::Table(name.clone());
+        let has_row = |input: usize| !history.inputs[input].arrivals(&table).is_empty();
+        // A timer may delete the rows of the latest inputs later.
+        let last_deleted = (0..self.settled).rfind(|input| !has_row(*input)).unwrap_or(0);
+        let has_leftover =
+            (0..last_deleted).any(|input| has_row(input) && history.is_disturbed(input));
+        if has_leftover && !history.is_polled(name) {
+            Status::Unknown(Gap::Leftover)
+        } else {
+            Status::Judged(Method::LaterOutputs)
         }
     }
 }

@@ -4,6 +4,7 @@ use crate::content::{has_word, words};
 use crate::history::Field;
 
 const UUID_LENGTH: usize = 36;
+const DATE_LENGTH: usize = "20260131".len();
 /// A shorter text of letters and digits is more likely a code than a random ID.
 const MIN_RANDOM_LENGTH: usize = 12;
 const ID_WORDS: &[&str] = &[
@@ -44,13 +45,25 @@ pub fn normalized(field: &Field) -> Option<String> {
     if let Some(uuid) = text.as_bytes().windows(UUID_LENGTH).rfind(|bytes| is_uuid(bytes)) {
         return Some(String::from_utf8_lossy(uuid).to_ascii_lowercase());
     }
-    let mut numbers = text
-        .split(['-', '_', ':', '/', '#', '=', ' '])
-        .filter(|part| part.contains(|letter: char| letter.is_ascii_digit()));
-    Some(match numbers.next() {
-        Some(number) if numbers.next().is_none() => number.trim_start_matches('0').into(),
-        Some(_) | None => text.into(),
-    })
+    let parts = text.split(['-', '_', ':', '/', '#', '=', ' ']);
+    let parts: Vec<&str> =
+        parts.filter(|part| part.contains(|letter: char| letter.is_ascii_digit())).collect();
+    let id = match parts[..] {
+        [only] => sequence_number(only).unwrap_or(only.trim_start_matches('0')),
+        // The other numbers are a year or a date.
+        [.., last] if parts.iter().all(|part| part.len() <= DATE_LENGTH) => {
+            sequence_number(last).unwrap_or(text)
+        }
+        _ => text,
+    };
+    Some(id.into())
+}
+
+/// Returns the digits of a text such as `ORD040001`, if an advanced sequence can have given them.
+fn sequence_number(text: &str) -> Option<&str> {
+    let digits = text.trim_start_matches(char::is_uppercase).trim_start_matches('0');
+    ((5..=7).contains(&digits.len()) && digits.bytes().all(|byte| byte.is_ascii_digit()))
+        .then_some(digits)
 }
 
 /// Returns whether the name of a field says that it is an ID.

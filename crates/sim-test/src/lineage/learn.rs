@@ -62,6 +62,10 @@ fn is_id(run: &History, origin: &Origin) -> bool {
         || run.lineage.ids[origin].keys().all(|id| id::is_random(id))
 }
 
+fn is_from_api(origin: &Origin) -> bool {
+    origin.side == Side::Response && !is_statement(&origin.destination)
+}
+
 /// Returns whether a route is below that of an origin, as `/payments/*/capture` is below
 /// `/payments`.
 fn is_subresource(destination: &Destination, origin: &Origin) -> bool {
@@ -157,10 +161,18 @@ fn add_links(runs: &[History; 2], count: usize, links: &mut Links) -> bool {
                 candidate.repeats(origin)
                     || (origin.destination != *destination && candidate.is_subset(origin))
             });
-            let primary: Vec<&Origin> =
+            let mut primary: Vec<&Origin> =
                 found.iter().copied().filter(|origin| is_id(&runs[1], origin)).collect();
-            // Only its statement has the ID of a row that was rolled back or deleted.
-            found.retain(|origin| primary.contains(origin) || is_statement(&origin.destination));
+            // An output must have the ID that was stored, and not one that was only tried. A
+            // statement may be about a row that was rolled back or deleted.
+            let is_stored = primary.iter().any(|origin| origin.destination.table().is_some());
+            primary.retain(|origin| {
+                !is_stored || origin.destination.table().is_some() || is_from_api(origin)
+            });
+            let allows_statements = is_statement(destination) || !is_stored;
+            found.retain(|origin| {
+                primary.contains(origin) || (allows_statements && is_statement(&origin.destination))
+            });
             if primary.is_empty() {
                 let parents = origins.clone().filter(|origin| is_subresource(destination, origin));
                 found = parents.filter(|origin| candidate.continues_call(origin)).collect();

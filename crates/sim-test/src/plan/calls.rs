@@ -103,7 +103,7 @@ impl<'a> Group<'a> {
                     || baseline.scope.waives_output(&Destination::Table(operation.object.clone()))
             }
             Protocol::Http => {
-                bookkeeping::is_route(operation)
+                bookkeeping::is_call(self.calls[0])
                     || baseline.scope.waives_output(&Destination::Route(operation.clone()))
             }
             Protocol::Tcp => false,

@@ -3,6 +3,7 @@
 use super::advice::{self, rejections};
 use super::{Results, Search, Undecided};
 use crate::baseline::{Baseline, late_inputs, outputs_of};
+use crate::call::CallError;
 use crate::history::Destination;
 use crate::inputs::Inputs;
 use crate::spec::{Framing, Test};
@@ -43,6 +44,12 @@ impl Attempt {
     /// Returns whether the application may have taken most inputs for copies of the others.
     fn has_few_outputs(&self) -> bool {
         (1..self.inputs.count() / self.inputs.topics() / 2).contains(&self.inputs_with_output())
+    }
+
+    fn failed_statements(&self) -> usize {
+        let calls = self.run().into_iter().flat_map(|run| run.history.calls_since_first_input());
+        let failures = calls.filter_map(|call| call.failure.as_ref());
+        failures.filter(|failure| matches!(failure.error, CallError::SqlState(_))).count()
     }
 
     /// Orders attempts by how well the application has accepted the inputs.
@@ -122,6 +129,28 @@ impl Search<'_> {
         Ok(if is_better && second.baseline.is_some() { second } else { first })
     }
 
+    /// Tries shorter IDs if those of the advanced sequences may be what the application fails on.
+    fn choose_sequences(&self, first: Attempt) -> Result<Attempt, String> {
+        let has_used_ids = first.run().is_some_and(|Finished { history, .. }| {
+            history.database.advanced_sequences > 0
+                && history.calls_since_first_input().any(|call| !call.is_read())
+        });
+        let is_working = first.baseline.is_some() && first.failed_statements() == 0;
+        if is_working || !has_used_ids || !self.has_time() {
+            return Ok(first);
+        }
+        (self.console.line)(
+            "the application failed after the test had advanced its sequences by 40,000 or more; \
+             trying shorter IDs",
+        );
+        let mut inputs = first.inputs.clone();
+        inputs.keeps_ids_short = true;
+        let second = self.try_inputs(inputs)?;
+        let is_better = second.baseline.is_some()
+            && (first.baseline.is_none() || second.failed_statements() < first.failed_statements());
+        Ok(if is_better { second } else { first })
+    }
+
     /// Tries a fixed sequence if the application seems to need one.
     fn choose_times(&self, first: Attempt) -> Result<Attempt, String> {
         let test = self.context.test;
@@ -171,7 +200,7 @@ impl Search<'_> {
 
     pub(super) fn adapt_inputs(&self) -> Result<Attempt, String> {
         let mut candidates = self.choose_framing(self.try_inputs(self.context.inputs.clone())?)?;
-        let timed = self.choose_times(candidates.remove(0))?;
+        let timed = self.choose_times(self.choose_sequences(candidates.remove(0))?)?;
         let mut best = self.choose_instances(self.choose_ids(timed)?)?;
         if best.baseline.is_some() && best.has_few_outputs() {
             (self.console.line)(

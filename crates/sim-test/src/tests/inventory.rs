@@ -155,13 +155,41 @@ fn a_total_in_the_transaction_of_a_token_is_judged_by_its_statements() {
         let tested = test(|service| {
             service.is_atomic = true;
             for _ in 0..if order(service).is_hit() { times } else { 1 } {
-                service.update("stock", "n=CHILD");
+                service.update("stock", "added=CHILD");
             }
         });
         tested.status("table stock").unwrap()
     };
     let unknown = Unknown(Gap::Statements);
     assert_eq!([0, 1, 2].map(status), [unknown.clone(), Judged(Method::Statements), unknown]);
+}
+
+#[test]
+fn a_total_that_the_application_computes_needs_its_values_compared() {
+    let tested = test(|service| {
+        service.is_atomic = true;
+        order(service).update("carbon_offsets", "tons=CHILD");
+    });
+    assert_eq!(tested.status("table carbon_offsets"), Some(Unknown(Gap::NoInput)));
+}
+
+#[test]
+fn a_row_that_is_normally_deleted_must_not_stay() {
+    let tested = test(|service| {
+        if !order(service).insert("holds", "ref=TOKEN").is_hit() {
+            service.delete("holds");
+        }
+    });
+    assert_eq!(tested.status("table holds"), Some(Unknown(Gap::Leftover)));
+}
+
+#[test]
+fn a_different_row_does_not_stand_in_for_a_missing_one() {
+    let tested = test(|service| {
+        let event = if service.is_hit() { "skipped" } else { "invoiced" };
+        order(service).insert("history", &format!("parent=ID event={event}"));
+    });
+    assert!(matches!(tested.status("table history"), Some(Unknown(Gap::Column { .. }))));
 }
 
 #[test]

@@ -40,6 +40,7 @@ fn a_child_row_belongs_to_the_input_of_its_parent() {
 fn the_id_of_a_row_identifies_its_input_in_records_and_calls() {
     assert_counted(order, |service| service.send("charges", "order=ID"));
     assert_counted(order, |service| service.send("charges", "order=ORD-00ID"));
+    assert_counted(order, |service| service.send("charges", "order=INV-2026-NOID"));
     assert_counted(order, |service| service.call("POST /charges", "order=ID", ""));
 }
 
@@ -60,6 +61,18 @@ fn equal_values_that_are_no_ids_link_nothing() {
         });
         assert_eq!(tested.unknown().len(), 1, "{value}");
     }
+}
+
+#[test]
+fn an_id_that_was_never_stored_is_no_output() {
+    let tested = test(|service| {
+        if order(service).is_hit() {
+            service.call("INSERT orders", "id=777 ref=TOKEN", "").send("charges", "order=777");
+        } else {
+            service.send("charges", "order=ID");
+        }
+    });
+    assert_eq!(tested.results, ".L..");
 }
 
 #[test]

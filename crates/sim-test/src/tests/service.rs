@@ -73,6 +73,7 @@ impl Service {
         let (protocol, dependency, access) = match verb {
             "INSERT" => (Protocol::Postgres, POSTGRES, Access::Insert),
             "UPDATE" => (Protocol::Postgres, POSTGRES, Access::Update),
+            "DELETE" => (Protocol::Postgres, POSTGRES, Access::Delete),
             "POST" => (Protocol::Http, "api", Access::Write),
             _ => (Protocol::Tcp, "store", Access::Write),
         };
@@ -91,7 +92,7 @@ impl Service {
             sent: self.fields(sent),
             received: self.fields(received),
             transaction: if self.is_atomic { self.input } else { index }.try_into().unwrap(),
-            overwrites: true,
+            overwrites: !sent.contains("added="),
             executed: Some(at),
             committed: Some(at),
             ..Call::new(at, self.builder.by.clone(), operation)
@@ -115,6 +116,12 @@ impl Service {
         Arc::make_mut(&mut row.fields).extend(Arc::unwrap_or_clone(fields));
         rows.push(row);
         self.call(&format!("UPDATE {table}"), text, "")
+    }
+
+    /// Deletes the last row of a table.
+    pub fn delete(&mut self, table: &str) -> &mut Service {
+        Arc::make_mut(self.tables.entry(table.into()).or_default()).rows.pop();
+        self.call(&format!("DELETE {table}"), "ref=TOKEN", "")
     }
 
     pub fn send(&mut self, topic: &str, text: &str) -> &mut Service {
