@@ -156,11 +156,16 @@ fn lacks_write(normal: &[&Call], writes: &[&Call]) -> bool {
 }
 
 /// Returns whether a row has a value that it has only for a while without faults.
-fn is_intermediate(normal: &[&Call], writes: &[&Call], value: &str) -> bool {
-    let Some((last, earlier)) = normal.split_last() else { return true };
+fn is_intermediate(normal: &[&Call], value: &str) -> bool {
+    let Some((last, earlier)) = normal.split_last() else { return false };
     let mut sent = earlier.iter().flat_map(|call| call.sent.values());
-    sent.any(|field| field.text() == Some(value))
-        || (!earlier.is_empty() && writes.last().is_none_or(|it| it.operation != last.operation))
+    last.operation.access == Access::Update && sent.any(|field| field.text() == Some(value))
+}
+
+/// Returns whether the statement that comes last without faults may not have been the last.
+fn ends_differently(normal: &[&Call], writes: &[&Call]) -> bool {
+    let Some((last, earlier)) = normal.split_last() else { return true };
+    !earlier.is_empty() && writes.last().is_none_or(|call| call.operation != last.operation)
 }
 
 impl Content {
@@ -195,9 +200,10 @@ impl Content {
             }
             let is_loss = is_time
                 || lacks_write
+                || ((is_status || number(&value).is_none())
+                    && is_intermediate(&normal_writes, &value))
                 || ((is_status || is_unset)
-                    && (profile.has_hidden_updates
-                        || is_intermediate(&normal_writes, &writes, &value)));
+                    && (profile.has_hidden_updates || ends_differently(&normal_writes, &writes)));
             let expected = expected.iter().filter(|text| **text != value);
             let expected = expected.min_by_key(|text| found.contains(text)).cloned();
             let numbers = number(&value).zip(expected.as_deref().and_then(number));

@@ -11,6 +11,7 @@ mod totals;
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
+use std::net::SocketAddr;
 
 use seedlog_sim_run::run::shell_word;
 
@@ -21,7 +22,7 @@ use crate::history::{Destination, Name};
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
     Output(Destination),
-    /// A server of `--tcp`.
+    /// A server of `--tcp`, or the address of one without a proxy.
     Store(Name),
     Process(String),
 }
@@ -97,6 +98,7 @@ pub enum Gap {
     Leftover,
     Foreign,
     NoCheck,
+    NoProxy,
     UnknownProtocol,
     NoJudgedOutput,
 }
@@ -120,6 +122,19 @@ impl Inventory {
         if self.entries.get(&subject).is_none_or(|known| *known < status) {
             self.entries.insert(subject, status);
         }
+    }
+
+    /// Adds a server that the application uses without a proxy. Any request may be a write.
+    pub fn add_unobserved(&mut self, server: SocketAddr, scope: &Scope) {
+        let subject = Subject::Store(server.to_string().into());
+        let status = if scope.waives(&subject) {
+            Status::Waived
+        } else if scope.has_check() {
+            Status::Judged(Method::Check)
+        } else {
+            Status::Unknown(Gap::NoProxy)
+        };
+        self.add(subject, status);
     }
 
     pub fn merge(&mut self, other: Inventory) {
@@ -227,6 +242,9 @@ impl Gap {
                 a command that prints its content"
                     .into()
             }
+            Gap::NoProxy => "gets requests that pass no proxy, and may have kept data from the \
+                test; to judge them, connect through a placeholder of --postgres, --http or --tcp"
+                .into(),
             Gap::UnknownProtocol => "gets requests without a token, such as a COMMIT, in a \
                 protocol that the test does not know, so it cannot test their errors"
                 .into(),

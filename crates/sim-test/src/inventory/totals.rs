@@ -59,6 +59,10 @@ impl Survey<'_> {
             }
         }
         let mut changes = vec![Vec::new(); history.inputs.len()];
+        let normal = &self.baseline.history;
+        let halfway = normal.tables_after_first_pass.get(table);
+        let has_fixed_rows =
+            halfway.is_some_and(|earlier| earlier.rows.len() == row_count(normal, table));
         let mut assignments = BTreeSet::new();
         for calls in transactions.values() {
             let mut batch: BTreeSet<&usize> = calls.iter().flat_map(|call| &call.inputs).collect();
@@ -69,13 +73,17 @@ impl Survey<'_> {
                 if !call.is_change() || !(is_direct || counting == Counting::AllWrites) {
                     continue;
                 }
-                // To write the same values with the same token again changes nothing.
-                let is_idempotent = is_direct && call.overwrites && call.has_tokens();
+                // To write the same values to the same row again changes nothing.
+                let is_idempotent = is_direct && call.overwrites && has_fixed_rows;
                 let inputs = match owner {
-                    Some(_) if is_idempotent && !assignments.insert(&call.sent) => continue,
+                    Some(owner)
+                        if is_idempotent && !assignments.insert((&owner.inputs, &call.sent)) =>
+                    {
+                        continue;
+                    }
                     Some(_) if counting == Counting::Transactions => std::mem::take(&mut batch),
                     Some(owner) => owner.inputs.iter().collect(),
-                    None if self.is_at_start(Write::of(call)) => continue,
+                    None if !is_direct && self.is_at_start(Write::of(call)) => continue,
                     None => return None,
                 };
                 inputs.into_iter().for_each(|input| changes[*input].push(*call));

@@ -34,13 +34,6 @@ pub fn rows(results: &Results) -> Vec<Row> {
     for ((label, text), subjects) in groups {
         rows.push((label, format!("{}, {text}", subjects.join(" and "))));
     }
-    for server in &results.other_servers {
-        let text = format!(
-            "requests to {server}, which has no proxy; to see and test them, pass --postgres, \
-             --http or --tcp"
-        );
-        rows.push(("missed", text));
-    }
     if let Some(baseline) = &results.baseline {
         rows.extend(unordered(baseline).map(|text| ("unjudged", text)));
         rows.extend(weak_durability(baseline).map(|text| ("missed", text)));

@@ -247,7 +247,9 @@ impl Search<'_> {
         match self.compare(&runs) {
             Ok(mut baseline) => {
                 baseline.can_coexist = can_coexist;
-                results.other_servers = other_servers(&runs);
+                for server in other_servers(&runs) {
+                    baseline.inventory.add_unobserved(server, &baseline.scope);
+                }
                 if self.context.test.spec.reset.is_none() {
                     results.shared_files = shared_files(&runs);
                 }

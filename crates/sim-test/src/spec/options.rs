@@ -207,7 +207,7 @@ pub struct SearchOptions {
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub ignore_topic: Vec<String>,
     /// Calls that are not outputs, such as `api`, 'api POST /metrics' or 'PostgreSQL CALL refresh'.
-    /// Can be repeated.
+    /// An address such as 127.0.0.1:6379 names a server without a proxy. Can be repeated.
     #[arg(long, value_name = "DEPENDENCY [OPERATION]", help_heading = "Ignored writes")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub ignore_call: Vec<String>,

@@ -1,5 +1,7 @@
 //! Checks the options that exempt writes from the verdict.
 
+use std::net::SocketAddr;
+
 use seedlog::config::suggestion;
 
 use super::Test;
@@ -16,7 +18,7 @@ impl Test {
     /// Checks the names, and writes each call with single spaces and its dependency's exact name.
     pub(super) fn check_waivers(&mut self) -> Result<(), String> {
         for topic in &self.options.ignore_topic {
-            let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-*".contains(&byte);
+            let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
             if topic.is_empty() || !topic.bytes().all(is_legal) {
                 return Err(format!(
                     "ignore-topic: expected a name such as audit, found {topic:?}"
@@ -30,10 +32,13 @@ impl Test {
         let mut known: Vec<&str> = self.services.iter().map(|service| &*service.name).collect();
         known.extend(self.spec.postgres.is_some().then_some(POSTGRES));
         for call in &mut self.options.ignore_call {
+            if call.parse::<SocketAddr>().is_ok() {
+                continue;
+            }
             let mut words: Vec<&str> = call.split_whitespace().collect();
             let Some(name) = words.first_mut().filter(|_| !known.is_empty()) else {
                 return Err("ignore-call: name a dependency of --postgres, --http or --tcp, as \
-                            in 'api POST /metrics'"
+                            in 'api POST /metrics', or an address such as 127.0.0.1:6379"
                     .into());
             };
             let is_postgres = matches!(&*name.to_lowercase(), "postgres" | "postgresql");

@@ -102,6 +102,17 @@ fn a_row_that_lacks_its_last_update_is_lost() {
 }
 
 #[test]
+fn a_column_that_returns_to_its_first_value_is_lost() {
+    let tested = test(|service| {
+        service.insert("orders", "ref=TOKEN payment=open").update("orders", "ref=TOKEN payment=ok");
+        if service.is_hit() {
+            service.update("orders", "ref=TOKEN payment=open");
+        }
+    });
+    assert_eq!(tested.results, ".L..");
+}
+
+#[test]
 fn an_ignored_column_and_a_count_of_attempts_may_differ() {
     let mut scope = exactly_once();
     scope.spec.ignore_field.push("status".into());

@@ -5,7 +5,7 @@ use super::builder::*;
 use crate::baseline::{Baseline, Unrepeatable, second_pass};
 use crate::blind_spots::unjudged_order;
 use crate::claim::{Claim, Kind};
-use crate::history::{Destination, Log, Logged, Partition};
+use crate::history::Logged;
 use crate::verdict::{Delivery, Reason, judge};
 
 /// Writes each result as one character.
