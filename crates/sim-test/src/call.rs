@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use seedlog::time::Instant;
 
+use crate::event::Instance;
 use crate::history::Fields;
 
 /// The name of the dependency that `--postgres` adds.
@@ -89,7 +90,7 @@ pub struct Failure {
 #[derive(Clone)]
 pub struct Call {
     pub at: Instant,
-    pub by: Arc<str>,
+    pub by: Instance,
     pub operation: Operation,
     /// Another name of the operation that a replay file may have, such as one without the schema.
     pub alias: Option<Arc<str>>,
@@ -142,7 +143,7 @@ impl fmt::Debug for Call {
 }
 
 impl Call {
-    pub fn new(at: Instant, by: Arc<str>, operation: Operation) -> Call {
+    pub fn new(at: Instant, by: Instance, operation: Operation) -> Call {
         Call {
             at,
             by,

@@ -11,7 +11,7 @@ use crate::baseline::Baseline;
 use crate::claim::{Claim, Kind};
 use crate::diagnosis::Cause;
 use crate::fault::{Fault, Target};
-use crate::history::{RequestKind, process_of};
+use crate::history::RequestKind;
 use crate::inventory::Inventory;
 use crate::plan::{Case, Plan};
 use crate::trial::{End, Finished, Job, Miss, Round, State};
@@ -303,7 +303,7 @@ impl Coverage {
     fn count(&mut self, trial: &Finished, judgment: &Judgment) {
         for (name, client) in &trial.history.clients {
             if client.starts.values().any(|start| start.offset > 0 && !start.is_at_end) {
-                self.resuming.insert(process_of(name).into());
+                self.resuming.insert(name.process().into());
             }
         }
         let has_result = trial.rounds.iter().any(|round| round.is_complete);
@@ -370,7 +370,7 @@ impl Coverage {
                 self.requests.insert(kind.clone()) && !baseline.history.requests.contains_key(kind);
             let first = history.batches.iter().find(|batch| {
                 batch.has_tokens
-                    && process_of(&batch.by) == kind.process
+                    && batch.by.process() == kind.process
                     && Some(&batch.to.topic) == kind.topic.as_ref()
             });
             if let (true, Api::Produce, Some(batch), Some(plan)) =

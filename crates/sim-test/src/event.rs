@@ -25,13 +25,25 @@ impl Instance {
         Instance { name: format!("{process}#{start}").into(), process_length: process.len() }
     }
 
+    /// Returns the instance for the label of a listener, which the cluster has only as text.
+    pub fn from_label(name: &Name) -> Instance {
+        Instance { name: name.clone(), process_length: name.find('#').unwrap_or(name.len()) }
+    }
+
     pub fn process(&self) -> &str {
         &self.name[..self.process_length]
     }
 
-    /// Returns the name under which the cluster and the proxies know it.
+    /// Returns the name under which the cluster knows it.
     pub const fn name(&self) -> &Name {
         &self.name
+    }
+}
+
+#[cfg(test)]
+impl From<&str> for Instance {
+    fn from(name: &str) -> Instance {
+        Instance::from_label(&name.into())
     }
 }
 
@@ -59,7 +71,7 @@ impl Display for Instance {
 #[derive(Clone, Debug)]
 pub struct Event {
     pub at: Instant,
-    pub instance: Name,
+    pub instance: Instance,
     pub kind: EventKind,
 }
 

@@ -33,7 +33,7 @@ pub fn session_timeout(history: &History, instance: &str) -> Duration {
 /// A rule has fired at a message of an instance.
 pub struct Firing {
     pub rule: String,
-    pub instance: Name,
+    pub instance: Instance,
     pub broker: u32,
     /// When the instance sent the request.
     pub sent: Instant,

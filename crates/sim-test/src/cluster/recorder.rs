@@ -21,9 +21,10 @@ use seedlog_sim_run::run::refused;
 
 use super::Firing;
 use super::producer::{CLIENT, InputProducer};
+use crate::event::Instance;
 use crate::history::{
     Batch, Client, Commit, Destination, EventKind, Fetch, Fields, History, Name, Partition, Reader,
-    Reply, RequestKind, Sequence, Start, TransactionEnd, process_of,
+    Reply, RequestKind, Sequence, Start, TransactionEnd,
 };
 use crate::inputs::{Decoder, Inputs};
 use crate::lineage::{Item, Unattributed};
@@ -63,7 +64,7 @@ pub struct Recorder<'a> {
     /// It knows which records are inputs.
     pub producer: InputProducer,
     /// Whether all ListOffsets requests of an instance for a partition were for its end.
-    lookups: BTreeMap<(Name, Partition), bool>,
+    lookups: BTreeMap<(Instance, Partition), bool>,
     /// The offsets in the open transaction of each transactional ID.
     staged: BTreeMap<Name, Vec<Commit>>,
     /// The commits that have no response. Those of an instance that has stopped never get one.
@@ -154,7 +155,8 @@ impl<'a> Recorder<'a> {
             Stage::Responded(response) => self.handled(history, &seen, &response, image),
             Stage::Delivered(response) => self.delivered(history, &seen, &response, image),
             Stage::Fired(rule, broker) => {
-                let Observed { client: instance, sent, at, .. } = seen;
+                let Observed { client, sent, at, .. } = seen;
+                let instance = Instance::from_label(&client);
                 return Some(Firing { rule, instance, broker: broker.0 + 1, sent, at });
             }
         }
@@ -162,8 +164,9 @@ impl<'a> Recorder<'a> {
     }
 
     fn sent(&mut self, history: &mut History, seen: &Observed, image: &Image) {
-        let Observed { at, client: instance, request, .. } = seen;
-        let (api, process) = (request.api(), process_of(instance));
+        let Observed { at, request, .. } = seen;
+        let instance = &Instance::from_label(&seen.client);
+        let (api, process) = (request.api(), instance.process());
         let partitions = partitions_of(request, image);
         let mut topics = vec![None];
         if matches!(api, Api::Produce | Api::Fetch) {
@@ -265,7 +268,7 @@ impl<'a> Recorder<'a> {
             let Fingerprint { sequence, content, id } = Fingerprint::of(&to, part.records.chunks());
             history.batches.push(Batch {
                 at: seen.at,
-                by: seen.client.clone(),
+                by: Instance::from_label(&seen.client),
                 to,
                 acks: request.acks,
                 sequence,
@@ -364,7 +367,11 @@ impl<'a> Recorder<'a> {
             errors.extend(metadata.topics.iter().map(|topic| topic.error));
         }
         for error in errors.into_iter().filter(|it| !it.is_ok()).collect::<BTreeSet<_>>() {
-            history.add_event(seen.at, &seen.client, EventKind::Error(seen.request.api(), error));
+            history.add_event(
+                seen.at,
+                &Instance::from_label(&seen.client),
+                EventKind::Error(seen.request.api(), error),
+            );
         }
     }
 
@@ -385,11 +392,15 @@ impl<'a> Recorder<'a> {
                 }
                 if record.offset.0 == 0
                     && history.preloaded.contains(topic)
-                    && let Some(client) = history.clients.get_mut(&seen.client)
+                    && let Some(client) = history.clients.get_mut(&*seen.client)
                 {
                     client.loaded.entry(topic.clone()).or_insert(seen.at);
                 }
-                let fetch = Fetch { at: seen.at, by: seen.client.clone(), topic: topic.clone() };
+                let fetch = Fetch {
+                    at: seen.at,
+                    by: Instance::from_label(&seen.client),
+                    topic: topic.clone(),
+                };
                 let inputs = self.inputs_in(history, &partition, header, &record);
                 if inputs.is_empty() && !history.preloaded.contains(topic) {
                     let item = Item::Fetched(fetch.clone());
@@ -405,8 +416,8 @@ impl<'a> Recorder<'a> {
 }
 
 pub fn add_software(history: &mut History, instance: &str, software: &ClientSoftware) {
-    if history.clients.contains_key(instance) {
-        let signature = history.signatures.entry(process_of(instance).into()).or_default();
+    if let Some((instance, _)) = history.clients.get_key_value(instance) {
+        let signature = history.signatures.entry(instance.process().into()).or_default();
         signature.libraries.extend(software.libraries.clone());
         signature.names.extend(software.client_ids.iter().cloned());
     }
@@ -415,7 +426,7 @@ pub fn add_software(history: &mut History, instance: &str, software: &ClientSoft
 fn add_end(history: &mut History, seen: &Observed, id: &Name, is_commit: bool) {
     history.transaction_ends.push(TransactionEnd {
         at: seen.sent,
-        by: seen.client.clone(),
+        by: Instance::from_label(&seen.client),
         transactional_id: id.clone(),
         is_commit,
         is_acknowledged: false,
@@ -424,7 +435,7 @@ fn add_end(history: &mut History, seen: &Observed, id: &Name, is_commit: bool) {
 
 fn reader_of(commit: &Commit) -> Reader {
     let (topic, group) = (commit.of.topic.clone(), commit.group.clone());
-    Reader { process: process_of(&commit.by).into(), topic, group }
+    Reader { process: commit.by.process().into(), topic, group }
 }
 
 fn add_readers(history: &mut History, commits: &[Commit]) {
@@ -443,7 +454,7 @@ fn commits(
     for (of, committed) in partitions_of(&seen.request, image).into_iter().zip(offsets) {
         commits.push(Commit {
             at: seen.sent,
-            by: seen.client.clone(),
+            by: Instance::from_label(&seen.client),
             group: committer.group.clone(),
             of,
             offset: committed.offset.0,

@@ -225,14 +225,18 @@ impl Cluster for SimulatedCluster<'_> {
         self.stopped.insert(instance.clone());
         let expiries = self.driver.session.member_expiries(instance);
         if !expiries.is_empty() {
-            history.add_event(self.now(), instance.name(), EventKind::SessionsExpired);
+            history.add_event(self.now(), instance, EventKind::SessionsExpired);
         }
         self.awaited.extend(expiries.iter().map(|expiry| self.driver.control(expiry)));
     }
 
     fn expire_transaction(&mut self, history: &mut History, transaction: OpenTransaction) {
         let OpenTransaction { id, instance } = transaction;
-        history.add_event(self.now(), &instance, EventKind::TransactionAborted(id.clone()));
+        history.add_event(
+            self.now(),
+            &Instance::from_label(&instance),
+            EventKind::TransactionAborted(id.clone()),
+        );
         self.awaited.insert(self.driver.control(&Control::FenceProducer(id.to_string())));
         self.aborted.insert(id, instance);
     }

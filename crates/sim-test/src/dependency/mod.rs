@@ -32,8 +32,9 @@ pub use self::session::Usage;
 use self::session::{Endpoint, Traffic};
 use crate::call::{POSTGRES, Protocol};
 use crate::cluster::Firing;
+use crate::event::Instance;
 use crate::fault::Fault;
-use crate::history::{History, Name, process_of};
+use crate::history::{History, Name};
 use crate::inputs::Inputs;
 use crate::spec::{Backend, Service, Test};
 
@@ -112,7 +113,7 @@ impl<'a> Proxies<'a> {
 
     /// Starts the proxies of an instance, or of the commands whose calls are not recorded. Returns
     /// the values of their placeholders.
-    pub fn listen(&self, instance: Option<&Name>) -> Result<BTreeMap<String, String>, String> {
+    pub fn listen(&self, instance: Option<&Instance>) -> Result<BTreeMap<String, String>, String> {
         let mut values = BTreeMap::new();
         for Dependency { classifier, upstream } in &self.dependencies {
             let endpoint = Arc::new(Endpoint {
@@ -179,7 +180,7 @@ impl<'a> Proxies<'a> {
     /// Closes the connections of a process to a dependency.
     pub fn disconnect(&self, process: &str, dependency: &str) {
         for Listener { endpoint, proxy } in self.listeners.borrow().iter() {
-            if endpoint.instance.as_deref().map(process_of) == Some(process)
+            if endpoint.instance.as_ref().map(Instance::process) == Some(process)
                 && *endpoint.classifier.name == *dependency
             {
                 proxy.disconnect_all();

@@ -11,6 +11,7 @@ use seedlog_proxy::{Header, Request, Statement, StatementDetails, StubResponse, 
 use super::fields::{self, header, path_of};
 use super::tcp::Stream;
 use crate::call::{ANY_SCHEMA, Access, Call, Operation, Protocol};
+use crate::event::Instance;
 use crate::history::Name;
 use crate::inputs::{Finder, Inputs, token, uuid};
 use crate::spec::{Backend, Effect, Route, Test};
@@ -22,7 +23,7 @@ const MAX_KEYS: usize = 32;
 #[derive(Clone, Copy)]
 pub struct Origin<'a> {
     pub at: Instant,
-    pub by: &'a Name,
+    pub by: &'a Instance,
 }
 
 /// What decides whether an HTTP request repeats an earlier one.

@@ -7,8 +7,8 @@ use seedlog::time::Instant;
 
 use crate::call::Call;
 use crate::cluster::Firing;
+use crate::event::Instance;
 use crate::fault::{CallKind, Effect, Extent, Failure, Fault, ParsedFault, Trigger, When};
-use crate::history::{Name, process_of};
 use crate::process::lock;
 
 /// What a proxy does with a message.
@@ -27,7 +27,7 @@ pub enum ProxyAction {
 /// A request or a response that is about to pass a proxy.
 pub struct Message<'a> {
     pub at: Instant,
-    pub instance: &'a Name,
+    pub instance: &'a Instance,
     pub dependency: &'a str,
     pub when: When,
     pub calls: Vec<&'a Call>,
@@ -51,9 +51,9 @@ fn has_work(call: &Call) -> bool {
 }
 
 impl Rule {
-    fn is_for(&self, instance: &str, dependency: &str) -> bool {
+    fn is_for(&self, instance: &Instance, dependency: &str) -> bool {
         self.on_release.is_none()
-            && self.fault.process == process_of(instance)
+            && self.fault.process == instance.process()
             && self.fault.trigger.call().is_some_and(|point| point.dependency == dependency)
     }
 
@@ -118,7 +118,7 @@ impl Rules {
         std::mem::take(&mut lock(&self.firings))
     }
 
-    pub fn refuses_connections(&self, instance: &str, dependency: &str) -> bool {
+    pub fn refuses_connections(&self, instance: &Instance, dependency: &str) -> bool {
         lock(&self.rules).values().any(|rule| {
             rule.is_for(instance, dependency) && rule.outage() == Some(Failure::Disconnect)
         })
@@ -198,7 +198,7 @@ mod tests {
         let actions = [&update, &insert, &read, &update, &locking].map(|call| apply(&rules, call));
         let refused = FailSql("25006");
         assert_eq!(actions, [Deliver, refused, Deliver, refused, refused]);
-        assert!(!rules.refuses_connections("app#1", POSTGRES));
+        assert!(!rules.refuses_connections(&"app#1".into(), POSTGRES));
         rules.end(None, Deliver);
         assert_eq!(apply(&rules, &insert), Deliver);
     }

@@ -2,7 +2,7 @@
 
 use seedlog_postgres::{Refusal, Server};
 
-use crate::history::Name;
+use crate::event::Instance;
 use crate::inputs::Finder;
 
 #[derive(Clone, Debug, thiserror::Error)]
@@ -11,7 +11,7 @@ pub enum Unsafe {
         "refused a statement that {} sent to PostgreSQL: {refusal}",
         instance.as_deref().unwrap_or("--reset, --check or --send-command")
     )]
-    Refused { instance: Option<Name>, refusal: Refusal },
+    Refused { instance: Option<Instance>, refusal: Refusal },
     #[error(
         "a connection bypassed the proxy, and wrote tokens of this test to your own database \
          {database}: {}; remove those rows, and make every connection use {{postgres}}",

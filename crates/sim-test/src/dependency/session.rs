@@ -15,6 +15,7 @@ use super::rules::{Message, ProxyAction, Rules};
 use super::safety::Unsafe;
 use super::tcp::Stream;
 use crate::call::{Access, Call, CallError, Failure, Operation, Protocol};
+use crate::event::Instance;
 use crate::fault::When;
 use crate::history::Name;
 use crate::process::lock;
@@ -61,7 +62,7 @@ const fn is_success(status: u16) -> bool {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Subject {
     input: usize,
-    instance: Name,
+    instance: Instance,
     operation: Operation,
 }
 
@@ -134,7 +135,7 @@ impl Traffic {
 /// One dependency, as one instance or the other commands see it.
 #[derive(Clone)]
 pub struct Endpoint {
-    pub instance: Option<Name>,
+    pub instance: Option<Instance>,
     pub classifier: Arc<Classifier>,
     pub traffic: Arc<Traffic>,
 }

@@ -3,7 +3,8 @@
 use seedlog::time::Instant;
 
 use super::{Cause, Evidence, Explanation, explained};
-use crate::history::{Check, EventKind, Fetch, Logged, Name, Trace};
+use crate::event::Instance;
+use crate::history::{Check, EventKind, Fetch, Logged, Trace};
 
 /// Returns the first and the last delivery of an input from its topic, if there were several.
 fn redelivery(trace: &Trace) -> Option<(&Fetch, &Fetch)> {
@@ -56,7 +57,7 @@ impl Evidence<'_> {
     /// Returns whether both deliveries of an input were followed by writes outside a transaction,
     /// the first without a commit.
     fn has_written_both_times(&self, first: &Fetch, second: &Fetch) -> bool {
-        let has_written = |by: &Name, from: Instant, to: Instant| {
+        let has_written = |by: &Instance, from: Instant, to: Instant| {
             self.history.batches.iter().any(|batch| {
                 batch.by == *by
                     && (from..to).contains(&batch.at)

@@ -9,13 +9,14 @@ use seedlog::time::Instant;
 use super::step::{Step, is_poll};
 use super::{Cause, Detail, Evidence, Explanation, explained, explained_with};
 use crate::call::{Access, Call, Operation, Protocol};
-use crate::history::{Commit, Destination, History, Name, Submission, process_of};
+use crate::event::Instance;
+use crate::history::{Commit, Destination, History, Name, Submission};
 use crate::verdict::Problem;
 
 /// When an instance declared an input done, with a commit or a response.
 struct Completion<'a> {
     at: Instant,
-    by: &'a Name,
+    by: &'a Instance,
     /// `None` for a response.
     commit: Option<&'a Commit>,
 }
@@ -39,7 +40,7 @@ pub fn outbox_removal(history: &History, input: usize) -> Option<&Call> {
 }
 
 /// Returns whether one operation of an instance failed in several transactions.
-fn has_failed_repeatedly(calls: &[&Call], instance: &Name) -> bool {
+fn has_failed_repeatedly(calls: &[&Call], instance: &Instance) -> bool {
     let failed = calls.iter().filter(|call| call.by == *instance && call.failure.is_some());
     failed.clone().any(|call| {
         let mut same = failed.clone().filter(|other| other.operation == call.operation);
@@ -75,8 +76,7 @@ impl<'a> Evidence<'a> {
         }
         let submission = self.history.inputs[input].submission.as_ref()?;
         let Submission::Accepted { at, by: Some(by) } = submission else { return None };
-        let is_responder =
-            step.is_none_or(|step| step.process == process_of(by) && !step.is_relay());
+        let is_responder = step.is_none_or(|step| step.process == by.process() && !step.is_relay());
         is_responder.then_some(Completion { at: *at, by, commit: None })
     }
 
@@ -89,7 +89,7 @@ impl<'a> Evidence<'a> {
         self.history
             .calls_of(input)
             .filter(|call| fetch.is_none_or(|fetch| fetch.at <= call.at))
-            .filter(|call| step.is_none_or(|step| step.process == process_of(&call.by)))
+            .filter(|call| step.is_none_or(|step| step.process == call.by.process()))
             // The application may also log that it skips the input.
             .filter(|call| {
                 normal.iter().any(|usual| usual.operation.has_same_object(&call.operation))

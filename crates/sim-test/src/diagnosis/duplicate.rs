@@ -8,7 +8,7 @@ use seedlog::time::Instant;
 use super::step::is_poll;
 use super::{Cause, Evidence, Explanation, explained};
 use crate::call::Access;
-use crate::history::{Batch, Destination, EventKind, Fetch, Logged, Trace, process_of};
+use crate::history::{Batch, Destination, EventKind, Fetch, Logged, Trace};
 use crate::verdict::{Problem, excess};
 
 const SLOW_RESPONSE: Duration = Duration::from_millis(500);
@@ -30,9 +30,9 @@ impl<'a> Evidence<'a> {
         written.dedup_by(|retry, first| first.sequence.is_some() && retry.id == first.id);
         let [first, .., last] = written[..] else { return None };
         let fetches: Vec<&Fetch> = history.inputs[input].fetches.iter().collect();
-        let is_same_process = |fetch: &&&Fetch| process_of(&fetch.by) == process_of(&first.by);
+        let is_same_process = |fetch: &&&Fetch| fetch.by.process() == first.by.process();
         let normal = self.baseline.history.inputs[input % self.baseline.count()].fetches.iter();
-        let normal = normal.filter(|it| process_of(&it.by) == process_of(&first.by)).count();
+        let normal = normal.filter(|it| it.by.process() == first.by.process()).count();
         let is_refetched =
             fetches.iter().filter(is_same_process).filter(|it| it.at <= last.at).count() > normal;
         let mut polls = history.calls_of(input).filter(|call| is_poll(history, call, input));
@@ -47,7 +47,7 @@ impl<'a> Evidence<'a> {
             self.kind_of_resend(first, last)?
         } else if first.transactional_id.is_some() && last.transactional_id.is_some() {
             self.kind_of_repeated_transaction(input, first, last)?
-        } else if history.has_sent(process_of(&first.by), Api::EndTxn) {
+        } else if history.has_sent(first.by.process(), Api::EndTxn) {
             Cause::OutputOutsideTransaction
         } else if first.by != last.by && self.resumed(&last.by).is_some_and(|at| at <= last.at) {
             Cause::Zombie
@@ -67,7 +67,7 @@ impl<'a> Evidence<'a> {
                 && it.acknowledged().is_none_or(|at| at.since(it.at) > SLOW_RESPONSE)
         });
         if first.by != last.by {
-            let is_relay = !self.history.is_consumer(process_of(&first.by));
+            let is_relay = !self.history.is_consumer(first.by.process());
             (is_relay && self.stopped(&first.by).is_some()).then_some(Cause::ResendAfterRestart)
         } else if self.same_sequence(first).next().is_some() {
             Some(Cause::SequenceReused)
@@ -92,8 +92,8 @@ impl<'a> Evidence<'a> {
         last: &Batch,
     ) -> Option<Cause> {
         let (history, trace) = (self.history, &self.history.inputs[input]);
-        let process = process_of(&first.by);
-        let commits = || history.commits.iter().filter(|it| process_of(&it.by) == process);
+        let process = first.by.process();
+        let commits = || history.commits.iter().filter(|it| it.by.process() == process);
         // The commit of the input in the transaction of a batch, and the end of that transaction.
         let offsets_of = |batch: &Batch| {
             let end = history.end_of(batch)?;
@@ -113,7 +113,7 @@ impl<'a> Evidence<'a> {
             let Some((Some(commit), end)) = offsets_of(batch) else { return false };
             let mut others = trace.fetches.iter().filter(|it| it.by != batch.by);
             !commit.has_generation
-                && (others.any(|it| process_of(&it.by) == process && it.at <= end.at)
+                && (others.any(|it| it.by.process() == process && it.at <= end.at)
                     || self.has_other_owner(batch, end.at))
         };
         let has_sent =
@@ -133,7 +133,7 @@ impl<'a> Evidence<'a> {
         self.history.events.iter().any(|event| {
             event.kind == EventKind::Joined
                 && event.instance != batch.by
-                && process_of(&event.instance) == process_of(&batch.by)
+                && event.instance.process() == batch.by.process()
                 && event.at <= until
                 && self.stopped(&event.instance).is_none()
         })

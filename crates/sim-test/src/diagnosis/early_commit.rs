@@ -7,7 +7,7 @@ use seedlog::time::Instant;
 
 use super::step::{Step, Write};
 use super::{Cause, Evidence};
-use crate::history::{Batch, Commit, History, Partition, process_of};
+use crate::history::{Batch, Commit, History, Partition};
 
 /// A producer empties its buffer with two batches for a partition: one that was about to be sent,
 /// and one with the rest.
@@ -23,7 +23,7 @@ fn attempts(history: &History, input: usize, step: &Step<'_>) -> Vec<Attempt> {
     match step.write {
         Write::Record(topic) => history
             .batches_of(input)
-            .filter(|batch| batch.to.topic == *topic && process_of(&batch.by) == step.process)
+            .filter(|batch| batch.to.topic == *topic && batch.by.process() == step.process)
             .map(|batch| Attempt { sent: batch.at, acknowledged: batch.acknowledged() })
             .collect(),
         Write::Call(_) => history
@@ -135,8 +135,8 @@ impl Evidence<'_> {
         let normal = &self.baseline.history;
         let mut normal_calls = normal.calls_of(self.normal_input(input));
         let mut calls = self.history.calls_of(input);
-        let lacks_calls = normal_calls.any(|call| process_of(&call.by) == step.process)
-            && !calls.any(|call| process_of(&call.by) == step.process && call.at <= commit.at);
+        let lacks_calls = normal_calls.any(|call| call.by.process() == step.process)
+            && !calls.any(|call| call.by.process() == step.process && call.at <= commit.at);
         lacks_calls || [self.history, normal].iter().any(|run| produces_after_commit(run, step))
     }
 }

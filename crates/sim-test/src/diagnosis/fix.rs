@@ -5,7 +5,7 @@ use seedlog::message::Api;
 
 use super::software::{Product, product};
 use super::{Cause, Culprit, Detail, Evidence, Explanation, Software};
-use crate::history::{Destination, process_of};
+use crate::history::Destination;
 use crate::verdict::excess;
 
 pub struct Fix {
@@ -132,7 +132,7 @@ impl Evidence<'_> {
         input: Option<usize>,
     ) -> Fix {
         let cause = explanation.cause;
-        let process = process_of(&explanation.instance);
+        let process = explanation.instance.process();
         let product = product(process, self.history.signatures.get(process));
         if let Some(setting) = product.and_then(|product| self.setting(product, process, cause)) {
             return Fix::setting(setting.text);

@@ -8,8 +8,9 @@ use super::step::Step;
 use super::{Cause, Detail, Evidence, Explanation, explained, explained_with};
 use crate::call::Protocol;
 use crate::claim::Kind;
+use crate::event::Instance;
 use crate::fault::Action;
-use crate::history::{Batch, Commit, Destination, EventKind, Fetch, Logged, process_of};
+use crate::history::{Batch, Commit, Destination, EventKind, Fetch, Logged};
 use crate::verdict::{Problem, missing};
 
 /// The step of a pipeline at which an input was lost.
@@ -49,7 +50,7 @@ impl<'a> Evidence<'a> {
         // The traffic does not show which of several groups leads to the output.
         records
             .flat_map(|record| self.history.commits_past(record))
-            .rfind(|commit| step.is_none_or(|step| step.process == process_of(&commit.by)))
+            .rfind(|commit| step.is_none_or(|step| step.process == commit.by.process()))
     }
 
     fn loss(&self, input: usize, step: Option<Step<'a>>) -> Option<Loss<'a>> {
@@ -57,7 +58,7 @@ impl<'a> Evidence<'a> {
         let trace = &history.inputs[input];
         let missing = missing(self.baseline, history, input);
         let commit = self.commit_at(input, step)?;
-        let is_same_process = |instance: &str| process_of(instance) == process_of(&commit.by);
+        let is_same_process = |instance: &Instance| instance.process() == commit.by.process();
         let attempts = history.batches_of(input).filter(|batch| {
             let topic = Destination::Topic(batch.to.topic.clone());
             // The output may also have been meant for a dead-letter topic.
@@ -148,7 +149,7 @@ impl<'a> Evidence<'a> {
         let is_reset = start.is_at_end || loss.fetches.is_empty();
         if is_reset && !has_offset {
             explained_with(Cause::Skipped, by, Some(Detail::NoCommittedOffset))
-        } else if !is_reset && (has_offset || !history.is_member(process_of(by))) {
+        } else if !is_reset && (has_offset || !history.is_member(by.process())) {
             explained(Cause::PositionBeforeAck, by)
         } else {
             None
@@ -276,7 +277,7 @@ impl<'a> Evidence<'a> {
         if !self.was_interrupted(&commit.by) || self.may_be_relayed(loss) {
             return None;
         }
-        let is_same_process = |batch: &&Batch| process_of(&batch.by) == process_of(&commit.by);
+        let is_same_process = |batch: &&Batch| batch.by.process() == commit.by.process();
         let mut normal = self.baseline.history.batches.iter().filter(is_same_process);
         let is_call = loss.step.is_some_and(|step| step.operation().is_some());
         let cause = match normal.next_back() {

@@ -31,8 +31,9 @@ use crate::baseline::Baseline;
 use crate::call::Operation;
 use crate::claim::Kind;
 use crate::content::Change;
+use crate::event::Instance;
 use crate::fault::Fault;
-use crate::history::{Batch, EventKind, History, Name, process_of};
+use crate::history::{Batch, EventKind, History};
 use crate::verdict::{Judgment, Problem, Violation, unfinished};
 use fix::Fix;
 pub use known_issue::KnownIssue;
@@ -62,7 +63,7 @@ pub struct Diagnosis {
 /// A cause with the instance that shows it.
 struct Explanation {
     cause: Cause,
-    instance: Name,
+    instance: Instance,
     /// The input that shows it, if the violation names none.
     input: Option<usize>,
     detail: Option<Detail>,
@@ -81,11 +82,15 @@ enum Detail {
 }
 
 /// Explains a violation with a cause that an instance shows.
-fn explained(cause: Cause, instance: &Name) -> Option<Explanation> {
+fn explained(cause: Cause, instance: &Instance) -> Option<Explanation> {
     explained_with(cause, instance, None)
 }
 
-fn explained_with(cause: Cause, instance: &Name, detail: Option<Detail>) -> Option<Explanation> {
+fn explained_with(
+    cause: Cause,
+    instance: &Instance,
+    detail: Option<Detail>,
+) -> Option<Explanation> {
     Some(Explanation { cause, instance: instance.clone(), input: None, detail })
 }
 
@@ -114,7 +119,7 @@ pub fn diagnose(
 ) -> Diagnosis {
     let evidence = Evidence { baseline, history, judgment };
     let Example { problem, change, explanation } = evidence.example(violation);
-    let process = explanation.as_ref().map(|it| process_of(&it.instance));
+    let process = explanation.as_ref().map(|it| it.instance.process());
     let signature = process.and_then(|it| history.signatures.get(it)).cloned().unwrap_or_default();
     let software = recognize(&signature);
     let cause = explanation.as_ref().map_or(Cause::Unknown, |it| it.cause);

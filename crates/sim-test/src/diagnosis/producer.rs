@@ -5,7 +5,8 @@ use seedlog::message::produce::Acks;
 
 use super::step::Step;
 use super::{Cause, Evidence, Explanation, explained};
-use crate::history::{Logged, Submission, process_of};
+use crate::event::Instance;
+use crate::history::{Logged, Submission};
 
 impl Evidence<'_> {
     pub(super) fn explain_loss_without_commit(
@@ -14,8 +15,8 @@ impl Evidence<'_> {
         step: Option<Step<'_>>,
     ) -> Option<Explanation> {
         let (history, trace) = (self.history, &self.history.inputs[input]);
-        let is_receiver = |name: &str| {
-            step.is_none_or(|step| step.process == process_of(name) && !step.is_relay())
+        let is_receiver = |name: &Instance| {
+            step.is_none_or(|step| step.process == name.process() && !step.is_relay())
         };
         let topic = step.and_then(|step| step.output_topic());
         let fetch = trace.fetches.iter().rfind(|fetch| is_receiver(&fetch.by));

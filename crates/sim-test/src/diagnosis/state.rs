@@ -2,7 +2,8 @@
 
 use super::{Cause, Evidence, Explanation, explained};
 use crate::content::{Change, Stability, number};
-use crate::history::{Fetch, Logged, Name, Partition, Trace, process_of};
+use crate::event::Instance;
+use crate::history::{Fetch, Logged, Partition, Trace};
 
 /// Returns the deliveries of an input from its topic.
 fn deliveries(trace: &Trace) -> impl DoubleEndedIterator<Item = &Fetch> {
@@ -54,14 +55,14 @@ impl<'a> Evidence<'a> {
 
     /// Returns the first delivery, from some input on, to another instance of the process that had
     /// its partition before.
-    pub(super) fn successor(&self, first: usize, of: Option<&Name>) -> Option<&'a Fetch> {
-        let mut earlier: Vec<(&Partition, &Name)> = Vec::new();
+    pub(super) fn successor(&self, first: usize, of: Option<&Instance>) -> Option<&'a Fetch> {
+        let mut earlier: Vec<(&Partition, &Instance)> = Vec::new();
         for trace in &self.history.inputs[first..] {
             for fetch in deliveries(trace) {
-                let is_replaced = |(partition, by): &(&Partition, &Name)| {
+                let is_replaced = |(partition, by): &(&Partition, &Instance)| {
                     **partition == trace.partition
                         && **by != fetch.by
-                        && process_of(by) == process_of(&fetch.by)
+                        && by.process() == fetch.by.process()
                         && of.is_none_or(|it| it == *by)
                 };
                 if earlier.iter().any(is_replaced) {
@@ -79,7 +80,7 @@ impl<'a> Evidence<'a> {
     pub(super) fn unread_table(&self, fetch: &Fetch) -> Option<&'a str> {
         let loaded = &self.history.clients.get(&fetch.by)?.loaded;
         let normal = self.baseline.history.clients.iter();
-        let normal = normal.filter(|(name, _)| process_of(name) == process_of(&fetch.by));
+        let normal = normal.filter(|(name, _)| name.process() == fetch.by.process());
         let mut tables = normal.flat_map(|(_, client)| client.loaded.keys());
         tables.find(|topic| loaded.get(*topic).is_none_or(|at| *at > fetch.at)).map(|it| &**it)
     }

@@ -7,7 +7,8 @@ use seedlog::time::Instant;
 
 use super::Evidence;
 use crate::call::{Access, Call, Operation, Protocol};
-use crate::history::{Destination, History, process_of};
+use crate::event::Instance;
+use crate::history::{Destination, History};
 use crate::inputs::token;
 use crate::verdict::missing;
 
@@ -40,22 +41,22 @@ impl<'a> Step<'a> {
     fn new(
         history: &'a History,
         input: usize,
-        instance: &'a str,
+        instance: &'a Instance,
         at: Instant,
         write: Write<'a>,
     ) -> Step<'a> {
         let mut fetches = history.inputs[input].fetches.iter();
-        let fetch = fetches.rfind(|fetch| *fetch.by == *instance && fetch.at <= at);
+        let fetch = fetches.rfind(|fetch| fetch.by == *instance && fetch.at <= at);
         let since = fetch.map_or(Instant::ZERO, |fetch| fetch.at);
         let poll = history.calls_of(input).rfind(|call| {
-            *call.by == *instance && (since..at).contains(&call.at) && is_poll(history, call, input)
+            call.by == *instance && (since..at).contains(&call.at) && is_poll(history, call, input)
         });
         let origin = match (poll, fetch) {
             (Some(poll), _) => Origin::Poll(&poll.operation),
             (None, Some(fetch)) => Origin::Topic(&fetch.topic),
             (None, None) => Origin::Other,
         };
-        Step { process: process_of(instance), origin, write, at }
+        Step { process: instance.process(), origin, write, at }
     }
 
     pub const fn input_topic(&self) -> Option<&'a TopicName> {
@@ -76,7 +77,7 @@ impl<'a> Step<'a> {
     }
 
     pub fn is_attempted_by(&self, call: &Call) -> bool {
-        self.operation() == Some(&call.operation) && process_of(&call.by) == self.process
+        self.operation() == Some(&call.operation) && call.by.process() == self.process
     }
 
     fn writes_to(&self, destination: &Destination) -> bool {
@@ -136,7 +137,7 @@ pub fn is_poll(history: &History, call: &Call, input: usize) -> bool {
         other.operation == call.operation
             && other.inputs.is_empty()
             && other.keys.len() == call.keys.len()
-            && process_of(&other.by) == process_of(&call.by)
+            && other.by.process() == call.by.process()
     });
     call.has_polled(input)
         && (call.keys.is_empty()

@@ -10,9 +10,10 @@ use seedlog_sim_run::delivery::counted;
 use super::Cause;
 use crate::claim::Kind;
 use crate::content::{Change, field_name};
+use crate::event::Instance;
 use crate::history::{
     Batch, Commit, Destination, Event, EventKind, Fetch, History, Logged, Name, Record, Submission,
-    Trace, process_of,
+    Trace,
 };
 use crate::inputs::token;
 use crate::verdict::Problem;
@@ -37,7 +38,7 @@ pub struct Fact {
     pub at: Instant,
     pub kind: FactKind,
     /// The instance, unless the fact is about a place alone.
-    pub instance: Option<Name>,
+    pub instance: Option<Instance>,
     /// The topic, the dependency or the sink.
     pub location: Option<Name>,
     pub text: String,
@@ -47,7 +48,7 @@ pub struct Fact {
 }
 
 impl Fact {
-    pub(super) fn new(at: Instant, kind: FactKind, instance: &Name, text: String) -> Fact {
+    pub(super) fn new(at: Instant, kind: FactKind, instance: &Instance, text: String) -> Fact {
         let instance = Some(instance.clone());
         Fact { at, kind, instance, location: None, text, is_problem: false, times: 1 }
     }
@@ -274,7 +275,7 @@ fn fetches(trace: &Trace, input: usize) -> Vec<Fact> {
             0 => format!("{by} fetched input {} from {location}", token(input)),
             _ if trace.fetches[..index]
                 .iter()
-                .any(|it| it.topic == fetch.topic && process_of(&it.by) == process_of(by)) =>
+                .any(|it| it.topic == fetch.topic && it.by.process() == by.process()) =>
             {
                 format!("{by} fetched it again from {}", fetch.topic)
             }

@@ -17,17 +17,13 @@ use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 
 use crate::call::{Access, Call, Operation, POSTGRES};
+use crate::event::Instance;
 pub use crate::event::{Event, EventKind};
 use crate::inputs::token;
 use crate::lineage::Lineage;
 
-/// The name of an instance, such as `billing#2`, of a group, or of a transactional ID.
+/// The name of a group, a table, a dependency or a transactional ID.
 pub type Name = Arc<str>;
-
-/// Returns the name of an instance's process.
-pub fn process_of(instance: &str) -> &str {
-    instance.split('#').next().unwrap_or(instance)
-}
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Partition {
@@ -164,7 +160,7 @@ pub enum Submission {
     /// It must arrive. `by` is the instance that responded.
     Accepted {
         at: Instant,
-        by: Option<Name>,
+        by: Option<Instance>,
     },
     /// It may arrive or not.
     Failed(String),
@@ -217,7 +213,7 @@ pub struct Record {
 #[derive(Clone, Debug)]
 pub struct Fetch {
     pub at: Instant,
-    pub by: Name,
+    pub by: Instance,
     pub topic: TopicName,
 }
 
@@ -225,7 +221,7 @@ pub struct Fetch {
 #[derive(Clone, Debug)]
 pub struct Batch {
     pub at: Instant,
-    pub by: Name,
+    pub by: Instance,
     pub to: Partition,
     pub acks: Acks,
     /// `None` if the producer is not idempotent.
@@ -282,7 +278,7 @@ pub enum Logged {
 pub struct Commit {
     /// When the application sent it.
     pub at: Instant,
-    pub by: Name,
+    pub by: Instance,
     pub group: Name,
     pub of: Partition,
     pub offset: i64,
@@ -309,7 +305,7 @@ pub struct Committed<'a> {
 pub struct TransactionEnd {
     /// When the application sent it.
     pub at: Instant,
-    pub by: Name,
+    pub by: Instance,
     pub transactional_id: Name,
     pub is_commit: bool,
     /// Whether the application received a response without an error.
@@ -433,7 +429,7 @@ pub struct History {
     pub stable_groups: Option<BTreeSet<Name>>,
     /// The topics that any member has subscribed to.
     pub subscriptions: BTreeSet<TopicName>,
-    pub clients: BTreeMap<Name, Client>,
+    pub clients: BTreeMap<Instance, Client>,
     pub signatures: BTreeMap<String, Signature>,
     pub logs: BTreeMap<Partition, Log>,
     /// The inputs with a record that is not replicated yet, or is in an open transaction.
@@ -522,7 +518,7 @@ impl Trace {
 }
 
 impl History {
-    pub fn add_event(&mut self, at: Instant, instance: &Name, kind: EventKind) {
+    pub fn add_event(&mut self, at: Instant, instance: &Instance, kind: EventKind) {
         self.events.push(Event { at, instance: instance.clone(), kind });
     }
 
@@ -530,7 +526,7 @@ impl History {
     pub fn is_disturbed(&self, input: usize) -> bool {
         let mut deliveries = BTreeSet::new();
         let mut fetches = self.inputs[input].fetches.iter();
-        fetches.any(|fetch| !deliveries.insert((&fetch.topic, process_of(&fetch.by))))
+        fetches.any(|fetch| !deliveries.insert((&fetch.topic, fetch.by.process())))
             || self.calls_of(input).any(|call| call.failure.is_some())
             || self.batches_of(input).any(|batch| batch.failure().is_some())
     }
@@ -651,9 +647,8 @@ impl History {
     pub fn commits_past(&self, record: &Record) -> Vec<&Commit> {
         let mut firsts: Vec<&Commit> = Vec::new();
         for commit in self.commits.iter().filter(|it| it.passes(record)) {
-            let is_same = |it: &&Commit| {
-                it.group == commit.group && process_of(&it.by) == process_of(&commit.by)
-            };
+            let is_same =
+                |it: &&Commit| it.group == commit.group && it.by.process() == commit.by.process();
             if !firsts.iter().any(is_same) {
                 firsts.push(commit);
             }

@@ -10,7 +10,8 @@ use super::{Exemption, Gap, Inventory, Method, Scope, Status, Subject, bookkeepi
 use crate::baseline::Baseline;
 use crate::call::{Call, Operation, Protocol, WITHOUT_TOKEN};
 use crate::claim::Kind;
-use crate::history::{Destination, History, Logged, Name, Trace, process_of};
+use crate::event::Instance;
+use crate::history::{Destination, History, Logged, Trace};
 use crate::lineage::Item;
 use crate::roles;
 use crate::verdict::missing;
@@ -376,7 +377,7 @@ impl<'a> Survey<'a> {
     /// Returns a status for a process that writes nothing that is judged.
     fn process(&self, process: &str) -> Option<Status> {
         let history = self.history;
-        let is_own = |instance: &Name| process_of(instance) == process;
+        let is_own = |instance: &Instance| instance.process() == process;
         let batches = history.batches.iter().filter(|batch| is_own(&batch.by));
         let mut written: BTreeSet<Subject> = batches
             .map(|batch| Subject::Output(Destination::Topic(batch.to.topic.clone())))

@@ -7,8 +7,9 @@ use seedlog::time::Instant;
 
 use crate::baseline::Baseline;
 use crate::call::Operation;
+use crate::event::Instance;
 use crate::fault::{Action, InputState, ParsedFault, Trigger, Written};
-use crate::history::{EventKind, History, Logged, process_of};
+use crate::history::{EventKind, History, Logged};
 
 /// The most requests that a kill lets pass. A fix may have made its state impossible.
 const MAX_PASSED_WRITES: usize = 8;
@@ -26,7 +27,7 @@ enum Write<'a> {
 fn writes(
     history: &History,
     input: usize,
-    counts: impl Fn(&str, Instant) -> bool,
+    counts: impl Fn(&Instance, Instant) -> bool,
 ) -> BTreeSet<Write<'_>> {
     let batches = history
         .batches_of(input)
@@ -47,10 +48,10 @@ fn writes(
 fn states(
     baseline: &Baseline,
     history: &History,
-    instance: &str,
+    instance: &Instance,
     inputs: impl IntoIterator<Item = usize>,
 ) -> BTreeSet<InputState> {
-    let process = process_of(instance);
+    let process = instance.process();
     let mut states = BTreeSet::new();
     if !baseline.commits(process) {
         return states;
@@ -59,12 +60,12 @@ fn states(
     let stopped = stop.map_or(Instant::FAR, |event| event.at);
     // A request in flight may take effect after its instance has died.
     let counts =
-        |by: &str, at: Instant| by == instance || (process_of(by) == process && at <= stopped);
+        |by: &Instance, at: Instant| by == instance || (by.process() == process && at <= stopped);
     for input in inputs {
         let trace = &history.inputs[input];
         let expected =
-            writes(&baseline.history, input % baseline.count(), |by, _| process_of(by) == process);
-        if expected.is_empty() || !trace.fetches.iter().any(|fetch| *fetch.by == *instance) {
+            writes(&baseline.history, input % baseline.count(), |by, _| by.process() == process);
+        if expected.is_empty() || !trace.fetches.iter().any(|fetch| fetch.by == *instance) {
             continue;
         }
         let written = match writes(history, input, counts).intersection(&expected).count() {
@@ -113,7 +114,7 @@ pub fn lets_pass(
     fault: &ParsedFault,
     baseline: &Baseline,
     history: &History,
-    instance: &str,
+    instance: &Instance,
     passed: usize,
 ) -> bool {
     let Some(state) = fault.state else { return false };

@@ -8,7 +8,7 @@ use crate::call::{Call, Protocol};
 use crate::fault::Action::{self, *};
 use crate::fault::When::{self, After, Before};
 use crate::fault::{CallPoint, Fault, Target};
-use crate::history::{Destination, History, process_of};
+use crate::history::{Destination, History};
 use crate::inventory::bookkeeping;
 
 /// The most calls of one kind for one input that get faults.
@@ -126,7 +126,7 @@ impl<'a> Group<'a> {
 pub(super) fn groups(history: &History) -> Vec<Group<'_>> {
     let mut all: BTreeMap<_, Vec<&Call>> = BTreeMap::new();
     for call in history.calls_since_first_input().filter(|it| it.is_read() || it.has_effect()) {
-        all.entry((process_of(&call.by), CallPoint::of(call))).or_default().push(call);
+        all.entry((call.by.process(), CallPoint::of(call))).or_default().push(call);
     }
     let all = all.into_iter().map(|((process, point), calls)| Group { process, point, calls });
     let mut groups: Vec<Group<'_>> = all.collect();

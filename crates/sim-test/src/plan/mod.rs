@@ -18,10 +18,11 @@ use strum::VariantArray as _;
 pub use self::aim::{lets_pass, states_at_kill};
 pub use self::replay::{at_corresponding_calls, in_transaction};
 use crate::baseline::Baseline;
+use crate::event::Instance;
 use crate::fault::Action::{self, *};
 use crate::fault::When::{After, Before};
 use crate::fault::{DATA_APIS, Fault, InvalidFault, OTHER_APIS, Target, When};
-use crate::history::{Destination, History, RequestKind, process_of};
+use crate::history::{Destination, History, RequestKind};
 use crate::inventory::bookkeeping;
 use crate::pace::Pace;
 
@@ -295,7 +296,7 @@ fn early_kill(process: &str) -> Fault {
 
 /// Returns whether a process sends a kind of request while it handles inputs.
 fn is_steady(history: &History, kind: &RequestKind) -> bool {
-    let is_same_process = |instance: &str| process_of(instance) == kind.process;
+    let is_same_process = |instance: &Instance| instance.process() == kind.process;
     let first_input = history.inputs[0].written;
     if kind.api == Api::Fetch {
         let mut fetches = history.inputs.iter().flat_map(|trace| &trace.fetches);
@@ -426,7 +427,7 @@ impl Planner<'_> {
         let mut commits =
             self.baseline.history.commits.iter().filter(|it| it.transactional_id.is_none());
         self.actions.contains(&Kill)
-            && commits.any(|it| process_of(&it.by) == process && it.offset > 0)
+            && commits.any(|it| it.by.process() == process && it.offset > 0)
     }
 
     fn works_without_commits(&self, process: &str) -> bool {
@@ -440,8 +441,7 @@ impl Planner<'_> {
         else {
             return Vec::new();
         };
-        let fault =
-            Fault::new(RegistryOutage, process_of(&first.instance), Before, Target::Registry);
+        let fault = Fault::new(RegistryOutage, first.instance.process(), Before, Target::Registry);
         let position = Position::Startup;
         let case = |requests| {
             let faults = vec![Fault { after_requests: Some(requests), ..fault.clone() }];
@@ -466,7 +466,7 @@ impl Planner<'_> {
             essentials.splice(..0, ESSENTIAL_WITHOUT_COMMITS);
         }
         let mut batches = self.baseline.history.batches.iter().filter(|batch| {
-            process_of(&batch.by) == kind.process && Some(&batch.to.topic) == kind.topic.as_ref()
+            batch.by.process() == kind.process && Some(&batch.to.topic) == kind.topic.as_ref()
         });
         let has_no_response = kind.api == Api::Produce
             && batches.clone().next().is_some()

@@ -7,7 +7,6 @@ use super::calls::{Group, groups};
 use super::{Plan, Planner};
 use crate::baseline::Baseline;
 use crate::fault::{Action, CallPoint, Fault, Target, When};
-use crate::history::process_of;
 use crate::pace::Pace;
 
 /// The most calls to which one fault is moved.
@@ -40,7 +39,7 @@ pub fn in_transaction(baseline: &Baseline, fault: &Fault) -> Fault {
 fn corresponding_calls(baseline: &Baseline, fault: &Fault) -> Vec<CallPoint> {
     let Some(point) = &fault.call else { return Vec::new() };
     let mut calls = baseline.history.calls_since_first_input();
-    if calls.any(|call| process_of(&call.by) == fault.process && point.matches(call)) {
+    if calls.any(|call| call.by.process() == fault.process && point.matches(call)) {
         return Vec::new();
     }
     let has_same_object = |group: &Group<'_>| {

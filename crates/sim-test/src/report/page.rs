@@ -54,7 +54,7 @@ impl Outcome {
         let mut lanes: Vec<Value> =
             self.inputs.iter().map(|name| json!({ "name": name, "kind": "input" })).collect();
         let mut instances: Vec<_> =
-            self.facts.iter().filter_map(|it| it.instance.as_ref()).collect();
+            self.facts.iter().filter_map(|fact| Some(fact.instance.as_ref()?.name())).collect();
         instances
             .extend(self.log.first().map(|line| &line.process).filter(|_| self.facts.is_empty()));
         instances.sort_by_key(|name| (name.len(), *name));

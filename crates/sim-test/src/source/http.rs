@@ -10,7 +10,8 @@ use seedlog_schemas::Format;
 
 use super::{Server, Source};
 use crate::cluster::Cluster;
-use crate::history::{History, Name, Submission};
+use crate::event::Instance;
+use crate::history::{History, Submission};
 use crate::inputs::{Header, Input, Inputs};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,7 +27,7 @@ enum Outcome {
 }
 
 struct Request {
-    to: Name,
+    to: Instance,
     thread: JoinHandle<Outcome>,
 }
 
@@ -169,7 +170,7 @@ impl Source for HttpSource<'_> {
                 let Server { instance, address } = servers[index % servers.len()].clone();
                 let request = encode(self.inputs, self.method, input, address);
                 let thread = thread::spawn(move || call(address, &request));
-                queue.request = Some(Request { to: instance.name().clone(), thread });
+                queue.request = Some(Request { to: instance.clone(), thread });
             }
         }
         Ok(())

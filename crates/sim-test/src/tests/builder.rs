@@ -9,6 +9,7 @@ use seedlog::message::Api;
 use seedlog::message::produce::Acks;
 
 use crate::baseline::Baseline;
+use crate::event::Instance;
 use crate::fault::{Action, Fault, When};
 use crate::history::*;
 use crate::verdict::{Judgment, judge};
@@ -34,7 +35,7 @@ pub enum Sent {
 pub struct Builder {
     pub history: History,
     /// The instance that acts.
-    pub by: Name,
+    pub by: Instance,
     pub group: &'static str,
     pub acks: Acks,
     /// The sequence number of the next batch, if the producer is idempotent.
@@ -81,7 +82,7 @@ impl Builder {
     }
 
     pub fn request(&mut self, api: Api, topic: Option<&str>) -> &mut Builder {
-        let (process, topic) = (process_of(&self.by).into(), topic.map(Into::into));
+        let (process, topic) = (self.by.process().into(), topic.map(Into::into));
         self.wait(1);
         self.history.requests.insert(RequestKind { process, api, topic }, self.history.active);
         self
@@ -164,7 +165,7 @@ impl Builder {
             to: partition(topic, self.partition),
             acks: self.acks,
             sequence: self.sequence.map(|first| Sequence { producer: 1, epoch: 0, first }),
-            transactional_id: self.is_transactional.then(|| self.by.clone()),
+            transactional_id: self.is_transactional.then(|| self.by.name().clone()),
             id: u64::try_from(index).unwrap(),
             content: u64::try_from(inputs.start * 1_000 + inputs.end).unwrap(),
             has_tokens: true,
@@ -223,7 +224,7 @@ impl Builder {
     }
 
     fn apply(&mut self, commit: Commit) {
-        let (process, topic) = (process_of(&commit.by).into(), commit.of.topic.clone());
+        let (process, topic) = (commit.by.process().into(), commit.of.topic.clone());
         let reader = Reader { process, topic, group: commit.group.clone() };
         self.history.offsets.entry(reader).or_default().insert(0, commit.offset);
         self.history.commits.push(commit);
@@ -241,13 +242,15 @@ impl Builder {
 
     pub fn send_offset(&mut self, offset: usize) -> &mut Builder {
         self.request(Api::TxnOffsetCommit, None);
-        self.open_commits.push(self.new_commit(ORDERS, offset, Some(self.by.clone())));
+        self.open_commits.push(self.new_commit(ORDERS, offset, Some(self.by.name().clone())));
         self
     }
 
     pub fn end(&mut self, is_commit: bool) -> &mut Builder {
         self.request(Api::EndTxn, None);
-        let (at, by, transactional_id) = (self.history.active, self.by.clone(), self.by.clone());
+        let at = self.history.active;
+        let by = self.by.clone();
+        let transactional_id = by.name().clone();
         let end = TransactionEnd { at, by, transactional_id, is_commit, is_acknowledged: true };
         self.history.transaction_ends.push(end);
         self.close_batches(if is_commit { Logged::Readable } else { Logged::Aborted });

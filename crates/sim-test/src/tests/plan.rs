@@ -165,7 +165,8 @@ fn a_kill_waits_for_its_state_but_not_forever() {
     let baseline = caller(&["POST /charges"]);
     let state = Some(InputState { written: Writes::All, committed: false });
     let kill = Fault { state, ..at_call(Kill, Target::Http, "POST /charges") }.parse().unwrap();
-    let passes = |app: &Builder, passed| lets_pass(&kill, &baseline, &app.history, "app#1", passed);
+    let passes =
+        |app: &Builder, passed| lets_pass(&kill, &baseline, &app.history, &"app#1".into(), passed);
     let mut app = Builder::new();
     assert!(passes(app.inputs(4).fetch(0..4), 0));
     assert!(!passes(app.ok("POST /charges", 0..1), 1));

@@ -275,7 +275,7 @@ impl<'a> KafkaCluster<'a> {
                     Some(_) => EventKind::TransactionAwaited(time),
                     None => EventKind::SessionsAwaited(time),
                 };
-                history.add_event(self.now(), instance, event);
+                history.add_event(self.now(), &Instance::from_label(instance), event);
             }
         }
         self.open_transactions = self.resources.open_transactions(&self.stopped)?;

@@ -114,7 +114,7 @@ impl<'a> Instances<'a> {
         let http_port = port::free().map_err(Fatal::Command)?;
         let mut parameters = Parameters {
             bootstrap,
-            dependencies: proxies.listen(Some(instance.name())).map_err(Fatal::Dependency)?,
+            dependencies: proxies.listen(Some(&instance)).map_err(Fatal::Dependency)?,
             instance: Some(number),
             http_port: Some(http_port),
             ..self.parameters.clone()

@@ -151,7 +151,7 @@ impl<'a> App<'a> {
 
     pub fn add_event(&mut self, instance: &Instance, kind: EventKind) {
         debug!(%instance, event = ?kind);
-        self.history.add_event(self.now(), instance.name(), kind);
+        self.history.add_event(self.now(), instance, kind);
     }
 
     pub fn control(&mut self, control: Control) {

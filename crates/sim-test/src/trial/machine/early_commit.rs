@@ -8,7 +8,8 @@ use super::app::App;
 use super::injection::Injection;
 use crate::baseline::Baseline;
 use crate::call::Call;
-use crate::history::{Commit, Destination, Name, process_of};
+use crate::event::Instance;
+use crate::history::{Commit, Destination};
 use crate::trial::record::Round;
 use crate::verdict::missing;
 
@@ -28,11 +29,11 @@ pub struct EarlyCommits<'a> {
 
 impl EarlyCommits<'_> {
     /// Returns a live instance of the process that has made such a commit.
-    pub fn committer(&self) -> Option<Name> {
+    pub fn committer(&self) -> Option<Instance> {
         let delayed_since = self.delayed_without_tokens();
         let commit = (self.app.history.commits.iter().rev())
             .take_while(|commit| commit.at >= self.round.started_at)
-            .filter(|commit| process_of(&commit.by) == self.process)
+            .filter(|commit| commit.by.process() == self.process)
             .filter(|commit| commit.transactional_id.is_none())
             .filter(|commit| self.app.now() >= commit.at + MIN_OUTPUT_LAG)
             .take(RECENT_COMMITS)
@@ -77,7 +78,7 @@ impl EarlyCommits<'_> {
         let history = &self.app.history;
         self.baseline.history.batches_of(input % self.baseline.count()).any(|expected| {
             let topic = &expected.to.topic;
-            process_of(&expected.by) == self.process
+            expected.by.process() == self.process
                 && history.inputs[input].outputs_in(topic).next().is_none()
                 && missing(self.baseline, history, input)
                     .contains(&Destination::Topic(topic.clone()))

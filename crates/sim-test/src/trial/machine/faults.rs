@@ -14,7 +14,6 @@ use crate::baseline::Baseline;
 use crate::cluster::Firing;
 use crate::event::Instance;
 use crate::fault::{Fault, Trigger};
-use crate::history::Name;
 use crate::pace::Pace;
 use crate::plan::lets_pass;
 use crate::trial::error::Fatal;
@@ -124,7 +123,7 @@ impl<'a> Faults<'a> {
     }
 
     /// Returns the instance at which a fault fires now, if it has no rule.
-    fn victim_without_rule(&self, app: &App<'_>, round: &Round) -> Option<Name> {
+    fn victim_without_rule(&self, app: &App<'_>, round: &Round) -> Option<Instance> {
         let injection = self.pending().filter(|next| next.is_armed)?;
         match injection.fault.trigger {
             Trigger::EarlyCommit => {

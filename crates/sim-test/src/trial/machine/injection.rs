@@ -153,7 +153,7 @@ impl Injection {
         }
         self.begin_step(app);
         self.event = app.history.events.len();
-        app.history.add_event(at, instance.name(), EventKind::Fault(self.planned.clone()));
+        app.history.add_event(at, &instance, EventKind::Fault(self.planned.clone()));
         self.victim = Some(Victim { instance, at });
     }
 
@@ -281,7 +281,7 @@ impl Injection {
 
     fn has_joined(&mut self, app: &mut App<'_>, process: &str, waited: Duration) -> bool {
         let joiner = self.joiner.get_or_insert_with(|| app.start(process));
-        let client = app.history.clients.get(joiner.name());
+        let client = app.history.clients.get(joiner);
         let Some(client) = client.filter(|client| client.has_started) else {
             let is_late = waited >= app.limits.start || !app.supervisor.is_alive(joiner);
             self.miss = is_late.then_some(Miss::NoTakeover);

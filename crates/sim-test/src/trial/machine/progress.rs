@@ -12,7 +12,7 @@ use super::io::Action;
 use super::supervisor::Supervised;
 use crate::cluster::may_bring_work;
 use crate::event::Instance;
-use crate::history::{Client, History, Partition, Reader, RequestKind, Trace, process_of};
+use crate::history::{Client, History, Partition, Reader, RequestKind, Trace};
 use crate::spec::{Test, Transport};
 use crate::verdict::is_dead_letter_name;
 
@@ -39,7 +39,7 @@ pub fn awaits_topics(test: &Test, history: &History) -> bool {
 }
 
 fn clients_of<'h>(history: &'h History, process: &str) -> impl Iterator<Item = &'h Client> {
-    let clients = history.clients.iter().filter(move |(name, _)| process_of(name) == process);
+    let clients = history.clients.iter().filter(move |(name, _)| name.process() == process);
     clients.map(|(_, client)| client)
 }
 
@@ -52,7 +52,7 @@ pub fn silent_member<'t>(test: &'t Test, history: &History) -> Option<&'t str> {
         positions.any(|position| *position > 0)
             && history.is_member(name)
             && history.has_sent(name, Api::OffsetFetch)
-            && !history.commits.iter().any(|commit| process_of(&commit.by) == *name)
+            && !history.commits.iter().any(|commit| commit.by.process() == *name)
     })
 }
 
@@ -93,7 +93,7 @@ impl App<'_> {
     }
 
     pub fn has_begun_to_read(&self, instance: &Instance) -> bool {
-        self.history.clients.get(instance.name()).is_some_and(|client| client.has_started)
+        self.history.clients.get(instance).is_some_and(|client| client.has_started)
             || self.is_watching_offsets(instance)
     }
 
@@ -117,7 +117,7 @@ impl App<'_> {
             return self.has_begun_to_read(&instance.id);
         }
         let is_producer = self.baseline.is_some() || history.has_sent(process, Api::Produce);
-        let is_connected = history.clients.contains_key(instance.id.name());
+        let is_connected = history.clients.contains_key(&instance.id);
         is_listening || instance.was_idle || (is_producer && is_connected)
     }
 
@@ -169,7 +169,7 @@ impl App<'_> {
                 || supervisor.running().all(is_watching)
         });
         let are_waiting =
-            supervisor.running().all(|instance| match history.clients.get(instance.id.name()) {
+            supervisor.running().all(|instance| match history.clients.get(&instance.id) {
                 Some(client) if history.is_consumer(instance.id.process()) => {
                     !client.positions.is_empty() || is_watching(instance)
                 }
@@ -232,7 +232,7 @@ impl App<'_> {
     fn has_read(&self, process: &str, partition: &Partition, end: i64) -> bool {
         let App { history, supervisor, .. } = self;
         let is_at_end = (supervisor.running_of(process))
-            .filter_map(|instance| history.clients.get(instance.id.name()))
+            .filter_map(|instance| history.clients.get(&instance.id))
             .any(|client| client.positions.get(partition) >= Some(&end));
         if is_at_end || !self.fetches_on_demand(process) {
             return is_at_end;

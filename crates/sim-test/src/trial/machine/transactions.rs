@@ -33,7 +33,7 @@ impl App<'_> {
             RunState::Running => false,
             RunState::Ended | RunState::Paused { is_long: true } => true,
             RunState::Paused { is_long: false } => {
-                let client = self.history.clients.get(owner.id.name())?;
+                let client = self.history.clients.get(&owner.id)?;
                 let timeout = client.transaction_timeouts.get(&transaction.id)?;
                 *timeout <= session_timeout(&self.history, &owner.id)
             }
@@ -99,7 +99,7 @@ impl App<'_> {
     fn is_repeated(&self, transaction: &OpenTransaction) -> bool {
         let history = &self.history;
         let is_open = |batch: &&Batch| {
-            batch.by == transaction.instance
+            *batch.by.name() == transaction.instance
                 && batch.transactional_id.as_ref() == Some(&transaction.id)
                 && history.end_of(batch).is_none()
         };

@@ -112,7 +112,7 @@ impl Broker {
             Operation::Listen => by.is_listening = true,
             Operation::Join if self.transactions.values().any(|open| open.offset.is_some()) => {
                 let error = EventKind::Error(Api::OffsetFetch, ErrorCode::UnstableOffsetCommit);
-                history.add_event(self.now, &name, error);
+                history.add_event(self.now, &by.id, error);
                 return false;
             }
             Operation::Join => by.batch = self.committed..self.committed,
@@ -148,7 +148,7 @@ impl Broker {
         let topic = matches!(api, Api::Fetch | Api::Produce).then(|| topic.into());
         history.requests.insert(RequestKind { process: by.process().into(), api, topic }, self.now);
         let client = Client { connected: self.now, ..Client::default() };
-        history.clients.entry(by.name().clone()).or_insert(client).has_started |= api == Api::Fetch;
+        history.clients.entry(by.clone()).or_insert(client).has_started |= api == Api::Fetch;
     }
 
     fn fetch(&self, history: &mut History, by: &mut Process, most: usize) -> bool {
@@ -158,7 +158,7 @@ impl Broker {
         client.starts.entry(partition("orders")).or_insert(start);
         client.positions.insert(partition("orders"), offset);
         by.batch = by.batch.end..history.inputs.len().min(by.batch.end + most);
-        let fetch = Fetch { at: self.now, by: by.id.name().clone(), topic: "orders".into() };
+        let fetch = Fetch { at: self.now, by: by.id.clone(), topic: "orders".into() };
         for input in by.batch.clone() {
             history.inputs[input].fetches.push(fetch.clone());
             history.active = self.now;
@@ -190,7 +190,7 @@ impl Broker {
         }
         history.batches.push(Batch {
             at: self.now,
-            by: name.clone(),
+            by: by.id.clone(),
             to: partition("invoices"),
             acks: Acks::All,
             sequence: None,
@@ -215,7 +215,7 @@ impl Broker {
         history.active = self.now;
         history.commits.push(Commit {
             at: self.now,
-            by: by.name().clone(),
+            by: by.clone(),
             group: "group".into(),
             of: partition("orders"),
             offset,

@@ -39,7 +39,7 @@ impl Rules {
         let Some(rule) = found.map(|rule| rule.name.clone()) else { return };
         *self.times_fired.entry(rule.clone()).or_default() += 1;
         process.held_by = Some(rule.clone());
-        let instance = process.id.name().clone();
+        let instance = process.id.clone();
         self.firings.push(Firing { rule, instance, broker: 1, sent: at, at });
     }
 }
@@ -172,7 +172,7 @@ impl<'a> World<'a> {
             Action::ExpireTransaction(OpenTransaction { id, instance }) => {
                 self.broker.transactions.remove(&id);
                 let abort = EventKind::TransactionAborted(id);
-                self.trial.history_mut().add_event(now, &instance, abort);
+                self.trial.history_mut().add_event(now, &Instance::from_label(&instance), abort);
             }
             Action::PrepareInputs => return Some(Event::InputsAllowed),
             Action::Send(inputs) => self.send(inputs.len()),
