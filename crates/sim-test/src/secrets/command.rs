@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::ops::Range;
 
-use super::names::{Sensitivity, is_in, is_public_value, names_secret};
+use super::names::{Sensitivity, is_in, is_public_value};
 use super::text::{self, Source, Span, is_in_name};
 use super::{HIDDEN, Secret, in_environment};
 use crate::process::shell::{self, Character, Role};
@@ -108,15 +108,18 @@ impl PasswordFlag {
     }
 }
 
+fn is_secret(name: &str, value: &str) -> bool {
+    name.chars().all(is_in_name) && Sensitivity::of_setting(name, value) != Sensitivity::Public
+}
+
 /// Returns a secret that extends to the end of its argument, as in `--password x` or `TOKEN=x`.
 fn named_value(text: &str, before: &[Argument]) -> Option<Span> {
-    let is_secret = |name: &str| name.chars().all(is_in_name) && names_secret(name);
     let option = before.last().map_or("", |argument| &argument.text);
-    if option.starts_with('-') && is_secret(option) && !text.starts_with('-') {
+    if option.starts_with('-') && is_secret(option, text) && !text.starts_with('-') {
         return Some(Span { label: option.into(), bytes: 0..text.len() });
     }
     let (name, value) = text.split_once('=')?;
-    (is_secret(name) && !value.starts_with(['"', '\'']))
+    (is_secret(name, value) && !value.starts_with(['"', '\'']))
         .then(|| Span { label: name.into(), bytes: name.len() + 1..text.len() })
 }
 

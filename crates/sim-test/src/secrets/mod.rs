@@ -69,6 +69,7 @@ impl Secret {
         parts.extend(
             text::spans(value, Source::Argument).into_iter().map(|span| &value[span.bytes]),
         );
+        parts.extend(names::remote_path(value).filter(|path| path.len() >= MIN_LENGTH_IN_WORD));
         parts.retain(|part| part.len() >= MIN_LENGTH);
         parts
     }
@@ -114,7 +115,7 @@ fn in_environment(min_sensitivity: Sensitivity) -> Vec<Found> {
         let name = name.to_string_lossy();
         let value = value.to_string_lossy();
         let is_file = value.starts_with('/') && Path::new(&*value).exists();
-        if Sensitivity::of(&name) >= min_sensitivity && !is_file {
+        if Sensitivity::of_setting(&name, &value) >= min_sensitivity && !is_file {
             found.push(Found { label: name.into(), secret: value.into() });
             continue;
         }

@@ -4,17 +4,20 @@ use seedlog_config_files::is_secret_name;
 
 /// Names with these endings say where a secret is, or only resemble the name of one.
 const PUBLIC_SUFFIXES: &str = "file path dir field stdin endpoint location oldpwd toolchain";
-/// Last words of the same kind, and those of settings about secrets.
-const PUBLIC_LAST_WORDS: &str = "url uri host port addr address topic table column type class \
-    algorithm mechanism mode format provider source issuer audience scope prefix version enabled \
-    required ttl timeout interval expiry expiration lifetime ms seconds minutes hours days count \
-    size length limit rate serializer deserializer bypass compass monkey blockchain";
-const PUBLIC_FIRST_WORDS: &str = "no max min num enable disable skip tokenizer";
-/// The kinds of key that identify data.
-const DATA_KEYS: &str = "partition partitioning routing message msg record event sort shard \
-    sharding foreign idempotency dedup dedupe deduplication cache group grouping join lookup row \
-    object unique business correlation aggregate ordering order customer product entity lock \
-    state input output id public";
+/// The last words of settings about secrets.
+const PUBLIC_LAST_WORDS: &str = "type algorithm mechanism enabled required ttl timeout interval \
+    expiry expiration lifetime seconds minutes hours days count size length limit serializer \
+    deserializer";
+/// The last two words of other names that only resemble the name of a secret.
+const PUBLIC_LAST_PAIRS: &str = "token-url token-uri authorization-url authorization-uri \
+    max-tokens min-tokens num-tokens max-keys no-auth skip-auth enable-auth disable-auth ttl-ms \
+    timeout-ms interval-ms partition-key partitioning-key sort-key shard-key sharding-key \
+    foreign-key idempotency-key dedup-key deduplication-key";
+/// The kinds of key that identify data, unless the name has more words.
+const DATA_KEYS: &str = "routing message msg record cache group grouping join lookup row unique \
+    correlation aggregate ordering order entity";
+/// A word of this length with letters and digits looks like a generated key.
+const MIN_GENERATED_KEY: usize = 12;
 const CERTAIN_PARTS: &str = "password passwd passphrase secret token credential authorization jaas \
     apikey accesskey privatekey requirepass";
 const CERTAIN_LAST_WORDS: &str = "pass pw pwd";
@@ -52,12 +55,12 @@ impl Sensitivity {
         let letters = words.concat();
         let is_certain = is_in(CERTAIN_LAST_WORDS, last)
             || CERTAIN_PARTS.split(' ').any(|part| letters.contains(part));
-        let is_data_key =
-            is_in("key keys", last) && before.last().is_some_and(|kind| is_in(DATA_KEYS, kind));
-        if name == "PWD"
-            || is_in(PUBLIC_FIRST_WORDS, &words[0])
-            || (is_in(PUBLIC_LAST_WORDS, last) && !letters.ends_with("secreturl"))
-            || PUBLIC_SUFFIXES.split(' ').any(|suffix| letters.ends_with(suffix))
+        let is_data_key = last == "key" && matches!(before, [kind] if is_in(DATA_KEYS, kind));
+        let last_pair = words[words.len().saturating_sub(2)..].join("-");
+        if is_location(name)
+            || name.starts_with("--no-")
+            || is_in(PUBLIC_LAST_WORDS, last)
+            || is_in(PUBLIC_LAST_PAIRS, &last_pair)
         {
             Sensitivity::Public
         } else if is_certain {
@@ -68,6 +71,39 @@ impl Sensitivity {
             Sensitivity::Public
         }
     }
+
+    /// Lets the value decide if the name suggests no secret, but does not rule one out.
+    pub fn of_setting(name: &str, value: &str) -> Sensitivity {
+        let is_key = is_secret_name(name) && !is_location(name) && looks_generated(value);
+        let is_webhook = names_webhook(name) && remote_path(value).is_some();
+        let of_value =
+            if is_key || is_webhook { Sensitivity::Possible } else { Sensitivity::Public };
+        Sensitivity::of(name).max(of_value)
+    }
+}
+
+fn is_location(name: &str) -> bool {
+    let lower = name.to_ascii_lowercase();
+    name == "PWD" || PUBLIC_SUFFIXES.split(' ').any(|suffix| lower.ends_with(suffix))
+}
+
+fn looks_generated(value: &str) -> bool {
+    value.split(['/', ':', '.', ' ']).any(|word| {
+        word.len() >= MIN_GENERATED_KEY
+            && word.contains(char::is_numeric)
+            && word.contains(char::is_alphabetic)
+    })
+}
+
+pub fn names_webhook(text: &str) -> bool {
+    words(text).iter().any(|word| is_in("hook hooks webhook webhooks", word))
+}
+
+/// Returns what follows the host of an HTTP URL, unless the server is a local one.
+pub fn remote_path(url: &str) -> Option<&str> {
+    let (host, path) =
+        url.strip_prefix("https://").or(url.strip_prefix("http://"))?.split_once('/')?;
+    (host.contains('.') && !host.starts_with("127.") && !path.is_empty()).then_some(path)
 }
 
 pub fn names_secret(name: &str) -> bool {

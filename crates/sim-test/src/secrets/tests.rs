@@ -32,12 +32,31 @@ fn secrets_are_found_in_the_usual_forms() {
 }
 
 #[test]
+fn a_doubtful_value_is_hidden() {
+    for setting in [
+        "MAX_MIND_LICENSE_KEY=made-up",
+        "PRODUCT_KEY=made-up",
+        "DB_PASSWORD_SOURCE=made-up",
+        "API_TOKEN_PROVIDER=made-up",
+        "NO_REPLY_PASSWORD=made-up",
+        "PAGERDUTY_ROUTING_KEY=made-up",
+        "ROUTING_KEY=made-up-0123456789",
+        "SENTRY_DSN=https://made-up@a.invalid/1",
+        "SLACK_WEBHOOK_URL=https://a.invalid/made-up",
+        "ALERTS=https://hooks.a.invalid/services/made-up",
+    ] {
+        assert!(!hide(setting).contains("made-up"), "{setting}");
+    }
+}
+
+#[test]
 fn references_to_secrets_are_not_secrets() {
     for script in [
         r#"PGPASSWORD="$PASSWORD" psql postgres://app@db:5432/shop"#,
         "app --password {env:A} --token=$(cat token) --password-file a --auth=false auth:80",
         "TOKEN_URL=http://a/token AUTH={auth}/token OAUTH=http://{auth}/token app",
         "PARTITION_KEY=orders MAX_TOKENS=1000 app --routingKey a --token-ttl 3600",
+        "WEBHOOK_URL={auth}/payments HOOK=http://127.0.0.1:80/webhooks/orders app",
         "auth=http://localhost:8080",
         "mysql -p shop; psql -p 5432; redis-cli -p 6379 keys token:*",
         "app --key {dir}/key --no-auth billing.py",

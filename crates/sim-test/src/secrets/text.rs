@@ -4,10 +4,12 @@
 use std::cmp::Reverse;
 use std::ops::Range;
 
-use super::names::Sensitivity;
+use super::names::{Sensitivity, names_webhook, remote_path};
 
 /// A user name of this length in a URL without a password is an access token.
 const MIN_ACCESS_TOKEN: usize = 20;
+/// With these schemes, it is one at any length.
+const TOKEN_SCHEMES: [&str; 7] = ["http", "https", "ws", "wss", "nats", "redis", "rediss"];
 /// In a document, a shorter value is a secret only if its name leaves no doubt.
 const MIN_POSSIBLE_SECRET: usize = 8;
 const QUOTES: [char; 2] = ['"', '\''];
@@ -180,7 +182,13 @@ fn assigned_values(text: &str, source: Source) -> Vec<Span> {
             next.name = name;
             continue;
         }
-        let min_length = match Sensitivity::of(assignment.name) {
+        let sensitivity = match source {
+            Source::Argument => {
+                Sensitivity::of_setting(assignment.name, until(assignment.rest, " ,&;\n"))
+            }
+            Source::Document => Sensitivity::of(assignment.name),
+        };
+        let min_length = match sensitivity {
             Sensitivity::Public => continue,
             Sensitivity::Possible if source == Source::Document => MIN_POSSIBLE_SECRET,
             Sensitivity::Possible | Sensitivity::Certain => 1,
@@ -212,20 +220,31 @@ fn url_password(text: &str, at: usize, source: Source) -> Option<Span> {
         None if source == Source::Document && !host.starts_with("tcp(") => return None,
         None => word.split_once('=').map_or(word, |(_, user)| user),
     };
+    let is_token = word.rsplit_once("://").is_some_and(|(scheme, _)| {
+        user.len() >= MIN_ACCESS_TOKEN || TOKEN_SCHEMES.iter().any(|name| scheme.ends_with(name))
+    });
     let password = match user.split_once(':') {
         Some((name, password)) if !name.contains('/') && !user.contains('?') => password,
-        None if word.contains("://") && user.len() >= MIN_ACCESS_TOKEN && !user.contains('/') => {
-            user
-        }
+        None if is_token && !user.contains('/') => user,
         _ => return None,
     };
     (!host.contains('@')).then(|| span(text, "the password in a URL", password))
+}
+
+/// Returns the path of the URL that starts at a byte, if it or its name is that of a webhook.
+fn webhook_path(text: &str, at: usize) -> Option<Span> {
+    let url = until(&text[at..], " \t\r\n\"'<,");
+    let path = remote_path(url).filter(|path| path.len() >= MIN_POSSIBLE_SECRET)?;
+    let name = text[..at].rsplit(|character| !is_in_name(character)).find(|word| !word.is_empty());
+    (names_webhook(url) || name.is_some_and(names_webhook))
+        .then(|| span(text, "the path of a webhook", path))
 }
 
 /// Returns the secrets in some text, in order. They may overlap.
 pub fn spans(text: &str, source: Source) -> Vec<Span> {
     let mut spans = assigned_values(text, source);
     spans.extend(text.match_indices('@').filter_map(|(at, _)| url_password(text, at, source)));
+    spans.extend(text.match_indices("http").filter_map(|(at, _)| webhook_path(text, at)));
     for (start, _) in text.match_indices("-----BEGIN") {
         let block = &text[start..];
         // The first and the last line each have the dashes twice.
