@@ -96,6 +96,8 @@ pub struct Parameters {
     pub dependencies: BTreeMap<String, String>,
     /// The assignments of `--env`, with their placeholders.
     pub variables: Vec<String>,
+    /// New values for inherited variables, with their placeholders.
+    pub redirected: BTreeMap<String, String>,
     /// The file that it reads as its standard input.
     pub stdin: Option<PathBuf>,
     /// `{dir}`.
@@ -155,6 +157,7 @@ impl Parameters {
                 command.env(name, &self.bootstrap);
             }
         }
+        command.envs(self.redirected.iter().map(|(name, value)| (name, self.fill(value))));
         let mut set = |names: &[&str], value: &str| {
             command.envs(names.iter().map(|name| (name, value)));
         };
@@ -211,12 +214,19 @@ impl Parameters {
         let mut options =
             OsString::from(format!("-Djava.io.tmpdir={path} -XX:TieredStopAtLevel=1"));
         // The last occurrence of an option wins.
-        if let Some(inherited) = std::env::var_os("JAVA_TOOL_OPTIONS") {
+        let redirected =
+            self.redirected.get("JAVA_TOOL_OPTIONS").map(|value| self.fill(value).into());
+        if let Some(inherited) = redirected.or_else(|| std::env::var_os("JAVA_TOOL_OPTIONS")) {
             options.push(" ");
             options.push(inherited);
         }
         Ok(options)
     }
+}
+
+/// Returns whether `--postgres` always sets a variable.
+pub(super) fn is_postgres_variable(name: &str) -> bool {
+    POSTGRES_VARIABLES.iter().any(|(_, names)| names.contains(&name))
 }
 
 /// Returns the value of a placeholder of the form `env:NAME`.

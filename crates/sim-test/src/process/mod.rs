@@ -1,5 +1,6 @@
 //! Runs commands in their own process groups, keeps their output, and leaves nothing behind.
 
+mod addresses;
 mod descendants;
 mod environment;
 mod group;
@@ -9,6 +10,7 @@ pub mod shell;
 mod sockets;
 #[cfg(test)]
 mod tests;
+mod user_postgres;
 
 use std::collections::BTreeSet;
 use std::io::{self, Write as _};
@@ -24,11 +26,13 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::Signal;
 use tokio::signal::unix::{SignalKind, signal};
 
+pub use self::addresses::Endpoint;
 use self::descendants::Tracker;
 pub use self::environment::{Parameters, with_variables};
 pub use self::group::Group;
 pub use self::log::Log;
 pub use self::sockets::{Peer, SocketWatcher};
+pub use self::user_postgres::{UserPostgres, inherited_variables};
 use crate::spec::Test;
 
 /// Cleans up when its input ends, which also happens when this process is killed. The last line

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Formatter};
 use std::io::{self, Read as _, Write as _};
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -44,6 +44,25 @@ const LOOKS_PER_LISTING: u32 = 4;
 pub enum Peer {
     Tcp(SocketAddr),
     Unix(PathBuf),
+}
+
+impl Peer {
+    /// Returns its TCP address. A Unix socket has one if it is PostgreSQL's.
+    pub fn address(&self) -> Option<SocketAddr> {
+        match self {
+            Peer::Tcp(address) => Some(*address),
+            Peer::Unix(path) => {
+                let port = path.file_name()?.to_str()?.strip_prefix(".s.PGSQL.")?.parse().ok()?;
+                Some((Ipv4Addr::LOCALHOST, port).into())
+            }
+        }
+    }
+
+    pub(super) fn is_this_process(&self) -> bool {
+        let Peer::Tcp(address) = self else { return false };
+        let ports = descendants::listening_ports(Process::read(Pid::this()).as_slice());
+        address.ip().is_loopback() && ports.contains(&address.port())
+    }
 }
 
 impl Display for Peer {

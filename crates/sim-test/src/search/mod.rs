@@ -25,7 +25,7 @@ use crate::dependency::{check_services, start_server};
 use crate::diagnosis::{Cause, Diagnosis};
 use crate::fault::{Action, Fault};
 use crate::plan::validate;
-use crate::process::{Workspace, lock};
+use crate::process::{UserPostgres, Workspace, inherited_variables, lock};
 use crate::report::{Outcome, describe_baseline};
 use crate::secrets::Secrets;
 use crate::spec::Test;
@@ -153,6 +153,24 @@ fn start_dependencies(
     start_server(test, given, console.is_interrupted).map(Some)
 }
 
+fn protect_user_postgres(
+    test: &Test,
+    server: Option<&seedlog_postgres::Server>,
+    console: &Console<'_>,
+) -> Result<UserPostgres, String> {
+    let Some(server) = server else { return Ok(UserPostgres::default()) };
+    let servers = UserPostgres::new(test, server.address(), &inherited_variables());
+    servers.check_options(test).map_err(|error| error.to_string())?;
+    if !servers.redirected.is_empty() {
+        let names = Vec::from_iter(servers.redirected.keys().map(String::as_str)).join(", ");
+        (console.line)(&format!(
+            "note: inherited variables that name the server of --postgres lead to the trial's \
+             copy instead: {names}"
+        ));
+    }
+    Ok(servers)
+}
+
 /// Shows the progress. After an interruption, names the databases that a second one would leave.
 fn progress_with_cleanup(console: &Console<'_>, databases: Option<String>) -> impl Fn(&str) {
     let unannounced = Cell::new(databases);
@@ -237,6 +255,7 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, St
     let workspace = Workspace::new(console.is_interrupted)?;
     let inputs = crate::inputs::build(test, &workspace)?;
     let postgres = start_dependencies(test, console)?;
+    let user_postgres = protect_user_postgres(test, postgres.as_ref(), console)?;
     let databases = postgres.as_ref().and_then(seedlog_postgres::Server::created_databases);
     let console = &Console { progress: &progress_with_cleanup(console, databases), ..*console };
     let mut test = test.clone();
@@ -254,6 +273,7 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, St
         workspace: &workspace,
         runtime: &runtime.handle().clone(),
         postgres: postgres.as_ref(),
+        user_postgres: &user_postgres,
         kafka,
         records,
         trials: &AtomicUsize::new(0),

@@ -27,6 +27,10 @@ impl<'a> CommandSource<'a> {
         CommandSource { script, inputs, bursts: VecDeque::new(), running: None }
     }
 
+    pub fn group(&self) -> Option<&Group<'a>> {
+        self.running.as_ref().map(|running| &running.group)
+    }
+
     fn start(&mut self, inputs: Vec<Input>) -> Result<Running<'a>, String> {
         let path = self.script.parameters.temporary.join("burst");
         std::fs::write(&path, self.inputs.lines(inputs.iter().filter_map(|it| it.number)))

@@ -72,46 +72,67 @@ pub enum Fatal {
 pub enum UserServer {
     Kafka,
     Postgres,
+    /// A server other than the private one of `--postgres FILE`.
+    OtherPostgres,
     Http(Name),
     Tcp(Name),
 }
 
-/// The application has connected to a server without its proxy.
+#[derive(Debug)]
+pub enum Client {
+    Application {
+        process: String,
+        /// Whether any trial had sent an input.
+        had_inputs: bool,
+    },
+    /// The command of this option.
+    Script(&'static str),
+}
+
+/// A command has connected to a server without its proxy.
 #[derive(Debug, thiserror::Error)]
 pub struct Bypass {
     pub server: UserServer,
-    pub process: String,
+    pub client: Client,
     pub peer: Peer,
-    /// Whether any trial had sent an input.
-    pub had_inputs: bool,
 }
 
 impl Display for Bypass {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let Bypass { server, process, peer, had_inputs } = self;
+        let Bypass { server, client, peer } = self;
         let option = match server {
             UserServer::Kafka => "--kafka".into(),
-            UserServer::Postgres => "--postgres".into(),
+            UserServer::Postgres | UserServer::OtherPostgres => "--postgres".into(),
             UserServer::Http(name) => format!("--http {name}"),
             UserServer::Tcp(name) => format!("--tcp {name}"),
         };
         let data = match server {
             UserServer::Kafka => "topics or groups",
-            UserServer::Postgres => "your own databases",
+            UserServer::Postgres | UserServer::OtherPostgres => "your own databases",
             UserServer::Http(_) | UserServer::Tcp(_) => "data",
         };
         let address = match server {
             UserServer::Kafka => "bootstrap",
-            UserServer::Postgres => "postgres",
+            UserServer::Postgres | UserServer::OtherPostgres => "postgres",
             UserServer::Http(name) | UserServer::Tcp(name) => name,
         };
-        write!(f, "{option}: {process} connected to {peer} without the proxy")?;
-        if *had_inputs {
+        let name = match client {
+            Client::Application { process, .. } => process.as_str(),
+            Client::Script(option) => option,
+        };
+        write!(f, "{option}: {name} connected to {peer} without the proxy")?;
+        if matches!(client, Client::Script(_)) {
+            write!(f, ", and may have changed {data} there")?;
+        } else if matches!(client, Client::Application { had_inputs: true, .. }) {
             let first = crate::inputs::token(0);
             write!(f, ", and may have changed {data} there (inputs have IDs from {first} on)")?;
         } else {
             write!(f, "; no input was sent, so only its startup may have changed {data} there")?;
         }
-        write!(f, "; every connection must use {{{address}}}, as in --env 'NAME={{{address}}}'")
+        write!(f, "; every connection must use {{{address}}}, as in --env 'NAME={{{address}}}'")?;
+        if let Some(address) = peer.address().filter(|_| *server == UserServer::OtherPostgres) {
+            write!(f, ", or be allowed with --ignore-call {address}")?;
+        }
+        Ok(())
     }
 }

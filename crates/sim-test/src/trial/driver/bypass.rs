@@ -1,18 +1,16 @@
-//! Stops the test if the application connects to a server of the user without the proxy.
+//! Stops the test if a command connects to a server of the user without the proxy.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
-use std::path::Path;
+use std::net::SocketAddr;
 use std::time::{Duration, Instant as RealInstant};
-
-use seedlog_postgres::Address;
 
 use super::Context;
 use super::instances::{Instances, SAMPLE_INTERVAL, Throttle};
 use crate::event::Instance;
-use crate::process::{Peer, SocketWatcher, lock};
-use crate::spec::{Backend, Service, is_url};
-use crate::trial::error::{Bypass, UserServer};
+use crate::process::{Endpoint, Group, Peer, SocketWatcher, lock};
+use crate::source::{CommandSource, HttpSource, Source, TopicSource};
+use crate::spec::{Backend, Service};
+use crate::trial::error::{Bypass, Client, UserServer};
 
 /// The time between two looks for new sockets. An application that connects for each record shows
 /// that without faults, so those runs look much more often.
@@ -24,47 +22,38 @@ struct Protected {
     addresses: Vec<SocketAddr>,
 }
 
-/// Returns whether an address belongs to this machine.
-fn is_local(host: IpAddr) -> bool {
-    host.is_loopback() || UdpSocket::bind((host, 0)).is_ok()
-}
-
-/// Returns the TCP address of the PostgreSQL server that has a Unix socket.
-fn postgres_address(socket: &Path) -> Option<SocketAddr> {
-    let port = socket.file_name()?.to_str()?.strip_prefix(".s.PGSQL.")?.parse().ok()?;
-    Some((Ipv4Addr::LOCALHOST, port).into())
-}
-
 impl Protected {
     fn is_reached_by(&self, peer: &Peer) -> bool {
-        let peer = match peer {
-            Peer::Tcp(address) => Some(*address),
-            Peer::Unix(path) => postgres_address(path),
-        };
-        let Some(peer) = peer else { return false };
-        let peer_host = peer.ip().to_canonical();
-        let same_port = self.addresses.iter().filter(|address| address.port() == peer.port());
-        same_port
-            .map(|address| address.ip().to_canonical())
-            .any(|host| host == peer_host || (is_local(host) && is_local(peer_host)))
+        let Some(peer) = peer.address() else { return false };
+        self.addresses.iter().any(|address| Endpoint::from(*address).may_be_at(peer))
     }
 }
+
+/// A source of inputs that may run a command.
+pub trait WatchedSource: Source {
+    fn command(&self) -> Option<&Group<'_>> {
+        None
+    }
+}
+
+impl WatchedSource for TopicSource {}
+
+impl WatchedSource for HttpSource<'_> {}
+
+impl WatchedSource for CommandSource<'_> {
+    fn command(&self) -> Option<&Group<'_>> {
+        self.group()
+    }
+}
+
+/// The commands other than the application that are running, by their options.
+pub type Scripts<'a> = BTreeMap<&'static str, &'a Group<'a>>;
 
 fn protected_servers(context: &Context<'_>) -> Vec<Protected> {
     let mut all = Vec::new();
     if let Some(kafka) = context.kafka {
         let addresses = kafka.brokers.values().chain(&kafka.bootstrap).copied().collect();
         all.push(Protected { server: UserServer::Kafka, addresses });
-    }
-    // Nothing tells the application where a private server is.
-    if let Some(server) = context.postgres
-        && context.test.spec.postgres.as_deref().is_some_and(is_url)
-    {
-        let addresses = match server.address() {
-            Address::Tcp(addresses) => addresses,
-            Address::Unix(path) => Vec::from_iter(postgres_address(&path)),
-        };
-        all.push(Protected { server: UserServer::Postgres, addresses });
     }
     for Service { name, backend } in &context.test.services {
         match backend.clone() {
@@ -102,8 +91,12 @@ impl<'a> Guard<'a> {
     }
 
     /// Checks the new connections if that is due. Returns the time until it is due again.
-    pub fn poll(&mut self, instances: &Instances<'_>) -> Result<Duration, Bypass> {
-        if self.protected.is_empty() {
+    pub fn poll(
+        &mut self,
+        instances: &Instances<'_>,
+        scripts: &Scripts<'_>,
+    ) -> Result<Duration, Bypass> {
+        if self.is_idle() {
             return Ok(Duration::MAX);
         }
         let started = RealInstant::now();
@@ -111,6 +104,7 @@ impl<'a> Guard<'a> {
             // A socket may connect long after it was created.
             self.full_checks.run(|| self.watchers.clear());
             self.check_new(instances)?;
+            self.check_scripts(scripts)?;
             let pause = (started.elapsed() * 4).clamp(self.interval, self.interval * 10);
             self.next_look = RealInstant::now() + pause;
         }
@@ -120,24 +114,51 @@ impl<'a> Guard<'a> {
     /// Checks all connections that are open now.
     pub fn check(&mut self, instances: &Instances<'_>) -> Result<(), Bypass> {
         self.watchers.clear();
-        if self.protected.is_empty() { Ok(()) } else { self.check_new(instances) }
+        if self.is_idle() { Ok(()) } else { self.check_new(instances) }
+    }
+
+    const fn is_idle(&self) -> bool {
+        self.protected.is_empty() && self.context.user_postgres.is_empty()
     }
 
     fn check_new(&mut self, instances: &Instances<'_>) -> Result<(), Bypass> {
         for (instance, group) in instances.groups() {
             for peer in self.watchers.entry(instance.clone()).or_default().new_peers(group) {
-                if let Some(found) = self.protected.iter().find(|known| known.is_reached_by(&peer))
-                {
-                    return Err(Bypass {
-                        server: found.server.clone(),
+                let found = self.protected.iter().find(|known| known.is_reached_by(&peer));
+                let found = found.map(|known| known.server.clone());
+                if let Some(server) = self.postgres_at(&peer).or(found) {
+                    let client = Client::Application {
                         process: instance.process().into(),
-                        peer,
                         had_inputs: lock(self.context.first_write).is_some(),
-                    });
+                    };
+                    return Err(Bypass { server, client, peer });
                 }
             }
         }
         Ok(())
+    }
+
+    /// Scripts may use the servers of `--tcp` and `--http` directly.
+    fn check_scripts(&self, scripts: &Scripts<'_>) -> Result<(), Bypass> {
+        if self.context.user_postgres.is_empty() {
+            return Ok(());
+        }
+        for (option, group) in scripts {
+            // Their processes end quickly, so each look lists them again.
+            for peer in SocketWatcher::default().new_peers(group) {
+                if let Some(server) = self.postgres_at(&peer) {
+                    return Err(Bypass { server, client: Client::Script(option), peer });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn postgres_at(&self, peer: &Peer) -> Option<UserServer> {
+        let servers = self.context.user_postgres;
+        let server =
+            if servers.can_waive() { UserServer::OtherPostgres } else { UserServer::Postgres };
+        servers.is_reached_by(peer).then_some(server)
     }
 }
 

@@ -14,7 +14,7 @@ use seedlog_sim_live::Control;
 use seedlog_sim_live::server::RegistryServer;
 use tracing::{info, info_span};
 
-use self::bypass::Guard;
+use self::bypass::{Guard, Scripts, WatchedSource};
 use self::instances::Instances;
 use super::error::{Fatal, Stall, Stop};
 use super::machine::{Action, Event, Evidence, Hint, Purpose, Setup, Status, Trial};
@@ -23,9 +23,11 @@ use crate::cluster::{Cluster, Firing, Kafka, KafkaCluster, SimulatedCluster};
 use crate::dependency::{Proxies, ProxyAction, TableReader};
 use crate::history::History;
 use crate::inputs::Inputs;
-use crate::process::{COMMAND_TIMEOUT, Group, Parameters, Script, Workspace, describe, lock};
+use crate::process::{
+    COMMAND_TIMEOUT, Group, Parameters, Script, UserPostgres, Workspace, describe, lock,
+};
 use crate::sink::{Sink, write_inputs};
-use crate::source::{CommandSource, HttpSource, Source, TopicSource};
+use crate::source::{CommandSource, HttpSource, TopicSource};
 use crate::spec::{Test, Transport};
 
 /// The longest time between two looks at the processes and the logs.
@@ -42,6 +44,7 @@ pub struct Context<'a> {
     pub workspace: &'a Workspace,
     pub runtime: &'a tokio::runtime::Handle,
     pub postgres: Option<&'a seedlog_postgres::Server>,
+    pub user_postgres: &'a UserPostgres,
     pub kafka: Option<&'a Kafka>,
     /// Whether trials record their clusters.
     pub records: bool,
@@ -71,7 +74,7 @@ impl<'a> Context<'a> {
         Script { test: self.test, workspace: self.workspace, command, parameters }
     }
 
-    fn source(&self, parameters: &Parameters) -> Box<dyn Source + 'a> {
+    fn source(&self, parameters: &Parameters) -> Box<dyn WatchedSource + 'a> {
         match &self.test.transport {
             Transport::Kafka => Box::new(TopicSource),
             Transport::Http { method, .. } => Box::new(HttpSource::new(self.inputs, method)),
@@ -116,7 +119,7 @@ struct Driver<'a> {
     guard: Guard<'a>,
     instances: Instances<'a>,
     reset: Option<Reset<'a>>,
-    source: Box<dyn Source + 'a>,
+    source: Box<dyn WatchedSource + 'a>,
     sink: Option<Sink<'a>>,
     cluster: Box<dyn Cluster + 'a>,
     registry: RegistryServer,
@@ -189,6 +192,7 @@ impl<'a> Driver<'a> {
             inputs: root.join("inputs"),
             temporary: root.join("tmp"),
             registry: registry.url(),
+            redirected: context.user_postgres.redirected.clone(),
             variables: test.spec.env.clone(),
             ..Parameters::default()
         };
@@ -233,8 +237,13 @@ impl<'a> Driver<'a> {
     /// Lets the application run until some time, or until a rule fires.
     fn serve(&mut self, until: Instant) -> Result<Vec<Firing>, Fatal> {
         let history = self.trial.history_mut();
+        let mut scripts = Scripts::new();
+        scripts.extend(self.reset.as_ref().map(|reset| ("--reset", &reset.group)));
+        let check = self.sink.as_ref().and_then(|sink| sink.running.as_ref());
+        scripts.extend(check.map(|(_, group)| ("--check", group)));
+        scripts.extend(self.source.command().map(|group| ("--send-command", group)));
         loop {
-            let pause = self.guard.poll(&self.instances)?;
+            let pause = self.guard.poll(&self.instances, &scripts)?;
             let longest = until.since(self.cluster.now()).min(pause);
             let mut firings = self.cluster.poll(history, longest);
             firings.extend(self.proxies.poll(history, self.cluster.now()));
