@@ -10,7 +10,6 @@ mod normal;
 mod scheduler;
 
 use std::cell::{Cell, RefCell};
-use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::sync::atomic::AtomicUsize;
 use std::time::{Duration, Instant};
@@ -86,8 +85,6 @@ pub struct Results {
     pub baseline: Option<Baseline>,
     /// The files that all trials share, if there are any.
     pub shared_files: Option<String>,
-    /// The servers that the application uses without a proxy.
-    pub other_servers: Vec<SocketAddr>,
     pub coverage: Coverage,
     /// The confirmed ones come first.
     pub findings: Vec<Finding>,
