@@ -60,6 +60,8 @@ struct Shape {
     window: Vec<String>,
     /// Whether the last values do not depend on the first pass, in which the faults fire.
     is_overwritten: bool,
+    /// Whether the outputs have generated IDs, and so need no other field.
+    has_ids: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -268,6 +270,7 @@ impl Content {
                     continue;
                 }
                 let shape = content.with_tokens.entry(topic.clone()).or_default();
+                shape.has_ids = runs[1].lineage.follows(&Destination::Topic(topic.clone()));
                 shape.widen((input, &one), (input, &other), Stability::Unstable);
                 let first = outputs(&runs[1].inputs[input % count], topic);
                 shape.widen((input % count, &first), (input, &other), Stability::Stateful);
@@ -339,11 +342,13 @@ impl Content {
         }
         for (topic, shape) in self.shapes() {
             let mut fields = shape.fields.iter().filter(|(path, _)| path.starts_with("value"));
-            if fields.all(|(path, stability)| {
-                *stability == Stability::Unstable
-                    || self.is_ignored(path)
-                    || shape.window.contains(path)
-            }) {
+            if !shape.has_ids
+                && fields.all(|(path, stability)| {
+                    *stability == Stability::Unstable
+                        || self.is_ignored(path)
+                        || shape.window.contains(path)
+                })
+            {
                 all.push(format!(
                     "no field of the values in {topic} is the same in two runs without faults; \
                      if they are binary, pass --schema {topic}=FILE"
@@ -361,7 +366,9 @@ impl Content {
                  pass --ignore-field"
             ));
         }
-        for name in self.tables.keys().filter(|name| !self.compares_table(name)) {
+        // The rows of a table with only generated IDs are still counted.
+        let totals = self.tables.iter().filter(|(_, shape)| !shape.is_sink).map(|(name, _)| name);
+        for name in totals.filter(|name| !self.compares_table(name)) {
             all.push(format!(
                 "no column of table {name} is stable and keeps the effect of earlier inputs; put \
                  {{token}} in its key, or pass --ignore-table {name}"

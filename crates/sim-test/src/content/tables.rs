@@ -16,7 +16,7 @@ use crate::roles::{Role, Roles};
 #[derive(Clone, Debug, Default)]
 pub struct TableShape {
     /// Whether a row with a token belongs to that input.
-    is_sink: bool,
+    pub is_sink: bool,
     /// Whether any row belongs to no input.
     pub has_totals: bool,
     /// The paths that are not compared, without array indexes.

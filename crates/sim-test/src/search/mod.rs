@@ -299,6 +299,7 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, St
             }
             None => search.explore(&baseline, &mut results)?,
         }
+        search.check_findings(&baseline, &mut results)?;
         results.baseline = Some(baseline);
     }
     if (console.is_interrupted)() {

@@ -1,5 +1,6 @@
 //! Repeats the faults of a failure in fresh trials, and reduces them.
 
+mod control;
 mod replay;
 
 use std::collections::{BTreeSet, VecDeque};

@@ -1,0 +1,82 @@
+//! Checks that a failure needs its faults.
+//!
+//! A trial can have more inputs than the runs without faults. If a stock or a quota runs out
+//! meanwhile, the later inputs lack outputs although nothing is lost.
+
+use super::{Rerun, rounds_of};
+use crate::baseline::Baseline;
+use crate::claim::Kind;
+use crate::coverage::Example;
+use crate::diagnosis::Cause;
+use crate::pace::Pace;
+use crate::search::scheduler::{self, Jobs, Repetition};
+use crate::search::{Finding, Results, Search, Undecided};
+use crate::trial::{Finished, run_with_faults};
+use crate::verdict::{Violation, judge};
+
+/// Returns the inputs of a trial that have a kind of problem.
+fn affected(baseline: &Baseline, trial: &Finished, kind: Kind) -> Vec<usize> {
+    let judgment = judge(baseline, &trial.history, 0, trial.settled);
+    judgment.of(kind).map(|problem| problem.input).collect()
+}
+
+/// Returns the kind of a finding if the number of its inputs could explain it.
+fn doubtful_kind(baseline: &Baseline, Finding { diagnosis, trial, .. }: &Finding) -> Option<Kind> {
+    let Violation::Claim(kind @ (Kind::Lost | Kind::Duplicated)) = diagnosis.violation else {
+        return None;
+    };
+    let last = affected(baseline, trial, kind).into_iter().max()?;
+    let outlasts_faults = trial.rounds.last().is_some_and(|round| last >= round.inputs.end);
+    let is_doubtful = last >= baseline.history.inputs.len()
+        && !baseline.loses_without_faults
+        && (diagnosis.cause == Cause::Unknown || outlasts_faults);
+    is_doubtful.then_some(kind)
+}
+
+impl Search<'_> {
+    /// Runs rounds without faults until there are this many inputs, or a claim is violated.
+    fn run_control(&self, baseline: &Baseline, inputs: usize) -> Result<Option<Finished>, String> {
+        let context = self.context;
+        let rounds = inputs / Pace::of(baseline).middle();
+        let run = |is_aborted: &dyn Fn() -> bool| {
+            let first = rounds_of(&[], 0).pop_front().expect("there is a round");
+            let rounds = std::sync::Mutex::new(vec![first.clone(); rounds].into());
+            run_with_faults(context, baseline, first, &Rerun { is_aborted, rounds })
+        };
+        let work = Repetition::new(1, &context.workspace.is_interrupted, &run);
+        let mut control = None;
+        let show_progress = || (self.console.progress)("sending as many inputs without faults");
+        scheduler::run(&work, Jobs::ONE, &mut |trial| control = Some(trial), &show_progress)?;
+        Ok(control)
+    }
+
+    /// Makes a finding undecided if as many inputs give the same result without faults.
+    pub(in crate::search) fn check_findings(
+        &self,
+        baseline: &Baseline,
+        results: &mut Results,
+    ) -> Result<(), String> {
+        for finding in std::mem::take(&mut results.findings) {
+            if let Some(kind) = doubtful_kind(baseline, &finding)
+                && let Some(trial) =
+                    self.run_control(baseline, finding.trial.history.inputs.len())?
+                && let Some(first) = affected(baseline, &trial, kind).into_iter().min()
+            {
+                let reason = format!(
+                    "even without faults, the outputs change after about {first} inputs; if a \
+                     stock, a balance or a quota runs out, start with a larger one; otherwise \
+                     those inputs are {}",
+                    kind.key()
+                );
+                let example = Some(Example { round: trial.rounds.len() - 1, trial });
+                let faults = finding.faults;
+                results
+                    .undecided
+                    .insert(0, Undecided { example, faults, ..Undecided::new(reason) });
+            } else {
+                results.findings.push(finding);
+            }
+        }
+        Ok(())
+    }
+}
