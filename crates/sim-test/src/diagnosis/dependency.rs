@@ -150,17 +150,30 @@ impl<'a> Evidence<'a> {
         } else if sent.is_some() {
             return None;
         }
-        let failed = self.last_failure(input, &done, step);
+        let is_unwritten = match step {
+            Some(step) => step.operation().is_some(),
+            None => destination.topic().is_none() && !write.is_some_and(Call::has_effect),
+        };
+        self.explain_completion(input, step, &done, is_unwritten)
+    }
+
+    /// Explains why an instance finished an input without its output. `is_unwritten` says that the
+    /// output is a call that never took effect.
+    fn explain_completion(
+        &self,
+        input: usize,
+        step: Option<Step<'a>>,
+        done: &Completion<'a>,
+        is_unwritten: bool,
+    ) -> Option<Explanation> {
+        let history = self.history;
+        let failed = self.last_failure(input, done, step);
         // A client that closes may commit what it has fetched, although the error was not ignored.
         let is_interrupted = self.was_interrupted(done.by);
         let has_continued = !is_interrupted
             || history.calls.iter().any(|call| call.by == *done.by && call.at > done.at);
         let failure = failed.and_then(|call| call.failure.as_ref());
         let is_skipped = has_continued && failure.is_some_and(|failure| failure.at <= done.at);
-        let is_unwritten = match step {
-            Some(step) => step.operation().is_some(),
-            None => destination.topic().is_none() && !write.is_some_and(Call::has_effect),
-        };
         let Some(commit) = done.commit else {
             if is_skipped {
                 let detail = Some(Detail::SuccessResponse);
@@ -180,7 +193,7 @@ impl<'a> Evidence<'a> {
             Cause::HighestOffset
         } else if !is_skipped {
             is_unwritten.then_some(Cause::CommitBeforeProcessing)?
-        } else if has_failed_repeatedly(&calls, done.by) {
+        } else if has_failed_repeatedly(&self.calls_at(input, step), done.by) {
             Cause::RetriesExhausted
         } else {
             Cause::SwallowedError

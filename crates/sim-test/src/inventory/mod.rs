@@ -78,6 +78,8 @@ pub enum Gap {
     NoInput,
     /// The same for some of them.
     SomeWithoutInput,
+    /// The same, but only after a fault.
+    ExtraWrite,
     /// An input has a different number of writes in each run without faults.
     Unrepeatable,
     /// The calls of different inputs have one idempotency key.
@@ -210,6 +212,9 @@ impl Gap {
                 "also gets writes that belong to no input; {}",
                 advice_without_tokens(subject)
             ),
+            Gap::ExtraWrite => "got a write after a fault that belongs to no input; it may be a \
+                duplicate with a new ID that was never stored"
+                .into(),
             Gap::Unrepeatable => {
                 "gets a different number of writes for the same input, even without faults".into()
             }

@@ -211,6 +211,8 @@ impl<'a> Survey<'a> {
             && self.baseline.judged.contains(destination);
         if self.is_trial && !is_limited {
             Status::Judged(Method::DespiteExtraWrites)
+        } else if self.is_trial {
+            Status::Unknown(Gap::ExtraWrite)
         } else {
             Status::Unknown(Gap::SomeWithoutInput)
         }

@@ -326,9 +326,10 @@ impl Outcome {
             text += &rows_text(&[(note.label, note.summary.clone())]);
             text += &rows_text(&note.rows);
         }
-        if self.shows_trial && self.finding.is_none() && !self.log.is_empty() {
+        let output: Vec<&Note> = self.log.iter().filter(|line| !line.process.is_empty()).collect();
+        if self.shows_trial && self.finding.is_none() && !output.is_empty() {
             text += "the application's last output:\n";
-            for line in &self.log[self.log.len().saturating_sub(LAST_LINES)..] {
+            for line in &output[output.len().saturating_sub(LAST_LINES)..] {
                 let _ = writeln!(text, "  {} | {}", line.process, line.message);
             }
         }

@@ -55,8 +55,13 @@ impl Outcome {
             self.inputs.iter().map(|name| json!({ "name": name, "kind": "input" })).collect();
         let mut instances: Vec<_> =
             self.facts.iter().filter_map(|fact| Some(fact.instance.as_ref()?.name())).collect();
-        instances
-            .extend(self.log.first().map(|line| &line.process).filter(|_| self.facts.is_empty()));
+        instances.extend(
+            self.log
+                .iter()
+                .map(|line| &line.process)
+                .find(|name| !name.is_empty())
+                .filter(|_| self.facts.is_empty()),
+        );
         instances.sort_by_key(|name| (name.len(), *name));
         let instances =
             instances.iter().map(|name| json!({ "name": name.to_string(), "kind": "instance" }));

@@ -1,4 +1,4 @@
-//! Prints the inventory of writes.
+//! Prints the inventory of writes, and the losses that no trial can show.
 
 use std::collections::BTreeMap;
 
@@ -36,6 +36,7 @@ pub fn rows(results: &Results) -> Vec<Row> {
     }
     if let Some(baseline) = &results.baseline {
         rows.extend(unordered(baseline).map(|text| ("unjudged", text)));
+        rows.extend(start_at_end(baseline).map(|text| ("missed", text)));
         rows.extend(weak_durability(baseline).map(|text| ("missed", text)));
     }
     rows
@@ -48,6 +49,22 @@ fn unordered(baseline: &Baseline) -> Option<String> {
     (baseline.scope.claims(Kind::Reordered) && !others.is_empty()).then(|| {
         format!("the order in {}; it is judged only in topics of --output", others.join(" and "))
     })
+}
+
+/// Says what a consumer without committed offsets, which no trial has, could lose.
+fn start_at_end(baseline: &Baseline) -> Option<String> {
+    let history = &baseline.history;
+    let (instance, _) = history.clients.iter().find(|(instance, client)| {
+        let mut commits = history.commits.iter().filter(|commit| commit.by == **instance);
+        history.is_member(instance.process())
+            && commits
+                .any(|commit| client.starts.get(&commit.of).is_some_and(|start| start.is_at_end))
+    })?;
+    Some(format!(
+        "a crash of {} before its first commit; without a committed offset, it starts at the end \
+         of a partition, and would skip records",
+        instance.process()
+    ))
 }
 
 /// Says what a crash of PostgreSQL, which no trial has, could lose.

@@ -289,17 +289,7 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, St
     if let Some(baseline) = baseline {
         (console.line)(&format!("without faults: {}", describe_baseline(&baseline)));
         let search = Search { context: &Context { inputs: &inputs, ..context }, jobs, ..search };
-        match replayed {
-            Some(faults) => search.replay(&baseline, faults, &mut results)?,
-            None if baseline.loses_without_faults => {
-                search.replay(&baseline, &[], &mut results)?;
-                let reason =
-                    "without faults, some accepted inputs have their output only sometimes";
-                results.undecided.insert(0, Undecided::new(reason.into()));
-            }
-            None => search.explore(&baseline, &mut results)?,
-        }
-        search.check_findings(&baseline, &mut results)?;
+        search.inject_faults(&baseline, replayed, &mut results)?;
         results.baseline = Some(baseline);
     }
     if (console.is_interrupted)() {
@@ -315,4 +305,26 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, St
         test.spec.time_step = Some("100ms".into());
     }
     Outcome::new(&test, results, replayed.is_some(), started.elapsed())
+}
+
+impl Search<'_> {
+    /// Replays some faults, or searches for them.
+    fn inject_faults(
+        &self,
+        baseline: &Baseline,
+        replayed: Option<&[Fault]>,
+        results: &mut Results,
+    ) -> Result<(), String> {
+        match replayed {
+            Some(faults) => self.replay(baseline, faults, results)?,
+            None if baseline.loses_without_faults => {
+                self.replay(baseline, &[], results)?;
+                let reason =
+                    "without faults, some accepted inputs have their output only sometimes";
+                results.undecided.insert(0, Undecided::new(reason.into()));
+            }
+            None => self.explore(baseline, results)?,
+        }
+        self.check_findings(baseline, results)
+    }
 }

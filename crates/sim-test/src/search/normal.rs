@@ -149,11 +149,8 @@ impl Search<'_> {
             let reason = "the time ran out before the first fault; raise --budget";
             return Err(Box::new(Undecided::new(reason.into())));
         };
-        let reason = match Baseline::with_scope(
-            [&one.history, &other.history],
-            count,
-            Scope::of(test),
-        ) {
+        let histories = [&one.history, &other.history];
+        let reason = match Baseline::with_scope(histories, count, Scope::of(test)) {
             Ok(_) if let Some(reason) = unused_dependency(test, other) => {
                 return undecided(format!("without faults, {reason}"), other, None);
             }

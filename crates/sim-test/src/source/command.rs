@@ -27,10 +27,6 @@ impl<'a> CommandSource<'a> {
         CommandSource { script, inputs, bursts: VecDeque::new(), running: None }
     }
 
-    pub fn group(&self) -> Option<&Group<'a>> {
-        self.running.as_ref().map(|running| &running.group)
-    }
-
     fn start(&mut self, inputs: Vec<Input>) -> Result<Running<'a>, String> {
         let path = self.script.parameters.temporary.join("burst");
         std::fs::write(&path, self.inputs.lines(inputs.iter().filter_map(|it| it.number)))
@@ -75,6 +71,10 @@ impl Source for CommandSource<'_> {
             self.running = Some(self.start(inputs)?);
         }
         Ok(())
+    }
+
+    fn command(&self) -> Option<&Group<'_>> {
+        self.running.as_ref().map(|running| &running.group)
     }
 
     fn is_done(&self, _: &dyn Cluster, _: &History) -> bool {

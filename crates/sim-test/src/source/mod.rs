@@ -11,6 +11,7 @@ use crate::cluster::Cluster;
 use crate::event::Instance;
 use crate::history::History;
 use crate::inputs::Input;
+use crate::process::Group;
 
 /// A running instance that accepts connections.
 #[derive(Clone, Debug)]
@@ -30,6 +31,11 @@ pub trait Source {
 
     /// Returns whether all inputs so far have arrived or failed.
     fn is_done(&self, cluster: &dyn Cluster, history: &History) -> bool;
+
+    /// Returns the command that it is running.
+    fn command(&self) -> Option<&Group<'_>> {
+        None
+    }
 }
 
 /// Writes the inputs to their topics.

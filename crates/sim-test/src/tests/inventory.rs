@@ -89,7 +89,7 @@ fn an_extra_record_after_a_fault_may_be_a_duplicate_but_is_no_loss() {
             service.send("events", "order=7");
         }
     };
-    assert_eq!(test(handle).status("topic events"), Some(Unknown(Gap::SomeWithoutInput)));
+    assert_eq!(test(handle).status("topic events"), Some(Unknown(Gap::ExtraWrite)));
     let mut scope = exactly_once();
     scope.claims.truncate(1);
     let status = test_with(scope, handle).status("topic events");

@@ -70,9 +70,7 @@ impl Search<'_> {
                 );
                 let example = Some(Example { round: trial.rounds.len() - 1, trial });
                 let faults = finding.faults;
-                results
-                    .undecided
-                    .insert(0, Undecided { example, faults, ..Undecided::new(reason) });
+                results.undecided = vec![Undecided { example, faults, ..Undecided::new(reason) }];
             } else {
                 results.findings.push(finding);
             }

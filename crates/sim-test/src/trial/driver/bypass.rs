@@ -8,7 +8,6 @@ use super::Context;
 use super::instances::{Instances, SAMPLE_INTERVAL, Throttle};
 use crate::event::Instance;
 use crate::process::{Endpoint, Group, Peer, SocketWatcher, lock};
-use crate::source::{CommandSource, HttpSource, Source, TopicSource};
 use crate::spec::{Backend, Service};
 use crate::trial::error::{Bypass, Client, UserServer};
 
@@ -26,23 +25,6 @@ impl Protected {
     fn is_reached_by(&self, peer: &Peer) -> bool {
         let Some(peer) = peer.address() else { return false };
         self.addresses.iter().any(|address| Endpoint::from(*address).may_be_at(peer))
-    }
-}
-
-/// A source of inputs that may run a command.
-pub trait WatchedSource: Source {
-    fn command(&self) -> Option<&Group<'_>> {
-        None
-    }
-}
-
-impl WatchedSource for TopicSource {}
-
-impl WatchedSource for HttpSource<'_> {}
-
-impl WatchedSource for CommandSource<'_> {
-    fn command(&self) -> Option<&Group<'_>> {
-        self.group()
     }
 }
 

@@ -14,7 +14,7 @@ use seedlog_sim_live::Control;
 use seedlog_sim_live::server::RegistryServer;
 use tracing::{info, info_span};
 
-use self::bypass::{Guard, Scripts, WatchedSource};
+use self::bypass::{Guard, Scripts};
 use self::instances::Instances;
 use super::error::{Fatal, Stall, Stop};
 use super::machine::{Action, Event, Evidence, Hint, Purpose, Setup, Status, Trial};
@@ -27,7 +27,7 @@ use crate::process::{
     COMMAND_TIMEOUT, Group, Parameters, Script, UserPostgres, Workspace, describe, lock,
 };
 use crate::sink::{Sink, write_inputs};
-use crate::source::{CommandSource, HttpSource, TopicSource};
+use crate::source::{CommandSource, HttpSource, Source, TopicSource};
 use crate::spec::{Test, Transport};
 
 /// The longest time between two looks at the processes and the logs.
@@ -74,7 +74,7 @@ impl<'a> Context<'a> {
         Script { test: self.test, workspace: self.workspace, command, parameters }
     }
 
-    fn source(&self, parameters: &Parameters) -> Box<dyn WatchedSource + 'a> {
+    fn source(&self, parameters: &Parameters) -> Box<dyn Source + 'a> {
         match &self.test.transport {
             Transport::Kafka => Box::new(TopicSource),
             Transport::Http { method, .. } => Box::new(HttpSource::new(self.inputs, method)),
@@ -119,7 +119,7 @@ struct Driver<'a> {
     guard: Guard<'a>,
     instances: Instances<'a>,
     reset: Option<Reset<'a>>,
-    source: Box<dyn WatchedSource + 'a>,
+    source: Box<dyn Source + 'a>,
     sink: Option<Sink<'a>>,
     cluster: Box<dyn Cluster + 'a>,
     registry: RegistryServer,
