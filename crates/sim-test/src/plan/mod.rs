@@ -190,6 +190,8 @@ enum Tier {
 
 /// A start that takes longer than this is worth avoiding.
 pub const SLOW_START: Duration = Duration::from_secs(2);
+/// Clients have one minute by default.
+const LONG_TRANSACTION_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl Plan {
     pub fn new(baseline: &Baseline, scope: &Scope) -> Plan {
@@ -277,12 +279,29 @@ fn possible_actions(baseline: &Baseline, scope: &Scope) -> (Vec<Action>, Vec<Str
         actions.retain(|action| !action.moves_leaders());
         omitted.push("broker failures, because the cluster has fewer than three brokers".into());
     }
+    for kind in baseline.history.requests.keys().filter(|kind| kind.api == Api::EndTxn) {
+        if relies_on_transaction_timeout(&baseline.history, &kind.process) {
+            omitted.push(format!(
+                "a transaction of {} that times out or is fenced, because its \
+                 transaction.timeout.ms is 5 minutes or more; a longer outage can lose records",
+                kind.process
+            ));
+        }
+    }
     actions.retain(|action| !scope.impossible.contains(action));
     for action in &scope.skipped {
         actions.retain(|other| !other.is_skipped_by(*action));
         omitted.push(format!("the faults of the kind {}, because of --skip", action.name()));
     }
     (actions, omitted)
+}
+
+/// Returns whether a process keeps its position outside its transactions, and has raised their
+/// timeout so that they outlast any restart. A two-phase commit, such as Flink's, needs that.
+fn relies_on_transaction_timeout(history: &History, process: &str) -> bool {
+    let clients = history.clients.iter().filter(|(instance, _)| instance.process() == process);
+    let shortest = clients.flat_map(|(_, client)| client.transaction_timeouts.values()).min();
+    shortest >= Some(&LONG_TRANSACTION_TIMEOUT) && !history.has_sent(process, Api::TxnOffsetCommit)
 }
 
 fn fault_at(kind: &RequestKind, action: Action, when: When) -> Fault {
@@ -410,6 +429,11 @@ impl Planner<'_> {
         match (action, kind.api) {
             // These are tried together with a kill.
             (HoldAll | SlowBroker, _) | (Outage, Api::Produce) => false,
+            (LongPause, _) | (FatalError, Api::EndTxn)
+                if relies_on_transaction_timeout(history, &kind.process) =>
+            {
+                false
+            }
             (RepeatedError | Outage, _) => is_middle,
             (HoldAndKill, _) => is_middle && self.works_without_commits(&kind.process),
             (LongPause, api) => {

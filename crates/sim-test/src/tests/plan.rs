@@ -207,3 +207,21 @@ fn a_fault_moves_only_if_its_call_is_gone() {
     assert_eq!(operations(&moved("SELECT accounts")), ["UPDATE accounts", "INSERT seen"]);
     assert_eq!(moved("SELECT prices"), []);
 }
+
+#[test]
+fn a_two_phase_commit_is_fenced_only_if_its_timeout_is_short() {
+    for (seconds, is_fenced) in [(60, true), (900, false)] {
+        let baseline = baseline_of(|app, inputs| {
+            app.is_transactional = true;
+            let timeout = std::time::Duration::from_secs(seconds);
+            app.client().transaction_timeouts.insert("copy".into(), timeout);
+            app.fetch(inputs.clone()).send(inputs, Written).end(true);
+        });
+        let plan = Plan::new(&baseline, &scope());
+        let mut faults = plan.cases.iter().map(|case| &case.faults[0]);
+        let has_fence =
+            faults.any(|fault| fault.action == FatalError && fault.request == Api::EndTxn);
+        assert_eq!(has_fence, is_fenced);
+        assert_eq!(plan.omitted.is_empty(), is_fenced);
+    }
+}
