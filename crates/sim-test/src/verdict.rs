@@ -10,6 +10,7 @@ use crate::baseline::{Baseline, outputs_of};
 use crate::call::Call;
 use crate::claim::{Claim, Kind};
 use crate::content::{Change, Deviation, InputIn, Stability};
+use crate::event::Instance;
 use crate::history::{Destination, EventKind, History, Name, Record, Trace};
 use crate::roles::Role;
 
@@ -386,9 +387,23 @@ impl Judge<'_> {
             && expected.any(|destination| !history.inputs[input].arrivals(destination).is_empty())
     }
 
+    /// Returns whether a record only says that a redelivered input was skipped. Unlike a dead
+    /// letter, it comes from an instance that met no failure.
+    fn logs_skip(&self, input: usize, record: &Record) -> bool {
+        let Judge { baseline, history, .. } = self;
+        let topic = &record.partition.topic;
+        let mut batches = history.batches_of(input).filter(|batch| batch.to.topic == *topic);
+        history.is_redelivered(input)
+            && !history.is_read(topic)
+            && !is_dead_letter_name(topic)
+            && !baseline.scope.named.contains(&Destination::Topic(topic.clone()))
+            && !batches.any(|batch| has_met_failure(history, input, &batch.by, batch.at))
+    }
+
     fn classify_missing(&self, input: usize) -> Delivery {
         let Judge { baseline, history, .. } = self;
-        let diversions = || diversions(baseline, history, input);
+        let diversions =
+            || diversions(baseline, history, input).filter(|record| !self.logs_skip(input, record));
         let is_read = |record: &Record| history.is_read(&record.partition.topic);
         let is_final = |record: &&Record| !self.relays.contains(&record.partition.topic);
         let is_dead_letter = |record: &Record| {
@@ -436,12 +451,18 @@ fn is_dead_lettered(history: &History, input: usize, table: &Name) -> bool {
     let destination = Destination::Table(table.clone());
     let write = history.calls_of(input).find(|call| destination.is_written_by(call));
     let Some(write) = write.or(history.calls_of(input).next_back()) else { return false };
-    let mut events = history.events_of(&write.by, Instant::ZERO).filter(|it| it.at <= write.at);
-    let has_fault =
-        events.any(|it| matches!(it.kind, EventKind::Fault(_) | EventKind::Error(Api::Produce, _)));
-    let mut failures =
-        history.calls_of(input).filter(|it| it.by == write.by).flat_map(|it| &it.failure);
-    is_dead_letter_name(table) || has_fault || failures.any(|it| !it.error.is_unique_violation())
+    is_dead_letter_name(table) || has_met_failure(history, input, &write.by, write.at)
+}
+
+/// Returns whether an instance had a reason to give up on an input by some time.
+fn has_met_failure(history: &History, input: usize, instance: &Instance, at: Instant) -> bool {
+    let mut events = history.events_of(instance, Instant::ZERO).filter(|event| event.at <= at);
+    let mut batches = history.batches_of(input).filter(|batch| batch.by == *instance);
+    let calls = history.calls_of(input).filter(|call| call.by == *instance);
+    events
+        .any(|event| matches!(event.kind, EventKind::Fault(_) | EventKind::Error(Api::Produce, _)))
+        || batches.any(|batch| batch.failure().is_some())
+        || calls.flat_map(|call| &call.failure).any(|failure| !failure.error.is_unique_violation())
 }
 
 /// Returns the tables that have an input, and do not keep it without faults.

@@ -5,6 +5,7 @@
 
 mod database;
 mod fields;
+mod paths;
 mod request;
 mod rules;
 mod safety;

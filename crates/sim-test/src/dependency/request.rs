@@ -1,7 +1,7 @@
 //! Finds the operation and the tokens of a request, and the response of a stub.
 
 use std::hash::BuildHasher as _;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use percent_encoding::percent_decode;
 use rustc_hash::FxBuildHasher;
@@ -9,11 +9,13 @@ use seedlog::time::Instant;
 use seedlog_proxy::{Header, Request, Statement, StatementDetails, StubResponse, Verb};
 
 use super::fields::{self, header, path_of};
+use super::paths::Paths;
 use super::tcp::Stream;
 use crate::call::{ANY_SCHEMA, Access, Call, Operation, Protocol};
 use crate::event::Instance;
 use crate::history::Name;
 use crate::inputs::{Finder, Inputs, token, uuid};
+use crate::process::lock;
 use crate::spec::{Backend, Effect, Route, Test};
 
 /// The most values of a statement that are kept to identify its row.
@@ -39,19 +41,9 @@ pub struct Classifier {
     pub protocol: Protocol,
     pub finder: Finder,
     pub is_stub: bool,
+    pub paths: Mutex<Paths>,
     routes: Vec<Route>,
     idempotency_header: String,
-}
-
-/// Replaces the segments of a path that look like IDs with `*`.
-fn pattern_of(path: &str) -> String {
-    let segments = path.split('/').map(|segment| {
-        let is_version = segment.starts_with('v') && segment.len() <= 3;
-        let is_word = segment.chars().all(|it| it.is_ascii_alphabetic() || "-_.:".contains(it));
-        let is_random = segment.len() >= 32 || segment.matches(char::is_uppercase).count() > 3;
-        if is_version || (is_word && !is_random) { segment } else { "*" }
-    });
-    segments.collect::<Vec<&str>>().join("/")
 }
 
 impl Classifier {
@@ -65,6 +57,7 @@ impl Classifier {
                 .services
                 .iter()
                 .any(|service| *service.name == *name && matches!(service.backend, Backend::Stub)),
+            paths: Mutex::default(),
             routes: test.spec.route.iter().filter(|it| it.is_for(name)).cloned().collect(),
             idempotency_header: header.into(),
         })
@@ -173,7 +166,12 @@ impl Classifier {
             tokens: self.finder.in_field(&fields::decoded_body(headers, body)).collect(),
             sent: fields::of_request(target, headers, body, key),
             idempotency_key: key.map(|key| FxBuildHasher.hash_one(key)),
-            ..self.call(origin, access, method, pattern.unwrap_or(&pattern_of(path)))
+            ..self.call(
+                origin,
+                access,
+                method,
+                pattern.unwrap_or(&lock(&self.paths).pattern_of(path)),
+            )
         }
     }
 

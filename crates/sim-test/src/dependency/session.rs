@@ -413,6 +413,7 @@ impl Session for Connection {
         self.search_response(body);
         if let Some(open) = self.open.last_mut() {
             open.call.received = fields::of_response(headers, body);
+            lock(&self.endpoint.classifier.paths).add_response(&open.call.received);
         }
     }
 

@@ -522,11 +522,15 @@ impl History {
         self.events.push(Event { at, instance: instance.clone(), kind });
     }
 
-    /// Returns whether an input was delivered again, or a write for it has failed.
-    pub fn is_disturbed(&self, input: usize) -> bool {
+    pub fn is_redelivered(&self, input: usize) -> bool {
         let mut deliveries = BTreeSet::new();
         let mut fetches = self.inputs[input].fetches.iter();
         fetches.any(|fetch| !deliveries.insert((&fetch.topic, fetch.by.process())))
+    }
+
+    /// Returns whether an input was delivered again, or a write for it has failed.
+    pub fn is_disturbed(&self, input: usize) -> bool {
+        self.is_redelivered(input)
             || self.calls_of(input).any(|call| call.failure.is_some())
             || self.batches_of(input).any(|batch| batch.failure().is_some())
     }

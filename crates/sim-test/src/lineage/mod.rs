@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use seedlog::time::Instant;
 
-use self::id::is_id_name;
+pub use self::id::is_id_name;
 pub use self::learn::learn;
 use crate::call::{Access, Call, Operation, Protocol};
 use crate::content::{field_name, without_indexes};

@@ -97,6 +97,14 @@ fn an_extra_record_after_a_fault_may_be_a_duplicate_but_is_no_loss() {
 }
 
 #[test]
+fn a_log_of_skipped_redeliveries_is_no_dead_letter_topic() {
+    let tested = test(|service| {
+        service.send(if service.is_hit() { "skipped" } else { "invoices" }, "ref=TOKEN");
+    });
+    assert_eq!(tested.results, ".L..");
+}
+
+#[test]
 fn bookkeeping_needs_no_option() {
     let tested = test(|service| {
         order(service).update("shedlock", "until=NOW").send("mm2-offsets.a.internal", "n=1");
