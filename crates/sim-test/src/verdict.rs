@@ -163,7 +163,10 @@ impl Judgment {
 /// Judges the inputs of a history from the one with the number `first`. The first `settled` inputs
 /// get no further output, because the application was idle for long enough after them.
 pub fn judge(baseline: &Baseline, history: &History, first: usize, settled: usize) -> Judgment {
-    let judge = Judge { baseline, history, settled, relays: relays(baseline, history, first) };
+    let mut judged = baseline.judged.clone();
+    judged.retain(|destination| !is_sampled(baseline, history, destination));
+    let judge =
+        Judge { judged, baseline, history, settled, relays: relays(baseline, history, first) };
     let mut judgment = Judgment::default();
     for input in first..history.inputs.len() {
         let delivery = judge.delivery(input, &mut judgment.problems);
@@ -263,7 +266,24 @@ pub fn excess(baseline: &Baseline, history: &History, input: usize) -> Vec<Desti
     excess
 }
 
+/// Returns whether a topic that no option names also gets inputs that it does not get without
+/// faults, as a report on every tenth input does. Its records cannot be counted.
+pub fn is_sampled(baseline: &Baseline, history: &History, destination: &Destination) -> bool {
+    let Some(topic) = destination.topic() else { return false };
+    let is_additional = |(input, trace): (usize, &Trace)| {
+        !baseline.expected(input).contains_key(destination)
+            && trace.outputs_in(topic).next().is_some()
+            && missing(baseline, history, input).is_empty()
+    };
+    baseline.judged.contains(destination)
+        && !baseline.scope.named.contains(destination)
+        && !is_dead_letter_name(topic)
+        && history.inputs.iter().enumerate().any(is_additional)
+}
+
 struct Judge<'a> {
+    /// The destinations in which outputs are counted in this history.
+    judged: BTreeSet<Destination>,
     baseline: &'a Baseline,
     history: &'a History,
     settled: usize,
@@ -338,7 +358,7 @@ impl Judge<'_> {
         }
         let mut delivery = Delivery::Delivered;
         for destination in excess(baseline, history, input) {
-            if baseline.judged.contains(&destination) {
+            if self.judged.contains(&destination) {
                 let at = trace.arrivals(&destination).into_iter().max().unwrap_or(trace.written);
                 problems.push(Problem { kind: Kind::Duplicated, input, destination, at });
                 delivery = Delivery::Duplicated;
@@ -346,8 +366,8 @@ impl Judge<'_> {
         }
         let mut missing = missing(baseline, history, input);
         // A step counts only if no output shows the loss.
-        let lacks_output = missing.iter().any(|destination| baseline.judged.contains(destination));
-        let counted = if lacks_output { &baseline.judged } else { &baseline.steps };
+        let lacks_output = missing.iter().any(|destination| self.judged.contains(destination));
+        let counted = if lacks_output { &self.judged } else { &baseline.steps };
         missing.retain(|destination| counted.contains(destination));
         if missing.is_empty() {
             return delivery;

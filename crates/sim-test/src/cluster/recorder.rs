@@ -365,6 +365,9 @@ impl<'a> Recorder<'a> {
         }
         if let Response::Metadata(metadata) = response {
             errors.extend(metadata.topics.iter().map(|topic| topic.error));
+            let topics = metadata.topics.iter();
+            let absent = topics.filter(|topic| topic.error == ErrorCode::UnknownTopicOrPartition);
+            history.absent_topics.extend(absent.filter_map(|topic| topic.name.clone()));
         }
         for error in errors.into_iter().filter(|it| !it.is_ok()).collect::<BTreeSet<_>>() {
             history.add_event(

@@ -26,6 +26,7 @@ use seedlog_postgres::Server;
 use seedlog_proxy::{Address, Proxy, Upstream};
 
 pub use self::database::{TableReader, start_server};
+pub use self::fields::of_response as response_fields;
 use self::request::Classifier;
 pub use self::rules::ProxyAction;
 pub use self::safety::Unsafe;

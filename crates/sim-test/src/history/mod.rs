@@ -429,6 +429,8 @@ pub struct History {
     pub stable_groups: Option<BTreeSet<Name>>,
     /// The topics that any member has subscribed to.
     pub subscriptions: BTreeSet<TopicName>,
+    /// The topics that the application has looked up while they did not exist.
+    pub absent_topics: BTreeSet<TopicName>,
     pub clients: BTreeMap<Instance, Client>,
     pub signatures: BTreeMap<String, Signature>,
     pub logs: BTreeMap<Partition, Log>,

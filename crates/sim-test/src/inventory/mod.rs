@@ -84,6 +84,9 @@ pub enum Gap {
     Unrepeatable,
     /// The calls of different inputs have one idempotency key.
     SharedIdempotencyKey,
+    /// Other inputs reach it than without faults.
+    Sampled,
+    UnreadRetries,
     NoSuccess,
     OnlyAfterFault,
     /// It got no token before the runs without faults ended.
@@ -197,6 +200,8 @@ impl Gap {
     pub fn waiver(&self, subject: &Subject) -> String {
         if let Gap::Column { name, .. } = self {
             format!("--ignore-field {}", shell_word(name))
+        } else if let (Gap::UnreadRetries, Subject::Output(topic)) = (self, subject) {
+            format!("--output {topic}")
         } else {
             subject.waiver()
         }
@@ -221,6 +226,15 @@ impl Gap {
             Gap::SharedIdempotencyKey => "gets the same idempotency key for different inputs, so \
                 the later calls have no effect; derive the key from the field with the token"
                 .into(),
+            Gap::Sampled => "gets only some inputs, and not the same ones in every trial".into(),
+            Gap::UnreadRetries => {
+                return format!(
+                    "got inputs after a fault, and nothing read them; if the application should, \
+                     declare it in [[topics]] of a test file so that it exists from the start; if \
+                     inputs end there, pass {}",
+                    self.waiver(subject)
+                );
+            }
             Gap::NoSuccess => {
                 "never succeeds; set its status in [[test.route]], or add it to your \
                 mock"

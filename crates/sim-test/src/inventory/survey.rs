@@ -10,11 +10,12 @@ use super::{Exemption, Gap, Inventory, Method, Scope, Status, Subject, bookkeepi
 use crate::baseline::Baseline;
 use crate::call::{Call, Operation, Protocol, WITHOUT_TOKEN};
 use crate::claim::Kind;
+use crate::content::has_word;
 use crate::event::Instance;
 use crate::history::{Destination, History, Logged, Trace};
 use crate::lineage::Item;
 use crate::roles;
-use crate::verdict::missing;
+use crate::verdict::{is_dead_letter_name, is_sampled, missing};
 
 /// The destinations in which the outputs of each input are counted.
 pub struct Outputs {
@@ -232,9 +233,22 @@ impl<'a> Survey<'a> {
             Status::Unknown(Gap::Late)
         } else if let Destination::Route(_) = destination {
             Status::Unknown(Gap::OnlyAfterFault)
+        } else if destination.topic().is_some_and(|topic| self.is_unread_retry_topic(topic)) {
+            Status::Unknown(Gap::UnreadRetries)
         } else {
             Status::Judged(Method::Diversion)
         }
+    }
+
+    /// Returns whether the application may be meant to read a topic, and has not. A client can
+    /// take minutes to notice a topic that did not exist when it subscribed.
+    fn is_unread_retry_topic(&self, topic: &TopicName) -> bool {
+        let is_expected = self.baseline.history.absent_topics.contains(topic)
+            || has_word(topic, &["retry", "retries"]);
+        is_expected
+            && !self.history.is_read(topic)
+            && !is_dead_letter_name(topic)
+            && !self.scope.named.contains(&Destination::Topic(topic.clone()))
     }
 
     /// Returns the status of a topic or a route, given its writes that belong to no input. Returns
@@ -297,6 +311,8 @@ impl<'a> Survey<'a> {
             return Some(Status::Exempt(Exemption::Bookkeeping));
         } else if !is_named && is_state(&self.baseline.history, topic) {
             return Some(Status::Judged(Method::LaterOutputs));
+        } else if self.is_trial && is_sampled(self.baseline, self.history, &destination) {
+            return Some(Status::Unknown(Gap::Sampled));
         }
         let status = self.status_of(&destination, others);
         if status.is_none() && !self.is_trial {

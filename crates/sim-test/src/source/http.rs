@@ -3,26 +3,30 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{ErrorKind, Read, Write as _};
 use std::net::{SocketAddr, TcpStream};
+use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use seedlog_schemas::Format;
 
 use super::{Server, Source};
+use crate::call::{Access, Operation, Protocol};
 use crate::cluster::Cluster;
+use crate::dependency::response_fields;
 use crate::event::Instance;
-use crate::history::{History, Submission};
+use crate::history::{Destination, Fields, History, Submission};
 use crate::inputs::{Header, Input, Inputs};
+use crate::lineage::Side;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the body of a response may take, which only error messages need.
+/// How long the body of a response may take, which only IDs and error messages need.
 const BODY_TIMEOUT: Duration = Duration::from_millis(200);
 const MAX_RESPONSE: usize = 64 << 10;
 
 #[derive(Debug, PartialEq, Eq)]
 enum Outcome {
     NotConnected,
-    Accepted(Instant),
+    Accepted { at: Instant, fields: Arc<Fields> },
     Failed(String),
 }
 
@@ -85,6 +89,7 @@ fn encode(inputs: &Inputs, method: &str, input: &Input, to: SocketAddr) -> Vec<u
 /// The final status of a response, and the part of its body that has arrived.
 struct Response {
     status: u16,
+    headers: Vec<seedlog_proxy::Header>,
     body: Vec<u8>,
 }
 
@@ -95,7 +100,15 @@ fn read_head(from: &mut impl Read) -> Result<Response, &'static str> {
         let mut head = httparse::Response::new(&mut headers);
         match (head.parse(&bytes), head.code) {
             (Ok(httparse::Status::Complete(length)), Some(status @ 200..)) => {
-                return Ok(Response { status, body: bytes.split_off(length) });
+                let headers = head.headers.iter().map(|header| seedlog_proxy::Header {
+                    name: header.name.into(),
+                    value: header.value.into(),
+                });
+                return Ok(Response {
+                    status,
+                    headers: headers.collect(),
+                    body: bytes.split_off(length),
+                });
             }
             (Ok(httparse::Status::Complete(length)), _) => drop(bytes.drain(..length)),
             (Ok(httparse::Status::Partial), _) if bytes.len() < MAX_RESPONSE => {
@@ -113,6 +126,30 @@ fn read_head(from: &mut impl Read) -> Result<Response, &'static str> {
     }
 }
 
+/// Returns the data in the whole chunks of a body.
+fn without_chunks(mut rest: &[u8]) -> Vec<u8> {
+    let mut body = Vec::new();
+    while let Ok(httparse::Status::Complete((start, size @ 1..))) = httparse::parse_chunk_size(rest)
+        && let Ok(size) = usize::try_from(size)
+        && let Some((data, after)) = rest[start..].split_at_checked(size)
+    {
+        body.extend(data);
+        rest = after.trim_ascii_start();
+    }
+    body
+}
+
+/// Names the application's own route as the origin of the IDs that it returns.
+fn own_route() -> Destination {
+    Destination::Route(Operation {
+        protocol: Protocol::Http,
+        dependency: "--input-http".into(),
+        access: Access::Write,
+        verb: "the request".into(),
+        object: "".into(),
+    })
+}
+
 fn call(address: SocketAddr, request: &[u8]) -> Outcome {
     let Ok(mut stream) = TcpStream::connect_timeout(&address, TIMEOUT) else {
         return Outcome::NotConnected;
@@ -120,7 +157,7 @@ fn call(address: SocketAddr, request: &[u8]) -> Outcome {
     let _ = stream.set_read_timeout(Some(TIMEOUT)).and(stream.set_write_timeout(Some(TIMEOUT)));
     // A server may respond and close before it has read the whole request.
     let _ = stream.write_all(request);
-    let Response { status, mut body } = match read_head(&mut stream) {
+    let Response { status, headers, mut body } = match read_head(&mut stream) {
         Ok(response) => response,
         Err(reason) => return Outcome::Failed(reason.into()),
     };
@@ -128,7 +165,10 @@ fn call(address: SocketAddr, request: &[u8]) -> Outcome {
     let _ = stream.set_read_timeout(Some(BODY_TIMEOUT));
     let _ = stream.take(MAX_RESPONSE.try_into().unwrap_or(0)).read_to_end(&mut body);
     if status < 300 {
-        return Outcome::Accepted(received);
+        if headers.iter().any(|header| header.name.eq_ignore_ascii_case("transfer-encoding")) {
+            body = without_chunks(&body);
+        }
+        return Outcome::Accepted { at: received, fields: response_fields(&headers, &body) };
     }
     let body = String::from_utf8_lossy(&body).replace(char::is_control, " ");
     let body = body.split_whitespace().collect::<Vec<&str>>().join(" ");
@@ -155,7 +195,15 @@ impl Source for HttpSource<'_> {
             {
                 let submission = match thread.join().expect("a request does not panic") {
                     Outcome::NotConnected => continue,
-                    Outcome::Accepted(at) => {
+                    Outcome::Accepted { at, fields } => {
+                        let input = queue.inputs.front().and_then(|input| input.number);
+                        history.lineage.bind(
+                            &own_route(),
+                            Side::Response,
+                            &fields,
+                            input.as_slice(),
+                            cluster.time_of(at),
+                        );
                         history.active = cluster.now();
                         Submission::Accepted { at: cluster.time_of(at), by: Some(to) }
                     }
@@ -183,7 +231,13 @@ impl Source for HttpSource<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::read_head;
+    use super::{read_head, without_chunks};
+
+    #[test]
+    fn chunks_are_joined_up_to_the_first_incomplete_one() {
+        assert_eq!(without_chunks(b"2\r\nab\r\n1\r\nc\r\n0\r\n\r\n"), b"abc");
+        assert_eq!(without_chunks(b"2\r\nab\r\nffffffff\r\nc"), b"ab");
+    }
 
     #[test]
     fn only_a_whole_final_head_is_a_response() {

@@ -105,6 +105,25 @@ fn a_log_of_skipped_redeliveries_is_no_dead_letter_topic() {
 }
 
 #[test]
+fn a_retry_topic_that_nothing_reads_is_unknown() {
+    let tested = test(|service| {
+        service.send(if service.is_hit() { "orders-retry" } else { "invoices" }, "ref=TOKEN");
+    });
+    assert_eq!(tested.status("topic orders-retry"), Some(Unknown(Gap::UnreadRetries)));
+}
+
+#[test]
+fn a_topic_with_every_second_input_is_unknown_once_the_count_shifts() {
+    let tested = test(|service| {
+        if order(service).input % 2 == usize::from(service.has_faults) {
+            service.send("progress", "last=TOKEN");
+        }
+    });
+    assert_eq!(tested.results, "....");
+    assert_eq!(tested.status("topic progress"), Some(Unknown(Gap::Sampled)));
+}
+
+#[test]
 fn bookkeeping_needs_no_option() {
     let tested = test(|service| {
         order(service).update("shedlock", "until=NOW").send("mm2-offsets.a.internal", "n=1");
