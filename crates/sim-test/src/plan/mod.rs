@@ -287,6 +287,12 @@ fn possible_actions(baseline: &Baseline, scope: &Scope) -> (Vec<Action>, Vec<Str
                 kind.process
             ));
         }
+        if is_single_job(&baseline.history, &kind.process) {
+            omitted.push(format!(
+                "zombies of {}, which joins no group; two copies at once can duplicate records",
+                kind.process
+            ));
+        }
     }
     actions.retain(|action| !scope.impossible.contains(action));
     for action in &scope.skipped {
@@ -302,6 +308,14 @@ fn relies_on_transaction_timeout(history: &History, process: &str) -> bool {
     let clients = history.clients.iter().filter(|(instance, _)| instance.process() == process);
     let shortest = clients.flat_map(|(_, client)| client.transaction_timeouts.values()).min();
     shortest >= Some(&LONG_TRANSACTION_TIMEOUT) && !history.has_sent(process, Api::TxnOffsetCommit)
+}
+
+/// Returns whether such a process also assigns its partitions itself. Its own coordinator replaces
+/// a worker that hangs, and a second copy of it would be a second job.
+fn is_single_job(history: &History, process: &str) -> bool {
+    relies_on_transaction_timeout(history, process)
+        && history.is_consumer(process)
+        && !history.is_member(process)
 }
 
 fn fault_at(kind: &RequestKind, action: Action, when: When) -> Fault {
@@ -434,6 +448,7 @@ impl Planner<'_> {
             {
                 false
             }
+            (Pause, _) => !is_single_job(history, &kind.process),
             (RepeatedError | Outage, _) => is_middle,
             (HoldAndKill, _) => is_middle && self.works_without_commits(&kind.process),
             (LongPause, api) => {

@@ -216,12 +216,14 @@ fn a_two_phase_commit_is_fenced_only_if_its_timeout_is_short() {
             let timeout = std::time::Duration::from_secs(seconds);
             app.client().transaction_timeouts.insert("copy".into(), timeout);
             app.fetch(inputs.clone()).send(inputs, Written).end(true);
+            app.history.requests.retain(|kind, _| kind.api != Api::JoinGroup);
         });
         let plan = Plan::new(&baseline, &scope());
         let mut faults = plan.cases.iter().map(|case| &case.faults[0]);
         let has_fence =
             faults.any(|fault| fault.action == FatalError && fault.request == Api::EndTxn);
         assert_eq!(has_fence, is_fenced);
+        assert_eq!(plan.cases.iter().any(|case| case.faults[0].action == Pause), is_fenced);
         assert_eq!(plan.omitted.is_empty(), is_fenced);
     }
 }
