@@ -84,6 +84,7 @@ impl Decoder<'_> {
         }
         if found.is_empty() {
             found.extend(undecoded.into_iter().flat_map(|field| finder.in_binary(field)));
+            found.extend(finder.in_base64(record.value.unwrap_or_default()));
         }
         found
     }

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use base64::prelude::{BASE64_STANDARD_NO_PAD, Engine as _};
+
 /// A token is this prefix and five digits. As a number, it fits in 32 bits.
 const PREFIX: &str = "7319";
 const FIRST_TOKEN: usize = 731_900_001;
@@ -129,6 +131,14 @@ impl Finder {
             }
         }
         found.into_iter().collect()
+    }
+
+    /// Returns the tokens in the Base64 parts of a text. JSON libraries write bytes that way.
+    pub fn in_base64(&self, field: &[u8]) -> Vec<usize> {
+        let parts = field.split(|byte| !byte.is_ascii_alphanumeric() && !b"+/".contains(byte));
+        let parts = parts.filter(|part| part.len() > TOKEN_LENGTH);
+        let decoded = parts.filter_map(|part| BASE64_STANDARD_NO_PAD.decode(part).ok());
+        decoded.flat_map(|bytes| Vec::from_iter(self.in_field(&bytes))).collect()
     }
 
     /// Returns the tokens that binary data has as integers or as UUIDs of 16 bytes.

@@ -4,6 +4,7 @@
 //! in `scope` waives it. Any unknown write keeps a test from holding. The report prints the list.
 
 pub mod bookkeeping;
+mod gap;
 mod scope;
 mod survey;
 mod tables;
@@ -13,8 +14,7 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 use std::net::SocketAddr;
 
-use seedlog_sim_run::run::shell_word;
-
+pub use self::gap::Gap;
 pub use self::scope::Scope;
 pub use self::survey::{Outputs, find_outputs};
 use crate::history::{Destination, Name};
@@ -69,43 +69,6 @@ pub enum Exemption {
     AtStart,
     Lookup,
     Inactive,
-}
-
-/// Why a write cannot be judged.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Gap {
-    /// None of its writes has a token or a known ID.
-    NoInput,
-    /// The same for some of them.
-    SomeWithoutInput,
-    /// The same, but only after a fault.
-    ExtraWrite,
-    /// An input has a different number of writes in each run without faults.
-    Unrepeatable,
-    /// The calls of different inputs have one idempotency key.
-    SharedIdempotencyKey,
-    /// Other inputs reach it than without faults.
-    Sampled,
-    UnreadRetries,
-    NoSuccess,
-    OnlyAfterFault,
-    /// It got no token before the runs without faults ended.
-    Late,
-    /// Statements were missing or repeated after a fault.
-    Statements,
-    /// A column ended with another value after a fault.
-    Column {
-        name: String,
-        found: String,
-        expected: String,
-    },
-    /// A row that is deleted without faults has stayed.
-    Leftover,
-    Foreign,
-    NoCheck,
-    NoProxy,
-    UnknownProtocol,
-    NoJudgedOutput,
 }
 
 /// Of two results for one subject, the greater counts.
@@ -192,102 +155,5 @@ impl Status {
             Status::Unknown(gap) => return gap.describe(subject),
         };
         text.into()
-    }
-}
-
-impl Gap {
-    /// Returns the option that accepts it.
-    pub fn waiver(&self, subject: &Subject) -> String {
-        if let Gap::Column { name, .. } = self {
-            format!("--ignore-field {}", shell_word(name))
-        } else if let (Gap::UnreadRetries, Subject::Output(topic)) = (self, subject) {
-            format!("--output {topic}")
-        } else {
-            subject.waiver()
-        }
-    }
-
-    fn describe(&self, subject: &Subject) -> String {
-        let text = match self {
-            Gap::NoInput => format!(
-                "gets writes with neither a token nor an ID of an input; {}",
-                advice_without_tokens(subject)
-            ),
-            Gap::SomeWithoutInput => format!(
-                "also gets writes that belong to no input; {}",
-                advice_without_tokens(subject)
-            ),
-            Gap::ExtraWrite => "got a write after a fault that belongs to no input; it may be a \
-                duplicate with a new ID that was never stored"
-                .into(),
-            Gap::Unrepeatable => {
-                "gets a different number of writes for the same input, even without faults".into()
-            }
-            Gap::SharedIdempotencyKey => "gets the same idempotency key for different inputs, so \
-                the later calls have no effect; derive the key from the field with the token"
-                .into(),
-            Gap::Sampled => "gets only some inputs, and not the same ones in every trial".into(),
-            Gap::UnreadRetries => {
-                return format!(
-                    "got inputs after a fault, and nothing read them; if the application should, \
-                     declare it in [[topics]] of a test file so that it exists from the start; if \
-                     inputs end there, pass {}",
-                    self.waiver(subject)
-                );
-            }
-            Gap::NoSuccess => {
-                "never succeeds; set its status in [[test.route]], or add it to your \
-                mock"
-                    .into()
-            }
-            Gap::OnlyAfterFault => {
-                "is written only in trials with faults, so it has nothing to be compared with"
-                    .into()
-            }
-            Gap::Late => "gets its writes too late to be seen as an output; raise --idle".into(),
-            Gap::Statements => "had a missing or repeated statement after a fault; to see whether \
-                that changes its rows, pass --claim changed=0"
-                .into(),
-            Gap::Column { name, found, expected } => format!(
-                "had a row whose {name} was {found} instead of {expected} after a fault; to judge \
-                 that, pass --claim changed=0"
-            ),
-            Gap::Leftover => "kept the row of an input after a fault; without faults, the \
-                application deletes that row"
-                .into(),
-            Gap::Foreign => "writes to a foreign server, which the test does not read".into(),
-            Gap::NoCheck => {
-                "gets writes that nothing reads back; to judge them, pass --check with \
-                a command that prints its content"
-                    .into()
-            }
-            Gap::NoProxy => "gets requests that pass no proxy, and may have kept data from the \
-                test; to judge them, connect through a placeholder of --postgres, --http or --tcp"
-                .into(),
-            Gap::UnknownProtocol => "gets requests without a token, such as a COMMIT, in a \
-                protocol that the test does not know, so it cannot test their errors"
-                .into(),
-            Gap::NoJudgedOutput => "affects no judged output; to judge what it writes, pass \
-                --postgres, --http or --check"
-                .into(),
-        };
-        format!("{text}; to leave it unjudged, pass {}", self.waiver(subject))
-    }
-}
-
-fn advice_without_tokens(subject: &Subject) -> String {
-    match subject {
-        Subject::Output(Destination::Topic(topic)) => format!(
-            "to compare totals in an --output, pass --claim changed=0; to decode binary \
-             records, pass --schema {topic}=FILE"
-        ),
-        Subject::Output(Destination::Table(_)) => {
-            "to compare its rows, pass --claim changed=0".into()
-        }
-        Subject::Output(Destination::Route(_) | Destination::Sink)
-        | Subject::Store(_)
-        | Subject::Process(_) => "put {token} in a field that is sent, or in the body of the \
-            [[test.route]] that returns its ID; for a lookup, set effect = \"read\" there"
-            .into(),
     }
 }

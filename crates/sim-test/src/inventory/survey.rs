@@ -17,6 +17,11 @@ use crate::lineage::Item;
 use crate::roles;
 use crate::verdict::{is_dead_letter_name, is_sampled, missing};
 
+/// The words in the name of a topic that keeps failed inputs, and of one that only reports them.
+const FAILURE_WORDS: &[&str] =
+    &["error", "errors", "failed", "failures", "parked", "parking", "quarantine", "rejected"];
+const LOG_WORDS: &[&str] = &["alerts", "log", "logs", "metrics"];
+
 /// The destinations in which the outputs of each input are counted.
 pub struct Outputs {
     /// Those that all claims are about.
@@ -233,22 +238,36 @@ impl<'a> Survey<'a> {
             Status::Unknown(Gap::Late)
         } else if let Destination::Route(_) = destination {
             Status::Unknown(Gap::OnlyAfterFault)
-        } else if destination.topic().is_some_and(|topic| self.is_unread_retry_topic(topic)) {
-            Status::Unknown(Gap::UnreadRetries)
+        } else if let Some(gap) = destination.topic().and_then(|topic| self.dead_end(topic)) {
+            Status::Unknown(gap)
         } else {
             Status::Judged(Method::Diversion)
         }
     }
 
-    /// Returns whether the application may be meant to read a topic, and has not. A client can
-    /// take minutes to notice a topic that did not exist when it subscribed.
-    fn is_unread_retry_topic(&self, topic: &TopicName) -> bool {
-        let is_expected = self.baseline.history.absent_topics.contains(topic)
-            || has_word(topic, &["retry", "retries"]);
-        is_expected
-            && !self.history.is_read(topic)
-            && !is_dead_letter_name(topic)
-            && !self.scope.named.contains(&Destination::Topic(topic.clone()))
+    /// Returns why a topic that gets inputs only after a fault may not be a dead-letter topic.
+    fn dead_end(&self, topic: &TopicName) -> Option<Gap> {
+        let Survey { baseline, history, scope, .. } = *self;
+        let is_named = scope.named.contains(&Destination::Topic(topic.clone()));
+        if is_named || is_dead_letter_name(topic) || history.is_read(topic) {
+            return None;
+        }
+        // A client can take minutes to notice a topic that did not exist when it subscribed.
+        if baseline.history.absent_topics.contains(topic) || has_word(topic, &["retry", "retries"])
+        {
+            return Some(Gap::UnreadRetries);
+        }
+        let is_for_failures = has_word(topic, FAILURE_WORDS) && !has_word(topic, LOG_WORDS);
+        let is_only_mentioned = |input: usize| {
+            let trace = &history.inputs[input];
+            let original = trace.records.first().filter(|_| trace.submission.is_none());
+            let content = original.map(|record| record.content);
+            trace.outputs_in(topic).any(|record| Some(record.content) != content)
+                && trace.failure().is_none()
+                && !trace.outputs().any(|record| is_dead_letter_name(&record.partition.topic))
+                && !missing(baseline, history, input).is_empty()
+        };
+        (!is_for_failures && (0..self.settled).any(is_only_mentioned)).then_some(Gap::OnlyMentioned)
     }
 
     /// Returns the status of a topic or a route, given its writes that belong to no input. Returns

@@ -124,6 +124,19 @@ fn a_topic_with_every_second_input_is_unknown_once_the_count_shifts() {
 }
 
 #[test]
+fn a_line_in_a_log_topic_is_no_dead_letter() {
+    for (topic, expected) in
+        [("error-log", Unknown(Gap::OnlyMentioned)), ("failed", Judged(Method::Diversion))]
+    {
+        let tested = test(|service| {
+            service.builder.content = 1;
+            service.send(if service.is_hit() { topic } else { "invoices" }, "ref=TOKEN");
+        });
+        assert_eq!(tested.status(&format!("topic {topic}")), Some(expected));
+    }
+}
+
+#[test]
 fn bookkeeping_needs_no_option() {
     let tested = test(|service| {
         order(service).update("shedlock", "until=NOW").send("mm2-offsets.a.internal", "n=1");

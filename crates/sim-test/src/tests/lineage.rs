@@ -2,7 +2,7 @@
 
 use super::service::{Service, exactly_once, test, test_with};
 use crate::history::Fields;
-use crate::inputs::add_column;
+use crate::inputs::{Finder, add_column};
 
 type Step = fn(&mut Service) -> &mut Service;
 
@@ -154,4 +154,10 @@ fn a_decimal_column_keeps_all_its_digits() {
     };
     assert_ne!(read("123456789012345.01"), read("123456789012345.02"));
     assert_eq!(read("100.00"), read("100"));
+}
+
+#[test]
+fn a_token_is_found_in_a_base64_payload() {
+    let record = br#"{"error":"timeout","payload":"eyJpZCI6NzMxOTAwMDAyfQ=="}"#;
+    assert_eq!(Finder::new(4).in_base64(record), [1]);
 }

@@ -128,7 +128,15 @@ impl App<'_> {
                 list(test.inputs.iter().map(|topic| &topic.name))
             )
         } else if !self.have_all_started() {
-            "an instance did not start".into()
+            let mut absent = history.absent_topics.iter();
+            match absent.find(|topic| !history.logs.keys().any(|log| log.topic == **topic)) {
+                Some(topic) => format!(
+                    "an instance did not start; if it needs the topic {}, declare that in \
+                     [[topics]] of a test file",
+                    topic.escape_debug()
+                ),
+                None => "an instance did not start".into(),
+            }
         } else if let Some(partition) = self.unread(false) {
             format!("the application did not read {partition} to its end")
         } else if !history.unreadable.is_empty() {
