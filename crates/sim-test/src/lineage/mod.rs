@@ -139,6 +139,13 @@ impl Lineage {
         !self.are_links_final || self.follows(destination)
     }
 
+    /// Returns whether a record or a call may have the ID of a row that has not been read.
+    pub fn awaits_rows(&self) -> bool {
+        self.are_links_final
+            && self.links.primary.iter().any(|origin| origin.destination.table().is_some())
+            && self.unattributed.iter().any(|write| self.follows(&write.destination))
+    }
+
     /// Binds the values of some fields, if they belong to exactly one input.
     pub fn bind(
         &mut self,

@@ -76,6 +76,17 @@ fn an_id_that_was_never_stored_is_no_output() {
 }
 
 #[test]
+fn a_trial_reads_its_tables_once_a_record_needs_a_row() {
+    test(|service| {
+        if order(service).input == 0 {
+            assert!(!service.builder.history.lineage.awaits_rows());
+        }
+        service.send("charges", "order=ID");
+        assert_eq!(service.builder.history.lineage.awaits_rows(), service.has_faults);
+    });
+}
+
+#[test]
 fn a_dead_letter_with_only_an_id_diverts_its_input() {
     let tested = test(|service| {
         let topic = if service.is_hit() { "charges-dlq" } else { "charges" };

@@ -145,6 +145,10 @@ impl<'a> App<'a> {
         let active = if self.supervisor.failed_starts > 0 { active } else { active.max(joined) };
         self.clock.advance(active, speed);
         self.forget_occasional_readers();
+        // A fault may wait for a record that belongs to its input only through a row.
+        if !self.history.inputs.is_empty() && self.history.lineage.awaits_rows() {
+            self.actions.push(Action::ReadTables { pause: CHECK_INTERVAL.max(self.clock.idle()) });
+        }
         self.supervise();
         self.watch_transactions()
     }
