@@ -112,11 +112,12 @@ impl<'a> Evidence<'a> {
             Some(step) => step.is_attempted_by(call),
             None => destination.is_written_by(call),
         });
+        let conflict = calls.last().copied().filter(|call| call.has_key_conflict);
         if sent.is_some_and(|it| {
             it.acks == Acks::None || it.acknowledged().is_some() || self.is_overtaken(it)
         }) {
             return None;
-        } else if let Some(call) = write.or(calls.last().copied())
+        } else if let Some(call) = conflict.or(write).or(calls.last().copied())
             && let Some(cause) = self.misused_key(call, input)
         {
             return explained(cause, &call.by);

@@ -350,7 +350,8 @@ const FAILED_CALLS: &[Row] = &[
         app.ok("SELECT orders", 0..4).commit(4)
     }),
     row(IdempotencyBodyChanged, || calls::caller(&["POST /charges", "INSERT paid"]), |app| {
-        app.fetch(0..4).call("POST /charges", 0..4, with_key).fault(Kill).start("app#2");
+        app.fetch(0..4).call("POST /charges", 0..4, with_key);
+        app.call("INSERT paid", 0..4, |call| call.committed = None).fault(Kill).start("app#2");
         app.fetch(0..4).call("POST /charges", 0..4, |call| {
             with_key(call);
             rejected(call);
