@@ -171,7 +171,7 @@ impl Server {
         self.free_connections
     }
 
-    /// Returns the catalog and the limits of a copy that nobody has used yet.
+    /// Returns the catalog and the limits of an unused copy.
     pub fn scope(&self, database: &str) -> Scope {
         Scope::new(self.template.run.clone(), database, self.policy, self.objects.clone())
     }

@@ -101,7 +101,7 @@ pub enum EventKind {
     RequestDelayed(Api, Duration),
     /// The test restarted the broker that had crashed at its request.
     BrokerRestarted,
-    /// It asked to join its group.
+    /// It sent a request to join its group.
     Joined,
     /// It received an error.
     Error(Api, ErrorCode),

@@ -1,4 +1,4 @@
-//! What a trial is asked to do, and what it returns.
+//! The jobs of a trial, and its results.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -129,7 +129,7 @@ impl App<'_> {
         self.missing_process().is_none() && self.have_running_started()
     }
 
-    /// Returns the highest offset that any instance has asked for.
+    /// Returns the highest offset that any instance has requested.
     fn position(&self, partition: &Partition) -> Option<i64> {
         let clients = self.history.clients.values();
         clients.filter_map(|client| client.positions.get(partition)).max().copied()
