@@ -18,6 +18,7 @@ mod baseline;
 mod blind_spots;
 mod call;
 mod claim;
+mod clock;
 mod cluster;
 mod content;
 mod coverage;
@@ -44,6 +45,7 @@ mod tests;
 mod trial;
 mod verdict;
 
+pub use clock::ClockKind;
 pub use plan::Shard;
 pub use process::catch_termination;
 pub use report::Outcome;

@@ -44,7 +44,7 @@ pub struct Firing {
 pub trait Cluster {
     fn now(&self) -> Instant;
 
-    /// Converts a real time.
+    /// Converts a time of the trial's clock.
     fn time_of(&self, real: std::time::Instant) -> Instant;
 
     /// Returns the bootstrap servers for commands whose requests are not recorded.

@@ -137,7 +137,12 @@ pub struct TableReader {
 }
 
 impl TableReader {
-    pub fn new(server: &Server, test: &Test, inputs: &Inputs) -> Result<TableReader, String> {
+    pub fn new(
+        server: &Server,
+        test: &Test,
+        inputs: &Inputs,
+        _clock: &seedlog_clock::Clock,
+    ) -> Result<TableReader, String> {
         let mut worker = Worker {
             database: server.copy()?,
             spec: test.spec.clone(),

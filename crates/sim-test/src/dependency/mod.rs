@@ -79,6 +79,8 @@ impl<'a> Proxies<'a> {
         inputs: &Inputs,
         postgres: Option<&'a Server>,
         tables: Option<&TableReader>,
+        _clock: &seedlog_clock::Clock,
+        _schedule: crate::clock::Schedule,
         time_of: impl Fn(std::time::Instant) -> Instant,
     ) -> Proxies<'a> {
         let mut dependencies = Vec::new();

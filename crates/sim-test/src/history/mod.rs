@@ -17,6 +17,7 @@ use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 
 use crate::call::{Access, Call, Operation, POSTGRES};
+use crate::clock::{ClockKind, Schedule};
 use crate::event::Instance;
 pub use crate::event::{Event, EventKind};
 use crate::inputs::token;
@@ -395,6 +396,10 @@ pub struct ServerRole {
 
 #[derive(Clone, Debug, Default)]
 pub struct History {
+    pub clock: ClockKind,
+    pub schedule: Schedule,
+    /// Whether the application uses a server that keeps the real time.
+    pub has_outside_server: bool,
     pub inputs: Vec<Trace>,
     /// The first input of each later pass, in a run without faults.
     pub passes: Vec<usize>,

@@ -261,14 +261,12 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, St
     secrets.replace(test.secrets.clone());
     let test = &test;
     inputs.warnings.iter().for_each(|text| (console.line)(&format!("warning: {text}")));
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| format!("cannot start the clusters: {error}"))?;
-    let (_stop, stopped) = tokio::sync::oneshot::channel::<()>();
     let context = Context {
         test,
         inputs: &inputs,
         workspace: &workspace,
-        runtime: &runtime.handle().clone(),
+        clock: crate::clock::ClockKind::Real,
+        schedule: crate::clock::Schedule::Overlapping,
         postgres: postgres.as_ref(),
         user_postgres: &user_postgres,
         kafka,
@@ -277,7 +275,6 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, St
         starting: &AtomicUsize::new(0),
         first_write: &Mutex::new(None),
     };
-    std::thread::spawn(move || runtime.block_on(stopped));
     // The budget in a replay file was chosen for a search on served clusters.
     let has_budget = test.spec.budget.is_some() && !(kafka.is_some() && replayed.is_some());
     let limit = if has_budget { test.budget } else { MAX_ESSENTIAL_TIME };

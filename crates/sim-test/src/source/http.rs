@@ -50,7 +50,11 @@ pub struct HttpSource<'a> {
 }
 
 impl<'a> HttpSource<'a> {
-    pub const fn new(inputs: &'a Inputs, method: &'a str) -> HttpSource<'a> {
+    pub const fn new(
+        inputs: &'a Inputs,
+        method: &'a str,
+        _clock: &seedlog_clock::Clock,
+    ) -> HttpSource<'a> {
         HttpSource { inputs, method, queues: BTreeMap::new() }
     }
 }

@@ -52,6 +52,8 @@ pub enum Fatal {
     #[error("reset: the command {0}")]
     Reset(String),
     #[error(transparent)]
+    Clock(#[from] seedlog_clock::Unavailable),
+    #[error(transparent)]
     Fault(#[from] InvalidFault),
     #[error(transparent)]
     Bypass(#[from] Bypass),

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use seedlog::time::Instant;
 
+use crate::clock::ClockUsage;
 use crate::dependency::Usage;
 use crate::fault::{Fault, Target};
 use crate::history::{History, Name};
@@ -100,6 +101,8 @@ pub struct Observations {
     pub usage: BTreeMap<Name, Usage>,
     /// The most connections that it had to PostgreSQL.
     pub connections: usize,
+    /// This is also known in a trial with faults.
+    pub clock: ClockUsage,
 }
 
 /// A line of a timeline.

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant as RealInstant};
 
 use seedlog::time::Instant;
+use seedlog_clock::Clock;
 use seedlog_sim_live::Control;
 use seedlog_sim_live::server::RegistryServer;
 use tracing::{info, info_span};
@@ -19,6 +20,7 @@ use self::instances::Instances;
 use super::error::{Fatal, Stall, Stop};
 use super::machine::{Action, Event, Evidence, Hint, Purpose, Setup, Status, Trial};
 use super::record::{Finished, Job, Note, State};
+use crate::clock::{ClockKind, Schedule};
 use crate::cluster::{Cluster, Firing, Kafka, KafkaCluster, SimulatedCluster};
 use crate::dependency::{Proxies, ProxyAction, TableReader};
 use crate::history::History;
@@ -42,7 +44,8 @@ pub struct Context<'a> {
     pub test: &'a Test,
     pub inputs: &'a Inputs,
     pub workspace: &'a Workspace,
-    pub runtime: &'a tokio::runtime::Handle,
+    pub clock: ClockKind,
+    pub schedule: Schedule,
     pub postgres: Option<&'a seedlog_postgres::Server>,
     pub user_postgres: &'a UserPostgres,
     pub kafka: Option<&'a Kafka>,
@@ -74,10 +77,10 @@ impl<'a> Context<'a> {
         Script { test: self.test, workspace: self.workspace, command, parameters }
     }
 
-    fn source(&self, parameters: &Parameters) -> Box<dyn Source + 'a> {
+    fn source(&self, parameters: &Parameters, clock: &Clock) -> Box<dyn Source + 'a> {
         match &self.test.transport {
             Transport::Kafka => Box::new(TopicSource),
-            Transport::Http { method, .. } => Box::new(HttpSource::new(self.inputs, method)),
+            Transport::Http { method, .. } => Box::new(HttpSource::new(self.inputs, method, clock)),
             Transport::Command(command) => {
                 Box::new(CommandSource::new(self.script(command, parameters), self.inputs))
             }
@@ -98,6 +101,24 @@ struct Starting<'a>(&'a AtomicUsize);
 impl Drop for Starting<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// Serves the sockets of a trial's cluster and schema registry until it is dropped.
+struct SocketThread {
+    runtime: tokio::runtime::Handle,
+    _stop: tokio::sync::oneshot::Sender<()>,
+}
+
+impl SocketThread {
+    fn start(clock: &Clock) -> Result<SocketThread, Fatal> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime =
+            runtime.map_err(|error| Fatal::Cluster(format!("cannot start a cluster: {error}")))?;
+        let (stop, stopped) = tokio::sync::oneshot::channel();
+        let thread = SocketThread { runtime: runtime.handle().clone(), _stop: stop };
+        std::thread::spawn(clock.track(move || runtime.block_on(stopped)));
+        Ok(thread)
     }
 }
 
@@ -125,6 +146,7 @@ struct Driver<'a> {
     registry: RegistryServer,
     proxies: Proxies<'a>,
     tables: Option<TableReader>,
+    clock: Clock,
 }
 
 /// Runs a trial to its end.
@@ -135,11 +157,22 @@ pub fn drive(
 ) -> Result<Finished, Fatal> {
     let number = context.trials.fetch_add(1, Ordering::Relaxed);
     let _span = info_span!("trial", number).entered();
-    let _runtime = context.runtime.enter();
+    let clock = if context.clock.is_simulated() { Clock::simulated()? } else { Clock::real() };
+    let sockets = SocketThread::start(&clock)?;
+    let _runtime = sockets.runtime.enter();
     let root = context.workspace.directory.join(format!("trial-{number}"));
     let recording = context.records.then(|| root.with_extension("rec"));
-    let trial = Trial::new(Setup { test: context.test, inputs: context.inputs, number }, purpose);
-    let mut driver = Driver::new(context, caller, trial, &root, recording.clone())?;
+    let trial = Trial::new(
+        Setup {
+            test: context.test,
+            inputs: context.inputs,
+            number,
+            clock: context.clock,
+            schedule: context.schedule,
+        },
+        purpose,
+    );
+    let mut driver = Driver::new(context, caller, clock, trial, &root, recording.clone())?;
     let stop = driver.run().err();
     let finished = driver.finish(stop)?;
     info!(end = %context.test.redact(&format!("{:?}", finished.end)), "the trial ends");
@@ -170,6 +203,7 @@ impl<'a> Driver<'a> {
     fn new(
         context: &'a Context<'a>,
         caller: &'a Caller<'a>,
+        clock: Clock,
         mut trial: Trial<'a>,
         root: &Path,
         recording: Option<PathBuf>,
@@ -177,14 +211,21 @@ impl<'a> Driver<'a> {
         let Context { test, inputs, postgres, .. } = *context;
         context.starting.fetch_add(1, Ordering::Relaxed);
         let starting = Some(Starting(context.starting));
-        let tables = postgres.map(|server| TableReader::new(server, test, inputs));
+        let tables = postgres.map(|server| TableReader::new(server, test, inputs, &clock));
         let tables = tables.transpose().map_err(Fatal::Dependency)?;
         let registry = RegistryServer::start(inputs.registry.clone(), 0).map_err(Fatal::Cluster)?;
         let cluster = context
             .start_cluster(registry.clone(), recording, trial.history_mut())
             .map_err(Fatal::Cluster)?;
-        let proxies =
-            Proxies::new(test, inputs, postgres, tables.as_ref(), |real| cluster.time_of(real));
+        let proxies = Proxies::new(
+            test,
+            inputs,
+            postgres,
+            tables.as_ref(),
+            &clock,
+            context.schedule,
+            |time| cluster.time_of(time),
+        );
         let parameters = Parameters {
             dependencies: proxies.listen(None).map_err(Fatal::Dependency)?,
             bootstrap: cluster.bootstrap(),
@@ -207,7 +248,7 @@ impl<'a> Driver<'a> {
             guard: Guard::new(context, trial.job().is_none()),
             instances: Instances::new(context, parameters.clone()),
             reset: None,
-            source: context.source(&parameters),
+            source: context.source(&parameters, &clock),
             sink: check.map(|script| Sink { script, inputs, running: None }),
             trial,
             parameters,
@@ -215,6 +256,7 @@ impl<'a> Driver<'a> {
             registry,
             proxies,
             tables,
+            clock,
         })
     }
 
@@ -296,6 +338,7 @@ impl<'a> Driver<'a> {
         let rules = self.rules.iter();
         let files = self.parameters.directory.read_dir();
         Status {
+            skipped: self.clock.skipped(),
             firings,
             times_fired: rules.map(|rule| (rule.clone(), self.cluster.times_fired(rule))).collect(),
             cluster: self.cluster.status(),

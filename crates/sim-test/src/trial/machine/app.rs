@@ -11,6 +11,7 @@ use super::io::{Action, Status};
 use super::progress::has_output;
 use super::supervisor::Supervisor;
 use crate::baseline::Baseline;
+use crate::clock::{ClockKind, Schedule};
 use crate::event::Instance;
 use crate::history::{Check, Destination, EventKind, History, Submission, Trace};
 use crate::inputs::Inputs;
@@ -28,6 +29,8 @@ pub struct Setup<'a> {
     pub inputs: &'a Inputs,
     /// The number of trials before this one.
     pub number: usize,
+    pub clock: ClockKind,
+    pub schedule: Schedule,
 }
 
 /// A process that listens on a port, and did not take the inputs.
@@ -80,6 +83,8 @@ pub struct App<'a> {
 
 fn new_history(setup: Setup<'_>, baseline: Option<&Baseline>) -> History {
     let mut history = History {
+        clock: setup.clock,
+        schedule: setup.schedule,
         is_fixed: setup.inputs.is_fixed,
         preloaded: setup.test.preloads.iter().map(|preload| preload.topic.name.clone()).collect(),
         ..History::default()

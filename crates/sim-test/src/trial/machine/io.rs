@@ -42,6 +42,8 @@ pub enum Event {
 /// The state of everything around the application.
 #[derive(Default)]
 pub struct Status {
+    /// The total time that the simulated clock has skipped.
+    pub skipped: Duration,
     /// The rules that have fired since the last poll.
     pub firings: Vec<Firing>,
     /// How often each rule of the cluster has taken effect.

@@ -64,7 +64,13 @@ impl Fixture {
     }
 
     fn world<'a>(&'a self, model: Model<'a>, purpose: Purpose<'a>) -> World<'a> {
-        let setup = Setup { test: &self.test, inputs: &self.inputs, number: 0 };
+        let setup = Setup {
+            test: &self.test,
+            inputs: &self.inputs,
+            number: 0,
+            clock: Default::default(),
+            schedule: Default::default(),
+        };
         let mut world = World::new(Trial::new(setup, purpose), model);
         world.session_timeout = self.session_timeout;
         world

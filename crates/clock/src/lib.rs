@@ -1,0 +1,148 @@
+//! A clock for unmodified processes that skips the time in which all of them wait.
+//!
+//! Simulated time is real time plus the time that was skipped. The owner of a [`Clock`] starts
+//! processes with [`Clock::spawn`], calls [`Clock::idle`] to learn whether all of them wait, and
+//! then calls [`Clock::skip_to`]. Its own threads take part through [`Clock::track`].
+//!
+//! This crate is internal. Use the `sim` command.
+#![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "it runs real processes")]
+
+mod child;
+mod error;
+#[path = "other.rs"]
+mod platform;
+
+use std::fmt::{self, Debug, Formatter};
+use std::io;
+use std::process::Command;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+pub use child::Child;
+pub use error::{Peer, Unavailable, Unsupported};
+use platform::Simulation;
+
+/// The real clock, which is the default, or a simulated one. Clones are the same clock. Dropping
+/// the last clone of a simulated clock kills its processes.
+#[derive(Clone, Default)]
+pub struct Clock(Option<Arc<Simulation>>);
+
+/// Every process and every tracked thread waits.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Idle {
+    /// When the first timeout or timer of a process expires.
+    pub deadline: Option<Instant>,
+}
+
+/// Keeps a clock from being idle until it is dropped.
+#[must_use]
+#[derive(Debug)]
+pub struct Hold {
+    _count: Option<Arc<()>>,
+}
+
+impl Clock {
+    #[must_use]
+    pub const fn real() -> Clock {
+        Clock(None)
+    }
+
+    /// Creates a simulated clock that starts at the real time.
+    ///
+    /// # Errors
+    /// Fails if this system does not let a process trace its children.
+    pub fn simulated() -> Result<Clock, Unavailable> {
+        Ok(Clock(Some(Arc::new(Simulation::start()?))))
+    }
+
+    #[must_use]
+    pub const fn is_simulated(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// Returns how far the clock is ahead of the real one.
+    #[must_use]
+    pub fn skipped(&self) -> Duration {
+        self.0.as_ref().map_or(Duration::ZERO, |simulation| simulation.skipped())
+    }
+
+    /// Returns the monotonic time. [`Instant::elapsed`] does not apply to it.
+    #[must_use]
+    pub fn now(&self) -> Instant {
+        Instant::now() + self.skipped()
+    }
+
+    #[must_use]
+    pub fn system_time(&self) -> SystemTime {
+        SystemTime::now() + self.skipped()
+    }
+
+    /// Starts a command whose processes use this clock. The command cannot be used again.
+    ///
+    /// # Errors
+    /// Fails as [`Command::spawn`] does, or if the process cannot be traced.
+    pub fn spawn(&self, command: &mut Command) -> io::Result<Child> {
+        match &self.0 {
+            Some(simulation) => simulation.spawn(command),
+            None => command.spawn().map(Child::from),
+        }
+    }
+
+    /// Wraps the function of a new thread, so that the clock is idle only while that thread is
+    /// blocked. The timeouts of the thread stay in real time.
+    pub fn track<T, F: FnOnce() -> T>(&self, function: F) -> impl FnOnce() -> T + use<T, F> {
+        let starting = self.hold();
+        let simulation = self.0.clone();
+        move || {
+            let _tracked = simulation.map(|simulation| simulation.track_current_thread());
+            drop(starting);
+            function()
+        }
+    }
+
+    /// Stops skipping for work that the clock cannot see, such as a request to another server.
+    pub fn hold(&self) -> Hold {
+        Hold { _count: self.0.as_ref().map(|simulation| simulation.hold()) }
+    }
+
+    /// Declares that tracked threads serve a TCP port on this host.
+    pub fn add_server(&self, port: u16) {
+        if let Some(simulation) = &self.0 {
+            simulation.add_server(port);
+        }
+    }
+
+    /// Returns the servers outside the clock whose open connections have kept it from being idle,
+    /// each with the real time for which they did.
+    #[must_use]
+    pub fn outside_servers(&self) -> Vec<(Peer, Duration)> {
+        self.0.as_ref().map(|simulation| simulation.outside_servers()).unwrap_or_default()
+    }
+
+    /// Returns the first use of time that is not simulated. The clock is never idle after it, but
+    /// the process may have seen a wrong time if any was skipped before.
+    #[must_use]
+    pub fn unsupported(&self) -> Option<Unsupported> {
+        self.0.as_ref()?.unsupported()
+    }
+
+    /// Returns `None` while anything but the calling thread can run, and always for the real clock.
+    #[must_use]
+    pub fn idle(&self) -> Option<Idle> {
+        self.0.as_ref()?.idle()
+    }
+
+    /// Advances an idle clock, and ends the waits that expire until then.
+    pub fn skip_to(&self, time: Instant) {
+        if let Some(simulation) = &self.0 {
+            simulation.skip(time.saturating_duration_since(self.now()));
+        }
+    }
+}
+
+impl Debug for Clock {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.write_str(if self.is_simulated() { "Clock::simulated()" } else { "Clock::real()" })
+    }
+}
