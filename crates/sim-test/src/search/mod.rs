@@ -265,8 +265,11 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, St
         test,
         inputs: &inputs,
         workspace: &workspace,
-        clock: crate::clock::ClockKind::Real,
-        schedule: crate::clock::Schedule::Overlapping,
+        clock: test.options.clock.unwrap_or_default(),
+        schedule: match test.options.schedule_seed {
+            Some(seed) => crate::clock::Schedule::Ordered { seed },
+            None => crate::clock::Schedule::Overlapping,
+        },
         postgres: postgres.as_ref(),
         user_postgres: &user_postgres,
         kafka,

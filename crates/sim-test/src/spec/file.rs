@@ -10,8 +10,15 @@ use toml::de::{DeTable, DeValue, Deserializer, Error};
 use super::{SearchOptions, Spec};
 
 /// The keys of `[test]` that belong to [`SearchOptions`].
-const OPTION_KEYS: [&str; 5] =
-    ["keep-going", "skip", "ignore-topic", "ignore-call", "ignore-process"];
+const OPTION_KEYS: [&str; 7] = [
+    "keep-going",
+    "skip",
+    "ignore-topic",
+    "ignore-call",
+    "ignore-process",
+    "clock",
+    "schedule-seed",
+];
 
 #[derive(Deserialize)]
 struct Root<T> {

@@ -7,6 +7,7 @@ use clap::Args;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{Format, Framing, Route};
+use crate::clock::ClockKind;
 use crate::fault::Fault;
 
 #[derive(Args, Clone, Debug, Default, Deserialize, Serialize)]
@@ -215,12 +216,29 @@ pub struct SearchOptions {
     #[arg(long, value_name = "NAME", value_delimiter = ',', help_heading = "Ignored writes")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub ignore_process: Vec<String>,
+    /// The application's clock. The simulated one skips the time in which everything waits, so that
+    /// faults can last for minutes [default: simulated where it works].
+    #[arg(long, help_heading = "Search")]
+    pub clock: Option<ClockKind>,
+    /// The seed of the order in which a replay delivers inputs and responses.
+    #[arg(skip)]
+    pub schedule_seed: Option<u64>,
 }
 
 impl SearchOptions {
     /// Adds the options of a file before those of the command line.
     pub(super) fn add(&mut self, file: SearchOptions) {
-        let SearchOptions { keep_going, skip, ignore_topic, ignore_call, ignore_process } = file;
+        let SearchOptions {
+            keep_going,
+            skip,
+            ignore_topic,
+            ignore_call,
+            ignore_process,
+            clock,
+            schedule_seed,
+        } = file;
+        self.clock = self.clock.or(clock);
+        self.schedule_seed = self.schedule_seed.or(schedule_seed);
         self.keep_going |= keep_going;
         self.skip.splice(..0, skip);
         self.ignore_topic.splice(..0, ignore_topic);
