@@ -10,10 +10,12 @@ pub enum Kind {
     Duplicated,
     Reordered,
     Changed,
+    Stuck,
 }
 
 impl Kind {
-    pub const ALL: [Kind; 4] = [Kind::Lost, Kind::Duplicated, Kind::Reordered, Kind::Changed];
+    pub const ALL: [Kind; 5] =
+        [Kind::Lost, Kind::Duplicated, Kind::Reordered, Kind::Changed, Kind::Stuck];
 
     pub fn key(self) -> &'static str {
         self.into()

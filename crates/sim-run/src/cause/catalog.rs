@@ -348,4 +348,25 @@ catalog! {
             fix: "derive the whole body from the input, or store it before the first attempt and \
                   send it again unchanged";
     }
+    /// The further causes that `sim test` reports after minutes of waiting.
+    OF_LONG_WAITS {
+        Hang = "hang",
+            text: "the application keeps running, but no longer finishes these inputs",
+            fix: "give every call a timeout; after an error, reconnect and resume the work, or \
+                  exit so that the application is restarted";
+        CrashLoop = "crash-loop",
+            text: "every new instance exits before it finishes the waiting inputs",
+            fix: "find the error in the application's log; a new instance must accept inputs that \
+                  are delivered again, and whatever a stopped instance has left behind";
+        EndlessRebalance = "endless-rebalance",
+            text: "the application keeps rejoining its group, and never finishes the waiting \
+                   inputs",
+            fix: "find in the application's log why it rejoins; if the records of one poll take \
+                  longer than max.poll.interval.ms, poll fewer records or raise that setting";
+        IgnoredSendTimeout = "ignored-send-timeout",
+            text: "a send got no response for a long time, and the offset of its input was then \
+                   committed anyway",
+            fix: "treat a timeout of a send or a flush as a failure: send the record again, or \
+                  stop without committing";
+    }
 }

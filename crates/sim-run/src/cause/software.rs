@@ -63,10 +63,10 @@ impl Cause {
     pub const fn culprit(self, software: Software) -> Option<Culprit> {
         use Cause::*;
         Some(match (self, software) {
-            (Unknown, _) => return None,
+            (Unknown | EndlessRebalance, _) => return None,
             (SequenceReused | BatchNotRetried, _)
             | (UnfencedCommit, KafkaJs | Aiokafka | Faust) => Culprit::ClientLibrary,
-            (CommitAfterFailedSend | UnfencedCommit | Skipped | DroppedInFailover, _) => {
+            (CommitAfterFailedSend | UnfencedCommit | Skipped | DroppedInFailover | Hang, _) => {
                 Culprit::ApplicationOrClient
             }
             (Acks | RetryWithoutIdempotence, _)

@@ -197,6 +197,7 @@ impl<'a> Evidence<'a> {
         let names = join(judgment.of(kind).map(|problem| &problem.destination));
         let effect = match kind {
             Kind::Lost => self.summarize_losses(),
+            Kind::Stuck => "still waited".into(),
             Kind::Duplicated => format!("reached {names} too often"),
             Kind::Changed => format!("reached {names} with different content"),
             Kind::Reordered => format!("reached {names} after a later record with the same key"),
@@ -254,7 +255,7 @@ impl<'a> Evidence<'a> {
                 Kind::Lost => self.explain_loss(problem),
                 Kind::Duplicated => self.explain_duplicate(problem),
                 Kind::Reordered => self.explain_order(problem),
-                Kind::Changed => None,
+                Kind::Changed | Kind::Stuck => None,
             };
             let Some(explanation) = explanation else { continue };
             // The first input may have been in flight while the others still waited in a queue.

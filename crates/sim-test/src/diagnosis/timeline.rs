@@ -385,6 +385,7 @@ fn result(history: &History, problem: &Problem, at: Instant) -> Fact {
         (Kind::Lost, 0) => format!("{destination} has no output for input {token}"),
         (Kind::Lost, _) => format!("{destination} lacks one of the outputs for input {token}"),
         (Kind::Duplicated, count) => format!("{destination} has {count} outputs for input {token}"),
+        (Kind::Stuck, _) => format!("input {token} still waited in {destination}"),
         (Kind::Changed, _) => format!("{destination} has a different output for input {token}"),
         (Kind::Reordered, _) => {
             format!("{destination} has the output for input {token} after that of a later input")

@@ -2,6 +2,7 @@
 //!
 //! A history is plain data. The verdict and the diagnosis read nothing else of a trial.
 
+mod hang;
 mod outputs;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +17,7 @@ use seedlog::message::Api;
 use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 
+pub use self::hang::{Doubt, Hang, describe_duration};
 use crate::call::{Access, Call, Operation, POSTGRES};
 use crate::clock::{ClockKind, Schedule};
 use crate::event::Instance;
@@ -400,6 +402,9 @@ pub struct History {
     pub schedule: Schedule,
     /// Whether the application uses a server that keeps the real time.
     pub has_outside_server: bool,
+    pub hang: Option<Hang>,
+    /// It is about the last round, and keeps the test from holding.
+    pub doubt: Option<Doubt>,
     pub inputs: Vec<Trace>,
     /// The first input of each later pass, in a run without faults.
     pub passes: Vec<usize>,
