@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 
-use crate::client::{Client, Error, Row, code};
+use crate::client::{Address, Client, Error, Row, code};
 use crate::reader::{Baseline, Reader, Table};
 use crate::run::{Run, drop_database};
+use crate::snapshot::TrialServer;
 
 /// A setting from `ALTER DATABASE` or `ALTER ROLE IN DATABASE`, which a copy does not inherit.
 struct Setting {
@@ -81,26 +82,15 @@ impl Template {
         control.query(&sql).map_err(failure)?;
         Ok(Template { run, settings, baseline })
     }
-}
 
-/// The database of one trial. Dropping it drops the database, even if it has sessions.
-pub struct Database {
-    name: String,
-    number: usize,
-    template: Arc<Template>,
-    reader: Option<Reader>,
-}
-
-impl Database {
-    pub(crate) fn create(template: &Arc<Template>, number: usize) -> Result<Database, String> {
-        let run = &template.run;
-        let name = run.copy(number);
+    /// Creates a database with the content and the settings of the user's.
+    pub fn copy(&self, name: &str) -> Result<(), String> {
+        let run = &self.run;
         let failure = |error| format!("cannot create the PostgreSQL database {name}: {error}");
         let mut client = run.connect(&run.control()).map_err(failure)?;
-        run.create(&mut client, &name, &run.template()).map_err(failure)?;
-        let database = Database { name, number, template: Arc::clone(template), reader: None };
-        for setting in &template.settings {
-            client.query(&setting.statement(&database.name)).map_err(|error| {
+        run.create(&mut client, name, &run.template()).map_err(failure)?;
+        for setting in &self.settings {
+            client.query(&setting.statement(name)).map_err(|error| {
                 format!(
                     "cannot copy the setting {} of the PostgreSQL database {}: {error}; connect \
                     as a superuser, or reset it",
@@ -108,7 +98,42 @@ impl Database {
                 )
             })?;
         }
-        Ok(database)
+        Ok(())
+    }
+}
+
+/// The database of one trial. Dropping it drops the database, even if it has sessions.
+pub struct Database {
+    name: String,
+    number: usize,
+    template: Arc<Template>,
+    /// The run, with the address of this database's server.
+    pub(crate) run: Run,
+    reader: Option<Reader>,
+    server: Option<TrialServer>,
+}
+
+impl Database {
+    pub(crate) fn new(
+        template: &Arc<Template>,
+        name: String,
+        number: usize,
+        server: Option<TrialServer>,
+    ) -> Database {
+        let mut run = template.run.clone();
+        if let Some(server) = &server {
+            run.login.address = server.address();
+        }
+        Database { name, number, template: Arc::clone(template), run, reader: None, server }
+    }
+
+    pub fn address(&self) -> Address {
+        self.run.login.address.clone()
+    }
+
+    /// Returns whether its server uses the simulated clock of the trial.
+    pub const fn has_simulated_clock(&self) -> bool {
+        self.server.is_some()
     }
 
     /// Returns the name, which needs no quoting in SQL or in a URL.
@@ -117,7 +142,7 @@ impl Database {
     }
 
     fn query(&self, sql: &str) -> Result<Vec<Row>, String> {
-        let run = &self.template.run;
+        let run = &self.run;
         let rows = run.connect(&self.name).and_then(|mut client| {
             let rows = client.query(sql);
             client.close();
@@ -168,11 +193,11 @@ impl Database {
     ///
     /// Returns `None` if a lock or a concurrent change of the schema prevents it for now.
     pub fn read(&mut self) -> Result<Option<Vec<Table>>, String> {
-        let Template { run, baseline, .. } = &*self.template;
+        let run = &self.run;
         let mut read = || {
             let connect = || Reader::new(run.connect(&self.name)?);
             let mut reader = self.reader.take().map_or_else(connect, Ok)?;
-            let tables = reader.read(baseline)?;
+            let tables = reader.read(&self.template.baseline)?;
             self.reader = Some(reader);
             Ok(tables)
         };
@@ -182,11 +207,14 @@ impl Database {
 
 impl Drop for Database {
     fn drop(&mut self) {
+        if self.server.is_some() {
+            return;
+        }
         if let Some(reader) = self.reader.take() {
             reader.client.close();
         }
         // After a failure, the database remains until the end of the run.
-        let run = &self.template.run;
+        let run = &self.run;
         if let Ok(mut client) = run.connect(&run.control()) {
             let _ = drop_database(&mut client, &self.name);
         }

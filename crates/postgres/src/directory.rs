@@ -26,8 +26,17 @@ round=0
 while kill -QUIT 0; [ -e "$1/data/postmaster.pid" ] && [ $((round += 1)) -lt 300 ]; do
     sleep 0.02
 done
-rm -rf "$1" || { sleep 1; rm -rf "$1"; }
+eval "$2"
 kill -9 0"#;
+/// Removes the directory `$1`. A server that was killed leaves a System V segment, whose key and ID
+/// are in line 7 of its PID file. After a reboot, another segment may have that ID.
+const REMOVE: &str = r#"for file in "$1"/*/postmaster.pid; do
+    sed -n 7p "$file" | {
+        read -r key id && ipcs -m | grep -q "^$(printf 0x%08x "$key" | sed s/xffffffff/x/) $id " &&
+            ipcrm -m "$id"
+    }
+done
+rm -rf "$1" || { sleep 1; rm -rf "$1"; }"#;
 const PREFIX: &str = "seedlog-postgres-";
 const DATA: &str = "data";
 /// The longest parent with which the socket's path fits in the 103 bytes that macOS allows.
@@ -68,7 +77,7 @@ impl Directory {
         DirBuilder::new().mode(0o700).create(&path)?;
         let handle = File::open(&path)?;
         let mut command = Command::new("/bin/sh");
-        command.args(["-c", WATCHDOG, "sh"]).arg(&path).process_group(0);
+        command.args(["-c", WATCHDOG, "sh"]).arg(&path).arg(REMOVE).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         let watchdog = command.spawn()?;
         let directory = Directory { data: path.join(DATA), path, watchdog, handle };
@@ -81,9 +90,9 @@ impl Directory {
         Ok(directory)
     }
 
-    /// Starts a process that the watchdog stops.
-    pub fn spawn(&self, command: &mut Command) -> io::Result<Child> {
-        command.process_group(self.watchdog.id().cast_signed()).spawn()
+    /// Makes the watchdog stop the process of a command.
+    pub fn supervise(&self, command: &mut Command) {
+        command.process_group(self.watchdog.id().cast_signed());
     }
 
     /// Returns a descriptor that delays the watchdog for as long as a process has it open.
@@ -92,27 +101,25 @@ impl Directory {
         Ok(pipe.as_fd().try_clone_to_owned()?.into())
     }
 
-    /// Creates an empty file that other users cannot read.
     pub fn create_file(&self, name: &str) -> io::Result<File> {
-        let path = self.path.join(name);
-        File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
+        create_private_file(&self.path.join(name))
     }
 
     pub fn read_file(&self, name: &str) -> String {
         String::from_utf8_lossy(&fs::read(self.path.join(name)).unwrap_or_default()).into_owned()
     }
+}
 
-    /// Stops the processes, and removes the directory.
-    pub fn remove(&mut self) {
+impl Drop for Directory {
+    fn drop(&mut self) {
         // `wait` closes the watchdog's input.
         let _ = self.watchdog.wait();
     }
 }
 
-impl Drop for Directory {
-    fn drop(&mut self) {
-        self.remove();
-    }
+/// Creates an empty file that other users cannot read.
+pub fn create_private_file(path: &Path) -> io::Result<File> {
+    File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
 }
 
 /// Cleans up after the runs of this user that were killed together with their watchdogs.
@@ -131,7 +138,7 @@ fn remove_abandoned(parent: &Path, programs: &Programs) {
                 let arguments = ["stop", "--mode=immediate", "--timeout=6"];
                 let _ = programs.server("pg_ctl", &data).args(arguments).status();
             }
-            let _ = fs::remove_dir_all(entry.path());
+            let _ = Command::new("/bin/sh").args(["-c", REMOVE, "sh"]).arg(entry.path()).output();
         }
     }
 }

@@ -5,6 +5,9 @@
 //! server. Each `database` is a copy of the run's template, and its `reader` returns the tables of
 //! the `catalog` that have changed.
 //!
+//! With a simulated clock, a copy of a private database has its own `postmaster`, which starts from
+//! a `snapshot`. The `waits` for any other server hold that clock.
+//!
 //! The `scope` of a copy refuses the `sql` that would reach outside it, with the help of the
 //! `objects` in its catalog. `script` does that for the file, and `original` notices writes to the
 //! user's own database.
@@ -22,6 +25,7 @@ mod load;
 mod objects;
 mod original;
 mod password;
+mod postmaster;
 mod private;
 mod programs;
 mod random;
@@ -30,10 +34,12 @@ mod run;
 mod scope;
 mod script;
 mod server;
+mod snapshot;
 pub mod sql;
 #[cfg(test)]
 mod tests;
 mod url;
+mod waits;
 
 pub use catalog::Column;
 pub use client::{AUTH_OK, AUTH_SASL_FINAL, Address};

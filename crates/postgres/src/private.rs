@@ -3,21 +3,21 @@
 use std::fs::Permissions;
 use std::io::{self, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
-use std::process::Child;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::path::Path;
+use std::process::Command;
 
+use nix::sys::signal::Signal;
 use postgres_protocol::password::scram_sha_256;
+use seedlog_clock::Clock;
 
 use crate::client::{Address, Error, Login};
 use crate::directory::Directory;
 use crate::password::Password;
+use crate::postmaster::{Postmaster, logged_error};
 use crate::programs::Programs;
 use crate::url::{DEFAULT_PORT, socket};
 
-const START_TIMEOUT: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
-const LOG: &str = "server.log";
+const LOG: &str = "initdb.log";
 const HBA: &str = "pg_hba.conf";
 const SETTINGS: &[&str] = &[
     "--listen_addresses=",
@@ -29,6 +29,10 @@ const SETTINGS: &[&str] = &[
     "--synchronous_commit=off",
     "--full_page_writes=off",
     "--wal_level=minimal",
+    // A snapshot then has only one small segment.
+    "--wal_recycle=off",
+    "--wal_init_zero=off",
+    "--max_wal_size=1GB",
     "--max_wal_senders=0",
     "--max_logical_replication_workers=0",
     "--autovacuum=off",
@@ -43,7 +47,9 @@ const SETTINGS: &[&str] = &[
 pub struct Private {
     pub directory: Directory,
     pub login: Login,
-    process: Child,
+    pub programs: Programs,
+    pub is_interrupted: fn() -> bool,
+    postmaster: Postmaster,
 }
 
 impl Private {
@@ -55,24 +61,27 @@ impl Private {
     ) -> io::Result<Private> {
         initialize(programs, &directory)?;
         write_hba(&directory, "trust")?;
-        let mut command = programs.server("postgres", &directory.data);
-        command.args(SETTINGS).arg("-k").arg(&directory.data).arg(format!("--port={DEFAULT_PORT}"));
-        command.arg(format!("--hba_file={}", directory.path.join(HBA).display()));
-        let process = directory.spawn(command.stderr(directory.create_file(LOG)?))?;
-        let address = Address::Unix(socket(&directory.data, DEFAULT_PORT));
+        let data = &directory.data;
+        let command = command(programs, &directory, data, DEFAULT_PORT);
+        let postmaster = Postmaster::start(command, data, &Clock::real(), is_interrupted)?;
+        let address = Address::Unix(socket(data, DEFAULT_PORT));
         let login = Login { address, user: "postgres".to_owned(), password: Password::default() };
-        let mut server = Private { directory, login, process };
-        let deadline = Instant::now() + START_TIMEOUT;
-        while let Err(error) = server.login.connect("postgres", is_interrupted) {
-            if server.process.try_wait()?.is_some() {
-                return Err(logged_error(&server.directory));
-            }
-            if is_interrupted() || Instant::now() > deadline {
-                return Err(io::Error::other(error.to_string()));
-            }
-            thread::sleep(POLL_INTERVAL);
-        }
-        Ok(server)
+        Ok(Private { directory, programs: programs.clone(), login, is_interrupted, postmaster })
+    }
+
+    /// Prepares a server with the same settings for a data directory.
+    pub fn command(&self, data: &Path, port: u16) -> Command {
+        command(&self.programs, &self.directory, data, port)
+    }
+
+    /// Passes the data directory to a function while the server is shut down.
+    pub fn restart(&mut self, meanwhile: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<()> {
+        let data = &self.directory.data;
+        self.postmaster.stop(Signal::SIGINT)?;
+        meanwhile(data)?;
+        let command = self.command(data, DEFAULT_PORT);
+        self.postmaster = Postmaster::start(command, data, &Clock::real(), self.is_interrupted)?;
+        Ok(())
     }
 
     /// Sets the password of the superuser, and switches to SCRAM.
@@ -88,12 +97,12 @@ impl Private {
     }
 }
 
-impl Drop for Private {
-    fn drop(&mut self) {
-        self.directory.remove();
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
+fn command(programs: &Programs, directory: &Directory, data: &Path, port: u16) -> Command {
+    let mut command = programs.server("postgres", data);
+    command.args(SETTINGS).arg("-k").arg(data).arg(format!("--port={port}"));
+    command.arg(format!("--hba_file={}", directory.path.join(HBA).display()));
+    directory.supervise(&mut command);
+    command
 }
 
 /// Runs `initdb` with the first locale that exists. In "C", `lower()` changes only ASCII letters.
@@ -101,23 +110,17 @@ fn initialize(programs: &Programs, directory: &Directory) -> io::Result<()> {
     for locale in ["C.UTF-8", "en_US.UTF-8", "C"] {
         let mut command = programs.server("initdb", &directory.data);
         command.args(["--username=postgres", "--auth=trust", "--encoding=UTF8", "--no-sync"]);
-        command.args(["--locale", locale]).stderr(directory.create_file(LOG)?);
+        command.args(["--wal-segsize=1", "--locale", locale]).stderr(directory.create_file(LOG)?);
         // `initdb` has to finish, because it leaves shared memory behind after a signal.
         if command.stdin(directory.delay_watchdog()?).status()?.success() {
             return Ok(());
         }
     }
-    Err(logged_error(directory))
+    Err(logged_error(&directory.read_file(LOG)))
 }
 
 fn write_hba(directory: &Directory, method: &str) -> io::Result<()> {
     let mut file = directory.create_file(HBA)?;
     file.set_permissions(Permissions::from_mode(0o644))?;
     writeln!(file, "local all all {method}")
-}
-
-fn logged_error(directory: &Directory) -> io::Error {
-    let log = directory.read_file(LOG);
-    let fatal = log.lines().rev().find_map(|line| Some(line.split_once("FATAL:")?.1));
-    io::Error::other(fatal.or(log.lines().next()).unwrap_or("it exited without a message").trim())
 }

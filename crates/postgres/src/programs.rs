@@ -19,6 +19,7 @@ const PREFIXES: [&str; 7] = [
     "/Applications/Postgres.app/Contents/Versions/",
 ];
 
+#[derive(Clone)]
 pub struct Programs {
     directory: PathBuf,
     /// The user that runs the server if this process is root, which PostgreSQL refuses.

@@ -36,6 +36,10 @@ impl Run {
         format!("{PREFIX}{}_template", self.id)
     }
 
+    pub fn snapshot(&self) -> String {
+        format!("{PREFIX}{}_trial", self.id)
+    }
+
     pub fn copy(&self, number: usize) -> String {
         format!("{PREFIX}{}_{number}", self.id)
     }
@@ -44,10 +48,20 @@ impl Run {
         self.login.connect(database, self.is_interrupted)
     }
 
+    fn lock(&self, client: &mut Client) -> Result<(), Error> {
+        client.query(&format!("SELECT pg_advisory_lock_shared(x'{}'::bigint)", self.id)).map(drop)
+    }
+
+    /// Opens a session that keeps the run alive.
+    pub fn connect_control(&self) -> Result<Client, Error> {
+        let mut control = self.connect(&self.control())?;
+        self.lock(&mut control)?;
+        Ok(control)
+    }
+
     /// Creates the control database, and returns the session that keeps the run alive.
     pub fn begin(&self, mut first: Client) -> Result<Client, Error> {
-        let lock = format!("SELECT pg_advisory_lock_shared(x'{}'::bigint)", self.id);
-        first.query(&lock)?;
+        self.lock(&mut first)?;
         // After an interruption, the database could appear when `end` has already returned.
         first.is_interrupted = || false;
         first.query(&format!(
@@ -55,8 +69,7 @@ impl Run {
             self.control(),
             self.options
         ))?;
-        let mut control = self.connect(&self.control())?;
-        control.query(&lock)?;
+        let mut control = self.connect_control()?;
         first.close();
         self.drop_ended(&mut control, "[0-9a-f]{16}")?;
         Ok(control)

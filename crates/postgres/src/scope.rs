@@ -3,11 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use seedlog_clock::Clock;
+
 use crate::PREFIX;
 use crate::client::{Client, Error};
 use crate::objects::Objects;
 use crate::run::Run;
 use crate::sql::{Action, Operand, Reach, Usage};
+use crate::waits::{Waits, read_blockers};
 
 /// Why a statement must not run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -60,6 +63,7 @@ struct State {
     client: Option<Client>,
     /// The process IDs of the trial's own sessions.
     sessions: BTreeSet<u32>,
+    waits: Waits,
 }
 
 /// The catalog of one copy, and the limits for its sessions.
@@ -67,13 +71,20 @@ pub struct Scope {
     run: Run,
     database: String,
     policy: Policy,
+    clock: Clock,
     state: Mutex<State>,
 }
 
 impl Scope {
-    pub(crate) fn new(run: Run, database: &str, policy: Policy, objects: Arc<Objects>) -> Scope {
+    pub(crate) fn new(
+        run: Run,
+        database: &str,
+        policy: Policy,
+        objects: Arc<Objects>,
+        clock: Clock,
+    ) -> Scope {
         let state = Mutex::new(State { objects: Some(objects), ..State::default() });
-        Scope { run, database: database.into(), policy, state }
+        Scope { run, database: database.into(), policy, clock, state }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -86,17 +97,46 @@ impl Scope {
         if let Some(objects) = &state.objects {
             return Ok(objects.clone());
         }
-        let objects = self.read(&mut state).map_err(|error| Refusal::Catalog(error.to_string()))?;
+        let objects = self
+            .read(&mut state, Objects::read)
+            .map_err(|error| Refusal::Catalog(error.to_string()))?;
         self.policy.check(&objects)?;
         Ok(state.objects.insert(Arc::new(objects)).clone())
     }
 
-    fn read(&self, state: &mut State) -> Result<Objects, Error> {
+    fn read<T>(
+        &self,
+        state: &mut State,
+        query: impl FnOnce(&mut Client) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let _hold = self.clock.hold();
         let mut client =
             state.client.take().map_or_else(|| self.run.connect(&self.database), Ok)?;
-        let objects = Objects::read(&mut client)?;
+        let result = query(&mut client)?;
         state.client = Some(client);
-        Ok(objects)
+        Ok(result)
+    }
+
+    /// Calls `has_response`, which must wait for a moment, until it returns true. Holds the clock
+    /// meanwhile, except while the session waits for locks of the trial's other sessions.
+    pub fn await_response(&self, process_id: u32, has_response: impl Fn() -> bool) {
+        self.state().waits.begin(process_id, &self.clock);
+        while !has_response() {
+            let mut state = self.state();
+            if state.waits.holds_clock(process_id)
+                && let Ok(blockers) =
+                    self.read(&mut state, |client| read_blockers(client, process_id))
+                && blockers.is_subset(&state.sessions)
+            {
+                state.waits.set_blockers(process_id, blockers);
+            }
+        }
+        self.state().waits.end(process_id);
+    }
+
+    /// Notes that a session may have released its locks, or is being canceled.
+    pub fn note_activity(&self, process_id: u32) {
+        self.state().waits.note_activity(process_id, &self.clock);
     }
 
     /// Notes that a change of the schema may have been committed.

@@ -5,6 +5,8 @@ use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use seedlog_clock::Clock;
+
 use crate::client::{Address, Client, Error, Login, code};
 use crate::database::{Database, Template};
 use crate::directory::Directory;
@@ -16,6 +18,7 @@ use crate::private::Private;
 use crate::programs::Programs;
 use crate::run::Run;
 use crate::scope::{Policy, Scope};
+use crate::snapshot::Snapshot;
 use crate::url::Url;
 use crate::{PREFIX, random, script};
 
@@ -55,7 +58,9 @@ pub struct Server {
     /// The objects with which each copy starts.
     objects: Arc<Objects>,
     original: Mutex<Original>,
-    _cleanup: Cleanup,
+    /// Only a private server has one.
+    snapshot: Option<Snapshot>,
+    cleanup: Cleanup,
 }
 
 impl Server {
@@ -133,7 +138,7 @@ impl Server {
             .map_err(|refusal| format!("in the PostgreSQL database {source}, {refusal}"))?;
         let is_interrupted = client.is_interrupted;
         let run = Run { login, id: random::id()?, source, options, is_interrupted };
-        let cleanup = Cleanup { run: run.clone(), private };
+        let mut cleanup = Cleanup { run: run.clone(), private };
         let mut control = run.begin(client).map_err(|error| match error.code() {
             Some(code::INSUFFICIENT_PRIVILEGE) => format!(
                 "the PostgreSQL role {0} cannot create the databases of the trials; run `ALTER \
@@ -142,14 +147,23 @@ impl Server {
             ),
             _ => format!("cannot set up the PostgreSQL database {}: {error}", run.control()),
         })?;
+        let template = Arc::new(Template::create(run.clone(), &mut control)?);
+        let mut snapshot = None;
+        if let Some(private) = &mut cleanup.private {
+            template.copy(&run.snapshot())?;
+            let taken = Snapshot::take(private, run.snapshot());
+            snapshot = Some(taken.map_err(|error| private.programs.failure(&error.to_string()))?);
+            control = run.connect_control().map_err(failure)?;
+        }
         Ok(Server {
-            template: Arc::new(Template::create(run.clone(), &mut control)?),
+            template,
             copies: AtomicUsize::new(0),
             free_connections: status.number(1),
             policy,
             objects,
             original: Mutex::new(Original::new(&run, control).map_err(failure)?),
-            _cleanup: cleanup,
+            snapshot,
+            cleanup,
         })
     }
 
@@ -173,7 +187,14 @@ impl Server {
 
     /// Returns the catalog and the limits of an unused copy.
     pub fn scope(&self, database: &str) -> Scope {
-        Scope::new(self.template.run.clone(), database, self.policy, self.objects.clone())
+        let run = self.template.run.clone();
+        Scope::new(run, database, self.policy, self.objects.clone(), Clock::real())
+    }
+
+    /// Is like [`Server::scope`] for a copy from [`Server::copy_on`].
+    pub fn scope_on(&self, database: &Database, clock: &Clock) -> Scope {
+        let run = database.run.clone();
+        Scope::new(run, database.name(), self.policy, self.objects.clone(), clock.clone())
     }
 
     /// Returns the pattern of the test's databases, unless they disappear with a private server.
@@ -200,7 +221,27 @@ impl Server {
 
     /// Creates a copy of the template.
     pub fn copy(&self) -> Result<Database, String> {
-        Database::create(&self.template, self.copies.fetch_add(1, Ordering::Relaxed))
+        self.copy_on(&Clock::real())
+    }
+
+    /// Creates a copy of the template, which uses a clock if the server is private.
+    pub fn copy_on(&self, clock: &Clock) -> Result<Database, String> {
+        let number = self.copies.fetch_add(1, Ordering::Relaxed);
+        if clock.is_simulated()
+            && let Some(private) = &self.cleanup.private
+            && let Some(snapshot) = &self.snapshot
+        {
+            let server = snapshot.start(private, number, clock).map_err(|error| {
+                format!(
+                    "cannot start PostgreSQL on the simulated clock: {error}; pass --clock real"
+                )
+            })?;
+            let name = snapshot.database.clone();
+            return Ok(Database::new(&self.template, name, number, Some(server)));
+        }
+        let name = self.template.run.copy(number);
+        self.template.copy(&name)?;
+        Ok(Database::new(&self.template, name, number, None))
     }
 }
 

@@ -2,6 +2,9 @@
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use seedlog_clock::Clock;
 
 use crate::client::{Client, Login};
 use crate::load::explain;
@@ -92,6 +95,32 @@ fn check_sequences_and_floats(server: &Server) {
     assert_eq!(read(&mut database), ["f s+ x = 1 0.3 2 NaN 3 -Infinity"]);
 }
 
+fn check_simulated_clock(server: &Server) {
+    let Ok(clock) = Clock::simulated() else { return };
+    let mut database = server.copy_on(&clock).unwrap();
+    let mut client = database.run.connect(database.name()).unwrap();
+    let sql = "RESET ALL; CREATE TABLE lease AS SELECT now() + '1h' AS until; SHOW TimeZone";
+    assert_eq!(client.query_one(sql).unwrap().text(0), "Asia/Tokyo");
+    client.query("CREATE DATABASE other").unwrap();
+    client.query("SET statement_timeout = '1h'").unwrap();
+    let sleeper = std::thread::spawn(clock.track(move || {
+        assert_eq!(client.query("SELECT pg_sleep(86400)").err().unwrap().code(), Some("57014"));
+        client.query("DELETE FROM lease WHERE until <= now()").unwrap();
+    }));
+    while !sleeper.is_finished() {
+        if clock.idle().is_some() {
+            clock.skip_to(clock.now() + Duration::from_secs(1_000));
+        }
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    assert!(clock.unsupported().is_none(), "{:?}", clock.unsupported());
+    sleeper.join().unwrap();
+    assert_eq!(database.read(), Ok(Some(Vec::new())));
+    let Address::Unix(socket) = database.address() else { panic!("the server uses TCP") };
+    drop(database);
+    assert!(!socket.parent().unwrap().exists());
+}
+
 /// Checks what the catalog says about the objects that a migration adds.
 fn check_objects(server: &Server, database: &str) {
     let scope = server.scope(database);
@@ -160,6 +189,7 @@ fn each_copy_reports_only_its_changes() {
     }
     check_objects(&server, second.name());
     check_sequences_and_floats(&server);
+    check_simulated_clock(&server);
     let directory = directory(&server);
     drop(server);
     assert!(!directory.parent().unwrap().exists());

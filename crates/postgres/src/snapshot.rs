@@ -1,0 +1,117 @@
+//! A copy of a private server's files, from which a trial starts a server on its own clock.
+
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt as _, lchown, symlink};
+use std::path::{Path, PathBuf};
+
+use nix::sys::signal::Signal;
+use nix::unistd::User;
+use postgres_protocol::escape::escape_literal;
+use seedlog_clock::Clock;
+
+use crate::client::{Address, Error};
+use crate::postmaster::Postmaster;
+use crate::private::Private;
+use crate::url::socket;
+
+/// The directory that has one subdirectory for each database, named by its OID.
+const BASE: &str = "base";
+/// It only names the socket file, which must not look like that of a server of the user.
+const PORT: u16 = 1;
+/// These make the start cheap, and let the background processes sleep.
+const SETTINGS: &[&str] = &[
+    "--max_connections=400",
+    "--shared_buffers=32MB",
+    "--wal_buffers=256kB",
+    "--max_files_per_process=200",
+    "--bgwriter_delay=10s",
+    "--wal_writer_delay=10s",
+    "--checkpoint_timeout=1d",
+];
+
+pub struct Snapshot {
+    /// The only database that accepts connections.
+    pub database: String,
+    path: PathBuf,
+    /// The OIDs of `template0` and `template1`. Only `CREATE DATABASE` reads their files, so all
+    /// servers share them.
+    templates: Vec<String>,
+}
+
+impl Snapshot {
+    /// Restarts a server, and takes the files of a database from it meanwhile.
+    pub fn take(server: &mut Private, database: String) -> Result<Snapshot, Error> {
+        let rows = server.login.connect(&database, server.is_interrupted)?.query(&format!(
+            "SELECT oid FROM pg_database WHERE datname IN ('template0', 'template1', {0})
+            ORDER BY datname = {0}",
+            escape_literal(&database)
+        ))?;
+        let mut templates: Vec<String> = rows.iter().map(|row| row.text(0).to_owned()).collect();
+        let files = Path::new(BASE).join(templates.pop().ok_or(Error::Malformed)?);
+        let path = server.directory.path.join("snapshot");
+        server.restart(|data| {
+            copy(data, &path, None, &|entry| entry.parent() != Some(&data.join(BASE)))?;
+            match fs::rename(data.join(&files), path.join(&files)) {
+                // The database is in a tablespace, which has been copied.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+                result => result,
+            }
+        })?;
+        Ok(Snapshot { database, path, templates })
+    }
+
+    pub fn start(&self, server: &Private, number: usize, clock: &Clock) -> io::Result<TrialServer> {
+        let data = server.directory.path.join(number.to_string());
+        copy(&self.path, &data, server.programs.user.as_ref(), &|_| true)?;
+        for oid in &self.templates {
+            symlink(server.directory.data.join(BASE).join(oid), data.join(BASE).join(oid))?;
+        }
+        let mut command = server.command(&data, PORT);
+        command.args(SETTINGS);
+        let postmaster = Postmaster::start(command, &data, clock, server.is_interrupted)?;
+        Ok(TrialServer { postmaster, data })
+    }
+}
+
+/// The server of one trial. Dropping it stops it, and removes its files.
+pub struct TrialServer {
+    postmaster: Postmaster,
+    data: PathBuf,
+}
+
+impl TrialServer {
+    pub fn address(&self) -> Address {
+        Address::Unix(socket(&self.data, PORT))
+    }
+}
+
+impl Drop for TrialServer {
+    fn drop(&mut self) {
+        // The watchdog needs the files of a killed server to find its shared memory.
+        if self.postmaster.stop(Signal::SIGQUIT).is_ok() {
+            let _ = fs::remove_dir_all(&self.data);
+        }
+    }
+}
+
+/// Copies a file or a directory. The owner gets a directory only when it is complete.
+fn copy(
+    from: &Path,
+    to: &Path,
+    owner: Option<&User>,
+    is_included: &dyn Fn(&Path) -> bool,
+) -> io::Result<()> {
+    if from.is_dir() {
+        DirBuilder::new().mode(0o700).create(to)?;
+        for entry in fs::read_dir(from)? {
+            let entry = entry?;
+            if is_included(&entry.path()) {
+                copy(&entry.path(), &to.join(entry.file_name()), owner, is_included)?;
+            }
+        }
+    } else {
+        fs::copy(from, to)?;
+    }
+    owner.map_or(Ok(()), |user| lchown(to, Some(user.uid.as_raw()), Some(user.gid.as_raw())))
+}
