@@ -52,6 +52,7 @@ pub fn serve(link: &Link, session: &mut dyn Session, backend: &Backend) -> io::R
             Ok(read) => read,
             Err(error) => return reject(link, session, error),
         };
+        link.note_traffic();
         let response = match (session.request(&request), backend) {
             (Decision::Close, _) => return Ok(()),
             (Decision::Fail(status), _) => match session.error_body() {
@@ -60,8 +61,8 @@ pub fn serve(link: &Link, session: &mut dyn Session, backend: &Backend) -> io::R
             },
             (Decision::Forward, Backend::Stub(stub)) => with_content_type(stub(&request)),
             (Decision::Forward, Backend::Server { address, host, base_path }) => link
-                .connect(address)
-                .and_then(|server| forward(Peer::new(server), &incoming, host, base_path))
+                .connect_peer(address)
+                .and_then(|server| forward(server, &incoming, host, base_path))
                 .map(|response| with_proxied_locations(response, &incoming, host, base_path))
                 .unwrap_or_else(|error| {
                     session.problem(&format!("no HTTP response from {host}: {error}"));
@@ -73,6 +74,7 @@ pub fn serve(link: &Link, session: &mut dyn Session, backend: &Backend) -> io::R
         if !session.response(&Response::Http { status: response.status }) {
             return Ok(());
         }
+        link.note_traffic();
         client.output = encode_response(&response, &incoming.method, incoming.keep_alive);
         client.flush()?;
         if !incoming.keep_alive {
@@ -88,6 +90,7 @@ fn reject(link: &Link, session: &mut dyn Session, error: io::Error) -> io::Resul
         let response = failure(if too_large { 413 } else { 400 });
         link.client.write(&encode_response(&response, "", false))?;
         link.client.shutdown(Shutdown::Write);
+        let _hold = link.clock.hold();
         // Unread input would reset the connection before the client reads the response.
         while link.client.readable_within(LINGER_MS) && link.client.read(&mut Vec::new()) > 0 {}
     }

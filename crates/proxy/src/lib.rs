@@ -2,7 +2,11 @@
 //!
 //! This crate is internal. Use the `sim` command.
 
-#![expect(clippy::disallowed_methods, reason = "it serves real connections")]
+#![expect(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "it serves real connections"
+)]
 
 mod http;
 mod intercept;
@@ -16,5 +20,5 @@ mod tests;
 
 pub use http::StubResponse;
 pub use intercept::*;
-pub use listener::{Proxy, Upstream};
+pub use listener::{Proxy, ServerClock, Upstream};
 pub use socket::Address;

@@ -7,6 +7,8 @@ use std::sync::{Arc, Mutex, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use seedlog_clock::Clock;
+
 use crate::http::{self, StubResponse};
 use crate::intercept::{Interceptor, Request};
 use crate::socket::{Address, Link, Socket, lock};
@@ -35,6 +37,16 @@ pub enum Upstream {
     Tcp(Address),
 }
 
+/// The clock of the server behind a proxy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ServerClock {
+    /// The clock of the proxy has started the server.
+    Shared,
+    /// The proxy holds its clock while the server owes a response.
+    Own,
+}
+
 /// A proxy on a loopback port. Dropping it closes the port and all connections.
 pub struct Proxy {
     address: SocketAddr,
@@ -45,25 +57,44 @@ pub struct Proxy {
 struct Shared {
     upstream: Upstream,
     interceptor: Arc<dyn Interceptor>,
+    clock: Clock,
+    has_outside_server: bool,
     links: Mutex<Vec<Weak<Link>>>,
     stopped: AtomicBool,
     /// Whether a PostgreSQL client has connected without TLS.
     plaintext_seen: AtomicBool,
+    /// Whether a TCP client has sent a request without a greeting from the server.
+    client_starts: AtomicBool,
 }
 
 impl Proxy {
     pub fn start(upstream: Upstream, interceptor: Arc<dyn Interceptor>) -> io::Result<Self> {
+        Self::start_on(upstream, interceptor, &Clock::real(), ServerClock::Own)
+    }
+
+    /// Starts a proxy whose work keeps a clock from being idle.
+    pub fn start_on(
+        upstream: Upstream,
+        interceptor: Arc<dyn Interceptor>,
+        clock: &Clock,
+        server_clock: ServerClock,
+    ) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let address = listener.local_addr()?;
+        clock.add_server(address.port());
         let shared = Arc::new(Shared {
             upstream,
             interceptor,
+            clock: clock.clone(),
+            has_outside_server: clock.is_simulated() && server_clock == ServerClock::Own,
             links: Mutex::default(),
             stopped: AtomicBool::new(false),
             plaintext_seen: AtomicBool::new(false),
+            client_starts: AtomicBool::new(false),
         });
         let accepting = shared.clone();
-        let acceptor = thread::Builder::new().spawn(move || accepting.accept(&listener))?;
+        let acceptor =
+            thread::Builder::new().spawn(clock.track(move || accepting.accept(&listener)))?;
         Ok(Self { address, shared, acceptor: Some(acceptor) })
     }
 
@@ -77,6 +108,15 @@ impl Proxy {
             .iter()
             .filter_map(Weak::upgrade)
             .for_each(|link| link.disconnect());
+    }
+
+    /// Closes the connections that have had no traffic for some time.
+    pub fn disconnect_idle(&self, idle: Duration) {
+        for link in lock(&self.shared.links).iter().filter_map(Weak::upgrade) {
+            if link.is_idle_for(idle) {
+                link.disconnect();
+            }
+        }
     }
 }
 
@@ -102,19 +142,21 @@ impl Shared {
             }
             let Ok(client) = stream.and_then(Socket::tcp) else {
                 drop(links);
+                let _hold = self.clock.hold();
                 thread::sleep(ACCEPT_BACKOFF);
                 continue;
             };
-            let link = Arc::new(Link::new(client));
+            let link = Arc::new(Link::new(client, self.clock.clone(), self.has_outside_server));
             links.retain(|link| link.strong_count() > 0);
             links.push(Arc::downgrade(&link));
             let shared = self.clone();
-            let _ = thread::Builder::new().spawn(move || shared.serve(&link));
+            let _ = thread::Builder::new().spawn(self.clock.track(move || shared.serve(&link)));
         }
     }
 
     fn serve(&self, link: &Link) {
         let mut session = self.interceptor.connect();
+        link.note_traffic();
         // An I/O error only ends the connection.
         let _ = match (&self.upstream, session.as_deref_mut()) {
             (Upstream::Postgres { address, database }, Some(session)) => {
@@ -127,7 +169,9 @@ impl Shared {
             (Upstream::Stub(stub), Some(session)) => {
                 http::serve(link, session, &http::Backend::Stub(&**stub))
             }
-            (Upstream::Tcp(address), Some(session)) => tcp::serve(link, session, address),
+            (Upstream::Tcp(address), Some(session)) => {
+                tcp::serve(link, session, address, &self.client_starts)
+            }
             (_, None) => Ok(()),
         };
         link.close();

@@ -6,10 +6,11 @@ use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout};
+use seedlog_clock::Clock;
 
 /// The size of the largest message or body.
 pub const MAX_MESSAGE: usize = 64 << 20;
@@ -120,6 +121,9 @@ impl Socket {
 /// The sockets of one proxied connection.
 pub struct Link {
     pub client: Arc<Socket>,
+    pub clock: Clock,
+    /// Whether the clock is simulated, and cannot see the work of the server.
+    pub has_outside_server: bool,
     state: Mutex<LinkState>,
 }
 
@@ -128,14 +132,16 @@ struct LinkState {
     server: Weak<Socket>,
     disconnected: bool,
     closed: bool,
+    last_traffic: Option<Instant>,
 }
 
 impl Link {
-    pub fn new(client: Socket) -> Self {
-        Self { client: Arc::new(client), state: Mutex::default() }
+    pub fn new(client: Socket, clock: Clock, has_outside_server: bool) -> Self {
+        Self { client: Arc::new(client), clock, has_outside_server, state: Mutex::default() }
     }
 
     pub fn connect(&self, address: &Address) -> io::Result<Arc<Socket>> {
+        let _hold = self.clock.hold();
         let server = Arc::new(Socket::connect(address)?);
         let mut state = lock(&self.state);
         if state.closed {
@@ -145,10 +151,25 @@ impl Link {
         Ok(server)
     }
 
+    /// Connects to a server that responds to each request.
+    pub fn connect_peer(&self, address: &Address) -> io::Result<Peer> {
+        let mut server = Peer::new(self.connect(address)?);
+        server.held_clock = self.has_outside_server.then(|| self.clock.clone());
+        Ok(server)
+    }
+
     /// Closes only the client's socket, so that the current request still gets its response.
     pub fn disconnect(&self) {
         lock(&self.state).disconnected = true;
         self.client.shutdown(Shutdown::Both);
+    }
+
+    pub fn note_traffic(&self) {
+        lock(&self.state).last_traffic = Some(self.clock.now());
+    }
+
+    pub fn is_idle_for(&self, idle: Duration) -> bool {
+        lock(&self.state).last_traffic.is_some_and(|last| self.clock.now() - last >= idle)
     }
 
     pub fn is_disconnected(&self) -> bool {
@@ -166,6 +187,15 @@ impl Link {
     }
 }
 
+/// Decides when a wait for a server holds the clock.
+pub trait Waiter {
+    /// Returns when the socket is readable.
+    fn await_input(&self, socket: &Socket);
+
+    /// Is called after each read.
+    fn note_input(&self);
+}
+
 /// A socket with buffers.
 pub struct Peer {
     socket: Arc<Socket>,
@@ -173,11 +203,22 @@ pub struct Peer {
     consumed: usize,
     pub ended: bool,
     pub output: Vec<u8>,
+    /// It is held while a read or a write blocks.
+    held_clock: Option<Clock>,
+    pub waiter: Option<Box<dyn Waiter>>,
 }
 
 impl Peer {
     pub fn new(socket: Arc<Socket>) -> Self {
-        Self { socket, input: Vec::new(), consumed: 0, ended: false, output: Vec::new() }
+        Self {
+            socket,
+            input: Vec::new(),
+            consumed: 0,
+            ended: false,
+            output: Vec::new(),
+            held_clock: None,
+            waiter: None,
+        }
     }
 
     pub fn buffered(&self) -> &[u8] {
@@ -186,7 +227,11 @@ impl Peer {
 
     fn fill(&mut self) {
         self.input.drain(..std::mem::take(&mut self.consumed));
+        let _hold = self.held_clock.as_ref().map(Clock::hold);
         self.ended = self.socket.read(&mut self.input) == 0;
+        if let Some(waiter) = &self.waiter {
+            waiter.note_input();
+        }
     }
 
     /// Waits for at least `count` bytes, and returns all that have arrived.
@@ -197,6 +242,9 @@ impl Peer {
         while self.buffered().len() < count {
             if self.ended {
                 return Err(ErrorKind::UnexpectedEof.into());
+            }
+            if let Some(waiter) = &self.waiter {
+                waiter.await_input(&self.socket);
             }
             self.fill();
         }
@@ -211,6 +259,7 @@ impl Peer {
 
     /// Writes the output. It reads meanwhile, because the other side may be blocked in a write.
     pub fn flush(&mut self) -> io::Result<()> {
+        let _hold = self.held_clock.as_ref().map(Clock::hold);
         for chunk in std::mem::take(&mut self.output).chunks(WRITE_SIZE) {
             while !self.ended && self.buffered().len() < MAX_MESSAGE {
                 let mut socket = [self.socket.interest(PollFlags::POLLIN | PollFlags::POLLOUT)];

@@ -67,6 +67,7 @@ impl<'a> Connection<'a> {
 
     pub fn run(mut self, link: &Link) -> io::Result<()> {
         while !link.is_disconnected() {
+            link.note_traffic();
             if has_message(&self.server) {
                 let has_output = !self.client.output.is_empty();
                 self.receive()?;

@@ -4,6 +4,7 @@ mod connection;
 mod context;
 mod errors;
 mod message;
+mod outside;
 mod portal;
 mod settings;
 mod startup;

@@ -9,6 +9,7 @@ use seedlog_postgres::{AUTH_OK, AUTH_SASL_FINAL};
 use super::connection::Connection;
 use super::context::Context;
 use super::message::{Message, Reader, backend, malformed, queue_body, read_body};
+use super::outside::OutsideSession;
 use super::settings::Settings;
 use crate::intercept::Session;
 use crate::socket::{Address, Link, Peer, TLS_HANDSHAKE, invalid};
@@ -39,6 +40,7 @@ pub fn serve(
         let Some(startup) = startup else {
             let may_need_tls = || !plaintext_seen.load(Ordering::SeqCst);
             if may_need_tls() && !link.is_disconnected() {
+                let _hold = link.clock.hold();
                 std::thread::sleep(FALLBACK_TIMEOUT);
                 if may_need_tls() {
                     session.problem(NEEDS_TLS);
@@ -50,8 +52,8 @@ pub fn serve(
         // The server closes the connection after a CancelRequest, which ends the login.
         let cancels = Reader(&startup).u32() == Some(CANCEL_REQUEST);
         let startup = if cancels { startup } else { rewrite(&startup, database)? };
-        let mut server = match link.connect(address) {
-            Ok(socket) => Peer::new(socket),
+        let mut server = match link.connect_peer(address) {
+            Ok(server) => server,
             Err(error) => {
                 let text = format!("cannot connect to PostgreSQL: {error}");
                 session.problem(&text);
@@ -59,7 +61,14 @@ pub fn serve(
             }
         };
         queue_body(&mut server, &startup);
-        log_in(&mut client, &mut server, session)?;
+        let login = log_in(link, &mut client, &mut server, session);
+        if cancels
+            && let Some(scope) = session.scope()
+            && let Some(process_id) = startup[4..].first_chunk()
+        {
+            scope.note_activity(u32::from_be_bytes(*process_id));
+        }
+        login?;
         let context = Context::new(session.scope(), Settings::of_startup(&startup));
         Connection::new(&mut client, server, session, context).run(link)
     });
@@ -124,7 +133,12 @@ fn rewrite(startup: &[u8], database: &str) -> io::Result<Vec<u8>> {
 }
 
 /// Relays messages until the server is ready for the first query.
-fn log_in(client: &mut Peer, server: &mut Peer, session: &mut dyn Session) -> io::Result<()> {
+fn log_in(
+    link: &Link,
+    client: &mut Peer,
+    server: &mut Peer,
+    session: &mut dyn Session,
+) -> io::Result<()> {
     loop {
         server.flush()?;
         let message = Message::read(server)?;
@@ -133,7 +147,11 @@ fn log_in(client: &mut Peer, server: &mut Peer, session: &mut dyn Session) -> io
             (backend::READY, _) => return client.flush(),
             (backend::KEY_DATA, Some(process_id)) => {
                 if let Some(scope) = session.scope() {
-                    scope.add_session(process_id.cast_unsigned());
+                    let process_id = process_id.cast_unsigned();
+                    scope.add_session(process_id);
+                    if link.has_outside_server {
+                        server.waiter = Some(Box::new(OutsideSession { scope, process_id }));
+                    }
                 }
             }
             (backend::ERROR, _) => {

@@ -57,3 +57,14 @@ fn a_tls_handshake_is_a_problem() {
         test.expect_problem("sslMode=DISABLED");
     }
 }
+
+#[test]
+fn only_an_idle_connection_is_closed() {
+    let test = Fixture::new(Upstream::Tcp);
+    let server = test.accept();
+    test.proxy.disconnect_idle(Duration::MAX);
+    server.send("hello");
+    test.client.expect("hello");
+    test.proxy.disconnect_idle(Duration::ZERO);
+    assert_eq!(test.client.rest(), "");
+}

@@ -1,12 +1,17 @@
 //! The proxy for unknown protocols.
 
+mod exchange;
+mod resp;
+mod server;
+
 use std::net::Shutdown;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::{io, thread};
 
+use self::server::Server;
 use crate::intercept::{Decision, Request, Response, Session};
-use crate::socket::{Address, Link, MAX_MESSAGE, Socket, TLS_HANDSHAKE, lock};
+use crate::socket::{Address, Link, MAX_MESSAGE, TLS_HANDSHAKE, lock};
 
 /// Clients may write a request of at least this size in several parts.
 const LARGE: usize = 4096;
@@ -18,15 +23,19 @@ const USES_TLS: &str = "the client uses TLS, which hides its requests from the t
     in the client, as with sslMode=DISABLED for MySQL Connector/J, tls=false for MongoDB, or \
     redis:// instead of rediss://";
 
-pub fn serve(link: &Link, session: &mut dyn Session, address: &Address) -> io::Result<()> {
-    let server = link
-        .connect(address)
+pub fn serve(
+    link: &Link,
+    session: &mut dyn Session,
+    address: &Address,
+    client_starts: &AtomicBool,
+) -> io::Result<()> {
+    let server = Server::connect(link, address, client_starts)
         .inspect_err(|error| session.problem(&format!("cannot connect to the server: {error}")))?;
     let session = Mutex::new(session);
     let awaits_response = AtomicBool::new(false);
     let relay_responses = || {
-        let mut bytes = Vec::new();
-        while server.read(&mut bytes) > 0 {
+        while let Some(bytes) = server.read() {
+            link.note_traffic();
             let deliver = !awaits_response.swap(false, Ordering::SeqCst)
                 || lock(&session).response(&Response::Tcp(bytes.clone()));
             if !deliver || link.client.write(&bytes).is_err() {
@@ -37,13 +46,14 @@ pub fn serve(link: &Link, session: &mut dyn Session, address: &Address) -> io::R
                     return link.close();
                 }
             }
-            bytes.clear();
         }
         link.client.shutdown(Shutdown::Write);
     };
     thread::scope(|scope| {
-        thread::Builder::new().spawn_scoped(scope, relay_responses)?;
-        for (index, bytes) in std::iter::from_fn(|| read_request(&link.client)).enumerate() {
+        thread::Builder::new().spawn_scoped(scope, link.clock.track(relay_responses))?;
+        for (index, bytes) in std::iter::from_fn(|| read_request(link)).enumerate() {
+            link.note_traffic();
+            server.stop_awaiting_greeting();
             let mut session = lock(&session);
             if index < NEGOTIATION_REQUESTS && has_client_hello(&bytes) {
                 session.started_tls();
@@ -62,17 +72,19 @@ pub fn serve(link: &Link, session: &mut dyn Session, address: &Address) -> io::R
             }
         }
         let finished = link.is_disconnected() && !awaits_response.load(Ordering::SeqCst);
-        server.shutdown(if finished { Shutdown::Both } else { Shutdown::Write });
+        server.socket.shutdown(if finished { Shutdown::Both } else { Shutdown::Write });
         Ok(())
     })
 }
 
-fn read_request(client: &Socket) -> Option<Vec<u8>> {
+fn read_request(link: &Link) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
-    while client.read(&mut bytes) > 0
-        && (LARGE..MAX_MESSAGE).contains(&bytes.len())
-        && client.readable_within(PART_TIMEOUT_MS)
-    {}
+    while link.client.read(&mut bytes) > 0 && (LARGE..MAX_MESSAGE).contains(&bytes.len()) {
+        let _hold = link.clock.hold();
+        if !link.client.readable_within(PART_TIMEOUT_MS) {
+            break;
+        }
+    }
     (!bytes.is_empty()).then_some(bytes)
 }
 
