@@ -369,6 +369,13 @@ impl Content {
         // The rows of a table with only generated IDs are still counted.
         let totals = self.tables.iter().filter(|(_, shape)| !shape.is_sink).map(|(name, _)| name);
         for name in totals.filter(|name| !self.compares_table(name)) {
+            if self.tables[name].has_clock_windows {
+                all.push(format!(
+                    "the key of table {name} follows the clock, so a long fault splits its totals; \
+                     use --check, and pass --ignore-table {name}"
+                ));
+                continue;
+            }
             all.push(format!(
                 "no column of table {name} is stable and keeps the effect of earlier inputs; put \
                  {{token}} in its key, or pass --ignore-table {name}"

@@ -5,7 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    Change, Content, Stability, field_name, has_time, has_word, number, text, without_indexes,
+    Change, Content, Stability, WINDOW_WORDS, field_name, has_time, has_word, number, text,
+    without_indexes,
 };
 use crate::history::{Destination, Field, History, Name, Row, Table};
 use crate::inputs::token;
@@ -27,6 +28,8 @@ pub struct TableShape {
     pub racing: BTreeSet<String>,
     /// The paths whose values depend on the first pass, in which the faults fire.
     pub fault_sensitive: BTreeSet<String>,
+    /// Whether it has one row for each period of the clock, so that a long fault splits its totals.
+    pub has_clock_windows: bool,
 }
 
 /// A value in a column, with the input of its row.
@@ -39,6 +42,10 @@ struct Cell<'a> {
 /// Returns the inputs of the cells that are NULL.
 fn nulls(cells: &[Cell<'_>]) -> Vec<Option<usize>> {
     cells.iter().filter(|cell| cell.field.is_null()).map(|cell| cell.input).collect()
+}
+
+fn is_period(path: &str) -> bool {
+    has_word(path, &WINDOW_WORDS) || has_word(path, &["date"])
 }
 
 impl TableShape {
@@ -87,6 +94,13 @@ impl TableShape {
             } else if is_sink || (halfway.get(&path) != Some(&cells) && !texts().any(is_replaced)) {
                 shape.fault_sensitive.insert(path);
             }
+        }
+        let mut keys = table.key.difference(&table.generated);
+        shape.has_clock_windows = runs[1].clock.is_simulated()
+            && !is_sink
+            && keys.any(|path| shape.unstable.contains(path) && is_period(path));
+        if shape.has_clock_windows {
+            shape.fault_sensitive.clear();
         }
         Some(shape)
     }
@@ -151,7 +165,7 @@ impl Content {
 
     pub fn of_tables(&self, base: &History, history: &History) -> Vec<Change> {
         let mut changes = Vec::new();
-        for (name, shape) in &self.tables {
+        for (name, shape) in self.tables.iter().filter(|(_, shape)| !shape.has_clock_windows) {
             let mut groups: BTreeMap<Option<usize>, [Vec<&Row>; 2]> = BTreeMap::new();
             for (side, run) in [base, history].into_iter().enumerate() {
                 for row in run.table(name).iter().flat_map(|table| &table.rows) {

@@ -8,7 +8,9 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use seedlog::time::Instant;
-use seedlog_postgres::{Column, Database, Server};
+use seedlog_clock::{Clock, Hold};
+use seedlog_postgres::{Address, Column, Database, Scope, Server};
+use seedlog_proxy::ServerClock;
 use seedlog_sim_cluster::scenario::text::decoded;
 
 use crate::history::{DatabaseFacts, Fields, History, Row, Table, Tables};
@@ -69,6 +71,7 @@ fn convert_row(columns: &[Column], values: &Values, finder: &Finder) -> Row {
 /// The half of a `TableReader` that runs on its thread.
 struct Worker {
     database: Database,
+    clock: Clock,
     spec: Spec,
     finder: Finder,
     keeps_ids_short: bool,
@@ -96,6 +99,7 @@ impl Worker {
     }
 
     fn read(&mut self) -> Result<Option<Tables>, String> {
+        let _hold = (!self.database.has_simulated_clock()).then(|| self.clock.hold());
         let Some(tables) = self.database.read()? else { return Ok(None) };
         let mut all = Tables::new();
         for table in tables {
@@ -116,6 +120,23 @@ impl Worker {
             is_read_by_command: false,
         })
     }
+
+    fn run(mut self, requests: mpsc::Receiver<Request>, results: &mpsc::Sender<FinishedRead>) {
+        for request in requests {
+            match request {
+                Request::Read => {
+                    _ = results.send(FinishedRead { tables: self.read(), _hold: self.clock.hold() })
+                }
+                Request::Prepare(response) => _ = response.send(self.prepare()),
+            }
+        }
+    }
+}
+
+struct FinishedRead {
+    tables: Result<Option<Tables>, String>,
+    /// No time is skipped until the trial has the result.
+    _hold: Hold,
 }
 
 enum Request {
@@ -126,13 +147,16 @@ enum Request {
 /// Reads the database of a trial on another thread, and drops it in the end.
 pub struct TableReader {
     pub database: String,
+    pub(super) address: Address,
+    pub(super) scope: Arc<Scope>,
+    pub(super) server_clock: ServerClock,
     /// When the last successful read began.
     pub read_at: Option<Instant>,
     /// When the read in progress began, and when the last one ended.
     started: Option<Instant>,
     ended: Instant,
     requests: Option<mpsc::Sender<Request>>,
-    results: mpsc::Receiver<Result<Option<Tables>, String>>,
+    results: mpsc::Receiver<FinishedRead>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -141,34 +165,34 @@ impl TableReader {
         server: &Server,
         test: &Test,
         inputs: &Inputs,
-        _clock: &seedlog_clock::Clock,
+        clock: &Clock,
     ) -> Result<TableReader, String> {
-        let mut worker = Worker {
-            database: server.copy()?,
+        let worker = Worker {
+            database: server.copy_on(clock)?,
+            clock: clock.clone(),
             spec: test.spec.clone(),
             finder: inputs.finder.clone(),
             keeps_ids_short: inputs.keeps_ids_short,
             converted: BTreeMap::new(),
         };
-        let database = worker.database.name().to_owned();
+        let database = &worker.database;
         let (requests, requested) = mpsc::channel();
         let (sender, results) = mpsc::channel();
-        let thread = thread::spawn(move || {
-            for request in requested {
-                match request {
-                    Request::Read => _ = sender.send(worker.read()),
-                    Request::Prepare(response) => _ = response.send(worker.prepare()),
-                }
-            }
-        });
         Ok(TableReader {
-            database,
+            database: database.name().to_owned(),
+            address: database.address(),
+            scope: Arc::new(server.scope_on(database, clock)),
+            server_clock: if database.has_simulated_clock() {
+                ServerClock::Shared
+            } else {
+                ServerClock::Own
+            },
             read_at: None,
             started: None,
             ended: Instant::ZERO,
             requests: Some(requests),
             results,
-            thread: Some(thread),
+            thread: Some(thread::spawn(clock.track(move || worker.run(requested, &sender)))),
         })
     }
 
@@ -201,7 +225,7 @@ impl TableReader {
         };
         self.started = None;
         self.ended = now;
-        let Some(tables) = result? else { return Ok(()) };
+        let Some(tables) = result.tables? else { return Ok(()) };
         if history.set_tables(tables, now) {
             history.active = history.active.max(started);
         }

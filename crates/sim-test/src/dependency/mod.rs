@@ -1,10 +1,12 @@
 //! The systems besides Kafka that the application uses.
 //!
 //! Each instance has a proxy for each of them. `request` describes what passes through, `session`
-//! records it, and `rules` holds or fails it. `database` reads the tables of a trial.
+//! records it, and `rules` holds or fails it. `order` decides which of several requests is first.
+//! `database` reads the tables of a trial.
 
 mod database;
 mod fields;
+mod order;
 mod paths;
 mod request;
 mod rules;
@@ -22,17 +24,20 @@ use std::time::Duration;
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use seedlog::time::Instant;
+use seedlog_clock::Clock;
 use seedlog_postgres::Server;
-use seedlog_proxy::{Address, Proxy, Upstream};
+use seedlog_proxy::{Address, Proxy, ServerClock, Upstream};
 
 pub use self::database::{TableReader, start_server};
 pub use self::fields::of_response as response_fields;
+use self::order::Order;
 use self::request::Classifier;
 pub use self::rules::ProxyAction;
 pub use self::safety::Unsafe;
 pub use self::session::Usage;
 use self::session::{Endpoint, Traffic};
 use crate::call::{POSTGRES, Protocol};
+use crate::clock::Schedule;
 use crate::cluster::Firing;
 use crate::event::Instance;
 use crate::fault::Fault;
@@ -58,6 +63,7 @@ pub fn check_services(test: &Test) -> Result<(), String> {
 struct Dependency {
     classifier: Arc<Classifier>,
     upstream: Upstream,
+    server_clock: ServerClock,
 }
 
 struct Listener {
@@ -79,19 +85,20 @@ impl<'a> Proxies<'a> {
         inputs: &Inputs,
         postgres: Option<&'a Server>,
         tables: Option<&TableReader>,
-        _clock: &seedlog_clock::Clock,
-        _schedule: crate::clock::Schedule,
+        clock: &Clock,
+        schedule: Schedule,
         time_of: impl Fn(std::time::Instant) -> Instant,
     ) -> Proxies<'a> {
         let mut dependencies = Vec::new();
-        if let (Some(server), Some(tables)) = (postgres, tables) {
-            let address = match server.address() {
+        if let Some(tables) = tables {
+            let address = match tables.address.clone() {
                 seedlog_postgres::Address::Tcp(addresses) => Address::Tcp(addresses),
                 seedlog_postgres::Address::Unix(path) => Address::Unix(path),
             };
             dependencies.push(Dependency {
                 classifier: Classifier::new(POSTGRES, Protocol::Postgres, test, inputs),
                 upstream: Upstream::Postgres { address, database: tables.database.clone() },
+                server_clock: tables.server_clock,
             });
         }
         for Service { name, backend } in &test.services {
@@ -108,10 +115,10 @@ impl<'a> Proxies<'a> {
                 }
                 Backend::Tcp(addresses) => Upstream::Tcp(Address::Tcp(addresses)),
             };
-            dependencies.push(Dependency { classifier, upstream });
+            dependencies.push(Dependency { classifier, upstream, server_clock: ServerClock::Own });
         }
-        let scope = postgres.zip(tables).map(|(server, tables)| server.scope(&tables.database));
-        let traffic = Arc::new(Traffic::new(scope, time_of));
+        let scope = tables.map(|tables| tables.scope.clone());
+        let traffic = Arc::new(Traffic::new(scope, clock, schedule, time_of));
         Proxies { postgres, dependencies, traffic, listeners: RefCell::default() }
     }
 
@@ -119,13 +126,19 @@ impl<'a> Proxies<'a> {
     /// the values of their placeholders.
     pub fn listen(&self, instance: Option<&Instance>) -> Result<BTreeMap<String, String>, String> {
         let mut values = BTreeMap::new();
-        for Dependency { classifier, upstream } in &self.dependencies {
+        for Dependency { classifier, upstream, server_clock } in &self.dependencies {
             let endpoint = Arc::new(Endpoint {
                 instance: instance.cloned(),
                 classifier: classifier.clone(),
                 traffic: self.traffic.clone(),
             });
-            let proxy = Proxy::start(upstream.clone(), endpoint.clone()).map_err(|error| {
+            let proxy = Proxy::start_on(
+                upstream.clone(),
+                endpoint.clone(),
+                &self.traffic.clock,
+                *server_clock,
+            );
+            let proxy = proxy.map_err(|error| {
                 format!("cannot start a proxy for {}: {error}", classifier.name)
             })?;
             let is_postgres = classifier.protocol == Protocol::Postgres;
@@ -192,9 +205,28 @@ impl<'a> Proxies<'a> {
         }
     }
 
+    /// Closes the connections of the instances that have had no traffic for some time.
+    pub fn close_idle(&self, idle: Duration) {
+        for Listener { endpoint, proxy } in self.listeners.borrow().iter() {
+            if endpoint.instance.is_some() {
+                proxy.disconnect_idle(idle);
+            }
+        }
+    }
+
     /// Returns whether a server is still working on a call with tokens.
     pub fn is_busy(&self) -> bool {
-        self.traffic.lock().in_flight > 0
+        self.traffic.lock().in_flight > 0 || self.has_parked()
+    }
+
+    /// Returns whether a request waits for `release_next`.
+    pub fn has_parked(&self) -> bool {
+        self.traffic.order.as_ref().is_some_and(Order::has_parked)
+    }
+
+    /// Lets the parked request that the seed chooses continue. Returns whether there was any.
+    pub fn release_next(&self) -> bool {
+        self.traffic.order.as_ref().is_some_and(Order::release_next)
     }
 
     /// Describes each dependency to which an instance has connected.
@@ -228,6 +260,9 @@ impl<'a> Proxies<'a> {
 impl Drop for Proxies<'_> {
     fn drop(&mut self) {
         self.traffic.rules.end(None, ProxyAction::Discard);
+        if let Some(order) = &self.traffic.order {
+            order.close();
+        }
     }
 }
 

@@ -4,20 +4,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use seedlog::time::Instant;
+use seedlog_clock::Clock;
 use seedlog_postgres::{Refusal, Scope};
 use seedlog_proxy::{
     Decision, Header, Interceptor, Request, Response, Session, StatementDetails, Transaction, Verb,
 };
 
 use super::fields;
+use super::order::Order;
 use super::request::{Classifier, Identity, Origin};
 use super::rules::{Message, ProxyAction, Rules};
 use super::safety::Unsafe;
 use super::tcp::Stream;
 use crate::call::{Access, Call, CallError, Failure, Operation, Protocol};
+use crate::clock::Schedule;
 use crate::event::Instance;
 use crate::fault::When;
-use crate::history::Name;
+use crate::history::{Fields, Name};
 use crate::process::lock;
 
 const MAX_PROBLEMS: usize = 4;
@@ -91,9 +94,18 @@ pub struct State {
     transactions: u64,
     occurrences: BTreeMap<Subject, usize>,
     accepted: BTreeMap<Operation, Accepted>,
+    /// The distinct values of the recorded calls, which retries and polls repeat many times.
+    fields: BTreeSet<Arc<Fields>>,
 }
 
 impl State {
+    fn deduplicate(&mut self, fields: &mut Arc<Fields>) {
+        match self.fields.get(fields) {
+            Some(known) => *fields = known.clone(),
+            None => _ = self.fields.insert(fields.clone()),
+        }
+    }
+
     fn has_key_conflict(&self, call: &Call, identity: Identity) -> bool {
         let accepted = self.accepted.get(&call.operation);
         let first = call.idempotency_key.and_then(|key| accepted?.keys.get(&key));
@@ -105,18 +117,31 @@ impl State {
 pub struct Traffic {
     pub rules: Rules,
     pub scope: Option<Arc<Scope>>,
+    pub clock: Clock,
+    /// It exists only with an ordered schedule.
+    pub order: Option<Order>,
     state: Mutex<State>,
-    /// The same moment on the cluster's clock and on the system's.
+    /// The same moment on the cluster's clock and on the trial's.
     origin: Instant,
     created: std::time::Instant,
 }
 
 impl Traffic {
-    pub fn new(scope: Option<Scope>, time_of: impl Fn(std::time::Instant) -> Instant) -> Traffic {
-        let created = std::time::Instant::now();
+    pub fn new(
+        scope: Option<Arc<Scope>>,
+        clock: &Clock,
+        schedule: Schedule,
+        time_of: impl Fn(std::time::Instant) -> Instant,
+    ) -> Traffic {
+        let created = clock.now();
         Traffic {
             rules: Rules::default(),
-            scope: scope.map(Arc::new),
+            scope,
+            clock: clock.clone(),
+            order: match schedule {
+                Schedule::Ordered { seed } => clock.is_simulated().then(|| Order::new(seed)),
+                Schedule::Overlapping => None,
+            },
             state: Mutex::default(),
             origin: time_of(created),
             created,
@@ -124,7 +149,7 @@ impl Traffic {
     }
 
     pub fn now(&self) -> Instant {
-        self.origin + self.created.elapsed()
+        self.origin + self.clock.now().duration_since(self.created)
     }
 
     pub fn lock(&self) -> MutexGuard<'_, State> {
@@ -197,7 +222,11 @@ impl Connection {
                 *index = Some(state.calls);
                 state.calls += 1;
             }
-            state.changed.extend(index.map(|index| (index, call.clone())));
+            if let Some(index) = *index {
+                state.deduplicate(&mut call.sent);
+                state.deduplicate(&mut call.received);
+                state.changed.insert(index, call.clone());
+            }
         }
     }
 
@@ -225,6 +254,17 @@ impl Connection {
         let mut state = self.endpoint.traffic.lock();
         state.in_flight += usize::from(is_in_flight);
         state.in_flight -= usize::from(std::mem::replace(&mut self.is_in_flight, is_in_flight));
+    }
+
+    /// Parks a request if it or its transaction has tokens. Returns false if the trial has ended.
+    fn await_turn(&self, calls: &[Call]) -> bool {
+        let Some(order) = &self.endpoint.traffic.order else { return true };
+        let mut calls = calls.iter().chain(self.open.iter().map(|open| &open.call));
+        calls.find(|call| call.has_tokens()).is_none_or(|call| {
+            let Call { by, operation, inputs, returned, .. } = call;
+            let key = format!("{by} {} {operation} {inputs:?} {returned:?}", operation.dependency);
+            order.park(key).recv().is_ok()
+        })
     }
 
     fn apply_rules(&mut self, when: When, commits: bool) -> ProxyAction {
@@ -315,7 +355,12 @@ impl Session for Connection {
         self.identity = classifier.identity(request);
         self.sql_state = None;
         let origin = Origin { at: traffic.now(), by: instance };
-        for mut call in classifier.calls(request, &self.details, origin, &mut self.stream) {
+        let calls = classifier.calls(request, &self.details, origin, &mut self.stream);
+        let commits = matches!(request, Request::Sql { commits: true, .. });
+        if (commits || !calls.is_empty()) && !self.await_turn(&calls) {
+            return Decision::Close;
+        }
+        for mut call in calls {
             let mut state = traffic.lock();
             state.transactions += 1;
             let first = self.open.first().filter(|_| classifier.protocol == Protocol::Postgres);
@@ -332,7 +377,6 @@ impl Session for Connection {
             self.open.push(OpenCall { index: None, call });
         }
         self.publish(self.current);
-        let commits = matches!(request, Request::Sql { commits: true, .. });
         let proxy_action = self.apply_rules(When::Before, commits);
         // A TCP request need not have a response.
         let has_tokens = self.open.iter().any(|open| open.call.has_tokens());

@@ -27,7 +27,10 @@ fn setup() -> (Test, Inputs) {
 #[test]
 fn a_call_counts_if_it_took_effect_and_its_key_is_new() {
     let (test, inputs) = setup();
-    let proxies = Proxies::new(&test, &inputs, None, None, |_| Instant::ZERO);
+    let proxies =
+        Proxies::new(&test, &inputs, None, None, &Clock::real(), Schedule::Overlapping, |_| {
+            Instant::ZERO
+        });
     let url = proxies.listen(Some(&"app#1".into())).unwrap().remove("api").unwrap();
     let trace = Trace::new(Instant::ZERO, None, Partition { topic: "orders".into(), index: 0 });
     let mut history = History { inputs: vec![trace], ..History::default() };
@@ -55,7 +58,10 @@ fn a_call_counts_if_it_took_effect_and_its_key_is_new() {
 #[test]
 fn repeats_and_redirects_follow_the_rules_of_http() {
     let (test, inputs) = setup();
-    let proxies = Proxies::new(&test, &inputs, None, None, |_| Instant::ZERO);
+    let proxies =
+        Proxies::new(&test, &inputs, None, None, &Clock::real(), Schedule::Overlapping, |_| {
+            Instant::ZERO
+        });
     let url = proxies.listen(Some(&"app#1".into())).unwrap().remove("api").unwrap();
     let send = |start: &str, key: &str, body: &str| {
         let mut stream = TcpStream::connect(url.trim_start_matches("http://")).unwrap();

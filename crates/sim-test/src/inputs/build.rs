@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use seedlog::ids::TopicName;
 use seedlog::time::millis;
+use seedlog_clock::Clock;
 use seedlog_schemas::{IdKind, Registry};
 use seedlog_sim_live::server::wall_clock;
 use seedlog_sim_world::value::parse_duration;
@@ -140,6 +141,7 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, String> {
         capacity: 0,
         first_time: first_day * DAY + TIME_OFFSET,
         time_step,
+        clock: Clock::real(),
         is_fixed: spec.time_step.is_some() || test.compares_content(),
         keeps_ids_short: false,
         warnings,

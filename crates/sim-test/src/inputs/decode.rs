@@ -18,7 +18,8 @@ use crate::history::{Field, Fields};
 
 /// A longer value is stored as its start and its hash.
 const MAX_VALUE: usize = 200;
-/// A time this close to the present comes from a clock, in some time zone.
+/// A time this close to the present comes from a clock, in some time zone. The present is the real
+/// one, so that a constant is classified in the same way however far a trial's clock is ahead.
 const CLOCK_RANGE: u64 = 15 * 3_600_000;
 const KEY_SCHEMA_HEADER: &str = "__key_schema_id";
 const VALUE_SCHEMA_HEADER: &str = "__value_schema_id";

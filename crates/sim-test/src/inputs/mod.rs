@@ -21,6 +21,8 @@ use std::sync::Arc;
 
 use seedlog::client::producer::partitioner::partition_of_key;
 use seedlog::ids::TopicName;
+use seedlog::time::millis;
+use seedlog_clock::Clock;
 use seedlog_schemas::{Format, Registry};
 use seedlog_sim_live::server::wall_clock;
 
@@ -82,6 +84,8 @@ pub struct Inputs {
     /// The event time of the first input, and the time from one to the next.
     first_time: i64,
     time_step: i64,
+    /// The clock of `{now}`.
+    clock: Clock,
     /// Whether a template or a sample has times, which are then the same in every trial.
     pub has_times: bool,
     /// Whether every trial gets the same two passes, with the same event times. The second closes
@@ -137,7 +141,7 @@ impl Inputs {
             first_number: number - number % self.topics(),
             index: number % self.count / self.topics(),
             time: self.first_time + to_i64(number / self.topics()) * self.time_step + jump,
-            now: wall_clock().0,
+            now: wall_clock().0 + millis(self.clock.skipped()),
         }
     }
 
@@ -246,6 +250,11 @@ impl Inputs {
             inputs.codecs.values_mut().flat_map(|it| it.value.iter_mut().chain(&mut it.key));
         codecs.filter(|codec| codec.is_guessed).for_each(|codec| codec.framing = framing);
         inputs
+    }
+
+    /// Returns these inputs with the current time of a trial.
+    pub fn on_clock(&self, clock: &Clock) -> Inputs {
+        Inputs { clock: clock.clone(), ..self.clone() }
     }
 
     pub fn fixed(&self) -> Inputs {

@@ -1,7 +1,8 @@
 //! Passes each burst of inputs to the command of `--send-command`.
 
 use std::collections::VecDeque;
-use std::time::Instant;
+
+use seedlog::time::Instant;
 
 use super::{Server, Source};
 use crate::cluster::Cluster;
@@ -11,7 +12,7 @@ use crate::process::{COMMAND_TIMEOUT, Group, Script, describe};
 
 struct Running<'a> {
     group: Group<'a>,
-    started: Instant,
+    deadline: Instant,
     inputs: Vec<Input>,
 }
 
@@ -27,12 +28,12 @@ impl<'a> CommandSource<'a> {
         CommandSource { script, inputs, bursts: VecDeque::new(), running: None }
     }
 
-    fn start(&mut self, inputs: Vec<Input>) -> Result<Running<'a>, String> {
+    fn start(&mut self, inputs: Vec<Input>, now: Instant) -> Result<Running<'a>, String> {
         let path = self.script.parameters.temporary.join("burst");
         std::fs::write(&path, self.inputs.lines(inputs.iter().filter_map(|it| it.number)))
             .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
         self.script.parameters.stdin = Some(path);
-        Ok(Running { group: self.script.start()?, started: Instant::now(), inputs })
+        Ok(Running { group: self.script.start()?, deadline: now + COMMAND_TIMEOUT, inputs })
     }
 }
 
@@ -47,7 +48,7 @@ impl Source for CommandSource<'_> {
         history: &mut History,
         servers: &[Server],
     ) -> Result<(), String> {
-        if let Some(Running { group, started, inputs }) = &mut self.running {
+        if let Some(Running { group, deadline, inputs }) = &mut self.running {
             let submission = match group.output() {
                 Some((status, _)) if status.success() => {
                     history.active = cluster.now();
@@ -56,7 +57,7 @@ impl Source for CommandSource<'_> {
                 Some((status, _)) => {
                     Submission::Failed(describe(status) + &group.log.error_suffix())
                 }
-                None if started.elapsed() < COMMAND_TIMEOUT => return Ok(()),
+                None if cluster.now() < *deadline => return Ok(()),
                 None => Submission::Failed("did not end within 30 s".into()),
             };
             for number in inputs.iter().filter_map(|input| input.number) {
@@ -68,9 +69,13 @@ impl Source for CommandSource<'_> {
         if (!servers.is_empty() || !self.script.test.transport.needs_server())
             && let Some(inputs) = self.bursts.pop_front()
         {
-            self.running = Some(self.start(inputs)?);
+            self.running = Some(self.start(inputs, cluster.now())?);
         }
         Ok(())
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        self.running.as_ref().map(|running| running.deadline)
     }
 
     fn command(&self) -> Option<&Group<'_>> {

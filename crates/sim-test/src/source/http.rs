@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{ErrorKind, Read, Write as _};
-use std::net::{SocketAddr, TcpStream};
-use std::sync::Arc;
-use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::sync::{Arc, mpsc};
+use std::thread;
+use std::time::Duration;
 
+use seedlog::time::Instant;
+use seedlog_clock::{Clock, Hold};
 use seedlog_schemas::Format;
 
 use super::{Server, Source};
@@ -21,18 +23,75 @@ use crate::lineage::Side;
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the body of a response may take, which only IDs and error messages need.
 const BODY_TIMEOUT: Duration = Duration::from_millis(200);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 const MAX_RESPONSE: usize = 64 << 10;
 
-#[derive(Debug, PartialEq, Eq)]
 enum Outcome {
     NotConnected,
-    Accepted { at: Instant, fields: Arc<Fields> },
+    Accepted { at: std::time::Instant, fields: Arc<Fields> },
     Failed(String),
 }
 
+/// What the thread of a request reports.
+enum Progress {
+    Connected(Arc<TcpStream>),
+    /// No time is skipped until the trial has the outcome.
+    Done {
+        outcome: Outcome,
+        _hold: Hold,
+    },
+}
+
+/// Dropping it closes its connection, which ends its thread.
 struct Request {
     to: Instance,
-    thread: JoinHandle<Outcome>,
+    deadline: Instant,
+    has_timed_out: bool,
+    stream: Option<Arc<TcpStream>>,
+    progress: mpsc::Receiver<Progress>,
+}
+
+impl Request {
+    fn start(server: &Server, bytes: Vec<u8>, clock: &Clock, now: Instant) -> Request {
+        let (sender, progress) = mpsc::channel();
+        let address = server.address;
+        let thread_clock = clock.clone();
+        thread::spawn(clock.track(move || {
+            let outcome = call(address, &bytes, &thread_clock, &sender);
+            let _ = sender.send(Progress::Done { outcome, _hold: thread_clock.hold() });
+        }));
+        let to = server.instance.clone();
+        Request { to, deadline: now + TIMEOUT, has_timed_out: false, stream: None, progress }
+    }
+
+    fn poll(&mut self, now: Instant) -> Option<Outcome> {
+        for progress in self.progress.try_iter() {
+            match progress {
+                Progress::Connected(stream) => self.stream = Some(stream),
+                Progress::Done { outcome: Outcome::Failed(_), .. } if self.has_timed_out => {
+                    return Some(Outcome::Failed("got no response within 10 s".into()));
+                }
+                Progress::Done { outcome, .. } => return Some(outcome),
+            }
+        }
+        if now >= self.deadline {
+            self.has_timed_out = true;
+            self.close();
+        }
+        None
+    }
+
+    fn close(&mut self) {
+        if let Some(stream) = self.stream.take() {
+            let _ = stream.shutdown(Shutdown::Both);
+        }
+    }
+}
+
+impl Drop for Request {
+    fn drop(&mut self) {
+        self.close();
+    }
 }
 
 /// The inputs of one partition, which are sent one after another.
@@ -41,21 +100,20 @@ struct Queue {
     inputs: VecDeque<Input>,
     /// The request for the first.
     request: Option<Request>,
+    /// When to connect again after a failure.
+    retry_at: Option<Instant>,
 }
 
 pub struct HttpSource<'a> {
     inputs: &'a Inputs,
     method: &'a str,
+    clock: Clock,
     queues: BTreeMap<i32, Queue>,
 }
 
 impl<'a> HttpSource<'a> {
-    pub const fn new(
-        inputs: &'a Inputs,
-        method: &'a str,
-        _clock: &seedlog_clock::Clock,
-    ) -> HttpSource<'a> {
-        HttpSource { inputs, method, queues: BTreeMap::new() }
+    pub fn new(inputs: &'a Inputs, method: &'a str, clock: &Clock) -> HttpSource<'a> {
+        HttpSource { inputs, method, clock: clock.clone(), queues: BTreeMap::new() }
     }
 }
 
@@ -119,9 +177,6 @@ fn read_head(from: &mut impl Read) -> Result<Response, &'static str> {
                 match from.read(&mut chunk).map_err(|error| error.kind()) {
                     Ok(length @ 1..) => bytes.extend(&chunk[..length]),
                     Err(ErrorKind::Interrupted) => {}
-                    Err(ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
-                        return Err("got no response within 10 s");
-                    }
                     Ok(_) | Err(_) => return Err("lost its connection before a response"),
                 }
             }
@@ -154,18 +209,27 @@ fn own_route() -> Destination {
     })
 }
 
-fn call(address: SocketAddr, request: &[u8]) -> Outcome {
-    let Ok(mut stream) = TcpStream::connect_timeout(&address, TIMEOUT) else {
+fn call(
+    address: SocketAddr,
+    request: &[u8],
+    clock: &Clock,
+    progress: &mpsc::Sender<Progress>,
+) -> Outcome {
+    let connecting = clock.hold();
+    let Ok(stream) = TcpStream::connect_timeout(&address, TIMEOUT).map(Arc::new) else {
         return Outcome::NotConnected;
     };
-    let _ = stream.set_read_timeout(Some(TIMEOUT)).and(stream.set_write_timeout(Some(TIMEOUT)));
+    let _ = progress.send(Progress::Connected(stream.clone()));
+    drop(connecting);
+    let mut stream = &*stream;
     // A server may respond and close before it has read the whole request.
     let _ = stream.write_all(request);
     let Response { status, headers, mut body } = match read_head(&mut stream) {
         Ok(response) => response,
         Err(reason) => return Outcome::Failed(reason.into()),
     };
-    let received = Instant::now();
+    let received = clock.now();
+    let _hold = clock.hold();
     let _ = stream.set_read_timeout(Some(BODY_TIMEOUT));
     let _ = stream.take(MAX_RESPONSE.try_into().unwrap_or(0)).read_to_end(&mut body);
     if status < 300 {
@@ -193,12 +257,18 @@ impl Source for HttpSource<'_> {
         history: &mut History,
         servers: &[Server],
     ) -> Result<(), String> {
+        let now = cluster.now();
         for (index, queue) in self.queues.values_mut().enumerate() {
-            if let Some(Request { to, thread }) =
-                queue.request.take_if(|it| it.thread.is_finished())
+            if let Some(request) = &mut queue.request
+                && let Some(outcome) = request.poll(now)
             {
-                let submission = match thread.join().expect("a request does not panic") {
-                    Outcome::NotConnected => continue,
+                let to = request.to.clone();
+                queue.request = None;
+                let submission = match outcome {
+                    Outcome::NotConnected => {
+                        queue.retry_at = Some(now + RETRY_PAUSE);
+                        continue;
+                    }
                     Outcome::Accepted { at, fields } => {
                         let input = queue.inputs.front().and_then(|input| input.number);
                         history.lineage.bind(
@@ -217,15 +287,24 @@ impl Source for HttpSource<'_> {
                     history.inputs[number].submission = Some(submission);
                 }
             }
-            if let (None, Some(input), 1..) = (&queue.request, queue.inputs.front(), servers.len())
+            queue.retry_at.take_if(|retry_at| now >= *retry_at);
+            if queue.request.is_none()
+                && queue.retry_at.is_none()
+                && !servers.is_empty()
+                && let Some(input) = queue.inputs.front()
             {
-                let Server { instance, address } = servers[index % servers.len()].clone();
-                let request = encode(self.inputs, self.method, input, address);
-                let thread = thread::spawn(move || call(address, &request));
-                queue.request = Some(Request { to: instance.clone(), thread });
+                let server = &servers[index % servers.len()];
+                let bytes = encode(self.inputs, self.method, input, server.address);
+                queue.request = Some(Request::start(server, bytes, &self.clock, now));
             }
         }
         Ok(())
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        let requests = self.queues.values().filter_map(|queue| queue.request.as_ref());
+        let retries = self.queues.values().filter_map(|queue| queue.retry_at);
+        requests.map(|request| request.deadline).chain(retries).min()
     }
 
     fn is_done(&self, _: &dyn Cluster, _: &History) -> bool {

@@ -5,6 +5,8 @@ mod http;
 
 use std::net::SocketAddr;
 
+use seedlog::time::Instant;
+
 pub use self::command::CommandSource;
 pub use self::http::HttpSource;
 use crate::cluster::Cluster;
@@ -27,6 +29,11 @@ pub trait Source {
     /// Continues to send, and records the results.
     fn poll(&mut self, _: &dyn Cluster, _: &mut History, _: &[Server]) -> Result<(), String> {
         Ok(())
+    }
+
+    /// Returns when `poll` is due at the latest.
+    fn deadline(&self) -> Option<Instant> {
+        None
     }
 
     /// Returns whether all inputs so far have arrived or failed.
