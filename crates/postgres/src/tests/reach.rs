@@ -61,7 +61,8 @@ fn is_allowed(sql: &str, is_private: bool) -> bool {
         options: "",
         is_interrupted: || false,
     };
-    let scope = Scope::new(run, "own", Policy { is_private, allows_remote: false }, Arc::default());
+    let policy = Policy { is_private, allows_remote: false };
+    let scope = Scope::new(run, "own", policy, Arc::default(), seedlog_clock::Clock::real());
     scope.add_session(7);
     let result = scope.check(&Usage::of_statement(&tokenize(sql.as_bytes())), true, &[]);
     result.inspect_err(|refusal| assert!(!refusal.to_string().contains("secret"))).is_ok()
