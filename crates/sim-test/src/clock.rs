@@ -41,6 +41,8 @@ pub struct ClockUsage {
     pub skipped: Duration,
     /// How often time was skipped.
     pub skips: u64,
+    /// The time skipped per unit of CPU time, at the end of a complete run without faults.
+    pub idle_speed: Option<u32>,
     pub unsupported: Option<Unsupported>,
     /// For how long a direct connection to each server has prevented skipping.
     pub outside_servers: BTreeMap<Peer, Duration>,
