@@ -348,6 +348,7 @@ fn may_be_exempt(name: &str) -> bool {
         "crates/recording/",
         "crates/sim-live/src/server/",
         "crates/config-files/src/spring/tests/differential.rs",
+        "crates/clock/",
         "crates/postgres/src/",
         "crates/proxy/src/",
         "crates/sim-test/src/",

@@ -9,7 +9,8 @@
 
 mod child;
 mod error;
-#[path = "other.rs"]
+#[cfg_attr(all(target_os = "linux", target_arch = "x86_64"), path = "linux/mod.rs")]
+#[cfg_attr(not(all(target_os = "linux", target_arch = "x86_64")), path = "other.rs")]
 mod platform;
 
 use std::fmt::{self, Debug, Formatter};
@@ -125,6 +126,12 @@ impl Clock {
     #[must_use]
     pub fn unsupported(&self) -> Option<Unsupported> {
         self.0.as_ref()?.unsupported()
+    }
+
+    /// Returns the CPU time of the live processes, the tracked threads and the calling thread.
+    #[must_use]
+    pub fn cpu_time(&self) -> Duration {
+        self.0.as_ref().map_or(Duration::ZERO, |simulation| simulation.cpu_time())
     }
 
     /// Returns `None` while anything but the calling thread can run, and always for the real clock.

@@ -42,6 +42,10 @@ impl Simulation {
         match *self {}
     }
 
+    pub const fn cpu_time(&self) -> Duration {
+        match *self {}
+    }
+
     pub const fn idle(&self) -> Option<Idle> {
         match *self {}
     }

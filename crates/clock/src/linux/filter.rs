@@ -1,0 +1,200 @@
+//! The system calls that depend on time, and the seccomp filter that stops a thread at them.
+
+use std::sync::LazyLock;
+
+use libc::{BPF_ABS, BPF_JEQ, BPF_JGE, BPF_JGT, BPF_JMP, BPF_JSET, BPF_LD, BPF_RET, sock_filter};
+
+use self::Condition::{AllClear, Always, Futex, NonNull, NotStub, Positive};
+use super::sys::STUB_MARK;
+
+pub const SYS_FUTEX_WAIT: i64 = 455;
+const SYS_IO_PGETEVENTS: i64 = 333;
+const AUDIT_ARCH_X86_64: u32 = 0xc000_003e;
+const X32_SYSCALL_BIT: u32 = 0x4000_0000;
+/// The futex operations whose fourth argument is a timeout.
+const TIMED_FUTEX_OPERATIONS: [i32; 5] = [
+    libc::FUTEX_WAIT,
+    libc::FUTEX_WAIT_BITSET,
+    libc::FUTEX_WAIT_REQUEUE_PI,
+    libc::FUTEX_LOCK_PI,
+    libc::FUTEX_LOCK_PI2,
+];
+const NOT_READING: i32 = libc::O_WRONLY | libc::O_CREAT | libc::O_DIRECTORY | libc::O_PATH;
+
+/// The module that handles a call.
+#[derive(Clone, Copy, Debug)]
+pub enum Kind {
+    Wait,
+    Read,
+    File,
+    Timer,
+    Timerfd,
+    Socket,
+    /// It fails as on a kernel that lacks it, so that programs use the other calls.
+    Absent,
+    Unsupported(&'static str),
+}
+
+/// When a call stops. The numbers are indexes of arguments.
+#[derive(Clone, Copy)]
+enum Condition {
+    Always,
+    NonNull(u32),
+    Positive(u32),
+    AllClear(u32, i32),
+    Futex,
+    NotStub,
+}
+
+/// The most frequent calls come first.
+const CALLS: &[(i64, Condition, Kind)] = &[
+    (libc::SYS_clock_gettime, NotStub, Kind::Read),
+    (libc::SYS_futex, Futex, Kind::Wait),
+    (libc::SYS_poll, Positive(2), Kind::Wait),
+    (libc::SYS_epoll_wait, Positive(3), Kind::Wait),
+    (libc::SYS_epoll_pwait, Positive(3), Kind::Wait),
+    (libc::SYS_epoll_pwait2, NonNull(3), Kind::Wait),
+    (libc::SYS_ppoll, NonNull(2), Kind::Wait),
+    (libc::SYS_select, NonNull(4), Kind::Wait),
+    (libc::SYS_pselect6, NonNull(4), Kind::Wait),
+    (libc::SYS_nanosleep, Always, Kind::Wait),
+    (libc::SYS_clock_nanosleep, Always, Kind::Wait),
+    (libc::SYS_futex_waitv, NonNull(3), Kind::Wait),
+    (SYS_FUTEX_WAIT, NonNull(4), Kind::Wait),
+    (libc::SYS_rt_sigtimedwait, NonNull(2), Kind::Wait),
+    (libc::SYS_semtimedop, NonNull(3), Kind::Wait),
+    (libc::SYS_mq_timedsend, NonNull(4), Kind::Wait),
+    (libc::SYS_mq_timedreceive, NonNull(4), Kind::Wait),
+    (libc::SYS_gettimeofday, NonNull(0), Kind::Read),
+    (libc::SYS_time, Always, Kind::Read),
+    (libc::SYS_times, Always, Kind::Read),
+    (libc::SYS_sysinfo, Always, Kind::Read),
+    (libc::SYS_open, AllClear(1, NOT_READING), Kind::File),
+    (libc::SYS_openat, AllClear(2, NOT_READING), Kind::File),
+    (libc::SYS_openat2, Always, Kind::File),
+    (libc::SYS_stat, Always, Kind::File),
+    (libc::SYS_lstat, Always, Kind::File),
+    (libc::SYS_fstat, Always, Kind::File),
+    (libc::SYS_newfstatat, Always, Kind::File),
+    (libc::SYS_statx, Always, Kind::File),
+    (libc::SYS_utime, NonNull(1), Kind::File),
+    (libc::SYS_utimes, NonNull(1), Kind::File),
+    (libc::SYS_futimesat, NonNull(2), Kind::File),
+    (libc::SYS_utimensat, NonNull(2), Kind::File),
+    (libc::SYS_alarm, Always, Kind::Timer),
+    (libc::SYS_setitimer, Always, Kind::Timer),
+    (libc::SYS_getitimer, Always, Kind::Timer),
+    (libc::SYS_timer_create, Always, Kind::Timer),
+    (libc::SYS_timer_settime, Always, Kind::Timer),
+    (libc::SYS_timer_gettime, Always, Kind::Timer),
+    (libc::SYS_timer_getoverrun, Always, Kind::Timer),
+    (libc::SYS_timer_delete, Always, Kind::Timer),
+    (libc::SYS_timerfd_settime, Always, Kind::Timerfd),
+    (libc::SYS_connect, Always, Kind::Socket),
+    (libc::SYS_listen, Always, Kind::Socket),
+    (libc::SYS_setsockopt, Always, Kind::Socket),
+    (libc::SYS_io_uring_setup, Always, Kind::Absent),
+    (libc::SYS_io_submit, Always, Kind::Unsupported("Linux AIO")),
+    (libc::SYS_io_getevents, NonNull(4), Kind::Unsupported("Linux AIO")),
+    (SYS_IO_PGETEVENTS, NonNull(4), Kind::Unsupported("Linux AIO")),
+    (libc::SYS_recvmmsg, NonNull(4), Kind::Unsupported("the timeout of recvmmsg")),
+    (libc::SYS_adjtimex, Always, Kind::Unsupported("adjtimex")),
+    (libc::SYS_clock_adjtime, Always, Kind::Unsupported("adjtimex")),
+    (libc::SYS_ptrace, Always, Kind::Unsupported("ptrace")),
+    (libc::SYS_setns, Always, Kind::Unsupported("namespaces")),
+    (libc::SYS_unshare, Always, Kind::Unsupported("namespaces")),
+];
+
+pub static FILTER: LazyLock<Vec<sock_filter>> = LazyLock::new(build);
+
+pub fn kind_of(number: i64) -> Kind {
+    let found = CALLS.iter().find(|(known, ..)| *known == number);
+    found.map_or(Kind::Unsupported("32-bit system calls"), |(.., kind)| *kind)
+}
+
+fn statement(code: u32, value: u32) -> sock_filter {
+    sock_filter { code: u16::try_from(code).expect("a code has 16 bits"), jt: 0, jf: 0, k: value }
+}
+
+/// Loads a field of `struct seccomp_data`.
+fn load(offset: u32) -> sock_filter {
+    statement(BPF_LD | BPF_ABS, offset)
+}
+
+fn load_low(argument: u32) -> sock_filter {
+    load(16 + 8 * argument)
+}
+
+fn allow() -> sock_filter {
+    statement(BPF_RET, libc::SECCOMP_RET_ALLOW)
+}
+
+fn stop() -> sock_filter {
+    statement(BPF_RET, libc::SECCOMP_RET_TRACE)
+}
+
+#[derive(Default)]
+struct Program(Vec<sock_filter>);
+
+impl Program {
+    fn then(mut self, instruction: sock_filter) -> Program {
+        self.0.push(instruction);
+        self
+    }
+
+    /// Adds a block that runs if the loaded value passes a test. The block must return.
+    fn when(mut self, test: u32, value: u32, block: &[sock_filter]) -> Program {
+        let jf = u8::try_from(block.len()).expect("a block is short");
+        self.0.push(sock_filter { jf, ..statement(BPF_JMP | test, value) });
+        self.0.extend(block);
+        self
+    }
+}
+
+fn compile(condition: Condition) -> Vec<sock_filter> {
+    let program = Program::default();
+    let program = match condition {
+        Always => program.then(stop()),
+        NonNull(argument) => program
+            .then(load_low(argument))
+            .when(BPF_JGT, 0, &[stop()])
+            .then(load(20 + 8 * argument))
+            .when(BPF_JGT, 0, &[stop()])
+            .then(allow()),
+        Positive(argument) => program
+            .then(load_low(argument))
+            .when(BPF_JEQ, 0, &[allow()])
+            .when(BPF_JGT, i32::MAX.cast_unsigned(), &[allow()])
+            .then(stop()),
+        AllClear(argument, flags) => program
+            .then(load_low(argument))
+            .when(BPF_JSET, flags.cast_unsigned(), &[allow()])
+            .then(stop()),
+        NotStub => program.then(load_low(2)).when(BPF_JEQ, STUB_MARK, &[allow()]).then(stop()),
+        Futex => {
+            let mask = libc::FUTEX_CMD_MASK.cast_unsigned();
+            let mut program =
+                program.then(load_low(1)).then(statement(libc::BPF_ALU | libc::BPF_AND, mask));
+            for operation in TIMED_FUTEX_OPERATIONS {
+                program = program.when(BPF_JEQ, operation.cast_unsigned(), &compile(NonNull(3)));
+            }
+            program.then(allow())
+        }
+    };
+    program.0
+}
+
+fn build() -> Vec<sock_filter> {
+    let architecture = statement(BPF_JMP | BPF_JEQ, AUDIT_ARCH_X86_64);
+    let mut program = Program::default()
+        .then(load(4))
+        .then(sock_filter { jt: 1, ..architecture })
+        .then(stop())
+        .then(load(0))
+        .when(BPF_JGE, X32_SYSCALL_BIT, &[stop()]);
+    for (number, condition, _) in CALLS {
+        let number = u32::try_from(*number).expect("the number of a call is positive");
+        program = program.when(BPF_JEQ, number, &compile(*condition));
+    }
+    program.then(allow()).0
+}

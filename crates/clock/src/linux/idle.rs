@@ -1,0 +1,101 @@
+//! Finds out whether all threads of a clock wait, and until when.
+
+use std::time::Instant;
+
+use super::procfs::{self, Activity, Position};
+use super::state::{INACCESSIBLE, State};
+use super::time::{self, Nanos};
+use super::wait::{self, Wait};
+use crate::Idle;
+
+/// The low bits of the IDs of CPU clocks, as clock_getcpuclockid(3) and pthread_getcpuclockid(3)
+/// set them.
+const PROCESS_CPU_CLOCK: i32 = 2;
+const THREAD_CPU_CLOCK: i32 = 6;
+
+impl State {
+    pub fn cpu_time(&self) -> Nanos {
+        let processes = self.processes.keys().map(|id| !id << 3 | PROCESS_CPU_CLOCK);
+        let threads = self.tracked.keys().map(|id| !id << 3 | THREAD_CPU_CLOCK);
+        processes.chain(threads).map(time::read).sum()
+    }
+
+    fn is_busy(&self, id: i32) -> bool {
+        let Some(thread) = self.threads.get(&id) else {
+            return self.tracked.get(&id).is_some_and(|stat| stat.activity() != Activity::Asleep);
+        };
+        match thread.stat.activity() {
+            Activity::Busy => true,
+            Activity::Asleep => false,
+            Activity::Stopped => !thread.is_paused,
+        }
+    }
+
+    pub fn idle(&mut self) -> Option<Idle> {
+        if self.is_busy(self.last_busy) || self.now() < self.busy_until {
+            return None;
+        }
+        let cpu_time = self.cpu_time();
+        let processes = Vec::from_iter(self.processes.keys().copied());
+        let timerfd = self.timerfds.remaining(&processes).map(|remaining| self.now() + remaining);
+        let mut threads = self.tracked.keys().chain(self.threads.keys());
+        if let Some(busy) = threads.find(|id| self.is_busy(**id)) {
+            self.last_busy = *busy;
+            return None;
+        }
+        if self.sockets.are_any_outside(&processes) {
+            return None;
+        }
+        if self.sockets.have_timeouts {
+            self.find_socket_waits();
+        }
+        let deadlines = [self.first_wait(), self.timer_deadline(), timerfd];
+        let remaining = deadlines.into_iter().flatten().min().map(|at| at - self.now());
+        // The threads are examined one by one. If none has run meanwhile, none has woken another.
+        if self.cpu_time() != cpu_time
+            || self.unsupported.is_some()
+            || remaining.is_some_and(|remaining| remaining <= 0)
+        {
+            return None;
+        }
+        let ahead = remaining.map(|remaining| time::to_duration(self.offset + remaining));
+        Some(Idle { deadline: ahead.map(|ahead| Instant::now() + ahead) })
+    }
+
+    /// Returns the earliest deadline of the waits that have not ended.
+    fn first_wait(&mut self) -> Option<Nanos> {
+        let now = self.now();
+        loop {
+            let threads = self.threads.iter_mut().filter(|(_, thread)| !thread.is_paused);
+            let (&id, thread) = threads
+                .filter(|(_, thread)| thread.wait.is_some())
+                .min_by_key(|(_, thread)| thread.wait.map(|wait| wait.deadline))?;
+            if thread.confirm_wait(id).is_err() {
+                self.reject(id, INACCESSIBLE);
+            } else if let Some(Wait { deadline, .. }) = thread.wait {
+                if deadline <= now {
+                    thread.check_at = Some(now);
+                    self.wake_by(now);
+                }
+                return Some(deadline);
+            }
+        }
+    }
+
+    /// Adds the calls that wait for the timeout of a socket. Stopping at every read would be too
+    /// slow, so such a wait counts from the first time that the clock is idle.
+    fn find_socket_waits(&mut self) {
+        let now = self.now();
+        for (id, thread) in &mut self.threads {
+            if !thread.confirm_wait(*id).unwrap_or(false)
+                && let Ok(Position::InCall(call)) = thread.syscall.position()
+                && let Ok(Some(timeout)) = wait::socket_timeout(thread.process, &call)
+            {
+                let sleeps = procfs::sleeps(*id);
+                let deadline = now + timeout;
+                thread.wait = Some(Wait { call, deadline, is_absolute: false, sleeps });
+                thread.check_at = None;
+            }
+        }
+    }
+}

@@ -1,0 +1,220 @@
+//! Handles each kind of stop of a traced thread.
+
+use std::io;
+use std::os::unix::process::ExitStatusExt as _;
+use std::process::ExitStatus;
+
+use super::call::{Call, ERESTARTNOHAND, Treatment, failure, is_interruption};
+use super::filter::{Kind, kind_of};
+use super::sockets::SocketCall;
+use super::state::{INACCESSIBLE, Insertion, Process, State};
+use super::sys::{self, Registers, Request, Waited};
+use super::wait::Wait;
+use super::{procfs, read};
+
+/// The signal of a stop at the end of a system call.
+const SYSCALL_STOP: i32 = libc::SIGTRAP | 0x80;
+const SYSCALL_INSTRUCTION_SIZE: u64 = 2;
+
+/// How a stopped thread goes on.
+struct Resume {
+    request: Request,
+    signal: i32,
+}
+
+const CONTINUE: Resume = Resume { request: Request::Continue, signal: 0 };
+const CONTINUE_TO_EXIT: Resume = Resume { request: Request::ContinueToExit, signal: 0 };
+
+fn set_result(thread: i32, registers: &Registers, result: i64) -> io::Result<()> {
+    sys::set_registers(thread, &Registers { rax: result.cast_unsigned(), ..*registers })
+}
+
+impl State {
+    pub fn handle(&mut self, Waited { thread: id, status }: Waited) {
+        if !libc::WIFSTOPPED(status) {
+            self.threads.remove(&id);
+            self.processes.remove(&id);
+            if let Some(slot) = self.statuses.remove(&id) {
+                let _ = slot.set(ExitStatus::from_raw(status));
+            }
+            return;
+        }
+        let event = status >> 16;
+        let signal = libc::WSTOPSIG(status);
+        let resume = self.handle_stop(id, event, signal).unwrap_or_else(|_| {
+            // SIGKILL ends a stop at any moment.
+            if sys::registers(id).is_ok() {
+                self.reject(id, INACCESSIBLE);
+            }
+            if event == 0 && signal != SYSCALL_STOP {
+                Resume { signal, ..CONTINUE }
+            } else {
+                CONTINUE
+            }
+        });
+        let _ = sys::ptrace(resume.request, id, resume.signal);
+    }
+
+    fn handle_stop(&mut self, id: i32, event: i32, signal: i32) -> io::Result<Resume> {
+        if event == libc::PTRACE_EVENT_EXEC {
+            return self.replace_program(id).map(|()| CONTINUE);
+        }
+        self.add_thread(id)?;
+        let registers = sys::registers(id)?;
+        match event {
+            libc::PTRACE_EVENT_SECCOMP => return self.enter_call(id, &registers),
+            libc::PTRACE_EVENT_STOP => {
+                let is_paused = signal != libc::SIGTRAP;
+                self.threads.entry(id).and_modify(|thread| thread.is_paused = is_paused);
+                if is_paused {
+                    return Ok(Resume { request: Request::Listen, signal: 0 });
+                }
+                self.end_wait(id, &registers, None)?;
+            }
+            0 if signal == SYSCALL_STOP => self.exit_call(id, &registers)?,
+            0 => return self.deliver(id, &registers, signal),
+            // A new thread counts as busy from now on. An error shows again at its first stop.
+            _ => drop(self.add_thread(sys::event_thread(id)?)),
+        }
+        Ok(CONTINUE)
+    }
+
+    /// Handles `execve`, after which the calling thread has the ID of its process.
+    fn replace_program(&mut self, id: i32) -> io::Result<()> {
+        self.threads.remove(&sys::event_thread(id)?);
+        self.threads.remove(&id);
+        let old = self.processes.remove(&id);
+        self.add_thread(id)?;
+        if let Some(old) = old {
+            self.processes.entry(id).and_modify(|new| new.timers = old.timers.after_exec());
+        }
+        Ok(())
+    }
+
+    fn deliver(&mut self, id: i32, registers: &Registers, signal: i32) -> io::Result<Resume> {
+        if signal == libc::SIGSEGV
+            && let Some(process) = self.processes.get(&self.threads[&id].process)
+            && let Some(emulated) = read::emulate_counter(*registers, &process.memory, self.now())
+        {
+            return sys::set_registers(id, &emulated).map(|()| CONTINUE);
+        }
+        self.end_wait(id, registers, Some(signal))?;
+        Ok(Resume { signal, ..CONTINUE })
+    }
+
+    /// Sets the result of a wait that was interrupted, by the tracer or by a signal.
+    fn end_wait(&mut self, id: i32, registers: &Registers, signal: Option<i32>) -> io::Result<()> {
+        let now = self.now();
+        let thread = self.threads.get_mut(&id).ok_or(io::ErrorKind::NotFound)?;
+        let memory = &self.processes.get(&thread.process).ok_or(io::ErrorKind::NotFound)?.memory;
+        let is_by_tracer = signal.is_none() && std::mem::take(&mut thread.is_interrupted);
+        let call = Call::of(registers);
+        let result = registers.rax.cast_signed();
+        if call.number < 0 || !is_interruption(result) {
+            return Ok(());
+        }
+        let wait = thread.wait.filter(|wait| call.continues(&wait.call));
+        // Only the tracer's own interruption is known to hit the same read of a socket.
+        if let Some(wait) = wait.filter(|wait| wait.sleeps.is_none() || is_by_tracer) {
+            if wait.deadline <= now {
+                thread.wait = None;
+                return set_result(id, registers, wait.expire(memory));
+            }
+            wait.write_remaining(memory, now);
+        }
+        // Without a tracer, neither its late interruption nor an ignored signal would end the call.
+        if result == failure(libc::EINTR)
+            && signal.map_or(Ok(is_by_tracer), |signal| procfs::ignores(id, signal))?
+        {
+            thread.restarted = wait;
+            set_result(id, registers, failure(ERESTARTNOHAND))?;
+        } else if signal.is_some() {
+            thread.restarted = None;
+        }
+        Ok(())
+    }
+
+    fn enter_call(&mut self, id: i32, registers: &Registers) -> io::Result<Resume> {
+        match self.choose_treatment(id, Call::of(registers)).ok_or(io::ErrorKind::NotFound)? {
+            Treatment::Run => {}
+            Treatment::RunAndStop => return Ok(CONTINUE_TO_EXIT),
+            Treatment::Return(result) => {
+                set_result(id, &Registers { orig_rax: u64::MAX, ..*registers }, result)?;
+            }
+            Treatment::Precede(call) => {
+                sys::set_registers(id, &call.in_registers(*registers))?;
+                let insertion = Insertion::Running(Box::new(*registers));
+                self.threads.entry(id).and_modify(|thread| thread.insertion = Some(insertion));
+                return Ok(CONTINUE_TO_EXIT);
+            }
+            Treatment::Unsupported(feature) => self.reject(id, feature),
+        }
+        Ok(CONTINUE)
+    }
+
+    fn choose_treatment(&mut self, id: i32, call: Call) -> Option<Treatment> {
+        let now = self.now();
+        let thread = self.threads.get_mut(&id)?;
+        let process = thread.process;
+        let Process { memory, vdso, timers } = self.processes.get_mut(&process)?;
+        let restarted = thread.restarted.take().filter(|wait| wait.call == call);
+        thread.wait = None;
+        thread.check_at = None;
+        let treatment = match kind_of(call.number) {
+            Kind::Wait => {
+                thread.wait = restarted.or_else(|| Wait::begin(call, memory, now));
+                let late = thread.wait.filter(|wait| wait.is_absolute && self.offset > 0);
+                thread.check_at = restarted.or(late).map(|wait| wait.deadline);
+                let needs_exit = thread.wait.is_some_and(|wait| wait.updates_timeout());
+                if needs_exit { Treatment::RunAndStop } else { Treatment::Run }
+            }
+            Kind::Read => read::enter(&call, memory, self.offset),
+            Kind::File => self.files.enter(&call, memory),
+            Kind::Timer => timers.enter(&call, memory, now).unwrap_or(Treatment::Run),
+            Kind::Timerfd => {
+                self.timerfds.enter(process, &call, memory, self.offset).unwrap_or(Treatment::Run)
+            }
+            Kind::Socket => {
+                let no_delay = match thread.insertion.take() {
+                    Some(Insertion::Done { original, result }) if original == call => Some(result),
+                    _ => None,
+                };
+                let nonzero = vdso.base;
+                self.sockets.enter(&SocketCall { process, call, memory, nonzero, no_delay })
+            }
+            Kind::Absent => Treatment::Return(failure(libc::ENOSYS)),
+            Kind::Unsupported(feature) => Treatment::Unsupported(feature),
+        };
+        if let Some(time) = thread.check_at.into_iter().chain(timers.deadline()).min() {
+            self.wake_by(time);
+        }
+        Some(treatment)
+    }
+
+    fn exit_call(&mut self, id: i32, registers: &Registers) -> io::Result<()> {
+        let now = self.now();
+        let thread = self.threads.get_mut(&id).ok_or(io::ErrorKind::NotFound)?;
+        let process = self.processes.get_mut(&thread.process).ok_or(io::ErrorKind::NotFound)?;
+        let call = Call::of(registers);
+        let result = registers.rax.cast_signed();
+        if let Some(Insertion::Running(saved)) = thread.insertion.take() {
+            thread.insertion = Some(Insertion::Done { original: Call::of(&saved), result });
+            let rip = saved.rip - SYSCALL_INSTRUCTION_SIZE;
+            return sys::set_registers(id, &Registers { rip, rax: saved.orig_rax, ..*saved });
+        }
+        match kind_of(call.number) {
+            Kind::Wait => {
+                thread.wait.iter().for_each(|wait| wait.write_remaining(&process.memory, now))
+            }
+            Kind::Socket => self.sockets.exit(thread.process, &call, result),
+            _ if result < 0 => {}
+            Kind::Read => {
+                set_result(id, registers, read::exit(&call, result, &process.memory, self.offset))?;
+            }
+            Kind::File => self.files.exit(&call, &process.memory),
+            Kind::Timer => process.timers.add(&call, &process.memory),
+            Kind::Timerfd | Kind::Absent | Kind::Unsupported(_) => {}
+        }
+        self.end_wait(id, registers, None)
+    }
+}

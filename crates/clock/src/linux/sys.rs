@@ -1,0 +1,308 @@
+//! Safe wrappers of system calls. This is the only module of the project with unsafe code.
+//!
+//! Each pointer that is passed to the kernel refers to a live value of the type that the manual
+//! page of the call names. No function here can change the memory of this process in another way.
+#![expect(unsafe_code, reason = "the standard library lacks these system calls")]
+
+use std::io;
+use std::mem::zeroed;
+use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd};
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
+use std::ptr::null_mut;
+
+use libc::{c_int, c_long, sock_filter, syscall};
+
+pub type Registers = libc::user_regs_struct;
+/// A `struct itimerspec`: the seconds and nanoseconds of the interval, and those of the value.
+pub type TimerWords = [i64; 4];
+
+pub const STUB_SIZE: usize = 256;
+/// The third argument of the stub's own `clock_gettime`, by which the filter recognizes it.
+pub const STUB_MARK: u32 = 0x5eed_c10c;
+/// One bit for each clock ID that advances with time, and not with the use of the CPU.
+pub const SIMULATED_CLOCKS: u32 = 0b1011_1111_0011;
+pub const STUB_GETTIMEOFDAY: u64 = 112;
+pub const STUB_TIME: u64 = 192;
+pub const STUB_OFFSET: u64 = 248;
+
+// The replacements of `clock_gettime`, `gettimeofday` and `time`, followed by the offset that they
+// add. To this process, they are only data.
+std::arch::global_asm!(
+    ".pushsection .rodata.seedlog_clock_stub, \"a\"",
+    ".globl seedlog_clock_stub",
+    "seedlog_clock_stub:",
+    "2:  mov edx, {mark}",
+    "    mov eax, {clock_gettime}",
+    "    syscall",
+    "    test eax, eax",
+    "    jnz 3f",
+    "    cmp edi, 31",
+    "    ja 3f",
+    "    mov ecx, {clocks}",
+    "    bt ecx, edi",
+    "    jnc 3f",
+    "    mov rax, [rip + 7f]",
+    "    add rax, [rsi + 8]",
+    "    xor edx, edx",
+    "    mov ecx, 1000000000",
+    "    div rcx",
+    "    add [rsi], rax",
+    "    mov [rsi + 8], rdx",
+    "    xor eax, eax",
+    // A later direct system call must not find the mark in this register.
+    "3:  xor edx, edx",
+    "    ret",
+    ".org {gettimeofday}",
+    "    test rsi, rsi",
+    "    jz 4f",
+    "    mov qword ptr [rsi], 0",
+    "4:  test rdi, rdi",
+    "    jz 5f",
+    "    mov rsi, rdi",
+    "    xor edi, edi",
+    "    call 2b",
+    "    mov rax, [rsi + 8]",
+    "    mov ecx, 1000",
+    "    div rcx",
+    "    mov [rsi + 8], rax",
+    "5:  xor eax, eax",
+    "    ret",
+    ".org {time}",
+    "    mov r8, rdi",
+    "    sub rsp, 24",
+    "    mov rsi, rsp",
+    "    xor edi, edi",
+    "    call 2b",
+    "    mov rax, [rsp]",
+    "    add rsp, 24",
+    "    test r8, r8",
+    "    jz 6f",
+    "    mov [r8], rax",
+    "6:  ret",
+    ".org {offset}",
+    "7:  .quad 0",
+    ".org {size}",
+    ".popsection",
+    mark = const STUB_MARK,
+    clock_gettime = const libc::SYS_clock_gettime,
+    clocks = const SIMULATED_CLOCKS,
+    gettimeofday = const STUB_GETTIMEOFDAY,
+    time = const STUB_TIME,
+    offset = const STUB_OFFSET,
+    size = const STUB_SIZE,
+);
+
+// SAFETY: The assembly above defines this many read-only bytes.
+unsafe extern "C" {
+    #[link_name = "seedlog_clock_stub"]
+    pub safe static STUB: [u8; STUB_SIZE];
+}
+
+fn check(result: impl Into<c_long>) -> io::Result<c_long> {
+    let result = result.into();
+    if result == -1 { Err(io::Error::last_os_error()) } else { Ok(result) }
+}
+
+/// Makes a command stop at its start, at the calls of a filter, and at each RDTSC instruction.
+pub fn trace_from_start(command: &mut Command, filter: &'static [sock_filter]) {
+    let len = u16::try_from(filter.len()).expect("the filter is short");
+    let prepare = move || {
+        let program = libc::sock_fprog { len, filter: filter.as_ptr().cast_mut() };
+        let mode = libc::SECCOMP_SET_MODE_FILTER;
+        let flags = libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
+        unblock(libc::SIGTRAP);
+        ptrace(Request::TraceMe, 0, 0)?;
+        // SAFETY: The kernel only reads the program. The other arguments are numbers.
+        unsafe {
+            check(libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1_u64, 0_u64, 0_u64, 0_u64))?;
+            check(syscall(libc::SYS_seccomp, mode, flags, &raw const program))?;
+            check(libc::prctl(libc::PR_SET_TSC, c_long::from(libc::PR_TSC_SIGSEGV)))?;
+        }
+        Ok(())
+    };
+    // SAFETY: The closure runs after a fork. It makes system calls, and neither allocates nor
+    // locks.
+    unsafe { command.pre_exec(prepare) };
+}
+
+/// The requests of ptrace(2) that take no pointer.
+#[derive(Clone, Copy)]
+pub enum Request {
+    TraceMe,
+    Detach,
+    Seize,
+    Continue,
+    ContinueToExit,
+    Listen,
+    Interrupt,
+}
+
+/// `data` is a signal, or the options of [`Request::Seize`].
+pub fn ptrace(request: Request, thread: i32, data: c_int) -> io::Result<()> {
+    let request = match request {
+        Request::TraceMe => libc::PTRACE_TRACEME,
+        Request::Detach => libc::PTRACE_DETACH,
+        Request::Seize => libc::PTRACE_SEIZE,
+        Request::Continue => libc::PTRACE_CONT,
+        Request::ContinueToExit => libc::PTRACE_SYSCALL,
+        Request::Listen => libc::PTRACE_LISTEN,
+        Request::Interrupt => libc::PTRACE_INTERRUPT,
+    };
+    // SAFETY: These requests access no memory of this process.
+    check(unsafe { libc::ptrace(request, thread, 0_u64, c_long::from(data)) }).map(drop)
+}
+
+pub fn registers(thread: i32) -> io::Result<Registers> {
+    // SAFETY: The struct consists of integers, and the request fills exactly this type.
+    unsafe {
+        let mut registers: Registers = zeroed();
+        check(libc::ptrace(libc::PTRACE_GETREGS, thread, 0_u64, &raw mut registers))?;
+        Ok(registers)
+    }
+}
+
+pub fn set_registers(thread: i32, registers: &Registers) -> io::Result<()> {
+    // SAFETY: The request reads exactly this type.
+    check(unsafe { libc::ptrace(libc::PTRACE_SETREGS, thread, 0_u64, &raw const *registers) })
+        .map(drop)
+}
+
+/// Returns the ID of the thread that a fork has created, or that has called `execve`.
+pub fn event_thread(thread: i32) -> io::Result<i32> {
+    let mut message = 0_u64;
+    // SAFETY: The request writes one unsigned long.
+    check(unsafe { libc::ptrace(libc::PTRACE_GETEVENTMSG, thread, 0_u64, &raw mut message) })?;
+    i32::try_from(message).map_err(io::Error::other)
+}
+
+#[derive(Clone, Copy)]
+pub struct Waited {
+    pub thread: i32,
+    pub status: c_int,
+}
+
+/// Waits until a child or tracee of the calling thread stops or exits. The ID -1 means any.
+pub fn wait(thread: i32) -> io::Result<Waited> {
+    let mut status = 0;
+    let options = libc::__WALL | libc::__WNOTHREAD | libc::WUNTRACED;
+    // SAFETY: The call writes one int.
+    let thread = unsafe { libc::waitpid(thread, &raw mut status, options) };
+    check(thread).map(|_| Waited { thread, status })
+}
+
+pub fn current_thread() -> i32 {
+    // SAFETY: The call has no arguments.
+    let id = unsafe { syscall(libc::SYS_gettid) };
+    i32::try_from(id).expect("a thread ID is an int")
+}
+
+pub fn kill(process: i32, signal: c_int) {
+    assert!(process > 0, "other IDs name several processes");
+    // SAFETY: The arguments are numbers.
+    unsafe { libc::kill(process, signal) };
+}
+
+/// Sends a signal to a process, or to one of its threads. `info` is a `siginfo_t`.
+pub fn queue_signal(process: i32, thread: Option<i32>, info: &[i32; 32]) {
+    let signal = info[0];
+    let info = info.as_ptr();
+    // SAFETY: The kernel reads at most 128 bytes.
+    unsafe {
+        match thread {
+            Some(thread) => syscall(libc::SYS_rt_tgsigqueueinfo, process, thread, signal, info),
+            None => syscall(libc::SYS_rt_sigqueueinfo, process, signal, info),
+        };
+    }
+}
+
+/// Reads a clock in nanoseconds.
+pub fn read_clock(clock: c_int) -> io::Result<i64> {
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: The call writes exactly this type.
+    check(unsafe { libc::clock_gettime(clock, &raw mut time) })?;
+    Ok(time.tv_sec * 1_000_000_000 + time.tv_nsec)
+}
+
+pub fn read_cycles() -> u64 {
+    // SAFETY: Every x86-64 processor has this instruction.
+    unsafe { std::arch::x86_64::_rdtsc() }
+}
+
+/// Duplicates a file descriptor of a traced process.
+pub fn duplicate(process: i32, descriptor: i32) -> io::Result<OwnedFd> {
+    let number = |result: c_long| i32::try_from(check(result)?).map_err(io::Error::other);
+    // SAFETY: The arguments are numbers, and each call returns a descriptor without an owner.
+    unsafe {
+        let process = OwnedFd::from_raw_fd(number(syscall(libc::SYS_pidfd_open, process, 0))?);
+        let copy = number(syscall(libc::SYS_pidfd_getfd, process.as_raw_fd(), descriptor, 0))?;
+        Ok(OwnedFd::from_raw_fd(copy))
+    }
+}
+
+pub fn get_timerfd(timer: &OwnedFd) -> io::Result<TimerWords> {
+    let mut words = TimerWords::default();
+    // SAFETY: The call writes four words.
+    check(unsafe { syscall(libc::SYS_timerfd_gettime, timer.as_raw_fd(), &raw mut words) })?;
+    Ok(words)
+}
+
+/// Sets a timer to an absolute time.
+pub fn set_timerfd(timer: &OwnedFd, words: TimerWords) -> io::Result<()> {
+    let timer = timer.as_raw_fd();
+    let flags = libc::TFD_TIMER_ABSTIME;
+    // SAFETY: The call reads four words, and writes nothing for a null pointer.
+    check(unsafe { syscall(libc::SYS_timerfd_settime, timer, flags, &raw const words, 0_u64) })
+        .map(drop)
+}
+
+fn unblock(signal: c_int) {
+    // SAFETY: Zeros are an empty set.
+    unsafe {
+        let mut set = zeroed();
+        libc::sigaddset(&raw mut set, signal);
+        libc::pthread_sigmask(libc::SIG_UNBLOCK, &raw const set, null_mut());
+    }
+}
+
+/// A timer whose signal makes [`wait`] fail in the thread that has created it.
+pub struct Alarm(c_int);
+
+impl Alarm {
+    pub fn new() -> io::Result<Alarm> {
+        const extern "C" fn ignore(_: c_int) {}
+        let signal = libc::SIGRTMAX() - 2;
+        let mut id: c_int = 0;
+        unblock(signal);
+        // SAFETY: Zeros are valid for both structs, and the handler does nothing. The kernel's
+        // `timer_t` is an int.
+        unsafe {
+            let mut action: libc::sigaction = zeroed();
+            #[expect(clippy::as_conversions, reason = "the field is the address of a function")]
+            let handler = ignore as *const ();
+            action.sa_sigaction = handler.expose_provenance();
+            check(libc::sigaction(signal, &raw const action, null_mut()))?;
+            let mut event: libc::sigevent = zeroed();
+            event.sigev_notify = libc::SIGEV_THREAD_ID;
+            event.sigev_signo = signal;
+            event.sigev_notify_thread_id = current_thread();
+            let clock = libc::CLOCK_MONOTONIC;
+            check(syscall(libc::SYS_timer_create, clock, &raw const event, &raw mut id))?;
+        }
+        Ok(Alarm(id))
+    }
+
+    /// Sets it to an absolute time.
+    pub fn set(&self, words: TimerWords) {
+        let flags = libc::TIMER_ABSTIME;
+        // SAFETY: The call reads four words, and writes nothing for a null pointer.
+        unsafe { syscall(libc::SYS_timer_settime, self.0, flags, &raw const words, 0_u64) };
+    }
+}
+
+impl Drop for Alarm {
+    fn drop(&mut self) {
+        // SAFETY: The argument is a number.
+        unsafe { syscall(libc::SYS_timer_delete, self.0) };
+    }
+}
