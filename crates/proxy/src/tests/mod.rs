@@ -1,5 +1,6 @@
 //! Tests in which the test acts as the client, the server and the session of a proxy.
 
+mod clock;
 mod http;
 mod postgres;
 mod tcp;
@@ -11,8 +12,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use proptest::prelude::*;
+use seedlog_clock::Clock;
 
-use crate::{Address, Decision, Interceptor, Proxy, Request, Response, Session, Upstream};
+use crate::{
+    Address, Decision, Interceptor, Proxy, Request, Response, ServerClock, Session, Upstream,
+};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -105,12 +109,17 @@ struct Fixture {
 
 impl Fixture {
     fn new(upstream: impl FnOnce(Address) -> Upstream) -> Self {
+        Self::on_clock(upstream, &Clock::real())
+    }
+
+    fn on_clock(upstream: impl FnOnce(Address) -> Upstream, clock: &Clock) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let upstream = upstream(Address::Tcp(vec![listener.local_addr().unwrap()]));
         let (sender, events) = channel();
         let (decisions, receiver) = channel();
         let remote = Remote { events: sender, decisions: receiver };
-        let proxy = Proxy::start(upstream, Arc::new(Mutex::new(Some(remote)))).unwrap();
+        let interceptor = Arc::new(Mutex::new(Some(remote)));
+        let proxy = Proxy::start_on(upstream, interceptor, clock, ServerClock::Own).unwrap();
         let client = Wire::new(TcpStream::connect(proxy.address()).unwrap());
         Self { proxy, client, listener, events, decisions }
     }
