@@ -1,7 +1,7 @@
 //! The template of a run, and its copies.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 
@@ -110,6 +110,8 @@ pub struct Database {
     /// The run, with the address of this database's server.
     pub(crate) run: Run,
     reader: Option<Reader>,
+    /// The connection of the last query, which the next query or read takes.
+    spare: Mutex<Option<Client>>,
     server: Option<TrialServer>,
 }
 
@@ -124,7 +126,15 @@ impl Database {
         if let Some(server) = &server {
             run.login.address = server.address();
         }
-        Database { name, number, template: Arc::clone(template), run, reader: None, server }
+        Database {
+            name,
+            number,
+            template: Arc::clone(template),
+            run,
+            reader: None,
+            spare: Mutex::default(),
+            server,
+        }
     }
 
     pub fn address(&self) -> Address {
@@ -142,13 +152,13 @@ impl Database {
     }
 
     fn query(&self, sql: &str) -> Result<Vec<Row>, String> {
-        let run = &self.run;
-        let rows = run.connect(&self.name).and_then(|mut client| {
-            let rows = client.query(sql);
-            client.close();
-            rows
-        });
-        rows.map_err(|error| read_failure(run, &error))
+        let mut spare = self.spare.lock().unwrap_or_else(PoisonError::into_inner);
+        let failure = |error| read_failure(&self.run, &error);
+        let client = spare.take().map_or_else(|| self.run.connect(&self.name), Ok);
+        let mut client = client.map_err(failure)?;
+        let rows = client.query(sql).map_err(failure)?;
+        *spare = Some(client);
+        Ok(rows)
     }
 
     /// Makes each sequence continue in a range of its own, which also differs from one copy to the
@@ -193,15 +203,18 @@ impl Database {
     ///
     /// Returns `None` if a lock or a concurrent change of the schema prevents it for now.
     pub fn read(&mut self) -> Result<Option<Vec<Table>>, String> {
-        let run = &self.run;
-        let mut read = || {
-            let connect = || Reader::new(run.connect(&self.name)?);
-            let mut reader = self.reader.take().map_or_else(connect, Ok)?;
-            let tables = reader.read(&self.template.baseline)?;
-            self.reader = Some(reader);
-            Ok(tables)
+        self.read_tables().map_err(|error| read_failure(&self.run, &error))
+    }
+
+    fn read_tables(&mut self) -> Result<Option<Vec<Table>>, Error> {
+        let spare = self.spare.get_mut().unwrap_or_else(PoisonError::into_inner).take();
+        let mut reader = match self.reader.take() {
+            Some(reader) => reader,
+            None => Reader::new(spare.map_or_else(|| self.run.connect(&self.name), Ok)?)?,
         };
-        read().map_err(|error| read_failure(run, &error))
+        let tables = reader.read(&self.template.baseline)?;
+        self.reader = Some(reader);
+        Ok(tables)
     }
 }
 

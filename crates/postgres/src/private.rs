@@ -29,9 +29,8 @@ const SETTINGS: &[&str] = &[
     "--synchronous_commit=off",
     "--full_page_writes=off",
     "--wal_level=minimal",
-    // A snapshot then has only one small segment.
-    "--wal_recycle=off",
     "--wal_init_zero=off",
+    // The default depends on the size of a segment, which is small for the sake of snapshots.
     "--max_wal_size=1GB",
     "--max_wal_senders=0",
     "--max_logical_replication_workers=0",

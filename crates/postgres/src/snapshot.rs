@@ -17,6 +17,9 @@ use crate::url::socket;
 
 /// The directory that has one subdirectory for each database, named by its OID.
 const BASE: &str = "base";
+/// Returns the name of a new WAL segment, which will have the checkpoint of the shutdown.
+const BEGIN_SEGMENT: &str =
+    "SELECT pg_switch_wal(); SELECT pg_walfile_name(pg_current_wal_insert_lsn())";
 /// It only names the socket file, which must not look like that of a server of the user.
 const PORT: u16 = 1;
 /// These make the start cheap, and let the background processes sleep.
@@ -42,7 +45,9 @@ pub struct Snapshot {
 impl Snapshot {
     /// Restarts a server, and takes the files of a database from it meanwhile.
     pub fn take(server: &mut Private, database: String) -> Result<Snapshot, Error> {
-        let rows = server.login.connect(&database, server.is_interrupted)?.query(&format!(
+        let mut client = server.login.connect(&database, server.is_interrupted)?;
+        let segment = client.query_one(BEGIN_SEGMENT)?;
+        let rows = client.query(&format!(
             "SELECT oid FROM pg_database WHERE datname IN ('template0', 'template1', {0})
             ORDER BY datname = {0}",
             escape_literal(&database)
@@ -51,7 +56,7 @@ impl Snapshot {
         let files = Path::new(BASE).join(templates.pop().ok_or(Error::Malformed)?);
         let path = server.directory.path.join("snapshot");
         server.restart(|data| {
-            copy(data, &path, None, &|entry| entry.parent() != Some(&data.join(BASE)))?;
+            copy(data, &path, None, &|entry| is_needed(data, entry, segment.text(0)))?;
             match fs::rename(data.join(&files), path.join(&files)) {
                 // The database is in a tablespace, which has been copied.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -93,6 +98,12 @@ impl Drop for TrialServer {
             let _ = fs::remove_dir_all(&self.data);
         }
     }
+}
+
+/// Leaves out the databases, and all WAL segments but one.
+fn is_needed(data: &Path, entry: &Path, segment: &str) -> bool {
+    let is_segment = entry.parent() == Some(&data.join("pg_wal")) && entry.is_file();
+    if is_segment { entry.ends_with(segment) } else { entry.parent() != Some(&data.join(BASE)) }
 }
 
 /// Copies a file or a directory. The owner gets a directory only when it is complete.
