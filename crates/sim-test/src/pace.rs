@@ -78,6 +78,11 @@ impl IdleOption {
 impl Limits {
     /// The idle time before the event time jumps, after which an earlier input would be late.
     pub const BEFORE_JUMP: Duration = Duration::from_millis(700);
+    /// The time without progress after which an input is lost or stuck, with the simulated clock.
+    pub const LONG_WAIT: Duration = Duration::from_mins(10);
+    /// The longest wait in real time. It is a little more than the default `delivery.timeout.ms`
+    /// of the Java producer.
+    pub const REAL_WAIT: Duration = Duration::from_secs(130);
 
     /// A rerun confirms a failure, and therefore waits longer for late output.
     pub fn new(timing: Timing, idle: IdleOption, is_rerun: bool) -> Limits {

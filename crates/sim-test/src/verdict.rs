@@ -152,6 +152,21 @@ impl Judgment {
         Kind::ALL.into_iter().filter(is_violated).map(Violation::Claim).collect()
     }
 
+    /// Returns whether it has a violation that a late output would remove.
+    pub fn lacks_output(&self, claims: &[Claim]) -> bool {
+        self.violations(claims).into_iter().any(|violation| match violation {
+            Violation::Check | Violation::Claim(Kind::Lost) => true,
+            Violation::Claim(Kind::Changed) => self.has_wrong_state(),
+            Violation::Claim(Kind::Duplicated | Kind::Reordered | Kind::Stuck) => false,
+        })
+    }
+
+    /// Returns whether a total or a row is wrong, which a further write can still change.
+    pub fn has_wrong_state(&self) -> bool {
+        let mut changes = self.changes.iter();
+        changes.any(|change| change.input.is_none() || change.destination.table().is_some())
+    }
+
     /// Returns whether an input may still get its output.
     pub fn is_open(&self) -> bool {
         self.results
@@ -190,7 +205,43 @@ pub fn judge(baseline: &Baseline, history: &History, first: usize, settled: usiz
             judgment.problems.retain(|problem| problem.destination != Destination::Sink);
         }
     }
+    if let Some(hang) = &history.hang {
+        let inputs =
+            hang.inputs.iter().filter(|input| has_waited(baseline, history, **input, hang.at));
+        judgment.problems.extend(inputs.map(|input| Problem {
+            kind: Kind::Stuck,
+            input: *input,
+            destination: Destination::Topic(hang.partition.topic.clone()),
+            at: hang.at,
+        }));
+    }
     judgment
+}
+
+/// Returns whether an input that was unfinished at a restart was waiting for the application. It
+/// was not if it had been dropped, or lacked only the commit at the shutdown.
+pub fn has_waited(baseline: &Baseline, history: &History, input: usize, restart: Instant) -> bool {
+    if baseline.has_output(input) {
+        let is_passed = history.is_passed(input)
+            && (history.has_reader(input)
+                || history.inputs[input].submission.is_some()
+                || has_later_output(baseline, history, input));
+        return !is_passed
+            || missing(baseline, history, input).is_empty()
+            || extra_tables(baseline, history, input).next().is_some();
+    }
+    let commit =
+        history.inputs[input].records.first().and_then(|record| history.commit_past(record));
+    let committer = commit.and_then(|commit| history.clients.get(&commit.by));
+    committer.is_none_or(|client| client.connected > restart)
+}
+
+/// Returns whether a later input of the same partition has an output.
+fn has_later_output(baseline: &Baseline, history: &History, input: usize) -> bool {
+    history.inputs[input + 1..].iter().any(|later| {
+        later.partition == history.inputs[input].partition
+            && baseline.judged.iter().any(|destination| !later.arrivals(destination).is_empty())
+    })
 }
 
 /// Returns the number of inputs that the last successful check covers, but not the last input.
@@ -336,15 +387,11 @@ impl Judge<'_> {
     fn is_passed(&self, input: usize) -> bool {
         let Judge { baseline, history, .. } = self;
         let trace = &history.inputs[input];
-        let is_delivered = |later: &Trace| {
-            later.partition == trace.partition
-                && baseline.judged.iter().any(|it| !later.arrivals(it).is_empty())
-        };
         history.is_passed(input)
             && (trace.is_accepted()
                 || trace.failure().is_some()
                 || history.has_reader(input)
-                || history.inputs[input + 1..].iter().any(is_delivered))
+                || has_later_output(baseline, history, input))
     }
 
     fn delivery(&self, input: usize, problems: &mut Vec<Problem>) -> Delivery {

@@ -363,6 +363,11 @@ catalog! {
                    inputs",
             fix: "find in the application's log why it rejoins; if the records of one poll take \
                   longer than max.poll.interval.ms, poll fewer records or raise that setting";
+        OffsetFetchNotRetried = "offset-fetch-not-retried",
+            text: "the consumer's request for its committed offsets failed, and it neither \
+                   repeated the request nor began to read",
+            fix: "if a poll reports that the committed offsets could not be fetched, exit or \
+                  create a new consumer";
         IgnoredSendTimeout = "ignored-send-timeout",
             text: "a send got no response for a long time, and the offset of its input was then \
                    committed anyway",

@@ -66,9 +66,15 @@ impl Cause {
             (Unknown | EndlessRebalance, _) => return None,
             (SequenceReused | BatchNotRetried, _)
             | (UnfencedCommit, KafkaJs | Aiokafka | Faust) => Culprit::ClientLibrary,
-            (CommitAfterFailedSend | UnfencedCommit | Skipped | DroppedInFailover | Hang, _) => {
-                Culprit::ApplicationOrClient
-            }
+            (
+                CommitAfterFailedSend
+                | UnfencedCommit
+                | Skipped
+                | DroppedInFailover
+                | Hang
+                | OffsetFetchNotRetried,
+                _,
+            ) => Culprit::ApplicationOrClient,
             (Acks | RetryWithoutIdempotence, _)
             | (Reprocessing | Zombie | StateUpdatedTwice, Streams | Quix)
             | (RetriesExhausted, Spring) => Culprit::Settings,
@@ -105,7 +111,7 @@ const SPECIFIC_FIXES: &[SpecificFix] = {
             "set processing.guarantee=exactly_once_v2",
         ),
         row(
-            Streams, &[IgnoredSendError, RetriesExhausted],
+            Streams, &[IgnoredSendError, IgnoredSendTimeout, RetriesExhausted],
             "let the production exception handler return FAIL, also for retriable errors",
         ),
         row(Streams, &[Acks], "set producer.acks=all"),

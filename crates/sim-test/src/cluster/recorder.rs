@@ -177,6 +177,7 @@ impl<'a> Recorder<'a> {
         }
         let client = history.clients.entry(instance.clone());
         let client = client.or_insert_with(|| Client { connected: *at, ..Client::default() });
+        client.last_requests.insert(api, *at);
         let starts = matches!(api, Api::Fetch | Api::SyncGroup | Api::ConsumerGroupHeartbeat);
         if (starts && !client.has_started) || api == Api::SyncGroup {
             (client.has_started, history.joined) = (true, *at);
@@ -191,6 +192,7 @@ impl<'a> Recorder<'a> {
                     offset,
                     is_at_end,
                 });
+                client.last_fetches.insert(partition.clone(), *at);
                 client.positions.insert(partition, offset);
             }
         } else if let Request::ListOffsets(list) = &**request {
@@ -204,6 +206,7 @@ impl<'a> Recorder<'a> {
             client.transaction_timeouts.insert(id.clone(), init.transaction_timeout);
         } else if let Request::JoinGroup(join) = &**request {
             client.session_timeout = Some(join.session_timeout);
+            client.max_poll_interval = Some(join.rebalance_timeout);
             let names = &mut history.signatures.entry(process.into()).or_default().names;
             names.extend(join.protocols.iter().map(|(name, _)| name.to_string()));
             for (_, subscription) in &join.protocols {
@@ -212,6 +215,7 @@ impl<'a> Recorder<'a> {
             history.add_event(*at, instance, EventKind::Joined);
             history.joined = *at;
         } else if let Request::ConsumerGroupHeartbeat(heartbeat) = &**request {
+            client.max_poll_interval = heartbeat.rebalance_timeout.or(client.max_poll_interval);
             history.subscriptions.extend(heartbeat.subscribed_topics.iter().flatten().cloned());
             if heartbeat.member_epoch == 0 {
                 history.add_event(*at, instance, EventKind::Joined);

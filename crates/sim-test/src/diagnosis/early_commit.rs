@@ -114,7 +114,12 @@ impl Evidence<'_> {
     }
 
     /// Returns whether each commit came after the acknowledgment for the last input that it covers.
-    fn commits_after_acks(&self, history: &History, step: &Step<'_>, group: &str) -> bool {
+    pub(super) fn commits_after_acks(
+        &self,
+        history: &History,
+        step: &Step<'_>,
+        group: &str,
+    ) -> bool {
         let positions = positions(history, step);
         let commits = history.commits.iter().filter(|commit| *commit.group == *group);
         let each = commits.filter_map(|commit| {

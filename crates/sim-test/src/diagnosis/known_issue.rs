@@ -70,6 +70,18 @@ const ISSUES: &[KnownIssue] = &[
         version: "4.3.0",
     },
     KnownIssue {
+        software: Software::Streams,
+        cause: Cause::IgnoredSendTimeout,
+        title: "Kafka Streams commits past sends that timed out",
+        version: "4.3.0",
+    },
+    KnownIssue {
+        software: Software::Librdkafka,
+        cause: Cause::OffsetFetchNotRetried,
+        title: "librdkafka stops after a failed OffsetFetch",
+        version: "2.16.0",
+    },
+    KnownIssue {
         software: Software::Reactor,
         cause: Cause::HighestOffset,
         title: "Reactor Kafka's documented pipeline commits past unfinished sends",

@@ -1,5 +1,7 @@
 //! The conditions of the causes of a loss.
 
+use std::time::Duration;
+
 use seedlog::error::ErrorCode;
 use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
@@ -9,9 +11,12 @@ use super::{Cause, Detail, Evidence, Explanation, explained, explained_with};
 use crate::call::Protocol;
 use crate::claim::Kind;
 use crate::event::Instance;
-use crate::fault::Action;
+use crate::fault::Target;
 use crate::history::{Batch, Commit, Destination, EventKind, Fetch, Logged};
 use crate::verdict::{Problem, missing};
+
+/// A commit that is this much later than usual may have waited for a timeout.
+const MIN_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The step of a pipeline at which an input was lost.
 struct Loss<'a> {
@@ -34,7 +39,7 @@ impl<'a> Evidence<'a> {
         let mut faults = self.faults(None).peekable();
         faults.peek().is_some()
             && faults.all(|(at, fault)| {
-                fault.action == Action::RegistryOutage && received <= at + fault.duration()
+                fault.request == Target::Registry && received <= at + fault.duration()
             })
     }
 
@@ -124,13 +129,59 @@ impl<'a> Evidence<'a> {
             return explained(cause, by);
         }
         let was_tried_since = loss.attempts.last().is_some_and(|last| last.at >= fetched);
-        if !was_tried_since && loss.fetches.len() > 1 && self.ignores_redeliveries(&loss, fetched) {
+        if !was_tried_since && self.may_have_timed_out(&loss, fetched) {
+            return self.explain_timeout(&loss, fetched);
+        } else if !was_tried_since
+            && loss.fetches.len() > 1
+            && self.ignores_redeliveries(&loss, fetched)
+        {
             return explained(Cause::IgnoredRedelivery, by);
         }
         match loss.attempts.last() {
             Some(last) if last.by == *by => self.explain_failed_write(&loss, last),
             Some(_) | None => self.explain_unsent(&loss),
         }
+    }
+
+    /// Returns whether the commit came much later after some time than without faults.
+    fn is_commit_late(&self, loss: &Loss<'a>, since: Instant) -> bool {
+        let timing = self.baseline.timing;
+        loss.commit.at >= since + MIN_TIMEOUT + (timing.commit_delay + timing.gap) * 2
+    }
+
+    /// Returns whether a long fault lay between the fetch of an input and its late commit.
+    fn may_have_timed_out(&self, loss: &Loss<'a>, fetched: Instant) -> bool {
+        self.is_commit_late(loss, fetched)
+            && self.faults(None).any(|(at, fault)| {
+                fault.seconds.is_some()
+                    && at <= loss.commit.at
+                    && fetched + MIN_TIMEOUT <= at + fault.duration()
+            })
+    }
+
+    /// Explains a loss by calls without a response. A client drops the records that expire in its
+    /// queue without any request, so those have no evidence.
+    fn explain_timeout(&self, loss: &Loss<'a>, fetched: Instant) -> Option<Explanation> {
+        let by = &loss.commit.by;
+        let calls = self.history.calls_of(loss.input).rev();
+        let unanswered: Vec<_> = calls
+            .filter(|call| call.by == *by && call.at >= fetched)
+            .take_while(|call| call.executed.is_none())
+            .collect();
+        let is_late = self.is_commit_late(loss, unanswered.last()?.at);
+        let cause =
+            if unanswered.len() > 1 { Cause::RetriesExhausted } else { Cause::SwallowedError };
+        explained(cause, by).filter(|_| is_late && !self.was_interrupted(by))
+    }
+
+    /// Returns whether the committer waited long for a send, and did not just stop before its end.
+    fn has_stopped_waiting(&self, loss: &Loss<'a>) -> bool {
+        let Commit { by, group, .. } = loss.commit;
+        let first = loss.attempts.iter().find(|attempt| attempt.by == *by);
+        let normal = &self.baseline.history;
+        first.is_some_and(|first| self.is_commit_late(loss, first.at))
+            && (!self.was_interrupted(by)
+                || loss.step.is_some_and(|step| self.commits_after_acks(normal, &step, group)))
     }
 
     /// Explains a commit past an input that the committer never fetched, by where it began to read.
@@ -215,6 +266,11 @@ impl<'a> Evidence<'a> {
             }
         } else if last.acks == Acks::None || (last.acks == Acks::Leader && is_discarded) {
             Cause::Acks
+        } else if last.response.is_none()
+            && self.has_stopped_waiting(loss)
+            && !self.may_be_relayed(loss)
+        {
+            if is_exhausted { Cause::RetriesExhausted } else { Cause::IgnoredSendTimeout }
         } else if loss.attempts.len() == 1
             && last.response.is_none_or(|reply| reply.error == ErrorCode::NotLeaderOrFollower)
             && self.stopped(&commit.by).is_none()
@@ -228,7 +284,11 @@ impl<'a> Evidence<'a> {
                     && later.at > failure.at
                     && later.acknowledged().is_some()
             });
-            if is_killed && !has_moved_on && is_retriable(failure.error) {
+            if is_killed
+                && !has_moved_on
+                && is_retriable(failure.error)
+                && !self.has_stopped_waiting(loss)
+            {
                 // The client may have been waiting for its next attempt.
                 Cause::CommitBeforeAck
             } else if is_exhausted {

@@ -1,7 +1,7 @@
 //! Explains a violation from the history alone.
 //!
-//! `loss`, `producer`, `duplicate`, `order`, `state` and `dependency` have the conditions of each
-//! cause, and `check` has those for a check without tokens. If none is met, the cause is unknown.
+//! `loss`, `producer`, `duplicate`, `order`, `state`, `stuck` and `dependency` have the conditions
+//! of each cause, and `check` has those for a check without tokens. Otherwise the cause is unknown.
 //! `step` finds where a pipeline lost an input, and `fix` words the advice.
 //! `timeline` and `calls` list the facts about one affected input.
 
@@ -18,6 +18,7 @@ mod producer;
 mod software;
 mod state;
 mod step;
+mod stuck;
 mod timeline;
 
 use std::collections::BTreeSet;
@@ -33,7 +34,7 @@ use crate::claim::Kind;
 use crate::content::Change;
 use crate::event::Instance;
 use crate::fault::Fault;
-use crate::history::{Batch, EventKind, History};
+use crate::history::{Batch, EventKind, History, describe_duration};
 use crate::verdict::{Judgment, Problem, Violation, unfinished};
 use fix::Fix;
 pub use known_issue::KnownIssue;
@@ -133,7 +134,11 @@ pub fn diagnose(
     let race = (cause == Cause::LostUpdate).then(|| evidence.race(table)).flatten();
     let input = if race.is_none() { input } else { None };
     let calls = race.as_ref().map_or_else(|| calls::of(history, input), calls::of_race);
-    let mut timeline = timeline::of(history, Instant::ZERO..Instant::FAR, input, problem, calls);
+    let hang = history.hang.as_ref().filter(|_| violation == Violation::Claim(Kind::Stuck));
+    let mut timeline = match hang.zip(input) {
+        Some((hang, input)) => evidence.stuck_timeline(hang, input),
+        None => timeline::of(history, Instant::ZERO..Instant::FAR, input, problem, calls),
+    };
     timeline::add_client_behavior(&mut timeline, cause);
     let fetch = input.and_then(|input| history.inputs[input].fetches.last());
     if let Some(fetch) = fetch.filter(|_| cause == Cause::TableNotLoaded)
@@ -197,7 +202,10 @@ impl<'a> Evidence<'a> {
         let names = join(judgment.of(kind).map(|problem| &problem.destination));
         let effect = match kind {
             Kind::Lost => self.summarize_losses(),
-            Kind::Stuck => "still waited".into(),
+            Kind::Stuck => {
+                let waited = history.hang.as_ref().map(|hang| hang.at.since(hang.since));
+                format!("were stuck for {}", describe_duration(waited.unwrap_or_default()))
+            }
             Kind::Duplicated => format!("reached {names} too often"),
             Kind::Changed => format!("reached {names} with different content"),
             Kind::Reordered => format!("reached {names} after a later record with the same key"),
@@ -255,7 +263,8 @@ impl<'a> Evidence<'a> {
                 Kind::Lost => self.explain_loss(problem),
                 Kind::Duplicated => self.explain_duplicate(problem),
                 Kind::Reordered => self.explain_order(problem),
-                Kind::Changed | Kind::Stuck => None,
+                Kind::Stuck => self.explain_stuck(),
+                Kind::Changed => None,
             };
             let Some(explanation) = explanation else { continue };
             // The first input may have been in flight while the others still waited in a queue.

@@ -31,10 +31,7 @@ pub fn recognize(signature: &Signature) -> Software {
     let has = |part: &str| signature.names.iter().any(|name| name.contains(part));
     let uses = |library: &str| signature.libraries.contains_key(library);
     let is_java = uses("apache-kafka-java");
-    let is_librdkafka = signature
-        .libraries
-        .keys()
-        .any(|name| name.contains("rdkafka") || name.starts_with("confluent-kafka-"));
+    let is_librdkafka = signature.is_librdkafka();
     if is_java && (is("stream") || has("-StreamThread-")) {
         Software::Streams
     } else if is_java && has("connector-consumer-") {

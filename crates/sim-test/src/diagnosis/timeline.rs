@@ -1,6 +1,7 @@
 //! Lists what happened to one input, together with the faults.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use seedlog::error::ErrorCode;
 use seedlog::message::produce::Acks;
@@ -13,13 +14,15 @@ use crate::content::{Change, field_name};
 use crate::event::Instance;
 use crate::history::{
     Batch, Commit, Destination, Event, EventKind, Fetch, History, Logged, Name, Record, Submission,
-    Trace,
+    Trace, describe_duration,
 };
 use crate::inputs::token;
 use crate::verdict::Problem;
 
 /// The most lines that a timeline has. The middle of a longer one is left out.
 const MAX_FACTS: usize = 24;
+/// A line says for how long something was repeated from this duration on.
+const LONG_REPETITION: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
@@ -43,25 +46,52 @@ pub struct Fact {
     pub location: Option<Name>,
     pub text: String,
     pub is_problem: bool,
-    /// How often it happened.
+    /// How often it happened, and the time from the first to the last.
     pub times: usize,
+    pub span: Duration,
 }
 
 impl Fact {
     pub(super) fn new(at: Instant, kind: FactKind, instance: &Instance, text: String) -> Fact {
         let instance = Some(instance.clone());
-        Fact { at, kind, instance, location: None, text, is_problem: false, times: 1 }
+        Fact {
+            at,
+            kind,
+            instance,
+            location: None,
+            text,
+            is_problem: false,
+            times: 1,
+            span: Duration::ZERO,
+        }
     }
 
     /// Returns a fact about a topic or the sink alone.
-    fn about(at: Instant, destination: &Destination, text: String, is_problem: bool) -> Fact {
+    pub(super) fn about(
+        at: Instant,
+        destination: &Destination,
+        text: String,
+        is_problem: bool,
+    ) -> Fact {
         let (kind, location) = (FactKind::Write, Some(destination.location()));
-        Fact { at, kind, instance: None, location, text, is_problem, times: 1 }
+        Fact {
+            at,
+            kind,
+            instance: None,
+            location,
+            text,
+            is_problem,
+            times: 1,
+            span: Duration::ZERO,
+        }
     }
 
     pub fn line(&self) -> String {
         match self.times {
             1 => self.text.clone(),
+            times if self.span >= LONG_REPETITION => {
+                format!("{} ({times} times in {})", self.text, describe_duration(self.span))
+            }
             times => format!("{} ({times} times)", self.text),
         }
     }
@@ -97,11 +127,15 @@ pub fn of(
         facts.extend(checks(history));
     }
     facts.retain(|fact| time.contains(&fact.at));
+    merge_restarts(history, &time, &mut facts);
     facts.sort_by_key(|fact| fact.at);
     let mut counted: Vec<Fact> = Vec::new();
     for fact in facts {
         match counted.iter_mut().find(|earlier| earlier.text == fact.text) {
-            Some(earlier) => earlier.times += 1,
+            Some(earlier) => {
+                earlier.times += 1;
+                earlier.span = fact.at.since(earlier.at);
+            }
             None => counted.push(fact),
         }
     }
@@ -121,6 +155,27 @@ pub fn of(
     let end = counted.last().map_or(Instant::ZERO, |last| last.at);
     counted.extend(problem.map(|problem| result(history, problem, end)));
     counted
+}
+
+/// Gives one line to the instances that exited as their predecessor had, if there are several and
+/// they changed nothing.
+fn merge_restarts(history: &History, time: &Range<Instant>, facts: &mut Vec<Fact>) {
+    let exits: Vec<&Event> =
+        history.events.iter().filter(|event| event.is_stop() && time.contains(&event.at)).collect();
+    let series = exits.chunk_by(|earlier, later| {
+        earlier.kind == later.kind && earlier.instance.process() == later.instance.process()
+    });
+    for exit in series.filter(|series| series.len() > 2).flat_map(|series| &series[1..]) {
+        let EventKind::Exited(how) = &exit.kind else { continue };
+        let mut own = facts.iter().filter(|fact| fact.instance.as_ref() == Some(&exit.instance));
+        if own.all(|fact| {
+            fact.is_problem || matches!(fact.kind, FactKind::Fetch | FactKind::Lifecycle)
+        }) {
+            facts.retain(|fact| fact.instance.as_ref() != Some(&exit.instance));
+            let text = format!("a new instance of {} also {how}", exit.instance.process());
+            facts.push(Fact::new(exit.at, FactKind::Lifecycle, &exit.instance, text));
+        }
+    }
 }
 
 /// Adds what the client did with other records, if the cause rests on that.
@@ -213,7 +268,7 @@ fn describe(Event { instance, kind, .. }: &Event) -> Option<String> {
         EventKind::Fault(fault) => fault.describe(instance),
         EventKind::Resumed => format!("{instance} continued"),
         EventKind::Unresponsive(time) => {
-            format!("{instance} made no progress for {} s, and got SIGTERM", time.as_secs())
+            format!("{instance} made no progress for {}, and got SIGTERM", describe_duration(*time))
         }
         EventKind::Restarted => {
             format!("{instance} got SIGTERM, to see whether a restart delivers the missing output")
@@ -226,10 +281,16 @@ fn describe(Event { instance, kind, .. }: &Event) -> Option<String> {
             "the test aborted the open transaction {id:?} of {instance}, as its timeout would"
         ),
         EventKind::SessionsAwaited(time) => {
-            format!("the test waited {} s for the session of {instance} to end", time.as_secs())
+            format!(
+                "the test waited {} for the session of {instance} to end",
+                describe_duration(*time)
+            )
         }
         EventKind::TransactionAwaited(time) => {
-            format!("the test waited {} s for the transaction of {instance} to end", time.as_secs())
+            format!(
+                "the test waited {} for the transaction of {instance} to end",
+                describe_duration(*time)
+            )
         }
         EventKind::RequestDelayed(api, time) => format!(
             "the test delayed the next {} of {instance} by {} ms",
@@ -251,7 +312,7 @@ fn is_aborted_by_test(history: &History, batch: &Batch) -> bool {
 }
 
 /// Returns the errors that instances received.
-fn errors(history: &History) -> impl Iterator<Item = Fact> {
+pub fn errors(history: &History) -> impl Iterator<Item = Fact> {
     history.events.iter().filter_map(|event| {
         let EventKind::Error(api, error) = event.kind else { return None };
         // Every new member gets this one.

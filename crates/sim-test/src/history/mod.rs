@@ -360,9 +360,13 @@ pub struct Client {
     /// The offset of its latest fetch from each partition.
     pub positions: BTreeMap<Partition, i64>,
     pub starts: BTreeMap<Partition, Start>,
+    /// When it last sent each kind of request, and a fetch for each partition.
+    pub last_requests: BTreeMap<Api, Instant>,
+    pub last_fetches: BTreeMap<Partition, Instant>,
     /// When it first received the first record of a partition of each preloaded topic.
     pub loaded: BTreeMap<TopicName, Instant>,
     pub session_timeout: Option<Duration>,
+    pub max_poll_interval: Option<Duration>,
     pub transaction_timeouts: BTreeMap<Name, Duration>,
 }
 
@@ -377,6 +381,13 @@ pub struct Signature {
     pub logs_like_quix: bool,
     pub logs_like_reactor: bool,
     pub runs_bytewax: bool,
+}
+
+impl Signature {
+    pub fn is_librdkafka(&self) -> bool {
+        let mut names = self.libraries.keys();
+        names.any(|name| name.contains("rdkafka") || name.starts_with("confluent-kafka-"))
+    }
 }
 
 /// The readable part of a partition.
@@ -441,6 +452,8 @@ pub struct History {
     pub subscriptions: BTreeSet<TopicName>,
     /// The topics that the application has looked up while they did not exist.
     pub absent_topics: BTreeSet<TopicName>,
+    /// The stopped instances whose sessions have not timed out, with the simulated clock.
+    pub stopped_members: Vec<Instance>,
     pub clients: BTreeMap<Instance, Client>,
     pub signatures: BTreeMap<String, Signature>,
     pub logs: BTreeMap<Partition, Log>,

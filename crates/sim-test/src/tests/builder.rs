@@ -107,7 +107,13 @@ impl Builder {
     }
 
     pub fn fault(&mut self, action: Action) -> &mut Builder {
-        self.event(EventKind::Fault(Fault::new(action, "app", When::Before, Api::Produce)))
+        let mut fault = Fault::new(action, "app", When::Before, Api::Produce);
+        if action == Action::RegistryOutage {
+            fault.request = crate::fault::Target::Registry;
+        } else if action == Action::Outage {
+            fault.seconds = Some(660);
+        }
+        self.event(EventKind::Fault(fault))
     }
 
     fn append(&mut self, input: usize, to: Partition, content: u64) {

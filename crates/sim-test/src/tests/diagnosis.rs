@@ -13,7 +13,7 @@ use crate::call::{Call, CallError, Failure};
 use crate::claim::Kind;
 use crate::diagnosis::Cause::{self, *};
 use crate::diagnosis::{Culprit, Diagnosis, Software, diagnose, recognize};
-use crate::fault::Action::{BrokerCrash, Hold, Kill, Pause, RegistryOutage};
+use crate::fault::Action::{BrokerCrash, Hold, Kill, Outage, Pause, RegistryOutage};
 use crate::history::{Destination, EventKind, Signature, Start};
 use crate::verdict::Violation;
 
@@ -74,6 +74,11 @@ fn from_sequence(builder: &mut Builder, first: i32) -> &mut Builder {
 
 #[rustfmt::skip]
 const LOSSES: &[Row] = &[
+    row(IgnoredSendTimeout, copier, |app| {
+        app.fetch(0..4).fault(Outage).send(0..4, Dropped).wait(120_000).commit(4)
+    }),
+    // The records may have expired in the producer's queue.
+    row(Unknown, copier, |app| app.fetch(0..4).fault(Outage).wait(120_000).commit(4).fault(Kill)),
     row(CommitBeforeAck, early_committer, |it| {
         it.fetch(0..4).fault(Hold).commit(4).send(0..4, Dropped).fault(Kill)
     }),

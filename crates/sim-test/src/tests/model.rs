@@ -159,7 +159,8 @@ fn causes(design: Design, kind: Kind) -> &'static [Cause] {
         (Design::IgnoresErrors, Kind::Lost) => &[Cause::IgnoredSendError],
         (Design::SkipsAfterRetries, Kind::Lost) => &[Cause::RetriesExhausted],
         (Design::CommitsOutsideTransaction, Kind::Duplicated) => &[Cause::CommitOutsideTransaction],
-        (Design::Transactional | Design::CommitsFirst, _) | (_, Kind::Lost | Kind::Changed) => &[],
+        (Design::Transactional | Design::CommitsFirst, _)
+        | (_, Kind::Lost | Kind::Changed | Kind::Stuck) => &[],
         (_, Kind::Duplicated) => &[Cause::Reprocessing],
         // A skipped record gets its output when it is delivered again.
         (Design::AtLeastOnce | Design::CommitsOutsideTransaction, Kind::Reordered) => &[],

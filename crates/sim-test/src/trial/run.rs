@@ -14,6 +14,11 @@ pub trait Schedule {
 
     fn is_aborted(&self, current: &Job) -> bool;
 
+    /// Returns whether even a trial that suspects a failure must end.
+    fn is_cancelled(&self, current: &Job) -> bool {
+        self.is_aborted(current)
+    }
+
     /// Returns whether the trial confirms a failure, and therefore takes more time.
     fn is_rerun(&self) -> bool;
 }

@@ -6,9 +6,10 @@ use seedlog::time::Instant;
 use seedlog_sim_live::Control;
 use tracing::debug;
 
-use super::clock::{Clock, Speed};
+use super::clock::{Clock, Speed, WaitStart};
+use super::expiry::Timeouts;
 use super::io::{Action, Status};
-use super::progress::has_output;
+use super::progress::{Progress, has_output};
 use super::supervisor::Supervisor;
 use crate::baseline::Baseline;
 use crate::clock::{ClockKind, Schedule};
@@ -22,6 +23,7 @@ use crate::trial::error::{Fatal, Stall};
 use crate::trial::record::{End, Finished};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(150);
+const MAX_CHECK_INTERVAL: Duration = Duration::from_mins(2);
 
 #[derive(Clone, Copy)]
 pub struct Setup<'a> {
@@ -70,6 +72,10 @@ pub struct App<'a> {
     pub status: Status,
     pub clock: Clock,
     pub supervisor: Supervisor,
+    pub timeouts: Timeouts,
+    pub progress: Progress,
+    /// Whether the trial waits for something that skipping does not bring nearer.
+    pub needs_real_time: bool,
     /// When the application could first have received an input.
     pub first_ready: Option<Instant>,
     pub are_inputs_allowed: bool,
@@ -112,7 +118,10 @@ impl<'a> App<'a> {
             limits: Limits::new(timing, IdleOption::of(setup.test), is_rerun),
             history: new_history(setup, baseline),
             status: Status::default(),
-            clock: Clock::default(),
+            clock: Clock::new(setup.schedule),
+            timeouts: Timeouts::default(),
+            progress: Progress::default(),
+            needs_real_time: false,
             supervisor: Supervisor::default(),
             first_ready: None,
             are_inputs_allowed: false,
@@ -131,12 +140,17 @@ impl<'a> App<'a> {
         self.baseline.map_or(&self.history, |baseline| &baseline.history)
     }
 
+    pub const fn is_simulated(&self) -> bool {
+        self.history.clock.is_simulated()
+    }
+
     pub const fn has_sink(&self) -> bool {
         self.test.spec.check.is_some()
     }
 
     pub fn poll(&mut self) -> Result<(), Stall> {
-        let speed = if self.status.cluster.awaits_timeout {
+        self.needs_real_time = false;
+        let speed = if self.awaits_session() {
             Speed::Stopped
         } else if !self.supervisor.is_busy {
             Speed::Full
@@ -148,14 +162,25 @@ impl<'a> App<'a> {
         // An application that keeps exiting without work makes no progress by starting again.
         let History { active, joined, .. } = self.history;
         let active = if self.supervisor.failed_starts > 0 { active } else { active.max(joined) };
-        self.clock.advance(active, speed);
+        self.clock.advance(active, speed, self.status.skipped);
+        self.watch_progress();
         self.forget_occasional_readers();
         // A fault may wait for a record that belongs to its input only through a row.
         if !self.history.inputs.is_empty() && self.history.lineage.awaits_rows() {
             self.actions.push(Action::ReadTables { pause: CHECK_INTERVAL.max(self.clock.idle()) });
         }
         self.supervise();
-        self.watch_transactions()
+        if self.is_simulated() {
+            self.await_timeouts();
+            return Ok(());
+        }
+        self.expire_transactions()
+    }
+
+    pub fn on_inputs_allowed(&mut self) {
+        self.are_inputs_allowed = true;
+        self.needs_real_time = false;
+        self.clock.record_progress();
     }
 
     pub fn add_event(&mut self, instance: &Instance, kind: EventKind) {
@@ -168,9 +193,10 @@ impl<'a> App<'a> {
     }
 
     /// Gives the application time to react to something that the trial has just done.
-    pub const fn restart_idle_time(&mut self) {
+    pub fn restart_idle_time(&mut self) {
         self.history.active = self.now();
         self.clock.restart_idle_time();
+        self.clock.record_progress();
     }
 
     /// Writes at least this many inputs, so that each topic gets the same number.
@@ -198,8 +224,38 @@ impl<'a> App<'a> {
 
     /// Begins to read the sink and the tables, unless that was done a moment ago.
     pub fn read_sink(&mut self) {
+        let pause = if self.is_simulated() {
+            (self.clock.stalled().max(self.clock.idle()) / 2).min(MAX_CHECK_INTERVAL)
+        } else {
+            self.clock.idle() / 8
+        };
+        self.read_sink_after(pause.max(CHECK_INTERVAL));
+    }
+
+    /// Returns whether a time has come, and the sink and the tables were read since then. It begins
+    /// that read when it is due.
+    pub fn poll_read_since(&mut self, time: Instant) -> bool {
+        if !self.clock.has_reached(time) {
+            return false;
+        }
+        let is_read = self.read_at().is_some_and(|at| at >= time);
+        if !is_read {
+            self.read_sink_after(CHECK_INTERVAL);
+        }
+        is_read
+    }
+
+    /// Returns whether the application has been stalled for some time, which a read has confirmed.
+    pub fn poll_stalled_for(&mut self, time: Duration) -> bool {
+        if !self.poll_read_since(self.clock.last_progress() + time) {
+            return false;
+        }
+        self.measure_progress();
+        self.clock.stalled() >= time
+    }
+
+    fn read_sink_after(&mut self, pause: Duration) {
         let now = self.now();
-        let pause = CHECK_INTERVAL.max(self.clock.idle() / 8);
         if self.test.spec.postgres.is_some() {
             self.actions.push(Action::ReadTables { pause });
         }
@@ -224,9 +280,8 @@ impl<'a> App<'a> {
         history.checks.push(Check { ended: now, failure: snapshot.failure, ..check });
     }
 
-    /// Returns for how long nothing is known to have changed. Returns `None` if the sink or the
-    /// tables have not been read since the last change.
-    pub fn known_idle(&self) -> Option<Duration> {
+    /// Returns when the older of the last reads of the sink and the tables began.
+    pub fn read_at(&self) -> Option<Instant> {
         let mut read_at = Instant::FAR;
         if self.has_sink() {
             read_at = self.history.checks.last()?.started;
@@ -234,6 +289,13 @@ impl<'a> App<'a> {
         if self.test.spec.postgres.is_some() {
             read_at = read_at.min(self.status.tables_read_at?);
         }
+        Some(read_at)
+    }
+
+    /// Returns for how long nothing is known to have changed. Returns `None` if the sink or the
+    /// tables have not been read since the last change.
+    pub fn known_idle(&self) -> Option<Duration> {
+        let read_at = self.read_at()?;
         let unknown = self.now().since(read_at.min(self.now()));
         (read_at >= self.history.active).then(|| self.clock.idle().saturating_sub(unknown))
     }
@@ -245,22 +307,26 @@ pub struct Bursts {
     /// The number of inputs in the trial after the last burst.
     end: usize,
     pace: Pace,
-    next: Instant,
+    last: Option<WaitStart>,
 }
 
 impl Bursts {
     pub fn new(app: &App<'_>, count: usize, pace: Pace) -> Bursts {
         let end = (app.history.inputs.len() + count).min(app.inputs.capacity());
-        Bursts { end, pace, next: app.now() }
+        Bursts { end, pace, last: None }
     }
 
     /// Writes a burst if one is due. Returns whether the interval after the last is over.
     pub fn poll(&mut self, app: &mut App<'_>) -> Result<bool, Fatal> {
         let left = self.end.saturating_sub(app.history.inputs.len());
-        if left > 0 && app.now() >= self.next {
+        if left > 0 && self.is_due(app) {
             app.write(left.min(self.pace.burst))?;
-            self.next = app.now() + self.pace.interval;
+            self.last = Some(app.clock.start_wait());
         }
-        Ok(app.clock.has_reached(self.next) && left == 0)
+        Ok(self.is_due(app) && left == 0)
+    }
+
+    fn is_due(&self, app: &mut App<'_>) -> bool {
+        self.last.is_none_or(|last| app.clock.is_burst_due(last, self.pace.interval))
     }
 }

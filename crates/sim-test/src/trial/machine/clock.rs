@@ -1,17 +1,28 @@
 //! The times of a trial.
 //!
 //! An [`Instant`] is the application's time, which the cluster shares. Waits for the application
-//! are measured from a [`WaitStart`], in a time that runs slower while it needs the CPU. The user's
-//! budget is in real time, which only the search reads.
+//! are measured from a [`WaitStart`], in a time that runs slower while it needs the CPU. Skipped
+//! time counts in full. The user's budget is in real time, which only the search reads.
+//!
+//! The application is *idle* while no record or offset moves. It is *stalled* while no input gets
+//! further, even if it keeps retrying, restarting or rejoining its group.
 
 use std::time::Duration;
 
 use seedlog::time::Instant;
 
-/// The precision of waits, and so the longest time until the next deadline.
-const RESOLUTION: Duration = Duration::from_millis(50);
-/// The driver did not run during a longer step, so the application had no cluster.
-const MAX_STEP: Duration = Duration::from_millis(100);
+use crate::clock::Schedule;
+
+/// The precision of waits, and so the longest time until the next deadline. It becomes coarser with
+/// the time that is skipped while nothing happens.
+const MIN_RESOLUTION: Duration = Duration::from_millis(50);
+const MAX_RESOLUTION: Duration = Duration::from_secs(10);
+/// If the driver is later than this, it did not run, so the application had no cluster.
+const MAX_DELAY: Duration = Duration::from_millis(50);
+/// How much longer than its interval a burst waits for time to be skipped.
+const BURST_TIMEOUT: Duration = Duration::from_millis(500);
+/// A nearer deadline could pass before anything is skipped.
+const MIN_SKIP: Duration = Duration::from_millis(10);
 
 /// An application that computes, or waits for a CPU, is not idle. One that polls in a busy loop
 /// looks the same, so waits slow down and do not stop.
@@ -20,26 +31,38 @@ pub enum Speed {
     Full,
     Busy,
     BusyAtStart,
-    /// A real cluster waits for a timeout.
+    /// The cluster waits for a timeout.
     Stopped,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-pub struct WaitStart(Duration);
+pub struct WaitStart {
+    at: Instant,
+    elapsed: Duration,
+    skipped: Duration,
+    unskipped: Duration,
+}
 
 #[derive(Default)]
 pub struct Clock {
+    schedule: Schedule,
     now: Instant,
-    /// The time up to which `elapsed` is counted.
-    counted: Instant,
-    elapsed: Duration,
-    /// The time of the last progress.
+    /// The totals at the last poll.
+    counted: WaitStart,
+    /// When a record or an offset last moved.
     active: Instant,
     idle_since: WaitStart,
+    stalled_since: WaitStart,
+    /// When the resolution was last at its finest.
+    refined: WaitStart,
     deadline: Instant,
 }
 
 impl Clock {
+    pub fn new(schedule: Schedule) -> Clock {
+        Clock { schedule, ..Clock::default() }
+    }
+
     pub const fn now(&self) -> Instant {
         self.now
     }
@@ -49,21 +72,47 @@ impl Clock {
     }
 
     /// Counts the time since the last call, and forgets the deadlines. `active` is the time of the
-    /// application's last progress.
-    pub fn advance(&mut self, active: Instant, speed: Speed) {
-        let step = self.now.since(self.counted).min(MAX_STEP);
-        self.elapsed += match speed {
-            Speed::Full => step,
-            Speed::Busy => step / 3,
-            Speed::BusyAtStart => step / 8,
+    /// application's last activity.
+    pub fn advance(&mut self, active: Instant, speed: Speed, total_skipped: Duration) {
+        let skipped = total_skipped.saturating_sub(self.counted.skipped);
+        let real = self.now.since(self.counted.at).saturating_sub(skipped);
+        let step = real.min(self.resolution() + MAX_DELAY);
+        self.counted.elapsed += match speed {
+            Speed::Full => skipped + step,
+            Speed::Busy => skipped + step / 3,
+            Speed::BusyAtStart => skipped + step / 8,
             Speed::Stopped => Duration::ZERO,
         };
-        self.counted = self.now;
-        self.deadline = self.now + RESOLUTION;
+        self.counted.at = self.now;
+        self.counted.skipped += skipped;
+        self.counted.unskipped += real.saturating_sub(skipped);
+        self.deadline = self.now + self.resolution();
         if active != self.active {
             self.active = active;
             self.restart_idle_time();
         }
+    }
+
+    pub fn resolution(&self) -> Duration {
+        (self.skipped(self.refined) / 3).clamp(MIN_RESOLUTION, MAX_RESOLUTION)
+    }
+
+    /// Returns to short deadlines, because something is about to happen.
+    pub fn refine(&mut self) {
+        self.refined = self.start_wait();
+        self.deadline = self.deadline.min(self.now + MIN_RESOLUTION);
+    }
+
+    /// Returns whether the interval after a burst of inputs is over. An ordered schedule counts
+    /// only skipped time, which does not depend on how fast the application computes.
+    pub fn is_burst_due(&mut self, last: WaitStart, interval: Duration) -> bool {
+        if self.schedule == Schedule::Overlapping {
+            return self.has_reached(last.at + interval);
+        }
+        let skipped = self.skipped(last);
+        skipped >= interval
+            || self.waited(last).saturating_sub(skipped) >= interval + BURST_TIMEOUT
+            || self.has_reached(self.now + (interval - skipped).max(MIN_SKIP))
     }
 
     /// Returns whether a time has come. If not, it becomes a deadline.
@@ -79,11 +128,51 @@ impl Clock {
     }
 
     pub const fn start_wait(&self) -> WaitStart {
-        WaitStart(self.elapsed)
+        WaitStart { at: self.now, ..self.counted }
     }
 
     pub fn waited(&self, start: WaitStart) -> Duration {
-        self.elapsed - start.0
+        self.counted.elapsed - start.elapsed
+    }
+
+    pub fn skipped(&self, start: WaitStart) -> Duration {
+        self.counted.skipped - start.skipped
+    }
+
+    /// Returns the real time in which little or nothing was skipped.
+    pub fn unskipped(&self, start: WaitStart) -> Duration {
+        self.counted.unskipped - start.unskipped
+    }
+
+    pub fn passed(&self, start: WaitStart) -> Duration {
+        self.now.since(start.at)
+    }
+
+    pub fn record_progress(&mut self) {
+        self.stalled_since = self.start_wait();
+        self.refine();
+    }
+
+    /// Does not count the time so far as stalled. The limits in real time still apply.
+    pub const fn excuse_stall(&mut self) {
+        self.stalled_since.at = self.now;
+        self.stalled_since.elapsed = self.counted.elapsed;
+    }
+
+    pub const fn stalled_since(&self) -> WaitStart {
+        self.stalled_since
+    }
+
+    pub const fn last_progress(&self) -> Instant {
+        self.stalled_since.at
+    }
+
+    pub fn stalled(&self) -> Duration {
+        self.passed(self.stalled_since)
+    }
+
+    pub fn stalled_unskipped(&self) -> Duration {
+        self.unskipped(self.stalled_since)
     }
 
     pub const fn restart_idle_time(&mut self) {
@@ -105,12 +194,27 @@ mod tests {
         let start = clock.start_wait();
         let idle = [Speed::Full, Speed::Busy, Speed::BusyAtStart, Speed::Stopped].map(|speed| {
             clock.set(clock.now() + Duration::from_millis(24));
-            clock.advance(Instant::ZERO, speed);
+            clock.advance(Instant::ZERO, speed, Duration::ZERO);
             clock.idle().as_millis()
         });
         assert_eq!(idle, [24, 32, 35, 35]);
-        clock.advance(clock.now(), Speed::Full);
+        clock.advance(clock.now(), Speed::Full, Duration::ZERO);
         assert_eq!(clock.idle(), Duration::ZERO);
         assert_eq!(clock.waited(start).as_millis(), 35);
+    }
+
+    #[test]
+    fn ordered_bursts_wait_for_skipped_time_but_not_forever() {
+        let interval = Duration::from_millis(60);
+        for (skipped, expected_polls) in [(30, 2), (0, 12)] {
+            let mut clock = Clock::new(Schedule::Ordered { seed: 1 });
+            let skipped = Duration::from_millis(skipped);
+            let polls = (1..).find(|poll| {
+                clock.set(clock.now() + MIN_RESOLUTION + skipped);
+                clock.advance(Instant::ZERO, Speed::Full, skipped * *poll);
+                clock.is_burst_due(WaitStart::default(), interval)
+            });
+            assert_eq!(polls, Some(expected_polls));
+        }
     }
 }

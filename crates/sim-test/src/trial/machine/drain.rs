@@ -6,40 +6,44 @@ use seedlog::time::Instant;
 use tracing::debug;
 
 use super::app::App;
+use super::backlog::Backlog;
+use super::watchdog::Watchdog;
 use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::event::Instance;
 use crate::history::{EventKind, History};
-use crate::verdict::{Delivery, Judgment, judge};
+use crate::verdict::{Delivery, Judgment};
 
 pub const JUDGE_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
 pub struct Drain {
-    /// The first input to judge.
-    first: usize,
     /// How long the application must be idle in any case.
     min_idle: Duration,
-    next_judgment: Instant,
+    judged_at: Instant,
     /// The instances that got SIGTERM, until the application has recovered. That gives one without
     /// commits the chance to go back to the inputs that are missing.
     restarting: Option<Vec<Instance>>,
 }
 
 impl Drain {
-    pub fn new(now: Instant, first: usize, min_idle: Duration) -> Drain {
-        Drain { first, min_idle, next_judgment: now + JUDGE_INTERVAL, restarting: None }
+    pub fn new(now: Instant, min_idle: Duration) -> Drain {
+        Drain { min_idle, judged_at: now, restarting: None }
     }
 
     /// Returns the judgment once it is final.
-    pub fn poll(&mut self, app: &mut App<'_>, baseline: &Baseline) -> Option<Judgment> {
+    pub fn poll(&mut self, app: &mut App<'_>, watchdog: &mut Watchdog<'_>) -> Option<Judgment> {
+        let baseline = watchdog.baseline;
+        app.needs_real_time |= watchdog.awaits_outside_server(app);
         if self.restarting.is_some() {
             self.await_restart(app);
             return None;
-        } else if !app.clock.has_reached(self.next_judgment) {
+        } else if app.now() < self.judged_at + app.clock.resolution() / 2
+            || !app.clock.has_reached(self.judged_at + JUDGE_INTERVAL)
+        {
             return None;
         }
-        self.next_judgment = app.now() + JUDGE_INTERVAL;
+        self.judged_at = app.now();
         // Only a commit shows that an application without tokens has finished an input.
         if !app.is_caught_up(judges_totals(baseline) && !app.history.offsets.is_empty()) {
             return None;
@@ -47,24 +51,24 @@ impl Drain {
         app.read_sink();
         let idle = app.known_idle().filter(|idle| *idle >= self.min_idle)?;
         let written = app.history.inputs.len();
-        let judgment = judge(baseline, &app.history, self.first, written);
-        if !judgment.is_open() && idle >= required_idle_time(app, baseline, &judgment) {
+        watchdog.backlog.update(app, baseline);
+        let judgment = &watchdog.backlog.judgment;
+        if !judgment.is_open()
+            && idle >= required_idle_time(app, baseline, judgment)
+            && watchdog.may_accuse(app)
+        {
             debug!(?idle, written, problems = judgment.problems.len(), "every input is decided");
             app.settled = written;
-            return Some(judgment);
+            watchdog.review_hang(app);
+            return Some(judgment.clone());
         }
-        if idle >= app.limits.short && self.needs_restart(&app.history, &judgment) {
+        if idle >= app.limits.short
+            && needs_restart(&app.history, &watchdog.backlog)
+            && watchdog.may_restart(app)
+        {
             self.restarting = Some(app.terminate_all(&EventKind::Restarted));
         }
         None
-    }
-
-    fn needs_restart(&self, history: &History, judgment: &Judgment) -> bool {
-        (self.first..).zip(&judgment.results).any(|(input, delivery)| {
-            matches!(delivery, Delivery::NotJudged(reason) if reason.is_open())
-                && input >= history.restarted_after
-                && !history.has_reader(input)
-        })
     }
 
     fn await_restart(&mut self, app: &mut App<'_>) {
@@ -78,6 +82,14 @@ impl Drain {
     }
 }
 
+fn needs_restart(history: &History, backlog: &Backlog) -> bool {
+    (backlog.first..).zip(&backlog.judgment.results).any(|(input, delivery)| {
+        matches!(delivery, Delivery::NotJudged(reason) if reason.is_open())
+            && input >= history.restarted_after
+            && !history.has_reader(input)
+    })
+}
+
 /// Returns whether a result does not show which inputs it has.
 fn judges_totals(baseline: &Baseline) -> bool {
     baseline.is_check_only() || baseline.content.has_aggregates()
@@ -87,9 +99,7 @@ fn judges_totals(baseline: &Baseline) -> bool {
 fn required_idle_time(app: &App<'_>, baseline: &Baseline, judgment: &Judgment) -> Duration {
     let App { test, history, limits, .. } = app;
     let mut lost = judgment.of(Kind::Lost).filter(|loss| loss.input >= app.settled).peekable();
-    let has_wrong_state = (judgment.changes.iter())
-        .any(|change| change.input.is_none() || change.destination.table().is_some());
-    if judgment.has_check_failed || judgment.is_check_unknown || has_wrong_state {
+    if judgment.has_check_failed || judgment.is_check_unknown || judgment.has_wrong_state() {
         return limits.long;
     } else if lost.peek().is_none() {
         return if judges_totals(baseline) { limits.quiet } else { Duration::ZERO };

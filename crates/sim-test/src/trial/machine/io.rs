@@ -96,6 +96,7 @@ pub enum Action {
     Remove(Instance),
     /// Reports [`Event::Listening`] for the open ports. The driver may skip it, because it repeats.
     Probe(Vec<Probe>),
+    /// With a real cluster or the simulated clock, they end only at their timeouts.
     ExpireSessions(Instance),
     ExpireTransaction(OpenTransaction),
     /// Repeats until [`Event::InputsAllowed`].

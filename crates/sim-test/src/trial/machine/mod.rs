@@ -2,15 +2,19 @@
 //!
 //! - `io` has the events and the actions, and `clock` the kinds of time.
 //! - `app` is what every trial knows of the application. Its `supervisor` keeps the instances
-//!   running, `progress` tells how far they are, and `transactions` ends those that they leave.
+//!   running, `progress` tells how far they are, and `expiry` ends the sessions and the
+//!   transactions that they leave.
 //! - `normal` is a run without faults. `rounds` injects one case after another: `faults` decides
 //!   when each fires, `injection` takes it through its steps, and `drain` waits for the result.
+//! - `watchdog` notices an application that has stopped working on its `backlog`.
 //! - `stall` says why a trial could not finish.
 
 mod app;
+mod backlog;
 mod clock;
 mod drain;
 mod early_commit;
+mod expiry;
 mod faults;
 mod injection;
 mod io;
@@ -19,7 +23,7 @@ mod progress;
 mod rounds;
 mod stall;
 mod supervisor;
-mod transactions;
+mod watchdog;
 
 use std::time::Duration;
 
@@ -104,6 +108,16 @@ impl<'a> Trial<'a> {
         }
     }
 
+    /// Returns whether time may be skipped until the next poll.
+    pub const fn may_skip(&self) -> bool {
+        !self.app.needs_real_time
+    }
+
+    /// Returns whether the trial is in a bounded wait that decides whether it has failed.
+    pub fn suspects_failure(&self) -> bool {
+        matches!(&self.script, Script::Rounds(rounds) if rounds.suspects_failure())
+    }
+
     /// Returns the instances that a load balancer would use.
     pub fn servers(&self) -> Vec<Server> {
         let role = self.app.history.server.as_ref();
@@ -123,9 +137,9 @@ impl<'a> Trial<'a> {
             Event::Exited { instance, status, has_descendants } => {
                 app.on_exit(&instance, status, has_descendants);
             }
-            Event::CpuTimes(times) => app.supervisor.on_cpu_times(&times, now),
+            Event::CpuTimes(times) => app.supervisor.on_cpu_times(&times, &app.clock),
             Event::Listening { instance, port } => app.supervisor.on_listening(&instance, port),
-            Event::InputsAllowed => app.are_inputs_allowed = true,
+            Event::InputsAllowed => app.on_inputs_allowed(),
             Event::ResetDone => self.check_sink()?,
             Event::SinkRead(snapshot) if self.stage == Stage::CheckingSink => {
                 if !snapshot.rows.is_empty() {
@@ -159,7 +173,7 @@ impl<'a> Trial<'a> {
     fn poll(&mut self) -> Result<(), Stop> {
         let app = &mut self.app;
         if self.stage != Stage::Running {
-            app.clock.advance(Instant::ZERO, Speed::Stopped);
+            app.clock.advance(Instant::ZERO, Speed::Stopped, app.status.skipped);
         }
         match self.stage {
             Stage::New => self.enter(Stage::Booting { until: self.app.now() + BOOT_TIMEOUT }),
@@ -233,7 +247,7 @@ impl<'a> Trial<'a> {
             end,
             log,
             observations,
-            idle: app.clock.idle(),
+            idle: if app.is_simulated() { app.clock.stalled() } else { app.clock.idle() },
             ended: app.now(),
             history: app.history,
             recording: None,

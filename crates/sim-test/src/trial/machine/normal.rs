@@ -6,15 +6,17 @@ use seedlog::time::Instant;
 use tracing::debug;
 
 use super::app::{App, Bursts};
+use super::clock::WaitStart;
 use super::drain::JUDGE_INTERVAL;
 use super::io::{Action, Hint};
 use super::progress::{awaits_topics, has_output, silent_member};
 use crate::baseline::{Timing, longest_gap, second_pass};
 use crate::call::Call;
-use crate::history::{EventKind, Trace};
+use crate::history::{Destination, EventKind, Trace};
 use crate::pace::{IdleOption, Limits, Pace};
 use crate::roles;
 use crate::trial::error::{Stall, Stop};
+use crate::verdict::is_dead_letter_name;
 
 /// How long an idle application may take to connect and to fetch.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -22,6 +24,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// every 30 s, and Kafka Connect every 60 s.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(6);
 const MEMBER_COMMIT_TIMEOUT: Duration = Duration::from_secs(70);
+/// With the simulated clock, how long a run waits for outputs that a scheduler may still write.
+const SCHEDULER_TIME: Duration = Duration::from_secs(330);
 const MAX_FAILED_STARTS: u32 = 3;
 /// The time after which a run says that the application is slow.
 const SLOW_AFTER: Duration = Duration::from_secs(10);
@@ -64,7 +68,7 @@ impl Normal {
 
     fn next_phase(&mut self, app: &mut App<'_>) -> Result<Option<Normal>, Stop> {
         Ok(match self {
-            Normal::Starting if app.clock.idle() >= START_TIMEOUT.max(app.test.idle * 3) => {
+            Normal::Starting if has_failed_to_start(app) => {
                 return Err(Stall::NoProgress.into());
             }
             Normal::Starting => app.poll_ready().then(|| begin_pass(app, Pass::First)),
@@ -86,6 +90,19 @@ impl Normal {
             Normal::Settled => None,
         })
     }
+}
+
+/// Returns whether the application has been stalled for some time, if that time can be skipped.
+fn has_waited(app: &mut App<'_>, time: Duration) -> bool {
+    !app.is_simulated()
+        || app.clock.stalled_unskipped() >= app.limits.stall
+        || app.poll_stalled_for(time)
+}
+
+fn has_failed_to_start(app: &App<'_>) -> bool {
+    let idle = app.clock.idle();
+    idle >= START_TIMEOUT.max(app.test.idle * 3)
+        && (idle >= Limits::REAL_WAIT || app.clock.stalled_unskipped() >= START_TIMEOUT)
 }
 
 fn begin_pass(app: &mut App<'_>, pass: Pass) -> Normal {
@@ -114,15 +131,37 @@ fn end_pass(app: &mut App<'_>, pass: Pass) -> Normal {
 /// Returns whether every input of the first pass has an output in every destination, or every later
 /// input has as many as in the first pass.
 fn is_whole(app: &App<'_>, pass: Pass) -> bool {
+    incomplete_destinations(app, pass).next().is_none()
+}
+
+fn incomplete_destinations(app: &App<'_>, pass: Pass) -> impl Iterator<Item = Destination> {
     let history = &app.history;
     let (first, later) = history.inputs.split_at(app.inputs.count());
-    app.test.destinations().iter().chain(&roles::sinks(history)).all(|destination| {
+    app.test.destinations().into_iter().chain(roles::sinks(history)).filter(move |destination| {
         let outputs = |trace: &Trace| trace.arrivals(destination).len();
         if history.is_fixed || pass == Pass::First {
-            return history.inputs.iter().all(|trace| outputs(trace) > 0);
+            return history.inputs.iter().any(|trace| outputs(trace) == 0);
         }
-        later.iter().zip(first.iter().cycle()).all(|(new, old)| outputs(new) >= outputs(old))
+        later.iter().zip(first.iter().cycle()).any(|(new, old)| outputs(new) < outputs(old))
     })
+}
+
+/// Returns whether a scheduler may still change the outputs of a pass.
+fn may_be_scheduled(app: &App<'_>, pass: Pass) -> bool {
+    let history = &app.history;
+    if history.is_fixed {
+        return pass == Pass::Second && app.test.spec.has_dependencies();
+    }
+    let lacks_output = incomplete_destinations(app, pass)
+        .any(|destination| !destination.topic().is_some_and(|topic| is_dead_letter_name(topic)));
+    let mut tables = history.inputs.last().into_iter().flat_map(|last| &last.rows);
+    let awaits_cleanup = tables
+        .any(|(table, rows)| !rows.seen.is_empty() && history.inputs[0].has_deleted_row(table));
+    match pass {
+        Pass::First => lacks_output || app.test.spec.has_dependencies(),
+        Pass::Second => lacks_output || awaits_cleanup || !is_working(app),
+        Pass::Flush => false,
+    }
 }
 
 /// Returns how often an instance that had fetched has exited since the last output or commit.
@@ -163,8 +202,8 @@ fn is_working(App { test, history, .. }: &App<'_>) -> bool {
     has_written && !awaits_topics(test, history)
 }
 
-fn is_finished(app: &App<'_>, pass: Pass) -> Result<bool, Stall> {
-    let App { test, history, .. } = app;
+fn is_finished(app: &mut App<'_>, pass: Pass) -> Result<bool, Stall> {
+    let App { test, history, .. } = &*app;
     if exits_without_progress(app) > MAX_FAILED_STARTS {
         return Err(Stall::KeepsExiting);
     } else if history.inputs.iter().all(|trace| trace.failure().is_some()) {
@@ -176,14 +215,22 @@ fn is_finished(app: &App<'_>, pass: Pass) -> Result<bool, Stall> {
         && let Some(required) = required_idle_time(app, pass, &limits)
         && app.known_idle().is_some_and(|idle| idle >= required)
     {
-        return Ok(true);
+        return Ok(!may_be_scheduled(app, pass) || has_waited(app, SCHEDULER_TIME));
     }
     // Outputs without tokens will not get any by waiting.
     let is_opaque = !(is_working(app) || history.updates.is_empty() || app.has_sink());
-    if app.clock.idle() >= limits.long * if is_opaque { 1 } else { 4 } && is_committed(app) {
+    if app.clock.idle() >= limits.long * if is_opaque { 1 } else { 4 }
+        && is_committed(app)
+        && (is_opaque || has_given_enough_time(app))
+    {
         return Err(Stall::NoProgress);
     }
     Ok(false)
+}
+
+/// Tables that stay locked cannot be read, so the wait also ends without that.
+fn has_given_enough_time(app: &mut App<'_>) -> bool {
+    has_waited(app, Limits::LONG_WAIT) || app.clock.stalled() >= Limits::LONG_WAIT + START_TIMEOUT
 }
 
 /// Returns the idle time after which a pass is over, or `None` if it needs further progress.
@@ -216,7 +263,10 @@ fn required_idle_time(app: &App<'_>, pass: Pass, limits: &Limits) -> Option<Dura
 
 fn hint(app: &App<'_>) -> Option<Hint> {
     let App { test, history, clock, .. } = app;
-    if clock.idle() > COMMIT_TIMEOUT
+    // Skipped waits do not slow the test down.
+    if app.status.skipped > clock.unskipped(WaitStart::default()) {
+        return None;
+    } else if clock.idle() > COMMIT_TIMEOUT
         && let Some(process) = silent_member(test, history)
     {
         return Some(Hint::AwaitsCommit(process.into()));

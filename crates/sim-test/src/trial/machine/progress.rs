@@ -26,6 +26,23 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
 const LOOKUP_TIME: Duration = Duration::from_secs(1);
 /// The idle time after which a process that does not fetch from a topic has stopped reading it.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+/// The writes for an input that are progress besides the usual ones, such as those to retry topics.
+const EXTRA_WRITES: usize = 2;
+
+/// How far the inputs have come. Repeating the same work does not raise it without end.
+#[derive(Default)]
+pub struct Progress {
+    steps: usize,
+    offsets: i64,
+    measured_at: Instant,
+}
+
+fn count_writes(history: &History, input: usize) -> usize {
+    let trace = &history.inputs[input];
+    let calls = history.calls_of(input).filter(|call| call.has_effect());
+    trace.outputs().count() + trace.row_times().count() + calls.count()
+}
 
 pub fn has_output(test: &Test, trace: &Trace) -> bool {
     trace.has_rows() || trace.outputs().any(|record| test.outputs.contains(&record.partition.topic))
@@ -62,6 +79,42 @@ fn last_request(history: &History, reader: &Reader, api: Api) -> Option<Instant>
 }
 
 impl App<'_> {
+    pub fn watch_progress(&mut self) {
+        if self.now()
+            >= self.progress.measured_at.max(self.clock.last_progress()) + PROGRESS_INTERVAL
+        {
+            self.measure_progress();
+        }
+    }
+
+    pub fn measure_progress(&mut self) {
+        let mut steps = 0;
+        for (input, trace) in self.history.inputs.iter().enumerate() {
+            let max_writes = self.baseline.map_or(usize::MAX, |baseline| {
+                count_writes(&baseline.history, input % baseline.count()) + EXTRA_WRITES
+            });
+            steps += count_writes(&self.history, input).min(max_writes)
+                + trace.rows.len()
+                + usize::from(has_output(self.test, trace))
+                + usize::from(trace.is_accepted() || trace.failure().is_some())
+                + usize::from(!trace.fetches.is_empty());
+        }
+        let offsets = (self.history.logs.keys())
+            .filter(|partition| self.test.is_input(&partition.topic))
+            .flat_map(|partition| self.history.committed(partition))
+            .map(|committed| committed.offset)
+            .sum();
+        if steps > self.progress.steps || offsets > self.progress.offsets {
+            self.clock.record_progress();
+            self.supervisor.reset_backoff();
+        }
+        self.progress = Progress {
+            steps: self.progress.steps.max(steps),
+            offsets: self.progress.offsets.max(offsets),
+            measured_at: self.now(),
+        };
+    }
+
     pub fn has_fetched(&self, instance: &str) -> bool {
         let mut fetches = self.history.inputs.iter().flat_map(|trace| &trace.fetches);
         fetches.any(|fetch| *fetch.by == *instance)
@@ -190,6 +243,7 @@ impl App<'_> {
         }
         if is_ready {
             self.actions.push(Action::PrepareInputs);
+            self.needs_real_time = true;
         }
         false
     }

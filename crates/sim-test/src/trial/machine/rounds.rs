@@ -15,21 +15,20 @@ use super::drain::Drain;
 use super::faults::Faults;
 use super::injection::Injection;
 use super::io::Action;
+use super::watchdog::{Advice, Watchdog};
 use crate::baseline::Baseline;
 use crate::claim::highest_bound;
-use crate::fault::describe_all;
+use crate::fault::{Fault, describe_all};
 use crate::history::{Batch, EventKind};
 use crate::pace::{Limits, Pace};
 use crate::trial::error::{Fatal, Stall, Stop};
 use crate::trial::record::{Job, Miss, Round, State};
-use crate::verdict::{Judgment, extra_tables, missing};
+use crate::verdict::Judgment;
 
 /// The least number of inputs that follow a recovery.
 const MIN_TAIL: usize = 8;
 /// The time between two bursts that no fault waits for.
 const QUICK_INTERVAL: Duration = Duration::from_millis(10);
-/// A little more than the default `delivery.timeout.ms` of the Java producer.
-const MAX_RETRY_TIME: Duration = Duration::from_secs(130);
 
 #[derive(Debug, strum::IntoStaticStr)]
 enum Phase {
@@ -58,6 +57,7 @@ pub struct Rounds<'a> {
     finished: Vec<Round>,
     round: Round,
     pub faults: Faults<'a>,
+    watchdog: Watchdog<'a>,
     /// When the round began, or a send last failed in it.
     working_since: WaitStart,
     has_expired_again: bool,
@@ -85,6 +85,7 @@ impl<'a> Rounds<'a> {
             finished: Vec::new(),
             round: new_round(first, 0),
             faults: Faults::new(baseline, Vec::new(), 0),
+            watchdog: Watchdog::new(baseline, 0),
             working_since: WaitStart::default(),
             has_expired_again: false,
         }
@@ -92,6 +93,10 @@ impl<'a> Rounds<'a> {
 
     pub const fn job(&self) -> &Job {
         &self.round.job
+    }
+
+    pub const fn suspects_failure(&self) -> bool {
+        self.watchdog.is_waiting
     }
 
     pub fn begin_round(&mut self, app: &mut App<'_>) -> Result<(), Fatal> {
@@ -104,6 +109,10 @@ impl<'a> Rounds<'a> {
             .collect::<Result<_, _>>()?;
         self.faults = Faults::new(self.baseline, injections, self.round.inputs.start);
         self.faults.arm(app, 0);
+        // A fault can duplicate the inputs of the round before it.
+        let first = self.finished.last().map_or(0, |round| round.inputs.start);
+        self.watchdog = Watchdog::new(self.baseline, first);
+        app.clock.record_progress();
         self.round.started_at = app.now();
         self.working_since = app.clock.start_wait();
         self.has_expired_again = false;
@@ -114,13 +123,14 @@ impl<'a> Rounds<'a> {
     fn end_round(&mut self, app: &App<'_>, is_unknown: bool) {
         self.round.is_complete = true;
         self.round.miss = self.faults.miss(app).or(is_unknown.then_some(Miss::UnknownInputs));
+        self.round.was_restarted = self.watchdog.has_restarted;
         self.round.fired = self.faults.fired().cloned().collect();
         info!(miss = ?self.round.miss, "the round ends");
     }
 
     pub fn on_job(&mut self, app: &mut App<'_>, job: Option<Job>) -> Result<(), Fatal> {
         let Some(job) = job else {
-            self.enter(self.last_drain(app));
+            self.enter(last_drain(app));
             return Ok(());
         };
         self.end_round(app, false);
@@ -130,6 +140,7 @@ impl<'a> Rounds<'a> {
     }
 
     pub fn finish(mut self) -> Vec<Round> {
+        self.round.was_restarted = self.watchdog.has_restarted;
         self.round.fired = self.faults.fired().cloned().collect();
         self.finished.push(self.round);
         self.finished
@@ -139,9 +150,13 @@ impl<'a> Rounds<'a> {
     pub fn poll(&mut self, app: &mut App<'_>) -> Result<bool, Stop> {
         self.faults.poll(app, &self.round);
         check_before_restart(app);
-        self.watch_progress(app)?;
+        app.supervisor.set_fault_active(self.faults.is_active());
+        self.expire_again(app);
         while let Some(phase) = self.next_phase(app)? {
             self.enter(phase);
+        }
+        if !matches!(self.phase, Phase::AwaitingJob | Phase::Settled) {
+            self.watch_progress(app)?;
         }
         Ok(matches!(self.phase, Phase::Settled))
     }
@@ -169,19 +184,19 @@ impl<'a> Rounds<'a> {
                 is_idle.then(|| self.second_pass(app))
             }
             Phase::WritingTail(bursts) | Phase::WritingSecondPass(bursts) => {
-                bursts.poll(app)?.then(|| Phase::Draining(self.drain(app, Duration::ZERO)))
+                bursts.poll(app)?.then(|| Phase::Draining(Drain::new(app.now(), Duration::ZERO)))
             }
             Phase::Draining(drain) => {
-                drain.poll(app, self.baseline).map(|judgment| self.after_drain(app, &judgment))
+                drain.poll(app, &mut self.watchdog).map(|judgment| self.after_drain(app, &judgment))
             }
             Phase::AwaitingCluster { .. } if app.status.cluster.is_healthy => {
                 app.actions.push(Action::RequestJob(self.state));
                 Some(Phase::AwaitingJob)
             }
             Phase::AwaitingCluster { until } => {
-                app.clock.has_reached(*until).then(|| self.last_drain(app))
+                app.clock.has_reached(*until).then(|| last_drain(app))
             }
-            Phase::DrainingLast(drain) => drain.poll(app, self.baseline).map(|judgment| {
+            Phase::DrainingLast(drain) => drain.poll(app, &mut self.watchdog).map(|judgment| {
                 self.end_round(app, judgment.is_unknown(&app.test.claims));
                 Phase::Settled
             }),
@@ -208,26 +223,16 @@ impl<'a> Rounds<'a> {
         Phase::WritingSecondPass(self.large_bursts(app, self.baseline.count(), interval))
     }
 
-    fn drain(&self, app: &App<'_>, min_idle: Duration) -> Drain {
-        // A fault can duplicate the inputs of the round before it.
-        let first = self.finished.last().map_or(0, |round| round.inputs.start);
-        Drain::new(app.now(), first, min_idle)
-    }
-
-    fn last_drain(&self, app: &App<'_>) -> Phase {
-        Phase::DrainingLast(self.drain(app, app.limits.quiet))
-    }
-
     fn after_drain(&mut self, app: &App<'_>, judgment: &Judgment) -> Phase {
         let claims = &app.test.claims;
         self.state.rounds += 1;
         self.state.have_leaders_moved |=
             self.faults.fired().any(|fault| fault.action.moves_leaders());
         let has_held = judgment.violations(claims).is_empty() && !judgment.is_unknown(claims);
-        if has_held && self.can_continue(app) {
+        if has_held && app.history.doubt.is_none() && self.can_continue(app) {
             Phase::AwaitingCluster { until: app.now() + app.limits.long }
         } else {
-            self.last_drain(app)
+            last_drain(app)
         }
     }
 
@@ -280,57 +285,64 @@ impl<'a> Rounds<'a> {
         needed
     }
 
-    /// Restarts an application that makes no progress, and ends the trial if that does not help.
-    fn watch_progress(&mut self, app: &mut App<'_>) -> Result<(), Stall> {
-        let has_started = app.have_all_started();
-        // An instance that waits to join may be waiting for a dead member.
-        if !has_started
-            && !self.has_expired_again
+    /// Ends the sessions of dead members again if an instance may be waiting for them.
+    fn expire_again(&mut self, app: &mut App<'_>) {
+        if !self.has_expired_again
+            && !app.is_simulated()
             && app.status.cluster.is_healthy
             && app.clock.idle() >= self.baseline.timing.startup + app.limits.hold
+            && !app.have_all_started()
         {
             self.has_expired_again = true;
             app.supervisor.expire_again(app.clock.now());
         }
-        self.limit_duration(app)?;
-        let limit = if has_started { app.limits.stall } else { app.limits.start };
-        if app.clock.idle() < limit || self.faults.is_active() {
-            return Ok(());
+    }
+
+    fn watch_progress(&mut self, app: &mut App<'_>) -> Result<(), Stop> {
+        if app.is_excused() && app.is_simulated() {
+            app.clock.excuse_stall();
+            self.working_since = app.clock.start_wait();
+        } else if app.is_excused() {
+            app.clock.record_progress();
         }
-        debug!(has_started, unread = ?app.unread(false), "the application makes no progress");
-        // Another restart cannot help if the last one already followed all inputs.
-        let is_hopeless = self.round.was_restarted
-            || app.history.restarted_after == app.history.inputs.len().max(1);
-        self.round.was_restarted = true;
-        if !is_hopeless {
-            // A health check would do the same. It also makes a client commit without its timer.
-            app.terminate_all(&EventKind::Unresponsive(limit));
-            return Ok(());
+        if self.faults.is_active() {
+            let longest = self.faults.fired().map(Fault::duration).max();
+            self.watchdog.on_fault(&app.history, longest.unwrap_or_default());
+        } else if self.watchdog.poll(app)? == Advice::WriteInputs {
+            debug!("new inputs test whether the application still works");
+            if app.are_inputs_allowed {
+                app.write(self.tail(app))?;
+            } else if !self.baseline.stable_groups.is_empty() {
+                // Its group has offsets, so it misses nothing if it begins to read later.
+                app.actions.push(Action::PrepareInputs);
+            }
         }
-        if app.known_idle().is_some() {
-            app.settled = app.history.inputs.len();
+        if self.watchdog.is_waiting {
+            self.working_since = app.clock.start_wait();
         }
-        let queue = (0..app.history.inputs.len())
-            .filter(|input| !missing(self.baseline, &app.history, *input).is_empty())
-            .find_map(|input| extra_tables(self.baseline, &app.history, input).next());
-        Err(queue.cloned().map_or(Stall::NoProgress, Stall::Queued))
+        Ok(self.limit_duration(app)?)
     }
 
     /// Fails if the round takes far longer than its faults and inputs explain.
     fn limit_duration(&mut self, app: &App<'_>) -> Result<(), Stall> {
         let failure = app.history.batches.last().and_then(Batch::failure);
         let is_retrying = failure.is_some_and(|reply| app.now().since(reply.at) < app.limits.short);
-        if is_retrying && app.now().since(self.round.started_at) < MAX_RETRY_TIME {
+        if is_retrying && app.now().since(self.round.started_at) < Limits::REAL_WAIT {
             self.working_since = app.clock.start_wait();
         }
         let written = app.history.inputs.len() - self.round.inputs.start;
         let work = self.baseline.timing.per_input * u32::try_from(written).unwrap_or(0);
         let expected = self.round.job.case.duration(self.baseline) + work + app.limits.start;
-        if app.clock.waited(self.working_since) > expected * 4 {
+        let allowance = if app.is_simulated() { Limits::REAL_WAIT } else { Duration::ZERO };
+        if app.clock.waited(self.working_since) > expected * 4 + allowance {
             return Err(Stall::NeverIdle);
         }
         Ok(())
     }
+}
+
+fn last_drain(app: &App<'_>) -> Phase {
+    Phase::DrainingLast(Drain::new(app.now(), app.limits.quiet))
 }
 
 /// Reads the sink between the end of an instance and the restart. That tells which of the two does
@@ -348,7 +360,7 @@ fn check_before_restart(app: &mut App<'_>) {
         if !app.supervisor.is_held {
             app.add_event(instance, EventKind::RestartHeld);
         }
-        app.read_sink();
+        app.poll_read_since(app.now());
     }
     app.supervisor.is_held = unchecked.is_some();
 }

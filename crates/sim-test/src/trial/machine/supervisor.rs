@@ -9,6 +9,7 @@ use seedlog::time::Instant;
 use tracing::debug;
 
 use super::app::App;
+use super::clock::{Clock, WaitStart};
 use super::io::{Action, Port, Probe};
 use crate::event::Instance;
 use crate::history::{EventKind, ServerRole};
@@ -20,6 +21,13 @@ use crate::spec::Transport;
 const GRACE: Duration = Duration::from_secs(10);
 /// The delay before a restart, for each exit since the application last fetched a record.
 const BACKOFF: Duration = Duration::from_millis(200);
+/// The delay of an application that keeps exiting doubles between these times, as in Kubernetes.
+const MIN_CRASH_BACKOFF: Duration = Duration::from_secs(10);
+const MAX_CRASH_BACKOFF: Duration = Duration::from_mins(5);
+/// The highest delay after the faults, which leaves the application several late attempts.
+const MAX_RECOVERY_BACKOFF: Duration = Duration::from_secs(90);
+/// With the real clock, that delay applies only after exits for longer than a short outage.
+const REAL_BACKOFF_AFTER: Duration = Duration::from_secs(20);
 /// The time in which the requests that an instance has already sent arrive.
 const IN_FLIGHT: Duration = Duration::from_millis(30);
 /// A process that does not fetch has started when it has been idle for this long.
@@ -49,7 +57,7 @@ pub struct Supervised {
     is_detached: bool,
     busy_time: Duration,
     /// When it last needed the CPU, and whether it has ever been idle for `IDLE_START`.
-    busy_at: Instant,
+    busy_at: WaitStart,
     pub was_idle: bool,
     /// Known only if inputs are sent to a port.
     pub port: Option<Port>,
@@ -63,6 +71,13 @@ impl Supervised {
     }
 }
 
+/// When instances have exited by themselves since the last progress.
+#[derive(Clone, Copy)]
+pub struct Exits {
+    pub first: Instant,
+    pub last: Instant,
+}
+
 #[derive(Default)]
 pub struct Supervisor {
     instances: Vec<Supervised>,
@@ -71,6 +86,12 @@ pub struct Supervisor {
     /// No instance starts before this time, or while `is_held`.
     restart_at: Instant,
     pub is_held: bool,
+    /// The end of the downtime that a fault imposes on each process.
+    down_until: BTreeMap<String, Instant>,
+    pub exits: Option<Exits>,
+    /// The end of the delay after repeated exits.
+    backoff_until: Instant,
+    is_fault_active: bool,
     /// The number of instances in a row that exited without fetching a record.
     pub failed_starts: u32,
     /// The number of instances that exited with an error.
@@ -133,7 +154,8 @@ impl Supervisor {
         self.get_mut(instance).port = Some(port);
     }
 
-    pub fn on_cpu_times(&mut self, times: &BTreeMap<Instance, Duration>, now: Instant) {
+    pub fn on_cpu_times(&mut self, times: &BTreeMap<Instance, Duration>, clock: &Clock) {
+        let now = clock.now();
         let interval = now.since(self.sampled_at);
         let mut busy = Duration::ZERO;
         for (id, total) in times {
@@ -142,12 +164,41 @@ impl Supervisor {
             instance.busy_time = *total;
             busy += used;
             if used * 2 > interval {
-                instance.busy_at = now;
+                instance.busy_at = clock.start_wait();
             }
-            instance.was_idle |= now >= instance.busy_at + IDLE_START;
+            instance.was_idle |= clock.passed(instance.busy_at) >= IDLE_START;
         }
         self.is_busy = busy * 2 > interval;
         self.sampled_at = now;
+    }
+
+    /// Samples of the CPU time are too rare to show the idleness that skipped time proves.
+    fn count_skipped_time(&mut self, clock: &Clock) {
+        let mut are_all_idle = true;
+        for instance in &mut self.instances {
+            let is_idle = clock.skipped(instance.busy_at) >= IDLE_START;
+            instance.was_idle |= is_idle;
+            are_all_idle &= is_idle;
+        }
+        self.is_busy &= !are_all_idle;
+    }
+
+    /// Starts no instance of a process before some time. A later call replaces that time.
+    pub fn keep_down(&mut self, process: &str, until: Instant) {
+        self.down_until.insert(process.into(), until);
+    }
+
+    /// Exits during a fault do not count against the application afterward.
+    pub const fn set_fault_active(&mut self, is_active: bool) {
+        if self.is_fault_active && !is_active {
+            self.reset_backoff();
+        }
+        self.is_fault_active = is_active;
+    }
+
+    pub const fn reset_backoff(&mut self) {
+        self.exits = None;
+        self.backoff_until = Instant::ZERO;
     }
 
     /// Ends the sessions of the instances that have ended. A new coordinator may know them again.
@@ -163,7 +214,19 @@ impl Supervisor {
 impl<'a> App<'a> {
     /// Returns a process that has too few running instances.
     pub fn missing_process(&self) -> Option<&'a str> {
-        let missing = self.test.processes.iter().find(|process| {
+        self.missing_processes().next()
+    }
+
+    fn next_to_start(&mut self) -> Option<&'a str> {
+        let missing: Vec<&str> = self.missing_processes().collect();
+        missing.into_iter().find(|process| {
+            let until = self.supervisor.down_until.get(*process);
+            until.is_none_or(|until| self.clock.has_reached(*until))
+        })
+    }
+
+    fn missing_processes(&self) -> impl Iterator<Item = &'a str> {
+        let missing = self.test.processes.iter().filter(|process| {
             let running = self.supervisor.running_of(&process.name).count();
             u32::try_from(running).is_ok_and(|running| running < process.instances.unwrap_or(1))
                 && !self.supervisor.finished.contains(&process.name)
@@ -185,13 +248,14 @@ impl<'a> App<'a> {
             expire_sessions_at: None,
             is_detached: false,
             busy_time: Duration::ZERO,
-            busy_at: self.clock.now(),
+            busy_at: self.clock.start_wait(),
             was_idle: false,
             port: None,
         });
         self.actions.push(Action::Start { instance: id.clone(), number });
         self.add_event(&id, EventKind::Started);
         self.history.joined = self.now();
+        self.clock.refine();
         if self.supervisor.failed_starts == 0 {
             self.clock.restart_idle_time();
         }
@@ -227,12 +291,14 @@ impl<'a> App<'a> {
             self.add_event(instance, reason.clone());
             self.signal(instance, Signal::SIGTERM);
         }
+        self.supervisor.reset_backoff();
         self.restart_idle_time();
         running
     }
 
     fn remove(&mut self, id: &Instance) {
         self.supervisor.get_mut(id).stop(RunState::Ended, self.clock.now());
+        self.clock.refine();
         self.actions.push(Action::Remove(id.clone()));
     }
 
@@ -260,6 +326,9 @@ impl<'a> App<'a> {
         } else {
             self.supervisor.failures += u32::from(!is_success);
             self.schedule_restart(id);
+            if !is_terminated && self.baseline.is_some() {
+                self.back_off();
+            }
         }
         self.remove(id);
         self.add_event(id, EventKind::Exited(description));
@@ -273,8 +342,25 @@ impl<'a> App<'a> {
         supervisor.restart_at = supervisor.exited_at + BACKOFF * supervisor.failed_starts.min(5);
     }
 
-    /// Starts instances once the cluster has forgotten their predecessors.
+    /// Delays the restart for as long as instances have been exiting without progress.
+    fn back_off(&mut self) {
+        self.measure_progress();
+        let now = self.now();
+        let tolerated = if self.is_simulated() { Duration::ZERO } else { REAL_BACKOFF_AFTER };
+        let supervisor = &mut self.supervisor;
+        let first = supervisor.exits.map_or(now, |exits| exits.first);
+        supervisor.exits = Some(Exits { first, last: now });
+        if now > first + tolerated {
+            let max =
+                if supervisor.is_fault_active { MAX_CRASH_BACKOFF } else { MAX_RECOVERY_BACKOFF };
+            supervisor.backoff_until =
+                now + now.since(first + tolerated).clamp(MIN_CRASH_BACKOFF, max);
+        }
+    }
+
+    /// Starts instances. With the real clock, the cluster first forgets their predecessors.
     pub fn supervise(&mut self) {
+        self.supervisor.count_skipped_time(&self.clock);
         self.kill_overdue();
         if self.history.active > self.supervisor.exited_at {
             self.supervisor.failed_starts = 0;
@@ -289,9 +375,10 @@ impl<'a> App<'a> {
                 self.status.cluster.is_expiring = true;
             }
         }
-        while let Some(process) = self.missing_process()
+        while let Some(process) = self.next_to_start()
             && self.may_start()
             && self.clock.has_reached(self.supervisor.restart_at)
+            && self.clock.has_reached(self.supervisor.backoff_until)
         {
             self.start(process);
         }

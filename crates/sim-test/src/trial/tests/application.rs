@@ -19,6 +19,12 @@ pub enum Operation {
     Sleep(u64),
     Exit(i32),
     Listen,
+    /// Keeps the clock from skipping from now on.
+    Spin,
+    /// Sends JoinGroup.
+    Rebalance,
+    /// Gets an error instead of its committed offset.
+    FailToJoin,
     /// Continues at the committed offset, once no transaction has offsets.
     Join,
     /// Waits until the end offset shows records.
@@ -43,14 +49,15 @@ impl Operation {
     pub const fn api(self) -> Option<Api> {
         use Operation::*;
         Some(match self {
-            Join => Api::OffsetFetch,
+            Join | FailToJoin => Api::OffsetFetch,
+            Rebalance => Api::JoinGroup,
             WatchEnd => Api::ListOffsets,
             Poll(_) | ReadBack => Api::Fetch,
             Produce => Api::Produce,
             Commit => Api::OffsetCommit,
             SendOffsets => Api::TxnOffsetCommit,
             End => Api::EndTxn,
-            Sleep(_) | Exit(_) | Listen | Begin | Checkpoint | Restore => return None,
+            Sleep(_) | Exit(_) | Listen | Spin | Begin | Checkpoint | Restore => return None,
         })
     }
 }
@@ -71,6 +78,7 @@ pub struct Process {
     pub wakes_at: Instant,
     pub is_paused: bool,
     pub is_listening: bool,
+    pub is_spinning: bool,
     pub exit_code: Option<i32>,
     /// The rule that holds its request or the response.
     pub held_by: Option<String>,
@@ -110,6 +118,12 @@ impl Broker {
             Operation::Sleep(millis) => by.wakes_at = self.now + Duration::from_millis(millis),
             Operation::Exit(code) => by.exit_code = Some(code),
             Operation::Listen => by.is_listening = true,
+            Operation::Spin => by.is_spinning = true,
+            Operation::Rebalance => history.add_event(self.now, &by.id, EventKind::Joined),
+            Operation::FailToJoin => {
+                let error = EventKind::Error(Api::OffsetFetch, ErrorCode::NotCoordinator);
+                history.add_event(self.now, &by.id, error);
+            }
             Operation::Join if self.transactions.values().any(|open| open.offset.is_some()) => {
                 let error = EventKind::Error(Api::OffsetFetch, ErrorCode::UnstableOffsetCommit);
                 history.add_event(self.now, &by.id, error);
@@ -148,7 +162,9 @@ impl Broker {
         let topic = matches!(api, Api::Fetch | Api::Produce).then(|| topic.into());
         history.requests.insert(RequestKind { process: by.process().into(), api, topic }, self.now);
         let client = Client { connected: self.now, ..Client::default() };
-        history.clients.entry(by.clone()).or_insert(client).has_started |= api == Api::Fetch;
+        let client = history.clients.entry(by.clone()).or_insert(client);
+        client.has_started |= api == Api::Fetch;
+        client.last_requests.insert(api, self.now);
     }
 
     fn fetch(&self, history: &mut History, by: &mut Process, most: usize) -> bool {
@@ -156,6 +172,7 @@ impl Broker {
         let client = history.clients.get_mut(&*by.id).unwrap();
         let start = Start { at: self.now, offset, is_at_end: false };
         client.starts.entry(partition("orders")).or_insert(start);
+        client.last_fetches.insert(partition("orders"), self.now);
         client.positions.insert(partition("orders"), offset);
         by.batch = by.batch.end..history.inputs.len().min(by.batch.end + most);
         let fetch = Fetch { at: self.now, by: by.id.clone(), topic: "orders".into() };

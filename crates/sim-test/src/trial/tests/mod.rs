@@ -1,6 +1,7 @@
 //! Whole trials of a model `application` in a `world` without processes or a real clock.
 
 mod application;
+mod long_waits;
 mod world;
 
 use std::collections::VecDeque;
@@ -11,12 +12,13 @@ use seedlog::time::Instant;
 
 use self::application::Model;
 use self::application::Operation::*;
-use self::world::World;
+use self::world::{Cost, World};
 use super::machine::{Purpose, Setup, Trial, WrongServer};
 use super::{End as Ending, Finished, Job, Miss};
 use crate::baseline::Baseline;
-use crate::claim::Kind;
-use crate::diagnosis::outline;
+use crate::claim::{Claim, Kind};
+use crate::clock::{ClockKind, Schedule};
+use crate::diagnosis::{Diagnosis, diagnose, outline};
 use crate::event::EventKind;
 use crate::fault::Action::{self, HoldAll, Kill, LongPause, Terminate};
 use crate::fault::Fault;
@@ -43,12 +45,18 @@ struct Fixture {
     test: Test,
     inputs: Inputs,
     session_timeout: Duration,
+    clock: ClockKind,
+    schedule: Schedule,
+    has_outside_server: bool,
+    recovers: bool,
 }
 
 struct Outcome {
     trial: Finished,
     lost: u64,
     duplicated: u64,
+    diagnoses: Vec<Diagnosis>,
+    cost: Cost,
 }
 
 impl Fixture {
@@ -58,9 +66,23 @@ impl Fixture {
 
     fn with_options(options: &str) -> Fixture {
         let spec = toml::from_str(&format!("output = 'invoices'\ncount = 8\n{options}"));
-        let test = test_of(spec.unwrap()).unwrap();
+        let mut test = test_of(spec.unwrap()).unwrap();
+        test.claims = [Kind::Lost, Kind::Stuck].map(|kind| Claim { kind, max: 0 }).into();
         let inputs = crate::inputs::build(&test, &Workspace::new(|| false).unwrap()).unwrap();
-        Fixture { test, inputs, session_timeout: Duration::ZERO }
+        Fixture {
+            test,
+            inputs,
+            session_timeout: Duration::ZERO,
+            clock: ClockKind::Real,
+            schedule: Schedule::Overlapping,
+            has_outside_server: false,
+            recovers: false,
+        }
+    }
+
+    fn skip_stuck(mut self) -> Fixture {
+        self.test.claims.retain(|claim| claim.kind != Kind::Stuck);
+        self
     }
 
     fn world<'a>(&'a self, model: Model<'a>, purpose: Purpose<'a>) -> World<'a> {
@@ -68,10 +90,13 @@ impl Fixture {
             test: &self.test,
             inputs: &self.inputs,
             number: 0,
-            clock: Default::default(),
-            schedule: Default::default(),
+            clock: self.clock,
+            schedule: self.schedule,
         };
-        let mut world = World::new(Trial::new(setup, purpose), model);
+        let mut trial = Trial::new(setup, purpose);
+        trial.history_mut().has_outside_server = self.has_outside_server;
+        let mut world = World::new(trial, model);
+        world.recovers = self.recovers;
         world.session_timeout = self.session_timeout;
         world
     }
@@ -89,10 +114,14 @@ impl Fixture {
         let first = jobs.pop_front().unwrap();
         let mut world = self.world(model, Purpose::Faults { baseline, first, is_rerun: false });
         world.jobs = jobs;
-        let trial = world.run();
+        let mut cost = Cost::default();
+        let trial = world.run_with_cost(&mut cost);
         let judgment = judge(baseline, &trial.history, 0, trial.settled);
         let lost = judgment.count(Kind::Lost);
-        Outcome { trial, lost, duplicated: judgment.count(Kind::Duplicated) }
+        let diagnoses = (judgment.violations(&self.test.claims).into_iter())
+            .map(|violation| diagnose(baseline, &trial.history, &judgment, violation))
+            .collect();
+        Outcome { trial, lost, diagnoses, cost, duplicated: judgment.count(Kind::Duplicated) }
     }
 }
 
@@ -100,7 +129,8 @@ impl Outcome {
     #[track_caller]
     fn assert_held(&self) {
         assert_eq!(self.trial.end, Ending::Settled);
-        assert_eq!(self.lost, 0);
+        assert!(self.diagnoses.is_empty(), "{:?}", self.diagnoses);
+        assert_eq!(self.trial.history.doubt, None);
         for round in &self.trial.rounds {
             assert!(round.is_complete && round.miss.is_none() && !round.was_restarted, "{round:?}");
         }
@@ -198,7 +228,7 @@ fn a_fault_without_its_request_is_missed() {
 #[test]
 fn a_hanging_application_is_restarted_once_and_then_stalls() {
     let model = Model { restart: &[Join, Poll(1), Sleep(1_000_000)], ..CORRECT };
-    let outcome = Fixture::new().run(model, &[&[fault(Kill, Before, Api::Produce)]]);
+    let outcome = Fixture::new().skip_stuck().run(model, &[&[fault(Kill, Before, Api::Produce)]]);
     assert_stalled(&outcome.trial, "did not read orders-0 to its end");
     assert_eq!(outcome.lost, 0);
     let expected = [

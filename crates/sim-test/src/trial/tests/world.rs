@@ -10,17 +10,29 @@ use seedlog::message::Api;
 use seedlog::time::Instant;
 use seedlog_sim_live::{ClientRule, Control};
 
-use super::application::{Broker, Model, Process};
+use super::application::{Broker, Model, Operation, Process};
 use crate::cluster::{ClusterStatus, Firing, OpenTransaction};
 use crate::event::{EventKind, Instance};
 use crate::history::Submission;
+use crate::sink::Snapshot;
 use crate::trial::error::Stop;
 use crate::trial::machine::{Action, Event, Evidence, Port, Status, Trial};
 use crate::trial::{Finished, Job};
 
 const REQUEST_TIME: Duration = Duration::from_millis(2);
 const RETRY_TIME: Duration = Duration::from_millis(50);
-const MAX_TIME: Duration = Duration::from_secs(600);
+const MAX_TIME: Duration = Duration::from_mins(90);
+/// The timeouts with the simulated clock.
+const SESSION_TIMEOUT: Duration = Duration::from_secs(45);
+pub const TRANSACTION_TIMEOUT: Duration = Duration::from_mins(15);
+
+/// What a trial has asked of its driver.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Cost {
+    pub polls: usize,
+    pub reads: usize,
+    pub real_time: Duration,
+}
 
 /// Every rule holds its message.
 #[derive(Default)]
@@ -52,7 +64,12 @@ pub struct World<'a> {
     pub jobs: VecDeque<Job>,
     /// How long a session takes to expire, as on a real cluster.
     pub session_timeout: Duration,
+    /// Whether only the first replacement does the model's restart, and later ones its start.
+    pub recovers: bool,
     expiring_until: Instant,
+    stopped: BTreeMap<Instance, Instant>,
+    skipped: Duration,
+    cost: Cost,
     broker: Broker,
     rules: Rules,
     processes: BTreeMap<Instance, Process>,
@@ -66,6 +83,10 @@ impl<'a> World<'a> {
             model,
             jobs: VecDeque::new(),
             session_timeout: Duration::ZERO,
+            recovers: false,
+            stopped: BTreeMap::new(),
+            skipped: Duration::ZERO,
+            cost: Cost::default(),
             expiring_until: Instant::ZERO,
             broker: Broker::default(),
             rules: Rules::default(),
@@ -73,8 +94,13 @@ impl<'a> World<'a> {
         }
     }
 
-    pub fn run(mut self) -> Finished {
+    pub fn run(self) -> Finished {
+        self.run_with_cost(&mut Cost::default())
+    }
+
+    pub fn run_with_cost(mut self, cost: &mut Cost) -> Finished {
         let stop = self.run_until_settled().err();
+        *cost = self.cost;
         self.trial.finish(stop, Evidence::default()).unwrap()
     }
 
@@ -83,8 +109,17 @@ impl<'a> World<'a> {
             let wakeups = self.processes.values().map(|process| process.wakes_at);
             let now = wakeups.filter(|at| *at > self.broker.now).fold(deadline, Instant::min);
             assert!(now < Instant::ZERO + MAX_TIME, "the trial does not end");
-            self.broker.now = now;
-            for exit in self.run_processes() {
+            self.advance(now);
+            let active = self.trial.history().active;
+            let exits = self.run_processes();
+            let has_news = !exits.is_empty()
+                || !self.rules.firings.is_empty()
+                || self.trial.history().active != active;
+            if self.is_simulated() && now < deadline && !has_news {
+                continue;
+            }
+            self.cost.polls += 1;
+            for exit in exits {
                 self.handle(exit)?;
             }
             let status = self.status();
@@ -92,6 +127,34 @@ impl<'a> World<'a> {
             assert!(self.deadline.is_none_or(|next| next > now), "the deadline has passed");
         }
         Ok(())
+    }
+
+    const fn is_simulated(&self) -> bool {
+        self.trial.history().clock.is_simulated()
+    }
+
+    fn advance(&mut self, now: Instant) {
+        let step = now.since(self.broker.now);
+        let is_spinning = self.processes.values().any(|process| process.is_spinning);
+        if self.is_simulated() && self.trial.may_skip() && !is_spinning {
+            self.skipped += step;
+        } else {
+            self.cost.real_time += step;
+        }
+        self.broker.now = now;
+        let members = self.stopped.iter().filter(|(_, at)| now < **at + SESSION_TIMEOUT);
+        self.trial.history_mut().stopped_members = members.map(|(id, _)| id.clone()).collect();
+        self.broker.transactions.retain(|id, _| {
+            self.stopped.get(&**id).is_none_or(|at| now < *at + TRANSACTION_TIMEOUT)
+        });
+    }
+
+    /// The sink has what the output topic has.
+    fn read_sink(&mut self) -> Snapshot {
+        self.cost.reads += 1;
+        let inputs = self.trial.history().inputs.iter().enumerate();
+        let rows = inputs.flat_map(|(input, trace)| trace.outputs().map(move |_| input));
+        Snapshot { rows: rows.collect(), failure: None }
     }
 
     /// Lets each process do one operation, and returns the exits.
@@ -112,12 +175,17 @@ impl<'a> World<'a> {
             }
             let next = process.operations[0];
             process.wakes_at = now + REQUEST_TIME;
+            if next == Operation::Join && history.stopped_members.iter().any(|id| *id != process.id)
+            {
+                process.wakes_at = now + RETRY_TIME;
+                continue;
+            }
             self.rules.hold(process, next.api(), false, now);
             if process.held_by.is_none() && self.broker.execute(history, process, next) {
                 process.operations.pop_front();
                 self.rules.hold(process, next.api(), true, now);
             } else {
-                process.wakes_at = now + RETRY_TIME;
+                process.wakes_at = now + RETRY_TIME.max(now.since(history.active) / 50);
             }
         }
         let open = self.broker.transactions.values();
@@ -130,6 +198,7 @@ impl<'a> World<'a> {
         let open = self.broker.transactions.keys();
         let open = open.map(|id| OpenTransaction { id: id.clone(), instance: id.clone() });
         Status {
+            skipped: self.skipped,
             firings: std::mem::take(&mut self.rules.firings),
             times_fired: self.rules.times_fired.clone(),
             cluster: ClusterStatus {
@@ -168,6 +237,8 @@ impl<'a> World<'a> {
                 let port = Port { address: ([127, 0, 0, 1], 1).into(), is_own_choice: false };
                 return Some(Event::Listening { instance, port });
             }
+            Action::ReadSink(_) => return Some(Event::SinkRead(self.read_sink())),
+            Action::ExpireSessions(id) if self.is_simulated() => _ = self.stopped.insert(id, now),
             Action::ExpireSessions(_) => self.expiring_until = now + self.session_timeout,
             Action::ExpireTransaction(OpenTransaction { id, instance }) => {
                 self.broker.transactions.remove(&id);
@@ -191,7 +262,8 @@ impl<'a> World<'a> {
     }
 
     fn start(&mut self, id: Instance) {
-        let is_first = id == Instance::new(id.process(), 1);
+        let is_first = id == Instance::new(id.process(), 1)
+            || (self.recovers && id != Instance::new(id.process(), 2));
         let operations = if is_first { self.model.start } else { self.model.restart };
         let process = Process {
             id: id.clone(),
@@ -200,6 +272,7 @@ impl<'a> World<'a> {
             wakes_at: self.broker.now + REQUEST_TIME,
             is_paused: false,
             is_listening: false,
+            is_spinning: false,
             exit_code: None,
             held_by: None,
         };

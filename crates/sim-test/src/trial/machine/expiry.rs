@@ -1,7 +1,10 @@
-//! Decides when the open transaction of a stopped instance times out.
+//! Decides when the sessions and the open transactions of stopped instances time out.
 //!
-//! A real timeout takes minutes, so the trial does not wait for it. But a replacement may commit
-//! the transaction, as Flink does from its checkpoint, so it stays open until that is ruled out.
+//! With the simulated clock, the trial waits for their timeouts. With the real clock, it aborts a
+//! transaction sooner. But a replacement may commit it, as Flink does from its checkpoint, so it
+//! stays open until that is ruled out.
+
+use std::time::Duration;
 
 use seedlog::error::ErrorCode;
 use seedlog::message::Api;
@@ -11,8 +14,21 @@ use super::app::App;
 use super::io::Action;
 use super::supervisor::{RunState, Supervised};
 use crate::cluster::{OpenTransaction, session_timeout};
+use crate::event::Instance;
 use crate::history::{Batch, EventKind};
 use crate::trial::error::Stall;
+
+/// The time in which a coordinator removes a member after its timeout.
+const EXPIRY_TIME: Duration = Duration::from_millis(200);
+/// A member does not expire during a rebalance, which takes at most this long by default.
+const REBALANCE_TIMEOUT: Duration = Duration::from_mins(5);
+
+/// The stopped instances for whose timeouts a trial with the simulated clock waits.
+#[derive(Default)]
+pub struct Timeouts {
+    sessions: Vec<Instance>,
+    transactions: Vec<Instance>,
+}
 
 /// Why no instance is expected to commit a transaction.
 #[derive(Clone, Copy, Debug)]
@@ -45,10 +61,68 @@ impl App<'_> {
     pub fn awaits_expiry(&self) -> bool {
         let mut open = self.status.cluster.open_transactions.iter();
         self.status.cluster.is_expiring
+            || !self.timeouts.sessions.is_empty()
             || open.any(|transaction| self.absent_owner(transaction).is_some())
     }
 
-    pub fn watch_transactions(&mut self) -> Result<(), Stall> {
+    /// Returns whether the application waits for a timeout that is not due to its repeated exits.
+    pub fn is_excused(&self) -> bool {
+        let exits = self.supervisor.exits;
+        let mut owners =
+            self.timeouts.transactions.iter().filter_map(|id| self.supervisor.find(id));
+        (self.status.cluster.awaits_timeout && exits.is_none_or(|exits| exits.first == exits.last))
+            || owners.any(|owner| exits.is_none_or(|exits| owner.stopped_at <= exits.first))
+    }
+
+    fn pending_timeouts(&mut self) -> Timeouts {
+        let mut pending = Timeouts::default();
+        let members = self.history.stopped_members.iter().filter_map(|id| self.supervisor.find(id));
+        for member in members.filter(|member| member.state != RunState::Running) {
+            let timeout = session_timeout(&self.history, &member.id);
+            let due = member.stopped_at + timeout + EXPIRY_TIME;
+            if !self.clock.has_reached(due) || self.clock.now() < due + timeout + REBALANCE_TIMEOUT
+            {
+                pending.sessions.push(member.id.clone());
+            }
+        }
+        let open = self.status.cluster.open_transactions.iter();
+        let owners = open.filter_map(|transaction| self.absent_owner(transaction));
+        pending.transactions.extend(owners.map(|owner| owner.id.clone()));
+        pending.transactions.dedup();
+        pending
+    }
+
+    pub fn await_timeouts(&mut self) {
+        let pending = self.pending_timeouts();
+        let earlier = std::mem::take(&mut self.timeouts);
+        for instance in earlier.sessions.iter().filter(|id| !pending.sessions.contains(id)) {
+            self.on_timeout(instance, EventKind::SessionsAwaited);
+        }
+        for instance in earlier.transactions.iter().filter(|id| !pending.transactions.contains(id))
+        {
+            self.on_timeout(instance, EventKind::TransactionAwaited);
+        }
+        self.status.cluster.awaits_timeout = !pending.sessions.is_empty();
+        self.timeouts = pending;
+    }
+
+    /// Returns whether the waits of the trial have stood still since the last poll.
+    pub const fn awaits_session(&self) -> bool {
+        self.status.cluster.awaits_timeout || !self.timeouts.sessions.is_empty()
+    }
+
+    fn on_timeout(&mut self, instance: &Instance, event: fn(Duration) -> EventKind) {
+        let stopped =
+            self.supervisor.find(instance).filter(|found| found.state != RunState::Running);
+        let waited = stopped.map(|stopped| self.now().since(stopped.stopped_at));
+        if let Some(waited) = waited.filter(|waited| waited.as_secs() > 0) {
+            self.add_event(instance, event(waited));
+        }
+        self.clock.restart_idle_time();
+        self.clock.refine();
+    }
+
+    pub fn expire_transactions(&mut self) -> Result<(), Stall> {
         let cluster = &self.status.cluster;
         if let Some(instance) = &cluster.late_committer {
             return Err(Stall::AbortedTooEarly(instance.clone()));
