@@ -64,6 +64,7 @@ pub struct App<'a> {
     pub test: &'a Test,
     pub inputs: &'a Inputs,
     pub trial_number: usize,
+    pub is_rerun: bool,
     /// `None` in a run without faults.
     pub baseline: Option<&'a Baseline>,
     pub wrong_servers: &'a [WrongServer],
@@ -113,6 +114,7 @@ impl<'a> App<'a> {
             test: setup.test,
             inputs: setup.inputs,
             trial_number: setup.number,
+            is_rerun,
             baseline,
             wrong_servers: &[],
             limits: Limits::new(timing, IdleOption::of(setup.test), is_rerun),

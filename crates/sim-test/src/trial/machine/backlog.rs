@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use seedlog::time::Instant;
 
 use super::app::App;
+use super::progress::has_output;
 use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::history::History;
@@ -90,6 +91,9 @@ impl Backlog {
                 if is_blocked || is_uncommitted(history, input) {
                     self.stuck.push(input);
                 }
+            } else if reason.is_open() && has_output(app.test, trace) {
+                // A failing check leaves even the delivered inputs open.
+                working.insert(&trace.partition);
             }
         }
         self.stuck.reverse();
