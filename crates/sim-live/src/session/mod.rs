@@ -231,6 +231,10 @@ impl Session {
         self.clients.known.iter().map(|(id, client)| (id, &client.software))
     }
 
+    pub(crate) const fn has_outputs(&self) -> bool {
+        !self.outputs.is_empty()
+    }
+
     /// Removes and returns the outputs so far.
     pub fn take_outputs(&mut self) -> Vec<Output> {
         std::mem::take(&mut self.outputs)

@@ -70,6 +70,11 @@ impl Feeder {
         self.calls.is_empty()
     }
 
+    /// Returns when an attempt may be due.
+    pub fn deadline(&self, now: Instant) -> Instant {
+        if self.is_done() { Instant::FAR } else { now + RETRY_DELAY }
+    }
+
     pub fn produce(&mut self, partition: Partition, request: Request) {
         self.call(Target::Leader(partition.topic, partition.index), request);
     }

@@ -62,6 +62,25 @@ pub trait Cluster {
     /// Waits up to `longest` for traffic, and records it.
     fn poll(&mut self, history: &mut History, longest: Duration) -> Vec<Firing>;
 
+    /// Passes on the messages that are due while the simulated clock is idle. Returns whether there
+    /// were any.
+    fn deliver(&mut self) -> bool {
+        false
+    }
+
+    /// Returns whether an ordered schedule has responses that are not due yet.
+    fn keeps_responses(&self) -> bool {
+        false
+    }
+
+    /// Skips the simulated clock to some time, or to an earlier message.
+    fn skip(&mut self, _limit: Instant) {}
+
+    /// Records the traffic of [`Cluster::deliver`] and [`Cluster::skip`].
+    fn record(&mut self, history: &mut History) -> Vec<Firing> {
+        self.poll(history, Duration::ZERO)
+    }
+
     /// Records the new records and the committed offsets. Fails if the cluster cannot be trusted.
     fn read(&mut self, history: &mut History) -> Result<(), String>;
 

@@ -8,8 +8,9 @@ use seedlog::event::TransactionState;
 use seedlog::ids::PartitionId;
 use seedlog::message::Request;
 use seedlog::time::Instant;
+use seedlog_clock::Clock;
 use seedlog_sim_check::TransactionOutcome;
-use seedlog_sim_live::server::{Driver, RegistryServer};
+use seedlog_sim_live::server::{Driver, RegistryServer, wall_clock};
 use seedlog_sim_live::{Control, Observed, Output, Stage, checkers};
 
 use super::feeder::Feeder;
@@ -18,6 +19,7 @@ use super::producer::CLIENT;
 use super::recorder::{Recorder, add_software};
 use super::status::{Lookups, record_lookup};
 use super::{Cluster, ClusterStatus, Firing, OpenTransaction};
+use crate::clock::Schedule;
 use crate::event::{EventKind, Instance};
 use crate::history::{History, Logged, Name, Partition};
 use crate::inputs::{Input, Inputs};
@@ -49,8 +51,14 @@ impl<'a> SimulatedCluster<'a> {
         recording: Option<PathBuf>,
         inputs: &'a Inputs,
         history: &History,
+        clock: &Clock,
     ) -> Result<SimulatedCluster<'a>, String> {
-        let mut driver = Driver::observed(&test.setup, recording)?;
+        let mut driver = Driver::observed_on(clock.clone(), &test.setup, recording)?;
+        if let Schedule::Ordered { seed } = history.schedule
+            && clock.is_simulated()
+        {
+            driver.order_by(seed);
+        }
         let bootstrap = driver.listen(0, Some(CLIENT.into()), 0)?;
         // The first broker to register leads all partitions of the scenario's topics.
         let image = checkers(&driver.session.run).image();
@@ -158,6 +166,23 @@ impl Cluster for SimulatedCluster<'_> {
     fn poll(&mut self, history: &mut History, longest: Duration) -> Vec<Firing> {
         self.feeder.poll(&mut self.driver);
         self.driver.turn(longest);
+        self.record(history)
+    }
+
+    fn deliver(&mut self) -> bool {
+        self.feeder.poll(&mut self.driver);
+        self.driver.deliver()
+    }
+
+    fn keeps_responses(&self) -> bool {
+        self.driver.keeps_responses()
+    }
+
+    fn skip(&mut self, limit: Instant) {
+        self.driver.skip(limit.min(self.feeder.deadline(self.now())));
+    }
+
+    fn record(&mut self, history: &mut History) -> Vec<Firing> {
         let mut firings = Vec::new();
         for output in std::mem::take(&mut self.driver.unhandled) {
             match output {
@@ -197,8 +222,9 @@ impl Cluster for SimulatedCluster<'_> {
                 updates.push(LogUpdate { partition, leader: state.leader, batches });
             }
         }
-        let (now, time) = self.driver.now();
-        self.logs.record(history, updates, &self.recorder, now, time);
+        let now = self.now();
+        // Which values count as the current time must be the same in all trials.
+        self.logs.record(history, updates, &self.recorder, now, wall_clock());
         let coordinators = &self.driver.session.run.watch.coordinators;
         for (reader, offsets) in &mut history.offsets {
             for Partition { topic, index } in history.logs.keys() {
@@ -208,6 +234,11 @@ impl Cluster for SimulatedCluster<'_> {
                     offsets.insert(*index, offset.0);
                 }
             }
+        }
+        if history.clock.is_simulated() {
+            let is_member =
+                |instance: &&Instance| !self.driver.session.member_expiries(instance).is_empty();
+            history.stopped_members = self.stopped.iter().filter(is_member).cloned().collect();
         }
         self.recorder.confirm_commits(history, now);
         Ok(())
@@ -223,6 +254,9 @@ impl Cluster for SimulatedCluster<'_> {
 
     fn expire_sessions(&mut self, history: &mut History, instance: &Instance) {
         self.stopped.insert(instance.clone());
+        if history.clock.is_simulated() {
+            return;
+        }
         let expiries = self.driver.session.member_expiries(instance);
         if !expiries.is_empty() {
             history.add_event(self.now(), instance, EventKind::SessionsExpired);

@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use nix::unistd::Pid;
+use seedlog_clock::Clock;
 
 use super::lock;
 
@@ -45,7 +46,7 @@ impl ProcessTag {
 }
 
 pub struct Spawned {
-    pub child: Child,
+    pub child: seedlog_clock::Child,
     /// `None` if the system does not support marks.
     pub tag: Option<ProcessTag>,
 }
@@ -81,13 +82,13 @@ impl Tracker {
     }
 
     /// Starts a command with a new mark.
-    pub fn spawn(&self, command: &mut Command) -> io::Result<Spawned> {
+    pub fn spawn(&self, command: &mut Command, clock: &Clock) -> io::Result<Spawned> {
         let number = self.started.fetch_add(1, Ordering::Relaxed) % MAX_TAGS;
         let tag = ProcessTag(self.prefix * MAX_TAGS + number);
         let _spawning = lock(&SPAWNING);
         let previous = replace_limit(tag.0);
         let is_marked = ProcessTag::of(Pid::this()) == Some(tag);
-        let child = command.spawn();
+        let child = clock.spawn(command);
         if let Some(previous) = previous {
             replace_limit(previous);
         }

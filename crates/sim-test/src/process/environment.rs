@@ -86,6 +86,7 @@ const POSTGRES_VARIABLES: &[(&str, &[&str])] = &[
 /// What a command learns about its trial. It has passwords, so it does not implement `Debug`.
 #[derive(Clone, Default)]
 pub struct Parameters {
+    pub clock: seedlog_clock::Clock,
     /// `{bootstrap}`.
     pub bootstrap: String,
     /// `{registry}`.

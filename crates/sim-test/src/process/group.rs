@@ -5,7 +5,7 @@ use std::io::{PipeReader, Read as _};
 use std::net::SocketAddr;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::PathBuf;
-use std::process::{Child, ChildStdout, ExitStatus};
+use std::process::{ChildStdout, ExitStatus};
 use std::sync::Mutex;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use nix::libc::SIGXFSZ;
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
+use seedlog_clock::{Child, Clock};
 
 use super::descendants::{self, Process, ProcessTag, Spawned};
 use super::{Log, Workspace, lock};
@@ -43,6 +44,7 @@ struct BusyTime {
 pub struct Group<'a> {
     workspace: &'a Workspace,
     child: Child,
+    clock: Clock,
     /// Once the first process is reaped, its ID may belong to another process.
     is_reaped: bool,
     /// Without a mark, only the process group is known.
@@ -59,31 +61,42 @@ impl<'a> Group<'a> {
         Spawned { child, tag }: Spawned,
         output: PipeReader,
         secrets: Secrets,
+        clock: Clock,
     ) -> Group<'a> {
         if tag.is_none() {
             workspace.change_groups(|groups| groups.insert(child.id().cast_signed()));
         }
-        let log = Log::default();
+        let log = Log::new(clock.clone());
         let log_reader = thread::spawn({
             let log = log.clone();
-            move || log.read(output, &secrets)
+            clock.track(move || log.read(output, &secrets))
         });
         let busy = Mutex::default();
-        Group { workspace, child, is_reaped: false, tag, log, log_reader, capture: None, busy }
+        Group {
+            workspace,
+            child,
+            clock,
+            is_reaped: false,
+            tag,
+            log,
+            log_reader,
+            capture: None,
+            busy,
+        }
     }
 
     pub(super) fn take_stdout(&mut self) -> ChildStdout {
-        self.child.stdout.take().expect("stdout is a pipe that has no reader yet")
+        self.child.take_stdout().expect("stdout is a pipe that has no reader yet")
     }
 
     /// Starts to read up to `limit` bytes of stdout for [`Group::output`].
     pub(super) fn capture(&mut self, limit: usize) {
         let mut stdout = self.take_stdout().take(u64::try_from(limit + 1).unwrap_or(u64::MAX));
-        let reader = thread::spawn(move || {
+        let reader = thread::spawn(self.clock.track(move || {
             let mut bytes = Vec::new();
             let _ = stdout.read_to_end(&mut bytes);
             (bytes.len() <= limit).then_some(bytes)
-        });
+        }));
         self.capture = Some(Capture { reader, limit });
     }
 

@@ -6,6 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use seedlog_clock::Clock;
+
 use super::lock;
 use crate::secrets::{Redacted, Secrets};
 
@@ -36,15 +38,22 @@ struct Lines {
 
 /// The first and the last lines that a command printed, with their times.
 #[derive(Clone, Default)]
-pub struct Log(Arc<Mutex<Lines>>);
+pub struct Log {
+    lines: Arc<Mutex<Lines>>,
+    clock: Clock,
+}
 
 impl Log {
+    pub(super) fn new(clock: Clock) -> Log {
+        Log { lines: Arc::default(), clock }
+    }
+
     pub(super) fn read(&self, from: impl Read, secrets: &Secrets) {
         let mut from = BufReader::new(from);
         let mut bytes = Vec::new();
         let mut is_line_start = true;
         loop {
-            let started = Instant::now();
+            let started = self.clock.now();
             for _ in 0..BURST_LINES {
                 bytes.clear();
                 if !matches!((&mut from).take(MAX_READ).read_until(b'\n', &mut bytes), Ok(1..)) {
@@ -56,7 +65,8 @@ impl Log {
                 }
                 is_line_start = bytes.ends_with(b"\n");
             }
-            thread::sleep(BURST_TIME.saturating_sub(started.elapsed()));
+            let _hold = self.clock.hold();
+            thread::sleep(BURST_TIME.saturating_sub(self.clock.now() - started));
         }
     }
 
@@ -66,8 +76,8 @@ impl Log {
     }
 
     fn add(&self, text: Redacted) {
-        let line = Line { at: Instant::now(), text };
-        let mut lines = lock(&self.0);
+        let line = Line { at: self.clock.now(), text };
+        let mut lines = lock(&self.lines);
         if lines.first.len() < FIRST_LINES {
             lines.first.push(line);
             return;
@@ -85,7 +95,7 @@ impl Log {
     }
 
     pub fn lines(&self) -> Vec<(Instant, String)> {
-        let lines = lock(&self.0);
+        let lines = lock(&self.lines);
         let entry = |line: &Line| (line.at, line.text.to_string());
         let mut all = Vec::from_iter(lines.first.iter().map(entry));
         if lines.omitted > 0 {

@@ -177,16 +177,18 @@ impl Workspace {
         if let Some(parameters) = launch.parameters {
             parameters.export(&mut command, test)?;
         }
+        let clock =
+            launch.parameters.map(|parameters| parameters.clock.clone()).unwrap_or_default();
         let spawn = move || -> io::Result<_> {
             if let Some(path) = launch.parameters.and_then(|it| it.stdin.as_ref()) {
                 command.stdin(std::fs::File::open(path)?);
             }
             let (reader, writer) = io::pipe()?;
             let stdout = if launch.captures { Stdio::piped() } else { writer.try_clone()?.into() };
-            let spawned = self.tracker.spawn(command.stdout(stdout).stderr(writer))?;
+            let spawned = self.tracker.spawn(command.stdout(stdout).stderr(writer), &clock)?;
             // This closes the writing end of the pipe in this process.
             drop(command);
-            Ok(Group::new(self, spawned, reader, test.secrets.clone()))
+            Ok(Group::new(self, spawned, reader, test.secrets.clone(), clock))
         };
         spawn().map_err(|error| {
             let mut location = String::new();

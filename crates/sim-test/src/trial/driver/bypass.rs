@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant as RealInstant};
 
+use seedlog_clock::Clock;
+
 use super::Context;
 use super::instances::{Instances, SAMPLE_INTERVAL, Throttle};
 use crate::event::Instance;
@@ -68,7 +70,7 @@ impl<'a> Guard<'a> {
             watchers: BTreeMap::new(),
             interval: if is_normal { NORMAL_INTERVAL } else { FAULT_INTERVAL },
             next_look: RealInstant::now(),
-            full_checks: Throttle::new(SAMPLE_INTERVAL),
+            full_checks: Throttle::new(Clock::real(), SAMPLE_INTERVAL),
         }
     }
 

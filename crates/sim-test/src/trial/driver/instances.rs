@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant as RealInstant};
 
 use nix::sys::signal::Signal;
+use seedlog_clock::Clock;
 
 use super::Context;
 use crate::cluster::Cluster;
@@ -23,23 +24,24 @@ const SPRING_PATTERNS: [&str; 3] = ["o.s.k.", "org.springframework.kafka", "ntai
 
 /// Limits how often some work is done. The cluster waits meanwhile, so slow work is done rarely.
 pub struct Throttle {
+    clock: Clock,
     interval: Duration,
     next: RealInstant,
 }
 
 impl Throttle {
-    pub fn new(interval: Duration) -> Throttle {
-        Throttle { interval, next: RealInstant::now() }
+    pub fn new(clock: Clock, interval: Duration) -> Throttle {
+        Throttle { interval, next: clock.now(), clock }
     }
 
     /// Does the work if it is due.
     pub fn run<T>(&mut self, work: impl FnOnce() -> T) -> Option<T> {
-        let started = RealInstant::now();
+        let started = self.clock.now();
         if started < self.next {
             return None;
         }
         let result = work();
-        self.next = started + self.interval.max(started.elapsed() * 15);
+        self.next = started + self.interval.max((self.clock.now() - started) * 15);
         Some(result)
     }
 }
@@ -80,14 +82,14 @@ impl<'a> Instances<'a> {
     pub fn new(context: &'a Context<'a>, parameters: Parameters) -> Instances<'a> {
         Instances {
             context,
-            parameters,
             running: BTreeMap::new(),
             logs: BTreeMap::new(),
             brokers: BTreeSet::new(),
             sampled: RealInstant::now(),
-            probing: Throttle::new(PROBE_INTERVAL),
-            observing: Throttle::new(SAMPLE_INTERVAL),
+            probing: Throttle::new(parameters.clock.clone(), PROBE_INTERVAL),
+            observing: Throttle::new(parameters.clock.clone(), SAMPLE_INTERVAL),
             observations: Observations::default(),
+            parameters,
         }
     }
 
@@ -136,6 +138,11 @@ impl<'a> Instances<'a> {
 
     pub fn remove(&mut self, instance: &Instance) {
         self.running.remove(instance);
+    }
+
+    /// Returns the number of instances whose command has ended.
+    pub fn exits(&mut self) -> usize {
+        self.running.values_mut().filter_map(|running| running.group.status()).count()
     }
 
     /// Returns the exits, and from time to time the use of the CPU.

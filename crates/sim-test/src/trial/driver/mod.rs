@@ -1,7 +1,9 @@
 //! Connects a trial to its cluster, its proxies and its `instances`, and watches for a `bypass`.
+//! With the simulated clock, `skipping` serves them.
 
 mod bypass;
 mod instances;
+mod skipping;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -17,10 +19,11 @@ use tracing::{info, info_span};
 
 use self::bypass::{Guard, Scripts};
 use self::instances::Instances;
+use self::skipping::Skipping;
 use super::error::{Fatal, Stall, Stop};
 use super::machine::{Action, Event, Evidence, Hint, Purpose, Setup, Status, Trial};
 use super::record::{Finished, Job, Note, State};
-use crate::clock::{ClockKind, Schedule};
+use crate::clock::{ClockKind, ClockUsage, Schedule};
 use crate::cluster::{Cluster, Firing, Kafka, KafkaCluster, SimulatedCluster};
 use crate::dependency::{Proxies, ProxyAction, TableReader};
 use crate::history::History;
@@ -30,12 +33,15 @@ use crate::process::{
 };
 use crate::sink::{Sink, write_inputs};
 use crate::source::{CommandSource, HttpSource, Source, TopicSource};
-use crate::spec::{Test, Transport};
+use crate::spec::{Backend, Test, Transport, is_url};
 
 /// The longest time between two looks at the processes and the logs.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The least time between two runs, so that a field with whole seconds differs between them.
 const STAGGER: Duration = Duration::from_millis(1_200);
+/// With the simulated clock, every other such run starts this much later. A field with the minute
+/// or the hour then differs between them, as it does in a trial with long faults.
+const SIMULATED_STAGGER: Duration = Duration::from_secs(3 * 3_600 + 7 * 60 + 11);
 /// The time in which the listeners of a cluster close.
 const CLOSE_TIME: Duration = Duration::from_millis(50);
 
@@ -64,16 +70,26 @@ impl<'a> Context<'a> {
         registry: RegistryServer,
         recording: Option<PathBuf>,
         history: &History,
+        clock: &Clock,
     ) -> Result<Box<dyn Cluster + 'a>, String> {
         let Context { test, inputs, .. } = *self;
         Ok(match self.kafka {
             Some(kafka) => Box::new(KafkaCluster::start(kafka, test, registry, inputs, history)?),
-            None => Box::new(SimulatedCluster::start(test, registry, recording, inputs, history)?),
+            None => Box::new(SimulatedCluster::start(
+                test, registry, recording, inputs, history, clock,
+            )?),
         })
     }
 
-    fn script(&self, command: &'a str, parameters: &Parameters) -> Script<'a> {
-        let parameters = parameters.clone();
+    fn staggers_clocks(&self) -> bool {
+        let mut services = self.test.services.iter();
+        let has_outside_server = self.test.spec.postgres.as_deref().is_some_and(is_url)
+            || services.any(|service| !matches!(service.backend, Backend::Stub));
+        self.clock.is_simulated() && self.inputs.is_fixed && !has_outside_server
+    }
+
+    fn script(&self, command: &'a str, parameters: &Parameters, clock: Clock) -> Script<'a> {
+        let parameters = Parameters { clock, ..parameters.clone() };
         Script { test: self.test, workspace: self.workspace, command, parameters }
     }
 
@@ -81,9 +97,10 @@ impl<'a> Context<'a> {
         match &self.test.transport {
             Transport::Kafka => Box::new(TopicSource),
             Transport::Http { method, .. } => Box::new(HttpSource::new(self.inputs, method, clock)),
-            Transport::Command(command) => {
-                Box::new(CommandSource::new(self.script(command, parameters), self.inputs))
-            }
+            Transport::Command(command) => Box::new(CommandSource::new(
+                self.script(command, parameters, clock.clone()),
+                self.inputs,
+            )),
         }
     }
 }
@@ -147,6 +164,9 @@ struct Driver<'a> {
     proxies: Proxies<'a>,
     tables: Option<TableReader>,
     clock: Clock,
+    skipping: Skipping,
+    started: RealInstant,
+    skipped_at_start: Duration,
 }
 
 /// Runs a trial to its end.
@@ -158,6 +178,12 @@ pub fn drive(
     let number = context.trials.fetch_add(1, Ordering::Relaxed);
     let _span = info_span!("trial", number).entered();
     let clock = if context.clock.is_simulated() { Clock::simulated()? } else { Clock::real() };
+    let is_normal = matches!(purpose, Purpose::Normal { .. });
+    if is_normal && context.staggers_clocks() && number % 2 == 1 {
+        clock.skip_to(clock.now() + SIMULATED_STAGGER);
+    }
+    let inputs = context.inputs.on_clock(&clock);
+    let context = &Context { inputs: &inputs, ..*context };
     let sockets = SocketThread::start(&clock)?;
     let _runtime = sockets.runtime.enter();
     let root = context.workspace.directory.join(format!("trial-{number}"));
@@ -204,7 +230,7 @@ impl<'a> Driver<'a> {
         context: &'a Context<'a>,
         caller: &'a Caller<'a>,
         clock: Clock,
-        mut trial: Trial<'a>,
+        trial: Trial<'a>,
         root: &Path,
         recording: Option<PathBuf>,
     ) -> Result<Driver<'a>, Fatal> {
@@ -214,8 +240,9 @@ impl<'a> Driver<'a> {
         let tables = postgres.map(|server| TableReader::new(server, test, inputs, &clock));
         let tables = tables.transpose().map_err(Fatal::Dependency)?;
         let registry = RegistryServer::start(inputs.registry.clone(), 0).map_err(Fatal::Cluster)?;
+        clock.add_server(registry.address().port());
         let cluster = context
-            .start_cluster(registry.clone(), recording, trial.history_mut())
+            .start_cluster(registry.clone(), recording, trial.history(), &clock)
             .map_err(Fatal::Cluster)?;
         let proxies = Proxies::new(
             test,
@@ -235,10 +262,15 @@ impl<'a> Driver<'a> {
             registry: registry.url(),
             redirected: context.user_postgres.redirected.clone(),
             variables: test.spec.env.clone(),
+            clock: clock.clone(),
             ..Parameters::default()
         };
         create_files(context, &parameters)?;
-        let check = test.spec.check.as_deref().map(|check| context.script(check, &parameters));
+        let check = test
+            .spec
+            .check
+            .as_deref()
+            .map(|check| context.script(check, &parameters, Clock::real()));
         Ok(Driver {
             context,
             caller,
@@ -256,16 +288,24 @@ impl<'a> Driver<'a> {
             registry,
             proxies,
             tables,
+            skipping: Skipping::new(),
+            started: RealInstant::now(),
+            skipped_at_start: clock.skipped(),
             clock,
         })
     }
 
     fn run(&mut self) -> Result<(), Stop> {
         while let Some(deadline) = self.deadline {
-            if (self.caller.is_aborted)(self.trial.job()) {
+            if (self.caller.is_aborted)(self.trial.job()) || self.clock.unsupported().is_some() {
                 return Err(Stop::Aborted);
             }
-            let firings = self.serve(deadline.min(self.cluster.now() + POLL_INTERVAL))?;
+            let firings = if self.clock.is_simulated() {
+                self.serve_skipping(deadline)?
+            } else {
+                self.serve(deadline.min(self.cluster.now() + POLL_INTERVAL))?
+            };
+            self.proxies.check().map_err(Fatal::from)?;
             self.record()?;
             self.poll_commands()?;
             self.handle(Event::Polled(Box::new(self.status(firings))))?;
@@ -273,24 +313,31 @@ impl<'a> Driver<'a> {
                 self.instances.observe();
             }
         }
+        if self.clock.is_simulated() && self.trial.job().is_none() {
+            self.measure_idle_speed()?;
+        }
         Ok(())
     }
 
-    /// Lets the application run until some time, or until a rule fires.
-    fn serve(&mut self, until: Instant) -> Result<Vec<Firing>, Fatal> {
-        let history = self.trial.history_mut();
+    /// Looks for connections that bypass a proxy. Returns the real time until the next look.
+    fn poll_guard(&mut self) -> Result<Duration, Fatal> {
         let mut scripts = Scripts::new();
         scripts.extend(self.reset.as_ref().map(|reset| ("--reset", &reset.group)));
         let check = self.sink.as_ref().and_then(|sink| sink.running.as_ref());
         scripts.extend(check.map(|(_, group)| ("--check", group)));
         scripts.extend(self.source.command().map(|group| ("--send-command", group)));
+        Ok(self.guard.poll(&self.instances, &scripts)?)
+    }
+
+    /// Lets the application run until some time, or until a rule fires.
+    fn serve(&mut self, until: Instant) -> Result<Vec<Firing>, Fatal> {
         loop {
-            let pause = self.guard.poll(&self.instances, &scripts)?;
+            let pause = self.poll_guard()?;
+            let history = self.trial.history_mut();
             let longest = until.since(self.cluster.now()).min(pause);
             let mut firings = self.cluster.poll(history, longest);
             firings.extend(self.proxies.poll(history, self.cluster.now()));
             self.cluster.check().map_err(Fatal::Cluster)?;
-            self.proxies.check()?;
             if !firings.is_empty() || self.cluster.now() >= until {
                 return Ok(firings);
             }
@@ -299,10 +346,16 @@ impl<'a> Driver<'a> {
 
     /// Adds the new records, rows and responses to the history.
     fn record(&mut self) -> Result<(), Stop> {
-        let servers = self.trial.servers();
         let history = self.trial.history_mut();
         self.cluster.read(history).map_err(Stall::Unreadable)?;
         self.cluster.check().map_err(Fatal::Cluster)?;
+        history.has_outside_server |= !self.clock.outside_servers().is_empty();
+        self.poll_source_and_tables()
+    }
+
+    fn poll_source_and_tables(&mut self) -> Result<(), Stop> {
+        let servers = self.trial.servers();
+        let history = self.trial.history_mut();
         self.source.poll(&*self.cluster, history, &servers).map_err(Fatal::Command)?;
         if let Some(tables) = &mut self.tables {
             tables.poll(history, self.cluster.now()).map_err(Stall::Unreadable)?;
@@ -338,7 +391,7 @@ impl<'a> Driver<'a> {
         let rules = self.rules.iter();
         let files = self.parameters.directory.read_dir();
         Status {
-            skipped: self.clock.skipped(),
+            skipped: self.clock.skipped() - self.skipped_at_start,
             firings,
             times_fired: rules.map(|rule| (rule.clone(), self.cluster.times_fired(rule))).collect(),
             cluster: self.cluster.status(),
@@ -365,7 +418,7 @@ impl<'a> Driver<'a> {
         match action {
             Action::Reset => {
                 let command = self.context.test.spec.reset.as_deref().unwrap_or_default();
-                let script = self.context.script(command, &self.parameters);
+                let script = self.context.script(command, &self.parameters, Clock::real());
                 let group = script.start().map_err(Fatal::Command)?;
                 self.reset = Some(Reset { group, started: RealInstant::now() });
             }
@@ -413,7 +466,10 @@ impl<'a> Driver<'a> {
         self.guard.check(&self.instances).map_err(Fatal::Bypass)?;
         let mut last = lock(self.context.first_write);
         let is_staggered = self.context.inputs.is_fixed && self.trial.job().is_none();
-        if is_staggered && last.is_some_and(|at| at.elapsed() < STAGGER) {
+        if is_staggered
+            && !self.context.staggers_clocks()
+            && last.is_some_and(|at| at.elapsed() < STAGGER)
+        {
             return Ok(None);
         }
         *last = Some(RealInstant::now());
@@ -460,6 +516,15 @@ impl<'a> Driver<'a> {
         observations.problems = self.proxies.problems();
         observations.usage = self.proxies.usage();
         observations.connections = self.proxies.max_connections();
+        observations.clock = ClockUsage {
+            real: self.started.elapsed(),
+            skipped: self.clock.skipped() - self.skipped_at_start,
+            skips: self.skipping.skips,
+            idle_speed: self.skipping.idle_speed,
+            unsupported: self.clock.unsupported(),
+            outside_servers: self.clock.outside_servers().into_iter().collect(),
+        };
+        info!(clock = ?observations.clock);
         let protocol_error = self.cluster.protocol_error().map(Into::into);
         self.trial.finish(stop, Evidence { log, observations, protocol_error })
     }

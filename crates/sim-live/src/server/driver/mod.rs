@@ -1,4 +1,6 @@
-//! Connects a session to its sockets, and paces it by the wall clock.
+//! Connects a session to its sockets, and paces it by a clock.
+
+mod idle;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -10,6 +12,7 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 use seedlog::ids::{Endpoint, NodeId};
 use seedlog::time::{Instant, Timestamp, millis};
+use seedlog_clock::Clock;
 use seedlog_sim_cluster::scenario::script::Condition;
 use seedlog_sim_run::run::shell_word;
 use serde_json::Value;
@@ -17,6 +20,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
+use self::idle::Order;
 use super::socket::{self, Port, SocketEvent};
 use crate::recording::Recorder;
 use crate::rule::Control;
@@ -83,7 +87,9 @@ pub struct Driver {
     pub unhandled: Vec<Output>,
     placement: Placement,
     mailbox: (mpsc::Sender<Message>, mpsc::Receiver<Message>),
-    /// The same moment on the real clock and on the simulated one.
+    clock: Clock,
+    order: Option<Order>,
+    /// The same moment on that clock and in the session.
     origin: (std::time::Instant, Instant),
     /// That moment as a wall-clock time.
     booted: Timestamp,
@@ -108,7 +114,7 @@ pub fn wall_clock() -> Timestamp {
 impl Driver {
     /// Boots a cluster that any client can use, and returns it with its bootstrap servers.
     pub(super) fn public(setup: &Setup, placement: Placement) -> Result<(Driver, String), String> {
-        let mut driver = Driver::boot(setup, placement)?;
+        let mut driver = Driver::boot(setup, placement, Clock::real())?;
         let bootstrap = driver.listen(0, None, driver.placement.port)?;
         driver.start_recording(setup).map(|()| (driver, bootstrap))
     }
@@ -118,15 +124,28 @@ impl Driver {
     /// # Errors
     /// Returns a one-line message if the cluster does not boot or the file cannot be written.
     pub fn observed(setup: &Setup, record: Option<PathBuf>) -> Result<Driver, String> {
+        Driver::observed_on(Clock::real(), setup, record)
+    }
+
+    /// Does what [`Driver::observed`] does, with a clock that the clients share.
+    ///
+    /// # Errors
+    /// Returns a one-line message if the cluster does not boot or the file cannot be written.
+    pub fn observed_on(
+        clock: Clock,
+        setup: &Setup,
+        record: Option<PathBuf>,
+    ) -> Result<Driver, String> {
         let (host, advertised) = (IpAddr::from([127, 0, 0, 1]), "127.0.0.1".into());
         let placement = Placement { label: String::new(), host, advertised, port: 0, record };
-        let mut driver = Driver::boot(setup, placement)?;
+        let mut driver = Driver::boot(setup, placement, clock)?;
         driver.session.is_observed = true;
         driver.start_recording(setup).map(|()| driver)
     }
 
-    fn boot(setup: &Setup, placement: Placement) -> Result<Driver, String> {
-        let (wall, started) = (wall_clock(), std::time::Instant::now());
+    fn boot(setup: &Setup, placement: Placement, clock: Clock) -> Result<Driver, String> {
+        let wall = Timestamp(wall_clock().0 + millis(clock.skipped()));
+        let started = clock.now();
         let session = Session::boot(setup, wall, false)?;
         let now = session.run.world.now();
         Ok(Driver {
@@ -134,6 +153,8 @@ impl Driver {
             unhandled: Vec::new(),
             placement,
             mailbox: mpsc::channel(),
+            clock,
+            order: None,
             origin: (started, now),
             booted: wall,
             is_stopped: false,
@@ -207,6 +228,7 @@ impl Driver {
         let failed = |error| socket::bind_error(address, &error, "--port (0 picks free ports)");
         let socket = socket::listen(address).map_err(failed)?;
         let address = socket.local_addr().map_err(failed)?;
+        self.clock.add_server(address.port());
         let id = (index, broker);
         let (sender, is_up) = watch::channel(true);
         let (mailbox, count) = (self.mailbox(), Arc::clone(&self.connections));
@@ -225,7 +247,7 @@ impl Driver {
         (self.now, Timestamp(self.booted.0 + millis(self.now.since(self.origin.1))))
     }
 
-    /// Converts a real time to the simulated one.
+    /// Converts a time of the driver's clock to that of the session.
     #[must_use]
     pub fn time_of(&self, real: std::time::Instant) -> Instant {
         self.origin.1 + real.saturating_duration_since(self.origin.0)
@@ -242,14 +264,20 @@ impl Driver {
         let is_awaited = !self.session.is_idle() || !self.waiters.is_empty();
         let next = if is_awaited { self.session.next_event() } else { None };
         let next = next.into_iter().chain(self.waiters.iter().map(|waiter| waiter.deadline)).min();
-        let now = self.time_of(std::time::Instant::now());
+        let now = self.time_of(self.clock.now());
         let sleep = next.map_or(longest, |at| at.since(now).max(MIN_SLEEP).min(longest));
         let message = self.mailbox.1.recv_timeout(sleep);
-        self.now = self.time_of(std::time::Instant::now());
+        self.now = self.time_of(self.clock.now());
         self.advance();
         if let Ok(message) = message {
+            if let Some(order) = &mut self.order {
+                order.rank(&message);
+            }
             self.handle(message);
             self.advance();
+        }
+        if let Some(order) = &mut self.order {
+            order.release(usize::MAX);
         }
         if self.now >= self.next_checkpoint {
             self.next_checkpoint = self.now + CHECKPOINT_INTERVAL;
@@ -257,8 +285,8 @@ impl Driver {
         }
     }
 
-    /// Advances the session to `self.now`, and passes on its outputs.
-    fn advance(&mut self) {
+    /// Advances the session to `self.now`, and passes on its outputs. Returns whether it had any.
+    fn advance(&mut self) -> bool {
         let (waiters, mut satisfied) = (&mut self.waiters, Vec::new());
         let mut observe = |session: &Session| {
             satisfied.extend(waiters.extract_if(.., |waiter| session.is_true(&waiter.condition)));
@@ -271,10 +299,15 @@ impl Driver {
         for waiter in self.waiters.extract_if(.., is_over) {
             let _ = waiter.response.send(Ok(false));
         }
+        let has_outputs = self.session.has_outputs();
         for output in self.session.take_outputs() {
             match output {
                 Output::Reply { conn, bytes } if self.sockets.contains_key(&conn) => {
-                    let _ = self.sockets[&conn].send(bytes);
+                    let socket = &self.sockets[&conn];
+                    match &mut self.order {
+                        Some(order) => order.keep(self.now, conn, socket.clone(), bytes),
+                        None => drop(socket.send(bytes)),
+                    }
                 }
                 Output::Close { conn } if self.sockets.remove(&conn).is_some() => {}
                 Output::Done { id, result } if self.commands.contains_key(&id) => {
@@ -294,6 +327,7 @@ impl Driver {
         if self.session.has_panicked() {
             self.commands.clear();
         }
+        has_outputs
     }
 
     /// Makes the port of each broker accept connections exactly while the broker does.

@@ -1,0 +1,185 @@
+//! Lets the application run on the simulated clock, and skips the time in which it waits.
+
+use std::time::{Duration, Instant as RealInstant};
+
+use seedlog::time::Instant;
+use seedlog_clock::Idle;
+
+use super::{Driver, POLL_INTERVAL};
+use crate::clock::Schedule;
+use crate::cluster::Firing;
+use crate::trial::error::Stop;
+
+/// The limits of the real time between two looks at a busy application.
+const MIN_PAUSE: Duration = Duration::from_micros(20);
+const MAX_PAUSE: Duration = Duration::from_millis(2);
+/// An ordered schedule lets events overlap once the application has been busy for this long.
+const MAX_BUSY_TIME: Duration = Duration::from_millis(500);
+/// The longest real time between two polls of the trial, which also notice an abort.
+const MAX_REAL_TIME: Duration = Duration::from_millis(100);
+/// If the trial's deadline is further away, nothing has happened for some seconds.
+const LONG_WAIT: Duration = Duration::from_secs(1);
+/// In a long wait, the application's timers fire together, at most this much too late.
+const TIMER_SLACK: Duration = Duration::from_millis(50);
+/// The speed is measured until this much is skipped, or a limit of CPU time or real time is reached.
+const MEASURED_TIME: Duration = Duration::from_secs(20);
+const MAX_MEASURED_CPU_TIME: Duration = Duration::from_secs(2);
+const MAX_MEASURED_REAL_TIME: Duration = Duration::from_secs(6);
+
+pub struct Skipping {
+    pub skips: u64,
+    pub idle_speed: Option<u32>,
+    last_idle: RealInstant,
+    last_look: RealInstant,
+}
+
+impl Skipping {
+    pub fn new() -> Skipping {
+        let now = RealInstant::now();
+        Skipping { skips: 0, idle_speed: None, last_idle: now, last_look: now }
+    }
+}
+
+/// What the trial must learn of before its deadline.
+#[derive(PartialEq, Eq)]
+struct Progress {
+    active: Instant,
+    joined: Instant,
+    exits: usize,
+    checks: usize,
+    tables_read_at: Option<Instant>,
+}
+
+impl Driver<'_> {
+    fn progress(&mut self) -> Progress {
+        let history = self.trial.history();
+        Progress {
+            active: history.active,
+            joined: history.joined,
+            exits: self.instances.exits(),
+            checks: history.checks.len(),
+            tables_read_at: self.tables.as_ref().and_then(|tables| tables.read_at),
+        }
+    }
+
+    /// `--check` and `--reset` run in real time.
+    fn runs_script(&self) -> bool {
+        self.reset.is_some() || self.sink.as_ref().is_some_and(|sink| sink.running.is_some())
+    }
+
+    fn is_ordered(&self) -> bool {
+        self.context.schedule != Schedule::Overlapping
+            && !self.runs_script()
+            && self.skipping.last_idle.elapsed() < MAX_BUSY_TIME
+    }
+
+    /// Lets the application run until the deadline, until it makes progress, or until a rule fires.
+    pub(super) fn serve_skipping(&mut self, deadline: Instant) -> Result<Vec<Firing>, Stop> {
+        let started = self.cluster.now();
+        let real_start = RealInstant::now();
+        let before = self.progress();
+        let mut until = deadline.min(self.source.deadline().unwrap_or(deadline));
+        let mut firings = Vec::new();
+        loop {
+            let idle = self.clock.idle();
+            firings.extend(self.proxies.poll(self.trial.history_mut(), self.cluster.now()));
+            if self.progress() != before || self.runs_script() {
+                until = until.min(started + POLL_INTERVAL);
+            }
+            let is_due = self.cluster.now() >= until || real_start.elapsed() >= MAX_REAL_TIME;
+            let is_ordered = self.is_ordered();
+            if !firings.is_empty() && (idle.is_some() || !is_ordered) {
+                // The time of the cluster must not be before that of a call.
+                let now = self.cluster.time_of(self.clock.now());
+                while self.cluster.now() < now {
+                    self.cluster.skip(now);
+                }
+                firings.extend(self.cluster.record(self.trial.history_mut()));
+                return Ok(firings);
+            }
+            let Some(idle) = idle else {
+                firings.extend(self.serve_busy(is_ordered)?);
+                if is_due && !is_ordered {
+                    return Ok(firings);
+                }
+                continue;
+            };
+            self.skipping.last_idle = RealInstant::now();
+            let is_long_wait = until.since(started) > LONG_WAIT;
+            if self.cluster.deliver() || self.proxies.release_next() {
+                firings = self.cluster.record(self.trial.history_mut());
+            } else if is_due && !self.cluster.keeps_responses() {
+                return Ok(firings);
+            } else {
+                let limit = if is_due { self.cluster.now() + POLL_INTERVAL } else { until };
+                firings = self.skip(idle, limit, is_long_wait)?;
+            }
+            // An exchange of messages need never end.
+            if is_due && (!is_ordered || real_start.elapsed() >= MAX_BUSY_TIME) {
+                return Ok(firings);
+            }
+        }
+    }
+
+    /// Waits a moment for a busy application.
+    fn serve_busy(&mut self, is_ordered: bool) -> Result<Vec<Firing>, Stop> {
+        let mut pause = (self.skipping.last_idle.elapsed() / 2).clamp(MIN_PAUSE, MAX_PAUSE);
+        if self.skipping.last_look.elapsed() >= MAX_PAUSE {
+            self.skipping.last_look = RealInstant::now();
+            // Their results hold the clock.
+            self.poll_source_and_tables()?;
+        }
+        pause = pause.min(self.poll_guard()?);
+        if is_ordered {
+            std::thread::sleep(pause);
+            return Ok(Vec::new());
+        }
+        while self.proxies.release_next() {}
+        Ok(self.cluster.poll(self.trial.history_mut(), pause))
+    }
+
+    fn skip(
+        &mut self,
+        idle: Idle,
+        limit: Instant,
+        is_long_wait: bool,
+    ) -> Result<Vec<Firing>, Stop> {
+        if self.runs_script() || !self.trial.may_skip() {
+            let pause = MAX_PAUSE.min(self.poll_guard()?);
+            return Ok(self.cluster.poll(self.trial.history_mut(), pause));
+        }
+        // The cluster's time has whole microseconds, and must not stay short of the deadline.
+        let rounded_up = idle.deadline.map(|time| time + Duration::from_micros(1));
+        let mut wakeup = rounded_up.map_or(limit, |time| self.cluster.time_of(time));
+        if is_long_wait {
+            wakeup = wakeup.max(self.cluster.now() + TIMER_SLACK);
+        }
+        self.skipping.skips += 1;
+        self.cluster.skip(wakeup.min(limit));
+        Ok(self.cluster.record(self.trial.history_mut()))
+    }
+
+    /// Lets a finished run go on for a moment, to learn what a long wait will cost.
+    pub(super) fn measure_idle_speed(&mut self) -> Result<(), Stop> {
+        let history = self.trial.history().clone();
+        let started = RealInstant::now();
+        let skipped_before = self.clock.skipped();
+        let cpu_time_before = self.clock.cpu_time();
+        loop {
+            self.serve_skipping(self.cluster.now() + LONG_WAIT * 2)?;
+            let skipped = self.clock.skipped() - skipped_before;
+            let cpu_time = self.clock.cpu_time().saturating_sub(cpu_time_before);
+            if skipped >= MEASURED_TIME
+                || cpu_time >= MAX_MEASURED_CPU_TIME
+                || started.elapsed() >= MAX_MEASURED_REAL_TIME
+            {
+                // A clock that is held uses no CPU time.
+                let cost = cpu_time.max(started.elapsed() / 8);
+                let speed = skipped.as_micros() / cost.as_micros().max(1);
+                self.skipping.idle_speed = Some(u32::try_from(speed).unwrap_or(u32::MAX));
+                *self.trial.history_mut() = history;
+                return Ok(());
+            }
+        }
+    }
+}
