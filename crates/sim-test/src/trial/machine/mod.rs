@@ -86,7 +86,7 @@ impl<'a> Trial<'a> {
                 Trial { stage, app, script: Script::Normal(Normal::Starting) }
             }
             Purpose::Faults { baseline, first, is_rerun } => {
-                let script = Script::Rounds(Box::new(Rounds::new(baseline, first, is_rerun)));
+                let script = Script::Rounds(Box::new(Rounds::new(baseline, first)));
                 Trial { stage, app: App::new(setup, Some(baseline), is_rerun), script }
             }
         }

@@ -51,7 +51,6 @@ enum Phase {
 
 pub struct Rounds<'a> {
     baseline: &'a Baseline,
-    is_rerun: bool,
     phase: Phase,
     state: State,
     finished: Vec<Round>,
@@ -76,10 +75,9 @@ const fn new_round(job: Job, first_input: usize) -> Round {
 }
 
 impl<'a> Rounds<'a> {
-    pub fn new(baseline: &'a Baseline, first: Job, is_rerun: bool) -> Rounds<'a> {
+    pub fn new(baseline: &'a Baseline, first: Job) -> Rounds<'a> {
         Rounds {
             baseline,
-            is_rerun,
             phase: Phase::Starting,
             state: State::default(),
             finished: Vec::new(),
@@ -246,7 +244,7 @@ impl<'a> Rounds<'a> {
         self.baseline.can_repeat
             && !is_rejecting
             && inputs.len() * 2 <= app.inputs.capacity()
-            && (self.is_rerun || !affects_next)
+            && (app.is_rerun || !affects_next)
     }
 
     /// Returns the number of inputs that follow the recovery.
@@ -265,7 +263,7 @@ impl<'a> Rounds<'a> {
         let tail = self.inputs_for_all_partitions(app).max(MIN_TAIL);
         // A check may expect all of the user's inputs. A rerun gets them if that is quick.
         let time = self.baseline.timing.per_input * u32::try_from(rest).unwrap_or(u32::MAX);
-        let needs_all = app.has_sink() || (self.is_rerun && time < app.limits.short);
+        let needs_all = app.has_sink() || (app.is_rerun && time < app.limits.short);
         if needs_all { tail.max(rest) } else { tail }
     }
 

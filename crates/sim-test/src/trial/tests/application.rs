@@ -33,6 +33,7 @@ pub enum Operation {
     Poll(usize),
     Produce,
     Commit,
+    CommitOnShutdown,
     /// Reads the output topic, and commits its end.
     ReadBack,
     /// Begins a transaction whose ID is the name of the instance.
@@ -57,7 +58,8 @@ impl Operation {
             Commit => Api::OffsetCommit,
             SendOffsets => Api::TxnOffsetCommit,
             End => Api::EndTxn,
-            Sleep(_) | Exit(_) | Listen | Spin | Begin | Checkpoint | Restore => return None,
+            Sleep(_) | Exit(_) | Listen | Spin | CommitOnShutdown | Begin | Checkpoint
+            | Restore => return None,
         })
     }
 }
@@ -79,6 +81,7 @@ pub struct Process {
     pub is_paused: bool,
     pub is_listening: bool,
     pub is_spinning: bool,
+    pub commits_on_shutdown: bool,
     pub exit_code: Option<i32>,
     /// The rule that holds its request or the response.
     pub held_by: Option<String>,
@@ -118,6 +121,7 @@ impl Broker {
             Operation::Sleep(millis) => by.wakes_at = self.now + Duration::from_millis(millis),
             Operation::Exit(code) => by.exit_code = Some(code),
             Operation::Listen => by.is_listening = true,
+            Operation::CommitOnShutdown => by.commits_on_shutdown = true,
             Operation::Spin => by.is_spinning = true,
             Operation::Rebalance => history.add_event(self.now, &by.id, EventKind::Joined),
             Operation::FailToJoin => {

@@ -102,9 +102,10 @@ fn a_hang_names_the_partition_and_the_last_request() {
 
 #[test]
 fn a_hang_before_the_first_input_gets_inputs() {
-    let model = Model { start: &[Rebalance, Join], restart: &[FailToJoin, FOREVER], ..CORRECT };
-    let kill = Fault { after_inputs: 0, ..fault(Kill, Before, Api::JoinGroup) };
-    let outcome = simulated().run(model, &[&[kill]]);
+    let model = Model { restart: &[FailToJoin, FOREVER], ..CORRECT };
+    let error =
+        Fault { after_inputs: 0, ..fault(Action::RetriableError, Before, Api::OffsetFetch) };
+    let outcome = simulated().run(model, &[&[error]]);
     assert_eq!(outcome.violation(Kind::Stuck).cause, Cause::OffsetFetchNotRetried);
 }
 
@@ -180,4 +181,26 @@ fn a_run_without_faults_takes_no_long_wait_without_a_reason() {
     let unconnected = simulated().without_faults(Model { start: &[FOREVER], ..CORRECT });
     assert_stalled(&unconnected, "never connected");
     assert!(unconnected.ended < second(150));
+}
+
+#[test]
+fn exits_during_a_long_outage_are_no_crash_loop() {
+    let outage = Fault { seconds: Some(660), ..fault(Action::Outage, Before, Api::Produce) };
+    let Outcome { trial, diagnoses, cost, .. } = simulated().run(CORRECT, &[&[outage]]);
+    assert!(diagnoses.is_empty() && trial.history.doubt.is_none() && trial.rounds[0].is_complete);
+    assert!(trial.ended < second(720) && trial.history.clients.len() < 9);
+    assert!(cost.polls < 400, "{cost:?}");
+}
+
+#[test]
+fn committing_only_on_shutdown_is_no_hang() {
+    let start = &[Join, CommitOnShutdown];
+    let model = Model { start, restart: start, cycle: &[Poll(10), Produce] };
+    let rounds: [&[Fault]; 2] =
+        [&[fault(Terminate, After, Api::Produce)], &[fault(Kill, Before, Api::Produce)]];
+    for fixture in [simulated(), Fixture::new()] {
+        fixture.run(model, &rounds).assert_held();
+        let dropping = Model { restart: &[Join, CommitOnShutdown, Poll(1)], ..model };
+        fixture.run(dropping, &rounds).violation(Kind::Lost);
+    }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use seedlog::message::Api;
 use seedlog::time::Instant;
-use seedlog_sim_live::{ClientRule, Control};
+use seedlog_sim_live::{ClientEffect, ClientRule, Control};
 
 use super::application::{Broker, Model, Operation, Process};
 use crate::cluster::{ClusterStatus, Firing, OpenTransaction};
@@ -34,7 +34,7 @@ pub struct Cost {
     pub real_time: Duration,
 }
 
-/// Every rule holds its message.
+/// Every rule holds its message. A model exits if the rule has an error.
 #[derive(Default)]
 struct Rules {
     active: Vec<ClientRule>,
@@ -49,6 +49,9 @@ impl Rules {
             Some(rule.api) == api && rule.is_response == is_response && !is_used_up
         });
         let Some(rule) = found.map(|rule| rule.name.clone()) else { return };
+        if found.is_some_and(|rule| matches!(rule.effect, ClientEffect::Error(_))) {
+            process.exit_code = Some(1);
+        }
         *self.times_fired.entry(rule.clone()).or_default() += 1;
         process.held_by = Some(rule.clone());
         let instance = process.id.clone();
@@ -229,6 +232,9 @@ impl<'a> World<'a> {
                 let process = self.processes.get_mut(&instance).unwrap();
                 process.is_paused = signal == Signal::SIGSTOP;
                 process.exit_code = (signal == Signal::SIGTERM).then_some(0);
+                if signal == Signal::SIGTERM && process.commits_on_shutdown {
+                    self.broker.execute(self.trial.history_mut(), process, Operation::Commit);
+                }
             }
             Action::Remove(instance) => _ = self.processes.remove(&instance),
             Action::Probe(probes) => {
@@ -273,6 +279,7 @@ impl<'a> World<'a> {
             is_paused: false,
             is_listening: false,
             is_spinning: false,
+            commits_on_shutdown: false,
             exit_code: None,
             held_by: None,
         };
