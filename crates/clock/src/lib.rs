@@ -121,6 +121,12 @@ impl Clock {
         self.0.as_ref().map(|simulation| simulation.outside_servers()).unwrap_or_default()
     }
 
+    /// Returns `false` if it is certain that the processes have connected only to added servers.
+    #[must_use]
+    pub fn may_have_other_peers(&self) -> bool {
+        self.0.as_ref().is_none_or(|simulation| simulation.has_other_peers())
+    }
+
     /// Returns the first use of time that is not simulated. The clock is never idle after it, but
     /// the process may have seen a wrong time if any was skipped before.
     #[must_use]

@@ -46,6 +46,10 @@ impl Simulation {
         match *self {}
     }
 
+    pub const fn has_other_peers(&self) -> bool {
+        match *self {}
+    }
+
     pub const fn idle(&self) -> Option<Idle> {
         match *self {}
     }

@@ -173,6 +173,10 @@ impl Simulation {
         self.shared.lock().sockets.outside.clone().into_iter().collect()
     }
 
+    pub fn has_other_peers(&self) -> bool {
+        self.shared.lock().sockets.have_other_peers
+    }
+
     pub fn unsupported(&self) -> Option<Unsupported> {
         self.shared.lock().unsupported.clone()
     }

@@ -41,6 +41,7 @@ pub struct Sockets {
     new_listeners: BTreeSet<PathBuf>,
     connections: BTreeMap<PathBuf, Connection>,
     pub outside: BTreeMap<Peer, Duration>,
+    pub have_other_peers: bool,
     pub have_timeouts: bool,
 }
 
@@ -158,6 +159,8 @@ impl Sockets {
             self.new_listeners.insert(socket);
         } else if !may_be_connected.contains(&result) && !is_interruption(result) {
             self.connections.remove(&socket);
+        } else {
+            self.have_other_peers = true;
         }
     }
 

@@ -34,7 +34,12 @@ pub fn run_with_faults(
     schedule: &dyn Schedule,
 ) -> Result<Finished, String> {
     let caller = Caller {
-        is_aborted: &|job| job.is_some_and(|job| schedule.is_aborted(job)),
+        is_aborted: &|trial| match trial.job() {
+            // The end of the budget must not hide a failure.
+            Some(job) if trial.suspects_failure() => schedule.is_cancelled(job),
+            Some(job) => schedule.is_aborted(job),
+            None => false,
+        },
         next_job: &|state| schedule.next(state),
         hint: &|_| {},
     };

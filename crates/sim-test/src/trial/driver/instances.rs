@@ -176,8 +176,11 @@ impl<'a> Instances<'a> {
     pub fn observe(&mut self) {
         self.observing.run(|| {
             for Running { group, .. } in self.running.values() {
-                let peers = group.peers().into_iter().filter(|peer| !self.brokers.contains(peer));
-                self.observations.peers.extend(peers);
+                if self.parameters.clock.may_have_other_peers() {
+                    let peers =
+                        group.peers().into_iter().filter(|peer| !self.brokers.contains(peer));
+                    self.observations.peers.extend(peers);
+                }
                 self.observations.ports.extend(group.listening_ports());
                 self.observations.files.extend(group.written_files());
             }

@@ -107,7 +107,7 @@ impl<'a> Context<'a> {
 
 /// The part of the search that has started a trial. It alone knows the user's budget.
 pub struct Caller<'a> {
-    pub is_aborted: &'a dyn Fn(Option<&Job>) -> bool,
+    pub is_aborted: &'a dyn Fn(&Trial<'_>) -> bool,
     pub next_job: &'a dyn Fn(State) -> Option<Job>,
     pub hint: &'a dyn Fn(Hint),
 }
@@ -297,7 +297,7 @@ impl<'a> Driver<'a> {
 
     fn run(&mut self) -> Result<(), Stop> {
         while let Some(deadline) = self.deadline {
-            if (self.caller.is_aborted)(self.trial.job()) || self.clock.unsupported().is_some() {
+            if (self.caller.is_aborted)(&self.trial) || self.clock.unsupported().is_some() {
                 return Err(Stop::Aborted);
             }
             let firings = if self.clock.is_simulated() {
@@ -326,6 +326,9 @@ impl<'a> Driver<'a> {
         let check = self.sink.as_ref().and_then(|sink| sink.running.as_ref());
         scripts.extend(check.map(|(_, group)| ("--check", group)));
         scripts.extend(self.source.command().map(|group| ("--send-command", group)));
+        if scripts.is_empty() && !self.clock.may_have_other_peers() {
+            return Ok(Duration::MAX);
+        }
         Ok(self.guard.poll(&self.instances, &scripts)?)
     }
 
