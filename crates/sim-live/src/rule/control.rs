@@ -57,6 +57,8 @@ pub struct ClientRule {
     /// How often it fires. `None` means without limit.
     pub times: Option<u64>,
     pub effect: ClientEffect,
+    /// Whether it applies to all requests, whatever `api` is.
+    is_for_all: bool,
 }
 
 /// What a [`ClientRule`] does. The last five are named faults, whose targets come from the request.
@@ -78,8 +80,30 @@ impl ClientRule {
     /// Returns a rule that fires once, at a request for any topic.
     #[must_use]
     pub fn new(name: String, client: String, api: Api, effect: ClientEffect) -> ClientRule {
-        let (topic, partition, times) = (None, None, Some(1));
-        ClientRule { name, client, api, is_response: false, topic, partition, times, effect }
+        ClientRule {
+            name,
+            client,
+            api,
+            is_response: false,
+            topic: None,
+            partition: None,
+            times: Some(1),
+            effect,
+            is_for_all: false,
+        }
+    }
+
+    /// Returns a rule that holds every request, also the first of a new connection.
+    #[must_use]
+    pub fn hold_all(name: String, client: String) -> ClientRule {
+        let rule = ClientRule::new(name, client, Api::Metadata, ClientEffect::Hold);
+        ClientRule { times: None, is_for_all: true, ..rule }
+    }
+
+    /// Returns a rule that closes every connection at its next request.
+    #[must_use]
+    pub fn close_all(name: String, client: String) -> ClientRule {
+        ClientRule { effect: ClientEffect::Close, ..ClientRule::hold_all(name, client) }
     }
 
     fn rule_effect(&self) -> RuleEffect {
@@ -101,22 +125,29 @@ impl ClientRule {
         }
     }
 
-    pub(crate) fn to_rule(&self) -> Rule {
+    fn filter(&self) -> Filter {
+        if self.is_for_all {
+            return Filter::all_requests(Some(self.client.clone()));
+        }
         let apis = if self.effect == ClientEffect::Rebalance {
             // The language has this fault only for both kinds of commit together.
             row_of(FaultKind::RebalanceDuringCommit).apis.to_vec()
         } else {
             vec![self.api]
         };
-        let filter = Filter {
+        Filter {
             apis,
             is_response: self.is_response,
             client: Some(self.client.clone()),
             topic: self.topic.clone(),
             partition: self.partition,
             ..Filter::default()
-        };
-        Rule { times: self.times, ..Rule::new(self.name.clone(), Some(filter), self.rule_effect()) }
+        }
+    }
+
+    pub(crate) fn to_rule(&self) -> Rule {
+        let rule = Rule::new(self.name.clone(), Some(self.filter()), self.rule_effect());
+        Rule { times: self.times, ..rule }
     }
 }
 
@@ -161,6 +192,10 @@ impl Control {
 impl Display for ClientRule {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let mut filter = format!("client={} name={}", quoted(&self.client), self.name);
+        if self.is_for_all {
+            let effect = if self.effect == ClientEffect::Hold { "hold" } else { "close" };
+            return write!(f, "unreachable {filter} {effect}");
+        }
         if let Some(topic) = &self.topic {
             filter += &format!(" topic={}", quoted(topic));
         }
@@ -239,6 +274,8 @@ mod tests {
             rule(Api::Heartbeat, ClientEffect::ExpireMember),
             rule(Api::EndTxn, ClientEffect::FenceProducer),
             rule(Api::OffsetCommit, ClientEffect::Rebalance),
+            ClientRule::hold_all("fault-1".into(), "shop#*".into()),
+            ClientRule::close_all("fault-1".into(), "shop#1".into()),
         ];
         let others = [
             Control::Release("fault-1".into()),

@@ -16,6 +16,8 @@ use seedlog_sim_run::run::refused;
 pub struct Filter {
     /// Empty means any API.
     pub apis: Vec<Api>,
+    /// Whether it also matches the requests that open a connection, such as ApiVersions.
+    pub includes_handshakes: bool,
     pub is_response: bool,
     pub client: Option<String>,
     pub topic: Option<String>,
@@ -154,6 +156,10 @@ pub fn for_each_record(chunks: &[Bytes], mut visit: impl FnMut(&BatchHeader, Rec
 }
 
 impl Filter {
+    pub fn all_requests(client: Option<String>) -> Filter {
+        Filter { client, includes_handshakes: true, ..Filter::default() }
+    }
+
     /// Returns the subject of a matching message, with only the partitions that match. `response`
     /// is `None` for a request. A response with an error never matches, and neither does a Fetch
     /// response without records.
@@ -166,10 +172,9 @@ impl Filter {
     ) -> Option<Subject> {
         let is =
             |expected: &Option<String>, found: &str| expected.as_ref().is_none_or(|it| it == found);
-        let prefix = self.client.as_deref().and_then(|it| it.strip_suffix('*'));
         if self.is_response != response.is_some()
             || !(self.apis.is_empty() || self.apis.contains(&request.api()))
-            || !(is(&self.client, client) || prefix.is_some_and(|it| client.starts_with(it)))
+            || !self.has_client(client)
             || response.is_some_and(|response| refused(response).is_some())
         {
             return None;
@@ -192,6 +197,13 @@ impl Filter {
             && names(&self.group, &subject.groups)
             && names(&self.transactional_id, &subject.transactional_ids);
         matches.then_some(subject)
+    }
+
+    pub fn has_client(&self, client: &str) -> bool {
+        self.client.as_deref().is_none_or(|expected| match expected.strip_suffix('*') {
+            Some(prefix) => client.starts_with(prefix),
+            None => client == expected,
+        })
     }
 
     /// Returns whether the filter looks into records.

@@ -43,6 +43,7 @@ pub fn parse(text: &str) -> Result<Command, String> {
     let Some(verb) = words.next()? else { return Err("the command is empty".into()) };
     let rule = match verb.as_str() {
         "on" => rule(&mut words)?,
+        "unreachable" => unreachable_rule(&mut words)?,
         "remove" => {
             let name = words.expect("the name of a rule")?;
             return words.end().map(|()| Command::Remove(name));
@@ -173,6 +174,7 @@ impl Pairs {
             // Only the response to a Fetch has records.
             is_response: is_response || (apis == [Api::Fetch] && self.has_any(&CONTENT)),
             apis,
+            includes_handshakes: false,
         })
     }
 
@@ -229,6 +231,19 @@ fn rule(words: &mut Words<'_>) -> Result<Rule, String> {
     };
     words.end()?;
     pairs.rule("", Some(pairs.filter(apis, is_response)?), effect)
+}
+
+/// Parses what follows `unreachable`.
+fn unreachable_rule(words: &mut Words<'_>) -> Result<Rule, String> {
+    let (pairs, effect) = words.pairs(&["client", "name"])?;
+    let effect = match effect.as_deref() {
+        Some("hold") => RuleEffect::Hold,
+        Some("close") => RuleEffect::Close,
+        _ => return Err("expected hold or close at the end".into()),
+    };
+    words.end()?;
+    let filter = Filter::all_requests(pairs.text("client"));
+    Ok(Rule { times: None, ..pairs.rule("unreachable", Some(filter), effect)? })
 }
 
 /// Parses what follows `do`.

@@ -7,9 +7,10 @@ use std::time::{Duration, Instant};
 use axum::Router;
 use axum::extract::Request;
 use axum::http::StatusCode;
+use axum::http::request::Parts;
 use seedlog_schemas::{Registry, Response};
 use serde_json::Value;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use super::http::{Failure, check_sender, read_body, response};
 
@@ -39,6 +40,8 @@ pub struct RegistryTraffic {
 struct State {
     registry: Registry,
     outage: Outage,
+    /// The requests that fail get no response until this is dropped.
+    silence: Option<watch::Sender<()>>,
     traffic: RegistryTraffic,
 }
 
@@ -58,7 +61,16 @@ async fn handle(state: &Mutex<State>, request: Request) -> Result<Response, Fail
     let (head, body) = request.into_parts();
     check_sender(&head.headers, None)?;
     let body = read_body(body).await?;
-    let State { registry, outage, traffic } = &mut *lock(state);
+    let result = respond(&mut lock(state), &head, &body);
+    let silence = lock(state).silence.as_ref().map(watch::Sender::subscribe);
+    if let Some(mut silence) = silence.filter(|_| result.is_err()) {
+        let _ = silence.changed().await;
+    }
+    result
+}
+
+fn respond(state: &mut State, head: &Parts, body: &[u8]) -> Result<Response, Failure> {
+    let State { registry, outage, traffic, .. } = state;
     traffic.requests += 1;
     let is_down = match *outage {
         Outage::None => false,
@@ -70,7 +82,7 @@ async fn handle(state: &Mutex<State>, request: Request) -> Result<Response, Fail
         return Err((StatusCode::SERVICE_UNAVAILABLE, "Service Unavailable".into()));
     }
     let path = head.uri.path_and_query().map_or("/", |it| it.as_str());
-    let response = registry.handle(head.method.as_str(), path, &body);
+    let response = registry.handle(head.method.as_str(), path, body);
     if response.status == StatusCode::NOT_FOUND {
         traffic.not_found = Some(head.uri.path().into());
     }
@@ -141,7 +153,15 @@ impl RegistryServer {
         state.outage = Outage::After(state.traffic.requests.saturating_add(requests));
     }
 
+    /// Is like [`RegistryServer::fail_after`], but the errors come only at the recovery.
+    pub fn silence_after(&self, requests: u64) {
+        lock(&self.state).silence = Some(watch::Sender::new(()));
+        self.fail_after(requests);
+    }
+
     pub fn recover(&self) {
-        lock(&self.state).outage = Outage::None;
+        let mut state = lock(&self.state);
+        state.outage = Outage::None;
+        state.silence = None;
     }
 }

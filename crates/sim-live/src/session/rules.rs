@@ -10,8 +10,26 @@ use super::connection::{Connection, Exchange};
 use super::exchange::{CLOSE_DELAY, Gate, Reply};
 use super::procedure::Trigger;
 use super::{Output, Session, Stage};
-use crate::rule::RuleEffect;
+use crate::rule::{Rule, RuleEffect};
 use crate::traffic::checkers;
+
+impl Gate {
+    /// Returns the gate of a request that the codec handles, such as ApiVersions.
+    pub fn of_handshake(rules: &mut [Rule], client: &str) -> Gate {
+        for (index, rule) in rules.iter_mut().enumerate().filter(|(_, rule)| rule.is_armed()) {
+            let Some(filter) = &rule.filter else { continue };
+            if filter.includes_handshakes && filter.has_client(client) {
+                rule.fired += 1;
+                return if rule.effect == RuleEffect::Hold {
+                    Gate::Held(index)
+                } else {
+                    Gate::Closing
+                };
+            }
+        }
+        Gate::Open
+    }
+}
 
 impl Session {
     /// Applies one rule that is due, and returns the gate of the message.
@@ -22,9 +40,9 @@ impl Session {
         index: usize,
     ) -> Gate {
         let exchange = &mut connection.exchanges[index];
-        let (Some(request), Some((client, _))) = (exchange.request.clone(), &connection.client)
-        else {
-            return Gate::Open;
+        let Some((client, _)) = &connection.client else { return Gate::Open };
+        let Some(request) = exchange.request.clone() else {
+            return Gate::of_handshake(&mut self.rules, client);
         };
         let image = checkers(&self.run).image();
         let Some(number) = exchange.next_rule(&mut self.rules, client, image) else {

@@ -32,6 +32,8 @@ const MIN_SLEEP: Duration = Duration::from_micros(200);
 /// The sleep while no request or command is pending. The due events are then delivered together.
 const IDLE_SLEEP: Duration = Duration::from_millis(250);
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
+/// The default of a broker's `connections.max.idle.ms`.
+const MAX_IDLE: Duration = Duration::from_secs(600);
 /// The maximum number of different notices that a cluster prints.
 const MAX_NOTICES: usize = 1_000;
 
@@ -99,6 +101,8 @@ pub struct Driver {
     listeners: BTreeMap<usize, Listener>,
     connections: Arc<AtomicU32>,
     sockets: BTreeMap<u32, UnboundedSender<Bytes>>,
+    /// When each socket of an observed session got the response to its last request.
+    idle_since: BTreeMap<u32, Instant>,
     commands: BTreeMap<u32, oneshot::Sender<Result<String, String>>>,
     next_command: u32,
     waiters: Vec<Waiter>,
@@ -162,6 +166,7 @@ impl Driver {
             listeners: BTreeMap::new(),
             connections: Arc::default(),
             sockets: BTreeMap::new(),
+            idle_since: BTreeMap::new(),
             commands: BTreeMap::new(),
             next_command: 0,
             waiters: Vec::new(),
@@ -294,6 +299,7 @@ impl Driver {
         self.session.advance(self.now, &mut observe);
         observe(&self.session);
         self.update_ports();
+        self.close_idle_sockets();
         satisfied.into_iter().for_each(|waiter| drop(waiter.response.send(Ok(true))));
         let is_over = |it: &mut Waiter| it.deadline <= self.now || it.response.is_closed();
         for waiter in self.waiters.extract_if(.., is_over) {
@@ -303,6 +309,9 @@ impl Driver {
         for output in self.session.take_outputs() {
             match output {
                 Output::Reply { conn, bytes } if self.sockets.contains_key(&conn) => {
+                    if self.session.is_observed {
+                        self.idle_since.insert(conn, self.now);
+                    }
                     let socket = &self.sockets[&conn];
                     match &mut self.order {
                         Some(order) => order.keep(self.now, conn, socket.clone(), bytes),
@@ -328,6 +337,13 @@ impl Driver {
             self.commands.clear();
         }
         has_outputs
+    }
+
+    fn close_idle_sockets(&mut self) {
+        let idle = self.idle_since.extract_if(.., |_, since| self.now >= *since + MAX_IDLE);
+        for conn in idle.map(|(conn, _)| conn).collect::<Vec<u32>>() {
+            self.handle(SocketEvent::Close { conn, reason: None }.into());
+        }
     }
 
     /// Makes the port of each broker accept connections exactly while the broker does.
@@ -359,9 +375,11 @@ impl Driver {
                 self.input(Input::Open { conn, broker, client });
             }
             Message::Socket(SocketEvent::Frame { conn, frame }) => {
+                self.idle_since.remove(&conn);
                 self.input(Input::Frame { conn, frame })
             }
             Message::Socket(SocketEvent::Close { conn, reason }) => {
+                self.idle_since.remove(&conn);
                 if let Some(reason) = reason {
                     self.session.protocol_error.get_or_insert_with(|| reason.clone());
                     self.notice(reason);

@@ -226,6 +226,9 @@ impl Connection {
         backend: &mut dyn Backend,
     ) -> Result<Gate, String> {
         let (exchange, client) = (&mut self.exchanges[index], &self.client);
+        if exchange.request.is_none() {
+            return Ok(Gate::of_handshake(&mut proxy.rules, client));
+        }
         let rule = exchange.next_rule(&mut proxy.rules, client, &proxy.image);
         let (Some(rule), Some(request)) = (rule, &exchange.request) else { return Ok(Gate::Open) };
         // No command can name a real broker.
