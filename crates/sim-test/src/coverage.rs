@@ -285,6 +285,12 @@ impl Coverage {
                 if let (Status::Missed(Miss::NoTakeover), Some(plan)) = (&status, &self.plan) {
                     plan.start_successor_first(&mut entry.case);
                 }
+                if matches!(status, Status::Missed(Miss::NoRequest(_)))
+                    && entry.case.faults.iter().any(Fault::awaits_lookup)
+                {
+                    // The lookup did not come from a timer, so no trial can count on it.
+                    entry.case.is_essential = false;
+                }
                 entry.status = status;
             }
         }
@@ -361,10 +367,12 @@ impl Coverage {
         }
     }
 
-    /// Adds cases for the topics that only faults make the application write, and gives up those
-    /// for requests that no trial sends.
+    /// Adds cases for the lookups and the topics that only trials with faults show, and gives up
+    /// those for requests that no trial sends.
     fn adapt_plan(&mut self, baseline: &Baseline, trial: &Finished) {
         let history = &trial.history;
+        let lookups = self.plan.iter_mut().flat_map(|plan| plan.add_lookups(baseline, history));
+        self.entries.extend(lookups.map(|case| Entry::new(case, false)));
         for kind in history.requests.keys() {
             let is_new =
                 self.requests.insert(kind.clone()) && !baseline.history.requests.contains_key(kind);

@@ -1,7 +1,7 @@
 //! Decides which calls a fault holds or fails. The threads of the proxies wait here.
 
 use std::collections::BTreeMap;
-use std::sync::{Condvar, Mutex, PoisonError};
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
 use seedlog::time::Instant;
 
@@ -10,6 +10,10 @@ use crate::cluster::Firing;
 use crate::event::Instance;
 use crate::fault::{CallKind, Effect, Extent, Failure, Fault, ParsedFault, Trigger, When};
 use crate::process::lock;
+
+/// The most connections that a silence keeps open, because each has a thread. A further one closes
+/// the oldest, which its client has most likely given up.
+const MAX_SILENT: u64 = 64;
 
 /// What a proxy does with a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,6 +67,16 @@ impl Rule {
         (self.hits > 0).then_some(failure)
     }
 
+    const fn is_silent(&self) -> bool {
+        self.hits > 0 && matches!(self.fault.effect, Effect::Silence(_))
+    }
+
+    /// Returns what becomes of the held message with this number, once that is decided.
+    fn outcome(&self, number: u64) -> Option<ProxyAction> {
+        let is_displaced = self.is_silent() && self.hits - number >= MAX_SILENT;
+        self.on_release.or(is_displaced.then_some(ProxyAction::Discard))
+    }
+
     fn matches(&self, message: &Message<'_>) -> bool {
         let Trigger::Call { kind, when, point } = &self.fault.trigger else { return false };
         let is_used_up = self.fault.effect.max_messages().is_some_and(|max| self.hits >= max);
@@ -77,7 +91,7 @@ impl Rule {
         }
         let calls = if *kind == CallKind::Commit { &message.commits } else { &message.calls };
         let mut calls = calls.iter().filter(|call| has_work(call));
-        if self.outage().is_some() {
+        if self.outage().is_some() || self.is_silent() {
             true
         } else if self.hits > 0 && self.fault.effect.failure().is_some() {
             calls.any(|call| point.has_operation_of(call))
@@ -118,8 +132,18 @@ impl Rules {
         std::mem::take(&mut lock(&self.firings))
     }
 
+    /// Blocks while the dependency is silent.
     pub fn refuses_connections(&self, instance: &Instance, dependency: &str) -> bool {
-        lock(&self.rules).values().any(|rule| {
+        let mut rules = lock(&self.rules);
+        let silence = rules
+            .iter_mut()
+            .find(|(_, rule)| rule.is_for(instance, dependency) && rule.is_silent());
+        if let Some((name, rule)) = silence {
+            rule.hits += 1;
+            let name = name.clone();
+            return self.hold(rules, &name) != ProxyAction::Deliver;
+        }
+        rules.values().any(|rule| {
             rule.is_for(instance, dependency) && rule.outage() == Some(Failure::Disconnect)
         })
     }
@@ -145,12 +169,19 @@ impl Rules {
         match rule.fault.effect.failure() {
             Some(Failure::Status(status)) => ProxyAction::Fail(status),
             Some(failure) => failure.sql_state().map_or(ProxyAction::Close, ProxyAction::FailSql),
-            None => {
-                let rules = self.ended.wait_while(rules, |rules| rules[&name].on_release.is_none());
-                let rules = rules.unwrap_or_else(PoisonError::into_inner);
-                rules[&name].on_release.unwrap_or(ProxyAction::Discard)
-            }
+            None => self.hold(rules, &name),
         }
+    }
+
+    /// Blocks while a rule holds the message that it has just counted.
+    fn hold(&self, rules: MutexGuard<'_, BTreeMap<String, Rule>>, name: &str) -> ProxyAction {
+        let number = rules[name].hits;
+        if number > MAX_SILENT {
+            self.ended.notify_all();
+        }
+        let rules = self.ended.wait_while(rules, |rules| rules[name].outcome(number).is_none());
+        let rules = rules.unwrap_or_else(PoisonError::into_inner);
+        rules[name].outcome(number).unwrap_or(ProxyAction::Discard)
     }
 }
 
@@ -200,6 +231,26 @@ mod tests {
         assert_eq!(actions, [Deliver, refused, Deliver, refused, refused]);
         assert!(!rules.refuses_connections(&"app#1".into(), POSTGRES));
         rules.end(None, Deliver);
+        assert_eq!(apply(&rules, &insert), Deliver);
+    }
+
+    #[test]
+    fn a_silence_holds_calls_and_a_limited_number_of_connections() {
+        let insert = statement(Access::Insert, "INSERT");
+        let rules = Rules::default();
+        rules.add("a", &fault(Action::Silence, CallPoint::of(&insert)));
+        assert!(!rules.refuses_connections(&insert.by, POSTGRES));
+        std::thread::scope(|scope| {
+            let first = scope.spawn(|| apply(&rules, &insert));
+            while rules.take_firings().is_empty() {
+                std::thread::yield_now();
+            }
+            for _ in 0..MAX_SILENT {
+                scope.spawn(|| assert!(rules.refuses_connections(&insert.by, POSTGRES)));
+            }
+            assert_eq!(first.join().unwrap(), ProxyAction::Discard);
+            rules.end(None, ProxyAction::Discard);
+        });
         assert_eq!(apply(&rules, &insert), Deliver);
     }
 

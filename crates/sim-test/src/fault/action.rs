@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantArray};
 
-use super::{ATTEMPTS, HOLD_SECONDS, OUTAGE_SECONDS};
+use super::{ATTEMPTS, HOLD_SECONDS, LONG_SECONDS, OUTAGE_SECONDS};
 
 /// The order is that of the search.
 #[derive(
@@ -60,6 +60,20 @@ pub enum Action {
     SlowResponse,
     /// A database refuses writes for some seconds, as after a failover.
     ReadOnly,
+    /// An outage of the Produce path, a dependency or the schema registry that lasts minutes.
+    LongOutage,
+    /// Every connection to Kafka closes, and so does every new one.
+    KafkaOutage,
+    /// Requests get no response and have no effect. Their connections close only at the end.
+    Silence,
+    /// The same for all requests to Kafka.
+    KafkaSilence,
+    /// A call takes effect, and its response comes after `max.poll.interval.ms`.
+    SlowCall,
+    /// A kill after which the restart takes minutes.
+    Downtime,
+    /// No input arrives until the idle connections have been closed.
+    QuietPeriod,
 }
 
 /// What a fault disturbs, beyond the request at which it fires.
@@ -79,13 +93,17 @@ pub(super) struct Properties {
     /// How long it lasts in a plan, in seconds or in requests.
     pub seconds: Option<u64>,
     pub attempts: Option<u64>,
-    /// The more general action whose `--skip` also applies to it.
-    variant_of: Option<Action>,
+    /// The more general actions whose `--skip` also applies to it.
+    variant_of: &'static [Action],
 }
 
 impl Properties {
     const fn new(impact: Impact) -> Properties {
-        Properties { impact, seconds: None, attempts: None, variant_of: None }
+        Properties { impact, seconds: None, attempts: None, variant_of: &[] }
+    }
+
+    const fn long(impact: Impact) -> Properties {
+        Properties::new(impact).seconds(LONG_SECONDS)
     }
 
     const fn seconds(self, seconds: u64) -> Properties {
@@ -96,8 +114,8 @@ impl Properties {
         Properties { attempts: Some(attempts), ..self }
     }
 
-    const fn variant_of(self, action: Action) -> Properties {
-        Properties { variant_of: Some(action), ..self }
+    const fn variant_of(self, actions: &'static [Action]) -> Properties {
+        Properties { variant_of: actions, ..self }
     }
 }
 
@@ -106,7 +124,7 @@ impl Action {
         use Action::*;
         match self {
             Kill => Properties::new(Impact::Kills),
-            HoldAndKill => Properties::new(Impact::Kills).seconds(HOLD_SECONDS).variant_of(Kill),
+            HoldAndKill => Properties::new(Impact::Kills).seconds(HOLD_SECONDS).variant_of(&[Kill]),
             Terminate => Properties::new(Impact::Terminates),
             Pause | LongPause => Properties::new(Impact::Pauses),
             Join => Properties::new(Impact::AddsInstance),
@@ -114,9 +132,15 @@ impl Action {
             Hold | HoldAll | SlowBroker => Properties::new(Impact::DelaysOutput),
             Outage => Properties::new(Impact::DelaysOutput).seconds(OUTAGE_SECONDS),
             ReadOnly => {
-                Properties::new(Impact::DelaysOutput).seconds(OUTAGE_SECONDS).variant_of(Outage)
+                Properties::new(Impact::DelaysOutput).seconds(OUTAGE_SECONDS).variant_of(&[Outage])
             }
             RegistryOutage | SlowResponse => Properties::new(Impact::None).seconds(OUTAGE_SECONDS),
+            LongOutage | Silence => Properties::long(Impact::DelaysOutput).variant_of(&[Outage]),
+            KafkaOutage => Properties::long(Impact::None).variant_of(&[LongOutage, Outage]),
+            KafkaSilence => Properties::long(Impact::None).variant_of(&[Silence, Outage]),
+            SlowCall => Properties::long(Impact::None).variant_of(&[SlowResponse]),
+            Downtime => Properties::long(Impact::Kills).variant_of(&[Kill]),
+            QuietPeriod => Properties::long(Impact::None),
             RepeatedError => Properties::new(Impact::None).attempts(ATTEMPTS),
             FatalError | ServerError | LoseResponse | Overtake | Rebalance | RetriableError
             | Fence | SerializationFailure | HttpError | Disconnect => {
@@ -131,7 +155,7 @@ impl Action {
 
     /// Returns whether `--skip` with an action leaves this one out.
     pub fn is_skipped_by(self, skipped: Action) -> bool {
-        self == skipped || self.properties().variant_of == Some(skipped)
+        self == skipped || self.properties().variant_of.contains(&skipped)
     }
 
     pub const fn kills(self) -> bool {

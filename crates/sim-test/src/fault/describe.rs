@@ -20,6 +20,14 @@ impl Fault {
         })
     }
 
+    fn describe_registry(&self) -> String {
+        let state =
+            if self.action == Action::Silence { "did not respond" } else { "was unavailable" };
+        let seconds = self.duration().as_secs();
+        let first = self.after_requests.unwrap_or(0).saturating_add(1);
+        format!("the schema registry {state} for {seconds} s from request {first} on")
+    }
+
     /// Describes the fault as something that happened to an instance or a process.
     #[expect(clippy::too_many_lines, reason = "it is a table")]
     pub fn describe(&self, name: &str) -> String {
@@ -57,7 +65,7 @@ impl Fault {
             Action::SerializationFailure => {
                 format!("{name} got a serialization failure for one {request}")
             }
-            Action::SlowResponse => {
+            Action::SlowResponse | Action::SlowCall => {
                 format!("the response to one {request} of {name} took {seconds} s")
             }
             Action::Hold => format!("one {request} of {name} was delayed in the network"),
@@ -88,18 +96,32 @@ impl Fault {
             Action::HoldAndKill => {
                 format!("{name} was killed after every {request} had been delayed for {seconds} s")
             }
-            Action::RegistryOutage => {
-                let first = self.after_requests.unwrap_or(0).saturating_add(1);
-                format!(
-                    "the schema registry was unavailable for {seconds} s from request {first} on"
-                )
+            Action::RegistryOutage => self.describe_registry(),
+            Action::LongOutage | Action::Silence if self.request == Target::Registry => {
+                self.describe_registry()
             }
-            Action::Outage if let Some(CallPoint { dependency, .. }) = &self.call => {
+            Action::Silence if let Some(CallPoint { dependency, .. }) = &self.call => format!(
+                "{name} got no response from {dependency} for {seconds} s, from one {request} on"
+            ),
+            Action::Silence => format!("{name} got no response to any {request} for {seconds} s"),
+            Action::KafkaSilence => {
+                format!("{name} got no response from Kafka for {seconds} s, from one {request} on")
+            }
+            Action::KafkaOutage => {
+                format!("{name} could not reach Kafka for {seconds} s, from one {request} on")
+            }
+            Action::Downtime => format!("{name} was killed {moment}, and was down for {seconds} s"),
+            Action::QuietPeriod => {
+                format!("{name} got no input for {seconds} s, and lost any idle connections")
+            }
+            Action::Outage | Action::LongOutage
+                if let Some(CallPoint { dependency, .. }) = &self.call =>
+            {
                 let effect =
                     self.status.map_or("could not reach".into(), |_| format!("got {error} from"));
                 format!("{name} {effect} {dependency} for {seconds} s, from one {request} on")
             }
-            Action::Outage => {
+            Action::Outage | Action::LongOutage => {
                 format!("{name} got {error} for every {request} during {seconds} s")
             }
             Action::FatalError

@@ -22,7 +22,7 @@ pub use self::describe::describe_all;
 pub use self::model::{CallKind, Effect, Extent, Failure, ParsedFault, Trigger};
 pub use self::parse::InvalidFault;
 pub use self::state::{InputState, Written};
-pub use self::steps::Step;
+pub use self::steps::{Context, Step};
 
 /// The requests that move records or offsets, the most promising first.
 pub const DATA_APIS: [Api; 5] =
@@ -40,12 +40,16 @@ pub const OTHER_APIS: [Api; 11] = [
     Api::FindCoordinator,
     Api::Metadata,
 ];
+/// The requests that clients send when they get partitions, and some applications from a timer.
+pub const LOOKUP_APIS: [Api; 2] = [Api::ListOffsets, Api::OffsetFetch];
 /// Spring's error handlers make ten attempts, and begin again when the type of the error changes.
 const ATTEMPTS: u64 = 30;
 /// Longer than the retries of the clients that limit them by default, such as KafkaJS and Sarama.
 const OUTAGE_SECONDS: u64 = 15;
 /// Longer than the usual time between two checkpoints.
 const HOLD_SECONDS: u64 = 6;
+/// Longer than the longest usual timeouts, such as the ten minutes of `connections.max.idle.ms`.
+const LONG_SECONDS: u64 = 660;
 
 /// Replay files store this, so fields and variants can only be added.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
@@ -181,7 +185,37 @@ impl Fault {
 
     /// Returns how long an outage or a delay lasts.
     pub fn duration(&self) -> Duration {
-        Duration::from_secs(self.seconds.unwrap_or(OUTAGE_SECONDS))
+        let seconds = self.seconds.or(self.action.properties().seconds);
+        Duration::from_secs(seconds.unwrap_or(OUTAGE_SECONDS))
+    }
+
+    /// Returns whether it lasts a minute or more.
+    pub fn is_long(&self) -> bool {
+        self.action.properties().seconds.is_some() && self.duration() >= Duration::from_secs(60)
+    }
+
+    /// Returns whether Kafka or another dependency is unavailable for its duration.
+    pub fn is_outage(&self) -> bool {
+        self.action == Action::RegistryOutage || self.action.is_skipped_by(Action::Outage)
+    }
+
+    /// Returns the short form of a long fault, if it has one.
+    pub fn shortened(&self) -> Option<Fault> {
+        let action = match (self.action, self.request) {
+            (Action::LongOutage, Target::Registry) => Action::RegistryOutage,
+            (Action::LongOutage, _) => Action::Outage,
+            (Action::KafkaOutage, _) => Action::KafkaOutage,
+            (Action::SlowCall, _) => Action::SlowResponse,
+            (Action::Downtime, _) => Action::Kill,
+            _ => return None,
+        };
+        let seconds = action.properties().seconds.and(Some(OUTAGE_SECONDS));
+        self.is_long().then(|| Fault { action, seconds, ..self.clone() })
+    }
+
+    /// Returns whether it fires at a lookup after the start, which no input brings about.
+    pub fn awaits_lookup(&self) -> bool {
+        self.after_inputs > 1 && LOOKUP_APIS.iter().any(|api| self.request == *api)
     }
 
     /// Returns whether a correct application never meets it.

@@ -43,7 +43,7 @@ pub enum CallKind {
     Tcp,
 }
 
-/// Each effect but `Fail` begins by holding the message at which it fires.
+/// Each effect but `Fail` and `KafkaOutage` begins by holding the message at which it fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
     Kill,
@@ -57,6 +57,11 @@ pub enum Effect {
     HoldAll,
     HoldAndKill(Duration),
     SlowResponse(Duration),
+    Silence(Duration),
+    KafkaSilence(Duration),
+    KafkaOutage(Duration),
+    Downtime(Duration),
+    QuietPeriod(Duration),
     Fail(Failure, Extent),
 }
 
@@ -124,9 +129,16 @@ impl Effect {
             | Effect::Overtake
             | Effect::HoldOne
             | Effect::SlowResponse(_)
+            | Effect::Downtime(_)
+            | Effect::QuietPeriod(_)
             | Effect::Fail(_, Extent::Once) => Some(1),
             Effect::Fail(_, Extent::Attempts(count)) => Some(count),
-            Effect::HoldAll | Effect::HoldAndKill(_) | Effect::Fail(_, Extent::Period(_)) => None,
+            Effect::HoldAll
+            | Effect::HoldAndKill(_)
+            | Effect::Silence(_)
+            | Effect::KafkaSilence(_)
+            | Effect::KafkaOutage(_)
+            | Effect::Fail(_, Extent::Period(_)) => None,
         }
     }
 }

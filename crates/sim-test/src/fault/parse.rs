@@ -47,7 +47,10 @@ impl Fault {
         let effect = match &trigger {
             Trigger::Request { .. } | Trigger::EarlyCommit => self.effect_at_request(),
             Trigger::Call { kind, .. } => self.effect_at_call(*kind),
-            Trigger::Registry { .. } => (self.action == RegistryOutage)
+            Trigger::Registry { .. } if self.action == Silence => {
+                Some(Effect::Silence(self.duration()))
+            }
+            Trigger::Registry { .. } => matches!(self.action, RegistryOutage | LongOutage)
                 .then(|| Effect::Fail(Failure::RegistryUnavailable, self.extent())),
         };
         let invalid = InvalidFault::Combination { action: self.action, request: self.request };
@@ -66,7 +69,8 @@ impl Fault {
         let has_partitions = matches!(self.request.api(), Some(Api::Produce | Api::Fetch));
         let is_status_valid = match self.status {
             Some(400..600) => {
-                self.request == Target::Http && matches!(self.action, HttpError | Outage)
+                self.request == Target::Http
+                    && matches!(self.action, HttpError | Outage | LongOutage)
             }
             Some(_) => false,
             None => self.action != HttpError,
@@ -127,6 +131,7 @@ impl Fault {
         let api = self.request.api()?;
         let is_before = self.when == When::Before;
         let is_before_produce = is_before && api == Api::Produce;
+        let has_rule = self.when != When::EarlyCommit;
         // A request that only reads has no effect to come before.
         let is_distinct = !(is_before && is_read(api));
         match self.action {
@@ -140,8 +145,13 @@ impl Fault {
             HoldAll | SlowBroker => is_before_produce.then_some(Effect::HoldAll),
             HoldAndKill => is_before_produce.then_some(Effect::HoldAndKill(self.duration())),
             Overtake => is_before_produce.then_some(Effect::Overtake),
-            LoseResponse | RetriableError | ServerError | FatalError | RepeatedError | Outage
-            | Fence | Rebalance | Failover => {
+            Silence => is_before_produce.then_some(Effect::Silence(self.duration())),
+            KafkaSilence => has_rule.then_some(Effect::KafkaSilence(self.duration())),
+            KafkaOutage => has_rule.then_some(Effect::KafkaOutage(self.duration())),
+            Downtime => has_rule.then_some(Effect::Downtime(self.duration())),
+            QuietPeriod => has_rule.then_some(Effect::QuietPeriod(self.duration())),
+            LoseResponse | LongOutage | RetriableError | ServerError | FatalError
+            | RepeatedError | Outage | Fence | Rebalance | Failover => {
                 let failure = if is_before {
                     failure_before(self.action, api)
                 } else {
@@ -150,7 +160,7 @@ impl Fault {
                 Some(Effect::Fail(Failure::Kafka(failure?), self.extent()))
             }
             RegistryOutage | SerializationFailure | HttpError | Disconnect | SlowResponse
-            | ReadOnly => None,
+            | ReadOnly | SlowCall => None,
         }
     }
 
@@ -169,9 +179,14 @@ impl Fault {
             Hold => is_before.then_some(Effect::HoldOne),
             HoldAll => is_before.then_some(Effect::HoldAll),
             HoldAndKill => is_before.then_some(Effect::HoldAndKill(self.duration())),
-            SlowResponse => (!is_before).then_some(Effect::SlowResponse(self.duration())),
+            Silence => is_before.then_some(Effect::Silence(self.duration())),
+            Downtime => Some(Effect::Downtime(self.duration())),
+            QuietPeriod => Some(Effect::QuietPeriod(self.duration())),
+            SlowResponse | SlowCall => {
+                (!is_before).then_some(Effect::SlowResponse(self.duration()))
+            }
             LoseResponse => (!is_before).then_some(fail(Failure::Disconnect)),
-            Disconnect | HttpError | Outage => {
+            Disconnect | HttpError | Outage | LongOutage => {
                 is_before.then_some(fail(self.status.map_or(Failure::Disconnect, Failure::Status)))
             }
             SerializationFailure | RepeatedError => {
@@ -181,7 +196,8 @@ impl Fault {
                 (is_before && kind == CallKind::Statement).then_some(fail(Failure::ReadOnly))
             }
             FatalError | ServerError | BrokerCrash | Overtake | Rebalance | RetriableError
-            | Join | Failover | SlowBroker | LongPause | Fence | RegistryOutage => None,
+            | Join | Failover | SlowBroker | LongPause | Fence | RegistryOutage | KafkaOutage
+            | KafkaSilence => None,
         }
     }
 }
@@ -200,13 +216,17 @@ fn failure_before(action: Action, api: Api) -> Option<ClientEffect> {
     let is_for_leader = matches!(api, Api::Produce | Api::Fetch | Api::ListOffsets);
     let is_commit = matches!(api, Api::OffsetCommit | Api::TxnOffsetCommit);
     Some(match (action, api) {
-        (RetriableError | Outage, Api::Produce) => Error(ErrorCode::NotEnoughReplicas),
+        (RetriableError | Outage | LongOutage, Api::Produce) => Error(ErrorCode::NotEnoughReplicas),
+        (Outage, Api::ListOffsets) => Error(ErrorCode::NotLeaderOrFollower),
         (RetriableError, Api::Metadata) => Error(ErrorCode::LeaderNotAvailable),
         (RetriableError, _) if is_for_leader => Error(ErrorCode::NotLeaderOrFollower),
-        (RetriableError, _) | (Outage, Api::OffsetCommit | Api::EndTxn) => {
+        (RetriableError, _) | (Outage | LongOutage, Api::OffsetCommit | Api::EndTxn) => {
             Error(ErrorCode::CoordinatorNotAvailable)
         }
-        (ServerError | RepeatedError, Api::Produce) => Error(ErrorCode::UnknownServerError),
+        (ServerError | RepeatedError, Api::Produce)
+        | (ServerError, Api::Fetch | Api::ListOffsets | Api::OffsetFetch | Api::OffsetCommit) => {
+            Error(ErrorCode::UnknownServerError)
+        }
         (FatalError, Api::Produce | Api::Fetch) => Error(ErrorCode::TopicAuthorizationFailed),
         (FatalError, Api::EndTxn | Api::AddOffsetsToTxn) | (Fence, Api::TxnOffsetCommit) => {
             ClientEffect::FenceProducer

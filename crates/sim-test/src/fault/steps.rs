@@ -13,6 +13,12 @@ use crate::call::CallError;
 use crate::history::{EventKind, History};
 
 const OVERTAKEN_ERROR: ErrorCode = ErrorCode::NotEnoughReplicas;
+const KILL: Step = Step::Signal(Signal::SIGKILL);
+const TERMINATE: Step = Step::Signal(Signal::SIGTERM);
+/// The instance reads a response, and begins to process it.
+const READ: Step = sleep(10);
+/// The cluster closes a connection this long after it has dropped a message.
+const AWAIT_CLOSE: Step = sleep(40_000);
 
 /// What follows once the rule of a fault has fired.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +26,15 @@ pub enum Step {
     Apply(Control),
     Signal(Signal),
     Sleep(Duration),
+    /// Waits for the `seconds` of the fault.
+    Period(Duration),
+    /// Waits until an input is in the state that the fault aims at.
+    State,
+    /// No instance of the process starts until `AllowStart`.
+    KeepDown,
+    AllowStart,
+    /// Closes the idle connections to the dependencies. The cluster closes its own.
+    CloseIdle,
     /// Waits until the instance has exited.
     Exit,
     /// Waits until the other instances have caught up.
@@ -43,10 +58,42 @@ const fn sleep(millis: u64) -> Step {
     Step::Sleep(Duration::from_millis(millis))
 }
 
-/// Lets a resumed instance run for a moment before it learns that it has been replaced.
-fn delay_heartbeat(rule: &str, instance: &str, api: Api) -> Step {
-    let effect = ClientEffect::Delay(Duration::from_millis(300));
-    Step::Apply(Control::AddRule(ClientRule::new(rule.into(), instance.into(), api, effect)))
+const fn add_rule(rule: ClientRule) -> Step {
+    Step::Apply(Control::AddRule(rule))
+}
+
+/// Where a rule has fired, and in which kind of trial.
+#[derive(Clone, Copy)]
+pub struct Context<'a> {
+    pub rule: &'a str,
+    pub instance: &'a str,
+    pub broker: u32,
+    /// Whether each step is taken while the application is at rest.
+    pub is_ordered: bool,
+    /// After a pause as long as a real session, a client may discard a response that it has not
+    /// read. With this, the application begins to process the records first.
+    pub reads_before_pause: bool,
+}
+
+impl Context<'_> {
+    fn release(self) -> Step {
+        Step::Apply(Control::Release(self.rule.into()))
+    }
+
+    fn discard(self) -> Step {
+        Step::Apply(Control::Drop(self.rule.into()))
+    }
+
+    /// Keeps the instance from getting past its next request to Kafka, however fast it is.
+    fn hold_requests(self) -> Step {
+        add_rule(ClientRule::hold_all(self.rule.into(), self.instance.into()))
+    }
+
+    /// Lets a resumed instance run for a moment before it learns that it has been replaced.
+    fn delay_heartbeat(self, api: Api) -> Step {
+        let effect = ClientEffect::Delay(Duration::from_millis(300));
+        add_rule(ClientRule::new(self.rule.into(), self.instance.into(), api, effect))
+    }
 }
 
 impl ParsedFault {
@@ -92,9 +139,10 @@ impl ParsedFault {
         let Trigger::Request { api, when, topic, partition } = &self.trigger else { return None };
         let effect = match self.effect.failure() {
             Some(Failure::Kafka(effect)) => effect,
+            None if matches!(self.effect, Effect::KafkaOutage(_)) => ClientEffect::Close,
             Some(_) | None => ClientEffect::Hold,
         };
-        let mut rule = ClientRule::new(name.into(), format!("{}#*", self.process), *api, effect);
+        let mut rule = ClientRule::new(name.into(), self.clients(), *api, effect);
         rule.is_response = *when == When::After;
         rule.topic.clone_from(topic);
         rule.partition = *partition;
@@ -102,34 +150,23 @@ impl ParsedFault {
         Some(rule)
     }
 
-    /// Returns the steps that follow once the rule has fired for an instance and a broker.
-    pub fn steps(&self, rule: &str, instance: &str, broker: u32) -> Vec<Step> {
-        let release = Step::Apply(Control::Release(rule.into()));
-        let drop = Step::Apply(Control::Drop(rule.into()));
+    /// Returns the steps that follow once the rule has fired.
+    pub fn steps(&self, context: Context<'_>) -> Vec<Step> {
+        let Context { rule, broker, .. } = context;
+        let release = context.release();
+        let drop = context.discard();
         let crash = Step::Apply(Control::CrashBroker(broker));
         let restart = Step::Apply(Control::StartBroker(broker));
-        let kill = Step::Signal(Signal::SIGKILL);
-        let terminate = Step::Signal(Signal::SIGTERM);
         let is_after = self.trigger.when() == When::After;
+        let is_at_registry = matches!(self.trigger, Trigger::Registry { .. });
         match self.effect {
-            Effect::Kill if self.trigger == Trigger::EarlyCommit => vec![kill],
-            // The application begins to process the records.
-            Effect::Kill if self.trigger.api() == Some(Api::Fetch) => {
-                vec![release, sleep(10), kill]
+            Effect::Kill => self.kill_steps(context),
+            Effect::Terminate if !is_after => vec![TERMINATE, release, Step::Exit],
+            Effect::Terminate if context.is_ordered && self.trigger.call().is_none() => {
+                vec![release.clone(), context.hold_requests(), READ, TERMINATE, release, Step::Exit]
             }
-            Effect::Kill => vec![kill, drop],
-            Effect::Terminate if is_after => vec![release, sleep(10), terminate, Step::Exit],
-            Effect::Terminate => vec![terminate, release, Step::Exit],
-            Effect::Pause | Effect::LongPause => vec![
-                Step::Signal(Signal::SIGSTOP),
-                Step::Takeover,
-                release,
-                delay_heartbeat(rule, instance, Api::Heartbeat),
-                delay_heartbeat(rule, instance, Api::ConsumerGroupHeartbeat),
-                Step::Signal(Signal::SIGCONT),
-                sleep(400),
-                Step::Rejoin,
-            ],
+            Effect::Terminate => vec![release, READ, TERMINATE, Step::Exit],
+            Effect::Pause | Effect::LongPause => self.pause_steps(context),
             Effect::BrokerCrash if is_after => vec![crash, drop, sleep(1_500), restart],
             Effect::BrokerCrash => {
                 let cut = Step::Apply(Control::CutReplication(broker));
@@ -142,18 +179,73 @@ impl ParsedFault {
             }
             Effect::Join => vec![release, Step::Join],
             Effect::HoldOne | Effect::HoldAll => vec![Step::Hold],
-            Effect::HoldAndKill(time) => vec![Step::Sleep(time), kill, drop],
+            Effect::HoldAndKill(time) => vec![Step::Period(time), KILL, drop],
+            Effect::Downtime(time) => {
+                vec![KILL, drop, Step::KeepDown, Step::Period(time), Step::AllowStart]
+            }
+            Effect::QuietPeriod(time) => {
+                vec![release, Step::Period(time), Step::CloseIdle, sleep(1_000)]
+            }
+            Effect::Fail(_, Extent::Period(time)) | Effect::Silence(time) if is_at_registry => {
+                vec![Step::Period(time), Step::RecoverRegistry]
+            }
+            Effect::Silence(time) if self.trigger.call().is_some() => {
+                vec![Step::Period(time), drop]
+            }
+            Effect::Silence(time) => vec![Step::Period(time), drop, AWAIT_CLOSE],
+            Effect::KafkaSilence(time) => {
+                let hold = add_rule(ClientRule::hold_all(rule.into(), self.clients()));
+                vec![hold, Step::Period(time), drop, AWAIT_CLOSE]
+            }
+            Effect::KafkaOutage(time) => {
+                let close = add_rule(ClientRule::close_all(rule.into(), self.clients()));
+                vec![close, Step::Period(time), release]
+            }
             Effect::Fail(_, Extent::Once) => vec![sleep(50)],
             Effect::Fail(_, Extent::Attempts(count)) => vec![Step::Attempts(count), release],
             Effect::Fail(Failure::Disconnect, Extent::Period(time)) => {
-                vec![Step::Disconnect, Step::Sleep(time), release]
-            }
-            Effect::Fail(Failure::RegistryUnavailable, Extent::Period(time)) => {
-                vec![Step::Sleep(time), Step::RecoverRegistry]
+                vec![Step::Disconnect, Step::Period(time), release]
             }
             Effect::Fail(_, Extent::Period(time)) | Effect::SlowResponse(time) => {
-                vec![Step::Sleep(time), release]
+                vec![Step::Period(time), release]
             }
         }
+    }
+
+    fn kill_steps(&self, context: Context<'_>) -> Vec<Step> {
+        if self.trigger == Trigger::EarlyCommit {
+            vec![KILL]
+        } else if self.trigger.api() != Some(Api::Fetch) {
+            vec![KILL, context.discard()]
+        } else if !context.is_ordered {
+            vec![context.release(), READ, KILL]
+        } else if self.state.is_some() {
+            vec![context.release(), Step::State, KILL]
+        } else {
+            vec![context.release(), context.hold_requests(), READ, KILL, context.discard()]
+        }
+    }
+
+    fn pause_steps(&self, context: Context<'_>) -> Vec<Step> {
+        let mut steps = Vec::new();
+        if context.reads_before_pause && self.trigger.api() == Some(Api::Fetch) {
+            steps.extend([context.release(), context.hold_requests(), READ]);
+        }
+        steps.extend([
+            Step::Signal(Signal::SIGSTOP),
+            Step::Takeover,
+            context.release(),
+            context.delay_heartbeat(Api::Heartbeat),
+            context.delay_heartbeat(Api::ConsumerGroupHeartbeat),
+            Step::Signal(Signal::SIGCONT),
+            sleep(400),
+            Step::Rejoin,
+        ]);
+        steps
+    }
+
+    /// Returns the pattern for all instances of its process.
+    fn clients(&self) -> String {
+        format!("{}#*", self.process)
     }
 }

@@ -117,7 +117,16 @@ pub fn lets_pass(
     instance: &Instance,
     passed: usize,
 ) -> bool {
-    let Some(state) = fault.state else { return false };
-    passed < max_passed(fault)
-        && !states(baseline, history, instance, 0..history.inputs.len()).contains(&state)
+    passed < max_passed(fault) && !has_state(fault, baseline, history, instance)
+}
+
+/// Returns whether an instance has an input in the state that a fault aims at, if it aims at any.
+pub fn has_state(
+    fault: &ParsedFault,
+    baseline: &Baseline,
+    history: &History,
+    instance: &Instance,
+) -> bool {
+    let inputs = 0..history.inputs.len();
+    fault.state.is_none_or(|state| states(baseline, history, instance, inputs).contains(&state))
 }

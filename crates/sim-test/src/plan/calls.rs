@@ -111,6 +111,14 @@ impl<'a> Group<'a> {
         is_known && !self.calls.iter().any(|call| call.has_tokens())
     }
 
+    pub fn target(&self) -> Target {
+        match self.calls[0].operation.protocol {
+            Protocol::Http => Target::Http,
+            Protocol::Tcp => Target::Tcp,
+            Protocol::Postgres => Target::SqlStatement,
+        }
+    }
+
     fn locking_reads(&self) -> Option<Group<'a>> {
         let calls = self.calls.iter().filter(|call| call.is_read() && call.locks_rows);
         let calls: Vec<&Call> = calls.copied().collect();
@@ -147,11 +155,7 @@ impl Planner<'_> {
             if first.occurrence > MAX_OCCURRENCE {
                 continue;
             }
-            let target = match first.operation.protocol {
-                Protocol::Http => Target::Http,
-                Protocol::Tcp => Target::Tcp,
-                Protocol::Postgres => Target::SqlStatement,
-            };
+            let target = group.target();
             if group.is_bookkeeping(self.baseline) {
                 ranked.extend(self.at(&group, target, AT_BOOKKEEPING));
             } else if first.is_read() {

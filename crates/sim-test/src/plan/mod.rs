@@ -2,6 +2,7 @@
 
 mod aim;
 mod calls;
+mod long;
 mod replay;
 
 use std::collections::BTreeSet;
@@ -15,19 +16,19 @@ use seedlog::rng::Rng;
 use seedlog::time::Instant;
 use strum::VariantArray as _;
 
-pub use self::aim::{lets_pass, states_at_kill};
+pub use self::aim::{has_state, lets_pass, states_at_kill};
 pub use self::replay::{at_corresponding_calls, in_transaction};
 use crate::baseline::Baseline;
 use crate::event::Instance;
 use crate::fault::Action::{self, *};
 use crate::fault::When::{After, Before};
-use crate::fault::{DATA_APIS, Fault, InvalidFault, OTHER_APIS, Target, When};
-use crate::history::{Destination, History, RequestKind};
+use crate::fault::{DATA_APIS, Fault, InvalidFault, LOOKUP_APIS, OTHER_APIS, Target, When};
+use crate::history::{Destination, History, RequestKind, Signature};
 use crate::inventory::bookkeeping;
 use crate::pace::Pace;
 
 /// The faults that find most bugs. A test holds only if they have had their effect.
-const ESSENTIAL: [(Action, When, Api); 18] = [
+const ESSENTIAL: [(Action, When, Api); 23] = [
     (Kill, After, Api::OffsetCommit),
     (FatalError, Before, Api::Produce),
     (LoseResponse, After, Api::Produce),
@@ -46,6 +47,11 @@ const ESSENTIAL: [(Action, When, Api); 18] = [
     (Pause, Before, Api::TxnOffsetCommit),
     (Join, After, Api::Fetch),
     (FatalError, Before, Api::EndTxn),
+    (RetriableError, Before, Api::OffsetCommit),
+    (ServerError, Before, Api::ListOffsets),
+    (Outage, Before, Api::ListOffsets),
+    (ServerError, Before, Api::OffsetFetch),
+    (Failover, Before, Api::Fetch),
 ];
 
 /// The further essential faults of a process that commits no offsets, or takes inputs on a port.
@@ -98,6 +104,10 @@ impl Case {
         self.position >= Position::First
     }
 
+    pub fn is_long(&self) -> bool {
+        self.faults.iter().any(Fault::is_long)
+    }
+
     /// Returns the shard that runs it. Each shard has its own baseline, so this depends on the case
     /// alone.
     fn shard(&self, count: u64) -> u64 {
@@ -116,7 +126,12 @@ impl Case {
             duration += timing.commit_delay;
         }
         for fault in &self.faults {
-            duration += Duration::from_secs(fault.seconds.unwrap_or(0));
+            if fault.seconds.is_some() || fault.is_long() {
+                duration += fault.duration();
+            }
+            if fault.awaits_lookup() {
+                duration += lookup_timeout(&baseline.history) / 2;
+            }
             duration += Duration::from_millis(400 * fault.attempts.unwrap_or(0));
             if fault.action.starts_instance() && !fault.is_optional() {
                 duration += timing.startup;
@@ -184,12 +199,15 @@ enum Tier {
     EarlyCommit,
     Essential,
     EssentialPair,
+    Long,
     Data,
     Other,
 }
 
 /// A start that takes longer than this is worth avoiding.
 pub const SLOW_START: Duration = Duration::from_secs(2);
+/// The time in which a client looks up offsets because of an event.
+const LOOKUP_DELAY: Duration = Duration::from_millis(500);
 /// Clients have one minute by default.
 const LONG_TRANSACTION_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -202,7 +220,7 @@ impl Plan {
             if planner.is_bookkeeping(kind) {
                 ranked.extend(planner.at_bookkeeping(kind));
             } else {
-                ranked.extend(planner.singles(kind));
+                ranked.extend(planner.singles(kind, planner.positions(kind)));
             }
         }
         let singles =
@@ -211,6 +229,7 @@ impl Plan {
             ranked.extend(planner.delayed_outputs(kind));
         }
         ranked.extend(planner.registry_outages());
+        ranked.extend(planner.long_faults(&mut omitted));
         ranked.sort_by_key(|(rank, _)| *rank);
         let mut cases: Vec<Case> = Vec::new();
         for (_, case) in ranked {
@@ -224,8 +243,10 @@ impl Plan {
 
     /// Draws two faults. The second fires as soon as it can after the first.
     pub fn pair(&mut self) -> Option<Case> {
-        // An outage would take most of the time.
-        let singles = || self.singles.iter().filter(|fault| fault.seconds.is_none());
+        // An outage, or the wait for a lookup, would take most of the time.
+        let singles = || {
+            self.singles.iter().filter(|fault| fault.seconds.is_none() && !fault.awaits_lookup())
+        };
         let is_data = |fault: &Fault| {
             fault.call.is_some() || DATA_APIS.iter().any(|api| fault.request == *api)
         };
@@ -250,6 +271,24 @@ impl Plan {
         {
             case.faults.insert(0, Fault { after_inputs: 1, last: false, ..join.clone() });
         }
+    }
+
+    /// Returns the cases for the lookups that a trial has shown, and whose timer is too slow for the
+    /// runs without faults.
+    pub fn add_lookups(&mut self, baseline: &Baseline, trial: &History) -> Vec<Case> {
+        let planner = Planner { baseline, actions: &self.actions, pace: Pace::of(baseline) };
+        let mut cases = Vec::new();
+        for kind in trial.requests.keys().filter(|kind| is_repeated_lookup(trial, kind)) {
+            let is_planned = self.singles.iter().any(|fault| {
+                fault.awaits_lookup() && fault.process == kind.process && fault.request == kind.api
+            });
+            if !is_planned {
+                let ranked = planner.singles(kind, &[Position::Middle]);
+                cases.extend(ranked.into_iter().map(|(_, case)| case));
+            }
+        }
+        self.singles.extend(cases.iter().map(|case| case.faults[0].clone()));
+        cases
     }
 
     /// Returns the cases for a topic that the application wrote only after some faults, such as a
@@ -280,7 +319,7 @@ fn possible_actions(baseline: &Baseline, scope: &Scope) -> (Vec<Action>, Vec<Str
         omitted.push("broker failures, because the cluster has fewer than three brokers".into());
     }
     for kind in baseline.history.requests.keys().filter(|kind| kind.api == Api::EndTxn) {
-        if relies_on_transaction_timeout(&baseline.history, &kind.process) {
+        if two_phase_timeout(&baseline.history, &kind.process).is_some() {
             omitted.push(format!(
                 "a transaction of {} that times out or is fenced, because its \
                  transaction.timeout.ms is 5 minutes or more; a longer outage can lose records",
@@ -294,6 +333,15 @@ fn possible_actions(baseline: &Baseline, scope: &Scope) -> (Vec<Action>, Vec<Str
             ));
         }
     }
+    for kind in baseline.history.requests.keys() {
+        if stops_after_coordinator_error(&baseline.history, kind) {
+            omitted.push(format!(
+                "a coordinator that fails while {} fetches its committed offsets, because \
+                 librdkafka is known to return one error and then stop reading; exit on that error",
+                kind.process
+            ));
+        }
+    }
     actions.retain(|action| !scope.impossible.contains(action));
     for action in &scope.skipped {
         actions.retain(|other| !other.is_skipped_by(*action));
@@ -302,18 +350,26 @@ fn possible_actions(baseline: &Baseline, scope: &Scope) -> (Vec<Action>, Vec<Str
     (actions, omitted)
 }
 
-/// Returns whether a process keeps its position outside its transactions, and has raised their
-/// timeout so that they outlast any restart. A two-phase commit, such as Flink's, needs that.
-fn relies_on_transaction_timeout(history: &History, process: &str) -> bool {
+/// librdkafka does not repeat the OffsetFetch request for a new assignment (its issue 5586).
+fn stops_after_coordinator_error(history: &History, kind: &RequestKind) -> bool {
+    kind.api == Api::OffsetFetch
+        && history.signatures.get(&*kind.process).is_some_and(Signature::is_librdkafka)
+}
+
+/// Returns the transaction timeout of a process that keeps its position outside its transactions,
+/// if it is raised to outlast any restart. A two-phase commit, such as Flink's, needs that.
+fn two_phase_timeout(history: &History, process: &str) -> Option<Duration> {
     let clients = history.clients.iter().filter(|(instance, _)| instance.process() == process);
     let shortest = clients.flat_map(|(_, client)| client.transaction_timeouts.values()).min();
-    shortest >= Some(&LONG_TRANSACTION_TIMEOUT) && !history.has_sent(process, Api::TxnOffsetCommit)
+    shortest.copied().filter(|timeout| {
+        *timeout >= LONG_TRANSACTION_TIMEOUT && !history.has_sent(process, Api::TxnOffsetCommit)
+    })
 }
 
 /// Returns whether such a process also assigns its partitions itself. Its own coordinator replaces
 /// a worker that hangs, and a second copy of it would be a second job.
 fn is_single_job(history: &History, process: &str) -> bool {
-    relies_on_transaction_timeout(history, process)
+    two_phase_timeout(history, process).is_some()
         && history.is_consumer(process)
         && !history.is_member(process)
 }
@@ -325,6 +381,21 @@ fn fault_at(kind: &RequestKind, action: Action, when: When) -> Fault {
 
 fn early_kill(process: &str) -> Fault {
     Fault { after_inputs: 1, ..Fault::new(Kill, process, When::EarlyCommit, Api::OffsetCommit) }
+}
+
+/// Returns how long a fault waits for a lookup that comes from a timer.
+pub const fn lookup_timeout(history: &History) -> Duration {
+    Duration::from_secs(if history.clock.is_simulated() { 65 } else { 15 })
+}
+
+/// Returns whether a process looks up offsets long after its start, as it may to measure its lag.
+fn is_repeated_lookup(history: &History, kind: &RequestKind) -> bool {
+    let Some(first) = history.inputs.first() else { return false };
+    // A client also looks them up to recover from an error, and before it fetches a new partition.
+    let starts = history.clients.values().flat_map(|client| client.starts.values());
+    let times = history.events.iter().map(|event| event.at).chain(starts.map(|start| start.at));
+    let settled = times.fold(first.written.max(history.joined), Instant::max);
+    LOOKUP_APIS.contains(&kind.api) && history.requests[kind] > settled + LOOKUP_DELAY
 }
 
 /// Returns whether a process sends a kind of request while it handles inputs.
@@ -412,6 +483,7 @@ impl Planner<'_> {
                 &[Position::Middle, Position::Last, Position::First]
             }
             (_, true) => &[Position::Middle],
+            _ if is_repeated_lookup(history, kind) => &[Position::Middle, Position::Startup],
             (Api::Fetch | Api::OffsetCommit | Api::TxnOffsetCommit, false) => &[],
             // A trial starts with committed offsets, which the baseline had to look up.
             (Api::ListOffsets, false) if self.baseline.commits(&kind.process) => &[],
@@ -441,10 +513,23 @@ impl Planner<'_> {
         let history = &self.baseline.history;
         let is_middle = position == Position::Middle;
         match (action, kind.api) {
+            // These have a few cases of their own.
+            (LongOutage | KafkaOutage | Silence | KafkaSilence | Downtime | QuietPeriod, _) => {
+                false
+            }
+            (_, api) if is_middle && LOOKUP_APIS.contains(&api) => {
+                matches!(action, ServerError | RetriableError | Outage | LoseResponse)
+            }
+            (RetriableError | Failover | BrokerCrash, _)
+                if stops_after_coordinator_error(history, kind) =>
+            {
+                false
+            }
+            (ServerError, api) => is_middle || api == Api::Produce,
             // These are tried together with a kill.
             (HoldAll | SlowBroker, _) | (Outage, Api::Produce) => false,
             (LongPause, _) | (FatalError, Api::EndTxn)
-                if relies_on_transaction_timeout(history, &kind.process) =>
+                if two_phase_timeout(history, &kind.process).is_some() =>
             {
                 false
             }
@@ -473,14 +558,17 @@ impl Planner<'_> {
         !self.baseline.commits(process) || self.baseline.history.inputs[0].submission.is_some()
     }
 
+    fn at_registry(&self, action: Action) -> Option<Fault> {
+        let history = &self.baseline.history;
+        let process = history.events.first()?.instance.process();
+        (history.registry_requests > 0 && self.actions.contains(&RegistryOutage))
+            .then(|| Fault::new(action, process, Before, Target::Registry))
+    }
+
     /// Clients cache schemas, so each outage begins at one of the first requests of a trial.
     fn registry_outages(&self) -> Vec<(Rank, Case)> {
         let history = &self.baseline.history;
-        let Some(first) = history.events.first().filter(|_| self.actions.contains(&RegistryOutage))
-        else {
-            return Vec::new();
-        };
-        let fault = Fault::new(RegistryOutage, first.instance.process(), Before, Target::Registry);
+        let Some(fault) = self.at_registry(RegistryOutage) else { return Vec::new() };
         let position = Position::Startup;
         let case = |requests| {
             let faults = vec![Fault { after_requests: Some(requests), ..fault.clone() }];
@@ -495,7 +583,7 @@ impl Planner<'_> {
         (0..history.registry_requests.min(REGISTRY_OUTAGES)).map(case).collect()
     }
 
-    fn singles(&self, kind: &RequestKind) -> Vec<(Rank, Case)> {
+    fn singles(&self, kind: &RequestKind, positions: &[Position]) -> Vec<(Rank, Case)> {
         let Some(api_order) = DATA_APIS.iter().chain(&OTHER_APIS).position(|it| *it == kind.api)
         else {
             return Vec::new();
@@ -504,6 +592,11 @@ impl Planner<'_> {
         if self.works_without_commits(&kind.process) {
             essentials.splice(..0, ESSENTIAL_WITHOUT_COMMITS);
         }
+        let mut inputs = self.baseline.history.inputs.iter();
+        if !inputs.any(|input| Some(&input.partition.topic) == kind.topic.as_ref()) {
+            // A topic that the application creates may have no second replica.
+            essentials.retain(|(action, ..)| *action != Failover);
+        }
         let mut batches = self.baseline.history.batches.iter().filter(|batch| {
             batch.by.process() == kind.process && Some(&batch.to.topic) == kind.topic.as_ref()
         });
@@ -511,7 +604,7 @@ impl Planner<'_> {
             && batches.clone().next().is_some()
             && batches.all(|batch| batch.acks == Acks::None);
         let timings: &[When] = if has_no_response { &[Before] } else { &[Before, After] };
-        for &position in self.positions(kind) {
+        for &position in positions {
             for (action_order, &action) in self.actions.iter().enumerate() {
                 for &when in timings {
                     let fault = self.at_position(fault_at(kind, action, when), position);

@@ -105,6 +105,10 @@ impl Plan {
         let start = faults.iter().rposition(|fault| fault.new_round).unwrap_or(0);
         let (earlier, round) = faults.split_at(start);
         let Some(last) = round.last() else { return Vec::new() };
+        if faults.iter().any(Fault::is_long) {
+            // It takes minutes, and meets inputs in every state.
+            return Vec::new();
+        }
         let mut rounds = Vec::new();
         rounds.extend(
             on_other_side(last).map(|other| [&round[..round.len() - 1], &[other]].concat()),

@@ -6,6 +6,7 @@ use super::builder::Sent::Written;
 use super::builder::*;
 use super::calls::caller;
 use crate::baseline::Baseline;
+use crate::clock::ClockKind;
 use crate::fault::Action::{self, *};
 use crate::fault::{CallPoint, Fault, InputState, InvalidFault, Target, When, Written as Writes};
 use crate::plan::{
@@ -38,7 +39,8 @@ fn a_topic_without_tokens_gets_the_same_faults() {
     baseline.history.logs.values_mut().next().unwrap().has_tokens = false;
     let actions = |topic: &str| -> Vec<Action> {
         let faults = essential(&baseline).into_iter();
-        let faults = faults.filter(|it| it.topic.as_deref() == Some(topic));
+        let faults =
+            faults.filter(|fault| fault.topic.as_deref() == Some(topic) && !fault.is_long());
         let mut actions: Vec<Action> = faults.map(|it| it.action).collect();
         actions.sort();
         actions
@@ -225,5 +227,85 @@ fn a_two_phase_commit_is_fenced_only_if_its_timeout_is_short() {
         assert_eq!(has_fence, is_fenced);
         assert_eq!(plan.cases.iter().any(|case| case.faults[0].action == Pause), is_fenced);
         assert_eq!(plan.omitted.is_empty(), is_fenced);
+        let long = long_faults(baseline, ClockKind::Simulated, &[QuietPeriod]);
+        let longest = long.iter().filter_map(|fault| fault.seconds).max();
+        assert_eq!(longest, Some(if is_fenced { 660 } else { 450 }));
+    }
+}
+
+fn long_faults(mut baseline: Baseline, clock: ClockKind, skipped: &[Action]) -> Vec<Fault> {
+    baseline.history.clock = clock;
+    let mut cases = Plan::new(&baseline, &Scope { skipped: skipped.into(), ..scope() }).cases;
+    assert!(cases.is_sorted_by_key(|case| (!case.is_essential, case.is_long())));
+    cases.retain(Case::is_long);
+    assert!(cases.iter().all(|case| case.is_essential && case.faults[0].parse().is_ok()));
+    cases.into_iter().flat_map(|case| case.faults).collect()
+}
+
+fn actions(faults: &[Fault]) -> Vec<Action> {
+    faults.iter().map(|fault| fault.action).collect()
+}
+
+#[test]
+fn long_faults_are_few_and_are_skipped_with_their_short_forms() {
+    let all = long_faults(copier(), ClockKind::Simulated, &[]);
+    assert_eq!(
+        actions(&all),
+        [LongOutage, KafkaOutage, Silence, KafkaSilence, Downtime, QuietPeriod]
+    );
+    assert!(all.iter().all(|fault| fault.seconds > Some(600)));
+    let mut short = all.iter().filter_map(Fault::shortened);
+    assert!(short.all(|fault| fault.parse().is_ok() && !fault.is_long()));
+    let rest = long_faults(copier(), ClockKind::Simulated, &[Outage, Kill]);
+    assert_eq!(actions(&rest), [QuietPeriod]);
+}
+
+#[test]
+fn the_real_clock_has_one_long_outage_for_each_dependency() {
+    let baseline = caller(&["SELECT prices", "INSERT seen", "UPDATE accounts"]);
+    let faults = long_faults(baseline, ClockKind::Real, &[]);
+    assert_eq!(actions(&faults), [LongOutage, KafkaOutage]);
+    assert_eq!(operations(&faults), ["INSERT seen"]);
+    assert!(faults.iter().all(|fault| fault.seconds == Some(130)));
+}
+
+#[test]
+fn a_slow_call_outlasts_the_poll_interval_of_its_client() {
+    let baseline = baseline_of(|app, inputs| {
+        app.client().max_poll_interval = Some(std::time::Duration::from_secs(900));
+        app.fetch(inputs.clone()).ok("POST /charges", inputs.clone()).commit(inputs.end);
+    });
+    let faults = long_faults(baseline, ClockKind::Simulated, &[]);
+    assert!(faults.iter().any(|fault| fault.action == SlowCall && fault.seconds == Some(930)));
+}
+
+#[test]
+fn a_lookup_from_a_timer_gets_its_errors_once() {
+    let baseline = copier();
+    let mut plan = Plan::new(&baseline, &scope());
+    let mut app = Builder::new();
+    app.inputs(4).handle(0..4).wait(5_000).start("app#2").request(Api::ListOffsets, None);
+    assert_eq!(plan.add_lookups(&baseline, &app.history), []);
+    app.wait(5_000).request(Api::ListOffsets, None);
+    let cases = plan.add_lookups(&baseline, &app.history);
+    assert!(cases.iter().any(|case| case.is_essential && case.faults[0].action == ServerError));
+    assert_eq!(plan.add_lookups(&baseline, &app.history), []);
+}
+
+#[test]
+fn the_known_hang_of_librdkafka_is_named_and_not_provoked() {
+    for (library, is_tested) in [("apache-kafka-java", true), ("confluent-kafka-python", false)] {
+        let baseline = baseline_of(|app, inputs| {
+            let signature = app.history.signatures.entry("app".into()).or_default();
+            signature.libraries.insert(library.into(), "1".into());
+            if inputs.start == 0 {
+                app.request(Api::OffsetFetch, None);
+            }
+            app.handle(inputs);
+        });
+        let plan = Plan::new(&baseline, &scope());
+        let error = Fault::new(RetriableError, "app", When::Before, Api::OffsetFetch);
+        assert_eq!(plan.cases.iter().any(|case| case.faults[0] == error), is_tested);
+        assert_eq!(plan.omitted.is_empty(), is_tested);
     }
 }

@@ -455,6 +455,10 @@ impl<'a> Driver<'a> {
                 self.proxies.disconnect(&process, &dependency);
             }
             Action::FailRegistry { after_requests } => self.registry.fail_after(after_requests),
+            Action::SilenceRegistry { after_requests } => {
+                self.registry.silence_after(after_requests)
+            }
+            Action::CloseIdle(time) => self.proxies.close_idle(time),
             Action::RecoverRegistry => self.registry.recover(),
             Action::RequestJob(state) => {
                 results.push(Event::NextJob((self.caller.next_job)(state)));

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use seedlog::message::Api;
-use seedlog::time::Instant;
 use tracing::debug;
 
 use super::app::App;
@@ -11,11 +10,12 @@ use super::clock::WaitStart;
 use super::early_commit::EarlyCommits;
 use super::injection::Injection;
 use crate::baseline::Baseline;
+use crate::clock::Schedule;
 use crate::cluster::Firing;
 use crate::event::Instance;
 use crate::fault::{Fault, Trigger};
 use crate::pace::Pace;
-use crate::plan::lets_pass;
+use crate::plan::{lets_pass, lookup_timeout};
 use crate::trial::error::Fatal;
 use crate::trial::record::{Miss, Round};
 
@@ -29,13 +29,17 @@ const BACKLOG_BURSTS: usize = 4;
 const WARM_UP: Duration = Duration::from_secs(2);
 /// Clients send a heartbeat every 3 s by default.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(4);
+/// The time between two inputs while a fault waits for a lookup.
+const LOOKUP_INPUT_INTERVAL: Duration = Duration::from_secs(2);
+/// The time between two inputs during a long fault, after its first bursts.
+const LONG_INPUT_INTERVAL: Duration = Duration::from_secs(100);
 
 pub struct Faults<'a> {
     baseline: &'a Baseline,
     pace: Pace,
     injections: Vec<Injection>,
     first_input: usize,
-    next_burst: Instant,
+    last_burst: Option<WaitStart>,
     /// The bursts since a fault last waited for inputs.
     bursts_after: usize,
     /// When the last fault was armed or ended.
@@ -50,7 +54,7 @@ impl<'a> Faults<'a> {
             pace: Pace::of(baseline),
             injections,
             first_input,
-            next_burst: Instant::ZERO,
+            last_burst: None,
             bursts_after: 0,
             waiting_since: WaitStart::default(),
             miss: None,
@@ -73,6 +77,10 @@ impl<'a> Faults<'a> {
 
     pub fn is_active(&self) -> bool {
         self.injections.iter().any(Injection::is_active)
+    }
+
+    fn is_sleeping(&self) -> bool {
+        self.injections.iter().any(Injection::is_sleeping)
     }
 
     fn is_joining(&self) -> bool {
@@ -178,7 +186,7 @@ impl<'a> Faults<'a> {
     pub fn feed(&mut self, app: &mut App<'_>) -> Result<bool, Fatal> {
         let is_awaited = self.is_awaited(app);
         let is_waiting = self.pending().is_some_and(|next| next.is_armed)
-            && self.next_burst > Instant::ZERO
+            && self.last_burst.is_some()
             && !self.is_active()
             && app.have_all_started();
         if !is_waiting {
@@ -194,14 +202,51 @@ impl<'a> Faults<'a> {
         let left = if is_last { 0 } else { self.max_inputs(app).saturating_sub(self.written(app)) };
         let wants_input =
             left > 0 && (is_awaited || self.is_joining() || self.bursts_after < BURSTS_AFTER);
-        if !app.status.cluster.awaits_timeout && app.clock.has_reached(self.next_burst) {
-            self.next_burst = app.now() + self.pace.interval;
-            if wants_input {
-                self.write_burst(app, left)?;
-                self.bursts_after = if is_awaited { 0 } else { self.bursts_after + 1 };
-            }
+        let pace = self.current_pace();
+        if left == 0 {
+            self.last_burst.get_or_insert(app.clock.start_wait());
+        } else if (wants_input || self.is_sleeping()) && self.is_burst_due(app, pace) {
+            self.last_burst = Some(app.clock.start_wait());
+            self.write_burst(app, left.min(pace.burst))?;
+            let is_before_fault = is_awaited && !self.is_sleeping();
+            self.bursts_after = if is_before_fault { 0 } else { self.bursts_after + 1 };
+            app.clock.has_reached(app.now() + pace.interval);
         }
         Ok(!(is_awaited || self.is_active() || wants_input))
+    }
+
+    fn current_pace(&self) -> Pace {
+        if self.is_sleeping() && self.bursts_after >= BURSTS_AFTER {
+            Pace { burst: 1, interval: LONG_INPUT_INTERVAL }
+        } else if self.awaits_lookup() {
+            Pace { burst: 1, interval: LOOKUP_INPUT_INTERVAL }
+        } else {
+            self.pace
+        }
+    }
+
+    fn awaits_lookup(&self) -> bool {
+        self.pending().is_some_and(|next| next.is_armed && next.planned.awaits_lookup())
+    }
+
+    fn is_burst_due(&self, app: &mut App<'_>, pace: Pace) -> bool {
+        if app.status.cluster.awaits_timeout || self.injections.iter().any(Injection::is_quiet) {
+            return false;
+        }
+        self.last_burst.is_none_or(|last| {
+            app.clock.is_burst_due(last, pace.interval)
+                && (!self.awaits_rest(app) || app.clock.waited(last) >= app.limits.hold)
+        })
+    }
+
+    /// In an ordered trial, the burst that arms a signal waits until the earlier ones are processed.
+    /// The signal then hits the first request for that burst, however fast the machine is.
+    fn awaits_rest(&self, app: &App<'_>) -> bool {
+        let Some(next) = self.pending().filter(|next| !next.is_armed) else { return false };
+        app.history.schedule != Schedule::Overlapping
+            && next.planned.action.starts_instance()
+            && self.written(app) + self.pace.burst >= next.fault.after_inputs
+            && app.clock.idle() < app.limits.quiet
     }
 
     fn write_burst(&mut self, app: &mut App<'_>, most: usize) -> Result<(), Fatal> {
@@ -234,7 +279,13 @@ impl<'a> Faults<'a> {
         let backlog = u32::try_from(BACKLOG_BURSTS * self.pace.burst).unwrap_or(0);
         let timeout = app.limits.hold * 3 / 2 + self.baseline.timing.per_input * backlog;
         let api = self.pending().and_then(|next| next.fault.trigger.api());
-        if api == Some(Api::Heartbeat) { timeout + HEARTBEAT_INTERVAL } else { timeout }
+        if api == Some(Api::Heartbeat) {
+            timeout + HEARTBEAT_INTERVAL
+        } else if self.awaits_lookup() {
+            timeout + lookup_timeout(&app.history)
+        } else {
+            timeout
+        }
     }
 }
 

@@ -12,15 +12,20 @@ use tracing::debug;
 use super::app::App;
 use super::clock::WaitStart;
 use super::io::Action;
+use crate::clock::Schedule;
 use crate::event::Instance;
-use crate::fault::{Effect, Fault, InvalidFault, ParsedFault, Step, Trigger};
+use crate::fault::{Context, Effect, Fault, InvalidFault, ParsedFault, Step, Trigger};
 use crate::history::{EventKind, History};
+use crate::pace::Limits;
+use crate::plan::has_state;
 use crate::trial::record::Miss;
 
 /// The longest that a repeated error lasts.
 const MAX_REPETITION: Duration = Duration::from_secs(40);
-/// The time in which an instance reads a response.
-const READ_TIME: Duration = Duration::from_millis(10);
+/// HTTP servers, connection poolers and load balancers usually allow a few minutes or less.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
+/// How often a kill looks for the state that it aims at.
+const STATE_INTERVAL: Duration = Duration::from_millis(1);
 
 /// The instance at which a fault fired.
 #[derive(Clone, Debug)]
@@ -85,6 +90,16 @@ impl Injection {
         self.planned.action.is_pause()
     }
 
+    /// Returns whether it is a long fault that only waits for its end.
+    pub fn is_sleeping(&self) -> bool {
+        self.planned.is_long()
+            && matches!(self.steps.front(), Some(Step::Period(_) | Step::Sleep(_)))
+    }
+
+    pub fn is_quiet(&self) -> bool {
+        self.is_active() && matches!(self.fault.effect, Effect::QuietPeriod(_))
+    }
+
     pub fn is_delaying_output(&self) -> bool {
         self.is_active() && self.planned.action.delays_output()
     }
@@ -105,6 +120,9 @@ impl Injection {
             Trigger::Call { .. } => {
                 let fault = Box::new(self.planned.clone());
                 Some(Action::AddCallRule { rule: self.rule.clone(), fault })
+            }
+            Trigger::Registry { after_requests } if self.fault.effect.failure().is_none() => {
+                Some(Action::SilenceRegistry { after_requests })
             }
             Trigger::Registry { after_requests } => Some(Action::FailRegistry { after_requests }),
             Trigger::EarlyCommit => None,
@@ -140,17 +158,15 @@ impl Injection {
             return;
         };
         debug!(rule = self.rule, %instance, "the fault fires");
-        self.steps = self.fault.steps(&self.rule, &instance, broker).into();
-        // After a pause as long as a real session, a client may discard a response that it has not
-        // read. So in every other trial, the application begins to process the records first.
-        if self.is_pause()
-            && self.fault.trigger.api() == Some(Api::Fetch)
-            && app.test.kafka.is_some()
-            && app.trial_number.is_multiple_of(2)
-        {
-            self.steps.push_front(Step::Sleep(READ_TIME));
-            self.steps.push_front(Step::Apply(Control::Release(self.rule.clone())));
-        }
+        let context = Context {
+            rule: &self.rule,
+            instance: &instance,
+            broker,
+            is_ordered: app.history.schedule != Schedule::Overlapping,
+            reads_before_pause: app.is_simulated()
+                || (app.test.kafka.is_some() && app.trial_number.is_multiple_of(2)),
+        };
+        self.steps = self.fault.steps(context).into();
         self.begin_step(app);
         self.event = app.history.events.len();
         app.history.add_event(at, &instance, EventKind::Fault(self.planned.clone()));
@@ -193,6 +209,13 @@ impl Injection {
                 }));
             }
             Step::Sleep(time) => return app.clock.has_reached(self.since + *time),
+            Step::Period(time) => return self.has_lasted(app, *time),
+            Step::State => return waited >= limits.hold || self.has_state(app, instance),
+            Step::KeepDown => {
+                app.supervisor.keep_down(instance.process(), self.since + self.planned.duration())
+            }
+            Step::AllowStart => app.supervisor.keep_down(instance.process(), self.since),
+            Step::CloseIdle => app.actions.push(Action::CloseIdle(IDLE_TIMEOUT)),
             Step::Exit => return !is_alive,
             Step::Takeover => return self.has_taken_over(app, waited),
             Step::Rejoin => {
@@ -211,6 +234,28 @@ impl Injection {
             Step::Attempts(count) => return !is_alive || self.has_given_up(app, victim, *count),
         }
         true
+    }
+
+    /// A search ends a long fault early if the application keeps the clock from skipping, and
+    /// records how long it has lasted.
+    fn has_lasted(&mut self, app: &mut App<'_>, time: Duration) -> bool {
+        if app.clock.has_reached(self.since + time) {
+            return true;
+        }
+        if app.is_rerun
+            || !app.is_simulated()
+            || app.clock.unskipped(self.waiting_since) < Limits::REAL_WAIT
+        {
+            return false;
+        }
+        self.planned.seconds = Some(app.now().since(self.since).as_secs());
+        app.history.events[self.event].kind = EventKind::Fault(self.planned.clone());
+        true
+    }
+
+    fn has_state(&self, app: &mut App<'_>, instance: &Instance) -> bool {
+        app.clock.has_reached(app.now() + STATE_INTERVAL);
+        app.baseline.is_none_or(|baseline| has_state(&self.fault, baseline, &app.history, instance))
     }
 
     fn signal(&mut self, app: &mut App<'_>, instance: &Instance, signal: Signal) {

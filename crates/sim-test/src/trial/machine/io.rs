@@ -120,7 +120,12 @@ pub enum Action {
     FailRegistry {
         after_requests: u64,
     },
+    SilenceRegistry {
+        after_requests: u64,
+    },
     RecoverRegistry,
+    /// Closes the connections to dependencies that have been idle for this long.
+    CloseIdle(Duration),
     /// Reports [`Event::NextJob`].
     RequestJob(State),
     Hint(Hint),

@@ -1,0 +1,168 @@
+//! Derives the few faults that last minutes.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use seedlog::message::Api;
+
+use super::calls::{Group, groups};
+use super::{Case, Planner, Position, Rank, Tier, fault_at, is_steady, two_phase_timeout};
+use crate::fault::Action::{self, *};
+use crate::fault::When::{self, After, Before};
+use crate::fault::{Fault, Target};
+use crate::history::{Destination, RequestKind};
+use crate::pace::Limits;
+
+/// The most topics of a process that get a long outage of their own.
+const MAX_TOPICS: usize = 2;
+/// The default of `max.poll.interval.ms`, and the highest value that a slow call outlasts.
+const DEFAULT_POLL_INTERVAL: Duration = Duration::from_secs(300);
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1_800);
+/// The time in which a client notices that the interval is over.
+const POLL_MARGIN: Duration = Duration::from_secs(30);
+
+fn at_call(group: &Group<'_>, action: Action, when: When) -> Fault {
+    let call = Some(group.point.clone());
+    Fault { call, ..Fault::new(action, group.process, when, group.target()) }
+}
+
+fn lasting(fault: Fault, time: Duration) -> Fault {
+    Fault { seconds: Some(time.as_secs()), ..fault }
+}
+
+impl Planner<'_> {
+    pub(super) fn long_faults(&self, omitted: &mut Vec<String>) -> Vec<(Rank, Case)> {
+        let history = &self.baseline.history;
+        let calls = self.main_calls();
+        let mut processes: BTreeSet<&str> = calls.iter().map(|group| group.process).collect();
+        processes.extend(history.requests.keys().map(|kind| &*kind.process));
+        let mut faults = Vec::new();
+        for process in &processes {
+            faults.extend(self.kafka_outages(process));
+            faults.extend(self.after_writes(process, &calls, Downtime));
+        }
+        for group in &calls {
+            faults.extend(self.dependency_outages(group));
+            faults.extend(self.slow_call(group, omitted));
+        }
+        faults.extend(
+            [LongOutage, Silence].into_iter().filter_map(|action| self.at_registry(action)),
+        );
+        faults.extend(
+            processes.iter().find_map(|process| self.after_writes(process, &calls, QuietPeriod)),
+        );
+        faults.retain(|fault| {
+            self.actions.contains(&fault.action)
+                && (self.is_simulated() || matches!(fault.action, LongOutage | KafkaOutage))
+        });
+        faults.sort_by_key(|fault| fault.action);
+        faults.into_iter().map(|fault| self.long_case(fault)).collect()
+    }
+
+    const fn is_simulated(&self) -> bool {
+        self.baseline.history.clock.is_simulated()
+    }
+
+    fn long_case(&self, fault: Fault) -> (Rank, Case) {
+        let mut time = if self.is_simulated() { fault.duration() } else { Limits::REAL_WAIT };
+        if fault.action != QuietPeriod
+            && let Some(timeout) = two_phase_timeout(&self.baseline.history, &fault.process)
+        {
+            // The other half is for the recovery.
+            time = time.min(timeout / 2);
+        }
+        let position =
+            if fault.request == Target::Registry { Position::Startup } else { Position::Middle };
+        let faults = vec![self.at_position(lasting(fault, time), position)];
+        let rank = Rank { tier: Tier::Long, is_expensive: false, position, order: 0 };
+        (rank, Case { faults, position, is_essential: true })
+    }
+
+    /// Returns the first write of each process to each dependency, or else its first read.
+    fn main_calls(&self) -> Vec<Group<'_>> {
+        let mut all = groups(&self.baseline.history);
+        all.retain(|group| self.is_recurring(group) && !group.is_bookkeeping(self.baseline));
+        all.sort_by_key(|group| (group.calls[0].is_read(), !group.calls[0].has_tokens()));
+        let mut seen = BTreeSet::new();
+        all.retain(|group| seen.insert((group.process, group.point.dependency.clone())));
+        all
+    }
+
+    /// Returns the requests of one API that every round has, those for judged topics first.
+    fn steady_requests(&self, process: &str, api: Api) -> Vec<&RequestKind> {
+        let history = &self.baseline.history;
+        let mut kinds: Vec<&RequestKind> = (history.requests.keys())
+            .filter(|kind| kind.process == process && kind.api == api && is_steady(history, kind))
+            .filter(|kind| !self.has_ceased(kind) && !self.is_bookkeeping(kind))
+            .collect();
+        kinds.sort_by_key(|kind| {
+            let topic = kind.topic.clone().map(Destination::Topic);
+            topic.is_none_or(|topic| !self.baseline.judged.contains(&topic))
+        });
+        kinds
+    }
+
+    /// Returns a fault at the first of some APIs that a process uses.
+    fn at_first_of(&self, process: &str, apis: &[Api], action: Action) -> Option<Fault> {
+        let kind = apis.iter().flat_map(|api| self.steady_requests(process, *api)).next()?;
+        Some(fault_at(kind, action, if kind.api == Api::Fetch { After } else { Before }))
+    }
+
+    fn kafka_outages(&self, process: &str) -> Vec<Fault> {
+        let outputs = self.steady_requests(process, Api::Produce).into_iter().take(MAX_TOPICS);
+        let mut faults: Vec<Fault> =
+            outputs.map(|kind| fault_at(kind, LongOutage, Before)).collect();
+        // The two begin at different requests, so that both a send and a commit time out.
+        faults.extend(self.at_first_of(
+            process,
+            &[Api::Produce, Api::OffsetCommit, Api::Fetch],
+            KafkaOutage,
+        ));
+        let commits_first = [Api::EndTxn, Api::OffsetCommit, Api::Produce, Api::Fetch];
+        faults.extend(self.at_first_of(process, &commits_first, KafkaSilence));
+        faults.extend(self.at_first_of(process, &[Api::Produce], Silence));
+        if !self.is_simulated() {
+            faults.truncate(1);
+        }
+        faults
+    }
+
+    fn dependency_outages(&self, group: &Group<'_>) -> Vec<Fault> {
+        let mut faults = vec![at_call(group, LongOutage, Before), at_call(group, Silence, Before)];
+        if group.target() == Target::Http && self.is_simulated() {
+            faults.push(Fault { status: Some(503), ..at_call(group, LongOutage, Before) });
+        }
+        faults
+    }
+
+    /// Returns a fault at a moment when inputs have their writes, and would be delivered again.
+    fn after_writes(&self, process: &str, calls: &[Group<'_>], action: Action) -> Option<Fault> {
+        let write =
+            calls.iter().find(|group| group.process == process && !group.calls[0].is_read());
+        self.at_first_of(process, &[Api::EndTxn, Api::OffsetCommit], action)
+            .or_else(|| write.map(|group| at_call(group, action, After)))
+            .or_else(|| self.at_first_of(process, &[Api::Produce, Api::Fetch], action))
+    }
+
+    fn slow_call(&self, group: &Group<'_>, omitted: &mut Vec<String>) -> Option<Fault> {
+        let history = &self.baseline.history;
+        if !self.is_simulated()
+            || !history.is_member(group.process)
+            || group.calls.iter().all(|call| call.failure.is_some())
+        {
+            return None;
+        }
+        let clients = history.clients.iter().filter(|(name, _)| name.process() == group.process);
+        let interval = clients.filter_map(|(_, client)| client.max_poll_interval).max();
+        let interval = interval.unwrap_or(DEFAULT_POLL_INTERVAL);
+        if interval > MAX_POLL_INTERVAL {
+            omitted.push(format!(
+                "a call to {} that outlasts the max.poll.interval.ms of {}, because that is more \
+                 than 30 minutes",
+                group.point.dependency, group.process
+            ));
+            return None;
+        }
+        Some(lasting(at_call(group, SlowCall, After), interval + POLL_MARGIN))
+    }
+}
