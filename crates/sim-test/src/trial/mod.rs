@@ -14,6 +14,7 @@ mod run;
 mod tests;
 
 pub use driver::Context;
+pub use error::Fatal;
 pub use machine::{Hint, silent_member};
 #[cfg(test)]
 pub use record::Observations;
