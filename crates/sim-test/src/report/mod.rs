@@ -1,6 +1,7 @@
 //! The result of a test, as text and as JSON. `rows` words the coverage, and `page` has the data of
 //! the HTML page.
 
+mod clock;
 mod page;
 mod rows;
 mod writes;
@@ -15,9 +16,11 @@ use serde_json::{Map, Value, json};
 
 use crate::call::POSTGRES;
 use crate::claim::Kind;
+use crate::clock::Schedule;
 use crate::coverage::{Coverage, Example};
 use crate::diagnosis::{Culprit, Diagnosis, Fact, KnownIssue, outline};
 use crate::fault::{Fault, describe_all};
+use crate::history::describe_duration;
 use crate::search::{Finding, Reruns, Results};
 use crate::secrets::{Redact, Secrets};
 use crate::spec::Test;
@@ -118,8 +121,8 @@ impl Outcome {
         let note = |fact: &Fact| Note { at: fact.at, process: "".into(), message: fact.line() };
         self.steps = facts.iter().map(note).collect();
         (self.facts, self.log) = (facts, trial.log.clone());
-        (self.replay, self.shows_trial) =
-            (Some(test.replay_file(faults)), self.verdict != Verdict::Held);
+        self.replay = Some(test.replay_file(faults, trial.history.schedule));
+        self.shows_trial = self.verdict != Verdict::Held;
         self
     }
 
@@ -132,7 +135,7 @@ impl Outcome {
     fn of_finding(test: &Test, finding: &Finding) -> Outcome {
         let Finding { diagnosis, trial, faults, reruns, .. } = finding;
         let Diagnosis { violation, summary, cause, software, library, timeline, .. } = diagnosis;
-        let Reruns { count, reproduced, without_result } = *reruns;
+        let Reruns { count, reproduced, without_result, .. } = *reruns;
         let mut summary = format!("{summary} (reproduced {reproduced} of {count} times");
         if without_result > 0 {
             let _ = write!(summary, "; {without_result} stalled or missed the fault");
@@ -164,9 +167,9 @@ impl Outcome {
         outcome.advice_rows = outcome.rows.len();
         if matches!(violation, Violation::Check | Violation::Claim(Kind::Lost)) {
             let text = format!(
-                "the application was then idle for {} s; if it can deliver later than that, \
+                "the application was then idle for {}; if it can deliver later than that, \
                  raise --idle",
-                trial.idle.as_secs()
+                describe_duration(trial.idle)
             );
             outcome.rows.push(("waited", text));
         }
@@ -179,8 +182,11 @@ impl Outcome {
         let mut claims: Vec<String> = test.claims.iter().map(ToString::to_string).collect();
         if baseline.as_ref().is_some_and(|it| it.is_check_only()) {
             // The other claims need tokens.
-            let changed = test.claims.iter().filter(|claim| claim.kind == Kind::Changed);
-            claims = changed.map(ToString::to_string).collect();
+            let judged = test
+                .claims
+                .iter()
+                .filter(|claim| matches!(claim.kind, Kind::Changed | Kind::Stuck));
+            claims = judged.map(ToString::to_string).collect();
             claims.extend(test.spec.check.as_ref().map(|_| "the check passes".into()));
         }
         let trials =
@@ -243,13 +249,15 @@ impl Outcome {
                     Some(example) => {
                         let mut outcome = outcome.with_round(test, example);
                         if !first.faults.is_empty() {
-                            outcome.replay = Some(test.replay_file(&first.faults));
+                            let schedule = example.trial.history.schedule;
+                            outcome.replay = Some(test.replay_file(&first.faults, schedule));
                         }
                         (outcome, Some(&example.trial))
                     }
                     None => {
                         let trial = sample.as_ref().map(|it| &it.trial);
-                        outcome.replay = trial.map(|_| test.replay_file(&first.faults));
+                        outcome.replay =
+                            trial.map(|_| test.replay_file(&first.faults, Schedule::Overlapping));
                         outcome.log = trial.map(|it| it.log.clone()).unwrap_or_default();
                         (outcome, trial)
                     }
@@ -280,6 +288,7 @@ impl Outcome {
         outcome.totals.json.insert("writes".into(), writes::json(&results));
         let undecided = undecided.iter().map(|it| it.reason.clone());
         outcome.totals.json.insert("doubts".into(), undecided.collect());
+        outcome.totals.json.insert("clock".into(), clock::json(test, &results));
         let kafka = test.kafka.as_ref().map(|it| it.bootstrap.clone());
         outcome.totals.json.insert("kafka".into(), kafka.into());
         Ok(outcome)
@@ -356,6 +365,7 @@ impl Outcome {
                 "fix": diagnosis.fix, "culprit": diagnosis.culprit.map(Culprit::key),
                 "client": library, "faults": faults, "reproduced": reruns.reproduced,
                 "reruns": reruns.count, "reruns_without_result": reruns.without_result,
+                "reruns_with_same_input": reruns.with_same_input,
                 "known_issue": KnownIssue::find(*software, *cause).map(KnownIssue::link),
                 "found_after_ms": seedlog::time::millis(*found_after),
             })));

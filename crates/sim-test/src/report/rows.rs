@@ -232,6 +232,7 @@ pub fn overview(test: &Test, results: &Results) -> Vec<Row> {
         }
         rows.push(("tested", text));
     }
+    rows.extend(super::clock::rows(test, results));
     rows
 }
 

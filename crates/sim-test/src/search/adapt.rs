@@ -1,7 +1,7 @@
 //! Finds the form of the inputs that the application needs: their framing, IDs and event times.
 
 use super::advice::{self, rejections};
-use super::{Results, Search, Undecided};
+use super::{Results, Search, SearchError, Undecided};
 use crate::baseline::{Baseline, late_inputs, outputs_of};
 use crate::call::CallError;
 use crate::history::Destination;
@@ -85,7 +85,7 @@ fn is_silent(test: &Test, run: &Finished) -> bool {
 }
 
 impl Search<'_> {
-    fn try_inputs(&self, inputs: Inputs) -> Result<Attempt, String> {
+    fn try_inputs(&self, inputs: Inputs) -> Result<Attempt, SearchError> {
         let context = Context { inputs: &inputs, ..*self.context };
         let (mut search, mut results) = (Search { context: &context, ..*self }, Results::default());
         let baseline = search.find_baseline(&mut results)?;
@@ -93,7 +93,7 @@ impl Search<'_> {
     }
 
     /// Tries the other framing if the application has written nothing.
-    fn choose_framing(&self, first: Attempt) -> Result<Vec<Attempt>, String> {
+    fn choose_framing(&self, first: Attempt) -> Result<Vec<Attempt>, SearchError> {
         let test = self.context.test;
         let has_inputs = first
             .run()
@@ -116,7 +116,7 @@ impl Search<'_> {
     }
 
     /// Tries unique values in more ID fields if most inputs have no output.
-    fn choose_ids(&self, first: Attempt) -> Result<Attempt, String> {
+    fn choose_ids(&self, first: Attempt) -> Result<Attempt, SearchError> {
         if !first.has_few_outputs() || !self.has_time() {
             return Ok(first);
         }
@@ -130,7 +130,7 @@ impl Search<'_> {
     }
 
     /// Tries shorter IDs if those of the advanced sequences may be what the application fails on.
-    fn choose_sequences(&self, first: Attempt) -> Result<Attempt, String> {
+    fn choose_sequences(&self, first: Attempt) -> Result<Attempt, SearchError> {
         let has_used_ids = first.run().is_some_and(|Finished { history, .. }| {
             history.database.advanced_sequences > 0
                 && history.calls_since_first_input().any(|call| !call.is_read())
@@ -152,7 +152,7 @@ impl Search<'_> {
     }
 
     /// Tries a fixed sequence if the application seems to need one.
-    fn choose_times(&self, first: Attempt) -> Result<Attempt, String> {
+    fn choose_times(&self, first: Attempt) -> Result<Attempt, SearchError> {
         let test = self.context.test;
         let Some(run) = first.run().filter(|_| !first.inputs.is_fixed && self.has_time()) else {
             return Ok(first);
@@ -183,7 +183,7 @@ impl Search<'_> {
     }
 
     /// Takes the right totals from a single instance if several disagree without any fault.
-    fn choose_instances(&self, first: Attempt) -> Result<Attempt, String> {
+    fn choose_instances(&self, first: Attempt) -> Result<Attempt, SearchError> {
         let racing = |it: &Attempt| it.baseline.as_ref().map(|it| it.content.racing_totals());
         let mut test = self.context.test.clone();
         let has_several = test.processes.iter().any(|process| process.instances > Some(1));
@@ -198,7 +198,7 @@ impl Search<'_> {
         Ok(if racing(&second).is_some_and(|all| all.is_empty()) { second } else { first })
     }
 
-    pub(super) fn adapt_inputs(&self) -> Result<Attempt, String> {
+    pub(super) fn adapt_inputs(&self) -> Result<Attempt, SearchError> {
         let mut candidates = self.choose_framing(self.try_inputs(self.context.inputs.clone())?)?;
         let timed = self.choose_times(self.choose_sequences(candidates.remove(0))?)?;
         let mut best = self.choose_instances(self.choose_ids(timed)?)?;

@@ -9,14 +9,15 @@ use strum::VariantArray as _;
 
 use super::confirm::Suspect;
 use super::scheduler::{self, Work};
-use super::{Finding, Results, Search, Undecided, lock};
+use super::{Finding, Monitor, Results, Search, SearchError, Undecided, lock};
 use crate::baseline::Baseline;
 use crate::blind_spots::{blind_spots, unjudged_order};
-use crate::cluster::session_timeout;
+use crate::claim::Kind;
+use crate::clock;
 use crate::coverage::{Coverage, Example, Status, round_of};
 use crate::diagnosis::{Cause, Diagnosis, diagnose};
 use crate::fault::{Action, Fault};
-use crate::plan::{Plan, SLOW_START, Scope};
+use crate::plan::{Case, SLOW_START, Scope};
 use crate::report::{describe_rounds, number, undecided_by_coverage, undecided_by_judgment};
 use crate::trial::{Context, Finished, Job, Schedule, State, run_with_faults, silent_member};
 use crate::verdict::{Violation, judge};
@@ -26,6 +27,8 @@ use crate::verdict::{Violation, judge};
 const GRACE: Duration = Duration::from_secs(3);
 /// With `--keep-going`, the number of failures with one cause that are kept for confirmation.
 const SUSPECTS_PER_CAUSE: usize = 2;
+/// One in this many trials without an essential case has an ordered schedule.
+const ORDERED_EVERY: usize = 3;
 
 /// The first failure of a search that stops at one.
 #[derive(Clone, Copy)]
@@ -37,6 +40,7 @@ struct Failure {
 struct Exploration<'a> {
     context: &'a Context<'a>,
     baseline: &'a Baseline,
+    monitor: &'a Monitor,
     coverage: Mutex<Coverage>,
     cores: usize,
     /// When the time is up for the other cases, and for the essential ones.
@@ -45,6 +49,8 @@ struct Exploration<'a> {
     failure: Mutex<Option<Failure>>,
     /// The number of rounds that have ended, for the progress display.
     rounds: AtomicUsize,
+    /// The number of trials that could have had either schedule.
+    optional_trials: AtomicUsize,
 }
 
 impl Exploration<'_> {
@@ -61,6 +67,24 @@ impl Exploration<'_> {
         coverage.take(state)
     }
 
+    /// Returns whether a case takes minutes of real time.
+    fn is_slow(&self, case: &Case) -> bool {
+        case.is_long() && !self.context.clock.is_simulated()
+    }
+
+    /// Chooses the schedule of a trial. An ordered one could hide a race from an essential case.
+    fn schedule_for(&self, first: &Job) -> clock::Schedule {
+        if first.case.is_essential || !self.context.clock.is_simulated() {
+            return clock::Schedule::Overlapping;
+        }
+        let count = self.optional_trials.fetch_add(1, Ordering::Relaxed) + 1;
+        if !count.is_multiple_of(ORDERED_EVERY) {
+            return clock::Schedule::Overlapping;
+        }
+        let seed = u64::from(self.context.test.spec.seed.unwrap_or(1));
+        clock::Schedule::Ordered { seed: seed + number(count / ORDERED_EVERY) }
+    }
+
     fn progress(&self) -> String {
         let coverage = lock(&self.coverage);
         let started = coverage.planned().filter(|it| it.status != Status::Waiting).count();
@@ -70,17 +94,36 @@ impl Exploration<'_> {
     }
 }
 
-impl Schedule for Exploration<'_> {
+/// The cases of one trial.
+struct Cases<'a> {
+    exploration: &'a Exploration<'a>,
+    schedule: clock::Schedule,
+    has_one_round: bool,
+}
+
+impl Schedule for Cases<'_> {
     fn next(&self, state: State) -> Option<Job> {
-        let job = self.take(Some(state))?;
-        self.rounds.fetch_add(1, Ordering::Relaxed);
+        if self.has_one_round {
+            return None;
+        }
+        let job = self.exploration.take(Some(state))?;
+        if job.case.is_essential && self.schedule != clock::Schedule::Overlapping {
+            lock(&self.exploration.coverage).entries[job.id].status = Status::Waiting;
+            return None;
+        }
+        self.exploration.rounds.fetch_add(1, Ordering::Relaxed);
         Some(job)
     }
 
     fn is_aborted(&self, current: &Job) -> bool {
-        self.should_stop()
-            || (!current.case.is_essential && Instant::now() >= self.soft_deadline)
-            || lock(&self.failure).is_some_and(|it| current.id >= it.id || it.at.elapsed() > GRACE)
+        let exploration = self.exploration;
+        let is_slow = exploration.is_slow(&current.case);
+        let is_optional = !current.case.is_essential && !is_slow;
+        exploration.should_stop()
+            || (is_optional && Instant::now() >= exploration.soft_deadline)
+            || lock(&exploration.failure).is_some_and(|failure| {
+                is_slow || current.id >= failure.id || failure.at.elapsed() > GRACE
+            })
     }
 
     fn is_rerun(&self) -> bool {
@@ -95,10 +138,25 @@ impl Work for Exploration<'_> {
         self.take(None)
     }
 
-    fn run(&self, job: Job) -> Result<Finished, String> {
-        let trial = run_with_faults(self.context, self.baseline, job, self);
+    fn next_in_background(&self) -> Option<Job> {
+        if self.should_stop() || lock(&self.failure).is_some() {
+            return None;
+        }
+        let entries = &mut lock(&self.coverage).entries;
+        let id = entries
+            .iter()
+            .position(|entry| entry.status == Status::Waiting && self.is_slow(&entry.case))?;
+        entries[id].status = Status::Running;
+        Some(Job { id, case: entries[id].case.clone() })
+    }
+
+    fn run(&self, job: Job) -> Result<Finished, SearchError> {
+        let schedule = self.schedule_for(&job);
+        let cases = Cases { exploration: self, schedule, has_one_round: self.is_slow(&job.case) };
+        let context = Context { schedule, ..*self.context };
+        let trial = run_with_faults(&context, self.baseline, job, &cases)?;
         self.rounds.fetch_add(1, Ordering::Relaxed);
-        trial
+        self.monitor.accept(trial)
     }
 
     fn is_ramping_up(&self) -> bool {
@@ -156,49 +214,9 @@ impl Search<'_> {
         }
     }
 
-    fn plan(&self, baseline: &Baseline) -> Plan {
+    /// Returns the reasons, known before the search, why the test cannot hold.
+    fn doubts(&self, baseline: &Baseline) -> Vec<String> {
         let test = self.context.test;
-        let plan = Plan::new(baseline, &self.scope());
-        let essential: Vec<_> = plan.cases.iter().filter(|case| case.is_essential).collect();
-        // Starts need the CPU, and the waits of many trials overlap.
-        let starts = essential.iter().filter(|it| it.faults[0].action.starts_instance()).count();
-        let share = |time: Duration, jobs: usize| time / u32::try_from(jobs).unwrap_or(1);
-        let starting =
-            baseline.timing.startup * u32::try_from(2 * starts + self.jobs.min).unwrap_or(0);
-        let waits = essential.iter().map(|case| case.duration(baseline));
-        let longest = waits.clone().max().unwrap_or_default();
-        let waiting = share(waits.sum(), self.jobs.max.min(self.jobs.min * 2)).max(longest);
-        let mut needed = self.started.elapsed() + share(starting, self.jobs.min) + waiting;
-        if self.context.kafka.is_some() && !baseline.history.offsets.is_empty() {
-            let history = &baseline.history;
-            let timeout = history.clients.keys().map(|it| session_timeout(history, it)).max();
-            needed += timeout.unwrap_or_default() * u32::try_from(starts).unwrap_or(0);
-        }
-        let time = match test.spec.budget {
-            Some(_) if needed > test.budget => format!(
-                "they need about {} s in all, which is more than --budget",
-                needed.as_secs()
-            ),
-            Some(_) => format!("the test takes {} s", test.budget.as_secs()),
-            None => {
-                let time = needed.clamp(test.budget, self.deadline - self.started);
-                format!("the test takes about {} minutes", (time.as_secs() + 30) / 60)
-            }
-        };
-        let faults = counted(number(plan.cases.len()), "fault");
-        (self.console.line)(&format!(
-            "planned: {faults}, of which {} are essential; {time}",
-            essential.len()
-        ));
-        plan
-    }
-
-    pub(super) fn explore(&self, baseline: &Baseline, results: &mut Results) -> Result<(), String> {
-        let test = self.context.test;
-        if let (Some(reason), 1) = (unjudged_order(baseline, &test.claims), test.claims.len()) {
-            results.undecided.push(Undecided::new(reason));
-            return Ok(());
-        }
         let mut reasons = blind_spots(baseline, &test.claims);
         let has_consumer = test.processes.iter().any(|it| baseline.history.is_consumer(&it.name));
         if !baseline.can_coexist && has_consumer && !self.skipped.actions.contains(&Action::Pause) {
@@ -217,16 +235,36 @@ impl Search<'_> {
                 impossible.join(",")
             ));
         }
+        reasons
+    }
+
+    pub(super) fn explore(
+        &self,
+        baseline: &Baseline,
+        results: &mut Results,
+    ) -> Result<(), SearchError> {
+        let test = self.context.test;
+        if let Some(reason) = unjudged_order(baseline, &test.claims)
+            && test.claims.iter().all(|claim| matches!(claim.kind, Kind::Reordered | Kind::Stuck))
+        {
+            results.undecided.push(Undecided::new(reason));
+            return Ok(());
+        }
+        let speed =
+            results.sample.as_ref().and_then(|normal| normal.trial.observations.clock.idle_speed);
+        let mut reasons = self.doubts(baseline);
         reasons.iter().for_each(|reason| (self.console.line)(&format!("warning: {reason}")));
         let exploration = Exploration {
             context: self.context,
             baseline,
-            coverage: Mutex::new(Coverage::new(self.plan(baseline))),
+            monitor: self.monitor,
+            coverage: Mutex::new(Coverage::new(self.plan(baseline, speed.unwrap_or(1)))),
             cores: self.jobs.min,
-            soft_deadline: self.started + test.budget,
+            soft_deadline: self.soft_deadline,
             deadline: self.deadline,
             failure: Mutex::new(None),
             rounds: AtomicUsize::new(0),
+            optional_trials: AtomicUsize::new(0),
         };
         // Records that are out of order without any fault need none to be shown.
         let mut suspects = Vec::new();
@@ -247,6 +285,7 @@ impl Search<'_> {
         }
         results.findings.sort_by_key(|finding| finding.reruns.reproduced == 0);
         results.coverage = std::mem::take(&mut lock(&exploration.coverage));
+        self.omit_unfinished_long_faults(&mut results.coverage);
         let silent = silent_member(test, &baseline.history);
         let silent = silent.filter(|process| !results.coverage.keeps_offsets_elsewhere(process));
         reasons.extend(silent.map(|process| {
@@ -274,7 +313,7 @@ impl Search<'_> {
     }
 
     /// Runs cases until the time is up or, without `--keep-going`, one fails.
-    fn run_cases(&self, exploration: &Exploration<'_>) -> Result<Vec<Suspect>, String> {
+    fn run_cases(&self, exploration: &Exploration<'_>) -> Result<Vec<Suspect>, SearchError> {
         let (test, baseline) = (self.context.test, exploration.baseline);
         let mut suspects: Vec<Suspect> = Vec::new();
         *lock(&exploration.failure) = None;
@@ -316,7 +355,9 @@ impl Search<'_> {
         scheduler::run(exploration, self.jobs, &mut done, &|| {
             (self.console.progress)(&exploration.progress())
         })?;
-        suspects.sort_by_key(Suspect::id);
+        suspects.sort_by_key(|suspect| {
+            (suspect.example.faults().iter().any(Fault::is_long), suspect.id())
+        });
         Ok(suspects)
     }
 
@@ -326,7 +367,7 @@ impl Search<'_> {
         exploration: &Exploration<'_>,
         suspects: Vec<Suspect>,
         findings: &mut Vec<Finding>,
-    ) -> Result<(), String> {
+    ) -> Result<(), SearchError> {
         let keeps_going = self.context.test.options.keep_going;
         for suspect in suspects {
             let identity = Identity::of_suspect(&suspect);

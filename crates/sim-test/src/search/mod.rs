@@ -1,11 +1,16 @@
 //! The phases of a test: the runs without faults (`normal`, with `adapt` and `advice`), the search
-//! (`explore`), and the confirmation of a failure (`confirm`).
+//! (`explore`), and the confirmation of a failure (`confirm`). If the `monitor` finds that the
+//! simulated clock does not work, they begin again with the real one (`fallback`).
 
 mod adapt;
 mod advice;
+mod budget;
 mod confirm;
+mod error;
 mod explore;
+mod fallback;
 mod kafka;
+mod monitor;
 mod normal;
 mod scheduler;
 
@@ -18,6 +23,8 @@ use seedlog::config::suggestion;
 use strum::VariantArray as _;
 
 use crate::baseline::Baseline;
+use crate::claim::Kind;
+use crate::clock::{ClockKind, Schedule};
 use crate::cluster::Kafka;
 use crate::coverage::{Coverage, Example};
 use crate::dependency::{check_services, start_server};
@@ -29,10 +36,15 @@ use crate::report::{Outcome, describe_baseline};
 use crate::secrets::Secrets;
 use crate::spec::Test;
 use crate::trial::{Context, Finished};
+use error::SearchError;
+use fallback::Fallback;
+use monitor::{Monitor, Times};
 use scheduler::Jobs;
 
 /// Without `--budget`, how long a test may take for its essential faults.
 const MAX_ESSENTIAL_TIME: Duration = Duration::from_secs(20 * 60);
+/// The name for `--skip` of all faults that last for minutes.
+const LONG_FAULTS: &str = "long-faults";
 
 /// The connection of a test to its user.
 pub struct Console<'a> {
@@ -61,6 +73,8 @@ pub struct Reruns {
     pub reproduced: usize,
     /// Those that stalled, or in which a fault had no effect.
     pub without_result: usize,
+    /// Those that reproduced it with the most frequent affected input.
+    pub with_same_input: usize,
 }
 
 /// Why a test can neither hold nor fail, with the trial that shows it.
@@ -91,6 +105,9 @@ pub struct Results {
     pub undecided: Vec<Undecided>,
     /// A trial to show if the test holds.
     pub sample: Option<Example>,
+    pub clock: ClockKind,
+    pub fallback: Option<Fallback>,
+    pub times: Times,
 }
 
 /// What `--skip` names.
@@ -98,21 +115,30 @@ pub struct Results {
 struct Skipped {
     actions: Vec<Action>,
     causes: Vec<Cause>,
+    long_faults: bool,
 }
 
 impl Skipped {
     fn parse(names: &[String]) -> Result<Skipped, String> {
-        let all = Cause::OF_APPLICATIONS.iter().chain(Cause::OF_CALLS).copied();
+        let all = Cause::OF_APPLICATIONS
+            .iter()
+            .chain(Cause::OF_CALLS)
+            .chain(Cause::OF_LONG_WAITS)
+            .copied();
         let causes = all.filter(|cause| *cause != Cause::Unknown);
         let mut skipped = Skipped::default();
-        for name in names {
-            if let Some(action) = Action::VARIANTS.iter().find(|it| it.name() == name) {
+        // `stuck` has removed its claim from the test.
+        for name in names.iter().filter(|name| *name != Kind::Stuck.key()) {
+            if name == LONG_FAULTS {
+                skipped.long_faults = true;
+            } else if let Some(action) = Action::VARIANTS.iter().find(|it| it.name() == name) {
                 skipped.actions.push(*action);
             } else if let Some(cause) = causes.clone().find(|it| it.id() == name) {
                 skipped.causes.push(cause);
             } else {
                 let actions = Action::VARIANTS.iter().map(|it| it.name());
-                let known: Vec<&str> = actions.chain(causes.map(Cause::id)).collect();
+                let mut known: Vec<&str> = actions.chain(causes.map(Cause::id)).collect();
+                known.extend([Kind::Stuck.key(), LONG_FAULTS]);
                 let hint = suggestion(name, &known);
                 return Err(format!("skip: {name:?} is neither a fault nor a known cause; {hint}"));
             }
@@ -125,7 +151,10 @@ struct Search<'a> {
     context: &'a Context<'a>,
     console: &'a Console<'a>,
     skipped: &'a Skipped,
+    monitor: &'a Monitor,
     started: Instant,
+    /// When the budget is spent.
+    soft_deadline: Instant,
     /// When the time for the essential faults is up.
     deadline: Instant,
     jobs: Jobs,
@@ -242,7 +271,7 @@ struct Mode<'a> {
 }
 
 fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, String> {
-    let Mode { skipped, replayed, kafka, records, secrets } = mode;
+    let Mode { replayed, kafka, records, secrets, .. } = mode;
     if test.spec.port.is_none() && test.spec.reset.is_none() && test.is_shared() {
         (console.line)(
             "warning: trials share data outside {dir}, and there is no --reset that clears it",
@@ -265,11 +294,8 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, St
         test,
         inputs: &inputs,
         workspace: &workspace,
-        clock: test.options.clock.unwrap_or_default(),
-        schedule: match test.options.schedule_seed {
-            Some(seed) => crate::clock::Schedule::Ordered { seed },
-            None => crate::clock::Schedule::Overlapping,
-        },
+        clock: test.options.clock.unwrap_or(ClockKind::Simulated),
+        schedule: Schedule::Overlapping,
         postgres: postgres.as_ref(),
         user_postgres: &user_postgres,
         kafka,
@@ -278,20 +304,8 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, St
         starting: &AtomicUsize::new(0),
         first_write: &Mutex::new(None),
     };
-    // The budget in a replay file was chosen for a search on served clusters.
-    let has_budget = test.spec.budget.is_some() && !(kafka.is_some() && replayed.is_some());
-    let limit = if has_budget { test.budget } else { MAX_ESSENTIAL_TIME };
-    let jobs =
-        if test.is_shared() || kafka.is_some() { Jobs::ONE } else { Jobs::new(test.spec.jobs) };
-    let search =
-        Search { context: &context, console, skipped, started, deadline: started + limit, jobs };
-    let adapt::Attempt { inputs, baseline, mut results, jobs } = search.adapt_inputs()?;
-    if let Some(baseline) = baseline {
-        (console.line)(&format!("without faults: {}", describe_baseline(&baseline)));
-        let search = Search { context: &Context { inputs: &inputs, ..context }, jobs, ..search };
-        search.inject_faults(&baseline, replayed, &mut results)?;
-        results.baseline = Some(baseline);
-    }
+    let adapt::Attempt { inputs, mut results, .. } =
+        run_with_fallback(&context, mode, console, started).map_err(|error| error.to_string())?;
     if (console.is_interrupted)() {
         results.undecided = vec![Undecided::new("the test was interrupted".into())];
         results.sample = None;
@@ -307,6 +321,68 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, St
     Outcome::new(&test, results, replayed.is_some(), started.elapsed())
 }
 
+/// Runs the phases, and repeats them with the real clock if the default one does not work.
+fn run_with_fallback(
+    context: &Context<'_>,
+    mode: Mode<'_>,
+    console: &Console<'_>,
+    started: Instant,
+) -> Result<adapt::Attempt, SearchError> {
+    let preparation = started.elapsed();
+    match run_phases(context, mode, console, started, preparation) {
+        Err(SearchError::Clock(reason)) if context.test.options.clock.is_none() => {
+            (console.line)(&format!("using the real clock, because {reason}"));
+            let context = Context { clock: ClockKind::Real, ..*context };
+            let mut attempt = run_phases(&context, mode, console, started, preparation)?;
+            attempt.results.fallback = Some(reason);
+            Ok(attempt)
+        }
+        result => result,
+    }
+}
+
+/// Runs the phases with one clock. `spent` is the part of the budget that is already used.
+fn run_phases(
+    context: &Context<'_>,
+    Mode { skipped, replayed, kafka, .. }: Mode<'_>,
+    console: &Console<'_>,
+    started: Instant,
+    spent: Duration,
+) -> Result<adapt::Attempt, SearchError> {
+    let test = context.test;
+    if context.clock.is_simulated() {
+        fallback::check_system(test)?;
+    }
+    // The budget in a replay file was chosen for a search, which may have had a faster clock.
+    let is_slower = replayed.is_some() && !context.clock.is_simulated();
+    let limit = match test.spec.budget {
+        Some(_) if !is_slower => test.budget,
+        Some(_) | None => test.budget.max(MAX_ESSENTIAL_TIME),
+    };
+    let runs_alone = test.is_shared() || kafka.is_some();
+    let search = Search {
+        context,
+        console,
+        skipped,
+        monitor: &Monitor::default(),
+        started,
+        soft_deadline: Instant::now() + test.budget.saturating_sub(spent),
+        deadline: Instant::now() + limit.saturating_sub(spent),
+        jobs: if runs_alone { Jobs::ONE } else { Jobs::new(test.spec.jobs) },
+    };
+    let mut attempt = search.adapt_inputs()?;
+    if let Some(baseline) = attempt.baseline.take() {
+        (console.line)(&format!("without faults: {}", describe_baseline(&baseline)));
+        let context = &Context { inputs: &attempt.inputs, ..*context };
+        let search = Search { context, jobs: attempt.jobs, ..search };
+        search.inject_faults(&baseline, replayed, &mut attempt.results)?;
+        attempt.results.baseline = Some(baseline);
+    }
+    attempt.results.clock = context.clock;
+    attempt.results.times = lock(&search.monitor.times).clone();
+    Ok(attempt)
+}
+
 impl Search<'_> {
     /// Replays some faults, or searches for them.
     fn inject_faults(
@@ -314,7 +390,7 @@ impl Search<'_> {
         baseline: &Baseline,
         replayed: Option<&[Fault]>,
         results: &mut Results,
-    ) -> Result<(), String> {
+    ) -> Result<(), SearchError> {
         match replayed {
             Some(faults) => self.replay(baseline, faults, results)?,
             None if baseline.loses_without_faults => {
@@ -324,6 +400,9 @@ impl Search<'_> {
                 results.undecided.insert(0, Undecided::new(reason.into()));
             }
             None => self.explore(baseline, results)?,
+        }
+        if let Some(doubt) = lock(&self.monitor.doubt).take() {
+            results.undecided.insert(0, doubt);
         }
         self.check_findings(baseline, results)
     }

@@ -1,4 +1,7 @@
 //! Runs the application twice without faults, and derives the baseline.
+//!
+//! Unless the user has chosen a clock, the first run has the real one. So the comparison of the two
+//! runs also shows whether the simulated clock changes the outputs, and needs no further run.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -9,9 +12,10 @@ use std::time::{Duration, Instant};
 use super::adapt::shows_state;
 use super::advice::{self, rejections, unused_dependency};
 use super::scheduler::{self, Jobs, Repetition, Work as _};
-use super::{Results, Search, Undecided, lock};
-use crate::baseline::{Baseline, Unrepeatable};
+use super::{Fallback, Results, Search, SearchError, Undecided, lock};
+use crate::baseline::{Baseline, Unrepeatable, outputs_of};
 use crate::call::Call;
+use crate::clock::ClockKind;
 use crate::coverage::Example;
 use crate::inventory::Scope;
 use crate::spec::Test;
@@ -58,9 +62,32 @@ fn untestable_reason(test: &Test, baseline: &Baseline, run: &Finished) -> Option
     Some(reason.into())
 }
 
+/// Returns whether a run has delivered every input, and would take much longer in real time.
+fn makes_real_run_needless(run: &Finished, count: usize) -> bool {
+    run.end == End::Settled
+        && run.ended.since(seedlog::time::Instant::ZERO) > run.observations.clock.real + MAX_LAG
+        && run.history.inputs.iter().take(count).all(|trace| !outputs_of(trace).is_empty())
+}
+
 impl Search<'_> {
-    /// Runs the application twice. One at a time, it stops after a failure.
-    fn run_twice(&self) -> Result<Vec<Finished>, String> {
+    fn run_twice(&self) -> Result<Vec<Finished>, SearchError> {
+        let Context { test, inputs, clock, .. } = *self.context;
+        let runs = self.run_with_clocks(&[test.options.clock.unwrap_or(ClockKind::Real), clock])?;
+        if let [first, second] = &runs[..]
+            && first.history.clock != clock
+            && matches!(first.end, End::Aborted(_))
+            && makes_real_run_needless(second, inputs.count())
+            && self.has_time()
+        {
+            return self.run_with_clocks(&[clock, clock]);
+        }
+        Ok(runs)
+    }
+
+    /// Runs the application with each clock. One at a time, it stops after a failure. The runs with
+    /// the real clock come first in the result.
+    fn run_with_clocks(&self, clocks: &[ClockKind]) -> Result<Vec<Finished>, SearchError> {
+        let monitor = self.monitor;
         let (context, deadline) = (self.context, self.deadline);
         let latest_hint: Mutex<Option<Hint>> = Mutex::new(None);
         // When a run is so far behind the other that they must disturb each other.
@@ -68,17 +95,26 @@ impl Search<'_> {
         let should_stop = || {
             (context.workspace.is_interrupted)() || Instant::now() >= deadline.min(*lock(&too_late))
         };
-        let trial = |is_aborted: &dyn Fn() -> bool| {
-            run_without_faults(context, is_aborted, &|hint| *lock(&latest_hint) = Some(hint))
-                .map_err(|fatal| fatal.to_string())
+        let trial = |index: usize, is_aborted: &dyn Fn() -> bool| {
+            let context = Context { clock: clocks[index], ..*context };
+            let run = run_without_faults(&context, is_aborted, &|hint| {
+                if !context.clock.is_simulated() {
+                    *lock(&latest_hint) = Some(hint);
+                }
+            });
+            monitor.accept(run.map_err(|fatal| fatal.to_string())?)
         };
-        let work = Repetition::new(2, &should_stop, &trial);
+        let work = Repetition::new(clocks.len(), &should_stop, &trial);
         let (mut runs, printed, started_at) = (Vec::new(), Mutex::new(Vec::new()), Instant::now());
         let mut keep = |run: Finished| {
-            if self.jobs.min == 1 && run.end != End::Settled {
+            let has_real_run = clocks.contains(&ClockKind::Real);
+            if (self.jobs.min == 1 && run.end != End::Settled)
+                || (has_real_run && makes_real_run_needless(&run, context.inputs.count()))
+            {
                 work.cancel();
             } else if self.jobs.min > 1 && run.end == End::Settled {
-                *lock(&too_late) = Instant::now() + started_at.elapsed().max(MAX_LAG);
+                let skipped = run.observations.clock.skipped;
+                *lock(&too_late) = Instant::now() + skipped + started_at.elapsed().max(MAX_LAG);
             }
             runs.push(run);
         };
@@ -92,7 +128,45 @@ impl Search<'_> {
             }
         };
         scheduler::run(&work, self.jobs, &mut keep, &tick)?;
+        runs.sort_by_key(|run| run.history.clock.is_simulated());
         Ok(runs)
+    }
+
+    /// Returns whether two runs have ended alike, apart from their outputs.
+    fn have_same_end(&self, one: &Finished, other: &Finished) -> bool {
+        // Several instances already run side by side, and their rebalance may make one exit.
+        let mut processes = self.context.test.processes.iter();
+        let has_several = processes.all(|process| process.instances > Some(1));
+        (has_several || one.observations.exits == other.observations.exits)
+            && (one.end == End::Settled) == (other.end == End::Settled)
+    }
+
+    /// Returns whether two runs differ, of which at least one has settled.
+    fn differ(&self, one: &Finished, other: &Finished) -> bool {
+        let Context { test, inputs, .. } = self.context;
+        // Windows differ until the event times are fixed.
+        let has_windows = !inputs.is_fixed && (shows_state(test, one) || shows_state(test, other));
+        if has_windows && one.observations.exits == other.observations.exits {
+            return false;
+        }
+        let histories = [&one.history, &other.history];
+        !self.have_same_end(one, other)
+            || Baseline::with_scope(histories, inputs.count(), Scope::of(test)).is_err()
+    }
+
+    /// Fails if two runs with the real clock agree, and the one with the simulated clock does not.
+    fn compare_clocks(&self, runs: &[Finished]) -> Result<(), SearchError> {
+        if let [real, simulated] = runs
+            && real.history.clock != simulated.history.clock
+            && real.end == End::Settled
+            && self.has_time()
+            && self.differ(real, simulated)
+            && let [control] = &self.run_with_clocks(&[ClockKind::Real])?[..]
+            && !self.differ(real, control)
+        {
+            return Err(Fallback::Differs.into());
+        }
+        Ok(())
     }
 
     pub(super) fn has_time(&self) -> bool {
@@ -123,7 +197,10 @@ impl Search<'_> {
         });
         let undecided = |reason: String, run: &Finished, unused: Option<String>| {
             let example = Some(Example { trial: run.clone(), round: 0 });
-            let hints = advice::advice(test, run, unused);
+            let mut hints = advice::advice(test, run, unused);
+            if test.options.clock == Some(ClockKind::Simulated) {
+                hints.push("to rule out the simulated clock, compare with --clock real".into());
+            }
             Err(Box::new(Undecided { example, hints, ..Undecided::new(reason) }))
         };
         let advice = |fallback: &str| shared.clone().unwrap_or(fallback.into());
@@ -192,31 +269,15 @@ impl Search<'_> {
     pub(super) fn find_baseline(
         &mut self,
         results: &mut Results,
-    ) -> Result<Option<Baseline>, String> {
+    ) -> Result<Option<Baseline>, SearchError> {
         let (mut runs, mut can_coexist) = (self.run_twice()?, true);
         let files: Vec<PathBuf> =
             runs.iter().flat_map(|it| it.observations.files.clone()).collect();
         if let ([one, other], 2..) = (&runs[..], self.jobs.min) {
-            let is_settled = |run: &Finished| run.end == End::Settled;
-            let Context { test, inputs, .. } = self.context;
-            // Several instances already run side by side, and their rebalance may make one exit.
-            let has_several = test.processes.iter().all(|process| process.instances > Some(1));
-            can_coexist = (has_several || one.observations.exits == other.observations.exits)
-                && is_settled(one) == is_settled(other);
-            let is_repeatable = || {
-                Baseline::with_scope(
-                    [&one.history, &other.history],
-                    inputs.count(),
-                    Scope::of(test),
-                )
-                .is_ok()
-            };
-            // Windows differ until the event times are fixed.
-            let has_windows = !inputs.is_fixed && runs.iter().any(|run| shows_state(test, run));
-            if runs.iter().any(is_settled)
+            can_coexist = self.have_same_end(one, other);
+            if runs.iter().any(|run| run.end == End::Settled)
                 && self.has_time()
-                && !(has_windows && one.observations.exits == other.observations.exits)
-                && !(can_coexist && is_repeatable())
+                && self.differ(one, other)
             {
                 let shared = shared_files(&runs).map(|path| format!(", and both write to {path}"));
                 (self.console.line)(&format!(
@@ -227,6 +288,7 @@ impl Search<'_> {
                 runs = self.run_twice()?;
             }
         }
+        self.compare_clocks(&runs)?;
         if runs.iter().any(|run| run.observations.is_detached) {
             (self.console.line)(
                 "the command exits and leaves the application in the background; its exit codes \
@@ -236,8 +298,7 @@ impl Search<'_> {
         if let Some(server) = self.context.postgres {
             // A paused instance keeps its connections.
             let each = 2 * runs.iter().map(|it| it.observations.connections).max().unwrap_or(0) + 2;
-            let max = self.jobs.max.min(server.free_connections() / each).max(1);
-            self.jobs = Jobs { min: self.jobs.min.min(max), max };
+            self.jobs = self.jobs.limited_to(server.free_connections() / each);
         }
         // A run that fails because of old state may not get as far as writing it.
         runs.iter_mut().for_each(|run| run.observations.files.extend(files.iter().cloned()));

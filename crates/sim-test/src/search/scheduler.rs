@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
+use super::error::SearchError;
 use crate::trial::Finished;
 
 /// The time between two starts of trials above the minimum.
@@ -24,16 +25,24 @@ fn cpu_times() -> Option<(u64, u64)> {
 pub struct Jobs {
     pub min: usize,
     pub max: usize,
+    /// The most trials that can exist at once, including those in the background.
+    pub capacity: usize,
 }
 
 impl Jobs {
-    pub const ONE: Jobs = Jobs { min: 1, max: 1 };
+    pub const ONE: Jobs = Jobs { min: 1, max: 1, capacity: 1 };
 
     /// `given` is the option `jobs`.
     pub fn new(given: Option<usize>) -> Jobs {
         let cores = std::thread::available_parallelism().map_or(2, usize::from).clamp(2, MAX_JOBS);
         let max = (cores * MAX_PER_CORE).min(MAX_JOBS);
-        Jobs { min: given.unwrap_or(cores), max: given.unwrap_or(max) }
+        let capacity = if given == Some(1) { 1 } else { usize::MAX };
+        Jobs { min: given.unwrap_or(cores), max: given.unwrap_or(max), capacity }
+    }
+
+    pub fn limited_to(self, limit: usize) -> Jobs {
+        let capacity = self.capacity.min(limit).max(1);
+        Jobs { min: self.min.min(capacity), max: self.max.min(capacity), capacity }
     }
 }
 
@@ -44,7 +53,12 @@ pub trait Work: Sync {
     /// Returns a trial that can start now.
     fn next(&self) -> Option<Self::Task>;
 
-    fn run(&self, task: Self::Task) -> Result<Finished, String>;
+    /// Returns a trial that mostly waits, and therefore does not count as a job.
+    fn next_in_background(&self) -> Option<Self::Task> {
+        None
+    }
+
+    fn run(&self, task: Self::Task) -> Result<Finished, SearchError>;
 
     /// Returns whether the running trials are about to need more CPU time than they use now.
     fn is_ramping_up(&self) -> bool {
@@ -55,11 +69,12 @@ pub trait Work: Sync {
     fn cancel(&self);
 }
 
-/// Runs one trial. Its argument tells whether the trial must be aborted.
-type RunTrial<'a> = dyn Fn(&dyn Fn() -> bool) -> Result<Finished, String> + Sync + 'a;
+/// Runs one trial. It gets its index, and a function that tells whether it must be aborted.
+type RunTrial<'a> = dyn Fn(usize, &dyn Fn() -> bool) -> Result<Finished, SearchError> + Sync + 'a;
 
 /// The same trial several times.
 pub struct Repetition<'a> {
+    times: usize,
     /// The number of trials that have not started.
     pub left: AtomicUsize,
     is_cancelled: AtomicBool,
@@ -73,7 +88,7 @@ impl<'a> Repetition<'a> {
         should_stop: &'a (dyn Fn() -> bool + Sync),
         trial: &'a RunTrial<'a>,
     ) -> Self {
-        Repetition { left: times.into(), is_cancelled: false.into(), should_stop, trial }
+        Repetition { times, left: times.into(), is_cancelled: false.into(), should_stop, trial }
     }
 
     fn is_aborted(&self) -> bool {
@@ -82,21 +97,49 @@ impl<'a> Repetition<'a> {
 }
 
 impl Work for Repetition<'_> {
-    type Task = ();
+    type Task = usize;
 
-    fn next(&self) -> Option<()> {
+    fn next(&self) -> Option<usize> {
         let left =
             self.left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |it| it.checked_sub(1));
-        (left.is_ok() && !self.is_aborted()).then_some(())
+        left.ok().filter(|_| !self.is_aborted()).map(|left| self.times - left)
     }
 
-    fn run(&self, (): ()) -> Result<Finished, String> {
-        (self.trial)(&|| self.is_aborted())
+    fn run(&self, index: usize) -> Result<Finished, SearchError> {
+        (self.trial)(index, &|| self.is_aborted())
     }
 
     fn cancel(&self) {
         self.is_cancelled.store(true, Ordering::Relaxed);
     }
+}
+
+/// The number of trials that have not ended.
+#[derive(Default)]
+struct Running {
+    jobs: usize,
+    in_background: usize,
+}
+
+impl Running {
+    const fn total(&self) -> usize {
+        self.jobs + self.in_background
+    }
+
+    const fn count_mut(&mut self, is_background: bool) -> &mut usize {
+        if is_background { &mut self.in_background } else { &mut self.jobs }
+    }
+}
+
+struct Ended {
+    result: Result<Finished, SearchError>,
+    is_background: bool,
+}
+
+fn run_task<W: Work>(work: &W, task: W::Task) -> Result<Finished, SearchError> {
+    std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| work.run(task))).unwrap_or_else(|_| {
+        Err(SearchError::Fatal("a trial panicked, which is a bug in seedlog".into()))
+    })
 }
 
 /// Runs trials until none is running and none can start. Passes each to `done`, and calls `tick`
@@ -106,9 +149,10 @@ pub fn run<W: Work>(
     jobs: Jobs,
     done: &mut dyn FnMut(Finished),
     tick: &dyn Fn(),
-) -> Result<(), String> {
+) -> Result<(), SearchError> {
     let (sender, finished) = mpsc::channel();
-    let (mut running, mut result) = (0, Ok(()));
+    let mut running = Running::default();
+    let mut result = Ok(());
     let (mut sampled, mut sample) = (Instant::now(), cpu_times());
     std::thread::scope(|scope| {
         loop {
@@ -120,30 +164,36 @@ pub fn run<W: Work>(
                     && 4 * idle_now.saturating_sub(idle) > total_now.saturating_sub(total)
                     && !work.is_ramping_up()
                 {
-                    target = (running + 1).clamp(jobs.min, jobs.max);
+                    target = (running.jobs + 1).clamp(jobs.min, jobs.max);
                 }
             }
-            while running < target
-                && let Some(task) = work.next()
-            {
+            while running.total() < jobs.capacity {
+                let has_room = running.in_background + 1 < jobs.capacity;
+                let mut task = has_room.then(|| work.next_in_background()).flatten();
+                let is_background = task.is_some();
+                if !is_background && running.jobs < target {
+                    task = work.next();
+                }
+                let Some(task) = task else { break };
                 let sender = sender.clone();
                 scope.spawn(move || {
-                    let run = std::panic::AssertUnwindSafe(|| work.run(task));
-                    let panicked = |_| Err("a trial panicked, which is a bug in seedlog".into());
-                    sender.send(std::panic::catch_unwind(run).unwrap_or_else(panicked)).is_ok()
+                    sender.send(Ended { result: run_task(work, task), is_background }).is_ok()
                 });
-                running += 1;
+                *running.count_mut(is_background) += 1;
             }
-            if running == 0 {
+            if running.total() == 0 {
                 break;
             }
-            if let Ok(trial) = finished.recv_timeout(PACE / 2) {
-                running -= 1;
-                match trial {
+            if let Ok(ended) = finished.recv_timeout(PACE / 2) {
+                *running.count_mut(ended.is_background) -= 1;
+                match ended.result {
                     Ok(trial) => done(trial),
                     Err(error) => {
                         work.cancel();
-                        result = result.clone().and(Err(error));
+                        // A fallback must not hide harm to the user's systems.
+                        if !matches!(result, Err(SearchError::Fatal(_))) {
+                            result = Err(error);
+                        }
                     }
                 }
             }

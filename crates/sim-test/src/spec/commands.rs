@@ -8,6 +8,8 @@ use seedlog_sim_run::run::shell_word;
 use serde::Serialize;
 
 use super::{Process, SearchOptions, Spec, Test, is_url};
+use crate::claim::Kind;
+use crate::clock::Schedule;
 use crate::fault::Fault;
 use crate::process::shell::{self, Quote};
 use crate::process::with_variables;
@@ -171,11 +173,19 @@ impl Test {
     }
 
     /// Returns a scenario that repeats the test with these faults, for the current directory.
-    pub(crate) fn replay_file(&self, faults: &[Fault]) -> String {
+    pub(crate) fn replay_file(&self, faults: &[Fault], schedule: Schedule) -> String {
         // Replay files are shared, and each user consents to remote servers separately.
         let spec = Spec { fault: Some(faults.to_vec()), allow_remote: false, ..self.spec.clone() };
         let directory = &self.application_directory;
-        let table = ReplayTable { spec, options: &self.options, directory, notes: String::new() };
+        let mut options = self.options.clone();
+        options.skip.retain(|name| name == Kind::Stuck.key());
+        // The file must also work with --kafka, and on a system without the simulated clock.
+        options.clock = options.clock.filter(|clock| !clock.is_simulated());
+        options.schedule_seed = match schedule {
+            Schedule::Ordered { seed } => Some(seed),
+            Schedule::Overlapping => None,
+        };
+        let table = ReplayTable { spec, options, directory, notes: String::new() };
         let lines: Vec<&str> =
             self.scenario.lines().filter(|line| !line.trim().is_empty()).collect();
         format!("{}\n\n{}", lines.join("\n"), self.secrets.redact(table).to_toml())
@@ -188,7 +198,7 @@ struct ReplayTable<'a> {
     #[serde(flatten)]
     spec: Spec,
     #[serde(flatten)]
-    options: &'a SearchOptions,
+    options: SearchOptions,
     /// The working directory of the application.
     #[serde(skip)]
     directory: &'a Path,

@@ -7,10 +7,12 @@ use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer, Error};
 
+use super::claims::STUCK_BOUND;
 use super::{SearchOptions, Spec};
+use crate::claim::Kind;
 
 /// The keys of `[test]` that belong to [`SearchOptions`].
-const OPTION_KEYS: [&str; 7] = [
+const OPTION_KEYS: [&str; 8] = [
     "keep-going",
     "skip",
     "ignore-topic",
@@ -18,6 +20,7 @@ const OPTION_KEYS: [&str; 7] = [
     "ignore-process",
     "clock",
     "schedule-seed",
+    "reruns",
 ];
 
 #[derive(Deserialize)]
@@ -30,32 +33,46 @@ pub struct File {
     pub options: SearchOptions,
     /// The text with empty lines instead of `[test]`, which keeps the line numbers.
     pub scenario: String,
-    /// The same without the claim `changed`, which a cluster does not have.
+    /// The same without the claims `changed` and `stuck`, which a cluster does not have.
     pub cluster: String,
     pub changed: Option<u64>,
 }
 
-pub fn parse(path: &Path, text: &str) -> Result<File, String> {
-    let describe = |error: Error| {
-        let line = line_of(text, error.span().map_or(0, |span| span.start)) + 1;
-        format!("{}:{line}: {}", path.display(), error.message().replace('\n', "; "))
+fn describe_error(path: &Path, text: &str, error: &Error) -> String {
+    let line = line_of(text, error.span().map_or(0, |span| span.start)) + 1;
+    format!("{}:{line}: {}", path.display(), error.message().replace('\n', "; "))
+}
+
+/// Removes a claim from a scenario, and returns its bound.
+fn take_claim(path: &Path, scenario: &mut String, kind: Kind) -> Result<Option<u64>, String> {
+    let root = DeTable::parse(scenario).map_err(|error| describe_error(path, scenario, &error))?;
+    let claims = root.get_ref().get("claims").and_then(|claims| claims.get_ref().as_table());
+    let Some((key, value)) = claims.and_then(|claims| claims.get_key_value(kind.key())) else {
+        return Ok(None);
     };
+    let line = line_of(scenario, key.span().start) + 1;
+    let place = format!("{}:{line}: claims.{}", path.display(), kind.key());
+    let bound = match scenario[value.span()].parse::<u64>() {
+        Ok(1..) if kind == Kind::Stuck => return Err(format!("{place}: {STUCK_BOUND}")),
+        Ok(bound) => bound,
+        Err(_) => return Err(format!("{place}: expected a number such as 0")),
+    };
+    // The key may be dotted, or in an inline table.
+    let start = scenario[..key.span().start].rfind(['\n', '{', ',']).map_or(0, |at| at + 1);
+    let after = scenario[value.span().end..].trim_start_matches(' ');
+    let rest = format!("{}{}", &scenario[..start], after.strip_prefix(',').unwrap_or(after));
+    drop(root);
+    *scenario = rest;
+    Ok(Some(bound))
+}
+
+pub fn parse(path: &Path, text: &str) -> Result<File, String> {
+    let describe = |error: Error| describe_error(path, text, &error);
     let mut root = DeTable::parse(text).map_err(describe)?;
     let scenario = without_test(text, root.get_ref());
-    let (mut cluster, mut changed) = (scenario.clone(), None);
-    let rest = DeTable::parse(&scenario).map_err(describe)?;
-    let claims = rest.get_ref().get("claims").and_then(|it| it.get_ref().as_table());
-    if let Some((key, value)) = claims.and_then(|it| it.get_key_value("changed")) {
-        let (start, end) = (key.span().start, value.span().end);
-        changed = Some(scenario[value.span()].parse().map_err(|_| {
-            let line = line_of(&scenario, start) + 1;
-            format!("{}:{line}: claims.changed: expected a number such as 0", path.display())
-        })?);
-        // The key may be dotted, or in an inline table.
-        let start = scenario[..start].rfind(['\n', '{', ',']).map_or(0, |at| at + 1);
-        let after = scenario[end..].trim_start_matches(' ');
-        cluster = format!("{}{}", &scenario[..start], after.strip_prefix(',').unwrap_or(after));
-    }
+    let mut cluster = scenario.clone();
+    let changed = take_claim(path, &mut cluster, Kind::Changed)?;
+    take_claim(path, &mut cluster, Kind::Stuck)?;
     let options = Root::deserialize(Deserializer::from(root.clone())).map_err(describe)?.test;
     if let Some(DeValue::Table(test)) = root.get_mut().get_mut("test").map(Spanned::get_mut) {
         for key in OPTION_KEYS {

@@ -1,6 +1,7 @@
 //! The options of `sim test`, which are also the keys of `[test]`.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU8;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -27,6 +28,7 @@ pub struct Spec {
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub output: Vec<String>,
     /// What must hold: `lost=0`, `duplicated=0`, `reordered=0` or `changed=0` [default: lost=0].
+    /// `stuck=0` also applies, unless --skip names it.
     #[arg(long, value_name = "CLAIM=BOUND", value_delimiter = ',')]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub claim: Vec<String>,
@@ -37,8 +39,8 @@ pub struct Spec {
     /// The number of instances of the application [default: 1].
     #[arg(long, value_name = "N")]
     pub instances: Option<u32>,
-    /// How long to search. Confirming a failure can take longer [default: 2m, and up to 20m if the
-    /// essential faults need it].
+    /// How long to search, in real time. Confirming a failure can take longer [default: 2m, and up
+    /// to 20m if the essential faults need it].
     #[arg(long, value_name = "TIME")]
     pub budget: Option<String>,
     /// The number of different inputs in each topic. A trial repeats them with new tokens
@@ -139,8 +141,8 @@ pub struct Spec {
     /// A shell command that clears the sink before each trial.
     #[arg(long, value_name = "COMMAND", help_heading = "Other sinks")]
     pub reset: Option<String>,
-    /// How long an idle application may still deliver a committed input [default: 4s; less if only
-    /// a dead instance had it, and more for a slow application].
+    /// How long an idle application may still deliver a committed input [default: 10m with the
+    /// simulated clock, and 4s with the real one; less if only a dead instance had it].
     #[arg(long, value_name = "TIME", help_heading = "Search")]
     pub idle: Option<String>,
     /// The number of trials at a time [default: as many as the CPU allows].
@@ -198,9 +200,10 @@ pub struct SearchOptions {
     #[arg(long, help_heading = "Search")]
     #[serde(skip_serializing)]
     pub keep_going: bool,
-    /// Leave out a kind of fault, such as `pause`, or a known cause, such as `acks`.
+    /// Leave out a kind of fault, such as `pause` or `long-faults`, a known cause, such as `acks`,
+    /// or the claim `stuck`.
     #[arg(long, value_name = "NAME", value_delimiter = ',', help_heading = "Search")]
-    #[serde(deserialize_with = "one_or_many", skip_serializing)]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub skip: Vec<String>,
     /// A topic that is not an output, such as one for metrics. For a topic of --output, only the
     /// records that belong to no input are ignored.
@@ -223,6 +226,10 @@ pub struct SearchOptions {
     /// The seed of the order in which a replay delivers inputs and responses.
     #[arg(skip)]
     pub schedule_seed: Option<u64>,
+    /// The number of trials that confirm a failure, or that replay a file [default: 3].
+    #[arg(long, value_name = "N", help_heading = "Search")]
+    #[serde(skip_serializing)]
+    pub reruns: Option<NonZeroU8>,
 }
 
 impl SearchOptions {
@@ -236,7 +243,9 @@ impl SearchOptions {
             ignore_process,
             clock,
             schedule_seed,
+            reruns,
         } = file;
+        self.reruns = self.reruns.or(reruns);
         self.clock = self.clock.or(clock);
         self.schedule_seed = self.schedule_seed.or(schedule_seed);
         self.keep_going |= keep_going;

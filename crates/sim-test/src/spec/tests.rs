@@ -1,5 +1,6 @@
 use super::name::name_of;
 use super::{SearchOptions, Spec, Test};
+use crate::clock::{ClockKind, Schedule};
 use crate::process::Workspace;
 
 /// Returns the options of the smallest valid test.
@@ -26,6 +27,7 @@ fn mistakes_name_the_option_and_the_fix() {
         (Spec { output: Vec::new(), ..spec() }, "--output, or pass --check"),
         (Spec { input: vec!["orders:x".into()], ..spec() }, "like orders:6"),
         (Spec { claim: vec!["fenced=0".into()], ..spec() }, "use lost, duplicated, reordered"),
+        (Spec { claim: vec!["stuck=1".into()], ..spec() }, "pass --skip stuck"),
         (Spec { tcp: vec!["redis".into()], ..spec() }, "like redis=localhost:6379"),
         (Spec { tcp: vec!["redis=db.invalid:1".into()], ..spec() }, "pass --allow-remote"),
         (Spec { http: vec!["api=https://localhost".into()], ..spec() }, "without TLS"),
@@ -92,7 +94,7 @@ fn the_test_table_is_split_off_in_any_syntax() {
 fn search_options_are_read_but_not_replayed() {
     let test = read("# A.\n[test]\nkeep-going = true\nskip = 'pause'\n", spec()).unwrap();
     assert!(test.options.keep_going && test.options.skip == ["pause"]);
-    assert!(!test.replay_file(&[]).contains("pause"));
+    assert!(!test.replay_file(&[], Schedule::Overlapping).contains("pause"));
     for line in ["keep-going = 1", "keep-gong = true", "count = 'a'"] {
         let error = read(&format!("# A.\n[test]\n{line}\n"), spec()).unwrap_err();
         assert!(error.contains("a.toml:3: "), "{error}");
@@ -119,7 +121,7 @@ fn secrets_stay_out_of_the_replay_file_and_the_printed_commands() {
     ];
     assert_eq!(test.commands(), expected);
     assert_eq!(test.redact("made-up-1, made-up-2"), "***, ***");
-    let file = test.replay_file(&[]);
+    let file = test.replay_file(&[], Schedule::Overlapping);
     assert!(!file.contains("made-up") && file.matches("{env:SEEDLOG_SECRET_1}").count() == 2);
     assert!(file.contains("# Set the environment variable SEEDLOG_SECRET_2 to --token (reset)."));
     assert!(read(&file, Spec::default()).unwrap_err().contains("SEEDLOG_SECRET_1 is not set"));
@@ -132,11 +134,13 @@ fn the_claim_changed_is_read_in_any_syntax_and_replayed() {
         "claims.changed = 2\nclaims.lost = 0",
         "claims = { changed = 2, lost = 0 }",
         "claims = { lost = 0, changed = 2 }",
+        "claims = { stuck = 0, changed = 2 }",
     ] {
         let test = read(&format!("# A.\n{claims}\n"), spec()).unwrap();
-        let replayed = read(&test.replay_file(&[]), Spec::default()).unwrap();
+        let replayed =
+            read(&test.replay_file(&[], Schedule::Overlapping), Spec::default()).unwrap();
         let found: Vec<String> = replayed.claims.iter().map(ToString::to_string).collect();
-        assert_eq!(found, ["lost = 0", "changed = 2"]);
+        assert_eq!(found, ["lost = 0", "changed = 2", "stuck = 0"]);
     }
 }
 
@@ -148,7 +152,7 @@ fn secrets_in_variables_and_headers_stay_out_of_the_replay_file() {
         "token={token}".into(),
     ];
     let spec = Spec { header, env: vec!["DB_PASSWORD=made-up-2".into()], ..spec() };
-    let file = test_of(spec).unwrap().replay_file(&[]);
+    let file = test_of(spec).unwrap().replay_file(&[], Schedule::Overlapping);
     assert!(!file.contains("made-up") && file.contains("token={token}"), "{file}");
 }
 
@@ -156,7 +160,9 @@ fn secrets_in_variables_and_headers_stay_out_of_the_replay_file() {
 fn the_password_of_a_database_is_not_shown_or_saved() {
     for url in ["postgres://app:made-up@localhost/shop", "postgres:///shop?password=made-up"] {
         let test = test_of(Spec { postgres: Some(url.into()), ..spec() }).unwrap();
-        let text = test.replay_file(&[]) + &test.commands().concat() + &test.redact(url);
+        let text = test.replay_file(&[], Schedule::Overlapping)
+            + &test.commands().concat()
+            + &test.redact(url);
         assert!(text.contains("{env:SEEDLOG_SECRET_1}") && !text.contains("made-up"), "{text}");
     }
 }
@@ -171,7 +177,10 @@ fn waivers_are_checked_and_replayed() {
                 [[test.route]]\nrequest = 'GET /'";
     let test = with(keys).unwrap();
     assert_eq!(test.options.ignore_call, ["payments POST /a,b", "PostgreSQL CALL refresh"]);
-    assert_eq!(read(&test.replay_file(&[]), Spec::default()).unwrap().options, test.options);
+    assert_eq!(
+        read(&test.replay_file(&[], Schedule::Overlapping), Spec::default()).unwrap().options,
+        test.options
+    );
     for (keys, expected) in [
         ("ignore-call = 'paymnts GET /'", "payments"),
         ("ignore-call = ' '", "name a dependency"),
@@ -190,7 +199,7 @@ fn consent_to_remote_servers_is_shown_but_not_saved() {
     let test = read(text, spec()).unwrap();
     let postgres = "postgres: postgres://app:***@db/shop, and its foreign servers";
     assert_eq!(test.servers(), [postgres, "redis: 127.0.0.1:1"]);
-    assert!(!test.replay_file(&[]).contains("allow-remote"));
+    assert!(!test.replay_file(&[], Schedule::Overlapping).contains("allow-remote"));
     assert_eq!(test.rerun_options(), " --allow-remote");
 }
 
@@ -205,8 +214,21 @@ fn a_replay_file_keeps_placeholders_and_has_no_copy_of_a_secret() {
         ..spec()
     };
     let test = test_of(spec).unwrap();
-    let file = test.replay_file(&[]);
+    let file = test.replay_file(&[], Schedule::Overlapping);
     assert!(!format!("{file}{test:?}").contains("made-up"), "{file}");
     assert!(file.contains(&value.replace("made-up-1", "{env:SEEDLOG_SECRET_1}")), "{file}");
     assert!(file.contains("AUTH={login}/token"), "{file}");
+}
+
+#[test]
+fn a_replay_file_keeps_the_schedule_and_does_not_require_the_simulated_clock() {
+    for (clock, expected) in [("simulated", None), ("real", Some(ClockKind::Real))] {
+        let text = format!("# A.\n[test]\nclock = '{clock}'\nskip = ['pause', 'stuck']\n");
+        let file = read(&text, spec()).unwrap().replay_file(&[], Schedule::Ordered { seed: 7 });
+        let replayed = read(&file, Spec::default()).unwrap();
+        assert_eq!(replayed.options.clock, expected);
+        assert_eq!(replayed.options.schedule_seed, Some(7));
+        assert_eq!(replayed.options.skip, ["stuck"]);
+        assert_eq!(replayed.claims.len(), 1);
+    }
 }

@@ -10,7 +10,7 @@ use crate::coverage::Example;
 use crate::diagnosis::Cause;
 use crate::pace::Pace;
 use crate::search::scheduler::{self, Jobs, Repetition};
-use crate::search::{Finding, Results, Search, Undecided};
+use crate::search::{Finding, Results, Search, SearchError, Undecided};
 use crate::trial::{Finished, run_with_faults};
 use crate::verdict::{Violation, judge};
 
@@ -35,13 +35,23 @@ fn doubtful_kind(baseline: &Baseline, Finding { diagnosis, trial, .. }: &Finding
 
 impl Search<'_> {
     /// Runs rounds without faults until there are this many inputs, or a claim is violated.
-    fn run_control(&self, baseline: &Baseline, inputs: usize) -> Result<Option<Finished>, String> {
+    fn run_control(
+        &self,
+        baseline: &Baseline,
+        inputs: usize,
+    ) -> Result<Option<Finished>, SearchError> {
         let context = self.context;
         let rounds = inputs / Pace::of(baseline).middle();
-        let run = |is_aborted: &dyn Fn() -> bool| {
+        let monitor = self.monitor;
+        let run = |_, is_aborted: &dyn Fn() -> bool| {
             let first = rounds_of(&[], 0).pop_front().expect("there is a round");
             let rounds = std::sync::Mutex::new(vec![first.clone(); rounds].into());
-            run_with_faults(context, baseline, first, &Rerun { is_aborted, rounds })
+            monitor.accept(run_with_faults(
+                context,
+                baseline,
+                first,
+                &Rerun { is_aborted, rounds },
+            )?)
         };
         let work = Repetition::new(1, &context.workspace.is_interrupted, &run);
         let mut control = None;
@@ -55,7 +65,7 @@ impl Search<'_> {
         &self,
         baseline: &Baseline,
         results: &mut Results,
-    ) -> Result<(), String> {
+    ) -> Result<(), SearchError> {
         for finding in std::mem::take(&mut results.findings) {
             if let Some(kind) = doubtful_kind(baseline, &finding)
                 && let Some(trial) =

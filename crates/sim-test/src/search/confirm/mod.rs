@@ -5,21 +5,23 @@ mod replay;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::scheduler::{self, Jobs, Repetition};
-use super::{Finding, Reruns, Search, lock};
+use super::{Finding, Reruns, Search, SearchError, lock};
 use crate::baseline::Baseline;
+use crate::clock::Schedule;
 use crate::coverage::{Coverage, Example};
 use crate::diagnosis::{Cause, Diagnosis};
 use crate::fault::{Action, Fault, InputState};
 use crate::plan::{Case, Position, states_at_kill};
 use crate::report::describe_rounds;
-use crate::trial::{End, Finished, Job, Schedule, State, run_with_faults};
+use crate::trial::{self, Context, End, Finished, Job, State, run_with_faults};
 use crate::verdict::{Violation, judge};
 
 const RERUNS: usize = 3;
+const CONFIRMING: &str = "confirming the failure";
 
 /// A violation that has not been confirmed.
 pub struct Suspect {
@@ -61,7 +63,7 @@ struct Rerun<'a> {
     rounds: Mutex<VecDeque<Job>>,
 }
 
-impl Schedule for Rerun<'_> {
+impl trial::Schedule for Rerun<'_> {
     fn next(&self, _: State) -> Option<Job> {
         lock(&self.rounds).pop_front()
     }
@@ -83,7 +85,26 @@ struct Attempt {
     failures: Vec<Suspect>,
 }
 
+impl Attempt {
+    const fn is_reliable(&self) -> bool {
+        self.reruns.reproduced == self.reruns.count
+    }
+
+    /// Returns the attempt with more failures, or else this one.
+    fn or_better(self, other: Attempt) -> Attempt {
+        if other.reruns.reproduced > self.reruns.reproduced { other } else { self }
+    }
+}
+
 impl Search<'_> {
+    fn reruns(&self) -> usize {
+        self.context.test.options.reruns.map_or(RERUNS, |count| count.get().into())
+    }
+
+    fn with_schedule<T>(&self, schedule: Schedule, run: impl FnOnce(&Search<'_>) -> T) -> T {
+        run(&Search { context: &Context { schedule, ..*self.context }, ..*self })
+    }
+
     pub(super) fn is_skipped(&self, suspect: &Suspect) -> bool {
         self.skipped.causes.contains(&suspect.diagnosis.cause)
     }
@@ -94,7 +115,7 @@ impl Search<'_> {
         faults: &[Fault],
         times: usize,
         activity: &str,
-    ) -> Result<Vec<Finished>, String> {
+    ) -> Result<Vec<Finished>, SearchError> {
         self.run_each(baseline, &vec![faults; times], activity)
     }
 
@@ -104,15 +125,15 @@ impl Search<'_> {
         baseline: &Baseline,
         lists: &[&[Fault]],
         activity: &str,
-    ) -> Result<Vec<Finished>, String> {
+    ) -> Result<Vec<Finished>, SearchError> {
         let context = self.context;
         let times = lists.len();
-        let next = AtomicUsize::new(0);
-        let rerun = |is_aborted: &dyn Fn() -> bool| {
-            let index = next.fetch_add(1, Ordering::Relaxed);
+        let monitor = self.monitor;
+        let rerun = |index: usize, is_aborted: &dyn Fn() -> bool| {
             let mut rounds = rounds_of(lists[index], index);
             let first = rounds.pop_front().expect("there is a round");
-            run_with_faults(context, baseline, first, &Rerun { is_aborted, rounds: rounds.into() })
+            let rest = Rerun { is_aborted, rounds: rounds.into() };
+            monitor.accept(run_with_faults(context, baseline, first, &rest)?)
         };
         let work = Repetition::new(times, &context.workspace.is_interrupted, &rerun);
         // All reruns start at once unless the user has limited the trials.
@@ -153,18 +174,88 @@ impl Search<'_> {
             }
         }
         reruns.reproduced = failures.len();
+        let mut inputs: Vec<usize> =
+            failures.iter().filter_map(|failure| failure.diagnosis.input).collect();
+        inputs.sort_unstable();
+        reruns.with_same_input = inputs.chunk_by(usize::eq).map(<[_]>::len).max().unwrap_or(0);
         Attempt { faults: faults.to_vec(), reruns, failures }
     }
 
+    /// Reruns some faults with an ordered schedule. If they do not fail every time, the failure may
+    /// need a race, so they are also rerun with overlapping events.
     fn attempt(
         &self,
         baseline: &Baseline,
         faults: &[Fault],
-        violation: Violation,
+        suspect: &Suspect,
         activity: &str,
-    ) -> Result<Attempt, String> {
-        let trials = self.repeat(baseline, faults, RERUNS, activity)?;
-        Ok(self.evaluate(baseline, faults, &trials, violation))
+    ) -> Result<Attempt, SearchError> {
+        let rerun = |search: &Search<'_>| {
+            let trials = search.repeat(baseline, faults, self.reruns(), activity)?;
+            Ok(self.evaluate(baseline, faults, &trials, suspect.diagnosis.violation))
+        };
+        if !self.context.clock.is_simulated() {
+            return rerun(self);
+        }
+        let seed = match suspect.example.trial.history.schedule {
+            Schedule::Ordered { seed } => seed,
+            Schedule::Overlapping => self.scope().seed,
+        };
+        let ordered = self.with_schedule(Schedule::Ordered { seed }, rerun)?;
+        if ordered.is_reliable() {
+            return Ok(ordered);
+        }
+        Ok(ordered.or_better(rerun(self)?))
+    }
+
+    /// Returns the reruns of the first simpler faults that show the same violation.
+    fn reduce(
+        &self,
+        baseline: &Baseline,
+        faults: &[Fault],
+        suspect: &Suspect,
+        has_passed: &dyn Fn(&[Fault]) -> bool,
+    ) -> Result<Option<Attempt>, SearchError> {
+        let Diagnosis { violation, cause, .. } = suspect.diagnosis;
+        let candidates =
+            shortened(faults).into_iter().chain(simplifications(baseline, faults, cause));
+        for simpler in candidates.filter(|simpler| !has_passed(simpler)) {
+            let once = self.with_schedule(suspect.example.trial.history.schedule, |search| {
+                search.repeat(baseline, &simpler, 1, "reducing the failure")
+            })?;
+            let is_smaller = simpler.len() < faults.len() || has_long(faults) != has_long(&simpler);
+            let is_better = |attempt: &Attempt| {
+                let mut failures = attempt.failures.iter();
+                failures.any(|failure| is_smaller || failure.diagnosis.cause != Cause::Unknown)
+            };
+            if is_better(&self.evaluate(baseline, &simpler, &once, violation)) {
+                let attempt = self.attempt(baseline, &simpler, suspect, CONFIRMING)?;
+                if is_better(&attempt) {
+                    return Ok(Some(attempt));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Reruns simpler faults than these, or else these. The simpler ones come first, because each
+    /// trial that fails may wait for ten simulated minutes.
+    fn attempt_simplest(
+        &self,
+        baseline: &Baseline,
+        faults: &[Fault],
+        suspect: &Suspect,
+        has_passed: &dyn Fn(&[Fault]) -> bool,
+    ) -> Result<Attempt, SearchError> {
+        let Some(reduced) = self.reduce(baseline, faults, suspect, has_passed)? else {
+            return self.attempt(baseline, faults, suspect, CONFIRMING);
+        };
+        // The other fault of a pair may be what makes the failure repeat.
+        let is_part = (1..faults.len()).contains(&reduced.faults.len());
+        if is_part && !reduced.is_reliable() && !has_long(faults) {
+            return Ok(reduced.or_better(self.attempt(baseline, faults, suspect, CONFIRMING)?));
+        }
+        Ok(reduced)
     }
 
     /// Reruns the round of a failure alone, and then with the rounds before it. `has_passed` tells
@@ -174,44 +265,29 @@ impl Search<'_> {
         baseline: &Baseline,
         suspect: Suspect,
         has_passed: &dyn Fn(&[Fault]) -> bool,
-    ) -> Result<Finding, String> {
-        let (Example { trial, round }, violation) = (&suspect.example, suspect.diagnosis.violation);
+    ) -> Result<Finding, SearchError> {
+        let Example { trial, round } = &suspect.example;
         let last = trial.rounds.len().saturating_sub(1);
         let mut candidates = vec![*round..=*round, round.saturating_sub(1)..=last, 0..=last];
         candidates.dedup();
         let mut best: Option<Attempt> = None;
         for rounds in candidates {
-            if best.as_ref().is_none_or(|it| it.failures.is_empty()) {
+            if best.as_ref().is_none_or(|attempt| attempt.failures.is_empty()) {
                 let faults = trial.faults_in(rounds);
-                best =
-                    Some(self.attempt(baseline, &faults, violation, "confirming the failure")?);
+                best = Some(self.attempt_simplest(baseline, &faults, &suspect, has_passed)?);
             }
         }
         let mut best = best.expect("there is a candidate");
-        for simpler in simplifications(baseline, &best).into_iter().filter(|it| !has_passed(it)) {
-            let once = self.repeat(baseline, &simpler, 1, "reducing the failure")?;
-            let is_better = |attempt: &Attempt| {
-                attempt.failures.iter().any(|it| {
-                    it.diagnosis.cause != Cause::Unknown || simpler.len() < best.faults.len()
-                })
-            };
-            if is_better(&self.evaluate(baseline, &simpler, &once, violation)) {
-                let retry = self.attempt(baseline, &simpler, violation, "reducing the failure")?;
-                if is_better(&retry) {
-                    best = retry;
-                    break;
-                }
-            }
-        }
         let found_after = suspect.found_after;
         if best.failures.is_empty() {
             best.failures.push(suspect);
         }
         if let Some(kill) = best.faults.last_mut().filter(|fault| fault.action == Action::Kill) {
             kill.state = harmful_state(baseline, &best.failures);
-            if kill.state.is_some() && best.reruns.reproduced < best.reruns.count {
+            if kill.state.is_some() && !best.is_reliable() {
                 // The report should count the reruns of the faults as the replay file has them.
-                let aimed = self.attempt(baseline, &best.faults, violation, "aiming the fault")?;
+                let aimed =
+                    self.attempt(baseline, &best.faults, &best.failures[0], "aiming the fault")?;
                 if !aimed.failures.is_empty() {
                     best = aimed;
                 }
@@ -219,6 +295,16 @@ impl Search<'_> {
         }
         Ok(finding(best, found_after))
     }
+}
+
+fn has_long(faults: &[Fault]) -> bool {
+    faults.iter().any(Fault::is_long)
+}
+
+/// Replaces the long faults with their short forms, if any has one.
+fn shortened(faults: &[Fault]) -> Option<Vec<Fault>> {
+    let short = faults.iter().map(|fault| fault.shortened().unwrap_or_else(|| fault.clone()));
+    Some(Vec::from_iter(short)).filter(|short| short != faults)
 }
 
 /// Returns the state that an affected input had at the kill in each of some failures.
@@ -233,15 +319,11 @@ fn harmful_state(baseline: &Baseline, failures: &[Suspect]) -> Option<InputState
 }
 
 /// Returns other faults that may show a failure more plainly.
-fn simplifications(baseline: &Baseline, attempt: &Attempt) -> Vec<Vec<Fault>> {
-    let is_unknown = attempt.failures.iter().all(|it| it.diagnosis.cause == Cause::Unknown);
-    match &attempt.faults[..] {
-        _ if attempt.failures.is_empty() => Vec::new(),
+fn simplifications(baseline: &Baseline, faults: &[Fault], cause: Cause) -> Vec<Vec<Fault>> {
+    let is_unknown = cause == Cause::Unknown;
+    match faults {
         // Several instances may race without any fault.
-        [first, ..]
-            if attempt.failures[0].diagnosis.cause == Cause::LostUpdate
-                && !first.action.adds_instance() =>
-        {
+        [first, ..] if cause == Cause::LostUpdate && !first.action.adds_instance() => {
             vec![Vec::new()]
         }
         [first, second] => {

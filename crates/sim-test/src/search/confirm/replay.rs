@@ -2,15 +2,16 @@
 
 use seedlog_sim_run::delivery::counted;
 
-use super::{RERUNS, finding, has_result};
+use super::{CONFIRMING, finding, has_result};
 use crate::baseline::Baseline;
 use crate::blind_spots::blind_spots;
+use crate::clock::Schedule;
 use crate::coverage::Example;
 use crate::fault::{Fault, describe_all};
 use crate::plan::{Plan, Scope, Shard, at_corresponding_calls, in_transaction, states_at_kill};
 use crate::report::{number, undecided_by_judgment};
 use crate::search::kafka::PAUSE_CAVEAT;
-use crate::search::{Results, Search, Undecided};
+use crate::search::{Results, Search, SearchError, Undecided};
 use crate::trial::{End, Finished};
 use crate::verdict::{Violation, judge};
 
@@ -62,17 +63,26 @@ impl Search<'_> {
         baseline: &Baseline,
         faults: &[Fault],
         results: &mut Results,
-    ) -> Result<(), String> {
-        let mut all = self.run_given(baseline, faults)?;
+    ) -> Result<(), SearchError> {
+        let schedule = match self.context.test.options.schedule_seed {
+            Some(seed) if self.context.clock.is_simulated() => Schedule::Ordered { seed },
+            Some(_) | None => Schedule::Overlapping,
+        };
+        let mut all = self.with_schedule(schedule, |search| search.run_given(baseline, faults))?;
         if all
             .iter()
             .all(|series| series.decided().is_some() && self.violation(baseline, series).is_none())
         {
-            all.extend(self.run_nearby(baseline, &all)?);
+            let mut lists = self.nearby(baseline, &all);
+            // An ordered schedule may hide a race that a fix has left.
+            if schedule != Schedule::Overlapping {
+                lists.splice(..0, all.iter().map(|series| series.faults.clone()));
+            }
+            all.extend(self.run_nearby(baseline, &lists)?);
         }
         for series in &mut all {
             if let Some(violation) = self.violation(baseline, series) {
-                self.complete(baseline, series, "confirming the failure")?;
+                self.complete(baseline, series, CONFIRMING)?;
                 let attempt = self.evaluate(baseline, &series.faults, &series.trials, violation);
                 results.findings.push(finding(attempt, self.started.elapsed()));
                 break;
@@ -96,7 +106,7 @@ impl Search<'_> {
     }
 
     /// Runs the faults of the file, at the requests that the application sends today.
-    fn run_given(&self, baseline: &Baseline, given: &[Fault]) -> Result<Vec<Series>, String> {
+    fn run_given(&self, baseline: &Baseline, given: &[Fault]) -> Result<Vec<Series>, SearchError> {
         let faults: Vec<Fault> =
             given.iter().map(|fault| in_transaction(baseline, fault)).collect();
         if faults != given {
@@ -113,7 +123,7 @@ impl Search<'_> {
                 && self.is_in_vain(baseline, series)
             {
                 series.faults.iter_mut().for_each(|fault| fault.state = None);
-                series.trials = self.repeat(baseline, &series.faults, RERUNS, REPLAYING)?;
+                series.trials = self.repeat(baseline, &series.faults, self.reruns(), REPLAYING)?;
             }
         }
         Ok(all)
@@ -124,7 +134,7 @@ impl Search<'_> {
         &self,
         baseline: &Baseline,
         faults: Vec<Fault>,
-    ) -> Result<Vec<Series>, String> {
+    ) -> Result<Vec<Series>, SearchError> {
         let moved = at_corresponding_calls(baseline, &faults);
         if moved.is_empty() {
             return Ok(vec![Series { faults, trials: Vec::new() }]);
@@ -147,8 +157,8 @@ impl Search<'_> {
         Ok(moved.into_iter().map(|faults| Series { faults, trials: Vec::new() }).collect())
     }
 
-    /// Runs the faults once at each nearby moment, unless they have met their harmful state.
-    fn run_nearby(&self, baseline: &Baseline, given: &[Series]) -> Result<Vec<Series>, String> {
+    /// Returns the faults at each nearby moment, unless they have met their harmful state.
+    fn nearby(&self, baseline: &Baseline, given: &[Series]) -> Vec<Vec<Fault>> {
         let plan = Plan::new(baseline, &Scope { shard: Shard::new(0, 1), ..self.scope() });
         let mut lists = Vec::new();
         for series in given.iter().filter(|series| !series.has_met_state(baseline)) {
@@ -157,7 +167,7 @@ impl Search<'_> {
             lists.extend(nearby);
         }
         if lists.is_empty() {
-            return Ok(Vec::new());
+            return lists;
         }
         let reason = match &given[0].faults[..] {
             [Fault { state: Some(state), .. }] => format!("not every trial had {state}"),
@@ -165,6 +175,15 @@ impl Search<'_> {
         };
         let moments = counted(number(lists.len()), "nearby moment");
         (self.console.line)(&format!("{reason}; trying {moments}"));
+        lists
+    }
+
+    /// Runs each list of faults once.
+    fn run_nearby(
+        &self,
+        baseline: &Baseline,
+        lists: &[Vec<Fault>],
+    ) -> Result<Vec<Series>, SearchError> {
         let lists: Vec<&[Fault]> = lists.iter().map(Vec::as_slice).collect();
         let mut trials = self.run_each(baseline, &lists, "trying nearby moments")?;
         trials.sort_by_key(|trial| trial.rounds[0].job.id);
@@ -190,8 +209,8 @@ impl Search<'_> {
         baseline: &Baseline,
         series: &mut Series,
         activity: &str,
-    ) -> Result<(), String> {
-        let times = RERUNS.saturating_sub(series.trials.len());
+    ) -> Result<(), SearchError> {
+        let times = self.reruns().saturating_sub(series.trials.len());
         series.trials.extend(self.repeat(baseline, &series.faults, times, activity)?);
         Ok(())
     }

@@ -1,0 +1,65 @@
+//! Says which clock a test had, and what that has left untested.
+
+use seedlog::time::millis;
+use serde_json::{Value, json};
+
+use super::Row;
+use crate::call::POSTGRES;
+use crate::history::describe_duration;
+use crate::search::Results;
+use crate::spec::{Backend, Test, is_url};
+
+/// Returns the servers whose clock differs from the application's.
+fn outside_servers(test: &Test, results: &Results) -> Vec<String> {
+    if !results.clock.is_simulated() {
+        return Vec::new();
+    }
+    let postgres = test.spec.postgres.iter().filter(|given| is_url(given));
+    let mut names: Vec<String> = postgres.map(|_| POSTGRES.into()).collect();
+    let services = test.services.iter().filter(|service| !matches!(service.backend, Backend::Stub));
+    names.extend(services.map(|service| service.name.to_string()));
+    names.extend(results.times.outside_servers.iter().map(ToString::to_string));
+    names
+}
+
+pub fn rows(test: &Test, results: &Results) -> Vec<Row> {
+    let times = &results.times;
+    if results.baseline.is_none() {
+        return Vec::new();
+    }
+    let clock = match &results.fallback {
+        Some(reason) => format!("real, because {reason}"),
+        None if results.clock.is_simulated() => format!(
+            "simulated; {} in {} of real time, summed over the trials",
+            describe_duration(times.real + times.skipped),
+            describe_duration(times.real)
+        ),
+        None => "real".into(),
+    };
+    let outage = match times.longest_outage {
+        Some(time) => format!("the longest outage tested was {}", describe_duration(time)),
+        None => "no outage was tested".into(),
+    };
+    let mut rows = vec![("clock", format!("{clock}; {outage}"))];
+    if let servers @ [_, ..] = &outside_servers(test, results)[..] {
+        let text = format!(
+            "the expiry of keys, leases and idle connections in {}, because an outside server \
+             keeps its own clock; compare with --clock real",
+            servers.join(" and ")
+        );
+        rows.push(("missed", text));
+    }
+    rows
+}
+
+pub fn json(test: &Test, results: &Results) -> Value {
+    let times = &results.times;
+    json!({
+        "kind": results.clock,
+        "fallback": results.fallback.as_ref().map(ToString::to_string),
+        "simulated_ms": millis(times.real + times.skipped),
+        "real_ms": millis(times.real),
+        "longest_outage_ms": times.longest_outage.map(millis),
+        "outside_servers": outside_servers(test, results),
+    })
+}

@@ -1,0 +1,64 @@
+//! Inspects every trial before its result is used.
+
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use seedlog_clock::Peer;
+
+use super::Undecided;
+use super::error::SearchError;
+use super::fallback::check_trial;
+use crate::coverage::Example;
+use crate::fault::{Fault, describe_all};
+use crate::process::lock;
+use crate::trial::Finished;
+
+/// The totals of the trials with faults, including reruns.
+#[derive(Clone, Debug, Default)]
+pub struct Times {
+    pub real: Duration,
+    pub skipped: Duration,
+    pub longest_outage: Option<Duration>,
+    /// The servers that the application has used without a proxy.
+    pub outside_servers: BTreeSet<Peer>,
+}
+
+impl Times {
+    fn add(&mut self, trial: &Finished) {
+        let usage = &trial.observations.clock;
+        self.real += usage.real;
+        self.skipped += usage.skipped;
+        self.outside_servers.extend(usage.outside_servers.keys().cloned());
+        let tested = trial.rounds.iter().filter(|round| round.is_complete && round.miss.is_none());
+        let outages = tested.flat_map(|round| &round.fired).filter(|fault| fault.is_outage());
+        self.longest_outage = self.longest_outage.max(outages.map(Fault::duration).max());
+    }
+}
+
+#[derive(Default)]
+pub struct Monitor {
+    pub times: Mutex<Times>,
+    /// The first trial that could not tell a hang or a loss from a long wait.
+    pub doubt: Mutex<Option<Undecided>>,
+}
+
+impl Monitor {
+    /// Counts a trial, or rejects it if its clock has not worked.
+    pub fn accept(&self, trial: Finished) -> Result<Finished, SearchError> {
+        check_trial(&trial.observations.clock)?;
+        if !trial.rounds.is_empty() {
+            lock(&self.times).add(&trial);
+        }
+        if let Some(doubt) = &trial.history.doubt
+            && let Some(round) = trial.rounds.len().checked_sub(1)
+        {
+            lock(&self.doubt).get_or_insert_with(|| {
+                let example = Example { trial: trial.clone(), round };
+                let reason = format!("after {}, {doubt}", describe_all(example.faults()));
+                Undecided { example: Some(example), ..Undecided::new(reason) }
+            });
+        }
+        Ok(trial)
+    }
+}
