@@ -82,6 +82,8 @@ const REQUESTS = new Map([
 const IMPORTANT_LINES = 3;
 /** The number of lines that stay visible at the end of a log without events. */
 const LAST_LINES = 20;
+/** The least time between two events that gets a row of its own. */
+const GAP_MS = 30_000;
 
 // eslint-disable-next-line no-control-regex -- Terminal colors start with the escape character.
 const COLORS = /\x1b\[[\d;]*m/g;
@@ -273,6 +275,18 @@ function eventRow(event, lanes, log) {
     log);
 }
 
+/**
+ * Shows a long time without events, because the rows are not to scale.
+ * @param {number} ms
+ * @param {Lane[]} lanes
+ */
+function gapRow(ms, lanes) {
+  if (ms < GAP_MS) return null;
+  const time = ms < 180_000 ? `${Math.round(ms / 1000)} s` : `${Math.round(ms / 60_000)} minutes`;
+  return element("li", { class: "step outside" },
+    element("time"), laneCell(lanes, null), element("p", { class: "sentence" }, `${time} later`));
+}
+
 /** @param {Trial} trial */
 function namesRow({ lanes, log }) {
   const names = lanes.map(({ name, kind }) =>
@@ -299,8 +313,11 @@ function diagram(trial) {
     element("time"), laneCell(lanes, null),
     element("p", { class: "sentence" }, "Before the first event"),
     logCell(before, token, () => false));
-  const rows = events.map((event, at) => eventRow(event, lanes,
-    log.length === 0 ? null : logCell(stretches[at], token, line => line === 0)));
+  const rows = events.flatMap((event, at) => [
+    at === 0 ? null : gapRow(event.at_ms - events[at - 1].at_ms, lanes),
+    eventRow(event, lanes,
+      log.length === 0 ? null : logCell(stretches[at], token, line => line === 0)),
+  ]);
   return [
     element("h3", {}, "What happened", ...(record ? [" to ", element("bdi", {}, record)] : [])),
     element("ol", {

@@ -8,6 +8,7 @@ use crate::coverage::{Coverage, Entry};
 use crate::diagnosis::{Fact, FactKind};
 use crate::fault::describe_all;
 use crate::inputs::token;
+use crate::trial::Note;
 
 /// The most log lines of one trial.
 const LOG_LINES: usize = 2_000;
@@ -82,14 +83,20 @@ impl Outcome {
         lanes
     }
 
+    /// Returns the lines of the log that are closest to the events, which may be minutes apart.
+    fn nearest_lines(&self) -> impl Iterator<Item = &Note> {
+        let facts = self.facts.iter();
+        let events: Vec<usize> =
+            facts.map(|fact| self.log.partition_point(|line| line.at < fact.at)).collect();
+        let mut lines = Vec::from_iter(0..self.log.len());
+        lines.sort_by_key(|line| events.iter().map(|event| event.abs_diff(*line)).min());
+        lines.truncate(LOG_LINES);
+        lines.sort_unstable();
+        lines.into_iter().map(|line| &self.log[line])
+    }
+
     fn trial_data(&self) -> Value {
-        // Keep the lines of the application that are closest to the timeline.
-        let around =
-            self.facts.first().map_or(0, |it| self.log.partition_point(|line| line.at < it.at));
-        let first =
-            around.saturating_sub(LOG_LINES / 2).min(self.log.len().saturating_sub(LOG_LINES));
-        let log = self.log.iter().skip(first).take(LOG_LINES);
-        let log = log.map(
+        let log = self.nearest_lines().map(
             |it| json!({ "at_ms": time(it.at), "instance": &*it.process, "text": it.message }),
         );
         let input = self.finding.as_ref().and_then(|finding| finding.diagnosis.input);
