@@ -120,6 +120,9 @@ fn a_fault_that_a_proxy_cannot_cause_is_named_and_undecided() {
             finish(cluster.test("kafka-undecided", &[option, value, "--", "true"]));
         assert!(code == Some(3) && output.contains(expected), "{output}");
     }
+    let (code, output) =
+        finish(cluster.test("kafka-clock", &["--clock", "simulated", "--", "true"]));
+    assert!(code == Some(2) && output.contains("--kafka runs in real time"), "{output}");
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! End-to-end tests of `sim test` with commands that misbehave. `examples/` has real applications.
 
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod clock;
 mod kafka;
 
 use std::path::{Path, PathBuf};
