@@ -48,6 +48,27 @@ jobs:
       - run: scripts/test-examples --replay
       - if: ${{ !cancelled() }}
         run: scripts/test-examples --replay spring-avro
+  clocks:
+    runs-on: ubuntu-latest
+    timeout-minutes: 240
+    strategy:
+      fail-fast: false
+      matrix:
+        command:
+          - scripts/test-examples --clock both
+          - scripts/test-examples --clock both spring-avro
+          - scripts/test-examples --repeat
+          - scripts/test-examples --repeat spring-avro
+          - scripts/compare-clocks
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install 1.95 --profile minimal
+      - uses: actions/setup-go@v5
+        with: { go-version-file: examples/libraries/go/go.mod, cache: false }
+      - uses: actions/setup-node@v4
+        with: { node-version: 24 }
+      - run: scripts/install-test-tools && cargo build --bin sim
+      - run: ${{ matrix.command }}
   apache-kafka:
     runs-on: ubuntu-latest
     timeout-minutes: 360
