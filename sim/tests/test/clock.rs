@@ -57,7 +57,7 @@ fn a_hang_fails_the_test_unless_it_is_skipped() {
 #[ignore = "slow"]
 fn the_test_falls_back_to_the_real_clock_unless_the_simulated_one_was_requested() {
     let cases =
-        [("spins", "spins:"), ("differs", "behaves differently"), ("uses-io-uring", "io_uring")];
+        [("spins", "spins:"), ("differs", "behaves differently"), ("reads-uptime", "/proc/uptime")];
     for (mode, reason) in cases {
         let output = replay(mode, FAILED_SEND, &[], 0);
         let line = output.lines().find(|line| line.starts_with("using the real clock"));

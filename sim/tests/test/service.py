@@ -1,14 +1,11 @@
 """Copies orders to invoices. The argument chooses a way in which it depends on time."""
 
-import ctypes
 import os
 import sys
 import time
 from pathlib import Path
 
 from confluent_kafka import Consumer, Producer
-
-IO_URING_SETUP = 425
 
 mode = sys.argv[1]
 servers = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
@@ -23,8 +20,8 @@ def on_delivery(error, _message):
         return
     if mode == "hangs":
         time.sleep(1_000_000)
-    if mode == "uses-io-uring":
-        ctypes.CDLL(None).syscall(IO_URING_SETUP, 1, ctypes.create_string_buffer(120))
+    if mode == "reads-uptime":
+        Path("/proc/uptime").read_text()
     os._exit(1)
 
 

@@ -117,12 +117,17 @@ impl Schedule for Cases<'_> {
 
     fn is_aborted(&self, current: &Job) -> bool {
         let exploration = self.exploration;
-        let is_slow = exploration.is_slow(&current.case);
-        let is_optional = !current.case.is_essential && !is_slow;
+        let is_optional = !current.case.is_essential && !exploration.is_slow(&current.case);
         exploration.should_stop()
             || (is_optional && Instant::now() >= exploration.soft_deadline)
+            || self.is_cancelled(current)
+    }
+
+    fn is_cancelled(&self, current: &Job) -> bool {
+        let exploration = self.exploration;
+        (exploration.context.workspace.is_interrupted)()
             || lock(&exploration.failure).is_some_and(|failure| {
-                is_slow || current.id >= failure.id || failure.at.elapsed() > GRACE
+                current.case.is_long() || current.id >= failure.id || failure.at.elapsed() > GRACE
             })
     }
 

@@ -35,6 +35,8 @@ pub enum Fallback {
     Slow(u32),
     #[error("without faults, the application behaves differently with the simulated clock")]
     Differs,
+    #[error("a trial did not start ({0})")]
+    CannotStart(String),
 }
 
 /// Checks what is known before the application runs.

@@ -13,13 +13,13 @@ use super::adapt::shows_state;
 use super::advice::{self, rejections, unused_dependency};
 use super::scheduler::{self, Jobs, Repetition, Work as _};
 use super::{Fallback, Results, Search, SearchError, Undecided, lock};
-use crate::baseline::{Baseline, Unrepeatable, outputs_of};
+use crate::baseline::{Baseline, Timing, Unrepeatable};
 use crate::call::Call;
 use crate::clock::ClockKind;
 use crate::coverage::Example;
 use crate::inventory::Scope;
 use crate::spec::Test;
-use crate::trial::{Context, End, Finished, Hint, run_without_faults};
+use crate::trial::{Context, End, Fatal, Finished, Hint, run_without_faults};
 
 /// The least time by which one of two simultaneous runs may end after the other.
 const MAX_LAG: Duration = Duration::from_secs(20);
@@ -62,21 +62,56 @@ fn untestable_reason(test: &Test, baseline: &Baseline, run: &Finished) -> Option
     Some(reason.into())
 }
 
-/// Returns whether a run has delivered every input, and would take much longer in real time.
-fn makes_real_run_needless(run: &Finished, count: usize) -> bool {
-    run.end == End::Settled
-        && run.ended.since(seedlog::time::Instant::ZERO) > run.observations.clock.real + MAX_LAG
-        && run.history.inputs.iter().take(count).all(|trace| !outputs_of(trace).is_empty())
+/// Returns whether an input has lost a row again, as after a cleanup job.
+fn has_cleaned_up(run: &Finished) -> bool {
+    let first = run.history.inputs.first();
+    first.is_some_and(|trace| trace.rows.keys().any(|table| trace.has_deleted_row(table)))
+}
+
+/// Returns whether a run that has stalled may only have needed a longer wait.
+fn may_be_waiting(run: &Finished) -> bool {
+    !run.history.clock.is_simulated()
+        && !run.history.inputs.is_empty()
+        && run.observations.exits == 0
+}
+
+/// Attributes a failure to start to the simulated clock, until the real one fails too.
+fn search_error(context: &Context<'_>, fatal: &Fatal) -> SearchError {
+    let may_fall_back = context.clock.is_simulated() && context.test.options.clock.is_none();
+    if may_fall_back && matches!(fatal, Fatal::Clock(_) | Fatal::Dependency(_)) {
+        return Fallback::CannotStart(fatal.to_string()).into();
+    }
+    SearchError::Fatal(fatal.to_string())
 }
 
 impl Search<'_> {
+    /// Returns whether a simulated run has shown waits that are too long for the real clock.
+    fn waits_long(&self, run: &Finished) -> bool {
+        let count = self.context.inputs.count();
+        let timing = Timing::of(&run.history, count);
+        let work = timing.per_input * u32::try_from(count).unwrap_or(u32::MAX);
+        run.history.clock.is_simulated()
+            && run.end == End::Settled
+            && (timing.gap > self.context.test.idle
+                || timing.commit_delay.max(work) > run.observations.clock.real.max(MAX_LAG))
+    }
+
+    /// Returns whether the baseline needs a second simulated run instead of the real one.
+    fn needs_simulated_pair(&self, real: &Finished, simulated: &Finished) -> bool {
+        // State is compared at the end, after waits that only the simulated clock has.
+        let compares_state = self.context.inputs.is_fixed && !self.differ(real, simulated);
+        self.waits_long(simulated)
+            || compares_state
+            || (has_cleaned_up(simulated) && !has_cleaned_up(real))
+    }
+
     fn run_twice(&self) -> Result<Vec<Finished>, SearchError> {
-        let Context { test, inputs, clock, .. } = *self.context;
+        let Context { test, clock, .. } = *self.context;
         let runs = self.run_with_clocks(&[test.options.clock.unwrap_or(ClockKind::Real), clock])?;
-        if let [first, second] = &runs[..]
-            && first.history.clock != clock
-            && matches!(first.end, End::Aborted(_))
-            && makes_real_run_needless(second, inputs.count())
+        if let [real, simulated] = &runs[..]
+            && real.history.clock != clock
+            && simulated.end == End::Settled
+            && self.needs_simulated_pair(real, simulated)
             && self.has_time()
         {
             return self.run_with_clocks(&[clock, clock]);
@@ -97,24 +132,19 @@ impl Search<'_> {
         };
         let trial = |index: usize, is_aborted: &dyn Fn() -> bool| {
             let context = Context { clock: clocks[index], ..*context };
-            let run = run_without_faults(&context, is_aborted, &|hint| {
-                if !context.clock.is_simulated() {
-                    *lock(&latest_hint) = Some(hint);
-                }
-            });
-            monitor.accept(run.map_err(|fatal| fatal.to_string())?)
+            let run =
+                run_without_faults(&context, is_aborted, &|hint| *lock(&latest_hint) = Some(hint));
+            monitor.accept(run.map_err(|fatal| search_error(&context, &fatal))?)
         };
         let work = Repetition::new(clocks.len(), &should_stop, &trial);
         let (mut runs, printed, started_at) = (Vec::new(), Mutex::new(Vec::new()), Instant::now());
         let mut keep = |run: Finished| {
-            let has_real_run = clocks.contains(&ClockKind::Real);
-            if (self.jobs.min == 1 && run.end != End::Settled)
-                || (has_real_run && makes_real_run_needless(&run, context.inputs.count()))
-            {
+            let is_mixed = clocks.first() != clocks.last();
+            let has_failed = run.end != End::Settled && !(is_mixed && may_be_waiting(&run));
+            if (self.jobs.min == 1 && has_failed) || (is_mixed && self.waits_long(&run)) {
                 work.cancel();
-            } else if self.jobs.min > 1 && run.end == End::Settled {
-                let skipped = run.observations.clock.skipped;
-                *lock(&too_late) = Instant::now() + skipped + started_at.elapsed().max(MAX_LAG);
+            } else if self.jobs.min > 1 && run.end == End::Settled && !is_mixed {
+                *lock(&too_late) = Instant::now() + started_at.elapsed().max(MAX_LAG);
             }
             runs.push(run);
         };
