@@ -56,7 +56,30 @@ impl Planner<'_> {
                 && (self.is_simulated() || matches!(fault.action, LongOutage | KafkaOutage))
         });
         faults.sort_by_key(|fault| fault.action);
-        faults.into_iter().map(|fault| self.long_case(fault)).collect()
+        let shorter = faults.iter().filter_map(|fault| self.within_poll_interval(fault));
+        // One outage of the full length is enough for each dependency.
+        let full = faults
+            .iter()
+            .filter(|fault| fault.status.is_none() || self.within_poll_interval(fault).is_none());
+        shorter.chain(full.cloned()).map(|fault| self.long_case(fault)).collect()
+    }
+
+    /// Returns the `max.poll.interval.ms` of a group member, if a trial can afford to wait for it.
+    fn poll_interval(&self, process: &str) -> Option<Duration> {
+        let history = &self.baseline.history;
+        let clients = history.clients.iter().filter(|(name, _)| name.process() == process);
+        let interval = clients.filter_map(|(_, client)| client.max_poll_interval).max();
+        (self.is_simulated() && history.is_member(process))
+            .then(|| interval.unwrap_or(DEFAULT_POLL_INTERVAL))
+    }
+
+    /// A consumer that is blocked for longer than its poll interval cannot commit, which hides the
+    /// inputs that it has given up. Returns the same outage with an end before that.
+    fn within_poll_interval(&self, fault: &Fault) -> Option<Fault> {
+        let time = Limits::REAL_WAIT.max(self.poll_interval(&fault.process)? * 4 / 5);
+        let blocks = fault.action == LongOutage
+            || (fault.action == Silence && fault.request != Api::Produce);
+        (blocks && time < fault.duration()).then(|| lasting(fault.clone(), time))
     }
 
     const fn is_simulated(&self) -> bool {
@@ -145,16 +168,10 @@ impl Planner<'_> {
     }
 
     fn slow_call(&self, group: &Group<'_>, omitted: &mut Vec<String>) -> Option<Fault> {
-        let history = &self.baseline.history;
-        if !self.is_simulated()
-            || !history.is_member(group.process)
-            || group.calls.iter().all(|call| call.failure.is_some())
-        {
+        if group.calls.iter().all(|call| call.failure.is_some()) {
             return None;
         }
-        let clients = history.clients.iter().filter(|(name, _)| name.process() == group.process);
-        let interval = clients.filter_map(|(_, client)| client.max_poll_interval).max();
-        let interval = interval.unwrap_or(DEFAULT_POLL_INTERVAL);
+        let interval = self.poll_interval(group.process)?;
         if interval > MAX_POLL_INTERVAL {
             omitted.push(format!(
                 "a call to {} that outlasts the max.poll.interval.ms of {}, because that is more \

@@ -248,7 +248,9 @@ fn actions(faults: &[Fault]) -> Vec<Action> {
 
 #[test]
 fn long_faults_are_few_and_are_skipped_with_their_short_forms() {
-    let all = long_faults(copier(), ClockKind::Simulated, &[]);
+    let mut all = long_faults(copier(), ClockKind::Simulated, &[]);
+    let within_poll_interval = all.remove(0);
+    assert_eq!(within_poll_interval, Fault { seconds: Some(240), ..all[0].clone() });
     assert_eq!(
         actions(&all),
         [LongOutage, KafkaOutage, Silence, KafkaSilence, Downtime, QuietPeriod]
