@@ -314,6 +314,17 @@ impl Session {
         members.iter().map(|member| group_call(group, leave(group, member, None))).collect()
     }
 
+    /// Returns whether a coordinator has a client as a member of a group.
+    #[must_use]
+    pub fn is_member(&self, client: &str) -> bool {
+        self.traffic.groups.iter().any(|(name, traffic)| {
+            let group = self.run.watch.coordinators.group(name);
+            let mut members = group.iter().flat_map(|group| &group.members);
+            members
+                .any(|member| traffic.members.get(member).is_some_and(|owner| **owner == *client))
+        })
+    }
+
     /// Returns the controls that end the group memberships of a client at once, as their session
     /// timeouts would.
     #[must_use]

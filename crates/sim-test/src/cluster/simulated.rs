@@ -236,8 +236,7 @@ impl Cluster for SimulatedCluster<'_> {
             }
         }
         if history.clock.is_simulated() {
-            let is_member =
-                |instance: &&Instance| !self.driver.session.member_expiries(instance).is_empty();
+            let is_member = |instance: &&Instance| self.driver.session.is_member(instance);
             history.stopped_members = self.stopped.iter().filter(is_member).cloned().collect();
         }
         self.recorder.confirm_commits(history, now);

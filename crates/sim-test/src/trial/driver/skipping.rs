@@ -21,6 +21,11 @@ const MAX_REAL_TIME: Duration = Duration::from_millis(100);
 const LONG_WAIT: Duration = Duration::from_secs(1);
 /// In a long wait, the application's timers fire together, at most this much too late.
 const TIMER_SLACK: Duration = Duration::from_millis(50);
+/// An application polls if it sets this many short timers in a row without any progress, as
+/// KafkaJS always does. Those timers get some slack in any wait.
+const POLLING_TIMERS: u32 = 8;
+const SHORT_TIMER: Duration = Duration::from_micros(1_200);
+const POLLING_SLACK: Duration = Duration::from_millis(10);
 /// The speed is measured until this much is skipped, or a limit of CPU time or real time is reached.
 const MEASURED_TIME: Duration = Duration::from_secs(20);
 const MAX_MEASURED_CPU_TIME: Duration = Duration::from_secs(2);
@@ -29,6 +34,7 @@ const MAX_MEASURED_REAL_TIME: Duration = Duration::from_secs(6);
 pub struct Skipping {
     pub skips: u64,
     pub idle_speed: Option<u32>,
+    short_timers: u32,
     last_idle: RealInstant,
     last_look: RealInstant,
 }
@@ -36,7 +42,21 @@ pub struct Skipping {
 impl Skipping {
     pub fn new() -> Skipping {
         let now = RealInstant::now();
-        Skipping { skips: 0, idle_speed: None, last_idle: now, last_look: now }
+        Skipping { skips: 0, idle_speed: None, short_timers: 0, last_idle: now, last_look: now }
+    }
+
+    /// Returns how much to skip if the application's next timer is due after some time.
+    fn step(&mut self, timer: Duration, is_long_wait: bool) -> Duration {
+        self.skips += 1;
+        self.short_timers =
+            if timer <= SHORT_TIMER { self.short_timers.saturating_add(1) } else { 0 };
+        if is_long_wait {
+            timer.max(TIMER_SLACK)
+        } else if self.short_timers > POLLING_TIMERS {
+            POLLING_SLACK
+        } else {
+            timer
+        }
     }
 }
 
@@ -84,6 +104,7 @@ impl Driver<'_> {
             let idle = self.clock.idle();
             firings.extend(self.proxies.poll(self.trial.history_mut(), self.cluster.now()));
             if self.progress() != before || self.runs_script() {
+                self.skipping.short_timers = 0;
                 until = until.min(started + POLL_INTERVAL);
             }
             let is_due = self.cluster.now() >= until || real_start.elapsed() >= MAX_REAL_TIME;
@@ -150,12 +171,10 @@ impl Driver<'_> {
         }
         // The cluster's time has whole microseconds, and must not stay short of the deadline.
         let rounded_up = idle.deadline.map(|time| time + Duration::from_micros(1));
-        let mut wakeup = rounded_up.map_or(limit, |time| self.cluster.time_of(time));
-        if is_long_wait {
-            wakeup = wakeup.max(self.cluster.now() + TIMER_SLACK);
-        }
-        self.skipping.skips += 1;
-        self.cluster.skip(wakeup.min(limit));
+        let wakeup = rounded_up.map_or(limit, |time| self.cluster.time_of(time));
+        let now = self.cluster.now();
+        let step = self.skipping.step(wakeup.since(now), is_long_wait);
+        self.cluster.skip(limit.min(now + step));
         Ok(self.cluster.record(self.trial.history_mut()))
     }
 
@@ -181,5 +200,22 @@ impl Driver<'_> {
                 return Ok(());
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timers_are_late_only_in_a_long_wait_or_while_the_application_polls() {
+        let mut skipping = Skipping::new();
+        let mut step = |timer, is_long_wait| {
+            skipping.step(Duration::from_millis(timer), is_long_wait).as_millis()
+        };
+        assert!((0..100).all(|_| step(5, false) == 5));
+        assert!((0..POLLING_TIMERS).all(|_| step(1, false) == 1));
+        assert_eq!([step(1, false), step(5, false), step(1, false)], [10, 5, 1]);
+        assert_eq!([step(5, true), step(70, true)], [50, 70]);
     }
 }
