@@ -104,9 +104,13 @@ impl App<'_> {
             .flat_map(|partition| self.history.committed(partition))
             .map(|committed| committed.offset)
             .sum();
-        if steps > self.progress.steps || offsets > self.progress.offsets {
+        let has_committed = offsets > self.progress.offsets;
+        if steps > self.progress.steps || has_committed {
             self.clock.record_progress();
-            self.supervisor.reset_backoff();
+            // During an outage, each instance may fetch new inputs before it exits.
+            if has_committed || !self.supervisor.is_fault_active {
+                self.supervisor.reset_backoff();
+            }
         }
         self.progress = Progress {
             steps: self.progress.steps.max(steps),

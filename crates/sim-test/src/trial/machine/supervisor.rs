@@ -91,7 +91,7 @@ pub struct Supervisor {
     pub exits: Option<Exits>,
     /// The end of the delay after repeated exits.
     backoff_until: Instant,
-    is_fault_active: bool,
+    pub is_fault_active: bool,
     /// The number of instances in a row that exited without fetching a record.
     pub failed_starts: u32,
     /// The number of instances that exited with an error.

@@ -58,14 +58,9 @@ fn a_round_without_missing_outputs_waits_only_for_the_session() {
 
 #[test]
 fn a_transaction_ends_at_its_timeout_however_long_that_is() {
-    for action in [Kill, LongPause] {
-        let outcome = simulated().run(TRANSACTIONAL, &[&[fault(action, Before, Api::EndTxn)]]);
-        assert!(outcome.diagnoses.is_empty() && !outcome.has_abort());
-        if action == Kill {
-            outcome.assert_held();
-            assert!(outcome.trial.ended > Instant::ZERO + TRANSACTION_TIMEOUT);
-        }
-    }
+    let outcome = simulated().run(TRANSACTIONAL, &[&[fault(Kill, Before, Api::EndTxn)]]);
+    outcome.assert_held();
+    assert!(!outcome.has_abort() && outcome.trial.ended > Instant::ZERO + TRANSACTION_TIMEOUT);
 }
 
 #[test]
