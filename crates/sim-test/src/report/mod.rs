@@ -167,9 +167,9 @@ impl Outcome {
         outcome.advice_rows = outcome.rows.len();
         if matches!(violation, Violation::Check | Violation::Claim(Kind::Lost)) {
             let text = format!(
-                "the application was then idle for {}; if it can deliver later than that, \
+                "the application was then idle for up to {}; if it can deliver later than that, \
                  raise --idle",
-                describe_duration(trial.idle)
+                describe_duration(finding.waited)
             );
             outcome.rows.push(("waited", text));
         }

@@ -382,7 +382,10 @@ impl Search<'_> {
             }
             (self.console.line)(&format!("found: {}; confirming", suspect.diagnosis.summary));
             let has_passed = |faults: &[Fault]| lock(&exploration.coverage).has_passed(faults);
-            let finding = self.confirm(exploration.baseline, suspect, &has_passed)?;
+            let mut test = self.context.test.clone();
+            test.repeats_loss = suspect.diagnosis.violation == Violation::Claim(Kind::Lost);
+            let search = Search { context: &Context { test: &test, ..*self.context }, ..*self };
+            let finding = search.confirm(exploration.baseline, suspect, &has_passed)?;
             let identity = Identity::of_finding(&finding);
             match findings.iter_mut().find(|it| Identity::of_finding(it) == identity) {
                 Some(earlier) if earlier.reruns.reproduced == 0 => *earlier = finding,

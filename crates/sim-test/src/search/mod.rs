@@ -65,6 +65,8 @@ pub struct Finding {
     pub faults: Vec<Fault>,
     pub reruns: Reruns,
     pub found_after: Duration,
+    /// The longest time for which the application was idle after the failure, in any trial.
+    pub waited: Duration,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

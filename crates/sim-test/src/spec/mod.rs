@@ -117,6 +117,8 @@ pub struct Test {
     pub(crate) claims: Vec<Claim>,
     pub budget: Duration,
     pub idle: Duration,
+    /// Whether the trials repeat a loss that has already outlasted the long wait.
+    pub(crate) repeats_loss: bool,
     /// Whether the cluster keeps acknowledged records when a broker crashes.
     pub is_replicated: bool,
 }
@@ -322,6 +324,7 @@ impl Test {
             directory,
             application_directory,
             kafka: None,
+            repeats_loss: false,
             shard: Shard::new(0, 1),
             claims: claims::combine(&cluster.claims, claimed.changed.or(changed), &options.skip)?,
             options,

@@ -279,6 +279,7 @@ impl Search<'_> {
         }
         let mut best = best.expect("there is a candidate");
         let found_after = suspect.found_after;
+        let waited = trial.idle;
         if best.failures.is_empty() {
             best.failures.push(suspect);
         }
@@ -293,7 +294,8 @@ impl Search<'_> {
                 }
             }
         }
-        Ok(finding(best, found_after))
+        let finding = finding(best, found_after);
+        Ok(Finding { waited: waited.max(finding.waited), ..finding })
     }
 }
 
@@ -349,5 +351,12 @@ fn finding(Attempt { faults, reruns, mut failures }: Attempt, found_after: Durat
         |cause: Cause| (cause != Cause::Unknown, causes.iter().filter(|it| **it == cause).count());
     let best = (0..causes.len()).rev().max_by_key(|index| rank(causes[*index])).unwrap_or(0);
     let Suspect { diagnosis, example, .. } = failures.swap_remove(best);
-    Finding { diagnosis, trial: example.trial, faults, reruns, found_after }
+    Finding {
+        diagnosis,
+        waited: example.trial.idle,
+        trial: example.trial,
+        faults,
+        reruns,
+        found_after,
+    }
 }
