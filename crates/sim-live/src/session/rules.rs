@@ -5,6 +5,7 @@ use std::sync::Arc;
 use seedlog::error::ErrorCode;
 use seedlog::message::Response;
 use seedlog::message::metadata::{BrokerInfo, MetadataResponse};
+use seedlog::time::Duration;
 
 use super::connection::{Connection, Exchange};
 use super::exchange::{CLOSE_DELAY, Gate, Reply};
@@ -12,6 +13,10 @@ use super::procedure::Trigger;
 use super::{Output, Session, Stage};
 use crate::rule::{Rule, RuleEffect};
 use crate::traffic::checkers;
+
+/// A connection to a host that is down fails after about this long. If it fails at once, librdkafka
+/// bootstraps again ten times a second, and a simulated clock has little to skip.
+const CONNECT_TIME: Duration = Duration::from_secs(3);
 
 impl Gate {
     /// Returns the gate of a request that the codec handles, such as ApiVersions.
@@ -42,7 +47,13 @@ impl Session {
         let exchange = &mut connection.exchanges[index];
         let Some((client, _)) = &connection.client else { return Gate::Open };
         let Some(request) = exchange.request.clone() else {
-            return Gate::of_handshake(&mut self.rules, client);
+            let gate = Gate::of_handshake(&mut self.rules, client);
+            if gate != Gate::Closing {
+                return gate;
+            }
+            let at = *connection.broken_at.get_or_insert(self.run.world.now() + CONNECT_TIME);
+            self.wake(conn, at);
+            return Gate::Dropped;
         };
         let image = checkers(&self.run).image();
         let Some(number) = exchange.next_rule(&mut self.rules, client, image) else {
