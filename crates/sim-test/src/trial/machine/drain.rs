@@ -55,7 +55,7 @@ impl Drain {
         let judgment = &watchdog.backlog.judgment;
         if !judgment.is_open()
             && idle >= required_idle_time(app, baseline, judgment)
-            && watchdog.may_accuse(app)
+            && (is_repeated_loss(app, baseline, judgment) || watchdog.may_accuse(app))
         {
             debug!(?idle, written, problems = judgment.problems.len(), "every input is decided");
             app.settled = written;
@@ -97,7 +97,7 @@ fn judges_totals(baseline: &Baseline) -> bool {
 
 /// Returns the idle time after which a judgment is final.
 fn required_idle_time(app: &App<'_>, baseline: &Baseline, judgment: &Judgment) -> Duration {
-    let App { test, history, limits, .. } = app;
+    let App { test, limits, .. } = app;
     let mut lost = judgment.of(Kind::Lost).filter(|loss| loss.input >= app.settled).peekable();
     if judgment.has_check_failed || judgment.is_check_unknown || judgment.has_wrong_state() {
         return limits.long;
@@ -106,6 +106,18 @@ fn required_idle_time(app: &App<'_>, baseline: &Baseline, judgment: &Judgment) -
     } else if Kind::Lost.bound(&test.claims).is_none() {
         return limits.short;
     }
+    if may_deliver(app, baseline, judgment) { limits.long } else { limits.short }
+}
+
+/// Returns whether the trial only confirms a loss that has outlasted the long wait in another.
+fn is_repeated_loss(app: &App<'_>, baseline: &Baseline, judgment: &Judgment) -> bool {
+    app.test.repeats_loss && judgment.count(Kind::Lost) > 0 && !may_deliver(app, baseline, judgment)
+}
+
+/// Returns whether a running instance or a store may have an input that is lost so far.
+fn may_deliver(app: &App<'_>, baseline: &Baseline, judgment: &Judgment) -> bool {
+    let App { test, history, .. } = app;
+    let lost = judgment.of(Kind::Lost).filter(|loss| loss.input >= app.settled);
     // A file may hold the work of a dead instance, as an outbox does. So may a database, which a
     // process without commits is likely to have.
     let has_store = app.status.has_files
@@ -113,6 +125,5 @@ fn required_idle_time(app: &App<'_>, baseline: &Baseline, judgment: &Judgment) -
         || test.spec.has_dependencies()
         || test.processes.iter().any(|process| !baseline.history.is_consumer(&process.name));
     let mut fetches = lost.flat_map(|loss| &history.inputs[loss.input].fetches);
-    let may_deliver = has_store || fetches.any(|fetch| app.supervisor.is_alive(&fetch.by));
-    if may_deliver { limits.long } else { limits.short }
+    has_store || fetches.any(|fetch| app.supervisor.is_alive(&fetch.by))
 }

@@ -114,9 +114,15 @@ impl App<'_> {
     fn on_timeout(&mut self, instance: &Instance, event: fn(Duration) -> EventKind) {
         let stopped =
             self.supervisor.find(instance).filter(|found| found.state != RunState::Running);
-        let waited = stopped.map(|stopped| self.now().since(stopped.stopped_at));
-        if let Some(waited) = waited.filter(|waited| waited.as_secs() > 0) {
-            self.add_event(instance, event(waited));
+        if let Some(stopped_at) = stopped.map(|stopped| stopped.stopped_at)
+            && self.now().since(stopped_at).as_secs() > 0
+        {
+            let event = event(self.now().since(stopped_at));
+            debug!(%instance, ?event);
+            // The timeline must show the wait before the work of the replacement.
+            let at =
+                if self.history.joined > stopped_at { self.history.joined } else { self.now() };
+            self.history.add_event(at, instance, event);
         }
         self.clock.restart_idle_time();
         self.clock.refine();
