@@ -25,6 +25,11 @@ fn left_out(count: usize, reason: &str) -> Option<String> {
 }
 
 impl Search<'_> {
+    /// Returns whether the long faults run after the budget, because they would take all of it.
+    pub(super) const fn defers_long_faults(&self) -> bool {
+        !self.context.clock.is_simulated() && self.jobs.capacity == 1
+    }
+
     /// Returns why this test cannot run a long case.
     fn obstacle(&self, baseline: &Baseline, case: &Case) -> Option<String> {
         let needed = self.started.elapsed() + case.duration(baseline) + RECOVERY;
@@ -32,8 +37,8 @@ impl Search<'_> {
             Some("of --skip".into())
         } else if self.context.clock.is_simulated() {
             None
-        } else if self.jobs.capacity == 1 {
-            Some("trials run one at a time with the real clock".into())
+        } else if self.defers_long_faults() && self.context.test.spec.budget.is_some() {
+            Some("trials run one at a time with the real clock; remove --budget".into())
         } else if self.started + needed > self.deadline {
             Some(format!("the real clock needs --budget {}m", needed.as_secs() / 60 + 1))
         } else {
@@ -54,7 +59,7 @@ impl Search<'_> {
             let speed = if case.is_long() { speed } else { speed.min(SHORT_FAULT_SPEED) };
             let time = case.duration(baseline) / speed;
             longest = longest.max(time);
-            if is_simulated || !case.is_long() {
+            if is_simulated || !case.is_long() || self.defers_long_faults() {
                 total += time;
             }
         }
@@ -98,18 +103,31 @@ impl Search<'_> {
         plan
     }
 
-    /// Lets a test hold without the long faults for which the user's own budget was too short.
+    /// Keeps the deferred cases from being handed out, and returns their numbers.
+    pub(super) fn defer(&self, coverage: &mut Coverage) -> Vec<usize> {
+        let mut deferred = Vec::new();
+        for (id, entry) in coverage.entries.iter_mut().enumerate() {
+            if entry.case.is_long() && self.defers_long_faults() {
+                entry.status = Status::Running;
+                deferred.push(id);
+            }
+        }
+        deferred
+    }
+
+    /// Lets a test hold without the long faults that did not fit the user's budget, or one job.
     pub(super) fn omit_unfinished_long_faults(&self, coverage: &mut Coverage) {
-        if self.context.test.spec.budget.is_none() || self.has_time() {
+        let is_limited = self.context.test.spec.budget.is_some() || self.defers_long_faults();
+        if !is_limited || self.has_time() {
             return;
         }
         let mut count = 0;
         for entry in &mut coverage.entries {
-            if entry.case.is_long() && entry.status == Status::Waiting {
+            if entry.case.is_long() && matches!(entry.status, Status::Waiting | Status::Running) {
                 entry.case.is_essential = false;
                 count += 1;
             }
         }
-        coverage.omitted.extend(left_out(count, "--budget is too short"));
+        coverage.omitted.extend(left_out(count, "the time ran out"));
     }
 }

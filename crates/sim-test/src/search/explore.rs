@@ -42,6 +42,8 @@ struct Exploration<'a> {
     baseline: &'a Baseline,
     monitor: &'a Monitor,
     coverage: Mutex<Coverage>,
+    /// The cases that run when no other is left.
+    deferred: Mutex<Vec<usize>>,
     cores: usize,
     /// When the time is up for the other cases, and for the essential ones.
     soft_deadline: Instant,
@@ -140,7 +142,13 @@ impl Work for Exploration<'_> {
     type Task = Job;
 
     fn next(&self) -> Option<Job> {
-        self.take(None)
+        self.take(None).or_else(|| {
+            if self.should_stop() || lock(&self.failure).is_some() {
+                return None;
+            }
+            let id = lock(&self.deferred).pop()?;
+            Some(Job { id, case: lock(&self.coverage).entries[id].case.clone() })
+        })
     }
 
     fn next_in_background(&self) -> Option<Job> {
@@ -259,11 +267,13 @@ impl Search<'_> {
             results.sample.as_ref().and_then(|normal| normal.trial.observations.clock.idle_speed);
         let mut reasons = self.doubts(baseline);
         reasons.iter().for_each(|reason| (self.console.line)(&format!("warning: {reason}")));
+        let mut coverage = Coverage::new(self.plan(baseline, speed.unwrap_or(1)));
         let exploration = Exploration {
             context: self.context,
             baseline,
             monitor: self.monitor,
-            coverage: Mutex::new(Coverage::new(self.plan(baseline, speed.unwrap_or(1)))),
+            deferred: Mutex::new(self.defer(&mut coverage)),
+            coverage: Mutex::new(coverage),
             cores: self.jobs.min,
             soft_deadline: self.soft_deadline,
             deadline: self.deadline,
