@@ -282,7 +282,7 @@ function eventRow(event, lanes, log) {
  */
 function gapRow(ms, lanes) {
   if (ms < GAP_MS) return null;
-  const time = ms < 180_000 ? `${Math.round(ms / 1000)} s` : `${Math.round(ms / 60_000)} minutes`;
+  const time = ms < 180_000 ? `${Math.floor(ms / 1000)} s` : `${Math.floor(ms / 60_000)} minutes`;
   return element("li", { class: "step outside" },
     element("time"), laneCell(lanes, null), element("p", { class: "sentence" }, `${time} later`));
 }
