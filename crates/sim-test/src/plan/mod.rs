@@ -273,8 +273,8 @@ impl Plan {
         }
     }
 
-    /// Returns the cases for the lookups that a trial has shown, and whose timer is too slow for the
-    /// runs without faults.
+    /// Returns the cases for the lookups that a trial has shown, and whose timer is too slow for
+    /// the runs without faults.
     pub fn add_lookups(&mut self, baseline: &Baseline, trial: &History) -> Vec<Case> {
         let planner = Planner { baseline, actions: &self.actions, pace: Pace::of(baseline) };
         let mut cases = Vec::new();

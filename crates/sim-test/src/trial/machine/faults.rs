@@ -239,7 +239,7 @@ impl<'a> Faults<'a> {
         })
     }
 
-    /// In an ordered trial, the burst that arms a signal waits until the earlier ones are processed.
+    /// In an ordered trial, the burst that arms a signal waits until the earlier ones are done.
     /// The signal then hits the first request for that burst, however fast the machine is.
     fn awaits_rest(&self, app: &App<'_>) -> bool {
         let Some(next) = self.pending().filter(|next| !next.is_armed) else { return false };
