@@ -88,10 +88,12 @@ fn a_static_program_has_the_same_clock() {
 
 #[test]
 fn a_clock_that_is_not_simulated_is_reported_and_ends_all_skipping() {
-    for (name, feature) in [("uptime", "/proc/uptime"), ("ntp_time", "adjtimex")] {
+    let cases =
+        [("uptime", "/proc/uptime"), ("ntp_time", "adjtimex"), ("blocked_counter", "RDTSC")];
+    for (name, feature) in cases {
         let Some(clock) = simulated() else { return };
         clock.spawn(Command::new(&*DYNAMIC).arg(name)).unwrap().wait().unwrap();
-        assert_eq!(clock.unsupported().unwrap().feature, feature);
+        assert!(clock.unsupported().unwrap().feature.contains(feature));
         assert!(clock.idle().is_none());
     }
 }

@@ -323,6 +323,18 @@ static void stopped_child(void) {
     await_child();
 }
 
+/* What has arrived during a pause comes before the timeout that has expired in it. */
+static void data_during_pause(void) {
+    int child = fork();
+    if (child == 0) _exit(poll(&(struct pollfd){ends[0], POLLIN, 0}, 1, HALF * 1000) != 1);
+    sleep(600);
+    kill(child, SIGSTOP);
+    sleep(HOUR - 600);
+    assert(write(ends[1], "x", 1) == 1);
+    kill(child, SIGCONT);
+    await_child();
+}
+
 static void *run_shell(void *command) {
     execl("/bin/sh", "sh", "-c", command, NULL);
     abort();
@@ -397,6 +409,14 @@ static void client(void) {
 static void uptime(void) { exit(open("/proc/uptime", O_RDONLY) < 0); }
 static void ntp_time(void) { exit(adjtimex(&(struct timex){0}) < 0); }
 
+static void blocked_counter(void) {
+    sigset_t all;
+    sigfillset(&all);
+    signal(SIGSEGV, count_signal);
+    sigprocmask(SIG_BLOCK, &all, NULL);
+    exit(__rdtsc() == 0);
+}
+
 #define CASE(name) {#name, name}
 static const struct {
     const char *name;
@@ -409,9 +429,9 @@ static const struct {
     CASE(ignored_signal_in_epoll), CASE(interval_timer), CASE(posix_timers),
     CASE(absolute_timerfd), CASE(periodic_timerfd), CASE(socket_timeout), CASE(send_timeout),
     CASE(split_requests), CASE(busy_exchange), CASE(ended_wait), CASE(stopped_child),
-    CASE(exec_in_thread), CASE(clocks), CASE(file_times),
+    CASE(data_during_pause), CASE(exec_in_thread), CASE(clocks), CASE(file_times),
     /* These are not listed. */
-    CASE(client), CASE(uptime), CASE(ntp_time),
+    CASE(client), CASE(uptime), CASE(ntp_time), CASE(blocked_counter),
 };
 
 int main(int count, char **values) {

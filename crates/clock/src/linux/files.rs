@@ -99,5 +99,10 @@ impl FileTimes {
 fn check_path(address: u64, memory: &Memory) -> Treatment {
     let mut path = [0; UPTIME.len()];
     memory.read(address, &mut path);
-    if path == UPTIME { Treatment::Unsupported("/proc/uptime") } else { Treatment::Run }
+    // The short form is relative to a descriptor of `/proc`.
+    if path == UPTIME || path.starts_with(b"uptime\0") {
+        Treatment::Unsupported("/proc/uptime")
+    } else {
+        Treatment::Run
+    }
 }

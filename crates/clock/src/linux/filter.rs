@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use libc::{BPF_ABS, BPF_JEQ, BPF_JGE, BPF_JGT, BPF_JMP, BPF_JSET, BPF_LD, BPF_RET, sock_filter};
 
-use self::Condition::{AllClear, Always, Futex, NonNull, NotStub, Positive};
+use self::Condition::{AllClear, Always, Equals, Futex, NonNull, NotStub, Positive};
 use super::sys::STUB_MARK;
 
 pub const SYS_FUTEX_WAIT: i64 = 455;
@@ -30,6 +30,8 @@ pub enum Kind {
     Timer,
     Timerfd,
     Socket,
+    /// It may change the handler of the signal by which RDTSC is emulated.
+    FaultHandler,
     /// It fails as on a kernel that lacks it, so that programs use the other calls.
     Absent,
     Unsupported(&'static str),
@@ -41,6 +43,7 @@ enum Condition {
     Always,
     NonNull(u32),
     Positive(u32),
+    Equals(u32, i32),
     AllClear(u32, i32),
     Futex,
     NotStub,
@@ -93,6 +96,7 @@ const CALLS: &[(i64, Condition, Kind)] = &[
     (libc::SYS_connect, Always, Kind::Socket),
     (libc::SYS_listen, Always, Kind::Socket),
     (libc::SYS_setsockopt, Always, Kind::Socket),
+    (libc::SYS_rt_sigaction, Equals(0, libc::SIGSEGV), Kind::FaultHandler),
     (libc::SYS_io_uring_setup, Always, Kind::Absent),
     (libc::SYS_io_submit, Always, Kind::Unsupported("Linux AIO")),
     (libc::SYS_io_getevents, NonNull(4), Kind::Unsupported("Linux AIO")),
@@ -170,6 +174,10 @@ fn compile(condition: Condition) -> Vec<sock_filter> {
             .then(load_low(argument))
             .when(BPF_JSET, flags.cast_unsigned(), &[allow()])
             .then(stop()),
+        Equals(argument, value) => program
+            .then(load_low(argument))
+            .when(BPF_JEQ, value.cast_unsigned(), &[stop()])
+            .then(allow()),
         NotStub => program.then(load_low(2)).when(BPF_JEQ, STUB_MARK, &[allow()]).then(stop()),
         Futex => {
             let mask = libc::FUTEX_CMD_MASK.cast_unsigned();

@@ -21,13 +21,23 @@ pub fn sleeps(thread: i32) -> Option<u64> {
     field(&format!("/proc/{thread}/status"), "voluntary_ctxt_switches").ok()
 }
 
+fn is_in_set(thread: i32, set: &str, signal: i32) -> io::Result<bool> {
+    let mask: String = field(&format!("/proc/{thread}/status"), set)?;
+    let mask = u64::from_str_radix(&mask, 16).map_err(io::Error::other)?;
+    Ok(mask >> (signal - 1) & 1 == 1)
+}
+
+/// Returns whether a process has a handler for a signal.
+pub fn handles(thread: i32, signal: i32) -> io::Result<bool> {
+    is_in_set(thread, "SigCgt", signal)
+}
+
 /// Returns whether a process discards a signal.
 pub fn ignores(thread: i32, signal: i32) -> io::Result<bool> {
-    let is_default = matches!(signal, libc::SIGCHLD | libc::SIGURG | libc::SIGWINCH);
-    let name = if is_default { "SigCgt" } else { "SigIgn" };
-    let mask: String = field(&format!("/proc/{thread}/status"), name)?;
-    let mask = u64::from_str_radix(&mask, 16).map_err(io::Error::other)?;
-    Ok((mask >> (signal - 1) & 1 == 1) != is_default)
+    match signal {
+        libc::SIGCHLD | libc::SIGURG | libc::SIGWINCH => Ok(!handles(thread, signal)?),
+        _ => is_in_set(thread, "SigIgn", signal),
+    }
 }
 
 /// Returns whether a thread is gone, or has released its memory.

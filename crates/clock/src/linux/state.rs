@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use super::call::Call;
 use super::files::FileTimes;
-use super::procfs::{self, Memory, Position, StatFile, SyscallFile};
+use super::procfs::{self, Activity, Memory, Position, StatFile, SyscallFile};
 use super::sockets::Sockets;
 use super::sys::{self, Alarm, Registers, Request};
 use super::time::{self, Format, MICROSECOND, MILLISECOND, NEVER, Nanos, Setting};
@@ -30,6 +30,8 @@ pub struct Process {
     pub memory: Memory,
     pub vdso: Patched,
     pub timers: Timers,
+    /// Whether it has set a handler for SIGSEGV.
+    pub handles_faults: bool,
 }
 
 /// How far a thread is with a call that the tracer has put before its own.
@@ -126,7 +128,9 @@ impl State {
             let memory = Memory::open(id)?;
             let vdso = vdso::apply(id, &memory)?;
             memory.write(vdso.offset, &self.offset.to_ne_bytes())?;
-            self.processes.insert(id, Process { memory, vdso, timers: Timers::default() });
+            let handles_faults = procfs::handles(id, libc::SIGSEGV)?;
+            let timers = Timers::default();
+            self.processes.insert(id, Process { memory, vdso, timers, handles_faults });
         }
         self.threads.insert(id, thread);
         Ok(())
@@ -190,8 +194,10 @@ impl State {
             }
             // Another call must not be interrupted: a write would return a part of its length.
             match thread.confirm_wait(*id) {
-                Ok(true) => thread.is_interrupted = sys::ptrace(Request::Interrupt, *id, 0).is_ok(),
-                Ok(false) => {
+                Ok(true) if thread.stat.activity() == Activity::Asleep => {
+                    thread.is_interrupted = sys::ptrace(Request::Interrupt, *id, 0).is_ok()
+                }
+                Ok(_) => {
                     let late = thread.wait.map(|wait| now - wait.deadline);
                     thread.check_at = late.map(|late| now + late.clamp(MIN_RECHECK, MAX_RECHECK));
                 }

@@ -96,6 +96,10 @@ impl State {
             && let Some(process) = self.processes.get(&self.threads[&id].process)
             && let Some(emulated) = read::emulate_counter(*registers, &process.memory, self.now())
         {
+            // The kernel removes the handler of a signal that a fault raises while it is blocked.
+            if process.handles_faults && !procfs::handles(id, signal)? {
+                self.reject(id, "the RDTSC instruction while SIGSEGV is blocked");
+            }
             return sys::set_registers(id, &emulated).map(|()| CONTINUE);
         }
         self.end_wait(id, registers, Some(signal))?;
@@ -116,11 +120,13 @@ impl State {
         let wait = thread.wait.filter(|wait| call.continues(&wait.call));
         // Only the tracer's own interruption is known to hit the same read of a socket.
         if let Some(wait) = wait.filter(|wait| wait.sleeps.is_none() || is_by_tracer) {
-            if wait.deadline <= now {
+            // After any other stop, the kernel first has to look for an event.
+            if is_by_tracer && wait.deadline <= now {
                 thread.wait = None;
                 return set_result(id, registers, wait.expire(memory));
             }
             wait.write_remaining(memory, now);
+            thread.check_at = Some(wait.deadline);
         }
         // Without a tracer, neither its late interruption nor an ignored signal would end the call.
         if result == failure(libc::EINTR)
@@ -130,6 +136,9 @@ impl State {
             set_result(id, registers, failure(ERESTARTNOHAND))?;
         } else if signal.is_some() {
             thread.restarted = None;
+        }
+        if let Some(time) = thread.check_at {
+            self.wake_by(time);
         }
         Ok(())
     }
@@ -156,7 +165,7 @@ impl State {
         let now = self.now();
         let thread = self.threads.get_mut(&id)?;
         let process = thread.process;
-        let Process { memory, vdso, timers } = self.processes.get_mut(&process)?;
+        let Process { memory, vdso, timers, .. } = self.processes.get_mut(&process)?;
         let restarted = thread.restarted.take().filter(|wait| wait.call == call);
         thread.wait = None;
         thread.check_at = None;
@@ -182,6 +191,7 @@ impl State {
                 let nonzero = vdso.base;
                 self.sockets.enter(&SocketCall { process, call, memory, nonzero, no_delay })
             }
+            Kind::FaultHandler => Treatment::RunAndStop,
             Kind::Absent => Treatment::Return(failure(libc::ENOSYS)),
             Kind::Unsupported(feature) => Treatment::Unsupported(feature),
         };
@@ -213,6 +223,7 @@ impl State {
             }
             Kind::File => self.files.exit(&call, &process.memory),
             Kind::Timer => process.timers.add(&call, &process.memory),
+            Kind::FaultHandler => process.handles_faults = procfs::handles(id, libc::SIGSEGV)?,
             Kind::Timerfd | Kind::Absent | Kind::Unsupported(_) => {}
         }
         self.end_wait(id, registers, None)
