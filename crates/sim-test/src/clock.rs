@@ -39,8 +39,6 @@ pub struct ClockUsage {
     /// The duration of the trial in real time. On its own clock, it took `real + skipped`.
     pub real: Duration,
     pub skipped: Duration,
-    /// How often time was skipped.
-    pub skips: u64,
     /// The time skipped per unit of CPU time, at the end of a complete run without faults.
     pub idle_speed: Option<u32>,
     pub unsupported: Option<Unsupported>,

@@ -62,6 +62,9 @@ pub trait Cluster {
     /// Waits up to `longest` for traffic, and records it.
     fn poll(&mut self, history: &mut History, longest: Duration) -> Vec<Firing>;
 
+    /// Advances to the present on the simulated clock, and accepts no request.
+    fn catch_up(&mut self) {}
+
     /// Passes on the messages that are due while the simulated clock is idle. Returns whether there
     /// were any.
     fn deliver(&mut self) -> bool {

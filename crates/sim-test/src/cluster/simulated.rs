@@ -169,6 +169,10 @@ impl Cluster for SimulatedCluster<'_> {
         self.record(history)
     }
 
+    fn catch_up(&mut self) {
+        self.driver.catch_up();
+    }
+
     fn deliver(&mut self) -> bool {
         self.feeder.poll(&mut self.driver);
         self.driver.deliver()

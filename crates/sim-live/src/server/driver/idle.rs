@@ -69,8 +69,8 @@ impl Order {
 }
 
 impl Driver {
-    /// Makes [`Driver::deliver`] pass on messages in an order that a seed decides, and responses one
-    /// at a time. [`Driver::turn`] still passes on all of them at once.
+    /// Makes [`Driver::deliver`] pass on messages in an order that a seed decides, and responses
+    /// one at a time. [`Driver::turn`] still passes on all of them at once.
     pub fn order_by(&mut self, seed: u64) {
         let release_at = self.now;
         self.order =
@@ -83,10 +83,15 @@ impl Driver {
         self.order.as_ref().and_then(Order::deadline).is_some()
     }
 
+    /// Advances to the present. Returns whether the session had outputs.
+    pub fn catch_up(&mut self) -> bool {
+        self.now = self.time_of(self.clock.now());
+        self.advance()
+    }
+
     /// Advances to the present, and passes on what is due. Returns whether there was anything.
     pub fn deliver(&mut self) -> bool {
-        self.now = self.time_of(self.clock.now());
-        let has_outputs = self.advance();
+        let has_outputs = self.catch_up();
         if let Some(order) = &mut self.order
             && order.deadline().is_some_and(|at| at <= self.now)
         {

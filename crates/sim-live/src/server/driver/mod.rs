@@ -99,6 +99,8 @@ pub struct Driver {
     /// The time to which the session has advanced.
     now: Instant,
     listeners: BTreeMap<usize, Listener>,
+    /// Whether each broker was up when the ports were last updated.
+    were_up: Vec<bool>,
     connections: Arc<AtomicU32>,
     sockets: BTreeMap<u32, UnboundedSender<Bytes>>,
     /// When each socket of an observed session got the response to its last request.
@@ -164,6 +166,7 @@ impl Driver {
             is_stopped: false,
             now,
             listeners: BTreeMap::new(),
+            were_up: Vec::new(),
             connections: Arc::default(),
             sockets: BTreeMap::new(),
             idle_since: BTreeMap::new(),
@@ -225,6 +228,7 @@ impl Driver {
     }
 
     fn open_port(&mut self, index: usize, broker: u32, first: u16) -> Result<(), String> {
+        self.were_up.clear();
         let port = if first == 0 { Ok(0) } else { u16::try_from(u32::from(first) + broker - 1) };
         let port = port.map_err(|_| {
             format!("port {first} leaves no room for b{broker}; choose a lower one")
@@ -348,6 +352,11 @@ impl Driver {
 
     /// Makes the port of each broker accept connections exactly while the broker does.
     fn update_ports(&mut self) {
+        let are_up = || self.session.listening().map(|(_, is_up)| is_up);
+        if are_up().eq(self.were_up.iter().copied()) {
+            return;
+        }
+        self.were_up = are_up().collect();
         let mut added = Vec::new();
         for (broker, is_up) in self.session.listening() {
             for (index, listener) in &self.listeners {

@@ -526,7 +526,6 @@ impl<'a> Driver<'a> {
         observations.clock = ClockUsage {
             real: self.started.elapsed(),
             skipped: self.clock.skipped() - self.skipped_at_start,
-            skips: self.skipping.skips,
             idle_speed: self.skipping.idle_speed,
             unsupported: self.clock.unsupported(),
             outside_servers: self.clock.outside_servers().into_iter().collect(),

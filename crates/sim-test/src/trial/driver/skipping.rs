@@ -26,13 +26,12 @@ const TIMER_SLACK: Duration = Duration::from_millis(50);
 const POLLING_TIMERS: u32 = 8;
 const SHORT_TIMER: Duration = Duration::from_micros(1_200);
 const POLLING_SLACK: Duration = Duration::from_millis(10);
-/// The speed is measured until this much is skipped, or a limit of CPU time or real time is reached.
+/// The speed is measured until this much is skipped, or up to a limit of CPU time or real time.
 const MEASURED_TIME: Duration = Duration::from_secs(20);
 const MAX_MEASURED_CPU_TIME: Duration = Duration::from_secs(2);
 const MAX_MEASURED_REAL_TIME: Duration = Duration::from_secs(6);
 
 pub struct Skipping {
-    pub skips: u64,
     pub idle_speed: Option<u32>,
     short_timers: u32,
     last_idle: RealInstant,
@@ -42,12 +41,11 @@ pub struct Skipping {
 impl Skipping {
     pub fn new() -> Skipping {
         let now = RealInstant::now();
-        Skipping { skips: 0, idle_speed: None, short_timers: 0, last_idle: now, last_look: now }
+        Skipping { idle_speed: None, short_timers: 0, last_idle: now, last_look: now }
     }
 
     /// Returns how much to skip if the application's next timer is due after some time.
     fn step(&mut self, timer: Duration, is_long_wait: bool) -> Duration {
-        self.skips += 1;
         self.short_timers =
             if timer <= SHORT_TIMER { self.short_timers.saturating_add(1) } else { 0 };
         if is_long_wait {
@@ -111,10 +109,7 @@ impl Driver<'_> {
             let is_ordered = self.is_ordered();
             if !firings.is_empty() && (idle.is_some() || !is_ordered) {
                 // The time of the cluster must not be before that of a call.
-                let now = self.cluster.time_of(self.clock.now());
-                while self.cluster.now() < now {
-                    self.cluster.skip(now);
-                }
+                self.cluster.catch_up();
                 firings.extend(self.cluster.record(self.trial.history_mut()));
                 return Ok(firings);
             }
