@@ -76,8 +76,8 @@ pub trait Cluster {
         false
     }
 
-    /// Skips the simulated clock to some time, or to an earlier message.
-    fn skip(&mut self, _limit: Instant) {}
+    /// Skips the simulated clock to the next message, within some limits.
+    fn skip(&mut self, _earliest: Instant, _limit: Instant) {}
 
     /// Records the traffic of [`Cluster::deliver`] and [`Cluster::skip`].
     fn record(&mut self, history: &mut History) -> Vec<Firing> {

@@ -182,8 +182,8 @@ impl Cluster for SimulatedCluster<'_> {
         self.driver.keeps_responses()
     }
 
-    fn skip(&mut self, limit: Instant) {
-        self.driver.skip(limit.min(self.feeder.deadline(self.now())));
+    fn skip(&mut self, earliest: Instant, limit: Instant) {
+        self.driver.skip(earliest, limit.min(self.feeder.deadline(self.now())));
     }
 
     fn record(&mut self, history: &mut History) -> Vec<Firing> {

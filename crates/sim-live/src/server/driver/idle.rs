@@ -114,12 +114,13 @@ impl Driver {
     }
 
     /// Runs the cluster until `limit` or until it has an output, and skips the clock to that time.
-    pub fn skip(&mut self, limit: Instant) {
+    /// The outputs before `earliest` are passed on together.
+    pub fn skip(&mut self, earliest: Instant, limit: Instant) {
         let mut time = limit.min(self.order.as_ref().and_then(Order::deadline).unwrap_or(limit));
         while let Some(next) = self.session.next_event().filter(|next| *next <= time) {
             self.session.advance(next, &mut |_| {});
             if self.session.has_outputs() || self.session.next_event() == Some(next) {
-                time = next;
+                time = next.max(earliest).min(time);
                 break;
             }
         }

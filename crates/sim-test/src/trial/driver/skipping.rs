@@ -19,8 +19,10 @@ const MAX_BUSY_TIME: Duration = Duration::from_millis(500);
 const MAX_REAL_TIME: Duration = Duration::from_millis(100);
 /// If the trial's deadline is further away, nothing has happened for some seconds.
 const LONG_WAIT: Duration = Duration::from_secs(1);
-/// In a long wait, the application's timers fire together, at most this much too late.
-const TIMER_SLACK: Duration = Duration::from_millis(50);
+/// In a long wait, timers and Kafka's responses come together. They are late by at most this
+/// fraction of the time until the deadline, and by at most this much.
+const SLACK_DIVISOR: u32 = 20;
+const MAX_SLACK: Duration = Duration::from_millis(100);
 /// An application polls if it sets this many short timers in a row without any progress, as
 /// KafkaJS always does. Those timers get some slack in any wait.
 const POLLING_TIMERS: u32 = 8;
@@ -30,6 +32,10 @@ const POLLING_SLACK: Duration = Duration::from_millis(10);
 const MEASURED_TIME: Duration = Duration::from_secs(20);
 const MAX_MEASURED_CPU_TIME: Duration = Duration::from_secs(2);
 const MAX_MEASURED_REAL_TIME: Duration = Duration::from_secs(6);
+
+fn slack(wait: Duration) -> Duration {
+    if wait > LONG_WAIT { (wait / SLACK_DIVISOR).min(MAX_SLACK) } else { Duration::ZERO }
+}
 
 pub struct Skipping {
     pub idle_speed: Option<u32>,
@@ -45,11 +51,11 @@ impl Skipping {
     }
 
     /// Returns how much to skip if the application's next timer is due after some time.
-    fn step(&mut self, timer: Duration, is_long_wait: bool) -> Duration {
+    fn step(&mut self, timer: Duration, slack: Duration) -> Duration {
         self.short_timers =
             if timer <= SHORT_TIMER { self.short_timers.saturating_add(1) } else { 0 };
-        if is_long_wait {
-            timer.max(TIMER_SLACK)
+        if !slack.is_zero() {
+            timer.max(slack)
         } else if self.short_timers > POLLING_TIMERS {
             POLLING_SLACK
         } else {
@@ -121,14 +127,14 @@ impl Driver<'_> {
                 continue;
             };
             self.skipping.last_idle = RealInstant::now();
-            let is_long_wait = until.since(started) > LONG_WAIT;
+
             if self.cluster.deliver() || self.proxies.release_next() {
                 firings = self.cluster.record(self.trial.history_mut());
             } else if is_due && !self.cluster.keeps_responses() {
                 return Ok(firings);
             } else {
                 let limit = if is_due { self.cluster.now() + POLL_INTERVAL } else { until };
-                firings = self.skip(idle, limit, is_long_wait)?;
+                firings = self.skip(idle, limit, slack(until.since(started)))?;
             }
             // An exchange of messages need never end.
             if is_due && (!is_ordered || real_start.elapsed() >= MAX_BUSY_TIME) {
@@ -154,12 +160,7 @@ impl Driver<'_> {
         Ok(self.cluster.poll(self.trial.history_mut(), pause))
     }
 
-    fn skip(
-        &mut self,
-        idle: Idle,
-        limit: Instant,
-        is_long_wait: bool,
-    ) -> Result<Vec<Firing>, Stop> {
+    fn skip(&mut self, idle: Idle, limit: Instant, slack: Duration) -> Result<Vec<Firing>, Stop> {
         if self.runs_script() || !self.trial.may_skip() {
             let pause = MAX_PAUSE.min(self.poll_guard()?);
             return Ok(self.cluster.poll(self.trial.history_mut(), pause));
@@ -168,8 +169,8 @@ impl Driver<'_> {
         let rounded_up = idle.deadline.map(|time| time + Duration::from_micros(1));
         let wakeup = rounded_up.map_or(limit, |time| self.cluster.time_of(time));
         let now = self.cluster.now();
-        let step = self.skipping.step(wakeup.since(now), is_long_wait);
-        self.cluster.skip(limit.min(now + step));
+        let step = self.skipping.step(wakeup.since(now), slack);
+        self.cluster.skip(now + slack, limit.min(now + step));
         Ok(self.cluster.record(self.trial.history_mut()))
     }
 
@@ -205,12 +206,14 @@ mod tests {
     #[test]
     fn timers_are_late_only_in_a_long_wait_or_while_the_application_polls() {
         let mut skipping = Skipping::new();
-        let mut step = |timer, is_long_wait| {
-            skipping.step(Duration::from_millis(timer), is_long_wait).as_millis()
+        let mut step = |timer, wait| {
+            skipping
+                .step(Duration::from_millis(timer), slack(Duration::from_secs(wait)))
+                .as_millis()
         };
-        assert!((0..100).all(|_| step(5, false) == 5));
-        assert!((0..POLLING_TIMERS).all(|_| step(1, false) == 1));
-        assert_eq!([step(1, false), step(5, false), step(1, false)], [10, 5, 1]);
-        assert_eq!([step(5, true), step(70, true)], [50, 70]);
+        assert!((0..100).all(|_| step(5, 1) == 5));
+        assert!((0..POLLING_TIMERS).all(|_| step(1, 1) == 1));
+        assert_eq!([step(1, 1), step(5, 1), step(1, 1)], [10, 5, 1]);
+        assert_eq!([step(5, 9), step(170, 9)], [100, 170]);
     }
 }
