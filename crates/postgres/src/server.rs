@@ -232,9 +232,12 @@ impl Server {
             && let Some(snapshot) = &self.snapshot
         {
             let server = snapshot.start(private, number, clock).map_err(|error| {
-                format!(
-                    "cannot start PostgreSQL on the simulated clock: {error}; pass --clock real"
-                )
+                let mut message =
+                    format!("cannot start PostgreSQL on the simulated clock: {error}");
+                if error.kind() == std::io::ErrorKind::PermissionDenied {
+                    message += "; run as a user other than root, or with --cap-add SYS_PTRACE";
+                }
+                message
             })?;
             let name = snapshot.database.clone();
             return Ok(Database::new(&self.template, name, number, Some(server)));

@@ -111,12 +111,12 @@ impl Proxy {
     }
 
     /// Closes the connections that have had no traffic for some time.
-    pub fn disconnect_idle(&self, idle: Duration) {
-        for link in lock(&self.shared.links).iter().filter_map(Weak::upgrade) {
-            if link.is_idle_for(idle) {
-                link.disconnect();
-            }
-        }
+    /// Returns whether there were any.
+    pub fn disconnect_idle(&self, idle: Duration) -> bool {
+        let mut links = Vec::from_iter(lock(&self.shared.links).iter().filter_map(Weak::upgrade));
+        links.retain(|link| link.is_idle_for(idle));
+        links.iter().for_each(|link| link.disconnect());
+        !links.is_empty()
     }
 }
 

@@ -103,6 +103,12 @@ pub enum EventKind {
     BrokerRestarted,
     /// It sent a request to join its group.
     Joined,
+    /// It sent a request to leave its group.
+    Left,
+    /// It opened a connection to this dependency during an outage.
+    Unreachable(Name),
+    /// This dependency closed a connection that was idle.
+    IdleClosed(Name),
     /// It received an error.
     Error(Api, ErrorCode),
 }

@@ -219,7 +219,11 @@ impl<'a> Recorder<'a> {
             history.subscriptions.extend(heartbeat.subscribed_topics.iter().flatten().cloned());
             if heartbeat.member_epoch == 0 {
                 history.add_event(*at, instance, EventKind::Joined);
+            } else if heartbeat.member_epoch < 0 {
+                history.add_event(*at, instance, EventKind::Left);
             }
+        } else if let Request::LeaveGroup(_) = &**request {
+            history.add_event(*at, instance, EventKind::Left);
         } else if let Request::OffsetCommit(it) = &**request {
             self.pending_commits
                 .insert(seen.id, commits(seen, &it.committer, &it.partitions, image));
@@ -366,6 +370,9 @@ impl<'a> Recorder<'a> {
         if let (Request::Fetch(request), Response::Fetch(response)) = (&*seen.request, response) {
             errors.extend(response.partitions.iter().map(|it| it.error));
             self.fetched(history, seen, request, response, image);
+        }
+        if let Response::ListOffsets(offsets) = response {
+            errors.extend(offsets.partitions.iter().map(|partition| partition.error));
         }
         if let Response::Metadata(metadata) = response {
             errors.extend(metadata.topics.iter().map(|topic| topic.error));

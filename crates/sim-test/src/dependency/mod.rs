@@ -39,7 +39,7 @@ use self::session::{Endpoint, Traffic};
 use crate::call::{POSTGRES, Protocol};
 use crate::clock::Schedule;
 use crate::cluster::Firing;
-use crate::event::Instance;
+use crate::event::{EventKind, Instance};
 use crate::fault::Fault;
 use crate::history::{History, Name};
 use crate::inputs::Inputs;
@@ -208,8 +208,11 @@ impl<'a> Proxies<'a> {
     /// Closes the connections of the instances that have had no traffic for some time.
     pub fn close_idle(&self, idle: Duration) {
         for Listener { endpoint, proxy } in self.listeners.borrow().iter() {
-            if endpoint.instance.is_some() {
-                proxy.disconnect_idle(idle);
+            if let Some(instance) = &endpoint.instance
+                && proxy.disconnect_idle(idle)
+            {
+                self.traffic
+                    .add_event(instance, EventKind::IdleClosed(endpoint.classifier.name.clone()));
             }
         }
     }
@@ -252,6 +255,9 @@ impl<'a> Proxies<'a> {
         let changed = std::mem::take(&mut self.traffic.lock().changed);
         for (index, call) in changed {
             history.record_call(index, call, now);
+        }
+        for event in std::mem::take(&mut self.traffic.lock().events) {
+            history.add_event(event.at, &event.instance, event.kind);
         }
         firings
     }

@@ -132,6 +132,14 @@ impl Rules {
         std::mem::take(&mut lock(&self.firings))
     }
 
+    /// Returns whether a new connection would be refused, or get no response.
+    pub fn is_unreachable(&self, instance: &Instance, dependency: &str) -> bool {
+        lock(&self.rules).values().any(|rule| {
+            rule.is_for(instance, dependency)
+                && (rule.is_silent() || rule.outage() == Some(Failure::Disconnect))
+        })
+    }
+
     /// Blocks while the dependency is silent.
     pub fn refuses_connections(&self, instance: &Instance, dependency: &str) -> bool {
         let mut rules = lock(&self.rules);

@@ -18,11 +18,13 @@ use super::safety::Unsafe;
 use super::tcp::Stream;
 use crate::call::{Access, Call, CallError, Failure, Operation, Protocol};
 use crate::clock::Schedule;
-use crate::event::Instance;
+use crate::event::{Event, EventKind, Instance};
 use crate::fault::When;
 use crate::history::{Fields, Name};
 use crate::process::lock;
 
+/// A client may reconnect without any delay.
+const MAX_EVENTS: usize = 10_000;
 const MAX_PROBLEMS: usize = 4;
 /// The stub's response to an idempotency key that a different request has had.
 const KEY_CONFLICT_STATUS: u16 = 400;
@@ -89,6 +91,9 @@ pub struct State {
     /// The first statement that a proxy has refused.
     pub refusal: Option<Unsafe>,
     pub max_connections: usize,
+    /// The events that the history does not have yet.
+    pub events: Vec<Event>,
+    event_count: usize,
     connections: usize,
     calls: usize,
     transactions: u64,
@@ -152,6 +157,14 @@ impl Traffic {
         self.origin + self.clock.now().duration_since(self.created)
     }
 
+    pub fn add_event(&self, instance: &Instance, kind: EventKind) {
+        let mut state = self.lock();
+        if state.event_count < MAX_EVENTS {
+            state.event_count += 1;
+            state.events.push(Event { at: self.now(), instance: instance.clone(), kind });
+        }
+    }
+
     pub fn lock(&self) -> MutexGuard<'_, State> {
         lock(&self.state)
     }
@@ -168,8 +181,13 @@ pub struct Endpoint {
 impl Interceptor for Endpoint {
     fn connect(&self) -> Option<Box<dyn Session>> {
         let Endpoint { instance, classifier, traffic } = self;
-        if instance.iter().any(|it| traffic.rules.refuses_connections(it, &classifier.name)) {
-            return None;
+        if let Some(instance) = instance
+            && traffic.rules.is_unreachable(instance, &classifier.name)
+        {
+            traffic.add_event(instance, EventKind::Unreachable(classifier.name.clone()));
+            if traffic.rules.refuses_connections(instance, &classifier.name) {
+                return None;
+            }
         }
         let mut state = traffic.lock();
         if instance.is_some() {

@@ -9,9 +9,11 @@ use seedlog::time::Instant;
 use super::step::{Step, is_poll};
 use super::{Cause, Detail, Evidence, Explanation, explained, explained_with};
 use crate::call::{Access, Call, Operation, Protocol};
-use crate::event::Instance;
+use crate::claim::Kind;
+use crate::event::{EventKind, Instance};
 use crate::history::{Commit, Destination, History, Name, Submission};
 use crate::verdict::Problem;
+use crate::verdict::unfinished;
 
 /// When an instance declared an input done, with a commit or a response.
 struct Completion<'a> {
@@ -125,6 +127,11 @@ impl<'a> Evidence<'a> {
             && step.is_none_or(|step| step.input_topic().is_none())
             && self.is_relayed(input, destination)
         {
+            // Without faults, a later write marks the row, so this one has only claimed it.
+            let table = Destination::Table(removal.operation.object.clone());
+            if unfinished(self.baseline, history, input, &table).is_some() {
+                return explained(Cause::Unknown, &removal.by);
+            }
             return match destination {
                 Destination::Table(_) => explained(Cause::MarkerInSeparateTransaction, &removal.by),
                 Destination::Topic(_) | Destination::Route(_) | Destination::Sink => {
@@ -185,7 +192,10 @@ impl<'a> Evidence<'a> {
                 && self.baseline_calls(input).next().is_some();
             return if is_early { explained(Cause::ResponseBeforeAck, done.by) } else { None };
         };
-        failed?;
+        let Some(failed) = failed else {
+            let detail = self.closed_while_idle(input, commit).filter(|_| !is_interrupted)?;
+            return explained_with(Cause::SwallowedError, done.by, Some(detail));
+        };
         // Other workers go on while the one whose call failed stops the process.
         let is_overtaken = is_unwritten
             && (is_interrupted || !is_skipped)
@@ -194,12 +204,39 @@ impl<'a> Evidence<'a> {
             Cause::HighestOffset
         } else if !is_skipped {
             is_unwritten.then_some(Cause::CommitBeforeProcessing)?
-        } else if has_failed_repeatedly(&self.calls_at(input, step), done.by) {
+        } else if has_failed_repeatedly(&self.calls_at(input, step), done.by)
+            || self.has_reconnected_repeatedly(commit, failed.at)
+        {
             Cause::RetriesExhausted
         } else {
             Cause::SwallowedError
         };
         explained(cause, done.by)
+    }
+
+    /// Returns whether an instance made more attempts to connect before a commit than it lost
+    /// inputs. Such attempts carry no token.
+    pub(super) fn has_reconnected_repeatedly(&self, commit: &Commit, since: Instant) -> bool {
+        let attempts = self.history.events_of(&commit.by, since).filter(|event| {
+            event.at <= commit.at && matches!(event.kind, EventKind::Unreachable(_))
+        });
+        attempts.count() > self.judgment.of(Kind::Lost).count()
+    }
+
+    /// Names the dependency that got no call for an input, right after it had closed an idle
+    /// connection. A call on a closed connection never reaches the proxy.
+    fn closed_while_idle(&self, input: usize, commit: &Commit) -> Option<Detail> {
+        let history = self.history;
+        let faults = self.faults(None).map(|(at, _)| at);
+        let last_fault = faults.filter(|at| *at <= commit.at).max()?;
+        history.events_of(&commit.by, last_fault).find_map(|event| {
+            let EventKind::IdleClosed(name) = &event.kind else { return None };
+            let is_to_it = |call: &Call| call.operation.dependency == *name;
+            let is_explained = event.at <= history.inputs[input].written
+                && self.baseline_calls(input).next().is_some_and(is_to_it)
+                && !history.calls_of(input).any(is_to_it);
+            is_explained.then(|| Detail::IdleConnection(name.clone()))
+        })
     }
 
     /// Returns whether an output follows a poll of its input without faults.

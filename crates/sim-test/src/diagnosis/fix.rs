@@ -155,6 +155,12 @@ impl Evidence<'_> {
                      second when it finds the row of the first"
                 );
             }
+            Some(Detail::IdleConnection(name)) => {
+                fix.text = format!(
+                    "repeat a call that fails because {name} has closed an idle connection, or \
+                     let the pool check each connection before it is used"
+                );
+            }
             Some(Detail::SuccessResponse) => {
                 fix.text = "after a failed call, repeat it or respond with an error".into();
             }
@@ -183,6 +189,10 @@ impl Evidence<'_> {
                 fix.text = format!("{}; {NEXT_COMMIT}", fix.text);
             }
             None => {}
+        }
+        if cause == Cause::NonIdempotentWrite && self.faults(None).any(|(_, fault)| fault.is_long())
+        {
+            fix.text += "; if the application already remembers IDs, keep them for longer";
         }
         fix
     }

@@ -169,8 +169,9 @@ impl<'a> Evidence<'a> {
             .take_while(|call| call.executed.is_none())
             .collect();
         let is_late = self.is_commit_late(loss, unanswered.last()?.at);
-        let cause =
-            if unanswered.len() > 1 { Cause::RetriesExhausted } else { Cause::SwallowedError };
+        let has_retried =
+            unanswered.len() > 1 || self.has_reconnected_repeatedly(loss.commit, fetched);
+        let cause = if has_retried { Cause::RetriesExhausted } else { Cause::SwallowedError };
         explained(cause, by).filter(|_| is_late && !self.was_interrupted(by))
     }
 

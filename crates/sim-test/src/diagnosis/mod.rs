@@ -21,6 +21,7 @@ mod step;
 mod stuck;
 mod timeline;
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
@@ -34,7 +35,7 @@ use crate::claim::Kind;
 use crate::content::Change;
 use crate::event::Instance;
 use crate::fault::Fault;
-use crate::history::{Batch, EventKind, History, describe_duration};
+use crate::history::{Batch, EventKind, History, Name, describe_duration};
 use crate::verdict::{Judgment, Problem, Violation, unfinished};
 use fix::Fix;
 pub use known_issue::KnownIssue;
@@ -80,6 +81,8 @@ enum Detail {
     SuccessResponse,
     /// A call with an idempotent method was repeated with other values.
     DifferentRequest,
+    /// This dependency had closed an idle connection.
+    IdleConnection(Name),
 }
 
 /// Explains a violation with a cause that an instance shows.
@@ -258,7 +261,15 @@ impl<'a> Evidence<'a> {
     /// Returns the first affected input whose cause is known, or else the first. Later inputs often
     /// suffer from what happened to an earlier one.
     fn explain(&self, kind: Kind) -> Example<'a> {
-        for problem in self.judgment.of(kind).take(MAX_EXAMINED) {
+        let mut problems = Vec::from_iter(self.judgment.of(kind));
+        if kind == Kind::Stuck {
+            // The others wait behind the input that fails again and again.
+            problems.sort_by_cached_key(|problem| {
+                let calls = self.history.calls_of(problem.input);
+                Reverse(calls.filter(|call| call.failure.is_some()).count())
+            });
+        }
+        for problem in problems.into_iter().take(MAX_EXAMINED) {
             let explanation = match kind {
                 Kind::Lost => self.explain_loss(problem),
                 Kind::Duplicated => self.explain_duplicate(problem),

@@ -106,7 +106,10 @@ pub fn of(
     calls: Vec<Fact>,
 ) -> Vec<Fact> {
     let shows_errors = input.is_none() && calls.is_empty();
-    let mut facts = [calls, events(history)].concat();
+    // An error can have the same time as the fault that causes it.
+    let (responses, calls): (Vec<Fact>, Vec<Fact>) =
+        calls.into_iter().partition(|fact| fact.kind == FactKind::Lifecycle);
+    let mut facts = [calls, events(history), responses].concat();
     if shows_errors {
         facts.extend(errors(history));
     }
@@ -252,17 +255,36 @@ fn starts_past(history: &History, input: usize) -> impl Iterator<Item = Fact> {
 fn events(history: &History) -> Vec<Fact> {
     // The first starts need no line.
     let later = history.events.iter().skip_while(|event| {
-        matches!(event.kind, EventKind::Started | EventKind::Joined | EventKind::Error(..))
+        matches!(
+            event.kind,
+            EventKind::Started | EventKind::Joined | EventKind::Left | EventKind::Error(..)
+        )
     });
     let facts = later.filter_map(|event| {
         let is_fault = matches!(event.kind, EventKind::Fault(_));
         let kind = if is_fault { FactKind::Fault } else { FactKind::Lifecycle };
-        Some(Fact::new(event.at, kind, &event.instance, describe(event)?))
+        Some(Fact::new(event.at, kind, &event.instance, describe(history, event)?))
     });
     facts.collect()
 }
 
-fn describe(Event { instance, kind, .. }: &Event) -> Option<String> {
+/// Describes a departure from the group that `max.poll.interval.ms` explains.
+fn describe_departure(history: &History, instance: &Instance, at: Instant) -> Option<String> {
+    let interval = history.clients.get(instance)?.max_poll_interval?;
+    let fault = history.events.iter().rfind(|event| {
+        event.at <= at && event.instance == *instance && matches!(event.kind, EventKind::Fault(_))
+    })?;
+    let elapsed = at.since(fault.at);
+    (elapsed.abs_diff(interval) <= interval / 20).then(|| {
+        format!(
+            "{instance} left its group {} after the fault; its max.poll.interval.ms is {}",
+            describe_duration(elapsed),
+            interval.as_millis()
+        )
+    })
+}
+
+fn describe(history: &History, Event { at, instance, kind }: &Event) -> Option<String> {
     Some(match kind {
         EventKind::Started => format!("the test started {instance}"),
         EventKind::Fault(fault) => fault.describe(instance),
@@ -282,13 +304,13 @@ fn describe(Event { instance, kind, .. }: &Event) -> Option<String> {
         ),
         EventKind::SessionsAwaited(time) => {
             format!(
-                "the test waited {} for the session of {instance} to end",
+                "the session of {instance} ended {} after it had stopped",
                 describe_duration(*time)
             )
         }
         EventKind::TransactionAwaited(time) => {
             format!(
-                "the test waited {} for the transaction of {instance} to end",
+                "the transaction of {instance} ended {} after it had stopped",
                 describe_duration(*time)
             )
         }
@@ -299,6 +321,11 @@ fn describe(Event { instance, kind, .. }: &Event) -> Option<String> {
         ),
         EventKind::BrokerRestarted => "the test restarted the broker".into(),
         EventKind::RestartHeld => format!("the test ran --check before it replaced {instance}"),
+        EventKind::Left => describe_departure(history, instance, *at)?,
+        EventKind::Unreachable(name) => {
+            format!("{instance} tried to connect to {name}, without success")
+        }
+        EventKind::IdleClosed(name) => format!("{name} closed an idle connection of {instance}"),
         EventKind::Joined | EventKind::Error(..) => return None,
     })
 }

@@ -49,6 +49,13 @@ pub fn rows(test: &Test, results: &Results) -> Vec<Row> {
         );
         rows.push(("missed", text));
     }
+    for dependency in &times.awaited {
+        let text = format!(
+            "a connection to {dependency} that stays silent and never closes; the application \
+             waited 10 minutes for a response, so check that its calls have a timeout"
+        );
+        rows.push(("missed", text));
+    }
     rows
 }
 

@@ -35,6 +35,8 @@ pub enum Fallback {
     Slow(u32),
     #[error("without faults, the application behaves differently with the simulated clock")]
     Differs,
+    #[error("a failure occurred only while an outside server's clock was behind")]
+    NotRepeated,
     #[error("a trial did not start ({0})")]
     CannotStart(String),
 }

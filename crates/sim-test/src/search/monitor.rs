@@ -10,7 +10,10 @@ use super::Undecided;
 use super::error::SearchError;
 use super::fallback::check_trial;
 use crate::coverage::Example;
-use crate::fault::{Fault, describe_all};
+use crate::event::{Event, EventKind};
+use crate::fault::{Action, Fault, describe_all};
+use crate::history::History;
+use crate::pace::Limits;
 use crate::process::lock;
 use crate::trial::Finished;
 
@@ -22,6 +25,27 @@ pub struct Times {
     pub longest_outage: Option<Duration>,
     /// The servers that the application has used without a proxy.
     pub outside_servers: BTreeSet<Peer>,
+    /// The dependencies whose silence the application has waited out.
+    pub awaited: BTreeSet<String>,
+}
+
+/// Returns the dependency of a long silence during which an instance did nothing more about it.
+fn awaited_dependency(history: &History, event: &Event) -> Option<String> {
+    let EventKind::Fault(fault) = &event.kind else { return None };
+    let point = fault.call.as_ref()?;
+    if fault.action != Action::Silence || fault.duration() < Limits::LONG_WAIT {
+        return None;
+    }
+    // Other workers may begin their calls a moment later.
+    let period = event.at + Duration::from_secs(1)..event.at + Limits::LONG_WAIT;
+    let mut events = history.events_of(&event.instance, event.at);
+    let mut calls = history.calls.iter().filter(|call| call.by == event.instance);
+    let has_reacted = calls.any(|call| period.contains(&call.at))
+        || events.any(|later| {
+            (later.is_stop() && later.at < period.end)
+                || (matches!(later.kind, EventKind::Unreachable(_)) && period.contains(&later.at))
+        });
+    (!has_reacted && history.active > period.end).then(|| point.dependency.to_string())
 }
 
 impl Times {
@@ -30,6 +54,9 @@ impl Times {
         self.real += usage.real;
         self.skipped += usage.skipped;
         self.outside_servers.extend(usage.outside_servers.keys().cloned());
+        let history = &trial.history;
+        self.awaited
+            .extend(history.events.iter().filter_map(|event| awaited_dependency(history, event)));
         let tested = trial.rounds.iter().filter(|round| round.is_complete && round.miss.is_none());
         let outages = tested.flat_map(|round| &round.fired).filter(|fault| fault.is_outage());
         self.longest_outage = self.longest_outage.max(outages.map(Fault::duration).max());

@@ -23,6 +23,8 @@ use crate::trial::{Context, End, Fatal, Finished, Hint, run_without_faults};
 
 /// The least time by which one of two simultaneous runs may end after the other.
 const MAX_LAG: Duration = Duration::from_secs(20);
+const CANNOT_FLUSH: &str = "the application keeps its last outputs in a buffer, and treats an \
+    input differently when it is repeated with a new token, so those outputs cannot be judged";
 
 /// Names the files that the application wrote outside its trial, or the directory that has them.
 fn shared_files(runs: &[Finished]) -> Option<String> {
@@ -285,12 +287,7 @@ impl Search<'_> {
                         "write an ID in a path as * in [[test.route]], or clear state with --reset",
                 })
             ),
-            Err(Unrepeatable::CannotFlush) => {
-                "the application keeps its last outputs in a buffer, and treats an input \
-                 differently when it is repeated with a new token, so those outputs cannot be \
-                 judged"
-                    .into()
-            }
+            Err(Unrepeatable::CannotFlush) => CANNOT_FLUSH.into(),
         };
         undecided(reason, other, unused_dependency(test, other))
     }

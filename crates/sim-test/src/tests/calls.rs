@@ -79,6 +79,15 @@ impl Builder {
     }
 }
 
+/// Lets the first call fail, and some later connections.
+fn reconnect(builder: &mut Builder, attempts: usize) -> &mut Builder {
+    builder.fetch(0..4).call("POST /charges", 0..1, failed);
+    for _ in 0..attempts {
+        builder.event(history::EventKind::Unreachable("store".into()));
+    }
+    builder
+}
+
 fn ignored(call: &mut Call) {
     call.rows = Some(0);
 }
@@ -153,6 +162,8 @@ pub const LOSSES: &[Row] = &[
         enqueue(it, 0..4).call("DELETE outbox", 0..4, without_token).send(0..4, Dropped).fault(Kill)
     }),
     row(SwallowedError, charger, |it| it.fetch(0..4).call("POST /charges", 0..4, failed).commit(4)),
+    row(SwallowedError, charger, |it| reconnect(it, 3).commit(4)),
+    row(RetriesExhausted, charger, |it| reconnect(it, 11).commit(4)),
     row(CommitBeforeProcessing, charger, |it| {
         it.fetch(0..4).commit(4).call("POST /charges", 0..4, failed)
     }),

@@ -1,17 +1,18 @@
-//! Checks that a failure needs its faults.
+//! Checks that a failure needs its faults, and does not need the simulated clock.
 //!
 //! A trial can have more inputs than the runs without faults. If a stock or a quota runs out
 //! meanwhile, the later inputs lack outputs although nothing is lost.
 
-use super::{Rerun, rounds_of};
+use super::{RERUNS, Rerun, has_long, rounds_of};
 use crate::baseline::Baseline;
 use crate::claim::Kind;
+use crate::clock::ClockKind;
 use crate::coverage::Example;
 use crate::diagnosis::Cause;
 use crate::pace::Pace;
 use crate::search::scheduler::{self, Jobs, Repetition};
-use crate::search::{Finding, Results, Search, SearchError, Undecided};
-use crate::trial::{Finished, run_with_faults};
+use crate::search::{Fallback, Finding, Results, Search, SearchError, Undecided};
+use crate::trial::{Context, Finished, run_with_faults};
 use crate::verdict::{Violation, judge};
 
 /// Returns the inputs of a trial that have a kind of problem.
@@ -60,6 +61,35 @@ impl Search<'_> {
         Ok(control)
     }
 
+    /// Fails if a finding may be due to a key or a lease that had not expired in an outside server.
+    /// Long faults would take too long with the real clock.
+    fn compare_with_real_clock(
+        &self,
+        baseline: &Baseline,
+        finding: &Finding,
+    ) -> Result<(), SearchError> {
+        if !self.context.clock.is_simulated()
+            || self.context.test.options.clock.is_some()
+            || !finding.trial.history.has_outside_server
+            || has_long(&finding.faults)
+        {
+            return Ok(());
+        }
+        let context = &Context { clock: ClockKind::Real, ..*self.context };
+        let search = Search { context, ..*self };
+        for _ in 0..RERUNS {
+            let trials =
+                search.repeat(baseline, &finding.faults, 1, "confirming with the real clock")?;
+            let attempt =
+                self.evaluate(baseline, &finding.faults, &trials, finding.diagnosis.violation);
+            // An interruption leaves no trial.
+            if trials.is_empty() || attempt.reruns.reproduced > 0 {
+                return Ok(());
+            }
+        }
+        Err(Fallback::NotRepeated.into())
+    }
+
     /// Makes a finding undecided if as many inputs give the same result without faults.
     pub(in crate::search) fn check_findings(
         &self,
@@ -67,6 +97,7 @@ impl Search<'_> {
         results: &mut Results,
     ) -> Result<(), SearchError> {
         for finding in std::mem::take(&mut results.findings) {
+            self.compare_with_real_clock(baseline, &finding)?;
             if let Some(kind) = doubtful_kind(baseline, &finding)
                 && let Some(trial) =
                     self.run_control(baseline, finding.trial.history.inputs.len())?
