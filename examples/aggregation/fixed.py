@@ -49,7 +49,8 @@ class Task:
             total = json.dumps({"total": self.totals[key]})
             self.producer.produce("totals", total, key, self.partition)
         offsets = [TopicPartition("payments", self.partition, (self.batch[-1].offset() or 0) + 1)]
-        self.producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata())
+        # Without a timeout, this call can block for ten minutes after a broker crash.
+        self.producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata(), 30)
         self.producer.commit_transaction()
         self.batch.clear()
 

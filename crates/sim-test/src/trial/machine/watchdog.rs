@@ -174,9 +174,9 @@ impl<'a> Watchdog<'a> {
 
     /// Continues the long wait, and records its result.
     fn wait(&mut self, app: &mut App<'_>) -> Result<(), Stall> {
-        let has_stuck = !self.backlog.stuck.is_empty();
-        let is_over = (app.poll_stalled_for(long_wait(app)) && has_stuck)
-            || app.clock.stalled() >= long_wait(app) + JUDGING_TIME;
+        // A broker closes idle connections after as long as the wait, which ends some hangs.
+        app.poll_stalled_for(long_wait(app));
+        let is_over = app.clock.stalled() >= long_wait(app) + JUDGING_TIME;
         let unskipped = app.clock.stalled_unskipped();
         let is_outside = app.history.has_outside_server && claims_progress(app);
         if !is_over && app.is_simulated() && unskipped >= real_wait(app) + JUDGING_TIME {
