@@ -34,6 +34,8 @@ pub struct Clock(Option<Arc<Simulation>>);
 pub struct Idle {
     /// When the first timeout or timer of a process expires.
     pub deadline: Option<Instant>,
+    /// When the first plain sleep ends, which waits for nothing but time.
+    pub sleep_deadline: Option<Instant>,
 }
 
 /// Keeps a clock from being idle until it is dropped.

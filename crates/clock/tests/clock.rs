@@ -147,7 +147,7 @@ fn dropping_the_clock_kills_running_and_stopped_processes() {
     let mut command = Command::new("sh");
     command.args(["-c", "(setsid sh -c 'sleep 100; echo left' &); kill -STOP $$"]);
     let mut child = clock.spawn(command.stdout(Stdio::piped())).unwrap();
-    assert!(poll(|| clock.idle()?.deadline).is_some());
+    assert!(poll(|| clock.idle()?.sleep_deadline).is_some());
     drop(clock);
     assert!(!child.wait().unwrap().success());
     assert_eq!(child.take_stdout().unwrap().read(&mut [0]).unwrap(), 0);

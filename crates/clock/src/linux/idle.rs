@@ -1,7 +1,5 @@
 //! Finds out whether all threads of a clock wait, and until when.
 
-use std::time::Instant;
-
 use super::procfs::{self, Activity, Position};
 use super::state::{INACCESSIBLE, State};
 use super::time::{self, Nanos};
@@ -50,16 +48,20 @@ impl State {
             self.find_socket_waits();
         }
         let deadlines = [self.first_wait(), self.timer_deadline(), timerfd];
-        let remaining = deadlines.into_iter().flatten().min().map(|at| at - self.now());
+        let deadline = deadlines.into_iter().flatten().min();
         // The threads are examined one by one. If none has run meanwhile, none has woken another.
         if self.cpu_time() != cpu_time
             || self.unsupported.is_some()
-            || remaining.is_some_and(|remaining| remaining <= 0)
+            || deadline.is_some_and(|at| at <= self.now())
         {
             return None;
         }
-        let ahead = remaining.map(|remaining| time::to_duration(self.offset + remaining));
-        Some(Idle { deadline: ahead.map(|ahead| Instant::now() + ahead) })
+        let threads = self.threads.values().filter(|thread| !thread.is_paused);
+        let sleeps = threads.filter_map(|thread| thread.wait.filter(Wait::is_sleep));
+        Some(Idle {
+            deadline: deadline.map(time::to_instant),
+            sleep_deadline: sleeps.map(|wait| wait.deadline).min().map(time::to_instant),
+        })
     }
 
     /// Returns the earliest deadline of the waits that have not ended.

@@ -1,6 +1,6 @@
 //! Times in nanoseconds, and their forms in the kernel's interface.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::sys::{self, TimerWords};
 
@@ -15,6 +15,12 @@ pub const NEVER: Nanos = 4_000_000_000 * SECOND;
 
 pub fn to_duration(time: Nanos) -> Duration {
     Duration::from_nanos(time.max(0).cast_unsigned())
+}
+
+/// Converts a time that is not in the real past.
+pub fn to_instant(time: Nanos) -> Instant {
+    let ahead = to_duration(time - read(libc::CLOCK_MONOTONIC));
+    Instant::now() + ahead
 }
 
 pub fn from_duration(duration: Duration) -> Nanos {

@@ -84,6 +84,14 @@ impl Wait {
         Some(Wait { call, deadline, is_absolute, sleeps: None })
     }
 
+    pub fn is_sleep(&self) -> bool {
+        match self.call.number {
+            libc::SYS_nanosleep | libc::SYS_clock_nanosleep => true,
+            libc::SYS_select | libc::SYS_pselect6 => self.call.int(0) == 0,
+            _ => false,
+        }
+    }
+
     /// Returns whether the kernel reports the remaining time, however the call ends.
     pub const fn updates_timeout(&self) -> bool {
         matches!(self.call.number, libc::SYS_select | libc::SYS_pselect6 | libc::SYS_ppoll)

@@ -8,6 +8,8 @@ use seedlog_clock::Idle;
 use super::{Driver, POLL_INTERVAL};
 use crate::clock::Schedule;
 use crate::cluster::Firing;
+use crate::event::EventKind;
+use crate::history::History;
 use crate::trial::error::Stop;
 
 /// The limits of the real time between two looks at a busy application.
@@ -35,6 +37,15 @@ const MAX_MEASURED_REAL_TIME: Duration = Duration::from_secs(6);
 
 fn slack(wait: Duration) -> Duration {
     if wait > LONG_WAIT { (wait / SLACK_DIVISOR).min(MAX_SLACK) } else { Duration::ZERO }
+}
+
+/// Returns whether an attempt to reach a dependency has just failed.
+fn is_retrying(history: &History, now: Instant) -> bool {
+    let call = history.calls.last().and_then(|call| call.failure.as_ref());
+    let connection =
+        history.events.last().filter(|event| matches!(event.kind, EventKind::Unreachable(_)));
+    let failed_at = call.map(|failure| failure.at).max(connection.map(|event| event.at));
+    failed_at.is_some_and(|at| now < at + MAX_SLACK * 2)
 }
 
 pub struct Skipping {
@@ -160,15 +171,21 @@ impl Driver<'_> {
         Ok(self.cluster.poll(self.trial.history_mut(), pause))
     }
 
+    fn time_of_deadline(&self, deadline: Option<RealInstant>) -> Instant {
+        // The cluster's time has whole microseconds, and must not stay short of the deadline.
+        deadline.map_or(Instant::FAR, |time| self.cluster.time_of(time + Duration::from_micros(1)))
+    }
+
     fn skip(&mut self, idle: Idle, limit: Instant, slack: Duration) -> Result<Vec<Firing>, Stop> {
         if self.runs_script() || !self.trial.may_skip() {
             let pause = MAX_PAUSE.min(self.poll_guard()?);
             return Ok(self.cluster.poll(self.trial.history_mut(), pause));
         }
-        // The cluster's time has whole microseconds, and must not stay short of the deadline.
-        let rounded_up = idle.deadline.map(|time| time + Duration::from_micros(1));
-        let wakeup = rounded_up.map_or(limit, |time| self.cluster.time_of(time));
         let now = self.cluster.now();
+        let wakeup = self.time_of_deadline(idle.deadline).min(limit);
+        // A loop that counts its sleeps or its attempts would take many times as long with slack.
+        let limit = self.time_of_deadline(idle.sleep_deadline).min(limit);
+        let slack = if is_retrying(self.trial.history(), now) { Duration::ZERO } else { slack };
         let step = self.skipping.step(wakeup.since(now), slack);
         self.cluster.skip(now + slack, limit.min(now + step));
         Ok(self.cluster.record(self.trial.history_mut()))
