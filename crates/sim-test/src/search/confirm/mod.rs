@@ -8,13 +8,16 @@ use std::sync::Mutex;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use seedlog::message::Api;
+
 use super::scheduler::{self, Jobs, Repetition};
 use super::{Finding, Reruns, Search, SearchError, lock};
 use crate::baseline::Baseline;
 use crate::clock::Schedule;
 use crate::coverage::{Coverage, Example};
 use crate::diagnosis::{Cause, Diagnosis};
-use crate::fault::{Action, Fault, InputState};
+use crate::fault::{Action, Fault, InputState, When};
+use crate::pace::Pace;
 use crate::plan::{Case, Position, states_at_kill};
 use crate::report::describe_rounds;
 use crate::trial::{self, Context, End, Finished, Job, State, run_with_faults};
@@ -320,7 +323,7 @@ fn harmful_state(baseline: &Baseline, failures: &[Suspect]) -> Option<InputState
     states.reduce(|common, states| &common & &states)?.pop_first()
 }
 
-/// Returns other faults that may show a failure more plainly.
+/// Returns other faults that may show a failure more plainly or more reliably.
 fn simplifications(baseline: &Baseline, faults: &[Fault], cause: Cause) -> Vec<Vec<Fault>> {
     let is_unknown = cause == Cause::Unknown;
     match faults {
@@ -328,6 +331,15 @@ fn simplifications(baseline: &Baseline, faults: &[Fault], cause: Cause) -> Vec<V
         [first, ..] if cause == Cause::LostUpdate && !first.action.adds_instance() => {
             vec![Vec::new()]
         }
+        // Without a delay of the output, the kill comes before its acknowledgment only by luck.
+        [kill] if kill.is_optional() && cause == Cause::CommitBeforeAck => {
+            let delay = Fault {
+                after_inputs: Pace::of(baseline).middle(),
+                ..Fault::new(Action::HoldAll, &kill.process, When::Before, Api::Produce)
+            };
+            vec![vec![delay, kill.clone()]]
+        }
+        [delay, _] if delay.action.delays_output() && cause == Cause::CommitBeforeAck => Vec::new(),
         [first, second] => {
             let after_inputs = if second.is_optional() { 1 } else { first.after_inputs };
             let second = Fault { after_inputs, new_round: false, ..second.clone() };
