@@ -32,8 +32,10 @@ const SHORT_TIMER: Duration = Duration::from_micros(1_200);
 const POLLING_SLACK: Duration = Duration::from_millis(10);
 /// The speed is measured until this much is skipped, or up to a limit of CPU time or real time.
 const MEASURED_TIME: Duration = Duration::from_secs(20);
-const MAX_MEASURED_CPU_TIME: Duration = Duration::from_secs(2);
-const MAX_MEASURED_REAL_TIME: Duration = Duration::from_secs(6);
+const MAX_MEASURED_CPU_TIME: Duration = Duration::from_secs(3);
+const MAX_MEASURED_REAL_TIME: Duration = Duration::from_secs(30);
+/// An outside server holds the clock without any CPU time, so this part of the real time counts.
+const HELD_TIME_DIVISOR: u32 = 2;
 
 fn slack(wait: Duration) -> Duration {
     if wait > LONG_WAIT { (wait / SLACK_DIVISOR).min(MAX_SLACK) } else { Duration::ZERO }
@@ -198,15 +200,19 @@ impl Driver<'_> {
         let skipped_before = self.clock.skipped();
         let cpu_time_before = self.clock.cpu_time();
         loop {
+            if (self.context.workspace.is_interrupted)() {
+                return Err(Stop::Aborted);
+            }
             self.serve_skipping(self.cluster.now() + LONG_WAIT * 2)?;
             let skipped = self.clock.skipped() - skipped_before;
-            let cpu_time = self.clock.cpu_time().saturating_sub(cpu_time_before);
+            let mut cost = self.clock.cpu_time().saturating_sub(cpu_time_before);
+            if history.has_outside_server {
+                cost = cost.max(started.elapsed() / HELD_TIME_DIVISOR);
+            }
             if skipped >= MEASURED_TIME
-                || cpu_time >= MAX_MEASURED_CPU_TIME
+                || cost >= MAX_MEASURED_CPU_TIME
                 || started.elapsed() >= MAX_MEASURED_REAL_TIME
             {
-                // A clock that is held uses no CPU time.
-                let cost = cpu_time.max(started.elapsed() / 8);
                 let speed = skipped.as_micros() / cost.as_micros().max(1);
                 self.skipping.idle_speed = Some(u32::try_from(speed).unwrap_or(u32::MAX));
                 *self.trial.history_mut() = history;
