@@ -14,7 +14,7 @@ public final class Copy {
         settings.put("bootstrap.servers", row.brokers());
         settings.put("application.id", row.id());
         if (System.getenv("DEFAULT_TIMES") == null) {
-            // The search waits for a commit after each fault, and its outages last 15 s.
+            // A replay on Apache Kafka runs in real time, and is quicker with short timeouts.
             settings.put("commit.interval.ms", "1000");
             settings.put("producer.request.timeout.ms", "9000");
             settings.put("producer.delivery.timeout.ms", "10000");
