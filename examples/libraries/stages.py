@@ -109,6 +109,8 @@ class Stages:
         (logs / "test.toml").write_text(f"# {row.library}\n[test]\ndirectory = {directory}\n")
         arguments = ["test.toml", "--input", f"{row.id}-in", "--output", f"{row.id}-out"]
         arguments += ["--claim", ",".join(f"{kind}=0" for kind in kinds), *row.options]
+        # Each finding is replayed on Apache Kafka, where no time can be skipped.
+        arguments += ["--skip", "stuck,long-faults"]
         arguments += ["--budget", self.budget] if self.budget else []
         outcome = self._run(row, [*arguments, *rest], logs, cwd=logs)
         for trial in [outcome, *outcome["further"]]:
