@@ -216,8 +216,12 @@ impl Coverage {
         }
         let pending = || self.entries.iter().enumerate().filter(|(_, entry)| entry.needs_run());
         let has_essential = pending().any(|(_, entry)| entry.case.is_essential);
+        // A short case comes first even if it needs a new trial.
+        let has_short =
+            pending().any(|(_, entry)| entry.case.is_essential && !entry.case.is_long());
         let candidates = pending().filter(|(_, entry)| {
             (entry.case.is_essential || !(has_essential || self.essential_only))
+                && !(has_short && entry.case.is_long())
                 && state.is_none_or(|state| entry.fits(state))
         });
         // A new trial is the only chance for the cases that need one.
