@@ -16,7 +16,7 @@ use crate::baseline::Baseline;
 use crate::clock::Schedule;
 use crate::coverage::{Coverage, Example};
 use crate::diagnosis::{Cause, Diagnosis};
-use crate::fault::{Action, Fault, InputState, When};
+use crate::fault::{Action, Fault, InputState, Target, When};
 use crate::pace::Pace;
 use crate::plan::{Case, Position, states_at_kill};
 use crate::report::describe_rounds;
@@ -332,14 +332,19 @@ fn simplifications(baseline: &Baseline, faults: &[Fault], cause: Cause) -> Vec<V
             vec![Vec::new()]
         }
         // Without a delay of the output, the kill comes before its acknowledgment only by luck.
-        [kill] if kill.is_optional() && cause == Cause::CommitBeforeAck => {
+        [kill] | [Fault { request: Target::Kafka(Api::Produce), .. }, kill]
+            if kill.is_optional()
+                && matches!(cause, Cause::CommitBeforeAck | Cause::HighestOffset)
+                && baseline.history.has_sent(&kill.process, Api::Produce) =>
+        {
+            // The highest offset passes an output only if later ones get through.
+            let action = if cause == Cause::HighestOffset { Action::Hold } else { Action::HoldAll };
             let delay = Fault {
                 after_inputs: Pace::of(baseline).middle(),
-                ..Fault::new(Action::HoldAll, &kill.process, When::Before, Api::Produce)
+                ..Fault::new(action, &kill.process, When::Before, Api::Produce)
             };
-            vec![vec![delay, kill.clone()]]
+            Vec::from_iter((faults[0].action != action).then(|| vec![delay, kill.clone()]))
         }
-        [delay, _] if delay.action.delays_output() && cause == Cause::CommitBeforeAck => Vec::new(),
         [first, second] => {
             let after_inputs = if second.is_optional() { 1 } else { first.after_inputs };
             let second = Fault { after_inputs, new_round: false, ..second.clone() };
