@@ -12,8 +12,10 @@ use crate::event::EventKind;
 use crate::history::History;
 use crate::trial::error::Stop;
 
-/// The limits of the real time between two looks at a busy application.
-const MIN_PAUSE: Duration = Duration::from_micros(20);
+/// Most wake-ups of the application are shorter than this. Sleeping through them would double the
+/// time of a long wait, because waking an idle CPU is slow.
+const YIELD_TIME: Duration = Duration::from_micros(1_500);
+/// The longest real time between two looks at a busy application.
 const MAX_PAUSE: Duration = Duration::from_millis(2);
 /// An ordered schedule lets events overlap once the application has been busy for this long.
 const MAX_BUSY_TIME: Duration = Duration::from_millis(500);
@@ -158,13 +160,17 @@ impl Driver<'_> {
 
     /// Waits a moment for a busy application.
     fn serve_busy(&mut self, is_ordered: bool) -> Result<Vec<Firing>, Stop> {
-        let mut pause = (self.skipping.last_idle.elapsed() / 2).clamp(MIN_PAUSE, MAX_PAUSE);
+        let mut pause = (self.skipping.last_idle.elapsed() / 2).min(MAX_PAUSE);
         if self.skipping.last_look.elapsed() >= MAX_PAUSE {
             self.skipping.last_look = RealInstant::now();
             // Their results hold the clock.
             self.poll_source_and_tables()?;
         }
         pause = pause.min(self.poll_guard()?);
+        if self.skipping.last_idle.elapsed() < YIELD_TIME {
+            std::thread::yield_now();
+            pause = Duration::ZERO;
+        }
         if is_ordered {
             std::thread::sleep(pause);
             return Ok(Vec::new());
