@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import os
+import signal
 
 from confluent_kafka import Consumer, KafkaException, Message, Producer, TopicPartition
 from state import restore
@@ -49,8 +50,11 @@ class Task:
             total = json.dumps({"total": self.totals[key]})
             self.producer.produce("totals", total, key, self.partition)
         offsets = [TopicPartition("payments", self.partition, (self.batch[-1].offset() or 0) + 1)]
-        # Without a timeout, this call can block for ten minutes after a broker crash.
-        self.producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata(), 30)
+        # After a broker crash, this call can block for ten minutes, whatever its timeout is
+        # (librdkafka issues 5511 and 5456). The alarm then ends the process.
+        signal.alarm(30)
+        self.producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata())
+        signal.alarm(0)
         self.producer.commit_transaction()
         self.batch.clear()
 
