@@ -164,13 +164,13 @@ impl<'a> Evidence<'a> {
     fn explain_timeout(&self, loss: &Loss<'a>, fetched: Instant) -> Option<Explanation> {
         let by = &loss.commit.by;
         let calls = self.history.calls_of(loss.input).rev();
-        let unanswered: Vec<_> = calls
+        let pending: Vec<_> = calls
             .filter(|call| call.by == *by && call.at >= fetched)
             .take_while(|call| call.executed.is_none())
             .collect();
-        let is_late = self.is_commit_late(loss, unanswered.last()?.at);
+        let is_late = self.is_commit_late(loss, pending.last()?.at);
         let has_retried =
-            unanswered.len() > 1 || self.has_reconnected_repeatedly(loss.commit, fetched);
+            pending.len() > 1 || self.has_reconnected_repeatedly(loss.commit, fetched);
         let cause = if has_retried { Cause::RetriesExhausted } else { Cause::SwallowedError };
         explained(cause, by).filter(|_| is_late && !self.was_interrupted(by))
     }

@@ -107,7 +107,7 @@ impl<'a> Evidence<'a> {
         let instance = self.awaited_process(hang).and(self.awaited_instance(hang));
         for event in instance.iter().flat_map(|instance| history.events_of(instance, hang.since)) {
             if event.kind == EventKind::Joined {
-                let text = format!("{} asked to join its group", event.instance);
+                let text = format!("{} tried to join its group", event.instance);
                 details.push(Fact::new(event.at, FactKind::Lifecycle, &event.instance, text));
             }
         }

@@ -42,7 +42,7 @@ pub struct Watchdog<'a> {
     /// Whether a long wait is in progress.
     pub is_waiting: bool,
     pub has_restarted: bool,
-    has_asked_for_inputs: bool,
+    has_requested_inputs: bool,
     had_long_fault: bool,
     hang: Option<Restart>,
     next_poll: Instant,
@@ -69,7 +69,7 @@ impl<'a> Watchdog<'a> {
             backlog: Backlog::new(first),
             is_waiting: false,
             has_restarted: false,
-            has_asked_for_inputs: false,
+            has_requested_inputs: false,
             had_long_fault: false,
             hang: None,
             next_poll: Instant::ZERO,
@@ -105,12 +105,12 @@ impl<'a> Watchdog<'a> {
 
     /// Returns whether a restart would neither hide a hang nor interrupt a late retry.
     pub fn may_restart(&self, app: &mut App<'_>) -> bool {
-        let is_patient = (app.is_simulated() || self.had_long_fault)
+        let needs_long_wait = (app.is_simulated() || self.had_long_fault)
             && self.backlog.is_unfinished(&app.history)
             && Kind::Lost.bound(&app.test.claims) == Some(0);
         self.hang.is_some()
             || ((self.backlog.stuck.is_empty() || !claims_progress(app))
-                && (!is_patient || app.poll_stalled_for(long_wait(app))))
+                && (!needs_long_wait || app.poll_stalled_for(long_wait(app))))
     }
 
     /// Removes the doubt about a hang if the final judgment explains it.
@@ -132,7 +132,7 @@ impl<'a> Watchdog<'a> {
         let is_stalled = app.clock.waited(app.clock.stalled_since()) >= limit
             || app.clock.stalled().max(app.clock.stalled_unskipped()) >= real_wait(app);
         if !is_stalled {
-            self.is_waiting &= self.has_asked_for_inputs;
+            self.is_waiting &= self.has_requested_inputs;
             return Ok(Advice::Continue);
         }
         app.needs_real_time |= self.is_waiting
@@ -149,8 +149,8 @@ impl<'a> Watchdog<'a> {
         let watches_hangs = self.hang.is_none() && (app.is_simulated() || claims_progress(app));
         let is_unfinished = self.backlog.is_unfinished(&app.history) || !app.are_inputs_allowed;
         self.is_waiting = (watches_hangs && is_unfinished) || self.awaits_output(app);
-        if watches_hangs && !self.has_asked_for_inputs && self.needs_inputs(app) {
-            self.has_asked_for_inputs = true;
+        if watches_hangs && !self.has_requested_inputs && self.needs_inputs(app) {
+            self.has_requested_inputs = true;
             return Ok(Advice::WriteInputs);
         } else if self.is_waiting {
             self.wait(app)?;

@@ -26,7 +26,7 @@ const MAX_TIME: Duration = Duration::from_mins(90);
 const SESSION_TIMEOUT: Duration = Duration::from_secs(45);
 pub const TRANSACTION_TIMEOUT: Duration = Duration::from_mins(15);
 
-/// What a trial has asked of its driver.
+/// What a trial has requested from its driver.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Cost {
     pub polls: usize,
