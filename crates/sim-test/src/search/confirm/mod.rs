@@ -228,8 +228,11 @@ impl Search<'_> {
             })?;
             let is_smaller = simpler.len() < faults.len() || has_long(faults) != has_long(&simpler);
             let is_better = |attempt: &Attempt| {
-                let mut failures = attempt.failures.iter();
-                failures.any(|failure| is_smaller || failure.diagnosis.cause != Cause::Unknown)
+                let mut causes = attempt.failures.iter().map(|failure| failure.diagnosis.cause);
+                causes.any(|found| {
+                    is_smaller
+                        || (found != Cause::Unknown && [found, Cause::Unknown].contains(&cause))
+                })
             };
             if is_better(&self.evaluate(baseline, &simpler, &once, violation)) {
                 let attempt = self.attempt(baseline, &simpler, suspect, CONFIRMING)?;
@@ -334,7 +337,10 @@ fn simplifications(baseline: &Baseline, faults: &[Fault], cause: Cause) -> Vec<V
         // Without a delay of the output, the kill comes before its acknowledgment only by luck.
         [kill] | [Fault { request: Target::Kafka(Api::Produce), .. }, kill]
             if kill.is_optional()
-                && matches!(cause, Cause::CommitBeforeAck | Cause::HighestOffset)
+                && matches!(
+                    cause,
+                    Cause::CommitBeforeAck | Cause::CommitBeforeProcessing | Cause::HighestOffset
+                )
                 && baseline.history.has_sent(&kill.process, Api::Produce) =>
         {
             // The highest offset passes an output only if later ones get through.
