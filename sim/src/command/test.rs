@@ -15,6 +15,8 @@ use super::sweep::fleet;
 use super::{explain, print, progress};
 use crate::run::Verdict;
 
+/// The file that `sim init` writes.
+pub const DEFAULT_FILE: &str = "seedlog.toml";
 /// The seconds between two lines of progress when stderr is not a terminal.
 const PROGRESS_INTERVAL: u64 = 15;
 
@@ -125,15 +127,39 @@ fn run(test: &Test, args: &TestArgs) -> Result<Outcome, String> {
     outcome
 }
 
+/// Returns the file of a test. A command line that has a command does not read the default one.
+fn test_file(
+    args: &TestArgs,
+    spec: &mut Spec,
+    options: &mut SearchOptions,
+) -> Result<Option<PathBuf>, String> {
+    let named = args.scenario.clone().or(args.replay.clone()).or_else(|| options.take_scenario());
+    if named.is_some() {
+        Ok(named)
+    } else if let Some(file) = spec.postgres.as_mut().filter(|given| given.ends_with(".toml")) {
+        Ok(Some(std::mem::take(file).into()))
+    } else if !spec.command.is_empty() {
+        Ok(None)
+    } else if Path::new(DEFAULT_FILE).exists() {
+        Ok(Some(DEFAULT_FILE.into()))
+    } else {
+        Err(format!(
+            "this directory has no {DEFAULT_FILE}; write it with `sim init -- COMMAND`, or name \
+             the application after `--`, as in `sim test -- python billing.py`"
+        ))
+    }
+}
+
 /// Tests an application, and returns the exit code of the verdict.
 ///
 /// # Errors
 /// Returns a one-line message for the user.
 pub fn command(args: &TestArgs) -> Result<u8, String> {
     let mut options = args.options.clone();
-    let file = args.scenario.clone().or(args.replay.clone()).or_else(|| options.take_scenario());
+    let mut spec = args.spec.clone();
+    let file = test_file(args, &mut spec, &mut options)?;
     let file = file.as_deref();
-    let mut test = Test::with_options(file, args.spec.clone(), options)?;
+    let mut test = Test::with_options(file, spec, options)?;
     if let Some(bootstrap) = &args.kafka {
         test.use_kafka(bootstrap.clone(), args.spec.allow_remote);
     }

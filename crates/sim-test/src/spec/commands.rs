@@ -18,6 +18,8 @@ use crate::secrets::{
     self, Found, Redact, Redacted, Scanner, Secret, Secrets, Syntax, VARIABLE_PREFIX,
 };
 
+const PASSWORD_PREFIX: &str = "--password=";
+
 /// A command of a test, or another option that may contain a secret.
 struct Command<'a> {
     /// The option that gave it.
@@ -30,7 +32,7 @@ struct Command<'a> {
 fn commands<'a>(spec: &'a mut Spec, directory: &Path) -> Vec<Command<'a>> {
     let mut all = Vec::new();
     let mut add = |label: &str, syntax, words: &'a mut [String]| {
-        if !words.is_empty() {
+        if words.iter().any(|word| !word.is_empty()) {
             all.push(Command { label: label.into(), words, syntax });
         }
     };
@@ -89,6 +91,12 @@ pub fn find_secrets(
             }
         }
     }
+    for name in secrets::variables(options.scram_password.as_slice()) {
+        std::env::var(name).map_err(|_| {
+            format!("scram-password: the environment variable {name} is not set; set it")
+        })?;
+    }
+    values.extend(options.scram_password.iter().map(|given| with_variables(given).into()));
     Ok(Secrets::new(values))
 }
 
@@ -110,6 +118,10 @@ impl Test {
     #[must_use]
     pub fn redact(&self, text: &str) -> String {
         self.secrets.redact(text.to_owned()).into_inner()
+    }
+
+    pub(crate) fn scram_password(&self) -> Option<String> {
+        self.options.scram_password.as_deref().map(with_variables)
     }
 
     /// Adds the secrets of `--template`. A user name there is often also that of the application.
@@ -228,7 +240,12 @@ impl Redact for ReplayTable<'_> {
     /// Replaces secrets with references to variables, so that the file still works.
     fn hide(&mut self, _: &Secrets) {
         let mut scanner = Scanner::new(placeholders(&self.spec, &self.options));
-        let commands = commands(&mut self.spec, self.directory);
+        let mut commands = commands(&mut self.spec, self.directory);
+        // The scanner recognizes a secret by the name before it.
+        let password = self.options.scram_password.as_ref();
+        let mut password = password.map(|given| format!("{PASSWORD_PREFIX}{given}"));
+        let words = password.as_mut_slice();
+        commands.push(Command { label: "scram-password".into(), words, syntax: Syntax::Arguments });
         let mut taken = BTreeSet::new();
         for command in &commands {
             taken.extend(secrets::variables(command.words).into_iter().map(str::to_owned));
@@ -252,5 +269,6 @@ impl Redact for ReplayTable<'_> {
             });
             words.clone_from_slice(&replaced);
         }
+        self.options.scram_password = password.map(|word| word.replacen(PASSWORD_PREFIX, "", 1));
     }
 }

@@ -12,7 +12,10 @@ use super::{SearchOptions, Spec};
 use crate::claim::Kind;
 
 /// The keys of `[test]` that belong to [`SearchOptions`].
-const OPTION_KEYS: [&str; 13] = [
+const OPTION_KEYS: [&str; 16] = [
+    "isolate",
+    "hosts",
+    "scram-password",
     "mysql",
     "mongodb",
     "redis",

@@ -121,7 +121,10 @@ impl Spec {
         for path in self.input_file.iter_mut().chain(&mut self.input_records) {
             *path = absolute(path);
         }
-        let sql = self.postgres.iter_mut().filter(|it| !super::is_url(it) && !it.starts_with('{'));
+        let sql = self
+            .postgres
+            .iter_mut()
+            .filter(|given| !given.is_empty() && !super::is_url(given) && !given.starts_with('{'));
         for text in self.template.iter_mut().chain(sql) {
             *text = absolute(Path::new(text)).display().to_string();
         }
@@ -160,11 +163,6 @@ impl Transport {
 
     pub(super) fn of(spec: &Spec) -> Result<Transport, String> {
         match (&spec.input_http, &spec.send_command) {
-            (None, None) if spec.input.is_empty() => {
-                Err("name the topic that the application reads with --input, or pass \
-                     --input-http or --send-command"
-                    .into())
-            }
             (None, None) => Ok(Transport::Kafka),
             (None, Some(command)) => Ok(Transport::Command(command.clone())),
             (Some(route), None) if spec.input.is_empty() => Transport::http(route),

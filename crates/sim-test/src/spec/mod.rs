@@ -7,6 +7,7 @@ mod dependency;
 mod environment;
 mod file;
 mod format;
+mod hosts;
 mod name;
 mod options;
 mod stores;
@@ -30,6 +31,7 @@ pub use self::dependency::{BULK_FAILURE, Backend, Effect, Route, Service, is_url
 use self::environment::ConfigTemplate;
 use self::format::TopicFile;
 pub use self::format::{Format, Framing, Transport};
+pub use self::hosts::{Host, HostTarget};
 use self::name::{is_name, name_of};
 use self::options::one_or_many;
 pub use self::options::{Process, SearchOptions, Spec};
@@ -114,6 +116,8 @@ pub struct Test {
     pub(crate) secrets: Secrets,
     pub(crate) templates: Vec<ConfigTemplate>,
     pub(crate) services: Vec<Service>,
+    /// The first one that matches an address applies.
+    pub(crate) hosts: Vec<Host>,
     /// The routes that have a failure response.
     pub(crate) failing_routes: Vec<Route>,
     pub(crate) transport: Transport,
@@ -152,6 +156,9 @@ impl Spec {
         if self.common_format().value_options() > 0 {
             (file.value, file.input_command) = (None, None);
             (file.input_file, file.input_records) = (None, None);
+        }
+        if file.postgres.is_some() {
+            self.postgres.take_if(|given| given.is_empty());
         }
         let directory = path.with_file_name(file.directory.clone().unwrap_or_default());
         self.directory = Some(directory).filter(|it| !it.as_os_str().is_empty());
@@ -225,6 +232,17 @@ struct Topics {
     preloads: Vec<Preload>,
 }
 
+const fn lacks_inputs(spec: &Spec) -> bool {
+    spec.input.is_empty() && spec.input_http.is_none() && spec.send_command.is_none()
+}
+
+fn lacks_outputs(spec: &Spec, options: &SearchOptions) -> bool {
+    spec.output.is_empty()
+        && spec.check.is_none()
+        && spec.http.is_empty()
+        && stores::chosen(spec, options).is_empty()
+}
+
 fn add_topics(setup: &mut Setup, spec: &Spec, options: &SearchOptions) -> Result<Topics, String> {
     let mut topics = Topics::default();
     for given in &spec.input {
@@ -249,19 +267,13 @@ fn add_topics(setup: &mut Setup, spec: &Spec, options: &SearchOptions) -> Result
     }
     let declared = setup.scenario()?.topics;
     let known: Vec<&str> = declared.iter().map(|topic| &*topic.name).collect();
-    if let Some(name) = spec.formatted_topics().find(|name| !known.contains(name)) {
+    let are_all_known = !lacks_inputs(spec) && !lacks_outputs(spec, options);
+    if are_all_known && let Some(name) = spec.formatted_topics().find(|name| !known.contains(name))
+    {
         let hint = suggestion(name, &known);
         return Err(format!("{name:?} has a schema or a format, but is not a topic; {hint}"));
     } else if spec.schema.iter().filter(|it| TopicFile::parse(it).topic.is_none()).count() > 1 {
         return Err("schema: name the topic of each, as in orders=order.avsc".into());
-    } else if topics.outputs.is_empty()
-        && spec.check.is_none()
-        && stores::chosen(spec, options).is_empty()
-        && spec.http.is_empty()
-    {
-        return Err("name the topic that the application writes with --output, or pass --check, \
-             --postgres, --mysql, --mongodb, --redis or --http"
-            .into());
     }
     Ok(topics)
 }
@@ -328,6 +340,7 @@ impl Test {
         let mut test = Test {
             secrets: commands::find_secrets(&spec, &options, &application_directory)?,
             services: spec.services()?,
+            hosts: Vec::new(),
             failing_routes: Vec::new(),
             templates: environment::read_templates(&spec, &options, &directory)?,
             directory,
@@ -351,9 +364,34 @@ impl Test {
             is_replicated,
         };
         test.add_failing_routes()?;
+        test.hosts = test.parse_hosts().map_err(|error| error.to_string())?;
         test.check_waivers()?;
         test.add_template_secrets();
         Ok(test)
+    }
+
+    /// Returns whether no option says where the inputs go.
+    pub(crate) const fn lacks_inputs(&self) -> bool {
+        lacks_inputs(&self.spec)
+    }
+
+    /// Returns whether no option names a topic, a store, an API or a check for the outputs.
+    pub(crate) fn lacks_outputs(&self) -> bool {
+        lacks_outputs(&self.spec, &self.options)
+    }
+
+    /// Returns the test with these values of `--input` and `--output`, also in its replay files.
+    pub(crate) fn with_topics(
+        &self,
+        input: Vec<String>,
+        output: Vec<String>,
+    ) -> Result<Test, String> {
+        let mut test = self.clone();
+        test.spec.input = input;
+        test.spec.output = output;
+        let Topics { inputs, outputs, preloads } =
+            add_topics(&mut test.setup, &test.spec, &test.options)?;
+        Ok(Test { inputs, outputs, preloads, ..test })
     }
 
     /// Runs the test against a real cluster.

@@ -120,7 +120,10 @@ pub struct Spec {
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub template: Vec<String>,
     /// Give each trial a PostgreSQL database at `{postgres}` and DATABASE_URL: on a private server
-    /// that loads FILE, or as a copy of the database at URL. Tables with tokens are outputs.
+    /// that is empty or loads FILE, or as a copy of the database at URL. Tables with tokens are
+    /// outputs.
+    #[arg(num_args = 0..=1, default_missing_value = "")]
+    #[serde(deserialize_with = "super::stores::file_or_empty")]
     #[arg(long, value_name = "FILE|URL", help_heading = "Databases and APIs", display_order = 0)]
     pub postgres: Option<String>,
     /// A table, a collection or a pattern of keys that is not an output, such as a log of attempts.
@@ -208,6 +211,23 @@ pub struct Process {
 #[serde(default, rename_all = "kebab-case", expecting = "a table")]
 #[non_exhaustive]
 pub struct SearchOptions {
+    /// Give each instance a private network, on Linux. Addresses such as `kafka:9092` and `db:5432`
+    /// lead to the servers of the test, instances can listen on the same port, and nothing else is
+    /// reachable.
+    #[arg(long, help_heading = "Configuration")]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub isolate: bool,
+    /// Where an address leads under --isolate, such as `db:5433=postgres`: to `kafka`, `registry`,
+    /// a database, a name of --http or --tcp, or a process. With `ignore`, connections are refused
+    /// and are not outputs. Can be repeated.
+    #[arg(long = "host", alias = "hosts", value_name = "HOST[:PORT]=SERVER")]
+    #[arg(help_heading = "Configuration")]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub hosts: Vec<String>,
+    /// The password with which the application logs in to Kafka with SCRAM. `{env:NAME}` reads it
+    /// from a variable. SASL/PLAIN works with any password.
+    #[arg(long, value_name = "PASSWORD", help_heading = "Configuration")]
+    pub scram_password: Option<String>,
     /// Give each trial a private MySQL or MariaDB server at `{mysql}` and MYSQL_URL, which loads
     /// the SQL in FILE. Tables with tokens are outputs.
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "")]
@@ -276,6 +296,9 @@ impl SearchOptions {
     /// file's.
     pub(super) fn add(&mut self, file: SearchOptions) {
         let SearchOptions {
+            isolate,
+            hosts,
+            scram_password,
             mysql,
             mongodb,
             redis,
@@ -293,6 +316,9 @@ impl SearchOptions {
         if self.faults.is_empty() {
             self.faults = faults;
         }
+        self.isolate |= isolate;
+        self.hosts.extend(hosts);
+        self.scram_password = self.scram_password.take().or(scram_password);
         self.mysql = StoreOption::over(self.mysql.take(), mysql);
         self.mongodb = StoreOption::over(self.mongodb.take(), mongodb);
         self.redis = StoreOption::over(self.redis.take(), redis);

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use seedlog_stores::{MONGODB, MYSQL, POSTGRES, Product, REDIS};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{SearchOptions, Spec, Test, is_url};
 
@@ -40,6 +40,14 @@ impl StoreOption {
     }
 }
 
+/// Reads the key `postgres`. An empty text stands for an empty database.
+pub fn file_or_empty<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
+    Ok(match StoreOption::deserialize(from)? {
+        StoreOption::Enabled(is_enabled) => is_enabled.then(String::new),
+        StoreOption::File(file) => Some(file),
+    })
+}
+
 /// A store of a test.
 #[derive(Clone, Copy)]
 pub struct StoreChoice<'a> {
@@ -69,8 +77,8 @@ fn is_address(text: &str) -> bool {
 /// Returns the stores that some options ask for.
 pub fn chosen<'a>(spec: &'a Spec, options: &'a SearchOptions) -> Vec<StoreChoice<'a>> {
     let mut all = Vec::new();
-    if spec.postgres.is_some() {
-        all.push(StoreChoice { product: &POSTGRES, source: spec.postgres.as_deref() });
+    if let Some(given) = spec.postgres.as_deref() {
+        all.push(StoreChoice { product: &POSTGRES, source: (!given.is_empty()).then_some(given) });
     }
     let values = [&options.mysql, &options.mongodb, &options.redis];
     for (product, value) in [&MYSQL, &MONGODB, &REDIS].into_iter().zip(values) {

@@ -25,7 +25,6 @@ fn read(text: &str, spec: Spec) -> Result<Test, String> {
 fn mistakes_name_the_option_and_the_fix() {
     for (spec, expected) in [
         (Spec { command: Vec::new(), ..spec() }, "after `--`"),
-        (Spec { output: Vec::new(), ..spec() }, "--output, or pass --check"),
         (Spec { input: vec!["orders:x".into()], ..spec() }, "like orders:6"),
         (Spec { claim: vec!["fenced=0".into()], ..spec() }, "use lost, duplicated, reordered"),
         (Spec { claim: vec!["stuck=1".into()], ..spec() }, "pass --skip stuck"),
