@@ -3,6 +3,7 @@
 //! A history is plain data. The verdict and the diagnosis read nothing else of a trial.
 
 mod commits;
+mod connections;
 mod extra;
 mod hang;
 mod outputs;
@@ -21,6 +22,9 @@ use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 
 pub use self::commits::CommitIndex;
+pub use self::connections::{
+    ConnectionAttempt, ConnectionOutcome, HostPort, RequestLine, ServerKind, TrialServer,
+};
 pub use self::extra::{ExtraKind, ExtraRecord};
 pub use self::hang::{Doubt, Hang, describe_duration};
 use crate::call::{Access, Call, Operation, TableName};
@@ -441,6 +445,8 @@ pub struct History {
     pub unskipped: Duration,
     /// Whether the application uses a server that keeps the real time.
     pub has_outside_server: bool,
+    /// What isolated commands have tried to reach, apart from the addresses of placeholders.
+    pub connections: Vec<ConnectionAttempt>,
     pub hang: Option<Hang>,
     /// It is about the last round, and keeps the test from holding.
     pub doubt: Option<Doubt>,

@@ -1,0 +1,167 @@
+//! The connections that isolated commands have tried, and where each led.
+
+use std::fmt::{self, Display, Formatter};
+
+use seedlog_stores::Product;
+
+use super::Name;
+
+/// An address as the application knows it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct HostPort {
+    /// A name in lower case, or an IP address. All loopback addresses are `localhost`.
+    pub host: String,
+    pub port: u16,
+}
+
+impl HostPort {
+    pub const LOCALHOST: &str = "localhost";
+
+    pub fn new(host: &str, port: u16) -> HostPort {
+        let name = host.trim_matches(['[', ']', '.']).to_ascii_lowercase();
+        let host = match name.parse().map(|address: std::net::IpAddr| address.to_canonical()) {
+            Ok(address) if address.is_loopback() || address.is_unspecified() => {
+                HostPort::LOCALHOST.into()
+            }
+            Ok(address) => address.to_string(),
+            Err(_) => name.replace(|character: char| !character.is_ascii_graphic(), "?"),
+        };
+        HostPort { host, port }
+    }
+
+    /// Parses a text such as `db:5432`.
+    pub fn parse(text: &str) -> Option<HostPort> {
+        let (host, port) = text.rsplit_once(':')?;
+        let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-:[]".contains(&byte);
+        let is_host = !host.is_empty() && host.bytes().all(is_legal);
+        is_host.then_some(HostPort::new(host, port.parse().ok()?))
+    }
+
+    pub fn is_local(&self) -> bool {
+        self.host == HostPort::LOCALHOST
+    }
+}
+
+impl From<std::net::SocketAddr> for HostPort {
+    fn from(address: std::net::SocketAddr) -> HostPort {
+        HostPort::new(&address.ip().to_string(), address.port())
+    }
+}
+
+impl Display for HostPort {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let HostPort { host, port } = self;
+        if host.contains(':') { write!(f, "[{host}]:{port}") } else { write!(f, "{host}:{port}") }
+    }
+}
+
+/// What a client expects, as its first bytes or the port show.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ServerKind {
+    Kafka,
+    Registry,
+    Store(&'static Product),
+    Http,
+    Tls,
+    /// A protocol that the test cannot serve, such as AMQP.
+    Other(&'static str),
+    Unknown,
+}
+
+impl ServerKind {
+    pub const fn name(self) -> &'static str {
+        match self {
+            ServerKind::Kafka => "Kafka",
+            ServerKind::Registry => "Schema Registry",
+            ServerKind::Store(product) => product.name,
+            ServerKind::Http => "HTTP",
+            ServerKind::Tls => "TLS",
+            ServerKind::Other(name) => name,
+            ServerKind::Unknown => "unknown protocol",
+        }
+    }
+}
+
+/// A server of a trial.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TrialServer {
+    Kafka,
+    Registry,
+    /// A store by the name of its product, or a service of `--http` or `--tcp`.
+    Dependency(Name),
+    Process(String),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ConnectionOutcome {
+    Forwarded(TrialServer),
+    /// It was refused, and has a purpose that is no output, such as `telemetry`.
+    Exempt(&'static str),
+    /// It was refused, and `--ignore-call` names it.
+    Waived,
+    /// It was refused, and the outputs may depend on it.
+    Refused,
+}
+
+/// The first line of an HTTP request, without its query.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RequestLine {
+    pub method: String,
+    pub path: String,
+}
+
+/// The connections of one process to one address that had the same outcome.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConnectionAttempt {
+    /// `None` for `--reset`, `--check` and `--send-command`.
+    pub process: Option<String>,
+    pub to: HostPort,
+    pub kind: ServerKind,
+    pub request: Option<RequestLine>,
+    pub outcome: ConnectionOutcome,
+}
+
+impl ConnectionAttempt {
+    /// Returns whether it keeps the test from having a verdict.
+    pub fn is_obstacle(&self) -> bool {
+        self.outcome == ConnectionOutcome::Refused
+    }
+
+    /// Returns a name for a stub or a proxy of its server.
+    pub fn service_name(&self) -> String {
+        let mut labels = self.to.host.split('.').filter(|label| !["api", "www"].contains(label));
+        let is_name = |label: &&str| label.starts_with(char::is_alphabetic) && !label.contains(':');
+        match labels.next().filter(is_name) {
+            Some(label) if !self.to.is_local() => label.into(),
+            Some(_) | None => format!("api-{}", self.to.port),
+        }
+    }
+
+    /// Says which options would give it a server.
+    pub fn next_step(&self) -> String {
+        let name = self.service_name();
+        let to = &self.to;
+        match self.kind {
+            ServerKind::Kafka => format!("pass --host {to}=kafka"),
+            ServerKind::Registry => format!("pass --host {to}=registry"),
+            ServerKind::Store(product) => format!("pass {}", product.usage),
+            ServerKind::Http | ServerKind::Tls => {
+                format!("for an HTTP stub, pass --http {name} --host {to}={name}")
+            }
+            ServerKind::Other(_) | ServerKind::Unknown => format!(
+                "start such a server, and pass --tcp {name}=localhost:PORT --host {to}={name}"
+            ),
+        }
+    }
+}
+
+/// Prints a text such as `payments:8080 (HTTP POST /charges)`.
+impl Display for ConnectionAttempt {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ({}", self.to, self.kind.name())?;
+        if let Some(RequestLine { method, path }) = &self.request {
+            write!(f, " {method} {path}")?;
+        }
+        f.write_str(")")
+    }
+}

@@ -1,0 +1,1 @@
+//! Decides where the connections of isolated commands lead.
