@@ -1,0 +1,37 @@
+//! Why a system has no private networks.
+
+use std::io;
+
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Unavailable {
+    #[error("isolation needs Linux on x86-64 or ARM64: use a Linux container or virtual machine")]
+    Platform,
+    #[error("isolation needs Linux 5.6 or later with seccomp: use a newer kernel")]
+    Kernel,
+    #[error(
+        "a seccomp profile, such as Docker's default, forbids isolation: start the container with \
+         `--security-opt seccomp=unconfined --security-opt apparmor=unconfined`"
+    )]
+    Seccomp,
+    #[error(
+        "AppArmor restricts user namespaces, as is the default since Ubuntu 24.04: run `sudo \
+         sysctl kernel.apparmor_restrict_unprivileged_userns=0`, or give this program a profile \
+         with the rule `userns,`"
+    )]
+    AppArmorSetting,
+    #[error(
+        "the AppArmor profile `{0}` forbids isolation: allow `userns` and `mount` in it, or start \
+         the container with `--security-opt apparmor=unconfined`"
+    )]
+    AppArmorProfile(String),
+    #[error("the setting {name} prevents isolation: run `sudo sysctl {name}={needed}` on the host")]
+    Setting { name: &'static str, needed: u32 },
+    #[error(
+        "another program already intercepts the system calls of this one: run outside that \
+         sandbox, or on WSL 2, set `networkingMode=nat`"
+    )]
+    Intercepted,
+    #[error("cannot {action} for isolation: {error}")]
+    Other { action: &'static str, error: io::Error },
+}

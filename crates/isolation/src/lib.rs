@@ -1,0 +1,79 @@
+//! A private network for unmodified processes, on Linux and without root.
+//!
+//! In a [`Network`], every name resolves to an address of its own. Each TCP connection goes to a
+//! [`Router`], unless a process of the network listens at its destination. This prevents accidents.
+//! It is no sandbox for hostile code, because the processes keep their access to files.
+//!
+//! This crate is internal. Use the `sim` command.
+
+mod error;
+#[path = "other.rs"]
+mod platform;
+mod router;
+
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::path::Path;
+use std::process::Command;
+use std::sync::Arc;
+
+pub use error::Unavailable;
+pub use router::{Destination, Progress, Route, Router};
+use seedlog_clock::Clock;
+
+/// Dropping a network closes its connections. Its processes keep running, but cannot connect.
+pub struct Network(platform::Network);
+
+impl Network {
+    /// Checks that this system allows private networks.
+    ///
+    /// # Errors
+    /// The error names the cause and the fix.
+    pub fn check() -> Result<(), Unavailable> {
+        platform::Network::check()
+    }
+
+    /// Creates a network whose own address depends only on `number`.
+    ///
+    /// # Errors
+    /// Fails as [`Network::check`] does.
+    pub fn new(number: u16, router: Arc<dyn Router>, clock: &Clock) -> Result<Self, Unavailable> {
+        platform::Network::new(number, router, clock).map(Network)
+    }
+
+    /// Makes a command start in this network, or not at all. Start it once, with [`Clock::spawn`].
+    ///
+    /// # Errors
+    /// Fails if this process cannot have more files or threads.
+    pub fn isolate(&self, command: &mut Command) -> io::Result<()> {
+        self.0.isolate(command)
+    }
+
+    /// Returns the address to which the name of this host resolves in the network.
+    #[must_use]
+    pub fn address(&self) -> Ipv4Addr {
+        self.0.address()
+    }
+
+    /// Returns where the processes listen for TCP connections.
+    ///
+    /// # Errors
+    /// Fails if `/proc` cannot be read.
+    pub fn listeners(&self) -> io::Result<Vec<SocketAddr>> {
+        self.0.listeners()
+    }
+
+    /// Connects to the process that listens on a port, at any address.
+    ///
+    /// # Errors
+    /// The connection is refused if there is none.
+    pub fn connect(&self, port: u16) -> io::Result<TcpStream> {
+        self.0.connect(port)
+    }
+
+    /// Returns whether a process of this network has bound a Unix socket by an absolute path.
+    #[must_use]
+    pub fn owns_socket(&self, path: &Path) -> bool {
+        self.0.owns_socket(path)
+    }
+}
