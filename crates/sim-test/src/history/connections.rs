@@ -4,7 +4,10 @@ use std::fmt::{self, Display, Formatter};
 
 use seedlog_stores::Product;
 
-use super::Name;
+use super::{History, Name};
+
+/// Limits the list for an application that takes its addresses from the inputs.
+const MAX_ATTEMPTS_PER_OUTCOME: usize = 32;
 
 /// An address as the application knows it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -97,10 +100,24 @@ pub enum ConnectionOutcome {
     Forwarded(TrialServer),
     /// It was refused, and has a purpose that is no output, such as `telemetry`.
     Exempt(&'static str),
-    /// It was refused, and `--ignore-call` names it.
+    /// It was refused, and `--host` says to ignore it.
     Waived,
     /// It was refused, and the outputs may depend on it.
     Refused,
+}
+
+impl Display for ConnectionOutcome {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Forwarded(TrialServer::Kafka) => f.write_str("led to Kafka"),
+            Self::Forwarded(TrialServer::Registry) => f.write_str("led to Schema Registry"),
+            Self::Forwarded(TrialServer::Dependency(name)) => write!(f, "led to {name}"),
+            Self::Forwarded(TrialServer::Process(name)) => write!(f, "led to process {name}"),
+            Self::Exempt(purpose) => write!(f, "refused as {purpose}"),
+            Self::Waived => f.write_str("refused, and ignored by --host"),
+            Self::Refused => f.write_str("refused"),
+        }
+    }
 }
 
 /// The first line of an HTTP request, without its query.
@@ -125,6 +142,21 @@ impl ConnectionAttempt {
     /// Returns whether it keeps the test from having a verdict.
     pub fn is_obstacle(&self) -> bool {
         self.outcome == ConnectionOutcome::Refused
+    }
+
+    /// Adds it to a list, unless that has one with the same process, address and outcome.
+    pub fn add_to(&self, all: &mut Vec<ConnectionAttempt>) {
+        let mut alike = all.iter().filter(|known| known.outcome == self.outcome);
+        if alike.clone().count() < MAX_ATTEMPTS_PER_OUTCOME
+            && !alike.any(|known| known.process == self.process && known.to == self.to)
+        {
+            all.push(self.clone());
+        }
+    }
+
+    /// Returns the option that accepts its refusal.
+    pub fn waiver(&self) -> String {
+        format!("--host {}=ignore", self.to)
     }
 
     /// Returns a name for a stub or a proxy of its server.
@@ -163,5 +195,12 @@ impl Display for ConnectionAttempt {
             write!(f, " {method} {path}")?;
         }
         f.write_str(")")
+    }
+}
+
+impl History {
+    /// Returns whether the test itself may have kept the application from writing an output.
+    pub fn has_refused_connection(&self) -> bool {
+        self.connections.iter().any(ConnectionAttempt::is_obstacle)
     }
 }

@@ -19,7 +19,7 @@ use self::extra::ExtraWrites;
 pub use self::gap::Gap;
 pub use self::scope::Scope;
 pub use self::survey::{Outputs, find_outputs};
-use crate::history::{Destination, Name};
+use crate::history::{ConnectionAttempt, Destination, Name};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
@@ -86,6 +86,8 @@ pub enum Status {
 #[derive(Clone, Debug, Default)]
 pub struct Inventory {
     pub entries: BTreeMap<Subject, Status>,
+    /// What isolated commands have tried to reach. A refused connection may be a write.
+    pub connections: Vec<ConnectionAttempt>,
 }
 
 impl Inventory {
@@ -109,6 +111,7 @@ impl Inventory {
     }
 
     pub fn merge(&mut self, other: Inventory) {
+        other.connections.iter().for_each(|attempt| attempt.add_to(&mut self.connections));
         other.entries.into_iter().for_each(|(subject, status)| self.add(subject, status));
     }
 
@@ -116,8 +119,20 @@ impl Inventory {
     pub fn unknown(&self) -> impl Iterator<Item = String> {
         let unknown =
             self.entries.iter().filter(|(_, status)| matches!(status, Status::Unknown(_)));
-        unknown.map(|(subject, status)| format!("{subject} {}", status.describe(subject)))
+        let writes =
+            unknown.map(|(subject, status)| format!("{subject} {}", status.describe(subject)));
+        let refused = self.connections.iter().filter(|attempt| attempt.is_obstacle());
+        refused.map(describe_refusal).chain(writes)
     }
+}
+
+fn describe_refusal(attempt: &ConnectionAttempt) -> String {
+    format!(
+        "{} tried {attempt}, which --isolate refused; {}; if it gets no output, pass {}",
+        attempt.process.as_deref().unwrap_or("--reset, --check or --send-command"),
+        attempt.next_step(),
+        attempt.waiver()
+    )
 }
 
 impl Status {

@@ -178,6 +178,10 @@ impl UserPostgres {
 
     /// Fails if an option names one of the servers. `--input-command` may read samples there.
     pub fn check_options(&self, test: &Test) -> Result<(), DirectAddress> {
+        // In a private network, these addresses lead to the private server.
+        if test.options.isolate && self.private.is_some() {
+            return Ok(());
+        }
         self.check_text("--reset", test.spec.reset.as_deref().unwrap_or_default())?;
         self.check_text("--check", test.spec.check.as_deref().unwrap_or_default())?;
         self.check_text("--send-command", test.spec.send_command.as_deref().unwrap_or_default())?;

@@ -3,6 +3,7 @@
 
 mod classes;
 mod clock;
+mod network;
 mod page;
 mod rows;
 mod stores;
@@ -64,6 +65,7 @@ impl Totals {
             "outputs": outputs.map(ToString::to_string).collect::<Value>(),
             "writes": writes::json(results),
             "stores": stores::json(test, results),
+            "network": network::json(test, results),
             "doubts": doubts.collect::<Value>(),
             "clock": clock::json(test, results),
             "kafka": test.kafka.as_ref().map(|kafka| &kafka.bootstrap),

@@ -221,6 +221,7 @@ pub fn overview(test: &Test, results: &Results) -> Vec<Row> {
     let (coverage, mut rows) = (&results.coverage, Vec::new());
     rows.extend(results.baseline.as_ref().map(|it| ("normal", describe_baseline(it))));
     rows.extend(super::writes::rows(results));
+    rows.extend(super::network::rows(test, results));
     rows.extend(super::stores::rows(test, results));
     if let Some(baseline) = results.baseline.as_ref().filter(|_| test.compares_content()) {
         let mut fields = Vec::from_iter(baseline.content.uncompared());

@@ -1,0 +1,61 @@
+//! Lists the addresses that isolated commands have tried.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+
+use super::Row;
+use crate::history::{ConnectionAttempt, ConnectionOutcome};
+use crate::search::Results;
+use crate::spec::Test;
+
+/// Returns the distinct attempts of all trials.
+fn attempts(results: &Results) -> Vec<ConnectionAttempt> {
+    let undecided = results.undecided.iter().filter_map(|undecided| undecided.example.as_ref());
+    let trials = results.sample.iter().chain(undecided).map(|example| &example.trial);
+    let trials = trials.chain(results.findings.iter().map(|finding| &finding.trial));
+    let shown = trials.flat_map(|trial| &trial.history.connections);
+    let normal = results.baseline.iter().flat_map(|baseline| &baseline.inventory.connections);
+    let mut all = Vec::new();
+    for attempt in normal.chain(shown).chain(&results.coverage.inventory.connections) {
+        attempt.add_to(&mut all);
+    }
+    all
+}
+
+pub fn rows(test: &Test, results: &Results) -> Vec<Row> {
+    let mut groups: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for attempt in attempts(results) {
+        let text = if attempt.is_obstacle() { attempt.to_string() } else { attempt.to.to_string() };
+        groups.entry(attempt.outcome.to_string()).or_default().insert(text);
+    }
+    if groups.is_empty() && test.options.isolate {
+        return vec![("network", "isolated; no address was tried besides those of the test".into())];
+    }
+    let texts = groups
+        .into_iter()
+        .map(|(outcome, addresses)| format!("{} {outcome}", Vec::from_iter(addresses).join(", ")));
+    texts.map(|text| ("network", text)).collect()
+}
+
+pub fn json(test: &Test, results: &Results) -> Value {
+    if test.options.isolate { attempts(results).iter().map(entry).collect() } else { Value::Null }
+}
+
+fn entry(attempt: &ConnectionAttempt) -> Value {
+    let status = match attempt.outcome {
+        ConnectionOutcome::Forwarded(_) => "forwarded",
+        ConnectionOutcome::Exempt(_) => "exempt",
+        ConnectionOutcome::Waived => "waived",
+        ConnectionOutcome::Refused => "refused",
+    };
+    json!({
+        "process": attempt.process,
+        "host": attempt.to.host,
+        "port": attempt.to.port,
+        "kind": attempt.kind.name(),
+        "request": attempt.request.as_ref().map(|line| format!("{} {}", line.method, line.path)),
+        "status": status,
+        "detail": attempt.outcome.to_string(),
+    })
+}
