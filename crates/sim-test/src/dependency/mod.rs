@@ -204,6 +204,17 @@ impl Proxies {
         self.check()
     }
 
+    /// Returns the addresses of the proxies that `listen` has started, by their dependencies.
+    pub fn addresses(&self, instance: Option<&Instance>) -> BTreeMap<Name, SocketAddr> {
+        let mut addresses = BTreeMap::new();
+        for Listener { endpoint, proxy } in self.listeners.borrow().iter() {
+            if endpoint.instance.as_ref() == instance {
+                addresses.insert(endpoint.classifier.name.clone(), proxy.address());
+            }
+        }
+        addresses
+    }
+
     pub fn has_address(&self, address: SocketAddr) -> bool {
         self.listeners.borrow().iter().any(|listener| listener.proxy.address() == address)
     }

@@ -14,6 +14,7 @@ const MAX_ATTEMPTS_PER_OUTCOME: usize = 32;
 pub struct HostPort {
     /// A name in lower case, or an IP address. All loopback addresses are `localhost`.
     pub host: String,
+    /// It is 0 for the file name of a Unix socket, and for a name that was only looked up.
     pub port: u16,
 }
 
@@ -54,7 +55,13 @@ impl From<std::net::SocketAddr> for HostPort {
 impl Display for HostPort {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let HostPort { host, port } = self;
-        if host.contains(':') { write!(f, "[{host}]:{port}") } else { write!(f, "{host}:{port}") }
+        if *port == 0 {
+            f.write_str(host)
+        } else if host.contains(':') {
+            write!(f, "[{host}]:{port}")
+        } else {
+            write!(f, "{host}:{port}")
+        }
     }
 }
 
@@ -72,6 +79,10 @@ pub enum ServerKind {
 }
 
 impl ServerKind {
+    pub const UDP: ServerKind = ServerKind::Other("UDP");
+    pub const UNIX_SOCKET: ServerKind = ServerKind::Other("Unix socket");
+    pub const SRV_LOOKUP: ServerKind = ServerKind::Other("DNS SRV lookup");
+
     pub const fn name(self) -> &'static str {
         match self {
             ServerKind::Kafka => "Kafka",
@@ -174,6 +185,9 @@ impl ConnectionAttempt {
         let name = self.service_name();
         let to = &self.to;
         match self.kind {
+            kind if kind == ServerKind::UDP || to.port == 0 => {
+                "configure a host and a TCP port instead".into()
+            }
             ServerKind::Kafka => format!("pass --host {to}=kafka"),
             ServerKind::Registry => format!("pass --host {to}=registry"),
             ServerKind::Store(product) => format!("pass {}", product.usage),

@@ -8,6 +8,7 @@ mod extra;
 mod hang;
 mod outputs;
 mod replication;
+mod topics;
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +28,7 @@ pub use self::connections::{
 };
 pub use self::extra::{ExtraKind, ExtraRecord};
 pub use self::hang::{Doubt, Hang, describe_duration};
+pub use self::topics::{TopicRequests, TopicTraffic, Turn};
 use crate::call::{Access, Call, Operation, TableName};
 use crate::clock::{ClockKind, Schedule};
 use crate::event::Instance;
@@ -447,6 +449,7 @@ pub struct History {
     pub has_outside_server: bool,
     /// What isolated commands have tried to reach, apart from the addresses of placeholders.
     pub connections: Vec<ConnectionAttempt>,
+    pub traffic: TopicTraffic,
     pub hang: Option<Hang>,
     /// It is about the last round, and keeps the test from holding.
     pub doubt: Option<Doubt>,

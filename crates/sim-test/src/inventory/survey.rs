@@ -170,7 +170,10 @@ impl<'a> Survey<'a> {
             settled,
             first_outputs,
             bad_record_periods: history.bad_record_periods(),
-            inventory: Inventory { connections: history.connections.clone(), ..Inventory::default() },
+            inventory: Inventory {
+                connections: history.connections.clone(),
+                ..Inventory::default()
+            },
         };
         survey.add_topics();
         survey.add_tables();

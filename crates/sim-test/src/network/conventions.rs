@@ -1,5 +1,7 @@
 //! The usual ports, host names and paths of servers.
 
+use std::path::Path;
+
 use seedlog_stores::{MONGODB, MYSQL, POSTGRES, PRODUCTS, REDIS};
 
 use crate::history::{HostPort, RequestLine, ServerKind};
@@ -10,6 +12,20 @@ const CONFIG_SERVER_PORT: u16 = 8888;
 const HTTPS_PORT: u16 = 443;
 /// Endings that a host name may have in addition to the name of its service.
 const SERVICE_SUFFIXES: [&str; 5] = ["-service", "-svc", "-api", "-app", "-server"];
+/// NTP, syslog, X-Ray, multicast DNS, Jaeger, StatsD and GELF.
+pub const TELEMETRY_UDP_PORTS: [u16; 10] =
+    [123, 514, 2000, 5353, 5775, 6831, 6832, 8125, 9125, 12201];
+/// The places of the sockets that system libraries and agents try by themselves, without `/var`.
+const SYSTEM_SOCKETS: [&str; 8] = [
+    "/lib/gssproxy",
+    "/run/.heim_org.h5l.kcm-socket",
+    "/run/avahi-daemon",
+    "/run/datadog",
+    "/run/dbus",
+    "/run/systemd",
+    "/run/user",
+    "/tmp/.X11-unix",
+];
 
 /// Servers that get no outputs of an application.
 struct Auxiliary {
@@ -184,4 +200,13 @@ pub fn likely_kind(to: &HostPort) -> Option<ServerKind> {
         _ if mentions(to, &["mongo"]) => ServerKind::Store(&MONGODB),
         _ => return None,
     })
+}
+
+pub fn is_log_socket(path: &Path) -> bool {
+    ["/dev/log", "/run/systemd/journal"].iter().any(|place| path.starts_with(place))
+}
+
+pub fn is_system_socket(path: &Path) -> bool {
+    let path = Path::new("/").join(path.strip_prefix("/var").unwrap_or(path));
+    SYSTEM_SOCKETS.iter().any(|place| path.starts_with(place))
 }

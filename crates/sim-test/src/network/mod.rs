@@ -9,5 +9,6 @@ mod routes;
 #[cfg(test)]
 mod tests;
 
+pub use self::conventions::is_log_socket;
 pub use self::packet::FirstPacket;
 pub use self::routes::{Listeners, Opening, Routes};

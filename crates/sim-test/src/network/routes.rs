@@ -1,11 +1,15 @@
 //! Chooses the server of a trial for a connection.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use seedlog_stores::Product;
 
 use super::FirstPacket;
-use super::conventions::{exemption, is_named, is_registry, kind_by_port, likely_kind};
+use super::conventions::{
+    TELEMETRY_UDP_PORTS, exemption, is_named, is_registry, is_system_socket, kind_by_port,
+    likely_kind,
+};
 use crate::history::{ConnectionAttempt, ConnectionOutcome, HostPort, ServerKind, TrialServer};
 use crate::spec::{Backend, Host, HostTarget, Service, Test};
 
@@ -68,6 +72,36 @@ impl Routes {
         Some(ConnectionAttempt { process: None, to: to.clone(), kind, request, outcome })
     }
 
+    pub fn refuse_datagram(&self, to: HostPort) -> ConnectionAttempt {
+        let purpose = TELEMETRY_UDP_PORTS.contains(&to.port).then_some("telemetry");
+        let purpose = purpose.or_else(|| exemption(&to, None));
+        self.refuse(to, ServerKind::UDP, purpose)
+    }
+
+    /// Describes an attempt to reach a Unix socket outside the trial, if it is worth listing.
+    pub fn refuse_socket(&self, path: &Path) -> Option<ConnectionAttempt> {
+        let to = HostPort::new(&path.file_name()?.to_string_lossy(), 0);
+        (!is_system_socket(path)).then(|| self.refuse(to, ServerKind::UNIX_SOCKET, None))
+    }
+
+    /// Describes a query for SRV records, unless its client is known to do without them.
+    pub fn refuse_lookup(&self, name: &str) -> Option<ConnectionAttempt> {
+        let is_optional = ["_grpclb.", "_kerberos"].iter().any(|start| name.starts_with(start));
+        (!is_optional).then(|| self.refuse(HostPort::new(name, 0), ServerKind::SRV_LOOKUP, None))
+    }
+
+    fn refuse(
+        &self,
+        to: HostPort,
+        kind: ServerKind,
+        purpose: Option<&'static str>,
+    ) -> ConnectionAttempt {
+        let waived = self.given(&to).filter(|outcome| *outcome == ConnectionOutcome::Waived);
+        let excused = waived.or(purpose.map(ConnectionOutcome::Exempt));
+        let outcome = excused.unwrap_or(ConnectionOutcome::Refused);
+        ConnectionAttempt { process: None, to, kind, request: None, outcome }
+    }
+
     pub fn is_http(&self, server: &TrialServer) -> bool {
         match server {
             TrialServer::Registry => true,
@@ -101,7 +135,12 @@ impl Routes {
         }))
     }
 
-    fn server(&self, to: &HostPort, kind: ServerKind, listeners: &Listeners) -> Option<TrialServer> {
+    fn server(
+        &self,
+        to: &HostPort,
+        kind: ServerKind,
+        listeners: &Listeners,
+    ) -> Option<TrialServer> {
         if let Some(service) = self.services.iter().find(|service| serves(service, to, kind)) {
             return Some(TrialServer::Dependency(service.name.clone()));
         }

@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::Arc;
+
+use seedlog_isolation::Network;
 
 use super::{replace_file, shell};
 use crate::secrets::VARIABLE_PREFIX;
@@ -61,12 +64,17 @@ const REGISTRY_VARIABLES: &[&str] = &[
     "SPRING_CLOUD_STREAM_KAFKA_BINDER_CONSUMERPROPERTIES_SCHEMA_REGISTRY_URL",
     "SPRING_CLOUD_STREAM_KAFKA_STREAMS_BINDER_CONFIGURATION_SCHEMA_REGISTRY_URL",
 ];
-const PORT_VARIABLES: &[&str] = &["PORT", "SERVER_PORT", "QUARKUS_HTTP_PORT"];
+/// They override a port that the application has in its configuration.
+const PORT_OVERRIDES: &[&str] = &["SERVER_PORT", "QUARKUS_HTTP_PORT"];
+/// A private network cannot reach these proxies, and they would hide the names of the servers.
+const PROXY_VARIABLES: &[&str] = &["http_proxy", "https_proxy", "all_proxy", "grpc_proxy"];
 
 /// What a command learns about its trial. It has passwords, so it does not implement `Debug`.
 #[derive(Clone, Default)]
 pub struct Parameters {
     pub clock: seedlog_clock::Clock,
+    /// The private network of `--isolate`.
+    pub network: Option<Arc<Network>>,
     /// `{bootstrap}`.
     pub bootstrap: String,
     /// `{registry}`.
@@ -151,7 +159,11 @@ impl Parameters {
             set(REGISTRY_VARIABLES, &self.registry);
         }
         if let Some(port) = self.http_port.filter(|_| test.transport != Transport::Kafka) {
-            set(PORT_VARIABLES, &port.to_string());
+            set(&["PORT"], &port.to_string());
+            // Isolated processes may call each other at their configured ports.
+            if self.network.is_none() || test.processes.len() == 1 {
+                set(PORT_OVERRIDES, &port.to_string());
+            }
         }
         if !test.spec.http.is_empty() {
             let names = ["no_proxy", "NO_PROXY"];
@@ -164,6 +176,9 @@ impl Parameters {
         }
         for name in test.products().flat_map(|product| product.removed_variables) {
             command.env_remove(name);
+        }
+        for name in PROXY_VARIABLES.iter().filter(|_| self.network.is_some()) {
+            command.env_remove(name).env_remove(name.to_uppercase());
         }
         command.env("SEEDLOG_DIR", &self.directory).env("SEEDLOG_INPUTS", &self.inputs);
         if let Some(number) = self.instance {

@@ -183,6 +183,10 @@ impl Workspace {
             if let Some(path) = launch.parameters.and_then(|it| it.stdin.as_ref()) {
                 command.stdin(std::fs::File::open(path)?);
             }
+            if let Some(parameters) = launch.parameters.filter(|_| test.options.isolate) {
+                let network = parameters.network.as_ref().expect("an isolated trial has networks");
+                network.isolate(&mut command)?;
+            }
             let (reader, writer) = io::pipe()?;
             let stdout = if launch.captures { Stdio::piped() } else { writer.try_clone()?.into() };
             let spawned = self.tracker.spawn(command.stdout(stdout).stderr(writer), &clock)?;

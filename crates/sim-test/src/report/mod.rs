@@ -23,6 +23,7 @@ use crate::claim::Kind;
 use crate::clock::Schedule;
 use crate::coverage::{Coverage, Example};
 use crate::diagnosis::{Culprit, Diagnosis, Fact, KnownIssue, outline};
+use crate::discovery::TopicChoice;
 use crate::fault::{Class, Fault, describe_all};
 use crate::history::describe_duration;
 use crate::search::{Finding, Reruns, Results};
@@ -66,6 +67,7 @@ impl Totals {
             "writes": writes::json(results),
             "stores": stores::json(test, results),
             "network": network::json(test, results),
+            "topics": results.topics.as_ref().map(TopicChoice::json),
             "doubts": doubts.collect::<Value>(),
             "clock": clock::json(test, results),
             "kafka": test.kafka.as_ref().map(|kafka| &kafka.bootstrap),
@@ -302,6 +304,8 @@ impl Outcome {
         };
         outcome.totals = Totals::new(test, &results, time);
         outcome.rows.extend(outcome.totals.classes.left_out());
+        let topics = results.topics.as_ref().and_then(TopicChoice::summary);
+        outcome.rows.extend(topics.map(|text| ("topics", text)));
         outcome.rows.extend(rows::overview(test, &results));
         if findings.is_empty() || test.options.keep_going {
             let others = undecided.iter().skip(usize::from(findings.is_empty()));

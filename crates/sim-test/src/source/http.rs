@@ -28,6 +28,9 @@ const MAX_RESPONSE: usize = 64 << 10;
 /// Senders drop a request with one of these. They may repeat it after 401, 408, 409 or 429.
 const INVALID_STATUSES: [u16; 3] = [400, 404, 422];
 
+/// Connects to an instance in its private network.
+pub type Connector = Arc<dyn Fn(&Server) -> Option<TcpStream> + Send + Sync>;
+
 enum Outcome {
     NotConnected,
     Accepted { at: std::time::Instant, fields: Arc<Fields> },
@@ -55,12 +58,18 @@ struct Request {
 }
 
 impl Request {
-    fn start(server: &Server, bytes: Vec<u8>, clock: &Clock, now: Instant) -> Request {
+    fn start(
+        server: &Server,
+        connector: Option<Connector>,
+        bytes: Vec<u8>,
+        clock: &Clock,
+        now: Instant,
+    ) -> Request {
         let (sender, progress) = mpsc::channel();
-        let address = server.address;
+        let target = server.clone();
         let thread_clock = clock.clone();
         thread::spawn(clock.track(move || {
-            let outcome = call(address, &bytes, &thread_clock, &sender);
+            let outcome = call(&target, connector, &bytes, &thread_clock, &sender);
             let _ = sender.send(Progress::Done { outcome, _hold: thread_clock.hold() });
         }));
         let to = server.instance.clone();
@@ -111,12 +120,18 @@ pub struct HttpSource<'a> {
     inputs: &'a Inputs,
     method: &'a str,
     clock: Clock,
+    connector: Option<Connector>,
     queues: BTreeMap<i32, Queue>,
 }
 
 impl<'a> HttpSource<'a> {
-    pub fn new(inputs: &'a Inputs, method: &'a str, clock: &Clock) -> HttpSource<'a> {
-        HttpSource { inputs, method, clock: clock.clone(), queues: BTreeMap::new() }
+    pub fn new(
+        inputs: &'a Inputs,
+        method: &'a str,
+        clock: &Clock,
+        connector: Option<Connector>,
+    ) -> HttpSource<'a> {
+        HttpSource { inputs, method, clock: clock.clone(), connector, queues: BTreeMap::new() }
     }
 }
 
@@ -213,13 +228,18 @@ fn own_route() -> Destination {
 }
 
 fn call(
-    address: SocketAddr,
+    server: &Server,
+    connector: Option<Connector>,
     request: &[u8],
     clock: &Clock,
     progress: &mpsc::Sender<Progress>,
 ) -> Outcome {
     let connecting = clock.hold();
-    let Ok(stream) = TcpStream::connect_timeout(&address, TIMEOUT).map(Arc::new) else {
+    let stream = match connector {
+        Some(connect) => connect(server),
+        None => TcpStream::connect_timeout(&server.address, TIMEOUT).ok(),
+    };
+    let Some(stream) = stream.map(Arc::new) else {
         return Outcome::NotConnected;
     };
     let _ = progress.send(Progress::Connected(stream.clone()));
@@ -305,7 +325,8 @@ impl Source for HttpSource<'_> {
             {
                 let server = &servers[index % servers.len()];
                 let bytes = encode(self.inputs, self.method, input, server.address);
-                queue.request = Some(Request::start(server, bytes, &self.clock, now));
+                queue.request =
+                    Some(Request::start(server, self.connector.clone(), bytes, &self.clock, now));
             }
         }
         Ok(())

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use seedlog::time::Instant;
 
 pub use self::command::CommandSource;
-pub use self::http::HttpSource;
+pub use self::http::{Connector, HttpSource};
 use crate::cluster::Cluster;
 use crate::event::Instance;
 use crate::history::History;

@@ -61,6 +61,10 @@ pub enum Fatal {
     Reset(String),
     #[error(transparent)]
     Clock(#[from] seedlog_clock::Unavailable),
+    #[error("--isolate: {0}")]
+    Isolation(#[from] seedlog_isolation::Unavailable),
+    #[error("--isolate: a private network has failed: {0}")]
+    Network(std::io::Error),
     #[error(transparent)]
     Fault(#[from] InvalidFault),
     #[error(transparent)]

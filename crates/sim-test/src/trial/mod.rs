@@ -19,4 +19,4 @@ pub use machine::{Hint, silent_member};
 #[cfg(test)]
 pub use record::Observations;
 pub use record::{End, Finished, Job, Miss, Note, Round, State};
-pub use run::{Schedule, run_with_faults, run_without_faults};
+pub use run::{Schedule, run_for_discovery, run_with_faults, run_without_faults};

@@ -70,3 +70,12 @@ pub fn run_without_faults(
     }
     Ok(best)
 }
+
+/// Starts the application once, and sends inputs to those of some topics that it reads.
+pub fn run_for_discovery(
+    context: &Context<'_>,
+    is_aborted: &dyn Fn() -> bool,
+) -> Result<Finished, Fatal> {
+    let caller = Caller { is_aborted: &|_| is_aborted(), next_job: &|_| None, hint: &|_| {} };
+    drive(context, Purpose::Discovery, &caller)
+}

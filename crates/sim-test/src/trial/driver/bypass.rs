@@ -103,7 +103,8 @@ impl<'a> Guard<'a> {
     }
 
     fn is_idle(&self) -> bool {
-        self.protected.is_empty() && self.context.stores.is_empty()
+        self.context.test.options.isolate
+            || (self.protected.is_empty() && self.context.stores.is_empty())
     }
 
     fn check_new(&mut self, instances: &Instances<'_>) -> Result<(), Bypass> {

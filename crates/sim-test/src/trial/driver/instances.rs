@@ -2,12 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::{Duration, Instant as RealInstant};
 
 use nix::sys::signal::Signal;
 use seedlog_clock::Clock;
+use seedlog_isolation::Network;
 
 use super::Context;
+use super::networks::listening_ports;
+use super::router::{TrialRouter, brokers};
 use crate::cluster::Cluster;
 use crate::dependency::Proxies;
 use crate::event::Instance;
@@ -49,17 +53,29 @@ impl Throttle {
 struct Running<'a> {
     group: Group<'a>,
     http_port: u16,
+    network: Option<Arc<Network>>,
 }
 
 impl Running<'_> {
+    fn listening_ports(&self) -> BTreeSet<u16> {
+        self.network.as_deref().map_or_else(|| self.group.listening_ports(), listening_ports)
+    }
+
+    fn open_address(&self, port: u16) -> Option<SocketAddr> {
+        if self.network.is_none() {
+            return port::open_address(port);
+        }
+        self.listening_ports().contains(&port).then(|| (Ipv4Addr::LOCALHOST, port).into())
+    }
+
     fn find_port(&self, probe: &Probe) -> Option<Port> {
         let assumed = probe.assumes_open.then(|| (Ipv4Addr::LOCALHOST, self.http_port).into());
-        let mut address = port::open_address(self.http_port).or(assumed);
+        let mut address = self.open_address(self.http_port).or(assumed);
         if address.is_none()
             && probe.accepts_other
-            && let [only] = Vec::from_iter(self.group.listening_ports())[..]
+            && let [only] = Vec::from_iter(self.listening_ports())[..]
         {
-            address = port::open_address(only);
+            address = self.open_address(only);
         }
         address.map(|address| Port { address, is_own_choice: address.port() != self.http_port })
     }
@@ -68,6 +84,8 @@ impl Running<'_> {
 pub struct Instances<'a> {
     context: &'a Context<'a>,
     parameters: Parameters,
+    /// The router of the other commands, if the trial is isolated.
+    pub router: Option<TrialRouter>,
     running: BTreeMap<Instance, Running<'a>>,
     logs: BTreeMap<Instance, Log>,
     /// The addresses of the cluster.
@@ -79,9 +97,14 @@ pub struct Instances<'a> {
 }
 
 impl<'a> Instances<'a> {
-    pub fn new(context: &'a Context<'a>, parameters: Parameters) -> Instances<'a> {
+    pub fn new(
+        context: &'a Context<'a>,
+        parameters: Parameters,
+        router: Option<TrialRouter>,
+    ) -> Instances<'a> {
         Instances {
             context,
+            router,
             running: BTreeMap::new(),
             logs: BTreeMap::new(),
             brokers: BTreeSet::new(),
@@ -112,7 +135,7 @@ impl<'a> Instances<'a> {
         let first_port = test.spec.port.unwrap_or(0);
         let bootstrap =
             cluster.listen(slot, instance.name(), first_port).map_err(Fatal::Cluster)?;
-        self.brokers.extend(bootstrap.split(',').flat_map(str::parse::<SocketAddr>));
+        self.brokers.extend(brokers(&bootstrap));
         let http_port = port::free().map_err(Fatal::Command)?;
         let mut parameters = Parameters {
             bootstrap,
@@ -121,13 +144,24 @@ impl<'a> Instances<'a> {
             http_port: Some(http_port),
             ..self.parameters.clone()
         };
+        if let Some(router) = &self.router {
+            let own = TrialRouter {
+                instance: Some(instance.clone()),
+                brokers: brokers(&parameters.bootstrap),
+                proxies: proxies.addresses(Some(&instance)),
+                ..router.clone()
+            };
+            let network = own.into_network(&parameters.clock)?;
+            router.networks.add_member(&instance, &network, http_port);
+            parameters.network = Some(network);
+        }
         parameters.variables.extend(test.processes[index].env.iter().cloned());
         parameters.render_templates(test).map_err(Fatal::Command)?;
         let group = workspace
             .start_application(&test.processes[index].command, test, &parameters)
             .map_err(Fatal::Command)?;
         self.logs.insert(instance.clone(), group.log.clone());
-        self.running.insert(instance, Running { group, http_port });
+        self.running.insert(instance, Running { group, http_port, network: parameters.network });
         Ok(())
     }
 
@@ -175,16 +209,21 @@ impl<'a> Instances<'a> {
     /// Records the sockets and the files of the instances from time to time.
     pub fn observe(&mut self) {
         self.observing.run(|| {
-            for Running { group, .. } in self.running.values() {
-                if self.parameters.clock.may_have_other_peers() {
+            for running @ Running { group, network, .. } in self.running.values() {
+                if network.is_none() && self.parameters.clock.may_have_other_peers() {
                     let peers =
                         group.peers().into_iter().filter(|peer| !self.brokers.contains(peer));
                     self.observations.peers.extend(peers);
                 }
-                self.observations.ports.extend(group.listening_ports());
+                self.observations.ports.extend(running.listening_ports());
                 self.observations.files.extend(group.written_files());
             }
         });
+    }
+
+    /// Records the connections of an isolated trial.
+    pub fn record_connections(&self, history: &mut History) -> Result<(), Fatal> {
+        self.router.as_ref().map_or(Ok(()), |router| router.networks.record(history))
     }
 
     /// Kills the instances, and returns their output.

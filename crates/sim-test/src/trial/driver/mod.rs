@@ -1,14 +1,17 @@
 //! Connects a trial to its cluster, its proxies and its `instances`, and watches for a `bypass`.
-//! With the simulated clock, `skipping` serves them.
+//! With the simulated clock, `skipping` serves them. With `--isolate`, they run in private
+//! `networks`, each of which has a `router`.
 
 mod bypass;
 mod instances;
+mod networks;
+mod router;
 mod skipping;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant as RealInstant};
 
 use seedlog::time::Instant;
@@ -19,6 +22,8 @@ use tracing::{info, info_span};
 
 use self::bypass::{Guard, Scripts};
 use self::instances::Instances;
+use self::networks::Networks;
+use self::router::{TrialRouter, brokers};
 use self::skipping::Skipping;
 use super::error::{Fatal, Stall, Stop};
 use super::machine::{Action, Event, Evidence, Hint, Purpose, Setup, Status, Trial};
@@ -85,20 +90,45 @@ impl<'a> Context<'a> {
         self.clock.is_simulated() && self.inputs.is_fixed && self.test.outside_servers().is_empty()
     }
 
-    fn script(&self, command: &'a str, parameters: &Parameters, clock: Clock) -> Script<'a> {
-        let parameters = Parameters { clock, ..parameters.clone() };
-        Script { test: self.test, workspace: self.workspace, command, parameters }
+    fn script(
+        &self,
+        command: &'a str,
+        parameters: &Parameters,
+        clock: Clock,
+        router: Option<&TrialRouter>,
+    ) -> Result<Script<'a>, Fatal> {
+        let network = router.map(|router| router.clone().into_network(&clock)).transpose()?;
+        let parameters = Parameters { clock, network, ..parameters.clone() };
+        Ok(Script { test: self.test, workspace: self.workspace, command, parameters })
     }
 
-    fn source(&self, parameters: &Parameters, clock: &Clock) -> Box<dyn Source + 'a> {
-        match &self.test.transport {
+    fn source(
+        &self,
+        parameters: &Parameters,
+        router: Option<&TrialRouter>,
+    ) -> Result<Box<dyn Source + 'a>, Fatal> {
+        let clock = &parameters.clock;
+        Ok(match &self.test.transport {
             Transport::Kafka => Box::new(TopicSource),
-            Transport::Http { method, .. } => Box::new(HttpSource::new(self.inputs, method, clock)),
+            Transport::Http { method, .. } => {
+                let connector = router.map(TrialRouter::connector);
+                Box::new(HttpSource::new(self.inputs, method, clock, connector))
+            }
             Transport::Command(command) => Box::new(CommandSource::new(
-                self.script(command, parameters, clock.clone()),
+                self.script(command, parameters, clock.clone(), router)?,
                 self.inputs,
             )),
-        }
+        })
+    }
+
+    fn sink(
+        &self,
+        parameters: &Parameters,
+        router: Option<&TrialRouter>,
+    ) -> Result<Option<Sink<'a>>, Fatal> {
+        let Some(check) = &self.test.spec.check else { return Ok(None) };
+        let script = self.script(check, parameters, Clock::real(), router)?;
+        Ok(Some(Sink { script, inputs: self.inputs, running: None }))
     }
 }
 
@@ -139,6 +169,8 @@ impl SocketThread {
 struct Reset<'a> {
     group: Group<'a>,
     started: RealInstant,
+    /// It keeps the private network of the command.
+    _script: Script<'a>,
 }
 
 /// The fields are dropped in order, so commands end before the servers that they use.
@@ -256,11 +288,13 @@ impl<'a> Driver<'a> {
             ..Parameters::default()
         };
         create_files(context, &parameters)?;
-        let check = test
-            .spec
-            .check
-            .as_deref()
-            .map(|check| context.script(check, &parameters, Clock::real()));
+        let router = test.options.isolate.then(|| TrialRouter {
+            networks: Arc::new(Networks::new(test, root)),
+            instance: None,
+            brokers: brokers(&parameters.bootstrap),
+            registry: registry.address(),
+            proxies: proxies.addresses(None),
+        });
         Ok(Driver {
             context,
             caller,
@@ -268,10 +302,10 @@ impl<'a> Driver<'a> {
             starting,
             rules: BTreeSet::new(),
             guard: Guard::new(context, trial.job().is_none()),
-            instances: Instances::new(context, parameters.clone()),
             reset: None,
-            source: context.source(&parameters, &clock),
-            sink: check.map(|script| Sink { script, inputs, running: None }),
+            source: context.source(&parameters, router.as_ref())?,
+            sink: context.sink(&parameters, router.as_ref())?,
+            instances: Instances::new(context, parameters.clone(), router),
             trial,
             parameters,
             cluster,
@@ -342,6 +376,7 @@ impl<'a> Driver<'a> {
         let history = self.trial.history_mut();
         self.cluster.read(history).map_err(Stall::Unreadable)?;
         self.cluster.check().map_err(Fatal::Cluster)?;
+        self.instances.record_connections(history)?;
         history.has_outside_server |= !self.clock.outside_servers().is_empty();
         self.poll_source_and_tables()
     }
@@ -364,7 +399,7 @@ impl<'a> Driver<'a> {
     }
 
     fn poll_reset(&mut self) -> Result<Option<Event>, Fatal> {
-        let Some(Reset { group, started }) = &mut self.reset else { return Ok(None) };
+        let Some(Reset { group, started, .. }) = &mut self.reset else { return Ok(None) };
         let reason = match group.output() {
             Some((status, _)) if status.success() => {
                 self.reset = None;
@@ -375,7 +410,13 @@ impl<'a> Driver<'a> {
             None if started.elapsed() <= COMMAND_TIMEOUT => return Ok(None),
             None => format!("did not end within {} s", COMMAND_TIMEOUT.as_secs()),
         };
-        Err(Fatal::Reset(reason + &group.log.error_suffix()))
+        let mut reasons = vec![reason + &group.log.error_suffix()];
+        self.instances.record_connections(self.trial.history_mut())?;
+        let refused = self.trial.history().connections.iter().find(|attempt| attempt.is_obstacle());
+        reasons.extend(
+            refused.map(|attempt| format!("--isolate refused {attempt}; {}", attempt.next_step())),
+        );
+        Err(Fatal::Reset(reasons.join("; ")))
     }
 
     fn status(&self, firings: Vec<Firing>) -> Status {
@@ -409,9 +450,11 @@ impl<'a> Driver<'a> {
         match action {
             Action::Reset => {
                 let command = self.context.test.spec.reset.as_deref().unwrap_or_default();
-                let script = self.context.script(command, &self.parameters, Clock::real());
+                let router = self.instances.router.as_ref();
+                let script =
+                    self.context.script(command, &self.parameters, Clock::real(), router)?;
                 let group = script.start().map_err(Fatal::Command)?;
-                self.reset = Some(Reset { group, started: RealInstant::now() });
+                self.reset = Some(Reset { group, started: RealInstant::now(), _script: script });
             }
             Action::Start { instance, number } => {
                 self.instances.start(instance, number, &mut *self.cluster, &self.proxies)?;
@@ -511,6 +554,7 @@ impl<'a> Driver<'a> {
         let bypass = self.guard.check(&self.instances);
         let history = self.trial.history_mut();
         self.cluster.finish(history);
+        self.instances.record_connections(history)?;
         let mut log = self.instances.finish(&*self.cluster, history);
         log.extend(sequence_note(history));
         log.sort_by_key(|note| note.at);

@@ -1,0 +1,134 @@
+//! The private networks of one trial, and what their routers share.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::{IpAddr, TcpStream};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, Weak};
+
+use seedlog_isolation::Network;
+
+use crate::event::Instance;
+use crate::history::{ConnectionAttempt, ConnectionOutcome, History, HostPort};
+use crate::network::{Listeners, Opening, Routes};
+use crate::process::lock;
+use crate::spec::Test;
+use crate::trial::error::Fatal;
+
+pub fn listening_ports(network: &Network) -> BTreeSet<u16> {
+    network.listeners().into_iter().flatten().map(|address| address.port()).collect()
+}
+
+/// The network of an instance, which ends with it.
+#[derive(Clone)]
+struct Member {
+    instance: Instance,
+    network: Weak<Network>,
+    address: IpAddr,
+    http_port: u16,
+}
+
+#[derive(Default)]
+pub struct State {
+    /// The number of networks so far.
+    pub count: u16,
+    /// The ports of the trial's brokers, registry and proxies on the loopback address.
+    pub server_ports: BTreeSet<u16>,
+    /// What the first client of each broker or store has done.
+    pub openings: BTreeMap<HostPort, Opening>,
+    pub attempts: Vec<ConnectionAttempt>,
+    /// The attempts whose clients have not sent anything yet.
+    pub silent: Vec<ConnectionAttempt>,
+    pub failure: Option<io::Error>,
+    /// The newest is first.
+    members: Vec<Member>,
+    listeners: Listeners,
+}
+
+pub struct Networks {
+    pub routes: Routes,
+    pub state: Mutex<State>,
+    /// The directory of the trial.
+    root: PathBuf,
+}
+
+impl Networks {
+    pub fn new(test: &Test, root: &Path) -> Networks {
+        Networks { routes: Routes::new(test), state: Mutex::default(), root: root.into() }
+    }
+
+    pub fn add_member(&self, instance: &Instance, network: &Arc<Network>, http_port: u16) {
+        let address = network.address().into();
+        let network = Arc::downgrade(network);
+        let member = Member { instance: instance.clone(), network, address, http_port };
+        lock(&self.state).members.insert(0, member);
+    }
+
+    /// Returns the first result for a running instance, starting with the newest.
+    fn find<T>(&self, mut result: impl FnMut(&Member, &Network) -> Option<T>) -> Option<T> {
+        let members = lock(&self.state).members.clone();
+        members.iter().find_map(|member| result(member, &*member.network.upgrade()?))
+    }
+
+    /// Returns the ports on which each process has been seen to listen, including the current ones.
+    pub fn listeners(&self) -> Listeners {
+        let members = lock(&self.state).members.clone();
+        for Member { instance, network, .. } in members {
+            let Some(network) = network.upgrade() else { continue };
+            let ports = listening_ports(&network);
+            lock(&self.state).listeners.entry(instance.process().into()).or_default().extend(ports);
+        }
+        lock(&self.state).listeners.clone()
+    }
+
+    /// Returns the instance that has an address, or whose `{http-port}` it has.
+    pub fn instance_at(&self, to: &HostPort) -> Option<Instance> {
+        let members = &lock(&self.state).members;
+        let member = members.iter().find(|member| {
+            to.host.parse() == Ok(member.address) || (to.is_local() && to.port == member.http_port)
+        });
+        member.map(|member| member.instance.clone())
+    }
+
+    pub fn connect_to_instance(&self, instance: &Instance, port: u16) -> Option<TcpStream> {
+        self.find(
+            |member, network| {
+                if member.instance == *instance { network.connect(port).ok() } else { None }
+            },
+        )
+    }
+
+    /// Connects to an instance at this port, or else at its `{http-port}`.
+    pub fn connect_to_process(&self, process: &str, port: u16) -> Option<TcpStream> {
+        self.find(|member, network| {
+            if member.instance.process() != process {
+                return None;
+            }
+            network.connect(port).or_else(|_| network.connect(member.http_port)).ok()
+        })
+    }
+
+    pub fn has_socket(&self, path: &Path) -> bool {
+        path.starts_with(&self.root)
+            || self.find(|_, network| network.owns_socket(path).then_some(())).is_some()
+    }
+
+    /// Copies the attempts to a history. Fails if a network has not worked as it should.
+    pub fn record(&self, history: &mut History) -> Result<(), Fatal> {
+        if history.has_refused_connection() {
+            self.listeners();
+        }
+        let mut state = lock(&self.state);
+        history.connections.clear();
+        for mut attempt in state.attempts.iter().chain(&state.silent).cloned() {
+            // One process may call another before that listens.
+            if attempt.is_obstacle()
+                && let Some(process) = Routes::process_at(&attempt.to, &state.listeners)
+            {
+                attempt.outcome = ConnectionOutcome::Forwarded(process);
+            }
+            attempt.add_to(&mut history.connections);
+        }
+        state.failure.take().map_or(Ok(()), |error| Err(Fatal::Network(error)))
+    }
+}
