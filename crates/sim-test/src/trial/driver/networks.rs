@@ -98,13 +98,17 @@ impl Networks {
         )
     }
 
-    /// Connects to an instance at this port, or else at its `{http-port}`.
+    /// Connects to an instance at this port. If its process has never had that port, as with
+    /// `--host`, connects to its `{http-port}` or to its only port.
     pub fn connect_to_process(&self, process: &str, port: u16) -> Option<TcpStream> {
+        let known = lock(&self.state).listeners.get(process).cloned().unwrap_or_default();
         self.find(|member, network| {
             if member.instance.process() != process {
                 return None;
             }
-            network.connect(port).or_else(|_| network.connect(member.http_port)).ok()
+            let preferred = [port, member.http_port].into_iter().find(|port| known.contains(port));
+            let only = known.first().copied().filter(|_| known.len() == 1);
+            network.connect(preferred.or(only)?).ok()
         })
     }
 
