@@ -80,7 +80,7 @@ struct Dependency {
 impl Dependency {
     fn of_store(server: &tables::Server, test: &Test, inputs: &Inputs) -> Dependency {
         let mut framing = server.store.framing();
-        if !server.store.checks_logins() && !test.spec.allow_remote {
+        if !server.store.checks_logins() && (test.options.isolate || !test.spec.allow_remote) {
             framing = Arc::new(SameUser(framing));
         }
         Dependency {

@@ -75,6 +75,8 @@ pub struct Parameters {
     pub clock: seedlog_clock::Clock,
     /// The private network of `--isolate`.
     pub network: Option<Arc<Network>>,
+    /// The placeholders and the variables for TLS.
+    pub trust: seedlog_logins::Trust,
     /// `{bootstrap}`.
     pub bootstrap: String,
     /// `{registry}`.
@@ -135,7 +137,10 @@ impl Parameters {
                     self.dependencies.get(name).cloned()
                 }))
             }
-            _ => self.dependencies.get(name).cloned().or_else(|| variable(name)),
+            _ => {
+                let known = self.dependencies.get(name).or(self.trust.placeholders.get(name));
+                known.cloned().or_else(|| variable(name))
+            }
         }
     }
 
@@ -180,6 +185,7 @@ impl Parameters {
         for name in PROXY_VARIABLES.iter().filter(|_| self.network.is_some()) {
             command.env_remove(name).env_remove(name.to_uppercase());
         }
+        command.envs(&self.trust.variables);
         command.env("SEEDLOG_DIR", &self.directory).env("SEEDLOG_INPUTS", &self.inputs);
         if let Some(number) = self.instance {
             command.env("SEEDLOG_INSTANCE", number.to_string());

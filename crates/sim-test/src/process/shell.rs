@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::path::Path;
 
 /// The placeholders of commands, variables and configuration files, besides `{env:NAME}`.
-pub const PLACEHOLDERS: [&str; 16] = [
+pub const PLACEHOLDERS: [&str; 20] = [
     "bootstrap",
     "broker",
     "broker-host",
@@ -21,6 +21,10 @@ pub const PLACEHOLDERS: [&str; 16] = [
     "postgres-user",
     "postgres-password",
     "postgres-database",
+    "tls-ca",
+    "tls-truststore",
+    "tls-certificate",
+    "tls-key",
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

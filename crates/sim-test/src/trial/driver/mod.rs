@@ -198,8 +198,23 @@ struct Driver<'a> {
     skipped_at_start: Duration,
 }
 
-/// Runs a trial to its end.
+/// Runs a trial to its end. Commands trust the test's certificates only once a client has used TLS,
+/// so a trial that shows this starts again.
 pub fn drive(
+    context: &Context<'_>,
+    purpose: Purpose<'_>,
+    caller: &Caller<'_>,
+) -> Result<Finished, Fatal> {
+    let used_tls = context.test.tls.is_used();
+    let result = drive_once(context, purpose.clone(), caller);
+    let is_harmful = matches!(result, Err(Fatal::Bypass(_) | Fatal::Unsafe(_)));
+    if !used_tls && context.test.tls.is_used() && !is_harmful {
+        return drive_once(context, purpose, caller);
+    }
+    result
+}
+
+fn drive_once(
     context: &Context<'_>,
     purpose: Purpose<'_>,
     caller: &Caller<'_>,
@@ -275,7 +290,12 @@ impl<'a> Driver<'a> {
         let proxies = Proxies::new(test, inputs, &stores, &clock, context.schedule, |time| {
             cluster.time_of(time)
         });
+        let path = root.join("tls");
         let parameters = Parameters {
+            trust: test
+                .tls
+                .write_files(&path)
+                .map_err(|source| Fatal::Directory { path, source })?,
             dependencies: proxies.listen(None).map_err(Fatal::Dependency)?,
             bootstrap: cluster.bootstrap(),
             directory: root.join("dir"),
@@ -289,7 +309,7 @@ impl<'a> Driver<'a> {
         };
         create_files(context, &parameters)?;
         let router = test.options.isolate.then(|| TrialRouter {
-            networks: Arc::new(Networks::new(test, root)),
+            networks: Arc::new(Networks::new(test, root, &clock)),
             instance: None,
             brokers: brokers(&parameters.bootstrap),
             registry: registry.address(),
@@ -568,6 +588,9 @@ impl<'a> Driver<'a> {
         observations.peers.remove(&self.registry.address());
         observations.peers.retain(|peer| !self.proxies.has_address(*peer));
         observations.problems = self.proxies.problems();
+        if let Some(router) = &self.instances.router {
+            observations.problems.extend(router.networks.tls_problems());
+        }
         observations.usage = self.proxies.usage();
         observations.connections = self.proxies.max_connections();
         observations.clock = ClockUsage {

@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::{IpAddr, TcpStream};
+use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
 
+use seedlog_clock::Clock;
 use seedlog_isolation::Network;
+use seedlog_logins::{Tls, TlsRelay};
 
 use crate::event::Instance;
 use crate::history::{ConnectionAttempt, ConnectionOutcome, History, HostPort};
@@ -26,6 +28,13 @@ struct Member {
     network: Weak<Network>,
     address: IpAddr,
     http_port: u16,
+}
+
+/// Serves HTTPS at one address, in front of a stub or the registry.
+struct Relay {
+    to: HostPort,
+    server: SocketAddr,
+    tls: TlsRelay,
 }
 
 #[derive(Default)]
@@ -50,11 +59,43 @@ pub struct Networks {
     pub state: Mutex<State>,
     /// The directory of the trial.
     root: PathBuf,
+    tls: Tls,
+    relays: Mutex<Vec<Relay>>,
+    clock: Clock,
 }
 
 impl Networks {
-    pub fn new(test: &Test, root: &Path) -> Networks {
-        Networks { routes: Routes::new(test), state: Mutex::default(), root: root.into() }
+    pub fn new(test: &Test, root: &Path, clock: &Clock) -> Networks {
+        Networks {
+            routes: Routes::new(test),
+            state: Mutex::default(),
+            root: root.into(),
+            tls: test.tls.clone(),
+            relays: Mutex::default(),
+            clock: clock.clone(),
+        }
+    }
+
+    /// Adds a host to the certificate of the brokers, since not all clients send its name.
+    pub fn add_broker_name(&self, to: &HostPort) {
+        self.tls.add_host(&to.host, &self.clock);
+    }
+
+    /// Returns the address at which a server of the trial speaks TLS for a host.
+    pub fn with_tls(&self, to: &HostPort, server: SocketAddr) -> io::Result<SocketAddr> {
+        let mut relays = lock(&self.relays);
+        if let Some(relay) = relays.iter().find(|relay| relay.to == *to && relay.server == server) {
+            return Ok(relay.tls.address());
+        }
+        let tls = self.tls.start_relay(&to.host, server, &self.clock)?;
+        let address = tls.address();
+        relays.push(Relay { to: to.clone(), server, tls });
+        Ok(address)
+    }
+
+    pub fn tls_problems(&self) -> Vec<String> {
+        let describe = |relay: &Relay| Some(format!("{}: {}", relay.to, relay.tls.failure()?));
+        lock(&self.relays).iter().filter_map(describe).collect()
     }
 
     pub fn add_member(&self, instance: &Instance, network: &Arc<Network>, http_port: u16) {

@@ -88,23 +88,33 @@ impl TrialRouter {
         self.own(attempt).add_to(&mut lock(&self.networks.state).attempts);
     }
 
-    fn connect(&self, server: &TrialServer, attempt: &ConnectionAttempt) -> Option<TcpStream> {
-        let to = &attempt.to;
-        match server {
-            // The first broker that is up responds, as behind a load balancer.
-            TrialServer::Kafka => self.brokers.iter().find_map(connect),
-            TrialServer::Registry => connect(&self.registry),
-            TrialServer::Dependency(name) => connect(self.proxies.get(name)?),
+    fn connect(&self, server: &TrialServer, to: &HostPort, opening: &Opening) -> Option<TcpStream> {
+        let mut address = match server {
+            TrialServer::Kafka => {
+                self.networks.add_broker_name(to);
+                // The first broker that is up responds, as behind a load balancer.
+                return self.brokers.iter().find_map(connect);
+            }
+            TrialServer::Registry => self.registry,
+            TrialServer::Dependency(name) => *self.proxies.get(name)?,
             // The instance calls itself before it listens.
-            TrialServer::Process(name) if to.is_local() && self.process() == Some(name) => None,
-            TrialServer::Process(name) => self.networks.connect_to_process(name, to.port),
+            TrialServer::Process(name) if to.is_local() && self.process() == Some(name) => {
+                return None;
+            }
+            TrialServer::Process(name) => return self.networks.connect_to_process(name, to.port),
+        };
+        let uses_tls = matches!(opening, Opening::Sent(packet) if packet.kind == ServerKind::Tls);
+        if uses_tls && self.networks.routes.is_http(server) {
+            address =
+                self.networks.with_tls(to, address).map_err(|error| self.failed(error)).ok()?;
         }
+        connect(&address)
     }
 
-    fn follow(&self, attempt: ConnectionAttempt) -> Route {
+    fn follow(&self, attempt: ConnectionAttempt, opening: &Opening) -> Route {
         let mut stream = None;
         if let ConnectionOutcome::Forwarded(server) = &attempt.outcome {
-            stream = self.connect(server, &attempt);
+            stream = self.connect(server, &attempt.to, opening);
         }
         self.record(attempt);
         forward(stream)
@@ -122,7 +132,7 @@ impl Router for TrialRouter {
         }
         let opening = lock(state).openings.get(&to).cloned().unwrap_or(Opening::Connecting);
         if let Some(attempt) = routes.decide(&to, &opening, &self.networks.listeners()) {
-            return self.follow(attempt);
+            return self.follow(attempt, &opening);
         }
         let if_silent = routes.decide(&to, &Opening::Silent, &Listeners::new());
         let timeout = match if_silent {
@@ -155,10 +165,10 @@ impl Router for TrialRouter {
             state.silent.retain(|silent| silent.to != to);
             // Later clients are then refused while the server is down, instead of being reset.
             if matches!(attempt.kind, ServerKind::Kafka | ServerKind::Store(_)) {
-                state.openings.insert(to, opening);
+                state.openings.insert(to, opening.clone());
             }
         }
-        self.follow(attempt)
+        self.follow(attempt, &opening)
     }
 
     fn allows_socket(&self, path: &Path) -> bool {
