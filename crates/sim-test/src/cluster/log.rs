@@ -97,7 +97,10 @@ impl<'a> LogReader<'a> {
         time: Timestamp,
     ) {
         // An input must be read before its outputs, which may become readable at the same time.
-        updates.sort_by_key(|update| !self.test.is_input(&update.partition.topic));
+        let turn = history.traffic.turns.last().map(|turn| &turn.topic);
+        updates.sort_by_key(|LogUpdate { partition, .. }| {
+            [!self.test.is_input(&partition.topic), turn != Some(&partition.topic)]
+        });
         history.has_unreadable_records = false;
         history.unreadable.clear();
         for LogUpdate { partition, leader, batches } in &updates {
@@ -154,6 +157,10 @@ impl<'a> LogReader<'a> {
             let Some(&Origin { number, kind }) = index.and_then(|index| origins.get(index)) else {
                 return;
             };
+            if let Some(number) = number.filter(|_| !history.traffic.turns.is_empty()) {
+                let fields = read.recorder.fields(&read.partition.topic, &record, read.time);
+                history.traffic.input_fields.insert(number, fields);
+            }
             let record = read.record(&record, is_output);
             match kind {
                 RecordKind::Superseded => return,

@@ -8,6 +8,7 @@ mod producer;
 mod recorder;
 mod simulated;
 mod status;
+mod topics;
 
 use std::time::Duration;
 

@@ -13,7 +13,7 @@ use seedlog::message::offsets::OffsetSpec;
 use seedlog::message::produce::{ProduceRequest, ProducedPartition};
 use seedlog::message::{Api, Request, Response};
 use seedlog::metadata::Image;
-use seedlog::record::{self, RecordView, schema};
+use seedlog::record::{self, RecordView};
 use seedlog::time::{Instant, Timestamp};
 use seedlog_sim_live::server::{RegistryServer, wall_clock};
 use seedlog_sim_live::{ClientSoftware, Observed, Stage, Subject, for_each_record};
@@ -21,6 +21,7 @@ use seedlog_sim_run::run::refused;
 
 use super::Firing;
 use super::producer::{CLIENT, InputProducer, TRANSACTIONAL_ID};
+use super::topics::record_topics;
 use crate::event::Instance;
 use crate::history::{
     Batch, Client, Commit, Destination, EventKind, Fetch, Fields, History, Name, Partition, Reader,
@@ -84,13 +85,6 @@ pub struct Recorder<'a> {
 fn partitions_of(request: &Request, image: &Image) -> Vec<Partition> {
     let partitions = Subject::of(request, image).partitions.into_iter();
     partitions.map(|(topic, index)| Partition { topic, index: index.unwrap_or(0) }).collect()
-}
-
-/// Reads the topics in the subscription of a classic member. They follow its version.
-fn subscribed_topics(subscription: &[u8]) -> Result<Vec<TopicName>, schema::Corrupt> {
-    let mut reader = schema::Reader::new(subscription);
-    reader.i16()?;
-    (0..reader.length()?).map(|_| reader.string()).collect()
 }
 
 impl<'a> Recorder<'a> {
@@ -173,6 +167,7 @@ impl<'a> Recorder<'a> {
         let instance = &Instance::from_label(&seen.client);
         let (api, process) = (request.api(), instance.process());
         let partitions = partitions_of(request, image);
+        record_topics(history, request, &partitions);
         let mut topics = vec![None];
         if matches!(api, Api::Produce | Api::Fetch) {
             topics = partitions.iter().map(|it| Some(it.topic.clone())).collect();
@@ -203,14 +198,10 @@ impl<'a> Recorder<'a> {
             client.max_poll_interval = Some(join.rebalance_timeout);
             let names = &mut history.signatures.entry(process.into()).or_default().names;
             names.extend(join.protocols.iter().map(|(name, _)| name.to_string()));
-            for (_, subscription) in &join.protocols {
-                history.subscriptions.extend(subscribed_topics(subscription).unwrap_or_default());
-            }
             history.add_event(*at, instance, EventKind::Joined);
             history.joined = *at;
         } else if let Request::ConsumerGroupHeartbeat(heartbeat) = &**request {
             client.max_poll_interval = heartbeat.rebalance_timeout.or(client.max_poll_interval);
-            history.subscriptions.extend(heartbeat.subscribed_topics.iter().flatten().cloned());
             if heartbeat.member_epoch == 0 {
                 history.add_event(*at, instance, EventKind::Joined);
             } else if heartbeat.member_epoch < 0 {

@@ -1,11 +1,13 @@
 //! The phases of a test: the runs without faults (`normal`, with `adapt` and `advice`), the search
 //! (`explore`), and the confirmation of a failure (`confirm`). If the `monitor` finds that the
-//! simulated clock does not work, they begin again with the real one (`fallback`).
+//! simulated clock does not work, they begin again with the real one (`fallback`). A test without
+//! topics must first `discover` them, for which it may need `topic_names`.
 
 mod adapt;
 mod advice;
 mod budget;
 mod confirm;
+mod discover;
 mod error;
 mod explore;
 mod fallback;
@@ -16,6 +18,7 @@ mod normal;
 mod scheduler;
 mod scope;
 mod shrink;
+mod topic_names;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -29,6 +32,7 @@ use crate::cluster::Kafka;
 use crate::coverage::{Coverage, Example};
 use crate::dependency::{PreparedStore, check_services, postgres_server, prepare_stores};
 use crate::diagnosis::Diagnosis;
+use crate::discovery::{Discovery, TopicChoice, TopicsSeen};
 use crate::fault::Fault;
 use crate::plan::validate;
 use crate::process::{UserPostgres, Workspace, inherited_variables, lock};
@@ -116,6 +120,43 @@ pub struct Results {
     pub clock: ClockKind,
     pub fallback: Option<Fallback>,
     pub times: Times,
+    /// The topics, if they were discovered.
+    pub topics: Option<TopicChoice>,
+    pub topics_seen: TopicsSeen,
+}
+
+impl Results {
+    /// Adds the discovered topics, and the doubts that remain about them.
+    fn add_topics(&mut self, mut choice: TopicChoice) {
+        choice.review(&self.topics_seen);
+        if self.baseline.is_some() {
+            let reasons = choice.questions.iter().map(ToString::to_string);
+            self.undecided.extend(reasons.map(Undecided::new));
+            self.has_doubts |= !choice.questions.is_empty();
+        } else if let Some(first) = self.undecided.first_mut() {
+            first.hints.extend(choice.hint());
+        }
+        self.topics = Some(choice);
+    }
+}
+
+/// Why the application could not be run.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum FirstRunError {
+    #[error("the test was interrupted")]
+    Interrupted,
+    /// A store could not be started, or could not load its file.
+    #[error("{0}")]
+    Store(String),
+    #[error("{0}")]
+    Other(String),
+}
+
+impl From<String> for FirstRunError {
+    fn from(message: String) -> FirstRunError {
+        FirstRunError::Other(message)
+    }
 }
 
 struct Search<'a> {
@@ -142,13 +183,13 @@ fn replayed_faults(test: &Test) -> Result<&[Fault], String> {
     Ok(faults)
 }
 
-fn start_dependencies(test: &Test, console: &Console<'_>) -> Result<Vec<PreparedStore>, String> {
+fn start_dependencies(test: &Test, console: &Console<'_>) -> Result<Vec<PreparedStore>, FirstRunError> {
     check_services(test)?;
     for note in advice::replaceable_services(test) {
         (console.line)(&format!("note: {note}"));
     }
     prepare_stores(test, console.progress, console.is_interrupted)
-        .map_err(|error| error.to_string())
+        .map_err(|error| FirstRunError::Store(error.to_string()))
 }
 
 fn protect_user_postgres(
@@ -211,6 +252,36 @@ pub fn search(
     }
 }
 
+/// Runs an application without faults on a simulated cluster, and discovers the topics that the
+/// test lacks. It starts the application at most three times, and prints no lines.
+///
+/// # Errors
+/// Returns why the application could not be run. Its own failure is a part of the result.
+pub fn first_run(test: &Test, console: &Console<'_>) -> Result<Discovery, FirstRunError> {
+    let secrets = &RefCell::new(test.secrets.clone());
+    let redact = |text: String| secrets.borrow().redact(text).into_inner();
+    let console = &Console { line: &|_| {}, ..*console };
+    let result = with_context(test, secrets, console, |context, console| {
+        discover::discover(context, console).map_err(|error| error.to_string())
+    });
+    let found = match result {
+        _ if (console.is_interrupted)() => return Err(FirstRunError::Interrupted),
+        Ok(found) => found,
+        Err(FirstRunError::Store(text)) => return Err(FirstRunError::Store(redact(text))),
+        Err(error) => return Err(redact(error.to_string()).into()),
+    };
+    let failure = (!found.choice.is_usable || !found.run.has_outputs()).then(|| {
+        let Undecided { reason, hints, .. } = found.failure();
+        found.test.redact(&[vec![reason], hints].concat().join("; "))
+    });
+    let run = found.test.secrets.redact(found.run).into_inner();
+    Ok(Discovery { run, topics: found.choice, starts: found.starts, failure })
+}
+
+fn lacks_topics(test: &Test) -> bool {
+    test.lacks_inputs() || test.lacks_outputs()
+}
+
 fn run_on_cluster(
     test: &Test,
     is_replay: bool,
@@ -222,6 +293,11 @@ fn run_on_cluster(
     let replayed = is_replay.then(|| replayed_faults(test)).transpose()?;
     let mode = Mode { skipped, replayed, kafka: None, records: keeps_cluster, secrets };
     let Some(options) = &test.kafka else { return run(test, mode, console) };
+    if lacks_topics(test) {
+        let error = "--kafka: topics are not discovered on a real cluster; name them with --input \
+                     and --output, or run the test without --kafka to see them";
+        return Err(error.into());
+    }
     kafka::with_cluster(options, console, |cluster, console| {
         let undecided = kafka::impossible_fault(cluster, replayed.unwrap_or_default());
         if let Some(undecided) = undecided.or_else(|| kafka::ignored_tables(test)) {
@@ -243,13 +319,31 @@ struct Mode<'a> {
 }
 
 fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, String> {
-    let Mode { replayed, kafka, records, secrets, .. } = mode;
+    let Mode { kafka, records, secrets, .. } = mode;
     if test.spec.port.is_none() && test.spec.reset.is_none() && test.is_shared() {
         (console.line)(
             "warning: trials share data outside {dir}, and there is no --reset that clears it",
         );
     }
     let started = Instant::now();
+    let outcome = with_context(test, secrets, console, |context, console| {
+        let context = &Context { kafka, records, ..*context };
+        if lacks_topics(test) {
+            discover_and_test(context, mode, console, started)
+        } else {
+            test_topics(context, mode, console, started, None)
+        }
+    });
+    outcome.map_err(|error| error.to_string())
+}
+
+/// Prepares what all trials share, and removes it after some work.
+fn with_context<T>(
+    test: &Test,
+    secrets: &RefCell<Secrets>,
+    console: &Console<'_>,
+    work: impl FnOnce(&Context<'_>, &Console<'_>) -> Result<T, String>,
+) -> Result<T, FirstRunError> {
     let workspace = Workspace::new(console.is_interrupted)?;
     let inputs = crate::inputs::build(test, &workspace)?;
     let stores = start_dependencies(test, console)?;
@@ -262,7 +356,6 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, St
     test.secrets.extend(postgres.iter().map(|server| server.password().into()));
     secrets.replace(test.secrets.clone());
     let test = &test;
-    inputs.warnings.iter().for_each(|text| (console.line)(&format!("warning: {text}")));
     let context = Context {
         test,
         inputs: &inputs,
@@ -271,27 +364,67 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, St
         schedule: Schedule::Overlapping,
         stores: &stores,
         user_postgres: &user_postgres,
-        kafka,
-        records,
+        kafka: None,
+        records: false,
         trials: &AtomicUsize::new(0),
         starting: &AtomicUsize::new(0),
         first_write: &Mutex::new(None),
     };
+    Ok(work(&context, console)?)
+}
+
+fn discover_and_test(
+    context: &Context<'_>,
+    mode: Mode<'_>,
+    console: &Console<'_>,
+    started: Instant,
+) -> Result<Outcome, String> {
+    let found = discover::discover(context, console).map_err(|error| error.to_string())?;
+    let test = &found.test;
+    mode.secrets.replace(test.secrets.clone());
+    let is_interrupted = (console.is_interrupted)();
+    if is_interrupted || !found.choice.is_usable {
+        let interrupted = || Undecided::new(FirstRunError::Interrupted.to_string());
+        let undecided = vec![if is_interrupted { interrupted() } else { found.failure() }];
+        let results = Results { undecided, topics: Some(found.choice), ..Results::default() };
+        // Its replay file must not turn an unconfirmed choice into options.
+        return Outcome::new(context.test, results, mode.replayed.is_some(), started.elapsed());
+    }
+    found.choice.summary().inspect(|text| (console.line)(&format!("topics: {text}")));
+    for question in &found.choice.questions {
+        (console.line)(&format!("warning: {question}"));
+    }
+    let inputs = &crate::inputs::build(test, context.workspace)?;
+    test_topics(&Context { test, inputs, ..*context }, mode, console, started, Some(found.choice))
+}
+
+/// Tests an application whose topics are known.
+fn test_topics(
+    context: &Context<'_>,
+    mode: Mode<'_>,
+    console: &Console<'_>,
+    started: Instant,
+    choice: Option<TopicChoice>,
+) -> Result<Outcome, String> {
+    context.inputs.warnings.iter().for_each(|text| (console.line)(&format!("warning: {text}")));
     let adapt::Attempt { inputs, mut results, .. } =
-        run_with_fallback(&context, mode, console, started).map_err(|error| error.to_string())?;
+        run_with_fallback(context, mode, console, started).map_err(|error| error.to_string())?;
+    if let Some(choice) = choice {
+        results.add_topics(choice);
+    }
     if (console.is_interrupted)() {
         results.undecided = vec![Undecided::new("the test was interrupted".into())];
         results.sample = None;
     }
     // A replay need not find the form of the inputs again.
-    let mut test = test.clone();
+    let mut test = context.test.clone();
     if results.baseline.is_some() && inputs.guessed_framing() != context.inputs.guessed_framing() {
         test.spec.framing = inputs.guessed_framing();
     }
     if inputs.is_fixed && !context.inputs.is_fixed {
         test.spec.time_step = Some("100ms".into());
     }
-    Outcome::new(&test, results, replayed.is_some(), started.elapsed())
+    Outcome::new(&test, results, mode.replayed.is_some(), started.elapsed())
 }
 
 /// Runs the phases, and repeats them with the real clock if the default one does not work.
@@ -353,6 +486,7 @@ fn run_phases(
         attempt.results.baseline = Some(baseline);
     }
     attempt.results.clock = context.clock;
+    attempt.results.topics_seen = lock(&search.monitor.topics).clone();
     attempt.results.times = lock(&search.monitor.times).clone();
     Ok(attempt)
 }

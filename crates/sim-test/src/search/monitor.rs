@@ -10,6 +10,7 @@ use super::Undecided;
 use super::error::SearchError;
 use super::fallback::check_trial;
 use crate::coverage::Example;
+use crate::discovery::TopicsSeen;
 use crate::event::{Event, EventKind};
 use crate::fault::{Action, Fault, describe_all};
 use crate::history::History;
@@ -66,6 +67,7 @@ impl Times {
 #[derive(Default)]
 pub struct Monitor {
     pub times: Mutex<Times>,
+    pub topics: Mutex<TopicsSeen>,
     /// The first trial that could not tell a hang or a loss from a long wait.
     pub doubt: Mutex<Option<Undecided>>,
 }
@@ -74,6 +76,7 @@ impl Monitor {
     /// Counts a trial, or rejects it if its clock has not worked.
     pub fn accept(&self, trial: Finished) -> Result<Finished, SearchError> {
         check_trial(&trial.observations.clock)?;
+        lock(&self.topics).add(&trial.history);
         if !trial.rounds.is_empty() {
             lock(&self.times).add(&trial);
         }

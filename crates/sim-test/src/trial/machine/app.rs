@@ -17,7 +17,7 @@ use crate::baseline::Baseline;
 use crate::clock::{ClockKind, Schedule};
 use crate::event::Instance;
 use crate::history::{Check, Destination, EventKind, History, Submission, Trace};
-use crate::inputs::Inputs;
+use crate::inputs::{Input, Inputs};
 use crate::pace::{IdleOption, Limits, Pace};
 use crate::sink::Snapshot;
 use crate::spec::{Test, Transport};
@@ -227,6 +227,22 @@ impl<'a> App<'a> {
 
     /// Does the same with records of at least some size.
     pub fn write_padded(&mut self, count: usize, bytes: usize) -> Result<(), Fatal> {
+        let records = self.add_inputs(count, bytes)?;
+        if !records.is_empty() {
+            let records = self.apply_record_faults(records)?;
+            self.send(records);
+        }
+        Ok(())
+    }
+
+    pub fn send(&mut self, records: Vec<Input>) {
+        self.actions.push(Action::Send(records));
+        self.status.is_sending = true;
+        self.restart_idle_time();
+    }
+
+    /// Adds inputs to the history, and returns their records.
+    pub fn add_inputs(&mut self, count: usize, bytes: usize) -> Result<Vec<Input>, Fatal> {
         let first = self.history.inputs.len();
         let end = (first + count).next_multiple_of(self.inputs.topics());
         let mut records = Vec::new();
@@ -241,13 +257,7 @@ impl<'a> App<'a> {
             self.history.inputs.push(trace);
             records.push(record);
         }
-        if !records.is_empty() {
-            let records = self.apply_record_faults(records)?;
-            self.actions.push(Action::Send(records));
-            self.status.is_sending = true;
-            self.restart_idle_time();
-        }
-        Ok(())
+        Ok(records)
     }
 
     /// Begins to read the sink and the tables, unless that was done a moment ago.

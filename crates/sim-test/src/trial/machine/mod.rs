@@ -6,12 +6,14 @@
 //!   transactions that they leave.
 //! - `normal` is a run without faults. `rounds` injects one case after another: `faults` decides
 //!   when each fires, `injection` takes it through its steps, and `drain` waits for the result.
+//! - `discovery` is a short run that shows the topics of the application.
 //! - `load` writes the inputs of a workload, and `recovery` measures the time to catch up.
 //! - `watchdog` notices an application that has stopped working on its `unfinished` inputs.
 //! - `stall` says why a trial could not finish.
 
 mod app;
 mod clock;
+mod discovery;
 mod drain;
 mod early_commit;
 mod expiry;
@@ -38,6 +40,7 @@ use tracing::debug;
 use self::app::App;
 pub use self::app::{Setup, WrongServer};
 use self::clock::Speed;
+use self::discovery::Discovering;
 pub use self::io::{Action, Event, Hint, Output, Port, Probe, Status};
 use self::normal::Normal;
 pub use self::progress::silent_member;
@@ -52,6 +55,8 @@ use crate::source::Server;
 const BOOT_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub enum Purpose<'a> {
+    /// One start without faults, whose inputs go only to the topics that the application reads.
+    Discovery,
     /// A run without faults, whose inputs go to none of some processes.
     Normal { wrong_servers: &'a [WrongServer] },
     /// The application resumes as one that has run before. A rerun waits longer.
@@ -81,6 +86,7 @@ enum Stage {
 }
 
 enum Script<'a> {
+    Discovery(Box<Discovering>),
     Normal(Normal),
     Rounds(Box<Rounds<'a>>),
 }
@@ -95,6 +101,10 @@ impl<'a> Trial<'a> {
     pub fn new(setup: Setup<'a>, purpose: Purpose<'a>) -> Trial<'a> {
         let stage = Stage::New;
         match purpose {
+            Purpose::Discovery => {
+                let script = Script::Discovery(Box::default());
+                Trial { stage, app: App::new(setup, None, false), script }
+            }
             Purpose::Normal { wrong_servers } => {
                 let app = App { wrong_servers, ..App::new(setup, None, false) };
                 Trial { stage, app, script: Script::Normal(Normal::Starting) }
@@ -117,7 +127,7 @@ impl<'a> Trial<'a> {
 
     pub fn job(&self) -> Option<&Job> {
         match &self.script {
-            Script::Normal(_) => None,
+            Script::Discovery(_) | Script::Normal(_) => None,
             Script::Rounds(rounds) => Some(rounds.job()),
         }
     }
@@ -150,6 +160,10 @@ impl<'a> Trial<'a> {
             }
             Event::Exited { instance, status, has_descendants } => {
                 app.on_exit(&instance, status, has_descendants);
+                if let Script::Discovery(_) = self.script {
+                    let supervisor = &mut app.supervisor;
+                    supervisor.is_held |= supervisor.failures + supervisor.failed_starts > 0;
+                }
             }
             Event::CpuTimes(times) => app.supervisor.on_cpu_times(&times, &app.clock),
             Event::Listening { instance, port } => app.supervisor.on_listening(&instance, port),
@@ -196,6 +210,7 @@ impl<'a> Trial<'a> {
             Stage::Running => {
                 app.poll()?;
                 let is_settled = match &mut self.script {
+                    Script::Discovery(discovery) => discovery.poll(app)?,
                     Script::Normal(normal) => normal.poll(app)?,
                     Script::Rounds(rounds) => rounds.poll(app)?,
                 };
@@ -235,7 +250,7 @@ impl<'a> Trial<'a> {
     fn run(&mut self) -> Result<(), Fatal> {
         self.enter(Stage::Running);
         match &mut self.script {
-            Script::Normal(_) => Ok(()),
+            Script::Discovery(_) | Script::Normal(_) => Ok(()),
             Script::Rounds(rounds) => rounds.begin_round(&mut self.app),
         }
     }
@@ -254,7 +269,7 @@ impl<'a> Trial<'a> {
         observations.is_detached = app.supervisor.has_detached();
         Ok(Finished {
             rounds: match script {
-                Script::Normal(_) => Vec::new(),
+                Script::Discovery(_) | Script::Normal(_) => Vec::new(),
                 Script::Rounds(rounds) => rounds.finish(),
             },
             settled: app.settled,

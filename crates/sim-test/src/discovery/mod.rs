@@ -1,0 +1,34 @@
+//! Decides which topics are the inputs and the outputs of an application. It has no I/O.
+//!
+//! A `first_run` describes one start, with the `flow` of the inputs of each topic. `plan` says what
+//! the next start needs, which may be `guesses` for a pattern. `choice` gives each topic its role,
+//! and has a `question` for each doubt. Behavior decides where it can, and `names` support it.
+
+mod choice;
+mod first_run;
+mod flow;
+mod guesses;
+mod names;
+mod plan;
+mod question;
+#[cfg(test)]
+mod tests;
+
+pub use choice::{Given, TopicChoice, TopicRole, TopicsSeen};
+pub use first_run::{Exit, FirstRun, InputCounts, StubCall, TopicUse};
+pub use flow::Flow;
+pub use guesses::Guesses;
+pub use plan::{MAX_STARTS, Plan};
+pub use question::Question;
+
+/// What a few short runs without faults have shown.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Discovery {
+    /// The run from which the topics were chosen.
+    pub run: FirstRun,
+    pub topics: TopicChoice,
+    pub starts: usize,
+    /// Why the inputs have no outputs that a test could judge, and the next step.
+    pub failure: Option<String>,
+}
