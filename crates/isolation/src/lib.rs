@@ -7,9 +7,14 @@
 //! This crate is internal. Use the `sim` command.
 
 mod error;
+mod router;
+
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[path = "linux/mod.rs"]
+mod platform;
+#[cfg(not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))))]
 #[path = "other.rs"]
 mod platform;
-mod router;
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
