@@ -351,7 +351,7 @@ fn may_be_exempt(name: &str) -> bool {
         "crates/clock/",
         "crates/isolation/",
         "crates/sim-init/",
-        "crates/tls/",
+        "crates/logins/",
         "crates/postgres/src/",
         "crates/proxy/src/",
         "crates/stores/",
