@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use seedlog::ids::Endpoint;
+use seedlog_scram::{ClientExchange, constant_time_eq};
 use seedlog_wire::sasl::{
     decode_authenticate_response, decode_handshake_response, encode_authenticate_request,
     encode_handshake_request,
@@ -16,7 +17,7 @@ use tokio_rustls::rustls::pki_types::ServerName;
 
 use super::frames::{Frames, MAX_FRAME};
 use super::listeners::{Listener, Protocol, controller_protocol, of_controllers};
-use super::scram::{ClientExchange, constant_time_eq};
+use super::sasl::scram_algorithm;
 use super::stream::{self, Writer};
 use super::tls;
 use crate::credentials::Mechanism;
@@ -159,7 +160,7 @@ impl Identity {
             )??;
             return Ok(reply.1);
         };
-        let (attempt, first) = ClientExchange::new(mechanism, user, password);
+        let (attempt, first) = ClientExchange::new(scram_algorithm(mechanism), user, password);
         let (reply, _) = decode_authenticate_response(
             exchange(frames, write, &encode_authenticate_request(CLIENT_ID, first.as_bytes())?)
                 .await?,

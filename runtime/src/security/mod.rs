@@ -5,7 +5,6 @@
 //! - `acceptor`: inbound connections, using `tls` and `sasl`;
 //! - `connector`: outbound connections of nodes and clients;
 //! - `limits`: limits on connections, requests and idle time;
-//! - `scram`: the SCRAM exchange (RFC 5802);
 //! - `validate`: checks of the settings as a whole;
 //! - `pem`, `encrypted_key`, `der`, `verifier`: keys and certificates;
 //! - `subject`, `mapping`: principal names;
@@ -21,7 +20,6 @@ pub mod listeners;
 mod mapping;
 mod pem;
 mod sasl;
-mod scram;
 mod stream;
 mod subject;
 mod tls;

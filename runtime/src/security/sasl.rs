@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use seedlog::access::{Principal, ScramMechanism};
+use seedlog_scram::{Algorithm, Challenge, ClientFirst, Keys, constant_time_eq};
 use seedlog_wire::sasl::{
     Step, decode_step, encode_authenticate_error, encode_authenticate_response,
     encode_handshake_response, encode_raw_token, is_step,
 };
 use seedlog_wire::{Head, Role, ServerContext};
 
-use super::scram::{Challenge, ClientFirst, constant_time_eq};
 use crate::credentials::{Jaas, Mechanism};
 use crate::mailbox::Handle;
 use crate::settings::Scope;
@@ -87,7 +87,7 @@ enum SaslStage {
     /// Waiting for the first token. If `wrapped`, tokens arrive in SaslAuthenticate requests.
     AwaitingToken { mechanism: Mechanism, wrapped: bool },
     /// The SCRAM challenge has been sent.
-    Challenge { user: String, challenge: Box<Challenge>, wrapped: bool },
+    Challenge { user: String, mechanism: ScramMechanism, keys: Keys, challenge: Box<Challenge>, wrapped: bool },
 }
 
 /// The SASL state of one connection.
@@ -143,9 +143,9 @@ impl Login {
                 .send_challenge(mechanism, &token, wrapped, node)
                 .await
                 .map(|reply| (reply, None)),
-            SaslStage::Challenge { user, challenge, .. } => challenge.check(&token).map_or_else(
-                || Err(invalid(challenge.mechanism())),
-                |reply| Ok((reply.into(), Some((user, Mechanism::Scram(challenge.mechanism()))))),
+            SaslStage::Challenge { user, mechanism, keys, challenge, .. } => challenge.check(&keys, &token).map_or_else(
+                || Err(invalid(mechanism)),
+                |reply| Ok((reply.into(), Some((user, Mechanism::Scram(mechanism))))),
             ),
         };
         let done = done.and_then(|(token, user)| Ok((token, self.prove(user)?)));
@@ -211,9 +211,12 @@ impl Login {
         let first = ClientFirst::read(token).ok_or_else(|| invalid(mechanism))?;
         let credential = node.credential(&first.user, mechanism).await;
         let credential = credential.ok_or_else(|| invalid(mechanism))?;
-        let (challenge, reply) = Challenge::new(mechanism, credential, &first);
-        self.stage =
-            SaslStage::Challenge { user: first.user, challenge: Box::new(challenge), wrapped };
+        let algorithm = scram_algorithm(mechanism);
+        let iterations = credential.iterations.into();
+        let challenge = Box::new(Challenge::new(algorithm, &credential.salt, iterations, &first));
+        let keys = Keys { stored: credential.stored_key.to_vec(), server: credential.server_key.to_vec() };
+        let reply = challenge.message.clone();
+        self.stage = SaslStage::Challenge { user: first.user, mechanism, keys, challenge, wrapped };
         Ok(reply.into())
     }
 
@@ -234,6 +237,13 @@ impl Login {
     }
 }
 
+pub fn scram_algorithm(mechanism: ScramMechanism) -> Algorithm {
+    match mechanism {
+        ScramMechanism::Sha256 => Algorithm::Sha256,
+        ScramMechanism::Sha512 => Algorithm::Sha512,
+    }
+}
+
 /// Returns Kafka's error message, which does not reveal whether the user exists.
 fn invalid(mechanism: ScramMechanism) -> String {
     let cause = "due to invalid credentials with SASL mechanism";
@@ -242,16 +252,22 @@ fn invalid(mechanism: ScramMechanism) -> String {
 
 #[cfg(test)]
 mod tests {
+    use seedlog::access::ScramCredential;
+    use seedlog_scram::ClientExchange;
     use tokio::sync::mpsc;
 
-    use super::super::scram::ClientExchange;
-    use super::super::scram::tests::credential;
     use super::*;
     use crate::mailbox::NodeMessage;
     use seedlog_wire::sasl::{
         decode_authenticate_response, decode_handshake_response, encode_authenticate_request,
         encode_handshake_request,
     };
+
+    fn credential(mechanism: ScramMechanism, password: &str) -> ScramCredential {
+        let salt = Bytes::from_static(b"salt");
+        let Keys { stored, server } = Keys::derive(scram_algorithm(mechanism), password, &salt);
+        ScramCredential { salt, stored_key: stored.into(), server_key: server.into(), iterations: 4_096 }
+    }
 
     /// Returns a node on which the user `ann` has the password `right`.
     fn node() -> Handle {
@@ -303,7 +319,7 @@ mod tests {
         let Mechanism::Scram(scram) = mechanism else {
             return token(login, &node, &format!("\0{user}\0{password}")).await.is_ok();
         };
-        let (attempt, first) = ClientExchange::new(scram, user, password);
+        let (attempt, first) = ClientExchange::new(scram_algorithm(scram), user, password);
         let Ok(reply) = token(login, &node, &first).await else { return false };
         let (last, expected) = attempt.prove(&reply).expect("the challenge should be valid");
         token(login, &node, &last).await.is_ok_and(|reply| reply == expected)

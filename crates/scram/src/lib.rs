@@ -1,16 +1,31 @@
 //! The client and server sides of SCRAM (RFC 5802). The password is never sent.
+//!
+//! This crate is internal.
+
+mod passwords;
 
 use std::num::NonZeroU32;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use ring::rand::{SecureRandom as _, SystemRandom};
 use ring::{digest, hmac, pbkdf2};
-use seedlog::access::{ScramCredential, ScramMechanism};
 
-use crate::entropy::seed;
+pub use passwords::Passwords;
 
+/// The lowest iteration count that clients accept.
+const MIN_ITERATIONS: NonZeroU32 = NonZeroU32::new(4_096).expect("it is not zero");
 /// The highest iteration count that a server may request. More would take seconds of CPU time.
 const MAX_ITERATIONS: u32 = 1_000_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Algorithm {
+    /// Only MongoDB uses it.
+    Sha1,
+    Sha256,
+    Sha512,
+}
 
 struct Hash {
     digest: &'static digest::Algorithm,
@@ -18,14 +33,19 @@ struct Hash {
     pbkdf2: pbkdf2::Algorithm,
 }
 
-fn hash(mechanism: ScramMechanism) -> Hash {
-    match mechanism {
-        ScramMechanism::Sha256 => Hash {
+fn hash(algorithm: Algorithm) -> Hash {
+    match algorithm {
+        Algorithm::Sha1 => Hash {
+            digest: &digest::SHA1_FOR_LEGACY_USE_ONLY,
+            hmac: hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY,
+            pbkdf2: pbkdf2::PBKDF2_HMAC_SHA1,
+        },
+        Algorithm::Sha256 => Hash {
             digest: &digest::SHA256,
             hmac: hmac::HMAC_SHA256,
             pbkdf2: pbkdf2::PBKDF2_HMAC_SHA256,
         },
-        ScramMechanism::Sha512 => Hash {
+        Algorithm::Sha512 => Hash {
             digest: &digest::SHA512,
             hmac: hmac::HMAC_SHA512,
             pbkdf2: pbkdf2::PBKDF2_HMAC_SHA512,
@@ -39,7 +59,7 @@ fn sign(hash: &Hash, key: &[u8], text: &[u8]) -> hmac::Tag {
 
 /// Compares two secrets without leaking their contents through timing.
 pub fn constant_time_eq(one: &[u8], other: &[u8]) -> bool {
-    let key = hmac::Key::new(hmac::HMAC_SHA256, &seed());
+    let key = hmac::Key::new(hmac::HMAC_SHA256, &random_bytes());
     hmac::verify(&key, one, hmac::sign(&key, other).as_ref()).is_ok()
 }
 
@@ -47,8 +67,14 @@ fn xor(one: &[u8], other: &[u8]) -> Vec<u8> {
     one.iter().zip(other).map(|(one, other)| one ^ other).collect()
 }
 
+fn random_bytes() -> [u8; 32] {
+    let mut bytes = [0; 32];
+    SystemRandom::new().fill(&mut bytes).expect("the system should provide random bytes");
+    bytes
+}
+
 fn nonce() -> String {
-    BASE64.encode(&seed()[..24])
+    BASE64.encode(&random_bytes()[..24])
 }
 
 /// Returns the value of the next attribute if it has the given name.
@@ -82,51 +108,89 @@ impl ClientFirst {
     }
 }
 
+/// What a server needs to verify a password.
+pub struct Keys {
+    pub stored: Vec<u8>,
+    pub server: Vec<u8>,
+}
+
+/// The keys that only the owner of a password has.
+struct ClientKeys {
+    client: hmac::Tag,
+    shared: Keys,
+}
+
+impl ClientKeys {
+    fn derive(hash: &Hash, password: &str, salt: &[u8], iterations: NonZeroU32) -> ClientKeys {
+        let mut salted = vec![0; hash.digest.output_len()];
+        pbkdf2::derive(hash.pbkdf2, iterations, salt, password.as_bytes(), &mut salted);
+        let client = sign(hash, &salted, b"Client Key");
+        let stored = digest::digest(hash.digest, client.as_ref()).as_ref().to_vec();
+        let server = sign(hash, &salted, b"Server Key").as_ref().to_vec();
+        ClientKeys { client, shared: Keys { stored, server } }
+    }
+}
+
+impl Keys {
+    /// Derives the keys with 4,096 iterations.
+    pub fn derive(algorithm: Algorithm, password: &str, salt: &[u8]) -> Keys {
+        ClientKeys::derive(&hash(algorithm), password, salt, MIN_ITERATIONS).shared
+    }
+}
+
 /// The server's state between its challenge and the client's proof.
 pub struct Challenge {
-    mechanism: ScramMechanism,
-    credential: ScramCredential,
-    nonce: String,
+    /// The server-first message.
+    pub message: String,
+    algorithm: Algorithm,
+    salt: Vec<u8>,
+    /// The nonces that the client may send back.
+    nonces: Vec<String>,
     /// The messages so far, which are signed.
     transcript: String,
 }
 
 impl Challenge {
-    /// Creates the state, and returns it with the server-first message.
-    pub fn new(
-        mechanism: ScramMechanism,
-        credential: ScramCredential,
-        first: &ClientFirst,
-    ) -> (Self, String) {
+    pub fn new(algorithm: Algorithm, salt: &[u8], iterations: i64, first: &ClientFirst) -> Self {
         let nonce = format!("{}{}", first.nonce, nonce());
-        let salt = BASE64.encode(&credential.salt);
-        let server_first = format!("r={nonce},s={salt},i={}", credential.iterations);
-        let transcript = format!("{},{server_first}", first.bare);
-        (Challenge { mechanism, credential, nonce, transcript }, server_first)
+        let message = format!("r={nonce},s={},i={iterations}", BASE64.encode(salt));
+        let transcript = format!("{},{message}", first.bare);
+        Challenge { message, algorithm, salt: salt.into(), nonces: vec![nonce], transcript }
     }
 
-    pub fn mechanism(&self) -> ScramMechanism {
-        self.mechanism
+    /// Creates a challenge for [`Challenge::check_password`], as the server of a test does.
+    pub fn without_account(algorithm: Algorithm, first: &ClientFirst) -> Self {
+        // MongoDB's C driver requires this length.
+        let salt = vec![1; hash(algorithm).digest.output_len() - 4];
+        let mut challenge = Challenge::new(algorithm, &salt, MIN_ITERATIONS.get().into(), first);
+        // librdkafka before 2.6.1 repeats its own part.
+        challenge.nonces.push(format!("{}{}", first.nonce, challenge.nonces[0]));
+        challenge
+    }
+
+    /// Is like [`Challenge::check`] for a password that the client may have used.
+    pub fn check_password(&self, password: &str, last: &[u8]) -> Option<String> {
+        self.check(&Keys::derive(self.algorithm, password, &self.salt), last)
     }
 
     /// Verifies the client's proof. Returns the server-final message if it is valid.
-    pub fn check(&self, last: &[u8]) -> Option<String> {
+    pub fn check(&self, keys: &Keys, last: &[u8]) -> Option<String> {
         let (without_proof, proof) = std::str::from_utf8(last).ok()?.rsplit_once(",p=")?;
         let mut parts = without_proof.split(',');
         part(&mut parts, "c")?;
-        if part(&mut parts, "r")? != self.nonce {
+        if !self.nonces.contains(&part(&mut parts, "r")?.into()) {
             return None;
         }
-        let hash = hash(self.mechanism);
+        let hash = hash(self.algorithm);
         let transcript = format!("{},{without_proof}", self.transcript);
-        let signature = sign(&hash, &self.credential.stored_key, transcript.as_bytes());
+        let signature = sign(&hash, &keys.stored, transcript.as_bytes());
         let proof = BASE64.decode(proof).ok()?;
         if proof.len() != signature.as_ref().len() {
             return None;
         }
         let key = digest::digest(hash.digest, &xor(&proof, signature.as_ref()));
-        constant_time_eq(key.as_ref(), &self.credential.stored_key).then(|| {
-            let server_signature = sign(&hash, &self.credential.server_key, transcript.as_bytes());
+        constant_time_eq(key.as_ref(), &keys.stored).then(|| {
+            let server_signature = sign(&hash, &keys.server, transcript.as_bytes());
             format!("v={}", BASE64.encode(server_signature))
         })
     }
@@ -134,7 +198,7 @@ impl Challenge {
 
 /// The client's state during an exchange.
 pub struct ClientExchange<'a> {
-    mechanism: ScramMechanism,
+    algorithm: Algorithm,
     password: &'a str,
     bare: String,
     nonce: String,
@@ -142,11 +206,11 @@ pub struct ClientExchange<'a> {
 
 impl<'a> ClientExchange<'a> {
     /// Creates the state, and returns it with the client-first message.
-    pub fn new(mechanism: ScramMechanism, user: &str, password: &'a str) -> (Self, String) {
+    pub fn new(algorithm: Algorithm, user: &str, password: &'a str) -> (Self, String) {
         let (user, nonce) = (user.replace('=', "=3D").replace(',', "=2C"), nonce());
         let bare = format!("n={user},r={nonce}");
         let first = format!("n,,{bare}");
-        (ClientExchange { mechanism, password, bare, nonce }, first)
+        (ClientExchange { algorithm, password, bare, nonce }, first)
     }
 
     /// Returns the client-final message and the expected server-final message.
@@ -158,54 +222,32 @@ impl<'a> ClientExchange<'a> {
         if !nonce.starts_with(&self.nonce) || iterations.get() > MAX_ITERATIONS {
             return None;
         }
-        let hash = hash(self.mechanism);
-        let mut salted = vec![0; hash.digest.output_len()];
-        let salt = BASE64.decode(salt).ok()?;
-        pbkdf2::derive(hash.pbkdf2, iterations, &salt, self.password.as_bytes(), &mut salted);
-        let client_key = sign(&hash, &salted, b"Client Key");
-        let stored_key = digest::digest(hash.digest, client_key.as_ref());
+        let hash = hash(self.algorithm);
+        let keys = ClientKeys::derive(&hash, self.password, &BASE64.decode(salt).ok()?, iterations);
         // `biws` is base64 for `n,,`, which means no channel binding.
         let without_proof = format!("c=biws,r={nonce}");
         let transcript = format!("{},{server_first},{without_proof}", self.bare);
-        let signature = sign(&hash, stored_key.as_ref(), transcript.as_bytes());
-        let proof = BASE64.encode(xor(client_key.as_ref(), signature.as_ref()));
-        let server_key = sign(&hash, &salted, b"Server Key");
-        let server_final = BASE64.encode(sign(&hash, server_key.as_ref(), transcript.as_bytes()));
+        let signature = sign(&hash, &keys.shared.stored, transcript.as_bytes());
+        let proof = BASE64.encode(xor(keys.client.as_ref(), signature.as_ref()));
+        let server_final = BASE64.encode(sign(&hash, &keys.shared.server, transcript.as_bytes()));
         Some((format!("{without_proof},p={proof}"), format!("v={server_final}")))
     }
 }
 
 #[cfg(test)]
-pub mod tests {
+mod tests {
     use super::*;
-
-    /// Returns the credential that a server stores for a password.
-    pub fn credential(mechanism: ScramMechanism, password: &str) -> ScramCredential {
-        let (hash, salt) = (hash(mechanism), b"salt");
-        let mut salted = vec![0; hash.digest.output_len()];
-        let rounds = NonZeroU32::new(4_096).expect("4096 is not zero");
-        pbkdf2::derive(hash.pbkdf2, rounds, salt, password.as_bytes(), &mut salted);
-        let stored = digest::digest(hash.digest, sign(&hash, &salted, b"Client Key").as_ref());
-        ScramCredential {
-            salt: salt.to_vec().into(),
-            stored_key: stored.as_ref().to_vec().into(),
-            server_key: sign(&hash, &salted, b"Server Key").as_ref().to_vec().into(),
-            iterations: 4_096,
-        }
-    }
 
     #[test]
     fn client_and_server_authenticate_each_other() {
-        for mechanism in ScramMechanism::ALL {
+        for algorithm in [Algorithm::Sha1, Algorithm::Sha256, Algorithm::Sha512] {
             for (given, right) in [("p,=ä", true), ("", false), ("p,=a", false)] {
-                let (attempt, first) = ClientExchange::new(mechanism, "a,=b", given);
+                let (attempt, first) = ClientExchange::new(algorithm, "a,=b", given);
                 let first = ClientFirst::read(first.as_bytes()).expect("the value should be valid");
                 assert_eq!(first.user, "a,=b");
-                let kept = credential(mechanism, "p,=ä");
-                let (challenge, server_first) = Challenge::new(mechanism, kept, &first);
-                let (last, expected) =
-                    attempt.prove(server_first.as_bytes()).expect("the challenge should be valid");
-                let server_final = challenge.check(last.as_bytes());
+                let challenge = Challenge::without_account(algorithm, &first);
+                let (last, expected) = attempt.prove(challenge.message.as_bytes()).unwrap();
+                let server_final = challenge.check_password("p,=ä", last.as_bytes());
                 assert_eq!(server_final, right.then_some(expected), "{given:?}");
             }
         }
@@ -215,7 +257,7 @@ pub mod tests {
     #[test]
     fn matches_the_rfc_example() {
         let attempt = ClientExchange {
-            mechanism: ScramMechanism::Sha256,
+            algorithm: Algorithm::Sha256,
             password: "pencil",
             bare: "n=user,r=rOprNGfwEbeRWgbNEkqO".to_owned(),
             nonce: "rOprNGfwEbeRWgbNEkqO".to_owned(),
