@@ -92,6 +92,12 @@ impl Private {
         self.login.password = password;
         Ok(())
     }
+
+    /// Lets the servers that start from now on ask for no password. Only the owner of a data
+    /// directory can reach the socket in it.
+    pub fn trust_all(&self) -> io::Result<()> {
+        write_hba(&self.directory, "trust")
+    }
 }
 
 /// Prepares a server for a data directory.

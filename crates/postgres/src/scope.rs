@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use postgres_protocol::escape::{escape_identifier, escape_literal};
 use seedlog_clock::Clock;
 
 use crate::PREFIX;
@@ -51,6 +52,7 @@ pub enum Refusal {
 pub struct Policy {
     pub is_private: bool,
     pub allows_remote: bool,
+    pub accepts_any_login: bool,
 }
 
 impl Policy {
@@ -83,6 +85,8 @@ pub struct Scope {
     has_own_server: bool,
     availability: Arc<Availability>,
     state: Mutex<State>,
+    /// The roles that are known to be able to log in.
+    users: Mutex<BTreeSet<String>>,
 }
 
 impl Scope {
@@ -103,12 +107,48 @@ impl Scope {
             has_own_server: own_server.is_some(),
             availability: own_server.unwrap_or_default(),
             state,
+            users: Mutex::default(),
         }
     }
 
     /// Returns whether no other copy uses the server.
     pub const fn has_own_server(&self) -> bool {
         self.has_own_server
+    }
+
+    pub const fn accepts_any_login(&self) -> bool {
+        self.has_own_server && self.policy.accepts_any_login
+    }
+
+    /// Lets a user log in if the server accepts any. A new role is a superuser, as the first one
+    /// of a container is. An existing one keeps its privileges.
+    pub fn admit(&self, user: &str) {
+        if !self.accepts_any_login() || user == self.run.login.user {
+            return;
+        }
+        let mut users = self.users.lock().unwrap_or_else(PoisonError::into_inner);
+        if !users.contains(user) {
+            match self.allow_login(user) {
+                Ok(()) => drop(users.insert(user.into())),
+                // The server then refuses the login with its own message.
+                Err(error) => tracing::warn!(%error, "cannot create a role"),
+            }
+        }
+    }
+
+    fn allow_login(&self, user: &str) -> Result<(), Error> {
+        let _hold = self.clock.hold();
+        let mut client = self.run.connect(&self.database)?;
+        let found = client.query(&format!(
+            "SET ROLE NONE; SET synchronous_commit = on; SELECT 1 FROM pg_roles WHERE rolname = {}",
+            escape_literal(user)
+        ))?;
+        let role = escape_identifier(user);
+        if found.is_empty() {
+            client
+                .query(&format!("CREATE ROLE {role} SUPERUSER CREATEDB CREATEROLE REPLICATION"))?;
+        }
+        client.query(&format!("ALTER ROLE {role} LOGIN")).map(drop)
     }
 
     /// Keeps the server from crashing for a moment. Returns `None` if it has crashed.

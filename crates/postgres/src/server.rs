@@ -130,7 +130,8 @@ impl Server {
             STRATEGY_VERSION.. if private.is_some() => "STRATEGY FILE_COPY",
             _ => "",
         };
-        let policy = Policy { is_private: private.is_some(), allows_remote };
+        let policy =
+            Policy { is_private: private.is_some(), allows_remote, accepts_any_login: false };
         let objects = Arc::new(Objects::read(&mut client).map_err(failure)?);
         policy
             .check(&objects)
@@ -164,6 +165,14 @@ impl Server {
             snapshot,
             cleanup,
         })
+    }
+
+    /// Makes the servers of trials accept any user and password. It leaves an existing server as
+    /// it is.
+    pub fn accept_any_login(&mut self) -> std::io::Result<()> {
+        let Some(private) = &self.cleanup.private else { return Ok(()) };
+        self.policy.accepts_any_login = true;
+        private.trust_all()
     }
 
     pub fn address(&self) -> Address {

@@ -106,7 +106,13 @@ fn prepare(settings: &Settings) -> Result<Box<dyn Store>, StoreError> {
         InitialData::Url(url) => Server::connect(url, allows_remote, is_interrupted),
     };
     match server {
-        Ok(server) => Ok(Box::new(server)),
+        Ok(mut server) => {
+            if settings.accepts_any_login {
+                let result = server.accept_any_login();
+                result.map_err(|error| server_error("cannot configure PostgreSQL", error))?;
+            }
+            Ok(Box::new(server))
+        }
         Err(_) if is_interrupted() => Err(StoreError::interrupted()),
         Err(message) => Err(StoreError::new(StoreErrorKind::InitialData, message)),
     }
@@ -181,7 +187,7 @@ impl TrialStore for Trial {
     }
 
     fn checks_logins(&self) -> bool {
-        true
+        !self.scope.accepts_any_login()
     }
 
     fn server_clock(&self) -> ServerClock {

@@ -30,12 +30,22 @@ pub struct Settings {
     pub data: InitialData,
     /// Whether the data and the application may make the server reach other systems.
     pub allows_remote: bool,
+    /// Whether a private PostgreSQL server accepts any user and password.
+    pub accepts_any_login: bool,
+    /// The passwords with which the application may log in to MongoDB.
+    pub passwords: Vec<String>,
     pub is_interrupted: fn() -> bool,
 }
 
 impl Settings {
     pub const fn new(data: InitialData, is_interrupted: fn() -> bool) -> Settings {
-        Settings { data, allows_remote: false, is_interrupted }
+        Settings {
+            data,
+            allows_remote: false,
+            accepts_any_login: false,
+            passwords: Vec::new(),
+            is_interrupted,
+        }
     }
 }
 

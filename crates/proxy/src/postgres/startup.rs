@@ -102,6 +102,7 @@ struct Startup {
     /// The process whose query it cancels.
     cancels: Option<u32>,
     is_replication: bool,
+    user: Option<String>,
 }
 
 impl Startup {
@@ -109,7 +110,7 @@ impl Startup {
     fn rewrite(body: &[u8], database: &str) -> io::Result<Startup> {
         if Reader(body).u32() == Some(CANCEL_REQUEST) {
             let cancels = body[4..].first_chunk().copied().map(u32::from_be_bytes);
-            return Ok(Startup { body: body.to_vec(), cancels, is_replication: false });
+            return Ok(Startup { body: body.to_vec(), cancels, ..Startup::default() });
         }
         let mut reader = Reader(body);
         let Some(version @ [0, 3, ..]) = reader.take(4) else {
@@ -124,6 +125,9 @@ impl Startup {
                     b"database" => startup.is_replication = true,
                     _ => return Err(invalid(PHYSICAL_REPLICATION)),
                 }
+            }
+            if name == b"user" {
+                startup.user = Some(String::from_utf8_lossy(value).into());
             }
             if name != b"database" {
                 startup.body.extend([name, b"\0", value, b"\0"].concat());
@@ -152,6 +156,11 @@ fn connect(
     let mut context = Context::new(session.scope(), Settings::of_startup(&startup.body));
     context.is_replication = startup.is_replication;
     let Ok(permit) = context.delay_crash() else { return starting_up(client) };
+    if let Some(user) = &startup.user
+        && let Some(scope) = session.scope()
+    {
+        scope.admit(user);
+    }
     let mut server = match link.connect_peer(address) {
         Ok(server) => server,
         Err(error) => {

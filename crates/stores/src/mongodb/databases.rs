@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 
 use seedlog_proxy::lock;
+use seedlog_scram::Passwords;
 
 use super::bson::{Document, Value};
 use super::catalog::{self, DEFAULT_DATABASE, Definition, Namespace};
@@ -64,6 +65,7 @@ impl Template {
 #[derive(Default)]
 pub struct Databases {
     pub template: Arc<Template>,
+    pub passwords: Passwords,
     /// The databases that have got their copy. It stays locked while one is made.
     pub copies: Mutex<BTreeSet<String>>,
     /// Whether a command may have changed anything since the last snapshot began.

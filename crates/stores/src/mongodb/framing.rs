@@ -16,6 +16,7 @@ use super::catalog::lifetime;
 use super::client::{ADMIN, Client, open_cursor, receive, send};
 use super::databases::Databases;
 use super::errors::{self, NO_SUCH_TRANSACTION, WRITE_CONFLICT};
+use super::login::Login;
 use super::operation::{Operation, operations};
 use super::outcome::{ITEM_COUNTS, Outcome};
 use super::wire::{Message, message_size};
@@ -105,8 +106,9 @@ impl Framing for MongoFraming {
             return Ok(());
         }
         let server = Client { peer: link.connect_peer(&self.address)? };
+        let login = Login::new(&self.databases.passwords);
         let mut connection =
-            Connection { framing: self, link, server, conflicts: 0, tailing: None };
+            Connection { framing: self, link, server, login, conflicts: 0, tailing: None };
         while message_size(client.peek(4)?).is_some() {
             let bytes = receive(&mut client)?;
             if link.is_disconnected() {
@@ -165,6 +167,7 @@ struct Connection<'a> {
     framing: &'a MongoFraming,
     link: &'a Link,
     server: Client,
+    login: Login<'a>,
     /// The number of the server's own write conflicts since the last committed transaction.
     conflicts: i64,
     /// A series of polls of a change stream counts as one wait, which wakes the server less often.
@@ -227,7 +230,7 @@ impl Connection<'_> {
         }
         let _wait = self.link.clock.await_server();
         if matches!(message.body.first_name(), "saslStart" | "saslContinue") {
-            return handshake::log_in(&mut self.server, session, &message);
+            return self.login.step(&mut self.server, session, &message);
         }
         let response = self.server.exchange(&message);
         self.note_write();

@@ -1,11 +1,11 @@
-//! Keeps drivers connected to the proxy, and lets them log in.
+//! Keeps drivers connected to the proxy.
 
 use std::io;
 
-use seedlog_proxy::{Link, Session};
+use seedlog_proxy::Link;
 
-use super::bson::{Document, Value, document};
-use super::client::{ADMIN, Client};
+use super::bson::{Document, Value};
+use super::client::Client;
 use super::wire::Message;
 
 /// How many milliseconds late a timeout of the server can be with a simulated clock.
@@ -35,34 +35,4 @@ pub fn hello(link: &Link, server: &mut Client, mut request: Message) -> io::Resu
         response.body.set("me", address);
     }
     Ok(response)
-}
-
-/// Relays a step of a login. In SCRAM, the server must know the password too, so it cannot accept
-/// any. A user that does not exist is created with its name as the password.
-pub fn log_in(
-    server: &mut Client,
-    session: &mut dyn Session,
-    request: &Message,
-) -> io::Result<Message> {
-    let database = request.body.get("$db").text().unwrap_or(ADMIN);
-    if let Some(user) = scram_user(&request.body) {
-        let command = document!("createUser" => &*user, "pwd" => &*user, "roles" => Vec::new());
-        server.exchange(&Message::command(database, command))?;
-    }
-    let response = server.exchange(request)?;
-    if !response.body.get("ok").is_true() {
-        session.problem(&format!(
-            "a login failed; use none, or {{mongodb-user}} and {{mongodb-password}}, or give \
-             --mongodb a file with [{{\"createUser\": NAME, \"pwd\": PASSWORD, \"$db\": \
-             {database:?}}}]"
-        ));
-    }
-    Ok(response)
-}
-
-fn scram_user(command: &Document) -> Option<String> {
-    command.get("mechanism").text().filter(|name| name.starts_with("SCRAM-"))?;
-    let Value::Binary { bytes, .. } = command.get("payload") else { return None };
-    let user = str::from_utf8(bytes).ok()?.split(',').find_map(|part| part.strip_prefix("n="))?;
-    Some(user.replace("=2C", ",").replace("=3D", "="))
 }

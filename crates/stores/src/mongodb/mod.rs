@@ -11,6 +11,7 @@ mod extended_json;
 mod file;
 mod framing;
 mod handshake;
+mod login;
 mod operation;
 mod outcome;
 mod reader;

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use nix::sys::signal::Signal;
 use seedlog_clock::Clock;
 use seedlog_proxy::Framing;
+use seedlog_scram::Passwords;
 use seedlog_supervisor::ServerProcess;
 
 use super::client::Client;
@@ -49,12 +50,14 @@ pub fn prepare(settings: &Settings) -> Result<Box<dyn Store>, StoreError> {
     }
     let template = Arc::new(Template::read(&mut client).map_err(start_error)?);
     launcher.shut_down(process, client).map_err(start_error)?;
-    Ok(Box::new(MongoStore { launcher, template, trials: AtomicUsize::new(0) }))
+    let passwords = Passwords::new(settings.passwords.clone());
+    Ok(Box::new(MongoStore { launcher, template, passwords, trials: AtomicUsize::new(0) }))
 }
 
 struct MongoStore {
     launcher: Launcher,
     template: Arc<Template>,
+    passwords: Passwords,
     trials: AtomicUsize,
 }
 
@@ -64,7 +67,8 @@ impl Store for MongoStore {
         let data = self.launcher.directory.path.join(number.to_string());
         let process = self.launcher.start_copy(&data, clock)?;
         let template = self.template.clone();
-        let databases = Arc::new(Databases { template, ..Databases::default() });
+        let passwords = self.passwords.clone();
+        let databases = Arc::new(Databases { template, passwords, ..Databases::default() });
         let client = Client::connect(&address(&data)).map_err(start_error)?;
         let reader = OplogReader::new(client, clock, databases.clone()).map_err(start_error)?;
         Ok(Box::new(TrialServer { process, data, databases, reader }))

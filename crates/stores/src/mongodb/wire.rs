@@ -56,8 +56,26 @@ impl Message {
         }
     }
 
-    pub const fn response(&self, body: Document) -> Message {
-        let format = Format::Sections(Vec::new());
+    /// Returns the database of a command.
+    pub fn database(&self) -> Option<&str> {
+        let Format::Legacy { prefix, .. } = &self.format else {
+            return self.body.get("$db").text();
+        };
+        let mut reader = Reader(prefix);
+        let _flags = reader.u32()?;
+        reader.name()?.strip_suffix(".$cmd")
+    }
+
+    pub fn response(&self, body: Document) -> Message {
+        let format = if self.is_legacy() {
+            // It has no flags, no cursor and one document.
+            Format::Legacy {
+                opcode: OP_REPLY,
+                prefix: [&[0; 16][..], &1_u32.to_le_bytes()].concat(),
+            }
+        } else {
+            Format::Sections(Vec::new())
+        };
         Message { id: 0, response_to: self.id, format, more_to_come: false, body }
     }
 
