@@ -12,6 +12,7 @@ mod driver;
 mod http;
 mod proxy;
 mod registry;
+pub mod security;
 mod socket;
 
 use std::io::Write as _;

@@ -13,6 +13,8 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 
+use super::security::{Security, Stream};
+
 /// The default of Kafka's `socket.request.max.bytes`.
 const MAX_FRAME: usize = 100 << 20;
 /// A connection is not read while its unanswered requests weigh this much. A Produce request weighs
@@ -75,6 +77,7 @@ pub struct Port<M> {
     pub mailbox: mpsc::Sender<M>,
     /// The number of connections that the cluster has had.
     pub count: Arc<AtomicU32>,
+    pub security: Option<Arc<dyn Security>>,
 }
 
 impl<M: From<SocketEvent> + Send + 'static> Port<M> {
@@ -109,8 +112,9 @@ impl<M: From<SocketEvent> + Send + 'static> Port<M> {
             };
             let (conn, port @ (_, broker)) = (self.count.fetch_add(1, Ordering::Relaxed), self.id);
             let mailbox = self.mailbox.clone();
+            let security = self.security.clone();
             tokio::spawn(async move {
-                let reason = relay(stream, conn, port, &mailbox).await.err();
+                let reason = relay(stream, conn, port, &mailbox, security.as_deref()).await.err();
                 let reason =
                     reason.map(|reason| format!("b{broker} closed a connection: {reason}"));
                 mailbox.send(SocketEvent::Close { conn, reason }.into()).is_ok()
@@ -121,28 +125,54 @@ impl<M: From<SocketEvent> + Send + 'static> Port<M> {
 
 /// Passes frames to the cluster and its replies to the client, until one of them closes.
 async fn relay<M: From<SocketEvent>>(
-    mut stream: TcpStream,
+    stream: TcpStream,
     conn: u32,
     port: PortId,
     mailbox: &mpsc::Sender<M>,
+    security: Option<&dyn Security>,
 ) -> Result<(), String> {
     let _ = stream.set_nodelay(true);
     let (replies, mut received) = unbounded_channel();
     let _ = mailbox.send(SocketEvent::Open { conn, port, replies }.into());
-    let (mut buffer, mut weights, mut total) = (BytesMut::new(), VecDeque::new(), 0);
+    let stream: Option<Box<dyn Stream>> = match security {
+        Some(security) => tokio::select! {
+            stream = security.handshake(stream) => stream,
+            _closed = received.recv() => None,
+        },
+        None => Some(Box::new(stream)),
+    };
+    let Some(mut stream) = stream else { return Ok(()) };
+    let mut login = security.map(Security::login);
+    // It waits for the responses to earlier requests, and later requests wait for it.
+    let mut login_response = None;
+    let mut buffer = BytesMut::new();
+    let mut weights = VecDeque::new();
+    let mut total = 0;
     loop {
         while total < MAX_WEIGHT
+            && login_response.is_none()
             && let Some(frame) = next_frame(&mut buffer)?
         {
+            login_response = login.as_mut().and_then(|login| login.respond(&frame));
+            if login_response.is_some() {
+                break;
+            }
             let weight = frame.len()
                 + if frame.starts_with(&[0, 0]) { PRODUCE_WEIGHT } else { OTHER_WEIGHT };
             weights.push_back(weight);
             total += weight;
             let _ = mailbox.send(SocketEvent::Frame { conn, frame }.into());
         }
+        if let Some(response) = login_response.take_if(|_| weights.is_empty()) {
+            if send(&mut stream, &response.bytes).await.is_err() || response.is_refusal {
+                return Ok(());
+            }
+            continue;
+        }
+        let may_read = total < MAX_WEIGHT && login_response.is_none();
         buffer.reserve(READ_SIZE);
         tokio::select! {
-            read = stream.read_buf(&mut buffer), if total < MAX_WEIGHT => {
+            read = stream.read_buf(&mut buffer), if may_read => {
                 if !matches!(read, Ok(1..)) {
                     return Ok(());
                 }
@@ -150,12 +180,17 @@ async fn relay<M: From<SocketEvent>>(
             reply = received.recv() => {
                 let Some(reply) = reply else { return Ok(()) };
                 total -= weights.pop_front().unwrap_or(0);
-                if stream.write_all(&reply).await.is_err() {
+                if send(&mut stream, &reply).await.is_err() {
                     return Ok(());
                 }
             }
         }
     }
+}
+
+async fn send(stream: &mut impl Stream, bytes: &[u8]) -> io::Result<()> {
+    stream.write_all(bytes).await?;
+    stream.flush().await
 }
 
 /// Removes a complete frame from the buffer, and returns it without its length prefix.

@@ -21,6 +21,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
 use self::idle::Order;
+use super::security::Security;
 use super::socket::{self, Port, SocketEvent};
 use crate::recording::Recorder;
 use crate::rule::Control;
@@ -91,6 +92,7 @@ pub struct Driver {
     mailbox: (mpsc::Sender<Message>, mpsc::Receiver<Message>),
     clock: Clock,
     order: Option<Order>,
+    security: Option<Arc<dyn Security>>,
     /// The same moment on that clock and in the session.
     origin: (std::time::Instant, Instant),
     /// That moment as a wall-clock time.
@@ -161,6 +163,7 @@ impl Driver {
             mailbox: mpsc::channel(),
             clock,
             order: None,
+            security: None,
             origin: (started, now),
             booted: wall,
             is_stopped: false,
@@ -189,6 +192,11 @@ impl Driver {
 
     pub(super) fn mailbox(&self) -> mpsc::Sender<Message> {
         self.mailbox.0.clone()
+    }
+
+    /// Adds TLS and SASL to the ports that open from now on.
+    pub fn secure_with(&mut self, security: Arc<dyn Security>) {
+        self.security = Some(security);
     }
 
     /// Opens the ports of a listener unless they are open, and assigns its future connections to
@@ -241,7 +249,9 @@ impl Driver {
         let id = (index, broker);
         let (sender, is_up) = watch::channel(true);
         let (mailbox, count) = (self.mailbox(), Arc::clone(&self.connections));
-        let task = tokio::spawn(Port { id, address, is_up, mailbox, count }.serve(socket));
+        let security = self.security.clone();
+        let task =
+            tokio::spawn(Port { id, address, is_up, mailbox, count, security }.serve(socket));
         let (host, listener) =
             (&self.placement.advertised, self.listeners.entry(index).or_default());
         let endpoint = Endpoint { host: Arc::clone(host), port: address.port() };

@@ -164,6 +164,7 @@ impl Proxy {
                 is_up: self.is_listening.subscribe(),
                 mailbox: self.sender.clone(),
                 count: Arc::clone(&self.connection_count),
+                security: None,
             };
             tokio::spawn(port.serve(listener));
             addresses.insert(*node, Endpoint { host: "127.0.0.1".into(), port: address.port() });
