@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use seedlog::event::TransactionState;
@@ -9,6 +10,7 @@ use seedlog::ids::PartitionId;
 use seedlog::message::Request;
 use seedlog::time::Instant;
 use seedlog_clock::Clock;
+use seedlog_logins::ClusterLogins;
 use seedlog_sim_check::TransactionOutcome;
 use seedlog_sim_cluster::scenario::script::Role;
 use seedlog_sim_live::server::{Driver, RegistryServer, wall_clock};
@@ -29,6 +31,7 @@ use crate::spec::Test;
 pub struct SimulatedCluster<'a> {
     test: &'a Test,
     driver: Driver,
+    logins: Arc<ClusterLogins>,
     bootstrap: String,
     feeder: Feeder,
     recorder: Recorder<'a>,
@@ -64,6 +67,8 @@ impl<'a> SimulatedCluster<'a> {
         {
             driver.order_by(seed);
         }
+        let logins = Arc::new(ClusterLogins::new(&test.tls, test.secrets.passwords(), clock));
+        driver.secure_with(logins.clone());
         let bootstrap = driver.listen(0, Some(CLIENT.into()), 0)?;
         // The first broker to register leads all partitions of the scenario's topics.
         let image = checkers(&driver.session.run).image();
@@ -79,6 +84,7 @@ impl<'a> SimulatedCluster<'a> {
         let mut cluster = SimulatedCluster {
             test,
             driver,
+            logins,
             bootstrap,
             feeder,
             recorder: Recorder::new(inputs, registry),
@@ -284,6 +290,13 @@ impl Cluster for SimulatedCluster<'_> {
         Ok(())
     }
 
+    fn check(&self) -> Result<(), String> {
+        if self.logins.needs_restart() {
+            return Err("the application uses TLS, and must start again with the authority".into());
+        }
+        Ok(())
+    }
+
     fn apply(&mut self, control: &Control) {
         let id = self.driver.control(control);
         if matches!(control, Control::AddPartitions { .. } | Control::ExpireOffsets(_)) {
@@ -330,6 +343,7 @@ impl Cluster for SimulatedCluster<'_> {
             open_transactions: self.open_transactions(),
             late_committer: self.late_committer.clone(),
             lookups: self.lookups.clone(),
+            login_failure: self.logins.failure(),
         }
     }
 

@@ -5,6 +5,7 @@
 
 mod command;
 mod names;
+mod passwords;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -168,6 +169,8 @@ impl Redacted {
 pub struct Secrets {
     values: Arc<BTreeSet<String>>,
     lengths_by_prefix: Arc<BTreeMap<[u8; MIN_LENGTH], BTreeSet<usize>>>,
+    /// Those with which the application may log in, including the ones too short to hide.
+    passwords: Vec<Secret>,
 }
 
 impl Debug for Secrets {
@@ -179,7 +182,7 @@ impl Debug for Secrets {
 impl Secrets {
     /// Combines these values with the secrets in the environment.
     pub fn new(values: Vec<Secret>) -> Secrets {
-        let mut secrets = Secrets::default();
+        let mut secrets = Secrets { passwords: values.clone(), ..Secrets::default() };
         secrets.extend(values);
         secrets.extend(in_environment(Sensitivity::Possible).into_iter().map(|found| found.secret));
         secrets

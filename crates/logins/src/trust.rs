@@ -1,0 +1,123 @@
+//! Gives the authority of a test to its application, in files and in environment variables.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::{env, fs, io};
+
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+
+use crate::der::pem;
+use crate::tls::Tls;
+use crate::trust_store;
+
+const CERTIFICATE: &str = "CERTIFICATE";
+/// Where systems keep their trusted roots.
+const SYSTEM_BUNDLES: [&str; 4] = [
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+];
+/// OpenSSL, Python, Go, Ruby and .NET read the first.
+const BUNDLE_VARIABLES: [&str; 4] =
+    ["SSL_CERT_FILE", "NODE_EXTRA_CA_CERTS", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"];
+/// Names that services often choose.
+const AUTHORITY_VARIABLES: [&str; 3] =
+    ["KAFKA_SSL_CAFILE", "KAFKA_SSL_CA_LOCATION", "Kafka__SslCaLocation"];
+/// The prefixes of the Java client's settings. Quarkus and Micronaut read the first.
+const JAVA_PREFIXES: [&str; 8] = [
+    "KAFKA",
+    "SPRING_KAFKA_PROPERTIES",
+    "SPRING_KAFKA_PRODUCER_PROPERTIES",
+    "SPRING_KAFKA_CONSUMER_PROPERTIES",
+    "SPRING_KAFKA_ADMIN_PROPERTIES",
+    "SPRING_KAFKA_STREAMS_PROPERTIES",
+    "SPRING_CLOUD_STREAM_KAFKA_BINDER_CONFIGURATION",
+    "SPRING_CLOUD_STREAM_KAFKA_STREAMS_BINDER_CONFIGURATION",
+];
+/// Unlike `JAVA_TOOL_OPTIONS`, it overrides the command line.
+const JAVA_OPTIONS: &str = "_JAVA_OPTIONS";
+
+/// What the commands of a trial get.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Trust {
+    pub placeholders: BTreeMap<String, String>,
+    /// It is empty unless [`Tls::is_used`], so other applications keep their own roots.
+    pub variables: BTreeMap<String, String>,
+}
+
+impl Tls {
+    /// Creates a directory with the files of a trial.
+    pub fn write_files(&self, directory: &Path) -> io::Result<Trust> {
+        fs::create_dir_all(directory)?;
+        let root = &self.authority().certificate;
+        let client = self.authority().issue(BTreeSet::new());
+        let authority = write(directory, "ca.pem", pem(CERTIFICATE, root))?;
+        let store = write(directory, "ca.p12", trust_store::encode(std::slice::from_ref(root)))?;
+        let certificate = write(directory, "client.pem", pem(CERTIFICATE, &client.certificate))?;
+        let key = write(directory, "client.key", pem("PRIVATE KEY", &client.key))?;
+        let mut variables = BTreeMap::new();
+        if self.is_used() {
+            variables = default_roots(directory, root)?;
+            variables.extend(AUTHORITY_VARIABLES.map(|name| (name.into(), authority.clone())));
+            for prefix in JAVA_PREFIXES {
+                variables.insert(format!("{prefix}_SSL_TRUSTSTORE_LOCATION"), store.clone());
+                variables.insert(format!("{prefix}_SSL_TRUSTSTORE_TYPE"), "PKCS12".into());
+            }
+        }
+        let placeholders = BTreeMap::from([
+            ("tls-ca".into(), authority),
+            ("tls-truststore".into(), store),
+            ("tls-certificate".into(), certificate),
+            ("tls-key".into(), key),
+        ]);
+        Ok(Trust { placeholders, variables })
+    }
+}
+
+/// Returns the variables that add a root to those of each runtime.
+fn default_roots(directory: &Path, root: &[u8]) -> io::Result<BTreeMap<String, String>> {
+    let mut roots = vec![root.to_vec()];
+    roots.extend(inherited_roots());
+    let bundle = String::from_iter(roots.iter().map(|root| pem(CERTIFICATE, root)));
+    let bundle = write(directory, "roots.pem", bundle)?;
+    let store = write(directory, "roots.p12", trust_store::encode(&roots))?;
+    let mut variables = BTreeMap::from(BUNDLE_VARIABLES.map(|name| (name.into(), bundle.clone())));
+    let settings = write(directory, "openssl.cnf", openssl_settings(&bundle))?;
+    variables.insert("OPENSSL_CONF".into(), settings);
+    let inherited = env::var(JAVA_OPTIONS).unwrap_or_default();
+    let store = store.replace('"', "\"'\"'\"");
+    variables
+        .insert(JAVA_OPTIONS.into(), format!("{inherited} -Djavax.net.ssl.trustStore=\"{store}\""));
+    Ok(variables)
+}
+
+/// The prebuilt librdkafka ignores `SSL_CERT_FILE`, but its OpenSSL reads these settings. They also
+/// take precedence over the authorities in an application's configuration.
+fn openssl_settings(bundle: &str) -> String {
+    let bundle = bundle.replace('\\', "\\\\").replace('"', "\\\"");
+    format!(
+        "openssl_conf = modules\nnodejs_conf = modules\n\
+         [modules]\nssl_conf = contexts\n\
+         [contexts]\nsystem_default = defaults\n\
+         [defaults]\nVerifyCAFile = \"{bundle}\"\n"
+    )
+}
+
+fn inherited_roots() -> BTreeSet<Vec<u8>> {
+    let system = SYSTEM_BUNDLES.iter().find_map(|path| fs::read(path).ok());
+    let paths = BTreeSet::from_iter(BUNDLE_VARIABLES.iter().filter_map(env::var_os));
+    let mut roots = BTreeSet::new();
+    for bundle in paths.iter().flat_map(fs::read).chain(system) {
+        roots.extend(CertificateDer::pem_slice_iter(&bundle).flatten().map(|root| root.to_vec()));
+    }
+    roots
+}
+
+/// Writes a file, and returns its path.
+fn write(directory: &Path, name: &str, content: impl AsRef<[u8]>) -> io::Result<String> {
+    let path = directory.join(name);
+    fs::write(&path, content).map(|()| path.display().to_string())
+}
