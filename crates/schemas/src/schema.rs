@@ -11,7 +11,7 @@ use crate::identity::IdKind;
 use crate::json::JsonSchema;
 use crate::limits::{Budget, RECORD_BYTES, SCHEMA_DEPTH};
 use crate::protobuf::{self, Protobuf};
-use crate::template::{Shape, Walk, extremes};
+use crate::template::{Shape, Walk, controls_behavior, extremes};
 use crate::{source, wire};
 
 /// A schema language.
@@ -141,6 +141,16 @@ impl Schema {
             self.encode(&value).map_err(|error| format!("{error}; {FIX}"))?;
         }
         Ok(template)
+    }
+
+    /// A template without a token, if the schema has only fields such as a status or a time, in
+    /// which a token would change what an application does.
+    pub fn template_without_id(&self) -> Option<String> {
+        let shape = self.shape()?;
+        let template = shape.render("", &[]);
+        let is_valid = extremes(&template).iter().all(|value| self.encode(value).is_ok());
+        let lacks_id = shape.token_paths("").iter().all(|path| controls_behavior(path));
+        (is_valid && lacks_id).then_some(template)
     }
 
     /// Leaves out deeply nested optional fields if the full value is too large.

@@ -90,6 +90,8 @@ impl Shape {
         let words = words(field);
         let text = match words.last().map_or("", String::as_str) {
             "id" | "ids" | "key" => "{key}",
+            // An application may wait for this long. With 0, its totals would show nothing.
+            _ if is_duration(&words) => "1",
             _ if !is_time(&words) => "{index}",
             _ if bits < 64 => "{time:s}",
             "s" | "sec" | "seconds" => "{time:s}",
@@ -172,7 +174,8 @@ impl Shape {
                     Some(IdKind::Unknown) if stem.is_some() => 6,
                     Some(IdKind::Unknown) => 7,
                     Some(IdKind::Shared) => 8,
-                    None if is_time(&words) => 10,
+                    None if is_time(&words) => 11,
+                    None if controls_behavior(path) => 10,
                     None => 9,
                 },
             };
@@ -209,6 +212,37 @@ pub fn extremes(template: &str) -> [Value; 2] {
 
 fn join(path: &str, name: &str) -> String {
     if path.is_empty() { name.into() } else { format!("{path}.{name}") }
+}
+
+/// Returns whether an application is likely to act on the value of a field, so that a token would
+/// be invalid there.
+pub fn controls_behavior(path: &str) -> bool {
+    const LAST_WORDS: &str = "status state type kind version priority level action op operation \
+                              currency retries attempts duration timeout ttl interval";
+    let words = words(path.rsplit('.').next().unwrap_or(path));
+    let is_listed = words.last().is_some_and(|last| is_in(LAST_WORDS, last));
+    IdKind::of(path).is_none() && (is_listed || is_time(&words) || is_duration(&words))
+}
+
+fn is_in(list: &str, word: &str) -> bool {
+    list.split(' ').any(|listed| listed == word)
+}
+
+/// Tells a length of time, such as `baking_time` or `delayMs`, from a point in time.
+fn is_duration(words: &[String]) -> bool {
+    const WAITS: &str = "delay sleep wait backoff pause";
+    const ACTIVITIES: &str = "bake cook prep preparation response elapsed lead run idle work \
+                              travel watch dwell total cpu";
+    const EVENTS: &str = "booking meeting opening closing starting ending posting shipping \
+                          billing reading sending boarding landing reporting ping";
+    let words = words.iter().map(String::as_str);
+    let words = words.filter(|word| !is_in("in s sec secs seconds ms millis minutes", word));
+    match Vec::from_iter(words)[..] {
+        [.., activity, "time"] if activity.ends_with("ing") => !is_in(EVENTS, activity),
+        [.., activity, "time"] => is_in(ACTIVITIES, activity) || is_in(WAITS, activity),
+        [.., last] => is_in(WAITS, last),
+        [] => false,
+    }
 }
 
 fn is_time(words: &[String]) -> bool {

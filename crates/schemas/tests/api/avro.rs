@@ -62,3 +62,14 @@ fn an_error_is_a_record_and_a_big_decimal_has_its_own_scale() {
     assert_eq!(schema.encode(&json!({"total": "-0.05"})).unwrap(), [6, 2, 0xfb, 4]);
     assert_eq!(schema.decode(&[6, 2, 0xfb, 4]), Some(json!({"total": "-0.05"})));
 }
+
+#[test]
+fn a_status_gets_no_token_and_a_duration_no_date() {
+    let text = r#"{"type": "record", "name": "Job", "fields": [{"name": "status", "type": "int"},
+        {"name": "drying_time", "type": "int"}, {"name": "booking_time", "type": "long"}]}"#;
+    let template = load("job.avsc", text).unwrap().template_without_id().unwrap();
+    assert_eq!(template, r#"{ "status": {index}, "drying_time": 1, "booking_time": {time} }"#);
+    let schema = load("job.avsc", text.replace("booking_time", "label")).unwrap();
+    assert_eq!(schema.template_without_id(), None);
+    assert_eq!(schema.id_field().unwrap(), "label");
+}

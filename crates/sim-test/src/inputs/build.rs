@@ -18,6 +18,7 @@ use super::tokens::{Finder, MAX_TOKENS};
 use super::{
     DAY, Input, Inputs, JUMP, MAX_COUNT, MAX_SIZE, Stream, TopicLimits, source, to_i64, too_large,
 };
+use crate::claim::Kind;
 use crate::process::Workspace;
 use crate::spec::{Preload, Test, Topic, Transport};
 
@@ -96,13 +97,16 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, String> {
     };
     spec.count.map(check_count).transpose()?;
     let codecs = codecs(test, &mut registry)?;
+    let allows_unique_keys =
+        test.transport == Transport::Kafka && Kind::Reordered.bound(&test.claims).is_none();
     let path = http_path(test, &topics)?;
     let (mut streams, mut warnings, mut count) = (Vec::new(), Vec::new(), 0);
     for name in &topics {
         let format = &spec.format_of_input(name);
         let source = source::read(test, format, workspace)?;
         let (codecs, has_token_in_path) = (&codecs[name], path.has_token());
-        let builder = Builder { format, codecs, topics: &topics, has_token_in_path };
+        let builder =
+            Builder { format, codecs, topics: &topics, has_token_in_path, allows_unique_keys };
         let in_topic =
             |error| if topics.len() > 1 { format!("topic {name}: {error}") } else { error };
         let patterns = builder.build(source.as_ref()).map_err(in_topic)?;

@@ -12,6 +12,7 @@ use crate::secrets::{self, Secret, names_secret};
 use crate::spec::Format;
 
 const DEFAULT_KEY: &str = "key-{key}";
+const GENERATED: &str = "the generated value, which --value would replace";
 const DEFAULT_VALUE: &str = r#"{"id":"{token}","amount":{index}}"#;
 
 /// An input without its token.
@@ -98,21 +99,30 @@ pub struct Builder<'a> {
     pub topics: &'a [TopicName],
     /// Whether the path of an HTTP request has the token.
     pub has_token_in_path: bool,
+    /// Whether the records have keys, and no claim needs several records with the same one.
+    pub allows_unique_keys: bool,
 }
 
 impl Builder<'_> {
     /// Returns one pattern for each line, or the only one.
     pub fn build(&self, source: Option<&Source>) -> Result<Vec<Pattern>, String> {
-        let options = self.key_and_headers()?;
+        let mut options = self.key_and_headers()?;
         let Some(source) = source else {
             let (text, location) = match (&self.format.value, &self.codecs.value) {
                 (Some(text), _) => (text.clone(), "value"),
                 (None, None) => (DEFAULT_VALUE.into(), "value"),
+                (None, Some(codec))
+                    if let Some(text) = codec.schema.template_without_id()
+                        && let Some(key) = self.key_with_token() =>
+                {
+                    options.key = Some(key);
+                    (text, GENERATED)
+                }
                 (None, Some(codec)) => (
                     codec
                         .schema
                         .template_with_ids(self.format.token_field.as_deref(), &[IdKind::Record])?,
-                    "the generated value, which --value would replace",
+                    GENERATED,
                 ),
             };
             let pattern =
@@ -156,6 +166,19 @@ impl Builder<'_> {
             Some(codec) => codec.schema.id_field(),
             None => json::id_field(json).filter(|_| self.format.input_records.is_some()),
         }
+    }
+
+    /// Returns a key that has the token, unless the user has chosen another key or place.
+    fn key_with_token(&self) -> Option<Template> {
+        if !self.allows_unique_keys || self.format.token_field.is_some() {
+            return None;
+        }
+        let key = match (&self.format.key, &self.codecs.key) {
+            (Some(key), _) => key.clone(),
+            (None, Some(codec)) => codec.schema.template(None).ok()?,
+            (None, None) => "{token}".into(),
+        };
+        Template::parse(&key, self.topics).ok().filter(Template::has_token)
     }
 
     fn key_and_headers(&self) -> Result<Pattern, String> {
