@@ -120,6 +120,26 @@ impl Test {
         self.secrets.redact(text.to_owned()).into_inner()
     }
 
+    /// Also hides what looks like a secret in the text itself, such as the password of a URL.
+    #[must_use]
+    pub fn redact_document(&self, text: &str) -> String {
+        let mut secrets = self.secrets.clone();
+        secrets.extend(secrets::in_document(text));
+        secrets.redact(text.to_owned()).into_inner()
+    }
+
+    /// Returns the options with `{env:SEEDLOG_SECRET_1}` and so on in place of their secrets.
+    #[must_use]
+    pub fn spec_without_secrets(&self) -> Spec {
+        let table = ReplayTable {
+            spec: self.spec.clone(),
+            options: self.options.clone(),
+            directory: &self.application_directory,
+            notes: String::new(),
+        };
+        self.secrets.redact(table).into_inner().spec
+    }
+
     pub(crate) fn scram_password(&self) -> Option<String> {
         self.options.scram_password.as_deref().map(with_variables)
     }

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::Read as _;
-use std::path::Path;
+use std::path::{Component, Path, PathBuf};
 
 use seedlog::config::{is_misspelled, suggestion};
 use seedlog_sim_cluster::scenario::text::decoded;
@@ -20,7 +20,38 @@ const EXTENSIONS: [&str; 4] = ["template", "tmpl", "tpl", "in"];
 pub struct ConfigTemplate {
     /// Its name in `{dir}`.
     pub name: OsString,
+    /// The file in the application's working directory that it hides.
+    pub path: Option<PathBuf>,
     pub text: String,
+}
+
+/// An argument of the form `[PATH=]FILE`.
+pub struct TemplateArgument<'a> {
+    pub target: Option<&'a str>,
+    pub file: &'a str,
+}
+
+impl<'a> TemplateArgument<'a> {
+    pub fn parse(given: &'a str, directory: &Path) -> TemplateArgument<'a> {
+        match given.split_once('=').filter(|_| !directory.join(given).exists()) {
+            Some((target, file)) => TemplateArgument { target: Some(target), file },
+            None => TemplateArgument { target: None, file: given },
+        }
+    }
+}
+
+fn relative_path(target: &str) -> Result<PathBuf, String> {
+    let parts = Path::new(target).components().filter(|part| *part != Component::CurDir);
+    let path: PathBuf = parts.collect();
+    if path.file_name().is_some()
+        && path.components().all(|part| matches!(part, Component::Normal(_)))
+    {
+        return Ok(path);
+    }
+    Err(format!(
+        "template: {target:?} is not a path inside the working directory; write it like \
+         config/app.yaml=test.yaml"
+    ))
 }
 
 /// Fails if a line has a misspelled placeholder, or refers to a variable that is not set.
@@ -68,7 +99,9 @@ pub fn read_templates(
     directory: &Path,
 ) -> Result<Vec<ConfigTemplate>, String> {
     let mut all: Vec<ConfigTemplate> = Vec::new();
-    for file in &spec.template {
+    for given in &spec.template {
+        let TemplateArgument { target, file } = TemplateArgument::parse(given, directory);
+        let target = target.map(relative_path).transpose()?;
         let (path, mut bytes) = (directory.join(file), Vec::new());
         let size = File::open(&path)
             .and_then(|it| it.take(MAX_TEMPLATE + 1).read_to_end(&mut bytes))
@@ -88,7 +121,11 @@ pub fn read_templates(
             if all.iter().any(|other| other.name == name) {
                 return Err(format!("{file}: another template has the same name; rename one"));
             }
-            all.push(ConfigTemplate { name: name.into(), text: text.clone() });
+            all.push(ConfigTemplate {
+                name: name.into(),
+                path: target.clone(),
+                text: text.clone(),
+            });
         }
     }
     Ok(all)

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use super::environment::TemplateArgument;
 use super::{Spec, one_or_many};
 
 /// Whether an encoded value starts with the ID of its schema.
@@ -58,6 +59,12 @@ impl TopicFile<'_> {
 
 fn absolute(path: &Path) -> PathBuf {
     std::path::absolute(path).unwrap_or_else(|_| path.into())
+}
+
+/// Makes the file at the end of an argument absolute.
+fn with_absolute_file(argument: &str, file: &str) -> String {
+    let prefix = &argument[..argument.len() - file.len()];
+    format!("{prefix}{}", absolute(Path::new(file)).display())
 }
 
 impl Spec {
@@ -125,13 +132,15 @@ impl Spec {
             .postgres
             .iter_mut()
             .filter(|given| !given.is_empty() && !super::is_url(given) && !given.starts_with('{'));
-        for text in self.template.iter_mut().chain(sql) {
+        for text in &mut self.template {
+            let file = TemplateArgument::parse(text, Path::new(".")).file;
+            *text = with_absolute_file(text, file);
+        }
+        for text in sql {
             *text = absolute(Path::new(text)).display().to_string();
         }
         for text in self.schema.iter_mut().chain(&mut self.key_schema).chain(&mut self.preload) {
-            let file = TopicFile::parse(text).file;
-            let prefix = &text[..text.len() - file.len()];
-            *text = format!("{prefix}{}", absolute(Path::new(file)).display());
+            *text = with_absolute_file(text, TopicFile::parse(text).file);
         }
     }
 }

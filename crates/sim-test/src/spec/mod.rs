@@ -319,6 +319,8 @@ impl Test {
             (setup.file, setup.text) = (path.display().to_string(), file.cluster);
             (changed, scenario) = (file.changed, file.scenario);
         }
+        // In a private network, every port leads to the cluster.
+        spec.port.take_if(|_| options.isolate);
         let (processes, claimed) = (spec.processes()?, claims::options(&spec)?);
         stores::check(&spec, &options).map_err(|error| error.to_string())?;
         environment::check_variables(&spec, &options)?;
@@ -451,6 +453,8 @@ impl Test {
     /// Returns where the inputs come from, such as `orders` or `POST /orders`.
     pub(crate) fn origins(&self) -> Vec<TopicName> {
         match &self.transport {
+            // Until the topics are discovered, the inputs are only checked.
+            Transport::Kafka if self.inputs.is_empty() => vec!["input".into()],
             Transport::Kafka => self.inputs.iter().map(|topic| topic.name.clone()).collect(),
             Transport::Http { method, path } => {
                 vec![format!("{method} {}", path.split('?').next().unwrap_or(path)).into()]

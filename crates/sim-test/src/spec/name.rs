@@ -8,13 +8,16 @@ use crate::secrets::{Scanner, Syntax};
 const RUNNERS: &str = "sh bash zsh env exec timeout nice nohup setsid stdbuf time sudo taskset \
                        python pypy uv poetry pipenv node npm npx yarn pnpm tsx ts-node deno bun \
                        java mvn mvnw gradle gradlew bootRun go cargo ruby bundle php dotnet run \
-                       start";
+                       start do then else tini dumb-init dotenv";
 /// Commands that come before the application in a script.
-const PREPARATIONS: &str = "cd export set source . mkdir rm echo sleep ulimit trap";
+const PREPARATIONS: &str = "cd export set source . mkdir rm echo sleep ulimit trap ln cp mv \
+    cat sed chmod touch printf unset umask envsubst pushd wait exit kill tee test [ until while \
+    if fi done make pip";
 /// Options of the runners whose value is not the application.
 const OPTIONS: &str = "-cp -classpath --class-path --module-path --add-opens --add-modules -W -X \
                        -r --require --import --with -s --signal";
-const EXTENSIONS: &str = "py js mjs cjs ts jar war java go rb php sh dll exe";
+const EXTENSIONS: &str = "py js mjs cjs ts jar war java go rb php sh dll exe bin out elf pyz \
+    pex pyc mts phar exs kts csproj linux amd64 arm64";
 const MAX_LENGTH: usize = 60;
 
 fn is_in(list: &str, word: &str) -> bool {
@@ -30,19 +33,27 @@ pub fn is_name(name: &str) -> bool {
 pub fn name_of(command: &[String]) -> String {
     let syntax = Syntax::of_command(command, Path::new("."));
     let text = Scanner::default().hide(command, syntax).join(" ");
-    for statement in text.split([';', '&', '|', '\n']) {
-        let mut words = statement.split_whitespace().map(|it| it.trim_matches(['"', '\'', '(']));
-        while let Some(word) = words.next() {
-            if is_in(PREPARATIONS, word) {
-                break;
-            } else if is_in(OPTIONS, word) {
-                words.next();
-            } else if let Some(name) = name_in(word) {
-                return name.into();
-            }
+    // In `./migrate && ./serve`, the last command is the one that keeps running.
+    let chains = text.split([';', '\n']).flat_map(|chain| chain.rsplit("&&"));
+    let mut statements: Vec<&str> = chains.flat_map(|part| part.split(['&', '|'])).collect();
+    statements.sort_by_key(|statement| !statement.trim_start().starts_with("exec "));
+    statements.into_iter().find_map(name_in_statement).unwrap_or("app").into()
+}
+
+fn name_in_statement(statement: &str) -> Option<&str> {
+    let mut words = statement.split_whitespace().map(|word| word.trim_matches(['"', '\'', '(']));
+    while let Some(word) = words.next() {
+        if is_in(PREPARATIONS, word) {
+            break;
+        } else if is_in(OPTIONS, word) {
+            words.next();
+        } else if word.contains("wait-for") {
+            words.find(|word| *word == "--");
+        } else if let Some(name) = name_in(word) {
+            return Some(name);
         }
     }
-    "app".into()
+    None
 }
 
 /// Returns the name in a path or a class, without a version and an extension.

@@ -30,11 +30,11 @@ pub struct Spec {
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub command: Vec<String>,
     /// A topic that the application reads, such as `orders`, or `orders:6` for six partitions
-    /// instead of two. Can be repeated.
+    /// instead of two. Can be repeated [default: what a first run reads].
     #[arg(long, value_name = "TOPIC", value_delimiter = ',')]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub input: Vec<String>,
-    /// A topic that the application writes. Can be repeated.
+    /// A topic that the application writes. Can be repeated [default: what a first run writes].
     #[arg(long, value_name = "TOPIC", value_delimiter = ',')]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub output: Vec<String>,
@@ -50,8 +50,9 @@ pub struct Spec {
     /// The number of instances of the application [default: 1].
     #[arg(long, value_name = "N")]
     pub instances: Option<u32>,
-    /// How long to search, in real time. Essential faults under load can add half of it, and
-    /// confirming a failure more [default: 2m, and up to 20m if the essential faults need it].
+    /// How long to search, in real time. The essential faults (see below) may take half as long
+    /// again, and confirming a failure takes longer [default: 2m, and up to 20m for the essential
+    /// faults].
     #[arg(long, value_name = "TIME")]
     pub budget: Option<String>,
     /// The number of different inputs in each topic. A trial repeats them with new tokens
@@ -115,8 +116,10 @@ pub struct Spec {
     #[arg(long, value_name = "NAME=TEMPLATE", help_heading = "Configuration")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub env: Vec<String>,
-    /// Copy a configuration file to `{dir}`, and fill in placeholders such as `{bootstrap}`.
-    #[arg(long, value_name = "FILE", help_heading = "Configuration")]
+    /// Copy a configuration file to `{dir}`, and fill in placeholders such as `{bootstrap}`. With
+    /// PATH, the application finds the copy at that relative path, and your file there is not
+    /// changed.
+    #[arg(long, value_name = "[PATH=]FILE", help_heading = "Configuration")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub template: Vec<String>,
     /// Give each trial a PostgreSQL database at `{postgres}` and DATABASE_URL: on a private server
@@ -214,7 +217,7 @@ pub struct SearchOptions {
     /// Give each instance a private network, on Linux. Addresses such as `kafka:9092` and `db:5432`
     /// lead to the servers of the test, instances can listen on the same port, and nothing else is
     /// reachable.
-    #[arg(long, help_heading = "Configuration")]
+    #[arg(long)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub isolate: bool,
     /// Where an address leads under --isolate, such as `db:5433=postgres`: to `kafka`, `registry`,
@@ -260,7 +263,7 @@ pub struct SearchOptions {
     #[serde(skip_serializing)]
     pub keep_going: bool,
     /// Leave out a kind of fault, such as `pause` or `long-faults`, a known cause, such as `acks`,
-    /// or the claim `stuck`.
+    /// or the claim `stuck`. The names are listed below.
     #[arg(long, value_name = "NAME", value_delimiter = ',', help_heading = "Search")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub skip: Vec<String>,

@@ -54,6 +54,11 @@ fn an_application_is_named_after_its_code() {
         ("timeout 100 python trap.py; echo done", "trap"),
         ("cd service && DB_PASSWORD='a b' python step-2.py", "step-2"),
         ("go run .", "app"),
+        ("./lago.bin", "lago"),
+        ("cd {dir} && ln -sfn . config && exec /opt/products", "products"),
+        ("./prepare; exec ./billing", "billing"),
+        ("alembic upgrade head && python billing.py 2>&1 | tee log", "billing"),
+        ("./wait-for-it.sh db:5432 -- node billing.js", "billing"),
     ] {
         assert_eq!(name_of(&[command.into()]), name);
     }
@@ -287,4 +292,32 @@ fn an_ignored_table_may_name_its_store() {
     let spec = Spec { ignore_table: vec!["mysql:log".into(), "seen:*".into()], ..spec() };
     let tables = ["mysql:log", "log", "mongodb:log", "redis:seen:*"];
     assert_eq!(tables.map(|table| spec.ignores_table(table)), [true, false, false, true]);
+}
+
+#[test]
+fn a_replay_file_keeps_the_network_and_an_empty_database_but_no_password() {
+    let text = "[test]\nisolate = true\npostgres = true\n\
+                hosts = { DB = 'postgres', '[::1]:25' = 'ignore' }\n";
+    let test = read(text, spec()).unwrap();
+    let replay = read(&test.replay_file(&[], Schedule::Overlapping), Spec::default()).unwrap();
+    assert!(replay.options.isolate && replay.stores()[0].source.is_none());
+    assert_eq!(Vec::from_iter(replay.hosts.iter().map(|host| &host.name)), ["::1", "db"]);
+    let test = read("[test]\nscram-password = 'made up-1'", spec()).unwrap();
+    let file = test.replay_file(&[], Schedule::Overlapping);
+    assert!(file.contains("scram-password = \"{env:SEEDLOG_SECRET_1}\""), "{file}");
+}
+
+#[test]
+fn hosts_and_the_paths_of_templates_are_checked() {
+    for (keys, expected) in [
+        ("hosts = 'a=kafka'", "add --isolate"),
+        ("isolate = true\nhosts = 'a:b=kafka'", "like db:5433=postgres"),
+        ("isolate = true\nhosts = 'a=redis'", "add --redis"),
+        ("isolate = true\nhosts = 'a=kafak'", "\"kafka\""),
+        ("template = '../a=a.toml'", "inside the working directory"),
+        ("template = '/a=a.toml'", "inside the working directory"),
+    ] {
+        let error = read(&format!("[test]\n{keys}"), spec()).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
 }
