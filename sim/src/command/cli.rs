@@ -26,7 +26,7 @@ pub struct Cli {
     pub command: Command,
 }
 
-const GETTING_STARTED: &str = "Start with `sim run consumer-crash`. Then try `sim test --help` for \
+const GETTING_STARTED: &str = "Start with `sim run consumer-crash`. Then try `sim test -h` for \
     your application, and `sim check FILE...` for your configuration files. `sim new` lists the \
     other built-in scenarios.";
 
@@ -63,19 +63,14 @@ pub enum Command {
     Run(RunArgs),
     /// Find the fault after which your application loses, duplicates or reorders records.
     ///
-    /// Runs the application, in any language, against many fresh clusters. Each trial writes inputs
-    /// with unique tokens, injects faults at the application's own requests, and looks for the
-    /// tokens in the output. A failure is confirmed, explained, and saved as NAME-1.toml.
+    /// Runs the application, in any language, against many fresh clusters. Each run, or trial,
+    /// writes inputs with unique numbers, or tokens. It injects faults such as crashes and errors
+    /// at the application's own requests, and looks for the tokens in the output. A failure is
+    /// confirmed, explained, and saved as NAME-1.toml.
     ///
     /// The application gets its brokers in KAFKA_BOOTSTRAP_SERVERS and
     /// SPRING_KAFKA_BOOTSTRAP_SERVERS. In its command, {bootstrap} is replaced with them, {dir}
     /// with an empty directory for the trial, and {instance} with the number of the instance.
-    #[command(after_help = "Examples:\n  \
-        sim test --input orders --output invoices --claim lost=0 -- python billing.py\n  \
-        sim test --input orders --mysql schema.sql --redis -- java -jar shop.jar\n  \
-        sim test --input orders --check './list-paid {dir}/db' -- ./pay {dir}/db\n  \
-        sim test billing.toml --faults load,deploys --claim lost=0,duplicated=0\n  \
-        sim test --replay billing-1.toml")]
     Test(Box<TestArgs>),
     /// Serve a simulated cluster to real Kafka clients, and make it fail on command.
     ///

@@ -20,13 +20,14 @@ mod serve;
 mod shrink;
 mod sweep;
 mod test;
+mod test_help;
 mod trace;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
-use clap::{CommandFactory as _, Parser as _};
+use clap::{CommandFactory as _, FromArgMatches as _};
 use seedlog_sim_run::print;
 
 pub use execute::{
@@ -54,13 +55,23 @@ pub fn main() -> ExitCode {
     }
 }
 
+fn parse(words: &[OsString]) -> Result<Cli, clap::Error> {
+    let command = Cli::command().mut_subcommand("test", test_help::with_details);
+    Cli::from_arg_matches(&command.try_get_matches_from(words)?)
+}
+
 /// Runs a command line and returns its exit code. The first word is the program name.
 ///
 /// # Errors
 /// Returns a one-line message if the command line, or a file that it names, is invalid.
 pub fn run(words: impl IntoIterator<Item = OsString>) -> Result<u8, String> {
-    let cli = match Cli::try_parse_from(words) {
+    let words = Vec::from_iter(words);
+    let cli = match parse(&words) {
         Ok(cli) => cli,
+        Err(error) if error.kind() == ErrorKind::DisplayHelp && test_help::is_short(&words) => {
+            print::out(test_help::SHORT);
+            return Ok(0);
+        }
         Err(error) => {
             let missing = ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand;
             if !error.use_stderr() || error.kind() == missing {

@@ -22,7 +22,9 @@ const PROGRESS_INTERVAL: u64 = 15;
 
 #[derive(Args, Debug)]
 pub struct TestArgs {
-    /// A scenario file whose `[test]` table has these options.
+    /// A file whose `[test]` table has these options. Those of the command line take precedence
+    /// [default without a command: seedlog.toml, which `sim init` writes].
+    #[arg(value_name = "FILE")]
     pub scenario: Option<PathBuf>,
     /// Repeat the faults of a failure that an earlier test wrote to this file.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["scenario", "faults"])]
@@ -103,7 +105,8 @@ fn report(name: &str, mut outcome: Outcome, has_page: bool) -> CommandReport {
     }
 }
 
-fn run(test: &Test, args: &TestArgs) -> Result<Outcome, String> {
+/// Shows the progress of some work on stderr.
+pub fn with_console<T>(verbose: bool, work: impl FnOnce(&Console<'_>) -> T) -> T {
     progress::catch_ctrl_c_and_termination();
     let (bar, next) = (progress::bar(0, "{elapsed:>4} {wide_msg}"), Cell::new(PROGRESS_INTERVAL));
     let show = |activity: &str| {
@@ -119,10 +122,10 @@ fn run(test: &Test, args: &TestArgs) -> Result<Outcome, String> {
     let console = Console {
         progress: &show,
         line: &line,
-        detail: if args.verbose { &line } else { &|_| {} },
+        detail: if verbose { &line } else { &|_| {} },
         is_interrupted: progress::is_interrupted,
     };
-    let outcome = search(test, args.replay.is_some(), args.html.is_some(), &console);
+    let outcome = work(&console);
     bar.finish_and_clear();
     outcome
 }
@@ -183,7 +186,10 @@ pub fn command(args: &TestArgs) -> Result<u8, String> {
             servers.iter().for_each(|server| warn(&format!("  {server}")));
         }
     }
-    let mut outcome = match run(&test, args) {
+    let result = with_console(args.verbose, |console| {
+        search(&test, args.replay.is_some(), args.html.is_some(), console)
+    });
+    let mut outcome = match result {
         Err(_) if progress::is_interrupted() => {
             warn("sim: interrupted");
             return Ok(progress::INTERRUPTED);

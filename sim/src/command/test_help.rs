@@ -1,0 +1,112 @@
+//! The help of `sim test`: one screen for `-h`, and every option for `--help`.
+
+use std::ffi::OsString;
+
+use clap::Command;
+
+const WIDTH: usize = 80;
+/// The indentation of the description of an option.
+const INDENT: usize = 10;
+
+pub const SHORT: &str = "\
+Find the fault after which your application loses or duplicates records.
+
+Usage: sim test [OPTIONS] -- COMMAND   Test a command, such as python billing.py
+       sim test [OPTIONS] [FILE]       Run a test file [default: seedlog.toml]
+       sim init -- COMMAND             Write seedlog.toml for a command
+
+Options:
+  --isolate          Lead addresses such as kafka:9092 to the test's own servers
+  --input TOPIC      The topic that it reads [default: found in a first run]
+  --output TOPIC     A topic that it writes [default: found in a first run]
+  --value TEMPLATE   A valid input with a unique ID, such as '{\"id\":\"{token}\"}'
+  --schema FILE      The Avro, Protobuf or JSON Schema of the inputs
+  --env NAME=VALUE   Set a variable, such as 'BROKERS={bootstrap}'
+  --postgres [FILE]  Give it a database; also --mysql, --mongodb and --redis
+  --http NAME        Give it a stub of an API, at the URL {NAME}
+  --claim CLAIMS     What must hold, as in lost=0,duplicated=0 [default: lost=0]
+  --budget TIME      How long to search [default: 2m, or up to 20m if needed]
+  --replay FILE      Repeat a failure that an earlier test saved
+  --help             Print all options
+
+Exit codes: 0 held, 1 violated, 2 invalid usage, 3 undecided
+";
+
+const DETAILS: &str = "\
+Essential faults:
+  A plan has more faults than a short search can try. The essential ones are the
+  minimum for a pass, such as a crash just after a commit. They run first, and a
+  test that misses one is undecided. The others use the rest of the budget.
+
+Exit codes:
+  0    held: no fault that was tested broke a claim
+  1    violated: a fault broke a claim, and did so again in a rerun
+  2    an option, a file or the command is invalid
+  3    undecided: the test could not tell; its first line says why
+  130  interrupted
+
+Examples:
+  sim test -- python billing.py
+  sim test --isolate --mysql schema.sql --redis -- java -jar shop.jar
+  sim test --input orders --check './list-paid {dir}/db' -- ./pay {dir}/db
+  sim test billing.toml --faults load,deploys --claim lost=0,duplicated=0
+  sim test --replay billing-1.toml";
+
+/// Returns whether a command line that asks for help asks for that of `sim test -h`.
+pub fn is_short(words: &[OsString]) -> bool {
+    let mut options = words.iter().take_while(|word| *word != "--");
+    words.get(1).is_some_and(|word| word == "test") && !options.any(|word| word == "--help")
+}
+
+/// Breaks the lines of a text at spaces.
+fn wrap(text: &str, width: usize) -> String {
+    let mut lines = Vec::new();
+    for mut line in text.lines() {
+        while line.len() > width
+            && let Some(end) = line[..line.floor_char_boundary(width + 1)].rfind(' ')
+        {
+            lines.push(&line[..end]);
+            line = &line[end + 1..];
+        }
+        lines.push(line);
+    }
+    lines.join("\n")
+}
+
+fn name_list(names: &[&str]) -> String {
+    wrap(&names.join(", "), WIDTH - 2).replace('\n', "\n  ")
+}
+
+/// Completes the text of `--help`.
+pub fn with_details(command: Command) -> Command {
+    let names = seedlog_sim_test::skippable_names();
+    let details = format!(
+        "Faults that --skip leaves out:\n  {}\n\nCauses that --skip accepts as known:\n  {}\n\n\
+         {DETAILS}",
+        name_list(&names.faults),
+        name_list(&names.causes)
+    );
+    let about = command.get_long_about().map(ToString::to_string).unwrap_or_default();
+    command.long_about(wrap(&about, WIDTH)).after_long_help(details).mut_args(|option| {
+        let help = option.get_long_help().or(option.get_help()).map(ToString::to_string);
+        option.long_help(wrap(&help.unwrap_or_default(), WIDTH - INDENT))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Args as _;
+
+    use super::*;
+    use crate::command::test::TestArgs;
+
+    #[test]
+    fn the_short_help_fits_one_screen_and_has_only_real_options() {
+        assert!(SHORT.lines().count() < 24 && SHORT.lines().all(|line| line.len() <= WIDTH));
+        let mut command = with_details(TestArgs::augment_args(Command::new("test")));
+        let long = command.render_long_help().to_string();
+        for option in SHORT.split([' ', ',', '\n']).filter(|word| word.starts_with("--")) {
+            assert!(long.contains(option), "{option}");
+        }
+    }
+}
