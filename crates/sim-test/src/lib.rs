@@ -35,6 +35,7 @@ mod inputs;
 mod inventory;
 mod lineage;
 mod network;
+mod obstacle;
 mod pace;
 mod plan;
 mod process;
@@ -51,9 +52,13 @@ mod trial;
 mod verdict;
 
 pub use clock::ClockKind;
+pub use discovery::{
+    Discovery, Exit, FirstRun, InputCounts, Question, TopicChoice, TopicRole, TopicUse,
+};
+pub use obstacle::{Obstacle, ObstacleKind, Setting, Step, application_error};
 pub use plan::Shard;
 pub use process::catch_termination;
 pub use report::Outcome;
-pub use search::{Console, search};
+pub use search::{Console, FirstRunError, first_run, search, skippable_names};
 pub use spec::{SearchOptions, Spec, StoreOption, Test};
 pub use trial::Note;

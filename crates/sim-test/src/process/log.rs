@@ -9,10 +9,13 @@ use std::time::{Duration, Instant};
 use seedlog_clock::Clock;
 
 use super::lock;
+use crate::obstacle::ErrorCounts;
 use crate::secrets::{Redacted, Secrets};
 
 const FIRST_LINES: usize = 200;
 const LAST_LINES: usize = 2_000;
+/// Errors matter at the first inputs, so they are not counted after this many omitted lines.
+const MAX_EXAMINED: u64 = 3_000;
 /// The bytes of a line that are kept.
 const MAX_LINE: usize = 1_000;
 /// The bytes of a line that are read, so that a secret is hidden before the line is cut.
@@ -32,6 +35,7 @@ struct Line {
 #[derive(Default)]
 struct Lines {
     first: Vec<Line>,
+    errors: ErrorCounts,
     omitted: u64,
     last: VecDeque<Line>,
 }
@@ -78,6 +82,9 @@ impl Log {
     fn add(&self, text: Redacted) {
         let line = Line { at: self.clock.now(), text };
         let mut lines = lock(&self.lines);
+        if lines.omitted < MAX_EXAMINED {
+            lines.errors.add_line(&line.text);
+        }
         if lines.first.len() < FIRST_LINES {
             lines.first.push(line);
             return;
@@ -87,6 +94,10 @@ impl Log {
             lines.last.pop_front();
             lines.omitted += 1;
         }
+    }
+
+    pub fn errors(&self) -> ErrorCounts {
+        lock(&self.lines).errors
     }
 
     /// Returns the last line as the end of an error message.

@@ -1,11 +1,12 @@
 //! Finds the form of the inputs that the application needs: their framing, IDs and event times.
 
-use super::advice::{self, rejections};
+use super::normal::lacks_server;
 use super::{Results, Search, SearchError, Undecided};
 use crate::baseline::{Baseline, late_inputs, outputs_of};
 use crate::call::CallError;
 use crate::history::Destination;
 use crate::inputs::Inputs;
+use crate::obstacle::{rejections, unused_dependency};
 use crate::spec::{Framing, Test};
 use crate::trial::{Context, Finished};
 
@@ -80,7 +81,7 @@ fn is_silent(test: &Test, run: &Finished) -> bool {
         })
         && run.observations.exits == 0
         && run.history.calls.is_empty()
-        && advice::unused_dependency(test, run).is_none()
+        && unused_dependency(test, run).is_none()
         && rejections(run) == 0
 }
 
@@ -90,6 +91,18 @@ impl Search<'_> {
         let (mut search, mut results) = (Search { context: &context, ..*self }, Results::default());
         let baseline = search.find_baseline(&mut results)?;
         Ok(Attempt { jobs: search.jobs, inputs, baseline, results })
+    }
+
+    /// Tries other inputs. After a run that has stalled, they first get a single run.
+    fn try_variant(&self, first: &Attempt, inputs: Inputs) -> Result<Attempt, SearchError> {
+        let context = Context { inputs: &inputs, ..*self.context };
+        let search = Search { context: &context, ..*self };
+        let mut results = Results::default();
+        let is_doubtful = first.baseline.is_none() && !first.has_output(context.test);
+        if is_doubtful && context.clock.is_simulated() && !search.probe(&mut results)? {
+            return Ok(Attempt { jobs: self.jobs, inputs, baseline: None, results });
+        }
+        self.try_inputs(inputs)
     }
 
     /// Tries the other framing if the application has written nothing.
@@ -107,7 +120,7 @@ impl Search<'_> {
             Some(Framing::Registry) => (Framing::Plain, "without a schema ID, as --framing plain"),
         };
         (self.console.line)(&format!("no output; trying inputs {text} does"));
-        let second = self.try_inputs(first.inputs.with_framing(framing))?;
+        let second = self.try_variant(&first, first.inputs.with_framing(framing))?;
         Ok(match second.score(test).cmp(&first.score(test)) {
             std::cmp::Ordering::Greater => vec![second],
             std::cmp::Ordering::Less => vec![first],
@@ -145,7 +158,7 @@ impl Search<'_> {
         );
         let mut inputs = first.inputs.clone();
         inputs.keeps_ids_short = true;
-        let second = self.try_inputs(inputs)?;
+        let second = self.try_variant(&first, inputs)?;
         let is_better = second.baseline.is_some()
             && (first.baseline.is_none() || second.failed_statements() < first.failed_statements());
         Ok(if is_better { second } else { first })
@@ -165,7 +178,7 @@ impl Search<'_> {
         (self.console.line)(&format!(
             "{seen}; trying fixed event times, as --time-step 100ms does"
         ));
-        let second = self.try_inputs(first.inputs.fixed())?;
+        let second = self.try_variant(&first, first.inputs.fixed())?;
         let late = |baseline: &Baseline| {
             let mut late = late_inputs(&baseline.history, &baseline.judged);
             late.retain(|input| *input < baseline.count());
@@ -199,14 +212,17 @@ impl Search<'_> {
     }
 
     pub(super) fn adapt_inputs(&self) -> Result<Attempt, SearchError> {
-        let mut candidates = self.choose_framing(self.try_inputs(self.context.inputs.clone())?)?;
+        let first = self.try_inputs(self.context.inputs.clone())?;
+        if first.run().is_some_and(lacks_server) {
+            return Ok(first);
+        }
+        let mut candidates = self.choose_framing(first)?;
         let timed = self.choose_times(self.choose_sequences(candidates.remove(0))?)?;
         let mut best = self.choose_instances(self.choose_ids(timed)?)?;
         if best.baseline.is_some() && best.has_few_outputs() {
             (self.console.line)(
                 "warning: most inputs have no output; if the application takes them for \
-                 duplicates, name the field that it compares with --token-field, or put {token} \
-                 there in --value",
+                 duplicates, put {token} in the field that it compares",
             );
         }
         let Some(other) = candidates.pop().filter(|_| !best.has_output(self.context.test)) else {

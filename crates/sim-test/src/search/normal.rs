@@ -5,14 +5,14 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use seedlog_stores::StoreErrorKind;
 
 use super::adapt::shows_state;
-use super::advice::{self, rejections, unused_dependency};
+use super::advice::{self, rejections};
 use super::scheduler::{self, Jobs, Repetition, Work as _};
 use super::{Fallback, Results, Search, SearchError, Undecided, lock};
 use crate::baseline::{Baseline, Timing, Unrepeatable};
@@ -20,18 +20,39 @@ use crate::call::Call;
 use crate::clock::ClockKind;
 use crate::coverage::Example;
 use crate::dependency::postgres_server;
+use crate::history::ConnectionAttempt;
 use crate::inventory::Scope;
+use crate::obstacle::{Failure, instance_conflict, unused_dependency};
 use crate::spec::Test;
 use crate::trial::{Context, End, Fatal, Finished, Hint, run_without_faults};
 
 /// The least time by which one of two simultaneous runs may end after the other.
 const MAX_LAG: Duration = Duration::from_secs(20);
+const MANY_REJECTIONS: usize = 10;
 const CANNOT_FLUSH: &str = "the application keeps its last outputs in a buffer, and treats an \
     input differently when it is repeated with a new token, so those outputs cannot be judged";
 
+/// The write-ahead logs of embedded databases have the same extension, but numbers as names.
+fn is_log(file: &Path) -> bool {
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    name.ends_with(".log") && name.starts_with(char::is_alphabetic)
+}
+
+/// Returns a port on which every run has listened, so that a second instance may not get it.
+fn fixed_port(test: &Test, runs: &[Finished]) -> Option<u16> {
+    let [one, other] = runs else { return None };
+    let mut common = one.observations.ports.intersection(&other.observations.ports);
+    common.next().copied().filter(|_| !test.options.isolate)
+}
+
+pub fn lacks_server(run: &Finished) -> bool {
+    run.history.connections.iter().any(ConnectionAttempt::is_obstacle)
+}
+
 /// Names the files that the application wrote outside its trial, or the directory that has them.
 fn shared_files(runs: &[Finished]) -> Option<String> {
-    let files: BTreeSet<&PathBuf> = runs.iter().flat_map(|run| &run.observations.files).collect();
+    let files = runs.iter().flat_map(|run| &run.observations.files);
+    let files: BTreeSet<&PathBuf> = files.filter(|file| !is_log(file)).collect();
     let first = files.first()?;
     let common = first.ancestors().find(|it| files.iter().all(|file| file.starts_with(it)));
     let common = common.filter(|it| it.components().count() > 2).unwrap_or(first);
@@ -49,22 +70,18 @@ fn other_servers(runs: &[Finished]) -> Vec<SocketAddr> {
 }
 
 /// Returns why faults could show nothing about the dependencies of the application.
-fn untestable_reason(test: &Test, baseline: &Baseline, run: &Finished) -> Option<String> {
+fn untestable_reason(test: &Test, baseline: &Baseline, run: &Finished) -> Option<Failure> {
     let has_table = baseline.judged.iter().any(|destination| destination.table().is_some());
     let mut calls = run.history.calls_since_first_input();
-    let reason = if has_table && test.spec.send_command.is_none() && !calls.any(Call::has_effect) {
-        "tables get tokens, but no statement that writes them was recognized"
-    } else if !baseline.is_check_only()
-        || test.spec.check.is_some()
-        || test.compares_content()
-        || !test.has_dependencies()
-    {
-        return None;
-    } else {
-        "no table keeps the tokens of the inputs, and no record or call has them; put {token} in \
-         a field that is stored, or for totals, pass --claim changed=0 or --check"
-    };
-    Some(reason.into())
+    if let Some(unused) = unused_dependency(test, run) {
+        return Some(Failure::Untestable(unused.to_string()));
+    } else if has_table && test.spec.send_command.is_none() && !calls.any(Call::has_effect) {
+        let seen = "tables get tokens, but no statement that writes them was recognized";
+        return Some(Failure::Untestable(seen.into()));
+    }
+    let is_judged =
+        !baseline.is_check_only() || test.spec.check.is_some() || test.compares_content();
+    (!is_judged && test.has_dependencies()).then_some(Failure::NoTokens)
 }
 
 /// Returns whether an input has lost a row again, as after a cleanup job.
@@ -78,6 +95,7 @@ fn may_be_waiting(run: &Finished) -> bool {
     !run.history.clock.is_simulated()
         && !run.history.inputs.is_empty()
         && run.observations.exits == 0
+        && rejections(run) < run.history.inputs.len().min(MANY_REJECTIONS)
 }
 
 /// Attributes a failure to start to the simulated clock, until the real one fails too.
@@ -146,7 +164,8 @@ impl Search<'_> {
         let (mut runs, printed, started_at) = (Vec::new(), Mutex::new(Vec::new()), Instant::now());
         let mut keep = |run: Finished| {
             let is_mixed = clocks.first() != clocks.last();
-            let has_failed = run.end != End::Settled && !(is_mixed && may_be_waiting(&run));
+            let has_failed = lacks_server(&run)
+                || (run.end != End::Settled && !(is_mixed && may_be_waiting(&run)));
             if (self.jobs.min == 1 && has_failed) || (is_mixed && self.waits_long(&run)) {
                 work.cancel();
             } else if self.jobs.min > 1 && run.end == End::Settled && !is_mixed {
@@ -166,6 +185,14 @@ impl Search<'_> {
         scheduler::run(&work, self.jobs, &mut keep, &tick)?;
         runs.sort_by_key(|run| run.history.clock.is_simulated());
         Ok(runs)
+    }
+
+    /// Returns whether a single run settles. With the simulated clock, a failure takes seconds.
+    pub(super) fn probe(&self, results: &mut Results) -> Result<bool, SearchError> {
+        let runs = self.run_with_clocks(&[self.context.clock])?;
+        let failed = runs.iter().find(|run| run.end != End::Settled);
+        results.undecided.extend(failed.map(|run| advice::failed_run(self.context.test, run)));
+        Ok(failed.is_none())
     }
 
     /// Returns whether two runs have ended alike, apart from their outputs.
@@ -195,6 +222,7 @@ impl Search<'_> {
         if let [real, simulated] = runs
             && real.history.clock != simulated.history.clock
             && real.end == End::Settled
+            && !runs.iter().any(lacks_server)
             && self.has_time()
             && self.differ(real, simulated)
             && let [control] = &self.run_with_clocks(&[ClockKind::Real])?[..]
@@ -227,73 +255,54 @@ impl Search<'_> {
     }
 
     fn compare(&self, runs: &[Finished]) -> Result<Baseline, Box<Undecided>> {
-        let (test, count) = (self.context.test, self.context.inputs.count());
-        let shared = shared_files(runs).filter(|_| test.spec.reset.is_none()).map(|path| {
-            format!("it writes to {path}, which all trials share; put its state in {{dir}}")
-        });
-        let undecided = |reason: String, run: &Finished, unused: Option<String>| {
-            let example = Some(Example { trial: run.clone(), round: 0 });
-            let mut hints = advice::advice(test, run, unused);
-            if test.options.clock == Some(ClockKind::Simulated) {
-                hints.push("to rule out the simulated clock, compare with --clock real".into());
-            }
-            Err(Box::new(Undecided { example, hints, ..Undecided::new(reason) }))
+        let test = self.context.test;
+        let count = self.context.inputs.count();
+        let shared_files = shared_files(runs).filter(|_| test.spec.reset.is_none());
+        let undecided = |run: &Finished, failure| {
+            Err(Box::new(advice::undecided(&advice::obstacle(test, run, failure), run)))
         };
-        let advice = |fallback: &str| shared.clone().unwrap_or(fallback.into());
-        for run in runs {
-            let reason = match (&run.end, &shared) {
-                (End::Settled, _) => continue,
-                (End::Stalled(reason), Some(shared)) => format!("{reason}; {shared}"),
-                (End::Stalled(reason), None) => reason.clone(),
-                (End::Aborted(reason), _) => {
-                    format!(
-                        "the time ran out: {reason}; {}",
-                        advice("raise --budget or lower --count")
-                    )
-                }
-            };
-            return undecided(
-                format!("without faults, {reason}"),
-                run,
-                unused_dependency(test, run),
-            );
+        let failed = runs.iter().filter(|run| run.end != End::Settled || lacks_server(run));
+        if let Some(run) = failed.min_by_key(|run| matches!(run.end, End::Aborted(_))) {
+            // Files explain a failure only if the application works without their old content.
+            if let End::Stalled(seen) = &run.end
+                && shared_files.is_some()
+                && runs.iter().any(|run| run.end == End::Settled)
+            {
+                return undecided(run, Failure::Differs { seen: seen.clone(), shared_files });
+            }
+            return undecided(run, Failure::Unfinished);
         }
         let [one, other] = runs else {
             let reason = "the time ran out before the first fault; raise --budget";
             return Err(Box::new(Undecided::new(reason.into())));
         };
         let histories = [&one.history, &other.history];
-        let reason = match Baseline::with_scope(histories, count, Scope::of(test)) {
-            Ok(_) if let Some(reason) = unused_dependency(test, other) => {
-                return undecided(format!("without faults, {reason}"), other, None);
-            }
-            Ok(baseline) if let Some(reason) = untestable_reason(test, &baseline, other) => {
-                format!("without faults, {reason}")
+        let failure = match Baseline::with_scope(histories, count, Scope::of(test)) {
+            Ok(baseline) if let Some(failure) = untestable_reason(test, &baseline, other) => {
+                failure
             }
             Ok(baseline) => {
-                let (topics, each) =
-                    (baseline.topics_without_output(), count / self.context.inputs.topics());
+                let topics = baseline.topics_without_output();
+                let each = count / self.context.inputs.topics();
                 if topics.is_empty() || rejections(other) < each.min(100) {
                     return Ok(baseline);
                 }
-                format!(
-                    "without faults, no output has a token from {}, and the application seems to \
-                     reject those inputs",
+                Failure::Untestable(format!(
+                    "no output has a token from {}, and the application seems to reject those \
+                     inputs",
                     topics.join(" or ")
-                )
+                ))
             }
-            Err(Unrepeatable::Differs(differing)) => format!(
-                "the application is not repeatable: in two runs without faults, {differing} of \
-                 {count} inputs had a different number of outputs; {}",
-                advice(match test.spec.http.is_empty() {
-                    true => "if it keeps state, clear that with --reset or put it in {dir}",
-                    false =>
-                        "write an ID in a path as * in [[test.route]], or clear state with --reset",
-                })
-            ),
-            Err(Unrepeatable::CannotFlush) => CANNOT_FLUSH.into(),
+            Err(Unrepeatable::Differs(differing)) => {
+                let seen = format!(
+                    "the application is not repeatable: in two runs, {differing} of {count} inputs \
+                     had a different number of outputs"
+                );
+                Failure::Differs { seen, shared_files }
+            }
+            Err(Unrepeatable::CannotFlush) => Failure::Untestable(CANNOT_FLUSH.into()),
         };
-        undecided(reason, other, unused_dependency(test, other))
+        undecided(other, failure)
     }
 
     /// Returns what the application does without faults, or records why that is unclear.
@@ -307,6 +316,7 @@ impl Search<'_> {
         if let ([one, other], 2..) = (&runs[..], self.jobs.min) {
             can_coexist = self.have_same_end(one, other);
             if runs.iter().any(|run| run.end == End::Settled)
+                && !runs.iter().any(lacks_server)
                 && self.has_time()
                 && self.differ(one, other)
             {
@@ -336,6 +346,11 @@ impl Search<'_> {
         match self.compare(&runs) {
             Ok(mut baseline) => {
                 baseline.can_coexist = can_coexist;
+                baseline.fixed_port = fixed_port(self.context.test, &runs);
+                if baseline.fixed_port.is_some() {
+                    let step = instance_conflict(self.context.test, baseline.fixed_port);
+                    (self.console.line)(&format!("note: the application has a fixed port; {step}"));
+                }
                 for server in other_servers(&runs) {
                     baseline.inventory.add_unobserved(server, &baseline.scope);
                 }

@@ -12,7 +12,7 @@ use super::io::{Action, Hint};
 use super::progress::{awaits_topics, has_output, silent_member};
 use crate::baseline::{Timing, longest_gap, second_pass};
 use crate::call::Call;
-use crate::history::{Destination, EventKind, Trace};
+use crate::history::{ConnectionAttempt, Destination, EventKind, Trace};
 use crate::pace::{IdleOption, Limits, Pace};
 use crate::roles;
 use crate::trial::error::{Stall, Stop};
@@ -26,6 +26,11 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(6);
 const MEMBER_COMMIT_TIMEOUT: Duration = Duration::from_secs(70);
 /// With the simulated clock, how long a run waits for outputs that a scheduler may still write.
 const SCHEDULER_TIME: Duration = Duration::from_secs(330);
+/// How long it may take after errors that explain why it does not work.
+const ERROR_TIMEOUT: Duration = Duration::from_secs(4);
+/// How long it may take for its first output if it has rejected only some inputs.
+const REJECTION_TIMEOUT: Duration = Duration::from_secs(35);
+const MANY_REJECTIONS: usize = 50;
 const MAX_FAILED_STARTS: u32 = 3;
 /// The time after which a run says that the application is slow.
 const SLOW_AFTER: Duration = Duration::from_secs(10);
@@ -58,6 +63,10 @@ impl Normal {
     pub fn poll(&mut self, app: &mut App<'_>) -> Result<bool, Stop> {
         if app.supervisor.failed_starts >= MAX_FAILED_STARTS {
             return Err(Stall::KeepsExiting.into());
+        }
+        if is_blocked(app) {
+            let has_exited = app.supervisor.failures > 0;
+            return Err(if has_exited { Stall::KeepsExiting } else { Stall::NoProgress }.into());
         }
         while let Some(phase) = self.next_phase(app)? {
             debug!(?phase, "the run without faults enters a phase");
@@ -97,6 +106,32 @@ fn has_waited(app: &mut App<'_>, time: Duration) -> bool {
     !app.is_simulated()
         || app.clock.stalled_unskipped() >= app.limits.stall
         || app.poll_stalled_for(time)
+}
+
+/// Returns whether the application has shown why it cannot work, so that waiting will not help.
+pub fn is_blocked(app: &mut App<'_>) -> bool {
+    let App { history, clock, supervisor, .. } = app;
+    let errors = history.logged_errors;
+    if history.connections.iter().any(ConnectionAttempt::is_obstacle)
+        && (supervisor.failures > 0 || clock.idle() >= ERROR_TIMEOUT)
+    {
+        return true;
+    } else if history.inputs.is_empty() {
+        supervisor.early_rejections = errors.rejected_inputs;
+        return errors.unreachable_brokers > 0
+            && history.clients.is_empty()
+            && clock.idle() >= ERROR_TIMEOUT;
+    }
+    let rejections = errors.rejected_inputs.saturating_sub(supervisor.early_rejections);
+    let is_hopeless = if rejections >= history.inputs.len().min(MANY_REJECTIONS) {
+        clock.stalled_unskipped() >= ERROR_TIMEOUT.max(app.test.idle)
+    } else {
+        rejections > 0
+            && clock.unskipped(app.inputs_allowed_at) >= REJECTION_TIMEOUT.max(app.test.idle * 4)
+    };
+    is_hopeless
+        && !is_working(app)
+        && app.history.inputs.iter().all(|trace| trace.batches.is_empty() && !trace.has_rows())
 }
 
 fn has_failed_to_start(app: &App<'_>) -> bool {

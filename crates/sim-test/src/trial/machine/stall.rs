@@ -58,9 +58,7 @@ impl App<'_> {
     pub fn explain(&self, stall: Stall, evidence: &Evidence) -> String {
         match stall {
             Stall::NoCoordinators => "the cluster did not get its coordinators".into(),
-            Stall::SinkNotEmpty => {
-                "the sink has tokens before any input; clear it with --reset".into()
-            }
+            Stall::SinkNotEmpty => "the sink has tokens before any input".into(),
             Stall::NoProgress => self.stall_reason(evidence),
             Stall::NeverIdle => {
                 format!("the application did not come to rest: {}", self.stall_reason(evidence))
@@ -87,7 +85,7 @@ impl App<'_> {
             let failure = wrong.failure.as_deref().unwrap_or("had no effect");
             text += &format!(", and {failure} at {}", wrong.process);
         }
-        text + "; check it, and the --value and --header"
+        text
     }
 
     fn exit_reason(&self, evidence: &Evidence) -> String {
@@ -131,15 +129,7 @@ impl App<'_> {
                 list(test.inputs.iter().map(|topic| &topic.name))
             )
         } else if !self.have_all_started() {
-            let mut absent = history.absent_topics.iter();
-            match absent.find(|topic| !history.logs.keys().any(|log| log.topic == **topic)) {
-                Some(topic) => format!(
-                    "an instance did not start; if it needs the topic {}, declare that in \
-                     [[topics]] of a test file",
-                    topic.escape_debug()
-                ),
-                None => "an instance did not start".into(),
-            }
+            "an instance did not start".into()
         } else if let Some(partition) = self.unread(false) {
             format!("the application did not read {partition} to its end")
         } else if !history.unreadable.is_empty() {
@@ -172,16 +162,13 @@ impl App<'_> {
     }
 
     fn explain_no_connection(&self, evidence: &Evidence) -> String {
-        const HINT: &str = "it must use the address in KAFKA_BOOTSTRAP_SERVERS or {bootstrap}; set \
-                            another variable with --env NAME={bootstrap}, a file with --template, \
-                            or a built-in port with --port";
         let peers = evidence.other_peers();
         match &evidence.protocol_error {
             Some(error) => format!("the application never connected; {error}"),
             None if self.supervisor.is_busy && peers.is_empty() => {
                 "the application was still using the CPU, and had not connected yet".into()
             }
-            None => format!("the application never connected; {HINT}{peers}"),
+            None => format!("the application never connected to Kafka{peers}"),
         }
     }
 
@@ -196,15 +183,12 @@ impl App<'_> {
             .filter(|topic| !test.is_input(topic) && !history.preloaded.contains(*topic))
             .partition(|topic| test.outputs.contains(topic));
         let named = if test.outputs.is_empty() {
-            "a database or an API".into()
+            "a topic, a database or an API".into()
         } else {
             list(&test.outputs)
         };
         if !outputs.is_empty() {
-            format!(
-                "no record in {named} contains the token of an input; decode them with \
-                 --schema TOPIC=FILE or --check"
-            )
+            format!("no record in {named} contains the token of an input")
         } else if others.is_empty() {
             format!("the application produced nothing in {named}{}", evidence.other_peers())
         } else {

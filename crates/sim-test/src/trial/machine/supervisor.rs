@@ -97,6 +97,8 @@ pub struct Supervisor {
     pub failed_starts: u32,
     /// The number of instances that exited with an error.
     pub failures: u32,
+    /// The errors that looked like rejections before there was any input.
+    pub early_rejections: usize,
     exited_at: Instant,
     sampled_at: Instant,
     /// Whether the instances recently used or waited for half a CPU.

@@ -1,0 +1,263 @@
+//! Picks the application's own error from its log, in any language and also from JSON.
+
+use serde_json::{Map, Value};
+
+use super::symptom::Symptom;
+
+const MAX_LENGTH: usize = 300;
+/// The level of a line is among this many words at its start.
+const LEVEL_WORDS: usize = 8;
+const LEVEL_KEYS: [&str; 7] =
+    ["level", "severity", "levelname", "log.level", "loglevel", "lvl", "@l"];
+/// The keys with the text of a JSON line, in the order in which they are quoted.
+const TEXT_KEYS: &str = "message msg event @m @mt renderedmessage error err error.message \
+                         exception exc_info @x thrown cause stack_trace error.stack_trace";
+const FAILURE_WORDS: &str = "error exception fail failed failure invalid missing cannot can't \
+    couldn't unable refused denied malformed unexpected required rejected";
+const FAILURE_PHRASES: [&str; 7] =
+    ["not found", "not set", "must be", "could not", "no such", "already in use", "without a"];
+/// Lines that mention an error and do not say what it is, or that working applications print.
+const NOISE: [&str; 16] = [
+    "traceback (most recent",
+    "the above exception",
+    "application failed to start",
+    "error starting applicationcontext",
+    "npm err",
+    "elifecycle",
+    "command failed with exit code",
+    "slf4j",
+    "deprecat",
+    "leader_not_available",
+    "memberidrequired",
+    "coordinator is not available",
+    "failed to export",
+    "failed to acquire idempotence pid",
+    "error=<nil>",
+    "error: none",
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Level {
+    Info,
+    Warning,
+    Error,
+    Fatal,
+}
+
+impl Level {
+    fn parse(word: &str) -> Option<Level> {
+        match word.to_ascii_lowercase().as_str() {
+            "trace" | "debug" | "dbug" | "dbg" | "info" | "inf" | "information" => {
+                Some(Level::Info)
+            }
+            "warn" | "warning" | "wrn" => Some(Level::Warning),
+            "error" | "erro" | "err" | "fail" | "severe" => Some(Level::Error),
+            "fatal" | "fata" | "ftl" | "panic" | "crit" | "critical" => Some(Level::Fatal),
+            _ => None,
+        }
+    }
+
+    fn of_text(text: &str) -> Option<Level> {
+        let words = text.split(|character: char| !character.is_alphabetic());
+        words.filter(|word| !word.is_empty()).take(LEVEL_WORDS).find_map(Level::parse)
+    }
+
+    /// The numbers are those of pino and Bunyan.
+    fn of_json(value: &Value) -> Option<Level> {
+        match value.as_u64() {
+            Some(60..) => Some(Level::Fatal),
+            Some(50..) => Some(Level::Error),
+            Some(40..) => Some(Level::Warning),
+            Some(_) => Some(Level::Info),
+            None => Level::parse(value.as_str()?),
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct LoggedError {
+    level: Level,
+    pub text: String,
+    pub symptom: Option<Symptom>,
+}
+
+impl LoggedError {
+    pub fn parse(line: &str) -> Option<LoggedError> {
+        if let Some(object) = json_object(line) {
+            let level = LEVEL_KEYS.iter().find_map(|key| Level::of_json(member(&object, key)?));
+            return LoggedError::new(level, &json_text(&object));
+        }
+        // The frames of a stack trace, and the settings that Java clients print, are indented.
+        let text = cause(line).unwrap_or(line);
+        if starts_with_exception(text) {
+            LoggedError::new(Some(Level::Error), text)
+        } else if text.starts_with(' ') {
+            None
+        } else {
+            LoggedError::new(Level::of_text(text), text)
+        }
+    }
+
+    fn new(level: Option<Level>, text: &str) -> Option<LoggedError> {
+        if level == Some(Level::Info) || text.is_empty() {
+            return None;
+        }
+        let lower = text.to_lowercase();
+        let level = level.or_else(|| reports_failure(&lower).then_some(Level::Error))?;
+        if NOISE.iter().any(|noise| lower.contains(noise)) {
+            return None;
+        }
+        let text = text.trim().replace(char::is_control, " ");
+        Some(LoggedError { level, symptom: Symptom::of(&text), text })
+    }
+
+    /// Returns the text, without its middle if it is long. A chain of errors ends with the cause.
+    pub fn quotation(&self) -> String {
+        let text = &self.text;
+        if text.len() <= MAX_LENGTH {
+            return text.clone();
+        }
+        let start = &text[..text.floor_char_boundary(MAX_LENGTH / 2)];
+        format!("{start} ... {}", &text[text.floor_char_boundary(text.len() - MAX_LENGTH / 2)..])
+    }
+}
+
+fn reports_failure(lower: &str) -> bool {
+    let mut words = lower.split(|character: char| !character.is_alphabetic() && character != '\'');
+    FAILURE_PHRASES.iter().any(|phrase| lower.contains(phrase))
+        || words.any(|word| FAILURE_WORDS.split(' ').any(|failure| word.ends_with(failure)))
+}
+
+/// Returns the inner exception that Java, .NET or Node.js prints after the outer one.
+fn cause(line: &str) -> Option<&str> {
+    ["Caused by: ", "---> ", "[cause]: "].iter().find_map(|start| line.trim().strip_prefix(start))
+}
+
+fn starts_with_exception(line: &str) -> bool {
+    let text = line.trim_start();
+    let name = text.split([':', ' ']).next().unwrap_or_default();
+    let is_type = ["Error", "Exception"].iter().any(|end| name.ends_with(end));
+    is_type && text.contains(": ") && !name.starts_with(['"', '\''])
+}
+
+/// Parses a line, which the log may have cut in a long string.
+fn json_object(line: &str) -> Option<Map<String, Value>> {
+    line.strip_prefix("{\"")?;
+    let start = line.trim_end_matches(['.', '\\']);
+    ["", "\"}", "\"}}"].iter().find_map(|end| serde_json::from_str(&format!("{start}{end}")).ok())
+}
+
+fn member<'a>(object: &'a Map<String, Value>, key: &str) -> Option<&'a Value> {
+    object.iter().find(|(name, _)| name.eq_ignore_ascii_case(key)).map(|(_, value)| value)
+}
+
+fn json_text(object: &Map<String, Value>) -> String {
+    let mut parts: Vec<String> = Vec::new();
+    for value in TEXT_KEYS.split(' ').filter_map(|key| member(object, key)) {
+        let lines = Vec::from_iter(value.as_str().unwrap_or_default().lines());
+        let inner = match value.as_object() {
+            Some(inner) => Some(json_text(inner)),
+            None if lines.len() > 1 => application_error(&lines),
+            None => None,
+        };
+        let text = inner.or(lines.first().map(ToString::to_string));
+        parts.extend(text.filter(|text| !parts.iter().any(|part| part.contains(text))));
+    }
+    parts.join(": ")
+}
+
+/// Parses a line together with those around it.
+fn error_at(lines: &[&str], index: usize) -> Option<LoggedError> {
+    let line = lines[index];
+    let before = &lines[index.saturating_sub(3)..index];
+    let is_after_traceback = !line.starts_with(' ')
+        && before.last().is_some_and(|last| last.starts_with(' '))
+        && before.iter().any(|frame| frame.starts_with("  File \""));
+    let mut following = lines[index + 1..].iter().map(|next| next.trim());
+    if line == "Description:" {
+        // Spring Boot's analysis of a failed start.
+        return LoggedError::new(Some(Level::Fatal), following.find(|next| !next.is_empty())?);
+    } else if ["fail: ", "crit: ", "warn: "].iter().any(|level| line.starts_with(level))
+        && line.ends_with(']')
+    {
+        // .NET's console logger prints the category, and then the message.
+        return LoggedError::new(Level::of_text(line), following.next()?);
+    } else if line.contains("validation error") && line.contains(" for ") {
+        // Pydantic prints a field and its problem on the next lines.
+        let details = Vec::from_iter(following.take(2)).join(": ");
+        let details = details.split(" [type=").next()?;
+        return LoggedError::new(Some(Level::Error), &format!("{line}: {details}"));
+    } else if !is_after_traceback {
+        return LoggedError::parse(line);
+    }
+    let mut error = LoggedError::new(Some(Level::Error), line)?;
+    // Python prints the failed statement just before the error.
+    if before.iter().any(|code| code.starts_with("    ") && code.contains("headers")) {
+        error.symptom = Some(Symptom::Header);
+    }
+    Some(error)
+}
+
+/// Returns the errors in a log. Each has the text of its innermost cause.
+pub fn errors(lines: &[&str]) -> Vec<LoggedError> {
+    let mut all: Vec<LoggedError> = Vec::new();
+    let mut last_index = 0;
+    for (index, line) in lines.iter().enumerate() {
+        let Some(mut error) = error_at(lines, index) else { continue };
+        let is_detail = cause(line).is_some()
+            || (starts_with_exception(line)
+                && lines[last_index..index].iter().skip(1).all(|between| is_in_trace(between)));
+        if let Some(outer) = all.pop_if(|outer| is_detail && outer.text != error.text) {
+            error.symptom = error.symptom.into_iter().chain(outer.symptom).min();
+        }
+        last_index = index;
+        all.push(error);
+    }
+    all
+}
+
+fn is_in_trace(line: &str) -> bool {
+    line.is_empty() || line.starts_with(' ') || line.starts_with("Traceback")
+}
+
+/// Returns the error that says most: the last of the highest level, if possible a recognized one.
+pub fn main_error(errors: Vec<LoggedError>) -> Option<LoggedError> {
+    let relevant = errors.into_iter().filter(|error| {
+        error.level > Level::Warning
+            || error.symptom.is_some()
+            || reports_failure(&error.text.to_lowercase())
+    });
+    relevant.max_by_key(|error| (error.level, error.symptom.is_some()))
+}
+
+/// Returns the error that best explains a failure, from the lines that an application printed.
+#[must_use]
+pub fn application_error(lines: &[&str]) -> Option<String> {
+    main_error(errors(lines)).as_ref().map(LoggedError::quotation)
+}
+
+/// The errors that a running application has printed so far.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ErrorCounts {
+    pub rejected_inputs: usize,
+    pub unreachable_brokers: usize,
+}
+
+impl ErrorCounts {
+    pub fn add_line(&mut self, line: &str) {
+        let Some(symptom) = LoggedError::parse(line).and_then(|error| error.symptom) else {
+            return;
+        };
+        self.rejected_inputs += usize::from(symptom.is_about_input());
+        self.unreachable_brokers += usize::from(symptom == Symptom::UnreachableBroker);
+    }
+}
+
+impl std::iter::Sum for ErrorCounts {
+    fn sum<I: Iterator<Item = ErrorCounts>>(all: I) -> ErrorCounts {
+        all.fold(ErrorCounts::default(), |sum, counts| ErrorCounts {
+            rejected_inputs: sum.rejected_inputs + counts.rejected_inputs,
+            unreachable_brokers: sum.unreachable_brokers + counts.unreachable_brokers,
+        })
+    }
+}

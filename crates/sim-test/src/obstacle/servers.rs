@@ -1,0 +1,268 @@
+//! The rules about addresses, ports, variables and dependencies.
+
+use seedlog_stores::{PRODUCTS, Product};
+
+use super::project::placeholder;
+use super::symptom::{Symptom, ports, variables};
+use super::{Advice, Facts, Given, Obstacle, ObstacleKind, Setting, Step};
+use crate::history::{ConnectionAttempt, ConnectionOutcome, ServerKind};
+use crate::spec::{Test, Transport};
+use crate::trial::{End, Finished};
+
+/// A dependency that got no call for the inputs, so that no fault can be placed there.
+#[derive(Debug, thiserror::Error)]
+pub enum Unused<'a> {
+    #[error("the application never connected to the {} server of the test", .0.name)]
+    Store(&'static Product),
+    #[error("{0} got no request")]
+    Service(&'a str),
+    #[error("the application uses TLS with {0}, which hides its requests")]
+    Encrypted(&'a str),
+    #[error("{0} has tokens only in its responses, and faults need a request with one")]
+    OnlyResponses(&'a str),
+    #[error("the application connected to {0}, but no request had a token in plain text")]
+    NoToken(&'a str),
+    #[error("the failure response of {0:?} applies to no call")]
+    FailureResponse(&'a str),
+}
+
+pub fn unused_dependency<'a>(test: &'a Test, run: &Finished) -> Option<Unused<'a>> {
+    let usage = &run.observations.usage;
+    if let Some(product) = test.products().find(|product| !usage.contains_key(product.name)) {
+        return Some(Unused::Store(product));
+    }
+    run.history.inputs.first()?;
+    let unused = test.services.iter().map(|service| &*service.name).find(|name| {
+        !run.history.calls_since_first_input().any(|call| *call.operation.dependency == **name)
+    });
+    let Some(name) = unused else {
+        let route = test.failing_routes.iter().find(|route| {
+            !usage.values().any(|usage| usage.failing_routes.contains(&route.request))
+        });
+        return Some(Unused::FailureResponse(&route?.request));
+    };
+    Some(match usage.get(name) {
+        None => Unused::Service(name),
+        Some(usage) if usage.uses_tls => Unused::Encrypted(name),
+        Some(usage) if usage.has_tokens_in_responses => Unused::OnlyResponses(name),
+        Some(_) => Unused::NoToken(name),
+    })
+}
+
+fn isolate(given: &Given, purpose: &str) -> Option<Step> {
+    given.suggest(purpose, "isolate", "").filter(|_| cfg!(target_os = "linux"))
+}
+
+fn free_port(given: &Given, port: Option<u16>) -> Step {
+    let port = port.map_or("ports".into(), |port| format!("port {port}"));
+    isolate(given, &format!("to give each instance its own {port}")).unwrap_or_else(|| {
+        Step::plain(format!("make it listen on {{http-port}} instead of its {port}"))
+    })
+}
+
+/// Says how two instances can run at once. `port` is one on which each of them listens.
+pub fn instance_conflict(test: &Test, port: Option<u16>) -> Step {
+    let given = Given::of(test);
+    if port.is_some() {
+        return free_port(&given, port);
+    }
+    Step::plain("give each its own ports and files with {instance}").otherwise(given.suggest(
+        "to leave that fault out",
+        "skip",
+        "pause",
+    ))
+}
+
+impl Facts<'_> {
+    /// Describes a connection whose failure the test itself has seen.
+    pub(super) fn failed_connection(&self) -> Option<Obstacle> {
+        let refused = self.run.history.connections.iter().filter(|attempt| attempt.is_obstacle());
+        let attempt = refused.min_by_key(|attempt| !matches!(attempt.kind, ServerKind::Store(_)));
+        if let Some(attempt) = attempt {
+            let waiver = format!("{}=ignore", attempt.to);
+            let waiver = self.given.suggest("if it is not an output", "hosts", &waiver);
+            return Some(Obstacle {
+                kind: ObstacleKind::MissingServer,
+                seen: format!("the application tried {attempt}, for which the test has no server"),
+                error: None,
+                step: self.add_server(attempt, "to add one").otherwise(waiver),
+            });
+        }
+        let problem = self.run.observations.problems.first()?;
+        Some(Obstacle {
+            kind: ObstacleKind::Protocol,
+            seen: "the application could not use a server of the test".into(),
+            error: None,
+            step: Step::plain(problem),
+        })
+    }
+
+    fn add_server(&self, attempt: &ConnectionAttempt, purpose: &str) -> Step {
+        let name = attempt.service_name();
+        let host = |server: &str| Setting::new("hosts", format!("{}={server}", attempt.to));
+        let settings = match attempt.kind {
+            ServerKind::Kafka => vec![host("kafka")],
+            ServerKind::Registry => vec![host("registry")],
+            ServerKind::Store(product) if self.has_store(product) => vec![host(product.option)],
+            ServerKind::Store(product) => vec![Setting::new(product.option, "")],
+            ServerKind::Http | ServerKind::Tls => vec![Setting::new("http", &name), host(&name)],
+            ServerKind::Other(_) | ServerKind::Unknown => {
+                vec![Setting::new("tcp", format!("{name}=localhost:PORT")), host(&name)]
+            }
+        };
+        let step = self.given.suggest_all(purpose, settings);
+        step.unwrap_or_else(|| {
+            Step::plain(format!("change the server to which {} leads", attempt.to))
+        })
+    }
+
+    fn has_store(&self, product: &Product) -> bool {
+        self.test.products().any(|given| given == product)
+    }
+
+    fn error_with(&self, symptom: Symptom) -> Option<&str> {
+        Some(&self.error.as_ref().filter(|error| error.symptom == Some(symptom))?.text)
+    }
+
+    pub(super) fn port_in_use(&self) -> Option<Advice> {
+        let printed = ports(self.error_with(Symptom::PortInUse)?).pop();
+        let listeners = &self.run.observations.ports;
+        let port = printed.or(listeners.first().copied().filter(|_| listeners.len() == 1));
+        Some(ObstacleKind::PortInUse.with(free_port(&self.given, port)))
+    }
+
+    pub(super) fn missing_variable(&self) -> Option<Advice> {
+        let error = self.error_with(Symptom::MissingVariable).filter(|_| !self.has_read())?;
+        let mut servers = vec!["bootstrap", "registry"];
+        servers.extend(self.test.products().map(|product| product.option));
+        let mut settings = Vec::new();
+        for name in variables(error).filter(|name| !self.project.preset_variables.contains(name)) {
+            let value = servers.iter().find_map(|server| placeholder(name, server));
+            settings.push(Setting::new(
+                "env",
+                format!("{name}={}", value.as_deref().unwrap_or("VALUE")),
+            ));
+        }
+        settings.dedup();
+        let step = self.given.suggest_all("if it needs that variable", settings)?;
+        Some(ObstacleKind::MissingVariable.with(step))
+    }
+
+    pub(super) fn missing_table(&self) -> Option<Advice> {
+        self.error_with(Symptom::MissingTable)?;
+        let store = self.test.stores().into_iter().next()?;
+        let Product { name, option, .. } = store.product;
+        Some(ObstacleKind::MissingTable.with(Step::plain(match store.source {
+            Some(_) => format!("add what is missing to the initial data of {name}"),
+            None => {
+                format!("{name} starts empty; set `{option}` to a file that creates the tables")
+            }
+        })))
+    }
+
+    /// Says how the application gets the address with a placeholder.
+    fn redirect(&self, server: &str, name: &str) -> Advice {
+        let assignments = self.project.assignments(server).into_iter();
+        let settings = assignments.map(|assignment| Setting::new("env", assignment)).collect();
+        let step = (self.given)
+            .suggest_all(
+                &format!("if it finds {name} through a variable that its files name"),
+                settings,
+            )
+            .or_else(|| {
+                isolate(&self.given, &format!("to lead its own address for {name} to the test"))
+            })
+            .unwrap_or_else(|| {
+                Step::plain(format!(
+                    "give it {{{server}}} as the address of {name}, in an argument, a variable or \
+                     a template"
+                ))
+            });
+        ObstacleKind::WrongAddress.with(step)
+    }
+
+    /// Recognizes an attempt to reach a store at its default port.
+    pub(super) fn unreachable_store(&self) -> Option<Advice> {
+        let mut tried = self.error_with(Symptom::Unreachable).map(ports).unwrap_or_default();
+        tried.extend(self.run.observations.peers.iter().map(std::net::SocketAddr::port));
+        tried.retain(|port| self.test.named_addresses().iter().all(|named| named.port() != *port));
+        let product = PRODUCTS.iter().find(|product| tried.contains(&product.default_port))?;
+        let purpose = format!("to give it a private {} server", product.name);
+        match self.given.suggest(&purpose, product.option, "") {
+            Some(step) => Some(ObstacleKind::MissingServer.with(step)),
+            None if self.test.options.isolate => None,
+            None => Some(self.redirect(product.option, product.name)),
+        }
+    }
+
+    pub(super) fn unreachable_server(&self) -> Option<Advice> {
+        let Finished { history, observations, .. } = self.run;
+        if self.test.options.isolate {
+            // A server that is not an output may still be needed for the start.
+            let attempt = history.connections.iter().find(|attempt| {
+                let is_named = self
+                    .error
+                    .as_ref()
+                    .is_some_and(|error| ports(&error.text).contains(&attempt.to.port));
+                !matches!(attempt.outcome, ConnectionOutcome::Forwarded(_))
+                    && !self.has_read()
+                    && (is_named || self.symptom() == Some(Symptom::Unreachable))
+            })?;
+            let purpose = format!("{attempt} was refused; if it cannot start without that");
+            return Some(ObstacleKind::MissingServer.with(self.add_server(attempt, &purpose)));
+        }
+        if self.symptom() == Some(Symptom::Unreachable) {
+            let step = isolate(&self.given, "to see which servers it needs")?;
+            return Some(ObstacleKind::MissingServer.with(step));
+        }
+        let is_unconnected =
+            history.clients.is_empty() && observations.exits == 0 && !self.has_read();
+        (is_unconnected || self.symptom() == Some(Symptom::UnreachableBroker))
+            .then(|| self.redirect("bootstrap", "Kafka"))
+    }
+
+    pub(super) fn http_input(&self) -> Option<Advice> {
+        let Finished { history, observations, .. } = self.run;
+        if self.error.is_some() || observations.exits > 0 {
+            return None;
+        } else if self.test.transport.needs_server() && history.server.is_none() {
+            let step = Step::plain("give it {http-port} as its port, in an argument or a variable");
+            return Some(ObstacleKind::WrongAddress.with(step));
+        }
+        let is_consumer = !history.subscriptions.is_empty()
+            || self.test.processes.iter().any(|process| history.is_consumer(&process.name));
+        if is_consumer || self.test.transport != Transport::Kafka || !observations.peers.is_empty()
+        {
+            return None;
+        }
+        let port = observations.ports.first()?;
+        let purpose = format!("it listens on port {port}; to send requests instead of records");
+        Some(ObstacleKind::Topics.with(self.given.suggest(&purpose, "input-http", "POST /PATH")?))
+    }
+
+    pub(super) fn unused_server(&self) -> Option<Advice> {
+        let is_settled = self.run.end == End::Settled;
+        let is_isolated = self.test.options.isolate;
+        let text = match unused_dependency(self.test, self.run)? {
+            Unused::Encrypted(name) => format!("turn TLS off in its client of {name} for the test"),
+            // An application that has failed may not have come as far as its dependencies.
+            _ if !is_settled && (is_isolated || self.error.is_some() || !self.has_read()) => {
+                return None;
+            }
+            Unused::Store(_) | Unused::Service(_) if is_isolated => {
+                "remove that server from the test, or choose inputs that need it".into()
+            }
+            Unused::Store(product) => return Some(self.redirect(product.option, product.name)),
+            Unused::Service(name) => format!("give it {{{name}}} in an argument or a variable"),
+            Unused::OnlyResponses(name) => format!(
+                "remove {name} from the test and give the application the server's own address, \
+                 which leaves failures of that server untested"
+            ),
+            Unused::NoToken(name) => format!("put {{token}} in a field that it sends to {name}"),
+            Unused::FailureResponse(_) => "check the method and the path of the failure response, \
+                and give it a body unless the calls have Elasticsearch's bulk format"
+                .into(),
+        };
+        Some(ObstacleKind::Unknown.with(Step::plain(text)))
+    }
+}
