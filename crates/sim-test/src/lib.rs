@@ -10,6 +10,7 @@
 //! the violation of a `claim`, `coverage` keeps the result of each fault, and `report` words them.
 //! `lineage` follows an input through generated IDs. `inventory` accounts for every write, and
 //! `blind_spots` for every claim. Both keep a test from holding where the verdict cannot see.
+//! `discovery` chooses the topics from a first run, and `obstacle` says why such a run has failed.
 //!
 //! This crate is internal. Use the `sim` command.
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "it runs real processes")]
@@ -53,12 +54,13 @@ mod verdict;
 
 pub use clock::ClockKind;
 pub use discovery::{
-    Discovery, Exit, FirstRun, InputCounts, Question, TopicChoice, TopicRole, TopicUse,
+    Discovery, Exit, FirstRun, Flow, InputCounts, Question, StubCall, TopicChoice, TopicRole,
+    TopicUse,
 };
 pub use obstacle::{Obstacle, ObstacleKind, Setting, Step, application_error};
 pub use plan::Shard;
 pub use process::catch_termination;
 pub use report::Outcome;
-pub use search::{Console, FirstRunError, first_run, search, skippable_names};
+pub use search::{Console, FirstRunError, SkippableNames, first_run, search, skippable_names};
 pub use spec::{SearchOptions, Spec, StoreOption, Test};
 pub use trial::Note;

@@ -2,6 +2,7 @@
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod clock;
+mod isolation;
 mod kafka;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod records;
@@ -69,7 +70,7 @@ fn a_command_that_never_reads_a_record_gets_a_clear_message() {
         ("missing", "no-such-program", 2, "cannot run \"no-such-program\": No such file"),
         ("exits", "echo bad config; exit 7", 3, "exited with code 7"),
         ("floods", "yes flood", 3, "| flood"),
-        ("forks", FORKS, 3, "never connected; it must use the address in KAFKA_BOOTSTRAP_SERVERS"),
+        ("forks", FORKS, 3, "never connected to Kafka"),
     ];
     let running = cases.map(|(name, command, ..)| {
         let directory = directory(name);

@@ -99,12 +99,14 @@ impl LoggedError {
     }
 
     fn new(level: Option<Level>, text: &str) -> Option<LoggedError> {
-        if level == Some(Level::Info) || text.is_empty() {
-            return None;
-        }
         let lower = text.to_lowercase();
-        let level = level.or_else(|| reports_failure(&lower).then_some(Level::Error))?;
-        if NOISE.iter().any(|noise| lower.contains(noise)) {
+        let level = match level {
+            None if reports_failure(&lower) => Level::Error,
+            // Some applications report a skipped input as ordinary information.
+            None | Some(Level::Info) => reports_rejection(&lower).then_some(Level::Warning)?,
+            Some(level) => level,
+        };
+        if text.is_empty() || NOISE.iter().any(|noise| lower.contains(noise)) {
             return None;
         }
         let text = text.trim().replace(char::is_control, " ");
@@ -120,6 +122,12 @@ impl LoggedError {
         let start = &text[..text.floor_char_boundary(MAX_LENGTH / 2)];
         format!("{start} ... {}", &text[text.floor_char_boundary(text.len() - MAX_LENGTH / 2)..])
     }
+}
+
+fn reports_rejection(lower: &str) -> bool {
+    let words = ["error", "fail", "invalid", "missing", "cannot", "unable", "without", " no "];
+    words.iter().any(|word| lower.contains(word))
+        && Symptom::of(lower).is_some_and(Symptom::is_about_input)
 }
 
 fn reports_failure(lower: &str) -> bool {

@@ -1,5 +1,6 @@
 //! The rules about addresses, ports, variables and dependencies.
 
+use seedlog_logins::LoginFailure;
 use seedlog_stores::{PRODUCTS, Product};
 
 use super::project::placeholder;
@@ -88,6 +89,11 @@ impl Facts<'_> {
                 step: self.add_server(attempt, "to add one").otherwise(waiver),
             });
         }
+        if let Some(failure) = &self.run.observations.login_failure {
+            let step = self.login_step(failure);
+            let seen = failure.to_string();
+            return Some(Obstacle { kind: ObstacleKind::Protocol, seen, error: None, step });
+        }
         let problem = self.run.observations.problems.first()?;
         Some(Obstacle {
             kind: ObstacleKind::Protocol,
@@ -95,6 +101,24 @@ impl Facts<'_> {
             error: None,
             step: Step::plain(problem),
         })
+    }
+
+    fn login_step(&self, failure: &LoginFailure) -> Step {
+        match failure {
+            LoginFailure::RejectedCertificate | LoginFailure::ClosedAfterCertificate => {
+                Step::plain(
+                    "if it has its own file of authorities, set that to {tls-ca}, or in Java to \
+                 {tls-truststore}",
+                )
+            }
+            LoginFailure::Handshake(_) => Step::plain("let it use TLS 1.2 or 1.3 with ECDSA"),
+            LoginFailure::UnsupportedMechanism(_) | LoginFailure::InvalidLogin => {
+                Step::plain("let it use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER")
+            }
+            LoginFailure::UnknownPassword(_) => (self.given)
+                .suggest("to let it log in", "scram-password", "VALUE")
+                .unwrap_or_else(|| Step::plain("give the test the password that it really uses")),
+        }
     }
 
     fn add_server(&self, attempt: &ConnectionAttempt, purpose: &str) -> Step {

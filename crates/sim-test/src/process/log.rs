@@ -24,7 +24,7 @@ const MAX_READ: u64 = 8_192;
 const BURST_LINES: u32 = 1_000;
 const BURST_TIME: Duration = Duration::from_millis(50);
 /// A JVM prints this because of the options that the trial has set.
-const JAVA_NOTICE: &str = "Picked up JAVA_TOOL_OPTIONS:";
+const JAVA_NOTICES: [&[u8]; 2] = [b"Picked up JAVA_TOOL_OPTIONS:", b"Picked up _JAVA_OPTIONS:"];
 const ESCAPE: char = '\x1b';
 
 struct Line {
@@ -63,7 +63,7 @@ impl Log {
                 if !matches!((&mut from).take(MAX_READ).read_until(b'\n', &mut bytes), Ok(1..)) {
                     return;
                 }
-                if is_line_start && !bytes.starts_with(JAVA_NOTICE.as_bytes()) {
+                if is_line_start && !JAVA_NOTICES.iter().any(|notice| bytes.starts_with(notice)) {
                     let text = plain(&String::from_utf8_lossy(&bytes));
                     self.add(secrets.redact(text).shortened(MAX_LINE));
                 }

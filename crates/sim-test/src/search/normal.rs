@@ -99,7 +99,7 @@ fn may_be_waiting(run: &Finished) -> bool {
 }
 
 /// Attributes a failure to start to the simulated clock, until the real one fails too.
-fn search_error(context: &Context<'_>, fatal: &Fatal) -> SearchError {
+pub(super) fn search_error(context: &Context<'_>, fatal: &Fatal) -> SearchError {
     let may_fall_back = context.clock.is_simulated() && context.test.options.clock.is_none();
     let is_start = matches!(fatal, Fatal::Store(error) if error.kind() == StoreErrorKind::Start);
     if may_fall_back && (is_start || matches!(fatal, Fatal::Clock(_) | Fatal::Dependency(_))) {

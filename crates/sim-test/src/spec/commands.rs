@@ -140,8 +140,16 @@ impl Test {
         self.secrets.redact(table).into_inner().spec
     }
 
-    pub(crate) fn scram_password(&self) -> Option<String> {
-        self.options.scram_password.as_deref().map(with_variables)
+    /// Adds the passwords with which the application may log in.
+    pub(super) fn add_passwords(&mut self) -> Result<(), String> {
+        for file in &self.options.password_file {
+            let path = self.directory.join(file);
+            self.secrets.add_password_file(&path).map_err(|error| error.to_string())?;
+        }
+        for template in &self.templates {
+            self.secrets.add_passwords_in(&with_variables(&template.text));
+        }
+        Ok(())
     }
 
     /// Adds the secrets of `--template`. A user name there is often also that of the application.

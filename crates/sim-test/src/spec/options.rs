@@ -231,6 +231,11 @@ pub struct SearchOptions {
     /// from a variable. SASL/PLAIN works with any password.
     #[arg(long, value_name = "PASSWORD", help_heading = "Configuration")]
     pub scram_password: Option<String>,
+    /// A configuration file of the application that has its SCRAM password for Kafka or MongoDB.
+    /// Can be repeated.
+    #[arg(long, value_name = "FILE", help_heading = "Configuration")]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub password_file: Vec<String>,
     /// Give each trial a private MySQL or MariaDB server at `{mysql}` and MYSQL_URL, which loads
     /// the SQL in FILE. Tables with tokens are outputs.
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "")]
@@ -302,6 +307,7 @@ impl SearchOptions {
             isolate,
             hosts,
             scram_password,
+            password_file,
             mysql,
             mongodb,
             redis,
@@ -319,6 +325,10 @@ impl SearchOptions {
         if self.faults.is_empty() {
             self.faults = faults;
         }
+        for file in &mut self.password_file {
+            *file = super::format::absolute(file.as_ref()).display().to_string();
+        }
+        self.password_file.extend(password_file);
         self.isolate |= isolate;
         self.hosts.extend(hosts);
         self.scram_password = self.scram_password.take().or(scram_password);

@@ -118,7 +118,7 @@ pub fn is_blocked(app: &mut App<'_>) -> bool {
         return true;
     } else if history.inputs.is_empty() {
         supervisor.early_rejections = errors.rejected_inputs;
-        return errors.unreachable_brokers > 0
+        return (errors.unreachable_brokers > 0 || app.status.cluster.login_failure.is_some())
             && history.clients.is_empty()
             && clock.idle() >= ERROR_TIMEOUT;
     }
