@@ -11,6 +11,7 @@ const MAX_ATTEMPTS_PER_OUTCOME: usize = 32;
 
 /// An address as the application knows it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
 pub struct HostPort {
     /// A name in lower case, or an IP address. All loopback addresses are `localhost`.
     pub host: String,
@@ -21,6 +22,7 @@ pub struct HostPort {
 impl HostPort {
     pub const LOCALHOST: &str = "localhost";
 
+    #[must_use]
     pub fn new(host: &str, port: u16) -> HostPort {
         let name = host.trim_matches(['[', ']', '.']).to_ascii_lowercase();
         let host = match name.parse().map(|address: std::net::IpAddr| address.to_canonical()) {
@@ -34,6 +36,7 @@ impl HostPort {
     }
 
     /// Parses a text such as `db:5432`.
+    #[must_use]
     pub fn parse(text: &str) -> Option<HostPort> {
         let (host, port) = text.rsplit_once(':')?;
         let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-:[]".contains(&byte);
@@ -41,6 +44,7 @@ impl HostPort {
         is_host.then_some(HostPort::new(host, port.parse().ok()?))
     }
 
+    #[must_use]
     pub fn is_local(&self) -> bool {
         self.host == HostPort::LOCALHOST
     }
@@ -67,6 +71,7 @@ impl Display for HostPort {
 
 /// What a client expects, as its first bytes or the port show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum ServerKind {
     Kafka,
     Registry,
@@ -83,6 +88,7 @@ impl ServerKind {
     pub const UNIX_SOCKET: ServerKind = ServerKind::Other("Unix socket");
     pub const SRV_LOOKUP: ServerKind = ServerKind::Other("DNS SRV lookup");
 
+    #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             ServerKind::Kafka => "Kafka",
@@ -98,6 +104,7 @@ impl ServerKind {
 
 /// A server of a trial.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
 pub enum TrialServer {
     Kafka,
     Registry,
@@ -107,6 +114,7 @@ pub enum TrialServer {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum ConnectionOutcome {
     Forwarded(TrialServer),
     /// It was refused, and has a purpose that is no output, such as `telemetry`.
@@ -133,6 +141,7 @@ impl Display for ConnectionOutcome {
 
 /// The first line of an HTTP request, without its query.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct RequestLine {
     pub method: String,
     pub path: String,
@@ -140,6 +149,7 @@ pub struct RequestLine {
 
 /// The connections of one process to one address that had the same outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ConnectionAttempt {
     /// `None` for `--reset`, `--check` and `--send-command`.
     pub process: Option<String>,
@@ -151,12 +161,13 @@ pub struct ConnectionAttempt {
 
 impl ConnectionAttempt {
     /// Returns whether it keeps the test from having a verdict.
+    #[must_use]
     pub fn is_obstacle(&self) -> bool {
         self.outcome == ConnectionOutcome::Refused
     }
 
     /// Adds it to a list, unless that has one with the same process, address and outcome.
-    pub fn add_to(&self, all: &mut Vec<ConnectionAttempt>) {
+    pub(crate) fn add_to(&self, all: &mut Vec<ConnectionAttempt>) {
         let mut alike = all.iter().filter(|known| known.outcome == self.outcome);
         if alike.clone().count() < MAX_ATTEMPTS_PER_OUTCOME
             && !alike.any(|known| known.process == self.process && known.to == self.to)
@@ -166,11 +177,13 @@ impl ConnectionAttempt {
     }
 
     /// Returns the option that accepts its refusal.
+    #[must_use]
     pub fn waiver(&self) -> String {
         format!("--host {}=ignore", self.to)
     }
 
     /// Returns a name for a stub or a proxy of its server.
+    #[must_use]
     pub fn service_name(&self) -> String {
         let mut labels = self.to.host.split('.').filter(|label| !["api", "www"].contains(label));
         let is_name = |label: &&str| label.starts_with(char::is_alphabetic) && !label.contains(':');
@@ -181,6 +194,7 @@ impl ConnectionAttempt {
     }
 
     /// Says which options would give it a server.
+    #[must_use]
     pub fn next_step(&self) -> String {
         let name = self.service_name();
         let to = &self.to;

@@ -35,6 +35,7 @@ use crate::event::Instance;
 pub use crate::event::{Event, EventKind};
 use crate::inputs::token;
 use crate::lineage::Lineage;
+use crate::obstacle::ErrorCounts;
 
 /// The name of a group, a table, a dependency or a transactional ID.
 pub type Name = Arc<str>;
@@ -450,6 +451,8 @@ pub struct History {
     /// What isolated commands have tried to reach, apart from the addresses of placeholders.
     pub connections: Vec<ConnectionAttempt>,
     pub traffic: TopicTraffic,
+    /// Known only in a run without faults.
+    pub logged_errors: ErrorCounts,
     pub hang: Option<Hang>,
     /// It is about the last round, and keeps the test from holding.
     pub doubt: Option<Doubt>,

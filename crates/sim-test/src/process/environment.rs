@@ -228,6 +228,14 @@ impl Parameters {
     }
 }
 
+/// Returns the variables that get an address of the trial.
+pub fn preset_variables(test: &Test) -> Vec<&'static str> {
+    let mut names = [BOOTSTRAP_VARIABLES, BROKER_VARIABLES, REGISTRY_VARIABLES].concat();
+    let of_stores = test.products().flat_map(|product| product.variables);
+    names.extend(of_stores.flat_map(|variable| variable.names));
+    names
+}
+
 /// Returns the value of a placeholder of the form `env:NAME`.
 pub(super) fn variable(name: &str) -> Option<String> {
     std::env::var(name.strip_prefix("env:")?).ok()

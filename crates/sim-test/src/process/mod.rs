@@ -5,6 +5,7 @@ mod descendants;
 mod environment;
 mod group;
 mod log;
+mod overlay;
 pub mod port;
 pub mod shell;
 mod sockets;
@@ -28,7 +29,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 pub use self::addresses::Endpoint;
 use self::descendants::Tracker;
-pub use self::environment::{Parameters, with_variables};
+pub use self::environment::{Parameters, preset_variables, with_variables};
 pub use self::group::Group;
 pub use self::log::Log;
 pub use self::sockets::{Peer, SocketWatcher, client_user};
@@ -145,7 +146,7 @@ impl Workspace {
         test: &Test,
         parameters: &Parameters,
     ) -> Result<Group<'_>, String> {
-        let directory = &test.application_directory;
+        let directory = &overlay::working_directory(test, parameters)?;
         let is_script = shell::is_script(words, directory);
         let parameters = Some(parameters);
         self.start(&Launch { words, is_script, captures: false, directory, parameters }, test)

@@ -16,6 +16,7 @@ use crate::cluster::Cluster;
 use crate::dependency::Proxies;
 use crate::event::Instance;
 use crate::history::History;
+use crate::obstacle::ErrorCounts;
 use crate::process::{Group, Log, Parameters, port};
 use crate::trial::error::Fatal;
 use crate::trial::machine::{Event, Port, Probe};
@@ -219,6 +220,10 @@ impl<'a> Instances<'a> {
                 self.observations.files.extend(group.written_files());
             }
         });
+    }
+
+    pub fn logged_errors(&self) -> ErrorCounts {
+        self.logs.values().map(Log::errors).sum()
     }
 
     /// Records the connections of an isolated trial.

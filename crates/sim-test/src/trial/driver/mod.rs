@@ -355,6 +355,7 @@ impl<'a> Driver<'a> {
             self.handle(Event::Polled(Box::new(self.status(firings))))?;
             if self.trial.job().is_none() {
                 self.instances.observe();
+                self.trial.history_mut().logged_errors = self.instances.logged_errors();
             }
         }
         if self.clock.is_simulated() && self.trial.job().is_none() {
