@@ -1,7 +1,7 @@
 //! Records which topics, patterns and groups a request names.
 
-use seedlog::ids::TopicName;
-use seedlog::message::{Api, Request, TopicRef};
+use seedlog::ids::{TopicName, TopicRef};
+use seedlog::message::{Api, Request};
 use seedlog::record::schema;
 use seedlog_sim_live::Subject;
 

@@ -344,6 +344,9 @@ fn with_context<T>(
     console: &Console<'_>,
     work: impl FnOnce(&Context<'_>, &Console<'_>) -> Result<T, String>,
 ) -> Result<T, FirstRunError> {
+    if test.options.isolate {
+        seedlog_isolation::Network::check().map_err(|error| error.to_string())?;
+    }
     let workspace = Workspace::new(console.is_interrupted)?;
     let inputs = crate::inputs::build(test, &workspace)?;
     let stores = start_dependencies(test, console)?;

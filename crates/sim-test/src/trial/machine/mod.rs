@@ -54,6 +54,7 @@ use crate::source::Server;
 
 const BOOT_TIMEOUT: Duration = Duration::from_secs(30);
 
+#[derive(Clone)]
 pub enum Purpose<'a> {
     /// One start without faults, whose inputs go only to the topics that the application reads.
     Discovery,

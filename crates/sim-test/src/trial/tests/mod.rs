@@ -1,6 +1,7 @@
 //! Whole trials of a model `application` in a `world` without processes or a real clock.
 
 mod application;
+mod discovery;
 mod load;
 mod long_waits;
 mod world;
