@@ -10,6 +10,7 @@ use super::names;
 use super::plan::Plan;
 use super::question::Question;
 use crate::history::History;
+use crate::obstacle::{Obstacle, ObstacleKind, Step};
 
 /// What the options say about the topics.
 #[derive(Clone, Debug, Default)]
@@ -95,7 +96,8 @@ impl TopicsSeen {
         let written = BTreeSet::from_iter(batches.map(|batch| &batch.to.topic));
         self.written.extend(written.into_iter().map(ToString::to_string));
         let unread = history.requests.keys().flat_map(|kind| &kind.topic);
-        self.written.extend(unread.filter(|topic| !history.is_read(topic)).map(ToString::to_string));
+        self.written
+            .extend(unread.filter(|topic| !history.is_read(topic)).map(ToString::to_string));
     }
 }
 
@@ -145,7 +147,8 @@ impl Evidence<'_> {
         let mut written = flow.written.iter().filter_map(|name| topics.get(name));
         let is_table = topic.requests.is_compacted
             || (!topic.has_group() && topics.values().any(TopicUse::has_group))
-            || written.any(|state| state.kind == TopicKind::Internal && state.requests.is_compacted);
+            || written
+                .any(|state| state.kind == TopicKind::Internal && state.requests.is_compacted);
         is_table
             && self.run.flows.len() > 1
             && !(flow.has_own_results || flow.has_other_effects || flow.diverted > 0)
@@ -193,7 +196,8 @@ impl Evidence<'_> {
 impl TopicChoice {
     pub(crate) fn new(given: &Given, plan: &Plan, run: &FirstRun) -> TopicChoice {
         let evidence = Evidence { given, run };
-        let roles = run.topics.iter().map(|(name, topic)| (name.clone(), evidence.role(name, topic)));
+        let roles =
+            run.topics.iter().map(|(name, topic)| (name.clone(), evidence.role(name, topic)));
         let mut choice = TopicChoice {
             inputs: given.inputs.clone().unwrap_or_default(),
             outputs: given.outputs.clone(),
@@ -202,7 +206,9 @@ impl TopicChoice {
             ..TopicChoice::default()
         };
         let mut flows = Vec::from_iter(&run.flows);
-        flows.retain(|flow| choice.roles.get(&flow.origin).is_none_or(|role| *role == TopicRole::Input));
+        flows.retain(|flow| {
+            choice.roles.get(&flow.origin).is_none_or(|role| *role == TopicRole::Input)
+        });
         let is_working = flows.iter().any(|flow| flow.has_outputs());
         // The runs without faults can try other inputs, if they know where to look for outputs.
         let can_adapt = (given.has_check || !given.outputs.is_empty())
@@ -247,7 +253,9 @@ impl TopicChoice {
         let mut outputs = BTreeSet::new();
         for flow in flows {
             let results = |role: TopicRole| {
-                Vec::from_iter(flow.results.iter().filter(|name| self.roles.get(*name) == Some(&role)))
+                Vec::from_iter(
+                    flow.results.iter().filter(|name| self.roles.get(*name) == Some(&role)),
+                )
             };
             let mut last = results(TopicRole::Other);
             let is_all_copied = flow.copied == flow.sent;
@@ -316,6 +324,26 @@ impl TopicChoice {
         }
     }
 
+    /// Adds what the topics show to the obstacle of a run, unless that has another cause.
+    pub(crate) fn explain(&self, run: &FirstRun, obstacle: &mut Obstacle) {
+        use ObstacleKind::{Input, NoToken, Topics, Unknown};
+        if run.exit.is_some() || !matches!(obstacle.kind, Input | NoToken | Topics | Unknown) {
+            return;
+        }
+        let question = self.questions.iter().rfind(|question| {
+            matches!(question, Question::NoResult { .. }) || run.flows.is_empty()
+        });
+        if let Some(question) = question {
+            obstacle.seen = question.seen();
+            if obstacle.kind != Input || obstacle.error.is_none() {
+                obstacle.kind = if run.flows.is_empty() { Topics } else { Input };
+                obstacle.step = Step::plain(question.step());
+            }
+        } else if obstacle.error.is_none() && !run.flows.is_empty() {
+            obstacle.step = obstacle.step.clone().otherwise(self.hint().map(Step::plain));
+        }
+    }
+
     /// Returns how the choice may have caused a failure without faults.
     pub(crate) fn hint(&self) -> Option<String> {
         let empty = [TopicRole::Reference, TopicRole::Untested].map(|role| self.with_role(role));
@@ -331,7 +359,8 @@ impl TopicChoice {
     /// Returns a line such as `input orders; output invoices`.
     pub(crate) fn summary(&self) -> Option<String> {
         let roles = BTreeSet::from_iter(self.roles.values().copied()).into_iter();
-        let parts = roles.map(|role| format!("{} {}", role.label(), self.with_role(role).join(", ")));
+        let parts =
+            roles.map(|role| format!("{} {}", role.label(), self.with_role(role).join(", ")));
         parts.reduce(|line, part| format!("{line}; {part}"))
     }
 

@@ -189,10 +189,6 @@ fn stub_calls(history: &History) -> BTreeSet<StubCall> {
 }
 
 impl FirstRun {
-    pub(crate) fn of(run: &Finished) -> FirstRun {
-        FirstRun::with_outputs(run, &[])
-    }
-
     /// Describes a run whose `outputs` the user has named.
     pub(crate) fn with_outputs(run: &Finished, outputs: &[TopicName]) -> FirstRun {
         let observations = &run.observations;
@@ -215,7 +211,10 @@ impl FirstRun {
         let flows = flow::all(history, &topics);
         let exit = history.events.iter().rev().find_map(|event| {
             let EventKind::Exited(description) = &event.kind else { return None };
-            Some(Exit { process: event.instance.process().into(), description: description.clone() })
+            Some(Exit {
+                process: event.instance.process().into(),
+                description: description.clone(),
+            })
         });
         FirstRun {
             topics,

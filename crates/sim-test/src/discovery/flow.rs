@@ -92,7 +92,8 @@ pub(super) fn all(history: &History, topics: &BTreeMap<String, TopicUse>) -> Vec
     let mut turns = history.traffic.turns.clone();
     if turns.is_empty() {
         // An ordinary run writes to all topics at once.
-        let origins = BTreeSet::from_iter(history.inputs.iter().map(|trace| &trace.partition.topic));
+        let origins =
+            BTreeSet::from_iter(history.inputs.iter().map(|trace| &trace.partition.topic));
         let turn = |topic| Turn { topic, at: history.inputs[0].written };
         turns.extend(origins.into_iter().cloned().map(turn));
     }
@@ -153,7 +154,11 @@ impl Flow {
         self.refusals.extend(trace.failure().map(Into::into));
     }
 
-    fn add_writes_without_tokens(&mut self, history: &History, topics: &BTreeMap<String, TopicUse>) {
+    fn add_writes_without_tokens(
+        &mut self,
+        history: &History,
+        topics: &BTreeMap<String, TopicUse>,
+    ) {
         if self.read == 0 {
             return;
         }

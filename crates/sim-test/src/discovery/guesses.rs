@@ -81,7 +81,9 @@ impl Guesses {
         let mut names = Vec::new();
         for _ in 0..MAX_GUESSES {
             for source in &mut sources {
-                names.extend(source.find(|name| is_plausible(name) && seen.insert(name.replace('.', "_"))));
+                names.extend(
+                    source.find(|name| is_plausible(name) && seen.insert(name.replace('.', "_"))),
+                );
             }
         }
         names.truncate(MAX_GUESSES);

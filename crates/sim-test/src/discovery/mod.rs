@@ -14,6 +14,7 @@ mod question;
 #[cfg(test)]
 mod tests;
 
+use crate::obstacle::Obstacle;
 pub use choice::{Given, TopicChoice, TopicRole, TopicsSeen};
 pub use first_run::{Exit, FirstRun, InputCounts, StubCall, TopicUse};
 pub use flow::Flow;
@@ -30,5 +31,7 @@ pub struct Discovery {
     pub topics: TopicChoice,
     pub starts: usize,
     /// Why the inputs have no outputs that a test could judge, and the next step.
+    pub obstacle: Option<Obstacle>,
+    /// The same as text.
     pub failure: Option<String>,
 }

@@ -48,15 +48,16 @@ impl Plan {
             }
         }
         // An application that exits at one missing topic may need further ones.
-        let may_need_more = (is_needed && run.exit.is_some())
-            || (run.flows.is_empty() && run.may_use_pattern());
+        let may_need_more =
+            (is_needed && run.exit.is_some()) || (run.flows.is_empty() && run.may_use_pattern());
         let is_first = self.declared.is_empty();
         if may_need_more && is_first {
             let mut guesses = guess();
             guesses.retain(|name| !run.topics.contains_key(name) && !self.has_topic(name));
             is_needed |= !guesses.is_empty();
             if run.lists_all_topics && run.groups.is_empty() {
-                next.checked.extend(guesses.iter().filter(|name| names::is_for_failures(name)).cloned());
+                next.checked
+                    .extend(guesses.iter().filter(|name| names::is_for_failures(name)).cloned());
             }
             next.declared.extend(guesses);
         }

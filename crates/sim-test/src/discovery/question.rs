@@ -18,44 +18,56 @@ pub enum Question {
     NoResult { topic: String },
 }
 
-impl Display for Question {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+impl Question {
+    pub(super) fn seen(&self) -> String {
         match self {
-            Question::Pattern { group } => {
-                match group {
-                    Some(group) => write!(f, "the group {group:?}")?,
-                    None => f.write_str("the application")?,
-                }
-                f.write_str(
-                    " found no topic to read, and may subscribe by pattern; name each input topic \
-                     with --input",
-                )
+            Question::Pattern { group: Some(group) } => {
+                format!("the group {group:?} found no topic to read, and may subscribe by pattern")
             }
-            Question::Untested { topic, inputs } => write!(
-                f,
-                "the application also reads {topic}, but no input there had an output; describe \
-                 its records in [test.topic.{topic:?}], fill it with --preload {topic}=FILE, or \
-                 leave it out with --input {}",
-                inputs.join(",")
-            ),
-            Question::Late { topic, inputs } => write!(
-                f,
-                "the application also asks for {topic}, which got no inputs; pass --input \
-                 {0},{topic}, or leave it out with --input {0}",
-                inputs.join(",")
-            ),
-            Question::MayBeDeadLetters { origin, topic } => write!(
-                f,
+            Question::Pattern { group: None } => {
+                "the application listed the topics, and read none".into()
+            }
+            Question::Untested { topic, .. } => {
+                format!("the application also reads {topic}, but no input there had an output")
+            }
+            Question::Late { topic, .. } => {
+                format!("the application also asks for {topic}, which got no inputs")
+            }
+            Question::MayBeDeadLetters { origin, topic } => format!(
                 "the inputs of {origin} reach only {topic}, which may be for dead letters or \
-                 retries; if it is the output, pass --output {topic}, and otherwise give valid \
-                 inputs"
+                 retries"
             ),
-            Question::NoResult { topic } => write!(
-                f,
-                "the application wrote to {topic}, which seems to be for errors or monitoring, and \
-                 no input had another result; give valid inputs, or pass --output {topic} if that \
-                 is the output"
+            Question::NoResult { topic } => {
+                format!("the inputs end in {topic}, which seems to be for errors or logs")
+            }
+        }
+    }
+
+    pub(super) fn step(&self) -> String {
+        match self {
+            Question::Pattern { .. } => "name each input topic with --input".into(),
+            Question::Untested { topic, inputs } => format!(
+                "describe its records in [test.topic.{topic:?}], fill it with --preload \
+                 {topic}=FILE, or leave it out with --input {}",
+                inputs.join(",")
+            ),
+            Question::Late { topic, inputs } => format!(
+                "pass --input {0},{topic}, or leave it out with --input {0}",
+                inputs.join(",")
+            ),
+            Question::MayBeDeadLetters { topic, .. } => {
+                format!("if it is the output, pass --output {topic}")
+            }
+            Question::NoResult { topic } => format!(
+                "give the inputs a value that the application accepts, or pass --output {topic} \
+                 if that is the output"
             ),
         }
+    }
+}
+
+impl Display for Question {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        write!(f, "{}; {}", self.seen(), self.step())
     }
 }

@@ -6,8 +6,9 @@ use std::sync::atomic::AtomicUsize;
 use super::scheduler::{self, Jobs, Repetition};
 use super::{Console, SearchError, Undecided, advice, fallback, topic_names};
 use crate::clock::ClockKind;
-use crate::discovery::{FirstRun, Given, MAX_STARTS, Plan, Question, TopicChoice};
+use crate::discovery::{FirstRun, Given, MAX_STARTS, Plan, TopicChoice};
 use crate::inputs::Inputs;
+use crate::obstacle::{Failure, Obstacle};
 use crate::spec::{Framing, Test};
 use crate::trial::{Context, Finished, run_for_discovery};
 
@@ -30,22 +31,14 @@ pub struct Discovered {
 
 impl Discovered {
     /// Says why the inputs had no outputs.
+    pub fn obstacle(&self) -> Obstacle {
+        let mut obstacle = advice::obstacle(&self.test, &self.trial, Failure::Unfinished);
+        self.choice.explain(&self.run, &mut obstacle);
+        obstacle
+    }
+
     pub fn failure(&self) -> Undecided {
-        let mut undecided = advice::undecided(&self.test, &self.trial);
-        let is_refused = self.run.attempts.iter().any(|attempt| attempt.is_obstacle());
-        if is_refused || self.run.exit.is_some() || !self.run.problems.is_empty() {
-            return undecided;
-        }
-        let question = self.choice.questions.iter().rfind(|question| {
-            matches!(question, Question::NoResult { .. }) || self.run.flows.is_empty()
-        });
-        if let Some(question) = question {
-            undecided.reason = format!("without faults, {question}");
-            undecided.hints.retain(|_| advice::rejections(&self.trial) > 0);
-        } else if !self.run.flows.is_empty() {
-            undecided.hints.extend(self.choice.hint());
-        }
-        undecided
+        advice::undecided(&self.obstacle(), &self.trial)
     }
 }
 
@@ -148,7 +141,8 @@ impl Runner<'_> {
         if !may_help || run.attempts.iter().any(|attempt| attempt.is_obstacle()) {
             return Ok(first);
         }
-        let mut second = self.start(plan.reversed(run), |inputs| other_form(inputs, is_rejected))?;
+        let mut second =
+            self.start(plan.reversed(run), |inputs| other_form(inputs, is_rejected))?;
         second.run.add_created(run);
         Ok(if second.run.has_outputs() { second } else { first })
     }
@@ -162,7 +156,8 @@ pub fn discover(context: &Context<'_>, console: &Console<'_>) -> Result<Discover
     let mut runner = Runner { context, console, clock, starts: 0 };
     let mut last = runner.start(Plan::first(&given), Inputs::clone)?;
     while runner.may_start()
-        && let Some(plan) = last.plan.next(&given, &last.run, || topic_names::guess(test, &last.run))
+        && let Some(plan) =
+            last.plan.next(&given, &last.run, || topic_names::guess(test, &last.run))
     {
         tracing::debug!(?plan, "discovery needs another start");
         let mut next = runner.start(plan, Inputs::clone)?;
@@ -175,7 +170,8 @@ pub fn discover(context: &Context<'_>, console: &Console<'_>) -> Result<Discover
     choice.declared.iter().try_for_each(|topic| test.declare_topic(topic))?;
     if choice.is_usable {
         // With the wrong framing, the inputs may go to a dead-letter topic.
-        test.spec.framing = test.spec.framing.or(inputs.guessed_framing().filter(|_| run.has_outputs()));
+        test.spec.framing =
+            test.spec.framing.or(inputs.guessed_framing().filter(|_| run.has_outputs()));
     } else {
         context.test.spec.formatted_topics().try_for_each(|topic| test.declare_topic(topic))?;
     }

@@ -46,6 +46,7 @@ pub use measure::{Measurement, measure};
 use monitor::{Monitor, Times};
 use scheduler::Jobs;
 use scope::Skipped;
+pub use scope::skippable_names;
 
 /// Without `--budget`, how long a test may take for its essential faults.
 const MAX_ESSENTIAL_TIME: Duration = Duration::from_secs(20 * 60);
@@ -183,7 +184,10 @@ fn replayed_faults(test: &Test) -> Result<&[Fault], String> {
     Ok(faults)
 }
 
-fn start_dependencies(test: &Test, console: &Console<'_>) -> Result<Vec<PreparedStore>, FirstRunError> {
+fn start_dependencies(
+    test: &Test,
+    console: &Console<'_>,
+) -> Result<Vec<PreparedStore>, FirstRunError> {
     check_services(test)?;
     for note in advice::replaceable_services(test) {
         (console.line)(&format!("note: {note}"));
@@ -270,12 +274,11 @@ pub fn first_run(test: &Test, console: &Console<'_>) -> Result<Discovery, FirstR
         Err(FirstRunError::Store(text)) => return Err(FirstRunError::Store(redact(text))),
         Err(error) => return Err(redact(error.to_string()).into()),
     };
-    let failure = (!found.choice.is_usable || !found.run.has_outputs()).then(|| {
-        let Undecided { reason, hints, .. } = found.failure();
-        found.test.redact(&[vec![reason], hints].concat().join("; "))
-    });
+    let has_failed = !found.choice.is_usable || !found.run.has_outputs();
+    let obstacle = has_failed.then(|| found.test.secrets.redact(found.obstacle()).into_inner());
+    let failure = obstacle.as_ref().map(ToString::to_string);
     let run = found.test.secrets.redact(found.run).into_inner();
-    Ok(Discovery { run, topics: found.choice, starts: found.starts, failure })
+    Ok(Discovery { run, topics: found.choice, starts: found.starts, failure, obstacle })
 }
 
 fn lacks_topics(test: &Test) -> bool {

@@ -10,6 +10,7 @@ use crate::claim::Kind;
 use crate::coverage::Coverage;
 use crate::diagnosis::Cause;
 use crate::fault::{Action, Class};
+use crate::obstacle::instance_conflict;
 use crate::plan::{Plan, Scope};
 use crate::trial::silent_member;
 
@@ -35,17 +36,36 @@ pub struct Skipped {
     pub long_faults: bool,
 }
 
+/// The faults and the causes that `--skip` takes.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct SkippableNames {
+    pub faults: Vec<&'static str>,
+    pub causes: Vec<&'static str>,
+}
+
+#[must_use]
+pub fn skippable_names() -> SkippableNames {
+    SkippableNames {
+        faults: Action::VARIANTS.iter().map(|action| action.name()).chain([LONG_FAULTS]).collect(),
+        causes: known_causes().iter().map(|cause| cause.id()).collect(),
+    }
+}
+
+fn known_causes() -> Vec<Cause> {
+    let groups = [
+        Cause::OF_APPLICATIONS,
+        Cause::OF_CALLS,
+        Cause::OF_LONG_WAITS,
+        Cause::OF_PRODUCTION,
+        Cause::OF_STORES,
+    ];
+    groups.concat().into_iter().filter(|cause| *cause != Cause::Unknown).collect()
+}
+
 impl Skipped {
     pub fn parse(names: &[String]) -> Result<Skipped, InvalidSkip> {
-        let mut causes = [
-            Cause::OF_APPLICATIONS,
-            Cause::OF_CALLS,
-            Cause::OF_LONG_WAITS,
-            Cause::OF_PRODUCTION,
-            Cause::OF_STORES,
-        ]
-        .concat();
-        causes.retain(|cause| *cause != Cause::Unknown);
+        let causes = known_causes();
         let actions = Action::VARIANTS;
         let mut skipped = Skipped::default();
         // `stuck` has removed its claim from the test.
@@ -136,11 +156,11 @@ impl Search<'_> {
         let has_consumer =
             test.processes.iter().any(|process| baseline.history.is_consumer(&process.name));
         if !baseline.can_coexist && has_consumer && self.is_chosen(Action::Pause) {
-            reasons.push(
+            reasons.push(format!(
                 "a paused instance could not be replaced, because two instances cannot run at \
-                 once; give each its own ports and files with {instance}, or pass --skip pause"
-                    .into(),
-            );
+                 once; {}",
+                instance_conflict(test, baseline.fixed_port)
+            ));
         }
         let mut required: Vec<Action> = Vec::new();
         for action in self.impossible_actions() {

@@ -10,8 +10,10 @@ use crate::spec::Test;
 const MAX_ENTRIES: usize = 2_000;
 const MAX_FILES: usize = 200;
 const MAX_FILE_BYTES: u64 = 100_000;
-const SETTINGS: &[&str] = &["cfg", "conf", "env", "ini", "json", "properties", "toml", "yaml", "yml"];
-const CODE: &[&str] = &["cjs", "cs", "go", "java", "js", "kt", "mjs", "py", "rb", "rs", "scala", "ts"];
+const SETTINGS: &[&str] =
+    &["cfg", "conf", "env", "ini", "json", "properties", "toml", "yaml", "yml"];
+const CODE: &[&str] =
+    &["cjs", "cs", "go", "java", "js", "kt", "mjs", "py", "rb", "rs", "scala", "ts"];
 const SKIPPED_DIRECTORIES: &[&str] =
     &["build", "node_modules", "site-packages", "target", "test", "tests", "vendor", "venv"];
 
@@ -34,7 +36,10 @@ fn files_in(root: &Path) -> Vec<PathBuf> {
             let name = entry.file_name().to_string_lossy().into_owned();
             if kind.is_file() {
                 files.push(entry.path());
-            } else if kind.is_dir() && !name.starts_with('.') && !SKIPPED_DIRECTORIES.contains(&&*name) {
+            } else if kind.is_dir()
+                && !name.starts_with('.')
+                && !SKIPPED_DIRECTORIES.contains(&&*name)
+            {
                 directories.push_back(entry.path());
             }
         }

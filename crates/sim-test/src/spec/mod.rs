@@ -13,6 +13,7 @@ mod options;
 mod stores;
 #[cfg(test)]
 pub(crate) mod tests;
+mod topics;
 mod waivers;
 
 use std::collections::BTreeSet;

@@ -142,6 +142,10 @@ impl Search<'_> {
         judgment: &Judgment,
         measurements: &[Measurement],
     ) -> Vec<Suspect> {
+        // The missing output may have been meant for the refused server.
+        if trial.history.has_refused_connection() {
+            return Vec::new();
+        }
         let claims = &self.context.test.claims;
         let mut suspects = Vec::new();
         for violation in judgment.violations(claims) {

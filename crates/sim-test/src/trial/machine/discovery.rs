@@ -12,6 +12,7 @@ use tracing::debug;
 use super::app::App;
 use super::clock::WaitStart;
 use super::io::Action;
+use super::normal::is_blocked;
 use crate::discovery::FirstRun;
 use crate::history::{Trace, Turn};
 use crate::inputs::Input;
@@ -72,6 +73,9 @@ impl Discovering {
     pub fn poll(&mut self, app: &mut App<'_>) -> Result<bool, Stop> {
         if app.supervisor.is_held && app.supervisor.running().next().is_none() {
             return Err(Stall::KeepsExiting.into());
+        }
+        if app.history.traffic.topics.is_empty() && !app.have_all_started() && is_blocked(app) {
+            return end(app);
         }
         self.watch(app);
         match self.phase {
@@ -154,10 +158,14 @@ fn next_topic(app: &App<'_>) -> Option<TopicName> {
     let mut waiting = test.origins();
     waiting.retain(|topic| turns.iter().all(|turn| turn.topic != *topic));
     if test.transport != Transport::Kafka {
-        return waiting.pop().filter(|_| history.server.is_some() || !test.transport.needs_server());
+        return waiting
+            .pop()
+            .filter(|_| history.server.is_some() || !test.transport.needs_server());
     }
     let run = FirstRun::of_history(history, &test.outputs);
-    waiting.into_iter().find(|topic| run.reads(topic) && !run.is_downstream(topic))
+    waiting
+        .into_iter()
+        .find(|topic| test.is_input(topic) && run.reads(topic) && !run.is_downstream(topic))
 }
 
 fn end(app: &App<'_>) -> Result<bool, Stop> {
