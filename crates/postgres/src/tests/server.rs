@@ -11,7 +11,7 @@ use crate::load::explain;
 use crate::password::Password;
 use crate::programs::Programs;
 use crate::sql::{Name, Usage, tokenize};
-use crate::{Address, Database, Server};
+use crate::{Address, Database, Scope, Server};
 
 const SCHEMA: &str = r#"
 -- PostgreSQL database dump
@@ -118,6 +118,17 @@ fn check_crash(database: &mut Database) {
     assert_eq!(client.query(sql).unwrap().len(), 2);
 }
 
+fn check_any_login(scope: &Scope, database: &Database) {
+    for user in ["new \"user'", "reader"] {
+        scope.admit(user);
+        let login =
+            Login { address: database.address(), user: user.into(), password: Password::default() };
+        let mut client = login.connect(database.name(), || false).unwrap();
+        let is_superuser = client.query_one("SHOW is_superuser").unwrap().text(0) == "on";
+        assert_eq!(is_superuser, user != "reader");
+    }
+}
+
 fn check_simulated_clock(server: &Server) {
     let Ok(clock) = Clock::simulated() else { return };
     let mut database = server.copy_on(&clock).unwrap();
@@ -139,6 +150,7 @@ fn check_simulated_clock(server: &Server) {
     assert!(clock.unsupported().is_none(), "{:?}", clock.unsupported());
     sleeper.join().unwrap();
     assert_eq!(database.read(), Ok(Some(Vec::new())));
+    check_any_login(&server.scope_on(&database, &clock), &database);
     check_crash(&mut database);
     let Address::Unix(socket) = database.address() else { panic!("the server uses TCP") };
     drop(database);
@@ -175,7 +187,7 @@ fn check_objects(server: &Server, database: &str) {
 
 #[test]
 fn each_copy_reports_only_its_changes() {
-    let Some(server) = start(SCHEMA) else { return };
+    let Some(mut server) = start(SCHEMA) else { return };
     let mut first = server.copy().unwrap();
     let copy = || server.copy().unwrap();
     let mut second = std::thread::scope(|scope| scope.spawn(copy).join().unwrap());
@@ -213,6 +225,7 @@ fn each_copy_reports_only_its_changes() {
     }
     check_objects(&server, second.name());
     check_sequences_and_floats(&server);
+    server.accept_any_login().unwrap();
     check_simulated_clock(&server);
     let directory = directory(&server);
     drop(server);

@@ -9,9 +9,10 @@ use seedlog_proxy::{
     Address, Decision, ErrorKind, Framing, Interceptor, Peer, Proxy, Request, Response,
     ServerClock, Session, Socket, Transaction, lock,
 };
+use seedlog_scram::{Algorithm, ClientExchange};
 
 use super::{joined, object};
-use crate::mongodb::bson::Document;
+use crate::mongodb::bson::{Document, Value};
 use crate::mongodb::client::{Client, receive, send};
 use crate::mongodb::framing::MongoFraming;
 use crate::mongodb::wire::Message;
@@ -159,4 +160,26 @@ fn an_unacknowledged_write_gets_no_response_and_hello_names_the_proxy() {
     let response = client.run("admin", object("{'hello': 1}")).unwrap();
     assert_eq!(response.get("hosts").items(), [fixture.proxy.address().to_string().into()]);
     assert_eq!(*lock(&fixture.log), ["insert", "Committed a", "hello"]);
+}
+
+fn sasl_step(client: &mut Client, command: &str, token: &str) -> Document {
+    let payload = Value::Binary { subtype: 0, bytes: token.into() };
+    let request = Message::command("admin", object(command).with("payload", payload));
+    client.exchange(&request).unwrap().body
+}
+
+#[test]
+fn the_proxy_completes_a_login_with_a_known_password() {
+    let fixture = Fixture::scripted(1);
+    let mut client = fixture.connect();
+    for password in ["shop", "test", "unknown"] {
+        let (exchange, first) = ClientExchange::new(Algorithm::Sha256, "shop", password);
+        let start = "{'saslStart': 1, 'mechanism': 'SCRAM-SHA-256'}";
+        let challenge = sasl_step(&mut client, start, &first);
+        let Value::Binary { bytes, .. } = challenge.get("payload") else { panic!("no challenge") };
+        let (proof, _) = exchange.prove(bytes).unwrap();
+        let response = sasl_step(&mut client, "{'saslContinue': 1}", &proof);
+        assert_eq!(response.get("ok").is_true(), password != "unknown");
+    }
+    assert!(lock(&fixture.log).last().unwrap().contains("--password-file"));
 }
