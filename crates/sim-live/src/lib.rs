@@ -11,6 +11,7 @@
 //! This crate is internal. Use the `sim` command.
 
 mod fetch;
+mod min_bytes;
 pub mod recording;
 mod rule;
 pub mod server;

@@ -23,6 +23,7 @@ use tokio::task::JoinHandle;
 use self::idle::Order;
 use super::security::Security;
 use super::socket::{self, Port, SocketEvent};
+use crate::min_bytes;
 use crate::recording::Recorder;
 use crate::rule::Control;
 use crate::session::{Input, Output, Session, SessionReport};
@@ -395,7 +396,8 @@ impl Driver {
             }
             Message::Socket(SocketEvent::Frame { conn, frame }) => {
                 self.idle_since.remove(&conn);
-                self.input(Input::Frame { conn, frame })
+                let lowered = min_bytes::lowered(&frame).filter(|_| self.session.is_observed);
+                self.input(Input::Frame { conn, frame: lowered.unwrap_or(frame) })
             }
             Message::Socket(SocketEvent::Close { conn, reason }) => {
                 self.idle_since.remove(&conn);
