@@ -80,7 +80,9 @@ fn an_unsupported_mechanism_is_named() {
 fn connector(trusted: &Tls) -> TlsConnector {
     let mut roots = RootCertStore::empty();
     roots.add(trusted.authority().certificate.clone().into()).unwrap();
-    Arc::new(ClientConfig::builder().with_root_certificates(roots).with_no_client_auth()).into()
+    let builder = ClientConfig::builder_with_provider(crate::tls::provider());
+    let builder = builder.with_safe_default_protocol_versions().unwrap();
+    Arc::new(builder.with_root_certificates(roots).with_no_client_auth()).into()
 }
 
 /// Returns whether the cluster gets the request.

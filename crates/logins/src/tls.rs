@@ -13,7 +13,7 @@ use seedlog_sim_live::server::security::Stream;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio_rustls::LazyConfigAcceptor;
-use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 use tokio_rustls::rustls::server::{Acceptor, NoServerSessionStorage};
 use tokio_rustls::rustls::{AlertDescription, Error, ServerConfig};
@@ -112,9 +112,13 @@ impl Tls {
 }
 
 #[expect(deprecated, reason = "ring builds in seconds, although it has fewer key exchanges")]
+pub fn provider() -> Arc<CryptoProvider> {
+    ring::default_provider().into()
+}
+
 fn settings(identity: Identity) -> Result<ServerConfig, Error> {
     let key = PrivateKeyDer::Pkcs8(identity.key.into());
-    let mut settings = ServerConfig::builder_with_provider(ring::default_provider().into())
+    let mut settings = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_single_cert(vec![identity.certificate.into()], key)?;

@@ -61,7 +61,7 @@ fn is_allowed(sql: &str, is_private: bool) -> bool {
         options: "",
         is_interrupted: || false,
     };
-    let policy = Policy { is_private, allows_remote: false };
+    let policy = Policy { is_private, allows_remote: false, accepts_any_login: false };
     let scope = Scope::new(run, "own", policy, Arc::default(), seedlog_clock::Clock::real(), None);
     scope.add_session(7);
     let result = scope.check(&Usage::of_statement(&tokenize(sql.as_bytes())), true, &[]);

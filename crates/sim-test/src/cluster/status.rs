@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog::message::Api;
 use seedlog::metadata::Image;
 use seedlog::time::Instant;
+use seedlog_logins::LoginFailure;
 use seedlog_sim_live::{Observed, Stage, Subject};
 
 use crate::history::Name;
@@ -26,6 +27,7 @@ pub struct ClusterStatus {
     /// An instance that tried to commit the transaction of another after the test had aborted it.
     pub late_committer: Option<Name>,
     pub lookups: Lookups,
+    pub login_failure: Option<LoginFailure>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

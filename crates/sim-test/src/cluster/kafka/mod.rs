@@ -451,6 +451,7 @@ impl Cluster for KafkaCluster<'_> {
             open_transactions: self.open_transactions.clone(),
             late_committer: None,
             lookups: self.lookups.clone(),
+            login_failure: None,
         }
     }
 
