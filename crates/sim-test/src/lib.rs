@@ -57,6 +57,9 @@ pub use discovery::{
     Discovery, Exit, FirstRun, Flow, InputCounts, Question, StubCall, TopicChoice, TopicRole,
     TopicUse,
 };
+pub use history::{
+    ConnectionAttempt, ConnectionOutcome, HostPort, RequestLine, ServerKind, TrialServer,
+};
 pub use obstacle::{Obstacle, ObstacleKind, Setting, Step, application_error};
 pub use plan::Shard;
 pub use process::catch_termination;

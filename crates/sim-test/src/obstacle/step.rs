@@ -47,12 +47,12 @@ pub struct Step {
 
 impl Step {
     /// Returns a step that needs no new option.
-    pub(super) fn plain(text: impl Into<String>) -> Step {
+    pub(crate) fn plain(text: impl Into<String>) -> Step {
         Step { text: text.into(), settings: Vec::new() }
     }
 
     /// Adds what to do if this step does not apply.
-    pub(super) fn otherwise(mut self, other: Option<Step>) -> Step {
+    pub(crate) fn otherwise(mut self, other: Option<Step>) -> Step {
         self.text.extend(other.map(|other| format!("; {other}")));
         self
     }

@@ -1,7 +1,7 @@
 //! Reports the obstacle of a run without faults, for which it reads the application's files.
 
 use std::collections::VecDeque;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use seedlog_stores::PRODUCTS;
 
@@ -16,20 +16,24 @@ use crate::trial::Finished;
 const MAX_ENTRIES: usize = 3_000;
 const MAX_FILES: usize = 500;
 const MAX_FILE_BYTES: u64 = 100_000;
-const EXTENSIONS: &str = "md env yml yaml properties conf ini py js mjs ts go java kt cs rb rs";
+const EXTENSIONS: &str =
+    "md env yml yaml properties conf ini toml json cfg py js mjs ts go java kt scala cs rb rs";
 const SKIPPED_DIRECTORIES: &str = "node_modules vendor venv target build dist obj test tests";
 
 fn is_in(list: &str, word: &str) -> bool {
     list.split(' ').any(|listed| listed == word)
 }
 
-/// Reads the documents, configuration files and sources that are nearest to a directory.
-fn read_files(directory: &Path) -> Vec<String> {
+/// Returns the documents, configuration files and sources that are nearest to a directory.
+pub fn project_files(directory: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
     let mut directories = VecDeque::from([directory.to_owned()]);
     let mut entries_left = MAX_ENTRIES;
     while let Some(directory) = directories.pop_front() {
-        for entry in directory.read_dir().into_iter().flatten().flatten().take(entries_left) {
+        let entries = directory.read_dir().into_iter().flatten().flatten();
+        let mut entries = Vec::from_iter(entries.take(entries_left));
+        entries.sort_by_key(std::fs::DirEntry::file_name);
+        for entry in entries {
             entries_left -= 1;
             let Ok(metadata) = entry.metadata() else { continue };
             let name = entry.file_name().display().to_string();
@@ -41,7 +45,7 @@ fn read_files(directory: &Path) -> Vec<String> {
                 && metadata.len() <= MAX_FILE_BYTES
                 && files.len() < MAX_FILES
             {
-                files.extend(std::fs::read_to_string(entry.path()));
+                files.push(entry.path());
             }
         }
     }
@@ -49,7 +53,8 @@ fn read_files(directory: &Path) -> Vec<String> {
 }
 
 pub fn obstacle(test: &Test, run: &Finished, failure: Failure) -> Obstacle {
-    let files = read_files(&test.application_directory);
+    let paths = project_files(&test.application_directory);
+    let files = paths.iter().flat_map(std::fs::read_to_string).collect();
     let project = Project { files, preset_variables: preset_variables(test) };
     Obstacle::of(test, run, failure, &project)
 }
