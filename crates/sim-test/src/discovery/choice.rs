@@ -339,7 +339,7 @@ impl TopicChoice {
                 obstacle.kind = if run.flows.is_empty() { Topics } else { Input };
                 obstacle.step = Step::plain(question.step());
             }
-        } else if obstacle.error.is_none() && !run.flows.is_empty() {
+        } else if obstacle.error.is_none() && run.flows.len() > 1 {
             obstacle.step = obstacle.step.clone().otherwise(self.hint().map(Step::plain));
         }
     }

@@ -46,7 +46,7 @@ pub use measure::{Measurement, measure};
 use monitor::{Monitor, Times};
 use scheduler::Jobs;
 use scope::Skipped;
-pub use scope::skippable_names;
+pub use scope::{SkippableNames, skippable_names};
 
 /// Without `--budget`, how long a test may take for its essential faults.
 const MAX_ESSENTIAL_TIME: Duration = Duration::from_secs(20 * 60);

@@ -1,53 +1,18 @@
 //! Reads the log, the commands, the variables and the files of an application for topic names.
 
-use std::collections::VecDeque;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
+use super::advice::project_files;
 use crate::discovery::{FirstRun, Guesses};
 use crate::process::inherited_variables;
 use crate::spec::Test;
 
-const MAX_ENTRIES: usize = 2_000;
-const MAX_FILES: usize = 200;
 const MAX_FILE_BYTES: u64 = 100_000;
-const SETTINGS: &[&str] =
-    &["cfg", "conf", "env", "ini", "json", "properties", "toml", "yaml", "yml"];
 const CODE: &[&str] =
     &["cjs", "cs", "go", "java", "js", "kt", "mjs", "py", "rb", "rs", "scala", "ts"];
-const SKIPPED_DIRECTORIES: &[&str] =
-    &["build", "node_modules", "site-packages", "target", "test", "tests", "vendor", "venv"];
 
 fn has_extension(path: &Path, extensions: &[&str]) -> bool {
     path.to_string_lossy().rsplit('.').next().is_some_and(|last| extensions.contains(&last))
-}
-
-/// Lists the files below a directory, the nearest first. It follows no links.
-fn files_in(root: &Path) -> Vec<PathBuf> {
-    let mut files = Vec::new();
-    let mut directories = VecDeque::from([root.to_owned()]);
-    let mut left = MAX_ENTRIES;
-    while let Some(directory) = directories.pop_front() {
-        let entries = directory.read_dir().into_iter().flatten().flatten();
-        let mut entries = Vec::from_iter(entries.take(left));
-        left -= entries.len();
-        entries.sort_by_key(std::fs::DirEntry::file_name);
-        for entry in entries {
-            let Ok(kind) = entry.file_type() else { continue };
-            let name = entry.file_name().to_string_lossy().into_owned();
-            if kind.is_file() {
-                files.push(entry.path());
-            } else if kind.is_dir()
-                && !name.starts_with('.')
-                && !SKIPPED_DIRECTORIES.contains(&&*name)
-            {
-                directories.push_back(entry.path());
-            }
-        }
-    }
-    files.retain(|file| has_extension(file, SETTINGS) || has_extension(file, CODE));
-    files.sort_by_key(|file| has_extension(file, CODE));
-    files.truncate(MAX_FILES);
-    files
 }
 
 fn add_file(guesses: &mut Guesses, path: &Path) {
@@ -81,7 +46,10 @@ pub fn guess(test: &Test, run: &FirstRun) -> Vec<String> {
     let lines = run.log.iter().rev().filter(|note| !note.message.starts_with(' '));
     lines.for_each(|note| in_log.add_settings(&note.message));
     let mut in_files = Guesses::default();
-    files_in(directory).iter().for_each(|file| add_file(&mut in_files, file));
+    let mut files = project_files(directory);
+    files.retain(|file| !has_extension(file, &["md"]));
+    files.sort_by_key(|file| has_extension(file, CODE));
+    files.iter().for_each(|file| add_file(&mut in_files, file));
     let known = run.topics.keys().chain(run.groups.keys()).map(String::as_str);
     let mut names = Guesses::merge([guesses, in_log, in_files], known);
     names.retain(|name| test.redact(name) == *name);

@@ -115,6 +115,7 @@ pub struct Test {
     pub(crate) application_directory: PathBuf,
     pub(crate) kafka: Option<KafkaOptions>,
     pub(crate) secrets: Secrets,
+    pub(crate) tls: seedlog_logins::Tls,
     pub(crate) templates: Vec<ConfigTemplate>,
     pub(crate) services: Vec<Service>,
     /// The first one that matches an address applies.
@@ -349,6 +350,7 @@ impl Test {
             directory,
             application_directory,
             kafka: None,
+            tls: seedlog_logins::Tls::default(),
             repeats_loss: false,
             shard: Shard::new(0, 1),
             claims: claims::combine(&cluster.claims, claimed.changed.or(changed), &options.skip)?,
@@ -370,6 +372,7 @@ impl Test {
         test.hosts = test.parse_hosts().map_err(|error| error.to_string())?;
         test.check_waivers()?;
         test.add_template_secrets();
+        test.add_passwords()?;
         Ok(test)
     }
 
