@@ -16,12 +16,20 @@ mod platform;
 use std::fmt::{self, Debug, Formatter};
 use std::io;
 use std::process::Command;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant, SystemTime};
 
 pub use child::Child;
 pub use error::{Peer, Unavailable, Unsupported};
 use platform::Simulation;
+
+/// Each clone is a command that is starting, on any clock. Until its `exec`, it has a copy of every
+/// socket of this process, so the peer of a closed one is not woken yet.
+static STARTING: LazyLock<Arc<()>> = LazyLock::new(Arc::default);
+
+fn is_any_command_starting() -> bool {
+    Arc::strong_count(&STARTING) > 1
+}
 
 /// The real clock, which is the default, or a simulated one. Clones are the same clock. Dropping
 /// the last clone of a simulated clock kills its processes.
@@ -113,6 +121,7 @@ impl Clock {
     }
 
     fn spawn_as(&self, command: &mut Command, role: Role) -> io::Result<Child> {
+        let _starting = STARTING.clone();
         match &self.0 {
             Some(simulation) => simulation.spawn(command, role),
             None => command.spawn().map(Child::from),
@@ -178,7 +187,10 @@ impl Clock {
     /// Returns `None` while anything but the calling thread can run, and always for the real clock.
     #[must_use]
     pub fn idle(&self) -> Option<Idle> {
-        self.0.as_ref()?.idle()
+        if is_any_command_starting() {
+            return None;
+        }
+        self.0.as_ref()?.idle().filter(|_| !is_any_command_starting())
     }
 
     /// Advances an idle clock, and ends the waits that expire until then.

@@ -132,7 +132,6 @@ impl Simulation {
             // The kernel's absolute timeouts are late by the time that was skipped.
             self.skip(time::to_duration(servers::MIN_IDLE_WAIT).saturating_sub(self.skipped()));
         }
-        let _starting = self.hold();
         sys::trace_from_start(command, filter::of(role), role == Role::Application);
         let mut inner = command.spawn()?;
         let status = self.pass_to_tracer(inner.id().cast_signed(), role).inspect_err(|error| {
