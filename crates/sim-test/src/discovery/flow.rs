@@ -42,7 +42,8 @@ pub struct Flow {
     pub(super) has_own_results: bool,
     /// The number of those whose value is unchanged in a result.
     pub(super) copied: usize,
-    period: Range<Instant>,
+    /// From its first input to that of the next topic.
+    pub period: Range<Instant>,
 }
 
 /// Returns whether an output reports an error that its input does not have.
