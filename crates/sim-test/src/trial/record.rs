@@ -99,6 +99,7 @@ pub struct Observations {
     pub missing_schema: Option<String>,
     /// Why connections to its dependencies could not be used.
     pub problems: BTreeSet<String>,
+    pub login_failure: Option<seedlog_logins::LoginFailure>,
     /// How it used each dependency.
     pub usage: BTreeMap<Name, Usage>,
     /// The most connections that it had to a server that trials may share.

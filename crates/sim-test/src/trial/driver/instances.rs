@@ -94,6 +94,7 @@ pub struct Instances<'a> {
     sampled: RealInstant,
     probing: Throttle,
     observing: Throttle,
+    listing: Throttle,
     pub observations: Observations,
 }
 
@@ -112,6 +113,7 @@ impl<'a> Instances<'a> {
             sampled: RealInstant::now(),
             probing: Throttle::new(parameters.clock.clone(), PROBE_INTERVAL),
             observing: Throttle::new(parameters.clock.clone(), SAMPLE_INTERVAL),
+            listing: Throttle::new(parameters.clock.clone(), SAMPLE_INTERVAL),
             observations: Observations::default(),
             parameters,
         }
@@ -227,8 +229,13 @@ impl<'a> Instances<'a> {
     }
 
     /// Records the connections of an isolated trial.
-    pub fn record_connections(&self, history: &mut History) -> Result<(), Fatal> {
-        self.router.as_ref().map_or(Ok(()), |router| router.networks.record(history))
+    pub fn record_connections(&mut self, history: &mut History) -> Result<(), Fatal> {
+        let Some(TrialRouter { networks, .. }) = &self.router else { return Ok(()) };
+        // The refused address may be that of a process which has started since.
+        if history.has_refused_connection() {
+            self.listing.run(|| networks.listeners());
+        }
+        networks.record(history)
     }
 
     /// Kills the instances, and returns their output.

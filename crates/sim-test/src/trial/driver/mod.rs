@@ -592,6 +592,7 @@ impl<'a> Driver<'a> {
         if let Some(router) = &self.instances.router {
             observations.problems.extend(router.networks.tls_problems());
         }
+        observations.login_failure = self.cluster.status().login_failure;
         observations.usage = self.proxies.usage();
         observations.connections = self.proxies.max_connections();
         observations.clock = ClockUsage {

@@ -160,9 +160,6 @@ impl Networks {
 
     /// Copies the attempts to a history. Fails if a network has not worked as it should.
     pub fn record(&self, history: &mut History) -> Result<(), Fatal> {
-        if history.has_refused_connection() {
-            self.listeners();
-        }
         let mut state = lock(&self.state);
         history.connections.clear();
         for mut attempt in state.attempts.iter().chain(&state.silent).cloned() {
