@@ -8,6 +8,7 @@ use seedlog::time::Duration;
 
 use super::control::DoArgs;
 use super::serve::ServeArgs;
+use super::init::InitArgs;
 use super::test::TestArgs;
 use crate::scenario::Client;
 use crate::value::parse_duration;
@@ -61,6 +62,15 @@ pub enum Command {
     #[command(after_help = "Examples:\n  sim run consumer-crash\n  \
         sim run my-scenario.toml --seed 42 --set producer.acks=1")]
     Run(RunArgs),
+    /// Write seedlog.toml, with which `sim test` tests your application.
+    ///
+    /// Runs the application in a private network, adds the databases and APIs that it connects to,
+    /// and looks for a valid input in its repository. What it cannot find out is a line marked
+    /// EDIT_ME. Run it in the application's directory, after building it. Needs Linux.
+    #[command(after_help = "Examples:\n  \
+        sim init -- python billing.py\n  \
+        sim init --env SPRING_PROFILES_ACTIVE=local -- java -jar target/shop.jar")]
+    Init(Box<InitArgs>),
     /// Find the fault after which your application loses, duplicates or reorders records.
     ///
     /// Runs the application, in any language, against many fresh clusters. Each run, or trial,

@@ -9,6 +9,7 @@ mod diff;
 mod execute;
 mod explain;
 mod fork;
+mod init;
 mod log;
 mod new;
 mod node;
@@ -84,6 +85,10 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> Result<u8, String> {
     match cli.command {
         Command::Check(args) => check::command(&args),
         Command::Run(args) => execute::command(&args),
+        Command::Init(args) => {
+            log::open();
+            init::command(&args)
+        }
         Command::Test(args) => {
             log::open();
             test::command(&args)

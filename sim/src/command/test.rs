@@ -162,6 +162,7 @@ pub fn command(args: &TestArgs) -> Result<u8, String> {
     let mut spec = args.spec.clone();
     let file = test_file(args, &mut spec, &mut options)?;
     let file = file.as_deref();
+    file.map_or(Ok(()), seedlog_sim_init::check_edited).map_err(|error| error.to_string())?;
     let mut test = Test::with_options(file, spec, options)?;
     if let Some(bootstrap) = &args.kafka {
         test.use_kafka(bootstrap.clone(), args.spec.allow_remote);

@@ -1,0 +1,184 @@
+//! Runs the application with each draft, and saves the last one.
+#![expect(clippy::disallowed_methods, reason = "it reads the environment of a real process")]
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use seedlog_isolation::Network;
+use seedlog_sim_test::{Console, FirstRun, FirstRunError, SearchOptions, Spec, Test, first_run};
+
+use crate::draft::{Draft, marked_line};
+use crate::error::Error;
+use crate::hints::spring::Spring;
+use crate::options::Options;
+use crate::planner::Planner;
+use crate::scan;
+use crate::secrets::Secrets;
+use crate::setup::Context;
+use crate::text::inert;
+
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Written {
+    /// The content of the test file.
+    pub text: String,
+    /// The paths of the new files that it refers to.
+    pub other_files: Vec<String>,
+    /// The line that the user has to complete.
+    pub marked_line: Option<usize>,
+    pub starts: usize,
+}
+
+/// A private directory for the files of one run, which may have the secrets of the command line.
+struct Scratch(PathBuf);
+
+impl Scratch {
+    fn new() -> Result<Scratch, Error> {
+        let stem = std::env::temp_dir().join(format!("seedlog-init-{}", std::process::id()));
+        let path = PathBuf::from(unused_path(&stem.display().to_string(), "draft"));
+        let mut builder = fs::DirBuilder::new();
+        #[cfg(unix)]
+        std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+        builder.create(&path).map_err(|error| write_error(&path, error))?;
+        Ok(Scratch(path))
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+fn write_error(path: &Path, error: io::Error) -> Error {
+    Error::Write { path: path.into(), error }
+}
+
+fn unused_path(stem: &str, name: &str) -> String {
+    let numbered = (2..).map(|number| format!("{stem}-{number}-{name}"));
+    let mut paths = std::iter::once(format!("{stem}-{name}")).chain(numbered);
+    paths.find(|path| fs::symlink_metadata(path).is_err()).unwrap_or_default()
+}
+
+fn create(path: &Path, text: &str) -> Result<(), Error> {
+    let written = File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
+    written.map_err(|error| write_error(path, error))
+}
+
+fn save(path: &Path, text: &str, draft: &Draft) -> Result<(), Error> {
+    create(path, text)?;
+    draft.files.iter().try_for_each(|(other, content)| create(other.as_ref(), content))
+}
+
+/// Checks the options that may have secrets, as a test of their own.
+fn given_test(options: &Options) -> Result<Test, FirstRunError> {
+    let Options { command, env, input_http, value, key, header, reset, postgres, .. } =
+        options.clone();
+    let postgres = postgres.map(|_| String::new());
+    let spec =
+        Spec { command, env, input_http, value, key, header, reset, postgres, ..Spec::default() };
+    Ok(Test::with_options(None, spec, SearchOptions::default())?)
+}
+
+fn describe(run: &FirstRun) -> String {
+    let refused = run.attempts.iter().filter(|attempt| attempt.is_obstacle());
+    let mut facts: Vec<String> = refused.map(|attempt| format!("it needs {attempt}")).collect();
+    for flow in &run.flows {
+        let count = flow.delivered.len();
+        facts.push(format!("{count} of {} inputs of {} had an output", flow.sent, flow.origin));
+    }
+    facts.extend(run.exit.iter().map(|exit| format!("it {}", exit.description)));
+    if facts.is_empty() { "it read no topic".into() } else { facts.join("; ") }
+}
+
+/// Runs the application until the planner has finished, and returns the number of its starts.
+fn explore(
+    planner: &mut Planner<'_>,
+    current: &Path,
+    console: &Console<'_>,
+) -> Result<usize, Error> {
+    let mut starts = 0;
+    loop {
+        let scratch = Scratch::new()?;
+        let title = planner.begin_run();
+        let mut draft = planner.next_draft(&|name| scratch.0.join(name).display().to_string());
+        draft.test.set("directory", current.display().to_string());
+        let path = scratch.0.join("draft.toml");
+        save(&path, &draft.text(&str::to_owned), &draft)?;
+        let console = Console { progress: &|_| (console.progress)(&title), ..*console };
+        let test = Test::with_options(Some(&path), Spec::default(), SearchOptions::default());
+        let goes_on = match test.map_err(Into::into).and_then(|test| first_run(&test, &console)) {
+            Ok(found) => {
+                starts += found.starts;
+                found.run.log.iter().for_each(|note| (console.detail)(&note.message));
+                (console.line)(&format!("{title}: {}", describe(&found.run)));
+                planner.observe(found)
+            }
+            Err(error) => {
+                let line = format!("{title}: {error}");
+                planner.recover(error).inspect(|_| (console.line)(&line))?
+            }
+        };
+        if (console.is_interrupted)() {
+            return Err(FirstRunError::Interrupted.into());
+        } else if !goes_on {
+            return Ok(starts);
+        }
+    }
+}
+
+/// Writes a test file with this name in the current directory.
+///
+/// # Errors
+/// Returns why it could not run the application or write the file. An application that does not
+/// work gets a file with a marked line instead.
+pub fn init(path: &Path, options: &Options, console: &Console<'_>) -> Result<Written, Error> {
+    if path.symlink_metadata().is_ok() {
+        return Err(Error::Exists(path.into()));
+    }
+    Network::check()?;
+    let given = given_test(options)?;
+    let current = std::env::current_dir().map_err(|error| write_error(path, error))?;
+    (console.progress)("reading the repository");
+    let repository = &scan::read(&current, &options.command);
+    let spring =
+        &Spring::read(repository, &[&options.command[..], &options.env].concat().join(" "));
+    let inherited =
+        &std::env::vars_os().filter_map(|variable| variable.0.into_string().ok()).collect();
+    let secrets = Secrets::of(repository);
+    let hide = |text: &str| inert(&secrets.hide(&given.redact(text)));
+    let console = Console {
+        progress: &|text| (console.progress)(&hide(text)),
+        line: &|text| (console.line)(&hide(text)),
+        detail: &|text| (console.detail)(&format!("  {}", hide(text))),
+        ..*console
+    };
+    let mut planner = Planner::new(Context { options, repository, spring, inherited });
+    let starts = explore(&mut planner, &current, &console)?;
+    let Spec { command, env, input_http, value, key, header, reset, .. } =
+        given.spec_without_secrets();
+    let public = Options { command, env, input_http, value, key, header, reset, ..options.clone() };
+    let stem = path.with_extension("").display().to_string();
+    let mut draft = planner.into_draft(&public, &|name| unused_path(&stem, name));
+    if public != *options {
+        draft
+            .notes
+            .push("Secrets are not saved. Set the variable of each {env:NAME} first.".into());
+    }
+    let text = draft.text(&hide);
+    save(path, &text, &draft)?;
+    let other_files = draft.files.into_keys().collect();
+    Ok(Written { marked_line: marked_line(&text), text, other_files, starts })
+}
+
+/// Checks that the user has completed the line that `sim init` has marked.
+///
+/// # Errors
+/// Returns the number of that line. A file that cannot be read is left to the caller.
+pub fn check_edited(path: &Path) -> Result<(), Error> {
+    // A pipe can be read only once.
+    let text = path.is_file().then(|| fs::read_to_string(path).unwrap_or_default());
+    let line = text.as_deref().and_then(marked_line);
+    line.map_or(Ok(()), |line| Err(Error::Unedited { path: path.into(), line }))
+}

@@ -1,0 +1,15 @@
+//! Proposes inputs that the application may accept.
+
+mod accesses;
+mod candidate;
+mod catalog;
+mod handlers;
+mod repair;
+mod samples;
+mod schemas;
+mod shape;
+mod types;
+
+pub use self::candidate::{Candidate, Encoding};
+pub use self::catalog::Catalog;
+pub use self::repair::repair;

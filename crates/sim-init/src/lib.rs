@@ -1,0 +1,30 @@
+//! Writes the test file of an application: the code behind `sim init`.
+//!
+//! `scan` reads the `repository`, from which `hints` takes the environment and `input` the possible
+//! records. `driver` runs the application isolated, and gives each result to the `planner`. That
+//! completes the `setup`, and searches a valid input for each `feed`, until it can write a `draft`.
+//! Only `scan` and `driver` have I/O, apart from the loading of schemas.
+//!
+//! This crate is internal. Use the `sim` command.
+
+mod draft;
+mod driver;
+mod error;
+mod feed;
+mod hints;
+mod input;
+mod log;
+mod options;
+mod planner;
+mod repository;
+mod scan;
+mod secrets;
+mod setup;
+mod syntax;
+#[cfg(test)]
+mod tests;
+mod text;
+
+pub use driver::{Written, check_edited, init};
+pub use error::Error;
+pub use options::Options;

@@ -1,0 +1,240 @@
+//! Decides from each run what the next one needs.
+
+mod write;
+
+use std::collections::{BTreeSet, VecDeque};
+
+use seedlog_sim_test::{Discovery, FirstRun, FirstRunError, Question, TopicRole};
+
+use crate::feed::Feed;
+use crate::input::{Candidate, Catalog};
+use crate::log::Log;
+use crate::setup::{Context, Response, Setup};
+use crate::text::{has_word, regex};
+
+const MAX_RUNS: usize = 16;
+/// The runs without a hint after which a topic or a route is given up.
+const MAX_FAILURES: usize = 4;
+/// The same if another one works, or may work.
+const MAX_FAILURES_OF_ALTERNATIVE: usize = 2;
+
+pub struct Planner<'a> {
+    context: Context<'a>,
+    catalog: Catalog<'a>,
+    setup: Setup<'a>,
+    /// The input for topics that are not yet known.
+    unnamed: Feed,
+    /// The topics, or one route.
+    feeds: Vec<Feed>,
+    /// What is tried if the feeds have no outputs.
+    routes: VecDeque<Feed>,
+    abandoned: Vec<Feed>,
+    /// The topics that must exist.
+    declared: BTreeSet<String>,
+    /// The doubts of the run that has named the topics.
+    questions: Vec<Question>,
+    /// The last run, unless an earlier one had more outputs.
+    result: Discovery,
+    runs: usize,
+}
+
+impl<'a> Planner<'a> {
+    pub fn new(context: Context<'a>) -> Planner<'a> {
+        let Context { options, repository, spring, .. } = context;
+        let mut planner = Planner {
+            context,
+            catalog: Catalog::read(repository, spring),
+            setup: Setup::new(context),
+            unnamed: Feed::new("", &[]),
+            feeds: Vec::new(),
+            routes: VecDeque::new(),
+            abandoned: Vec::new(),
+            declared: BTreeSet::new(),
+            questions: Vec::new(),
+            result: Discovery::default(),
+            runs: 0,
+        };
+        planner.unnamed = planner.topic_feed("");
+        planner.feeds = options.input.iter().map(|topic| planner.topic_feed(topic)).collect();
+        if options.input.is_empty() {
+            let routes = planner.catalog.for_routes(options.input_http.as_deref()).into_iter();
+            planner.routes = routes.map(|all| planner.feed(&all[0].subject.clone(), all)).collect();
+        }
+        if options.input_http.is_some() {
+            planner.feeds.extend(planner.routes.pop_front());
+        }
+        planner
+    }
+
+    fn feed(&self, origin: &str, mut candidates: Vec<Candidate>) -> Feed {
+        let options = self.context.options;
+        if let Some(value) = &options.value {
+            candidates.truncate(1);
+            candidates[0].origin = "--value".into();
+            candidates[0].templates = vec![value.clone()];
+        }
+        for candidate in &mut candidates {
+            tracing::debug!(origin, candidate.origin, candidate.score, "a possible input");
+            let encoding = &mut candidate.encoding;
+            encoding.key.take_if(|_| options.key.is_some());
+            encoding.schema.take_if(|_| options.schema.is_some());
+        }
+        Feed::new(origin, &candidates)
+    }
+
+    fn topic_feed(&self, input: &str) -> Feed {
+        self.feed(input, self.catalog.for_topic(input.split(':').next().unwrap_or(input)))
+    }
+
+    /// Counts a run, and says what is new in it.
+    pub fn begin_run(&mut self) -> String {
+        self.runs += 1;
+        let mut changes = std::mem::take(&mut self.setup.changes);
+        if changes.is_empty() {
+            let open = self.feeds.iter().filter(|feed| !feed.is_settled);
+            changes.extend(open.map(|feed| match &feed.current[..] {
+                [only] => format!("an input for {} from {}", feed.name(), only.candidate.origin),
+                several => format!("{} possible inputs for {}", several.len(), feed.name()),
+            }));
+        }
+        let detail = if changes.is_empty() {
+            String::new()
+        } else {
+            format!(", with {}", changes.join(", "))
+        };
+        format!("run {}{detail}", self.runs)
+    }
+
+    /// Takes the result of a run, and returns whether another one is needed.
+    pub fn observe(&mut self, found: Discovery) -> bool {
+        let run = &found.run;
+        let log = Log::whole(run);
+        self.setup.update(run, &log);
+        self.declared.extend(found.topics.declared.iter().cloned());
+        let is_discovery = self.feeds.is_empty();
+        if is_discovery {
+            self.add_topics(&found);
+        }
+        if self.setup.changes.is_empty() {
+            self.add_responses(run, &log);
+        }
+        let is_changed = !self.setup.changes.is_empty();
+        let waits_for_requests = is_discovery && run.exit.is_none() && !run.listeners.is_empty();
+        let is_blocked = (run.flows.is_empty() && !waits_for_requests)
+            || (log.lacks_table() && !run.has_outputs() && self.setup.database().is_some());
+        if !is_changed {
+            self.update_feeds(run, is_discovery);
+        }
+        let goes_on = is_changed || (!is_blocked && self.has_open_feed(run));
+        if !self.works() || run.inputs.with_output >= self.result.run.inputs.with_output {
+            self.result = found;
+        }
+        goes_on && self.runs < MAX_RUNS
+    }
+
+    /// Takes back a hint that has kept a run from starting. Returns whether another run is needed.
+    pub fn recover(&mut self, error: FirstRunError) -> Result<bool, FirstRunError> {
+        let mut sent = self.feeds.iter_mut().chain([&mut self.unnamed]);
+        let encoded = sent.find(|feed| {
+            !feed.is_settled
+                && feed.current.iter().any(|next| next.candidate.encoding.schema.is_some())
+        });
+        if matches!(error, FirstRunError::Store(_)) && self.setup.replace_content() {
+            return Ok(true);
+        } else if matches!(error, FirstRunError::Store(_) | FirstRunError::Interrupted) {
+            return Err(error);
+        } else if let Some(feed) = encoded.filter(|_| self.runs < MAX_RUNS) {
+            feed.advance(false);
+            return Ok(true);
+        } else if self.result.starts == 0 {
+            return Err(error);
+        }
+        self.result.failure = Some(error.to_string());
+        Ok(false)
+    }
+
+    fn add_topics(&mut self, found: &Discovery) {
+        if found.run.flows.is_empty() {
+            return;
+        }
+        let mut inputs = found.topics.inputs.clone();
+        let untested = found.topics.roles.iter().filter(|topic| *topic.1 == TopicRole::Untested);
+        inputs.extend(untested.map(|topic| topic.0.clone()));
+        inputs.sort_by_key(|topic| !has_word(topic, "create created new placed"));
+        self.feeds = inputs.iter().map(|topic| self.topic_feed(topic)).collect();
+        self.declared.extend(self.feeds.iter().map(|feed| feed.name().to_owned()));
+        self.questions.clone_from(&found.topics.questions);
+        self.questions.retain(|question| matches!(question, Question::Pattern { .. }));
+    }
+
+    /// Gives a body to the calls after which the application has failed.
+    fn add_responses(&mut self, run: &FirstRun, log: &Log) {
+        let has_failed = run.inputs.with_output == 0
+            || run.flows.iter().any(|flow| Log::after_inputs(run, flow).error().is_some());
+        for call in run.stub_calls.iter().filter(|call| has_failed && !call.is_before_inputs) {
+            let request = format!("{} {}", call.method, call.path);
+            let responses = &mut self.setup.responses;
+            if responses.iter().any(|known| known.request == request)
+                || call.path.contains(['{', ' '])
+            {
+                continue;
+            }
+            let object = self.catalog.response(&call.path);
+            let body = if regex!(r"`(java.lang.B|b)oolean` from Object").is_match(&log.0) {
+                "true".into()
+            } else if regex!(r"(List<\S+|;)` from Object|object into Go value of type \[")
+                .is_match(&log.0)
+            {
+                format!("[{object}]")
+            } else {
+                object
+            };
+            self.setup.changes.push(format!("a response to {request}"));
+            responses.push(Response { service: call.service.clone(), request, body });
+        }
+    }
+
+    fn update_feeds(&mut self, run: &FirstRun, is_discovery: bool) {
+        // The application writes these itself, so they get their records from another input.
+        if self.context.options.input.is_empty() {
+            self.feeds.retain(|feed| {
+                let mut others = run.flows.iter().filter(|flow| flow.origin != feed.name());
+                feed.works() || !others.any(|flow| flow.written.contains(feed.name()))
+            });
+        }
+        for feed in self.feeds.iter_mut().filter(|feed| !feed.is_settled) {
+            let flow = run.flows.iter().find(|flow| flow.origin == feed.name());
+            let was_sent = !is_discovery
+                || self.unnamed.current.iter().any(|sent| sent.is_same(&feed.current[0]));
+            match flow {
+                Some(flow) if was_sent => {
+                    feed.update(flow, &Log::after_inputs(run, flow), run.exit.is_none())
+                }
+                None if run.exit.is_none() => feed.failures += 1,
+                Some(_) | None => {}
+            }
+        }
+        let has_alternative = self.works() || !self.abandoned.is_empty();
+        let limit = if has_alternative { MAX_FAILURES_OF_ALTERNATIVE } else { MAX_FAILURES };
+        self.feeds.iter_mut().filter(|feed| feed.failures >= limit).for_each(Feed::settle);
+        // A bad input may stop the application, so the valid ones come first.
+        self.feeds.sort_by_key(|feed| [(!feed.works()).into(), feed.failures]);
+    }
+
+    /// Returns whether an input remains to be tried. Turns to the next route if none has worked.
+    fn has_open_feed(&mut self, run: &FirstRun) -> bool {
+        if self.feeds.iter().any(|feed| !feed.is_settled) {
+            return true;
+        } else if self.works() || run.listeners.is_empty() {
+            return false;
+        }
+        let Some(route) = self.routes.pop_front() else { return false };
+        self.abandoned.append(&mut self.feeds);
+        self.feeds.push(route);
+        true
+    }
+
+    fn works(&self) -> bool {
+        self.feeds.iter().any(Feed::works)
+    }
+}

@@ -1,0 +1,262 @@
+//! Writes the test file for the next run, and the one for the user.
+
+use seedlog_sim_test::Question;
+
+use super::Planner;
+use crate::draft::{Draft, Line, Table, key_text};
+use crate::feed::{COUNT, Feed, Outputs, Proposal};
+use crate::input::Encoding;
+use crate::log::Log;
+use crate::options::Options;
+use crate::setup::{ENV, HOSTS};
+
+/// Returns where a new file with some name goes.
+type PathFor<'a> = &'a dyn Fn(&str) -> String;
+
+fn write_encoding(table: &mut Table, encoding: &Encoding) {
+    table.set_list("key", encoding.key.map(str::to_owned).as_slice());
+    table.set_list("header", &encoding.headers);
+    table.set_list("schema", encoding.schema.as_slice());
+    table.set_list("framing", encoding.framing.map(str::to_owned).as_slice());
+}
+
+fn write_value<'a>(table: &'a mut Table, proposal: &Proposal, options: &Options) -> &'a mut Line {
+    write_encoding(table, &proposal.candidate.encoding);
+    let line = table.set("value", options.value.as_ref().unwrap_or(&proposal.value).as_str());
+    line.comment(format!("From {}.", proposal.candidate.origin))
+}
+
+fn table_of<'a>(draft: &'a mut Draft, feed: &Feed, is_alone: bool) -> &'a mut Table {
+    if is_alone || feed.is_http() {
+        return &mut draft.test;
+    }
+    draft.table(&format!("[test.topic.{}]", key_text(feed.name())))
+}
+
+fn write_origins<'a>(draft: &'a mut Draft, feeds: &[&Feed], options: &Options) -> &'a mut Line {
+    let origins: Vec<String> = feeds.iter().map(|feed| feed.origin.clone()).collect();
+    match feeds.iter().find(|feed| feed.is_http()) {
+        Some(feed) => draft
+            .test
+            .set("input-http", options.input_http.as_ref().unwrap_or(&feed.origin).as_str()),
+        None => draft.test.set_list("input", &origins),
+    }
+}
+
+/// Adds the user's own options, which take precedence.
+fn write_options(draft: &mut Draft, options: &Options) {
+    for (key, value) in options.keys() {
+        draft.test.set(&key, value);
+    }
+    for (name, value) in options.env.iter().filter_map(|given| given.split_once('=')) {
+        draft.table(ENV).set(name, value);
+    }
+    for given in &options.hosts {
+        let parts = given.split_once('=').unwrap_or((given, ""));
+        draft.table(HOSTS).set(parts.0, parts.1);
+    }
+}
+
+fn new_draft(options: &Options) -> Draft {
+    let mut draft = Draft::default();
+    draft.notes.push("The application loses no input. Run this test with `sim test`.".into());
+    draft.test.set_list("command", &options.command);
+    draft
+        .test
+        .set("isolate", true)
+        .comment("The application reaches only the servers of the test.");
+    let count = draft.test.set("count", u32::try_from(COUNT).unwrap_or(u32::MAX));
+    count.comment(
+        "The number of inputs. Each has a unique number in place of {token} or in {uuid}.",
+    );
+    draft
+}
+
+fn quote(error: Option<&String>) -> String {
+    error.map_or("The application logged no error.".into(), |error| {
+        format!("The application's error: {error}")
+    })
+}
+
+impl Planner<'_> {
+    fn declare_topics(&self, draft: &mut Draft, feeds: &[&Feed], outputs: &[String]) {
+        for name in &self.declared {
+            if !feeds.iter().any(|feed| feed.name() == name) && !outputs.contains(name) {
+                let mut table = Table::new("[[topics]]");
+                table.set("name", name.as_str());
+                table.set("partitions", 2);
+                draft.tables.push(table);
+            }
+        }
+    }
+
+    pub fn next_draft(&self, path_for: PathFor<'_>) -> Draft {
+        let options = self.context.options;
+        let mut draft = new_draft(options);
+        let feeds: Vec<&Feed> = self.feeds.iter().filter(|feed| !feed.current.is_empty()).collect();
+        write_origins(&mut draft, &feeds, options);
+        if let Some(proposal) = self.unnamed.current.first().filter(|_| feeds.is_empty()) {
+            write_value(&mut draft.test, proposal, options);
+        }
+        for (index, feed) in feeds.iter().enumerate() {
+            let table = table_of(&mut draft, feed, false);
+            if let [only] = &feed.current[..] {
+                write_value(table, only, options);
+                continue;
+            }
+            let path = path_for(&format!("inputs-{index}.jsonl"));
+            write_encoding(table, &feed.current[0].candidate.encoding);
+            table.set("input-file", path.as_str());
+            let lines =
+                feed.current.iter().cycle().take(COUNT).flat_map(|next| [&next.value, "\n"]);
+            draft.files.insert(path, lines.collect());
+        }
+        self.setup.write(&mut draft, path_for);
+        write_options(&mut draft, options);
+        self.declare_topics(&mut draft, &feeds, &options.output);
+        draft
+    }
+
+    /// Returns the file for the user. `options` are those of the context without their secrets.
+    pub fn into_draft(mut self, options: &Options, path_for: PathFor<'_>) -> Draft {
+        let mut draft = new_draft(options);
+        if self.works() {
+            self.setup.prune(&self.result.run);
+            self.write_working(&mut draft, options);
+        }
+        self.setup.write(&mut draft, path_for);
+        for attempt in self.result.run.attempts.iter().filter(|attempt| attempt.is_obstacle()) {
+            draft.notes.push(format!("The test has no server for {attempt}; see {HOSTS}."));
+            let line = draft.table(HOSTS).set(&attempt.to.to_string(), "ignore");
+            line.comment(
+                "The test has no verdict while this address is refused. If it \
+                 gets no outputs, enable the line.",
+            );
+            line.comment(format!("Otherwise, {}.", attempt.next_step())).is_disabled = true;
+        }
+        if !self.works() {
+            self.write_unfinished(&mut draft, options);
+        }
+        write_options(&mut draft, options);
+        draft
+    }
+
+    fn write_working(&self, draft: &mut Draft, options: &Options) {
+        let working: Vec<&Feed> = self.feeds.iter().filter(|feed| feed.works()).collect();
+        let others = self
+            .feeds
+            .iter()
+            .chain(&self.abandoned)
+            .filter(|feed| !feed.works() && !feed.is_http());
+        let is_written =
+            |name: &str| self.result.run.flows.iter().any(|flow| flow.written.contains(name));
+        let untested: Vec<&Feed> = others.filter(|feed| !is_written(feed.name())).collect();
+        let is_http = working[0].is_http();
+        let input = write_origins(draft, &working, options);
+        // With the topics named, the test would hold without a doubt about the others.
+        if !is_http && !(untested.is_empty() && self.questions.is_empty()) {
+            input.comment(
+                "The test cannot hold while a topic is untested. To leave the \
+                 others out, enable this line.",
+            );
+            input.is_disabled = true;
+        }
+        draft.notes.extend(self.questions.iter().map(|question| format!("Note: {question}.")));
+        let topics = &self.result.topics;
+        let output = draft.test.set_list("output", &topics.outputs);
+        for question in topics.questions.iter().filter(|_| !is_http) {
+            if let Question::MayBeDeadLetters { topic, .. } = question {
+                output.comment(format!(
+                    "Enable this line if {topic} has results, and not rejected inputs."
+                ));
+                output.is_disabled = true;
+            }
+        }
+        let outputs = if output.is_disabled { &[][..] } else { &topics.outputs };
+        draft.test.set_list("ignore-topic", &topics.ignored);
+        for feed in working.iter().chain(&untested) {
+            let name = feed.name();
+            if !feed.works() {
+                draft
+                    .notes
+                    .push(format!("The topic {name} is not tested: no input there had an output."));
+            }
+            let Some(best) = feed.best.as_ref().filter(|_| feed.works() || !is_http) else {
+                continue;
+            };
+            let line =
+                write_value(table_of(draft, feed, self.feeds.len() == 1), &best.proposal, options);
+            line.comments.extend(best.error.iter().map(|error| quote(Some(error))));
+            if best.outputs == Outputs::ForSome {
+                let count = best.flow.delivered.len();
+                draft
+                    .notes
+                    .push(format!("Only {count} of {COUNT} inputs of {name} had an output."));
+            } else if feed.works() && best.error.is_some() {
+                draft.notes.push(format!(
+                    "The inputs of {name} had outputs, but the \
+                     application also logged an error; see `value`."
+                ));
+            }
+        }
+        self.declare_topics(draft, &working, outputs);
+    }
+
+    /// Marks the one line that is most likely to be in the way.
+    fn write_unfinished(&self, draft: &mut Draft, options: &Options) {
+        let run = &self.result.run;
+        let log = Log::whole(run);
+        let feeds = self.abandoned.iter().chain(&self.feeds).filter(|feed| feed.best.is_some());
+        let feed = feeds
+            .rev()
+            .max_by_key(|feed| feed.outputs())
+            .or(self.feeds.first())
+            .unwrap_or(&self.unnamed);
+        let named = if feed.origin.is_empty() { &[][..] } else { &[feed] };
+        let topics = self.abandoned.iter().chain(&self.feeds).filter(|feed| !feed.is_http());
+        let is_alone = topics.count() <= 1 || feed.is_http();
+        write_origins(draft, named, options).is_disabled = !is_alone;
+        self.declare_topics(draft, named, &options.output);
+        let best = feed.best.as_ref();
+        let proposal = best.map(|best| &best.proposal).or(feed.current.first());
+        let value = proposal
+            .map(|proposal| write_value(table_of(draft, feed, is_alone), proposal, options));
+        let error = quote(best.map_or_else(|| log.error(), |best| best.error.clone()).as_ref());
+        let refused = run.attempts.iter().find(|attempt| attempt.is_obstacle());
+        if let Some(key) = self.setup.database().filter(|_| log.lacks_table()) {
+            let step = "Name a file of SQL that creates the tables. Or write true, and \
+                 add reset = \"YOUR MIGRATION COMMAND\".";
+            draft.test.set(key, "schema.sql").mark([step.into(), error]);
+        } else if let Some(attempt) = refused {
+            let step = format!(
+                "If the application works without this server, keep \"ignore\". Otherwise, {}.",
+                attempt.next_step()
+            );
+            draft.table(HOSTS).set(&attempt.to.to_string(), "ignore").mark([step, error]);
+        } else if let Some(best) = best
+            && let Some(value) = value
+        {
+            let step = if best.outputs == Outputs::WithoutTokens {
+                "The outputs had no token. Put {token} in a field that reaches them. If \
+                 they are totals, add claim = \"changed=0\"."
+            } else if best.lacks_row {
+                "The input refers to a row that does not exist. Correct its IDs, or add \
+                 the row to the file of the database."
+            } else {
+                "No input had an output. Write a valid one, with {token} in a field that \
+                 reaches the output."
+            };
+            value.mark([step.into(), error]);
+        } else if run.exit.is_none() && !run.listeners.is_empty() && self.feeds.is_empty() {
+            let step = "The application listens on a port, and read no topic. Name the \
+                 request that makes it write a record; `value` is its body.";
+            draft.test.set("input-http", "POST /path").mark([step.into(), error]);
+        } else {
+            let name = log.missing_variables().into_iter().next().unwrap_or("NAME".into());
+            let step = "The application got no inputs. Set the variable that it needs, or \
+                 remove this line and correct `command`.";
+            let seen = self.result.failure.iter().map(|failure| format!("The last run: {failure}"));
+            draft.table(ENV).set(&name, "").mark([step.into(), error].into_iter().chain(seen));
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! Reads the repository of an application from the disk.
+
+use std::path::{Path, PathBuf};
+
+use ignore::WalkBuilder;
+
+use crate::repository::{BUILD_FILES, CODE, File, Repository, distance, normalize, relative};
+use crate::text::{distinct, is_listed, letters, regex, shared_words};
+
+const MAX_ENTRIES: usize = 30_000;
+const MAX_FILE_BYTES: u64 = 500_000;
+const MAX_TOTAL_BYTES: usize = 6_000_000;
+const DATA: &str = "yml yaml properties json jsonl ndjson sql avsc avro proto md http rest sh ini";
+const SKIPPED: &str = ".git .gradle .idea .mvn .next .venv .vscode venv __pycache__ site-packages \
+                       node_modules vendor target dist package-lock.json pnpm-lock.yaml";
+
+fn name_of(path: &Path) -> &str {
+    path.file_name().and_then(|name| name.to_str()).unwrap_or("")
+}
+
+fn is_useful(path: &Path) -> bool {
+    let name = name_of(path);
+    let extension = name.rsplit_once('.').map_or("", |parts| parts.1);
+    (is_listed(extension, CODE)
+        || is_listed(extension, DATA)
+        || is_listed(name, BUILD_FILES)
+        || name.split(['.', '-', '_']).any(|part| part == "env"))
+        && path.metadata().is_ok_and(|metadata| metadata.len() <= MAX_FILE_BYTES)
+}
+
+/// Lists the files in a directory. It does not follow links, which may lead out of it.
+fn list(directory: &Path) -> Vec<PathBuf> {
+    let mut walk = WalkBuilder::new(directory);
+    walk.hidden(false).git_global(false).sort_by_file_name(Ord::cmp);
+    walk.filter_entry(|entry| !is_listed(name_of(entry.path()), SKIPPED));
+    let entries = walk.build().take(MAX_ENTRIES).flatten();
+    let files = entries.filter(|entry| entry.file_type().is_some_and(|kind| kind.is_file()));
+    files.map(ignore::DirEntry::into_path).filter(|path| is_useful(path)).collect()
+}
+
+/// Returns the name of a program without its version and extension.
+fn program_name(path: &Path) -> String {
+    regex!(r"(-\d.*|\.\w+)$").replace(name_of(path), "").into()
+}
+
+/// Returns the directory with the sources of the programs in a command.
+fn home<'a>(current: &'a Path, programs: &'a [PathBuf], paths: &'a [PathBuf]) -> &'a Path {
+    let build_files = paths.iter().filter(|path| is_listed(name_of(path), BUILD_FILES));
+    let modules: Vec<&Path> = build_files.filter_map(|path| path.parent()).collect();
+    let mut parents = programs.iter().rev().flat_map(|program| program.ancestors());
+    let enclosing = parents.find(|parent| modules.contains(parent) && !current.starts_with(parent));
+    let names: Vec<String> = programs.iter().map(|path| letters(&program_name(path))).collect();
+    let named = modules.iter().copied().find(|module| names.contains(&letters(name_of(module))));
+    enclosing.or(named).unwrap_or(current)
+}
+
+pub fn read(current: &Path, command: &[String]) -> Repository {
+    let root = current.ancestors().find(|parent| parent.join(".git").exists()).unwrap_or(current);
+    let mut paths = list(current);
+    if root != current {
+        paths.extend(list(root).into_iter().filter(|path| !path.starts_with(current)));
+    }
+    let words = command.iter().flat_map(|argument| argument.split_whitespace());
+    let programs = words.map(|word| normalize(&current.join(word))).filter(|path| path.exists());
+    let programs: Vec<PathBuf> = programs.collect();
+    let home = home(current, &programs, &paths).to_owned();
+    // These are usually ignored by Git.
+    paths.extend([home.join(".env"), root.join(".env")].into_iter().filter(|path| path.is_file()));
+    let mut names: Vec<String> = programs.iter().map(|path| program_name(path)).collect();
+    let program_names = names.join(" ");
+    names.push(name_of(&home).into());
+    paths.sort_by_cached_key(|path| {
+        let location = relative(path, current).display().to_string();
+        let is_unrelated = shared_words(&program_names, &location) == 0;
+        [distance(path, &home), (!programs.contains(path)).into(), is_unrelated.into()]
+    });
+    let mut files = Vec::new();
+    let mut total_bytes = 0;
+    for path in paths {
+        let distance = distance(&path, &home);
+        // Of other applications, only a few files are of use.
+        let limit = if distance == 0 { MAX_TOTAL_BYTES } else { MAX_TOTAL_BYTES / 3 };
+        let is_needed = path.extension().is_some_and(|extension| extension == "sql")
+            || name_of(&path).contains("compose");
+        if (total_bytes < limit || is_needed)
+            && let Ok(text) = std::fs::read_to_string(&path)
+        {
+            total_bytes += text.len();
+            files.push(File::new(relative(&path, current), &text, distance));
+        }
+    }
+    Repository {
+        files,
+        current: current.into(),
+        home: relative(&home, current),
+        names: distinct(names),
+    }
+}

@@ -1,0 +1,332 @@
+//! The variables, stores and stubs that the application needs.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use seedlog_sim_test::{ConnectionAttempt, ConnectionOutcome, FirstRun, ServerKind, TrialServer};
+
+use crate::draft::{Draft, Table};
+use crate::hints::environment;
+use crate::hints::migrations::{self, Dialect, Script};
+use crate::hints::spring::Spring;
+use crate::log::Log;
+use crate::options::Options;
+use crate::repository::Repository;
+use crate::syntax::Settings;
+use crate::text::{capture, distinct, has_word, is_listed, letters, regex};
+
+pub const ENV: &str = "[test.env]";
+pub const HOSTS: &str = "[test.hosts]";
+const CONFIG_STUB: &str = "config-server";
+const EMPTY_CONFIG: &str = r#"{"name":"test","propertySources":[{"name":"test","source":{}}]}"#;
+const MAX_STUBS: usize = 12;
+
+/// What is known before the first run.
+#[derive(Clone, Copy)]
+pub struct Context<'a> {
+    pub options: &'a Options,
+    pub repository: &'a Repository,
+    pub spring: &'a Spring,
+    /// The names of the variables that the application inherits.
+    pub inherited: &'a BTreeSet<String>,
+}
+
+/// The response of a stub to one kind of request.
+pub struct Response {
+    pub service: String,
+    pub request: String,
+    pub body: String,
+}
+
+pub struct Setup<'a> {
+    context: Context<'a>,
+    documented: Settings,
+    variables: Settings,
+    /// The possible contents of each store by its key. The first is in use.
+    stores: BTreeMap<&'static str, VecDeque<Option<Script>>>,
+    /// The name of the stub at each address.
+    stubs: Settings,
+    pub responses: Vec<Response>,
+    ignored_stubs: Vec<String>,
+    balanced_services: BTreeSet<String>,
+    migration: Option<String>,
+    /// What has changed since the last run, for the user.
+    pub changes: Vec<String>,
+}
+
+/// A stub would make outputs of the logs and traces that quote an input.
+fn may_be_telemetry(attempt: &ConnectionAttempt) -> bool {
+    let path = attempt.request.as_ref().map_or("", |request| &request.path);
+    has_word(
+        &format!("{} {path}", attempt.to.host),
+        "traces spans telemetry logstash fluentd otel otlp",
+    )
+}
+
+impl<'a> Setup<'a> {
+    pub fn new(context: Context<'a>) -> Setup<'a> {
+        let Context { repository, spring, .. } = context;
+        let mut setup = Setup {
+            context,
+            documented: environment::documented(repository),
+            variables: spring.standalone_variables(repository),
+            stores: BTreeMap::new(),
+            stubs: Settings::new(),
+            responses: Vec::new(),
+            ignored_stubs: Vec::new(),
+            balanced_services: BTreeSet::new(),
+            migration: None,
+            changes: Vec::new(),
+        };
+        let mut names: Vec<String> = setup.documented.keys().cloned().collect();
+        names.retain(|name| repository.uses(&[name]));
+        names.extend(spring.required_variables().into_iter().map(str::to_owned));
+        setup.add_variables(&names);
+        // Each of these saves a start of the JVM.
+        for store in ["postgres", "mysql"] {
+            if spring.mentions(&format!("dbc:{store}")) {
+                setup.add_store(store);
+            }
+        }
+        if repository.uses(&["starter-data-mongodb"]) {
+            setup.add_store("mongodb");
+        }
+        for target in context.options.hosts.iter().filter_map(|host| host.rsplit('=').next()) {
+            let stores = ["postgres", "mysql", "mongodb", "redis"].into_iter();
+            stores.filter(|store| *store == target).for_each(|store| setup.add_store(store));
+        }
+        setup
+    }
+
+    fn add_variables(&mut self, names: &[String]) {
+        let Context { options, repository, inherited, .. } = self.context;
+        let mut added = Vec::new();
+        for name in names.iter().filter(|name| environment::is_for_application(name)) {
+            let is_given = options.env.iter().any(|given| given.split('=').next() == Some(name));
+            let is_set = is_given || inherited.contains(name) || self.variables.contains_key(name);
+            let documented = self.documented.get(name).cloned();
+            if !is_set
+                && let Some(value) = documented.or_else(|| environment::guess(repository, name))
+            {
+                self.variables.insert(name.clone(), value);
+                added.push(name.as_str());
+            }
+        }
+        match added.len() {
+            0 => {}
+            1..=3 => self.changes.push(added.join(", ")),
+            count => self.changes.push(format!("{count} variables")),
+        }
+    }
+
+    fn add_store(&mut self, key: &'static str) {
+        let Context { options, repository, spring, .. } = self.context;
+        if self.stores.contains_key(key) || options.keys().contains_key(key) {
+            return;
+        }
+        let contents = match key {
+            _ if options.reset.is_some() => vec![None],
+            "postgres" => migrations::choices(repository, spring, Dialect::Postgres),
+            "mysql" => migrations::choices(repository, spring, Dialect::MySql),
+            _ => vec![None],
+        };
+        self.changes.push(describe_store(key, contents[0].as_ref()));
+        self.stores.insert(key, contents.into());
+        // The test's own DATABASE_URL would replace a default that names a driver.
+        let url = regex!(r"\b((?:postgresql|mysql)\+\w+)://");
+        let scheme = repository.own_code().find_map(|file| capture(url, &file.text));
+        if let Some(scheme) = scheme.filter(|scheme| scheme.starts_with(key))
+            && repository.uses(&["DATABASE_URL", "database_url"])
+        {
+            self.variables
+                .entry("DATABASE_URL".into())
+                .or_insert(format!("{scheme}://test@{key}/test"));
+        }
+    }
+
+    /// Gives a database its next possible content, and returns whether there is one.
+    pub fn replace_content(&mut self) -> bool {
+        let Some((key, contents)) = self.stores.iter_mut().find(|store| store.1.len() > 1) else {
+            return false;
+        };
+        contents.pop_front();
+        self.changes.push(describe_store(key, contents[0].as_ref()));
+        true
+    }
+
+    /// Lets the application's own tools create its tables.
+    fn add_migration(&mut self) {
+        let Context { options, repository, .. } = self.context;
+        let mut words = options.command.iter().flat_map(|argument| argument.split(' '));
+        let python = words
+            .find(|word| regex!(r"^[\w./-]*python[\d.]*$").is_match(word))
+            .unwrap_or("python3");
+        let has_file = |name: &str| repository.files.iter().any(|file| file.location() == name);
+        let generate = "SPRING_JPA_HIBERNATE_DDLAUTO";
+        if repository.uses(&["starter-data-jpa"]) && !self.variables.contains_key(generate) {
+            self.variables.insert(generate.into(), "update".into());
+            self.changes.push("tables from Hibernate".into());
+        } else if self.migration.is_none() && options.reset.is_none() {
+            let alembic =
+                has_file("alembic.ini").then(|| format!("{python} -m alembic upgrade head"));
+            self.migration =
+                alembic.or(has_file("manage.py").then(|| format!("{python} manage.py migrate")));
+            self.changes.extend(self.migration.iter().map(|command| format!("`{command}`")));
+        }
+    }
+
+    fn add_stub(&mut self, address: String, name: &str) {
+        if self.stubs.contains_key(&address) || self.stubs.len() >= MAX_STUBS {
+            return;
+        }
+        let mut name = regex!(r"[^\w-]").replace_all(name, "-").into_owned();
+        let reserved = "bootstrap broker registry dir instance inputs http kafka ignore \
+             postgres mysql mongodb redis";
+        if is_listed(&name, reserved) || self.stubs.values().any(|known| *known == name) {
+            name = format!("api-{}", self.stubs.len() + 1);
+        }
+        if name == CONFIG_STUB {
+            for request in ["GET /*/*", "GET /*/*/*"] {
+                self.responses.push(Response {
+                    service: name.clone(),
+                    request: request.into(),
+                    body: EMPTY_CONFIG.into(),
+                });
+            }
+        }
+        self.changes.push(format!("a stub for {address}"));
+        self.stubs.insert(address, name);
+    }
+
+    fn add_server(&mut self, attempt: &ConnectionAttempt) {
+        let address = attempt.to.to_string();
+        let is_web = matches!(attempt.kind, ServerKind::Http | ServerKind::Tls);
+        let is_config = attempt.outcome == ConnectionOutcome::Exempt("remote configuration");
+        if is_config && self.context.spring.requires_config_server() {
+            self.add_stub(address, CONFIG_STUB);
+        } else if attempt.is_obstacle()
+            && let ServerKind::Store(product) = attempt.kind
+        {
+            self.add_store(product.option);
+        } else if attempt.is_obstacle() && is_web && !may_be_telemetry(attempt) {
+            self.add_stub(address, &attempt.service_name());
+        }
+    }
+
+    /// Adds what a run has lacked.
+    pub fn update(&mut self, run: &FirstRun, log: &Log) {
+        run.attempts.iter().for_each(|attempt| self.add_server(attempt));
+        for service in log.unknown_services() {
+            self.balanced_services.insert(service.into());
+            self.add_stub(format!("{}:80", service.to_lowercase()), &service.to_lowercase());
+        }
+        if !self.changes.is_empty() || run.inputs.with_output > 0 {
+            return;
+        }
+        let has_started =
+            !run.flows.is_empty() || (run.exit.is_none() && !run.listeners.is_empty());
+        if log.lacks_table() && !self.replace_content() {
+            self.add_migration();
+        } else if !has_started && self.changes.is_empty() && log.has_table_conflict() {
+            self.replace_content();
+        }
+        // An application that reads topics may still lack the name of its output or of an API.
+        if self.changes.is_empty() && !(has_started && self.context.spring.is_used()) {
+            let required = environment::required(self.context.repository).into_iter();
+            let mut names: Vec<String> = required.map(str::to_owned).collect();
+            if has_started {
+                names.retain(|name| has_word(name, "topic url") && log.error().is_some());
+            } else {
+                names.extend(log.missing_variables());
+                names.extend(self.documented.keys().cloned());
+            }
+            self.add_variables(&names);
+        }
+    }
+
+    /// Removes what a successful run has not used, and waives the stubs that no input affects.
+    pub fn prune(&mut self, run: &FirstRun) {
+        self.stores.retain(|key, _| {
+            run.attempts.iter().any(|attempt| {
+                let ConnectionOutcome::Forwarded(server) = &attempt.outcome else { return false };
+                matches!(server, TrialServer::Dependency(name) if letters(name).starts_with(key))
+            })
+        });
+        self.stubs.retain(|_, name| run.stub_calls.iter().any(|call| call.service == *name));
+        self.responses.retain(|response| self.stubs.values().any(|name| *name == response.service));
+        for name in self.stubs.values() {
+            let mut calls = run.stub_calls.iter().filter(|call| call.service == *name);
+            let is_periodic =
+                |path: &str| has_word(path, "heartbeat health register instances ping");
+            if name == CONFIG_STUB || calls.all(|call| !call.has_tokens && is_periodic(&call.path))
+            {
+                self.ignored_stubs.push(name.clone());
+            }
+        }
+    }
+
+    /// Returns the key of the SQL database.
+    pub fn database(&self) -> Option<&'static str> {
+        ["postgres", "mysql"].into_iter().find(|key| self.stores.contains_key(key))
+    }
+
+    /// Returns the files in which a SCRAM server finds the application's password.
+    fn password_files(&self) -> Vec<String> {
+        let Context { repository, spring, .. } = self.context;
+        let login = regex!(r"mongodb://\S+@|(?s:(?:mongo|Mongo|MONGO|SCRAM).*(?i:password))");
+        let files = repository.files.iter().filter(|file| {
+            (file.distance == 0 || spring.is_served(file))
+                && (file.text.contains("SCRAM") || self.stores.contains_key("mongodb"))
+                && !file.has_extension("md sh")
+                && !file.name().contains("compose")
+                && login.is_match(&file.text)
+        });
+        files.take(5).map(|file| file.location()).collect()
+    }
+
+    /// `path_for` returns where a new file with some name goes.
+    pub fn write(&self, draft: &mut Draft, path_for: &dyn Fn(&str) -> String) {
+        for (key, contents) in &self.stores {
+            match &contents[0] {
+                None => draft.test.set(key, true).comment("A private server that starts empty."),
+                Some(script) if script.is_verbatim => draft.test.set(key, script.origin.as_str()),
+                Some(Script { origin, text, .. }) => {
+                    let path = path_for(&format!("{key}.sql"));
+                    draft.files.insert(path.clone(), text.clone());
+                    draft.test.set(key, path).comment(format!("A copy of the SQL in {origin}."))
+                }
+            };
+        }
+        draft.test.set_list("reset", self.migration.as_slice()).comment("Creates the tables.");
+        draft.test.set_list("password-file", &self.password_files());
+        let stubs = draft.test.set_list("http", &distinct(self.stubs.values().cloned()));
+        stubs.comment(
+            "Stubs, which respond with 200 and {} unless a [[test.route]] says otherwise.",
+        );
+        draft.test.set_list("ignore-call", &self.ignored_stubs).comment("These get no outputs.");
+        for (name, value) in &self.variables {
+            draft.table(ENV).set(name, value.as_str());
+        }
+        if !self.balanced_services.is_empty() {
+            let instances = self.balanced_services.iter().map(|name| {
+                let prefix = "spring.cloud.discovery.client.simple.instances";
+                format!(r#""{prefix}.{name}[0].uri":"http://{name}:80""#)
+            });
+            let json = format!("{{{}}}", instances.collect::<Vec<_>>().join(","));
+            draft.table(ENV).set("SPRING_APPLICATION_JSON", json);
+        }
+        for (address, name) in &self.stubs {
+            draft.table(HOSTS).set(address, name.as_str());
+        }
+        for Response { service, request, body } in &self.responses {
+            let mut table = Table::new("[[test.route]]");
+            table.set("http", service.as_str());
+            table.set("request", request.as_str());
+            table.set("body", body.as_str());
+            draft.tables.push(table);
+        }
+    }
+}
+
+fn describe_store(key: &str, script: Option<&Script>) -> String {
+    script.map_or(format!("{key} (empty)"), |script| format!("{key} ({})", script.origin))
+}

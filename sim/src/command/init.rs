@@ -1,0 +1,48 @@
+//! `sim init`: writes the test file of an application.
+
+use std::path::Path;
+
+use clap::Args;
+use seedlog_sim_init::{Options, init};
+use serde_json::Value;
+
+use super::output::{CommandReport, Output, warn};
+use super::progress;
+use super::test::{DEFAULT_FILE, with_console};
+use crate::run::Verdict;
+
+#[derive(Args, Debug)]
+pub struct InitArgs {
+    #[command(flatten)]
+    pub options: Options,
+    /// Print the application's output after each run.
+    #[arg(long, short)]
+    pub verbose: bool,
+}
+
+/// Writes the file, and returns the exit code of an undecided test if it needs an edit.
+///
+/// # Errors
+/// Returns a one-line message for the user.
+pub fn command(args: &InitArgs) -> Result<u8, String> {
+    let path = Path::new(DEFAULT_FILE);
+    let written = match with_console(args.verbose, |console| init(path, &args.options, console)) {
+        Err(_) if progress::is_interrupted() => {
+            warn("sim: interrupted; no file was written");
+            return Ok(progress::INTERRUPTED);
+        }
+        result => result.map_err(|error| error.to_string())?,
+    };
+    let files = [vec![DEFAULT_FILE.into()], written.other_files].concat().join(" and ");
+    let edit =
+        written.marked_line.map(|line| format!("complete line {line} of {DEFAULT_FILE}, then "));
+    let verdict = if edit.is_some() { Verdict::Undecided } else { Verdict::Held };
+    let text = format!(
+        "\n{}\nwrote:   {files}\nstarts:  {}\nnext:    {}run `sim test`\n",
+        written.text,
+        written.starts,
+        edit.unwrap_or_default()
+    );
+    let output = Output { json: false, junit: None, html: None };
+    output.write(CommandReport::new(verdict, text, Value::Null))
+}
