@@ -1,7 +1,7 @@
 //! Gives the authority of a test to its application, in files and in environment variables.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
 use tokio_rustls::rustls::pki_types::CertificateDer;
@@ -12,6 +12,7 @@ use crate::tls::Tls;
 use crate::trust_store;
 
 const CERTIFICATE: &str = "CERTIFICATE";
+const BUNDLE: &str = "roots.pem";
 /// Where systems keep their trusted roots.
 const SYSTEM_BUNDLES: [&str; 4] = [
     "/etc/ssl/certs/ca-certificates.crt",
@@ -46,6 +47,9 @@ pub struct Trust {
     pub placeholders: BTreeMap<String, String>,
     /// It is empty unless [`Tls::is_used`], so other applications keep their own roots.
     pub variables: BTreeMap<String, String>,
+    /// What an isolated command should find in each file with the system's roots. The prebuilt
+    /// librdkafka reads only those, and no variable.
+    pub replaced_files: BTreeMap<PathBuf, PathBuf>,
 }
 
 impl Tls {
@@ -59,7 +63,10 @@ impl Tls {
         let certificate = write(directory, "client.pem", pem(CERTIFICATE, &client.certificate))?;
         let key = write(directory, "client.key", pem("PRIVATE KEY", &client.key))?;
         let mut variables = BTreeMap::new();
+        let mut replaced_files = BTreeMap::new();
         if self.is_used() {
+            let bundles = SYSTEM_BUNDLES.iter().flat_map(fs::canonicalize);
+            replaced_files.extend(bundles.map(|path| (path, directory.join(BUNDLE))));
             variables = default_roots(directory, root)?;
             variables.extend(AUTHORITY_VARIABLES.map(|name| (name.into(), authority.clone())));
             for prefix in JAVA_PREFIXES {
@@ -73,7 +80,7 @@ impl Tls {
             ("tls-certificate".into(), certificate),
             ("tls-key".into(), key),
         ]);
-        Ok(Trust { placeholders, variables })
+        Ok(Trust { placeholders, variables, replaced_files })
     }
 }
 
@@ -82,28 +89,14 @@ fn default_roots(directory: &Path, root: &[u8]) -> io::Result<BTreeMap<String, S
     let mut roots = vec![root.to_vec()];
     roots.extend(inherited_roots());
     let bundle = String::from_iter(roots.iter().map(|root| pem(CERTIFICATE, root)));
-    let bundle = write(directory, "roots.pem", bundle)?;
+    let bundle = write(directory, BUNDLE, bundle)?;
     let store = write(directory, "roots.p12", trust_store::encode(&roots))?;
     let mut variables = BTreeMap::from(BUNDLE_VARIABLES.map(|name| (name.into(), bundle.clone())));
-    let settings = write(directory, "openssl.cnf", openssl_settings(&bundle))?;
-    variables.insert("OPENSSL_CONF".into(), settings);
     let inherited = env::var(JAVA_OPTIONS).unwrap_or_default();
     let store = store.replace('"', "\"'\"'\"");
     variables
         .insert(JAVA_OPTIONS.into(), format!("{inherited} -Djavax.net.ssl.trustStore=\"{store}\""));
     Ok(variables)
-}
-
-/// The prebuilt librdkafka ignores `SSL_CERT_FILE`, but its OpenSSL reads these settings. They also
-/// take precedence over the authorities in an application's configuration.
-fn openssl_settings(bundle: &str) -> String {
-    let bundle = bundle.replace('\\', "\\\\").replace('"', "\\\"");
-    format!(
-        "openssl_conf = modules\nnodejs_conf = modules\n\
-         [modules]\nssl_conf = contexts\n\
-         [contexts]\nsystem_default = defaults\n\
-         [defaults]\nVerifyCAFile = \"{bundle}\"\n"
-    )
 }
 
 fn inherited_roots() -> BTreeSet<Vec<u8>> {
