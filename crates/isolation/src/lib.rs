@@ -16,9 +16,10 @@ mod platform;
 #[path = "other.rs"]
 mod platform;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
@@ -51,7 +52,20 @@ impl Network {
     /// # Errors
     /// Fails if this process cannot have more files or threads.
     pub fn isolate(&self, command: &mut Command) -> io::Result<()> {
-        self.0.isolate(command)
+        self.isolate_with_files(command, &BTreeMap::new())
+    }
+
+    /// Is like [`Network::isolate`]. Only this command sees each existing file that is a key of
+    /// `replaced` with the content of the file that is its value.
+    ///
+    /// # Errors
+    /// Fails as [`Network::isolate`] does.
+    pub fn isolate_with_files(
+        &self,
+        command: &mut Command,
+        replaced: &BTreeMap<PathBuf, PathBuf>,
+    ) -> io::Result<()> {
+        self.0.isolate(command, replaced)
     }
 
     /// Returns the address to which the name of this host resolves in the network.

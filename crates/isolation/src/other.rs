@@ -1,8 +1,9 @@
 //! The platforms that have no private networks.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
@@ -21,7 +22,7 @@ impl Network {
         Err(Unavailable::Platform)
     }
 
-    pub const fn isolate(&self, _: &mut Command) -> io::Result<()> {
+    pub const fn isolate(&self, _: &mut Command, _: &BTreeMap<PathBuf, PathBuf>) -> io::Result<()> {
         match *self {}
     }
 

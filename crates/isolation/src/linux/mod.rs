@@ -28,10 +28,11 @@ mod sockets;
 mod sys;
 mod unix;
 
+use std::collections::BTreeMap;
 use std::io::{self, PipeWriter};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::os::unix::net::UnixStream;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,6 +44,7 @@ use self::context::Context;
 use self::datagrams::Datagrams;
 use self::diagnosis::{Failure, during};
 use self::gateway::Gateway;
+use self::mounts::Binding;
 use self::names::Names;
 use self::namespaces::Namespaces;
 use self::sockets::Sockets;
@@ -78,10 +80,20 @@ impl Network {
         Ok(Network { namespaces, context, _running: running })
     }
 
-    pub fn isolate(&self, command: &mut Command) -> io::Result<()> {
+    pub fn isolate(
+        &self,
+        command: &mut Command,
+        replaced: &BTreeMap<PathBuf, PathBuf>,
+    ) -> io::Result<()> {
         let (sender, receiver) = UnixStream::pair()?;
         let namespaces = self.namespaces.clone();
-        sys::before_exec(command, move || sys::send_descriptor(&sender, &namespaces.confine()?));
+        let bindings = replaced.iter().map(|(target, source)| Binding::new(source, target));
+        let bindings = bindings.collect::<io::Result<Vec<Binding>>>()?;
+        sys::before_exec(command, move || {
+            let notifications = namespaces.confine()?;
+            bindings.iter().try_for_each(Binding::apply)?;
+            sys::send_descriptor(&sender, &notifications)
+        });
         self.context.spawn(move |context| intercept::serve(context, receiver))
     }
 

@@ -1,7 +1,8 @@
-//! Replaces the configuration of the resolvers in a private mount namespace.
+//! Replaces the configuration of the resolvers, and other files, in a private mount namespace.
 
-use std::ffi::{CStr, OsStr};
+use std::ffi::{CStr, CString, OsStr};
 use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
 use std::{fs, io};
 
 use super::names::Names;
@@ -16,6 +17,26 @@ struct Replacement {
     staged: &'static CStr,
     target: &'static CStr,
     text: String,
+}
+
+/// A file that covers another.
+pub struct Binding {
+    source: CString,
+    target: CString,
+}
+
+impl Binding {
+    pub fn new(source: &Path, target: &Path) -> io::Result<Binding> {
+        Ok(Binding {
+            source: CString::new(source.as_os_str().as_bytes())?,
+            target: CString::new(target.as_os_str().as_bytes())?,
+        })
+    }
+
+    /// Must follow [`Mounts::apply`].
+    pub fn apply(&self) -> io::Result<()> {
+        sys::mount(&self.source, &self.target, libc::MS_BIND)
+    }
 }
 
 pub struct Mounts([Replacement; 3]);
