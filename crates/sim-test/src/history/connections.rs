@@ -204,7 +204,7 @@ impl ConnectionAttempt {
             }
             ServerKind::Kafka => format!("pass --host {to}=kafka"),
             ServerKind::Registry => format!("pass --host {to}=registry"),
-            ServerKind::Store(product) => format!("pass {}", product.usage),
+            ServerKind::Store(product) => format!("pass --{}", product.option),
             ServerKind::Http | ServerKind::Tls => {
                 format!("for an HTTP stub, pass --http {name} --host {to}={name}")
             }

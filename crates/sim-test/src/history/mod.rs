@@ -450,6 +450,8 @@ pub struct History {
     pub has_outside_server: bool,
     /// What isolated commands have tried to reach, apart from the addresses of placeholders.
     pub connections: Vec<ConnectionAttempt>,
+    /// When the first of those was refused that may have been for an output.
+    pub refused_at: Option<Instant>,
     pub traffic: TopicTraffic,
     /// Known only in a run without faults.
     pub logged_errors: ErrorCounts,

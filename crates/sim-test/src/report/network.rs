@@ -30,10 +30,7 @@ pub fn rows(test: &Test, results: &Results) -> Vec<Row> {
         groups.entry(attempt.outcome.to_string()).or_default().insert(text);
     }
     if groups.is_empty() && test.options.isolate {
-        return vec![(
-            "network",
-            "isolated; no address was tried besides those of the test".into(),
-        )];
+        return vec![("network", "isolated".into())];
     }
     let texts = groups
         .into_iter()

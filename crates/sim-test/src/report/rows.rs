@@ -11,7 +11,7 @@ use super::{Row, number};
 use crate::baseline::Baseline;
 use crate::call::TableName;
 use crate::claim::Kind;
-use crate::coverage::{Coverage, DeadEnd, Entry, Status, UnknownWrite};
+use crate::coverage::{Coverage, DeadEnd, Entry, Example, Status, UnknownWrite, round_at};
 use crate::fault::{Class, Fault, Target, describe_all};
 use crate::history::{Destination, describe_duration};
 use crate::roles::Role;
@@ -181,9 +181,11 @@ pub fn undecided_by_coverage(coverage: &Coverage) -> Option<Undecided> {
 /// Returns a reason if a trial had an unknown write, or inputs ended in a topic of unknown purpose.
 pub fn undecided_by_judgment(coverage: &Coverage) -> Option<Undecided> {
     if let Some(UnknownWrite { reason, example }) = &coverage.unknown_write {
+        let refused_at = example.trial.history.refused_at;
+        let round = refused_at.map_or(example.round, |at| round_at(&example.trial.rounds, at));
         return Some(Undecided {
-            example: Some(example.clone()),
-            faults: example.trial.faults_in(0..=example.round),
+            example: Some(Example { round, ..example.clone() }),
+            faults: example.trial.faults_in(0..=round),
             ..Undecided::new(reason.clone())
         });
     }

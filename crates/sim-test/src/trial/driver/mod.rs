@@ -398,6 +398,8 @@ impl<'a> Driver<'a> {
         self.cluster.read(history).map_err(Stall::Unreadable)?;
         self.cluster.check().map_err(Fatal::Cluster)?;
         self.instances.record_connections(history)?;
+        let refused_at = history.refused_at.unwrap_or(self.cluster.now());
+        history.refused_at = history.has_refused_connection().then_some(refused_at);
         history.has_outside_server |= !self.clock.outside_servers().is_empty();
         self.poll_source_and_tables()
     }
