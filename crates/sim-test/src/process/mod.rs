@@ -186,7 +186,7 @@ impl Workspace {
             }
             if let Some(parameters) = launch.parameters.filter(|_| test.options.isolate) {
                 let network = parameters.network.as_ref().expect("an isolated trial has networks");
-                network.isolate(&mut command)?;
+                network.isolate_with_files(&mut command, &parameters.trust.replaced_files)?;
             }
             let (reader, writer) = io::pipe()?;
             let stdout = if launch.captures { Stdio::piped() } else { writer.try_clone()?.into() };
