@@ -46,6 +46,7 @@ pub struct Feed {
     pub is_settled: bool,
     waiting: VecDeque<Proposal>,
     repairs: usize,
+    /// Whether the current proposal corrects the best one.
     is_repaired: bool,
 }
 
@@ -127,6 +128,12 @@ impl Feed {
         });
     }
 
+    /// Returns the input that was sent alone, if the log says how to correct it.
+    pub fn repaired(&self, log: &Log) -> Option<Candidate> {
+        let [sent] = &self.current[..] else { return None };
+        repair(&sent.candidate, &log.0).filter(|_| self.repairs < MAX_REPAIRS)
+    }
+
     pub fn update(&mut self, flow: &Flow, log: &Log, survives: bool) {
         let [sent] = &self.current.clone()[..] else { return self.choose(flow, survives) };
         // A route that leads to no record has nothing to do with Kafka.
@@ -154,11 +161,10 @@ impl Feed {
         }
         let is_closed =
             flow.refusals.iter().any(|response| regex!(r"\b(30\d|40[1345])\b").is_match(response));
-        if self.repairs < MAX_REPAIRS
-            && let Some(repaired) = repair(&sent.candidate, &log.0)
-        {
+        if let Some(repaired) = self.repaired(log) {
             self.repairs += 1;
-            self.is_repaired = true;
+            let origin = self.best.as_ref().map(|best| &best.proposal.candidate.origin);
+            self.is_repaired = origin == Some(&repaired.origin);
             self.waiting.retain(|proposal| proposal.candidate != sent.candidate);
             self.current = proposals(&repaired);
             self.current.drain(1..).rev().for_each(|proposal| self.waiting.push_front(proposal));

@@ -30,7 +30,13 @@ impl Log {
     }
 
     pub fn error(&self) -> Option<String> {
-        application_error(&self.0.lines().collect::<Vec<_>>())
+        // Clients log these while a topic is created, and exporters because they are refused.
+        let harmless = regex!(
+            r"Response Metadata|UNKNOWN_TOPIC_OR|LEADER_NOT_AVAILABLE",
+            r"|(?i:zipkin|otlp|jaeger|eureka|export (spans|traces|metrics|logs))"
+        );
+        let lines = self.0.lines().filter(|line| !harmless.is_match(line));
+        application_error(&lines.collect::<Vec<_>>())
     }
 
     pub fn lacks_table(&self) -> bool {

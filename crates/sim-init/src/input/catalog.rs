@@ -3,10 +3,12 @@
 use std::cmp::Reverse;
 
 use seedlog_schemas::{IdKind, Schema};
+use seedlog_sim_test::StubCall;
 
 use super::accesses;
 use super::candidate::Candidate;
 use super::handlers::{self, Endpoint, Handler};
+use super::repair::add_missing_fields;
 use super::samples::{self, Sample};
 use super::schemas::{self, Definition};
 use super::shape::{Placement, Shape, Variant, is_selector};
@@ -142,19 +144,24 @@ impl<'a> Catalog<'a> {
     }
 
     /// Returns a response for a stub, with the fields that its client may expect.
-    pub fn response(&self, path: &str) -> String {
+    pub fn response(&self, call: &StubCall, log: &str) -> String {
+        let path = &call.path;
         let records = self.types.records().filter(|found| {
             found.file.distance == 0
                 && has_word(found.name, "response result dto")
                 && shared_words(path, found.name) > 0
         });
         let best = records.max_by_key(|found| shared_words(path, found.name));
-        let Some(shape) = best.map(|found| self.types.shape(found, &[])) else {
-            return r#"{"id":"{token}","status":"success","success":true}"#.into();
-        };
+        let success = serde_json::json!({ "id": "1", "status": "success", "success": true });
+        let declared = best.map(|found| self.types.shape(found, &[]));
+        let mut shape = declared.unwrap_or_else(|| Shape::of_sample("", &success));
+        add_missing_fields(&mut shape, log);
         let text = shape.render(Variant { placement: Placement::Text, choice: 0, subject: "" });
-        // A stub has no clock, and a lookup may have no token.
+        // A stub has no clock.
         let text = text.replace("{now:iso}", "2025-01-15T10:00:00Z").replace("{now:s}", "1");
+        if call.has_tokens {
+            return text;
+        }
         text.replace("{token}", "1").replace("{uuid}", "00000000-0000-4000-8000-000000000001")
     }
 

@@ -14,7 +14,7 @@ fn set(shape: &mut Shape, name: &str, new: &Shape) {
     });
 }
 
-fn add_missing_fields(shape: &mut Shape, log: &str) {
+pub fn add_missing_fields(shape: &mut Shape, log: &str) {
     let missing = regex!(
         r#"(?m)KeyError[:(] ?['"](\w+)|(?i:error|failed)[^'\n]*: '(\w+)'$"#,
         r#"|^([\w.]+)\n\s*[fF]ield required|"missing","loc":\["body","(\w+)"\]"#,
@@ -68,7 +68,7 @@ fn correct_types(shape: &mut Shape, log: &str) {
 
 /// Makes numbers or UUIDs of the fields that an error without a name may be about.
 fn correct_unnamed(shape: &mut Shape, log: &str) {
-    let uuid = regex!("(?i)for type uuid|invalid uuid|badly formed hexadecimal UUID");
+    let uuid = regex!("(?i)(for|of) type uuid|uuid = |invalid uuid|badly formed hexadecimal UUID");
     let number = regex!(
         r"for type (integer|bigint|numeric|double)",
         r"|could not convert string to float|literal for int",
@@ -79,9 +79,11 @@ fn correct_unnamed(shape: &mut Shape, log: &str) {
     let needs_number = number.is_match(log);
     shape.for_each_field(&mut |field| {
         let last = words(&field.name).pop().unwrap_or_default();
-        if needs_uuid && last == "id" && matches!(field.shape, Shape::Unknown | Shape::Text) {
+        let may_be_number = last != "id" || contains_any(log, "integer bigint int()");
+        if needs_uuid && last == "id" && field.shape != Shape::Integer {
             field.shape = Shape::Uuid;
         } else if needs_number
+            && may_be_number
             && field.shape == Shape::Unknown
             && !contains_any(&last, "name mail time date currency")
             && last != "at"

@@ -270,6 +270,8 @@ fn text_for(name: &str, has_token: bool) -> String {
         "USD".into()
     } else if has_word(name, "country") {
         "US".into()
+    } else if has_word(name, "zip zipcode postal postcode") {
+        "10001".into()
     } else if has_word(name, "locale language") {
         "en".into()
     } else if has_word(name, "phone mobile") {

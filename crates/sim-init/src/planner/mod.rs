@@ -115,7 +115,7 @@ impl<'a> Planner<'a> {
         if is_discovery {
             self.add_topics(&found);
         }
-        if self.setup.changes.is_empty() {
+        if self.setup.changes.is_empty() && !self.can_repair(run) {
             self.add_responses(run, &log);
         }
         let is_changed = !self.setup.changes.is_empty();
@@ -167,6 +167,13 @@ impl<'a> Planner<'a> {
         self.questions.retain(|question| matches!(question, Question::Pattern { .. }));
     }
 
+    fn can_repair(&self, run: &FirstRun) -> bool {
+        run.flows.iter().any(|flow| {
+            let mut feeds = self.feeds.iter().filter(|feed| feed.name() == flow.origin);
+            feeds.any(|feed| feed.repaired(&Log::after_inputs(run, flow)).is_some())
+        })
+    }
+
     /// Gives a body to the calls after which the application has failed.
     fn add_responses(&mut self, run: &FirstRun, log: &Log) {
         let has_failed = run.inputs.with_output == 0
@@ -179,7 +186,7 @@ impl<'a> Planner<'a> {
             {
                 continue;
             }
-            let object = self.catalog.response(&call.path);
+            let object = self.catalog.response(call, &log.0);
             let body = if regex!(r"`(java.lang.B|b)oolean` from Object").is_match(&log.0) {
                 "true".into()
             } else if regex!(r"(List<\S+|;)` from Object|object into Go value of type \[")
