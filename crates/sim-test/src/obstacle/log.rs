@@ -13,7 +13,7 @@ const LEVEL_KEYS: [&str; 7] =
 const TEXT_KEYS: &str = "message msg event @m @mt renderedmessage error err error.message \
                          exception exc_info @x thrown cause stack_trace error.stack_trace";
 const FAILURE_WORDS: &str = "error exception fail failed failure invalid missing cannot can't \
-    couldn't unable refused denied malformed unexpected required rejected";
+    couldn't unable refused denied malformed unexpected required rejected exceeded";
 const FAILURE_PHRASES: [&str; 7] =
     ["not found", "not set", "must be", "could not", "no such", "already in use", "without a"];
 /// Lines that mention an error and do not say what it is, or that working applications print.
@@ -103,7 +103,7 @@ impl LoggedError {
         let level = match level {
             None if reports_failure(&lower) => Level::Error,
             // Some applications report a skipped input as ordinary information.
-            None | Some(Level::Info) => reports_rejection(&lower).then_some(Level::Warning)?,
+            None | Some(Level::Info) => reports_rejection(&lower).then_some(Level::Info)?,
             Some(level) => level,
         };
         if text.is_empty() || NOISE.iter().any(|noise| lower.contains(noise)) {
@@ -216,7 +216,10 @@ pub fn errors(lines: &[&str]) -> Vec<LoggedError> {
             || (starts_with_exception(line)
                 && lines[last_index..index].iter().skip(1).all(|between| is_in_trace(between)));
         if let Some(outer) = all.pop_if(|outer| is_detail && outer.text != error.text) {
-            error.symptom = error.symptom.into_iter().chain(outer.symptom).min();
+            // An exception may also follow a line that has nothing to do with it.
+            let inherited =
+                outer.symptom.filter(|_| cause(line).is_some() || error.symptom.is_none());
+            error.symptom = error.symptom.into_iter().chain(inherited).min();
         }
         last_index = index;
         all.push(error);
@@ -229,19 +232,26 @@ fn is_in_trace(line: &str) -> bool {
 }
 
 /// Returns the error that says most: the last of the highest level, if possible a recognized one.
-pub fn main_error(errors: Vec<LoggedError>) -> Option<LoggedError> {
-    let relevant = errors.into_iter().filter(|error| {
+pub fn main_error(errors: &[LoggedError]) -> Option<LoggedError> {
+    let relevant = errors.iter().filter(|error| {
         error.level > Level::Warning
             || error.symptom.is_some()
             || reports_failure(&error.text.to_lowercase())
     });
-    relevant.max_by_key(|error| (error.level, error.symptom.is_some()))
+    let last = relevant.max_by_key(|error| (error.level, error.symptom.is_some()))?;
+    // Each input repeats its error, and the log may end before the cause of the last one.
+    let rejections = errors.iter().filter(|error| {
+        error.level == last.level
+            && error.symptom.is_some_and(Symptom::is_about_input)
+            && error.symptom < last.symptom
+    });
+    Some(rejections.min_by_key(|error| error.symptom).unwrap_or(last).clone())
 }
 
 /// Returns the error that best explains a failure, from the lines that an application printed.
 #[must_use]
 pub fn application_error(lines: &[&str]) -> Option<String> {
-    main_error(errors(lines)).as_ref().map(LoggedError::quotation)
+    main_error(&errors(lines)).as_ref().map(LoggedError::quotation)
 }
 
 /// The errors that a running application has printed so far.
@@ -253,7 +263,8 @@ pub struct ErrorCounts {
 
 impl ErrorCounts {
     pub fn add_line(&mut self, line: &str) {
-        let Some(symptom) = LoggedError::parse(line).and_then(|error| error.symptom) else {
+        let error = LoggedError::parse(line).filter(|error| error.level > Level::Info);
+        let Some(symptom) = error.and_then(|error| error.symptom) else {
             return;
         };
         self.rejected_inputs += usize::from(symptom.is_about_input());

@@ -109,18 +109,16 @@ fn errors_since(run: &Finished, start: Instant) -> Vec<LoggedError> {
 /// Returns the number of lines in which the application rejects an input.
 pub fn rejections(run: &Finished) -> usize {
     let Some(first) = run.history.inputs.first() else { return 0 };
-    let mut counts = ErrorCounts::default();
-    for note in run.log.iter().filter(|note| note.at >= first.written) {
-        counts.add_line(&note.message);
-    }
-    counts.rejected_inputs
+    let notes = run.log.iter().filter(|note| note.at >= first.written);
+    let symptoms = notes.filter_map(|note| LoggedError::parse(&note.message)?.symptom);
+    symptoms.filter(|symptom| symptom.is_about_input()).count()
 }
 
 impl Obstacle {
     pub(crate) fn of(test: &Test, run: &Finished, failure: Failure, project: &Project) -> Obstacle {
         // An application that has started has got over its earlier errors.
         let start = run.history.inputs.first().map_or(Instant::ZERO, |first| first.written);
-        let error = log::main_error(errors_since(run, start));
+        let error = log::main_error(&errors_since(run, start));
         let facts = Facts { test, run, project, given: Given::of(test), error };
         let error = facts.error.as_ref().map(LoggedError::quotation);
         if let Some(obstacle) = facts.failed_connection() {

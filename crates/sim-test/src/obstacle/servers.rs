@@ -106,10 +106,10 @@ impl Facts<'_> {
     fn login_step(&self, failure: &LoginFailure) -> Step {
         match failure {
             LoginFailure::RejectedCertificate | LoginFailure::ClosedAfterCertificate => {
-                Step::plain(
-                    "if it has its own file of authorities, set that to {tls-ca}, or in Java to \
-                 {tls-truststore}",
-                )
+                let text = "make it trust {tls-ca} (ssl.ca.location in librdkafka), or \
+                            {tls-truststore} in Java";
+                Step::plain(text)
+                    .otherwise(isolate(&self.given, "if it uses the system's authorities"))
             }
             LoginFailure::Handshake(_) => Step::plain("let it use TLS 1.2 or 1.3 with ECDSA"),
             LoginFailure::UnsupportedMechanism(_) | LoginFailure::InvalidLogin => {
@@ -122,6 +122,9 @@ impl Facts<'_> {
     }
 
     fn add_server(&self, attempt: &ConnectionAttempt, purpose: &str) -> Step {
+        if attempt.kind == ServerKind::UDP || attempt.to.port == 0 {
+            return Step::plain("configure a host and a TCP port instead");
+        }
         let name = attempt.service_name();
         let host = |server: &str| Setting::new("hosts", format!("{}={server}", attempt.to));
         let settings = match attempt.kind {

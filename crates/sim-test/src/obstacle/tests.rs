@@ -14,6 +14,10 @@ fn the_cause_is_picked_from_the_log_of_each_language() {
              ... 3 more\n12:01 INFO closed after an error",
             "a.BadOrder: no lines",
         ),
+        (
+            "a.Exception: parse\nCaused by: a.Exception: bad UUID\nERROR again\na.Exception: parse",
+            "a.Exception: bad UUID",
+        ),
         ("APPLICATION FAILED TO START\nDescription:\n\nNo bean.\n\nAction:", "No bean."),
         (
             "ERROR:root:oops\nTraceback (most recent call last):\n  File \"a.py\", line 1\n    \

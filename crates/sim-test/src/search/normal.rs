@@ -95,7 +95,7 @@ fn may_be_waiting(run: &Finished) -> bool {
     !run.history.clock.is_simulated()
         && !run.history.inputs.is_empty()
         && run.observations.exits == 0
-        && rejections(run) < run.history.inputs.len().min(MANY_REJECTIONS)
+        && run.history.logged_errors.rejected_inputs < run.history.inputs.len().min(MANY_REJECTIONS)
 }
 
 /// Attributes a failure to start to the simulated clock, until the real one fails too.
