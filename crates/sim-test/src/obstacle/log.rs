@@ -89,7 +89,7 @@ impl LoggedError {
         }
         // The frames of a stack trace, and the settings that Java clients print, are indented.
         let text = cause(line).unwrap_or(line);
-        if starts_with_exception(text) {
+        if cause(line).is_some() || starts_with_exception(text) {
             LoggedError::new(Some(Level::Error), text)
         } else if text.starts_with(' ') {
             None
