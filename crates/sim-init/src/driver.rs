@@ -106,7 +106,8 @@ fn explore(
         draft.test.set("directory", current.display().to_string());
         let path = scratch.0.join("draft.toml");
         save(&path, &draft.text(&str::to_owned), &draft)?;
-        let console = Console { progress: &|_| (console.progress)(&title), ..*console };
+        let activity = format!("{title}: waiting for outputs");
+        let console = Console { progress: &|_| (console.progress)(&activity), ..*console };
         let test = Test::with_options(Some(&path), Spec::default(), SearchOptions::default());
         let goes_on = match test.map_err(Into::into).and_then(|test| first_run(&test, &console)) {
             Ok(found) => {

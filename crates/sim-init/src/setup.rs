@@ -34,7 +34,15 @@ pub struct Context<'a> {
 pub struct Response {
     pub service: String,
     pub request: String,
-    pub body: String,
+    pub bodies: Vec<String>,
+    /// The index of the body in use. After the last one, the first is used again.
+    pub attempt: usize,
+}
+
+impl Response {
+    pub fn new(service: &str, request: &str, bodies: Vec<String>) -> Response {
+        Response { service: service.into(), request: request.into(), bodies, attempt: 0 }
+    }
 }
 
 pub struct Setup<'a> {
@@ -43,6 +51,8 @@ pub struct Setup<'a> {
     variables: Settings,
     /// The possible contents of each store by its key. The first is in use.
     stores: BTreeMap<&'static str, VecDeque<Option<Script>>>,
+    /// The stores that were added before any connection to them.
+    expected_stores: Vec<&'static str>,
     /// The name of the stub at each address.
     stubs: Settings,
     pub responses: Vec<Response>,
@@ -62,6 +72,23 @@ fn may_be_telemetry(attempt: &ConnectionAttempt) -> bool {
     )
 }
 
+/// Returns the stores whose drivers the application has. Each saves a start.
+fn expected_stores(repository: &Repository, spring: &Spring) -> Vec<&'static str> {
+    let has_postgres = spring.mentions("dbc:postgres")
+        || repository.uses(&["psycopg", "asyncpg", "jackc/pgx", "lib/pq", "\"pg\":"]);
+    let has_mysql = spring.mentions("dbc:mysql")
+        || repository.uses(&["pymysql", "mysql.connector", "go-sql-driver/mysql\"", "mysql2"]);
+    let mongodb = ["starter-data-mongodb", "pymongo", "mongo-driver/mongo", "mongoose"];
+    let redis = ["starter-data-redis", "import redis", "from redis", "go-redis", "ioredis"];
+    let stores = [
+        (has_postgres && !has_mysql).then_some("postgres"),
+        (has_mysql && !has_postgres).then_some("mysql"),
+        repository.uses(&mongodb).then_some("mongodb"),
+        repository.uses(&redis).then_some("redis"),
+    ];
+    stores.into_iter().flatten().collect()
+}
+
 impl<'a> Setup<'a> {
     pub fn new(context: Context<'a>) -> Setup<'a> {
         let Context { repository, spring, .. } = context;
@@ -70,6 +97,7 @@ impl<'a> Setup<'a> {
             documented: environment::documented(repository),
             variables: spring.standalone_variables(repository),
             stores: BTreeMap::new(),
+            expected_stores: Vec::new(),
             stubs: Settings::new(),
             responses: Vec::new(),
             ignored_stubs: Vec::new(),
@@ -78,17 +106,13 @@ impl<'a> Setup<'a> {
             changes: Vec::new(),
         };
         let mut names: Vec<String> = setup.documented.keys().cloned().collect();
-        names.retain(|name| repository.uses(&[name]));
+        let loaded = environment::loaded(repository);
+        names.retain(|name| repository.uses(&[name]) && !loaded.contains_key(name));
         names.extend(spring.required_variables().into_iter().map(str::to_owned));
         setup.add_variables(&names);
-        // Each of these saves a start of the JVM.
-        for store in ["postgres", "mysql"] {
-            if spring.mentions(&format!("dbc:{store}")) {
-                setup.add_store(store);
-            }
-        }
-        if repository.uses(&["starter-data-mongodb"]) {
-            setup.add_store("mongodb");
+        for store in expected_stores(repository, spring) {
+            setup.add_store(store);
+            setup.expected_stores.push(store);
         }
         for target in context.options.hosts.iter().filter_map(|host| host.rsplit('=').next()) {
             let stores = ["postgres", "mysql", "mongodb", "redis"].into_iter();
@@ -153,6 +177,13 @@ impl<'a> Setup<'a> {
         true
     }
 
+    /// Leaves it to the runs to add stores, because an unused one may not be installed.
+    pub fn remove_expected_stores(&mut self) -> bool {
+        let expected = std::mem::take(&mut self.expected_stores);
+        self.stores.retain(|key, _| !expected.contains(key));
+        !expected.is_empty()
+    }
+
     /// Lets the application's own tools create its tables.
     fn add_migration(&mut self) {
         let Context { options, repository, .. } = self.context;
@@ -186,11 +217,7 @@ impl<'a> Setup<'a> {
         }
         if name == CONFIG_STUB {
             for request in ["GET /*/*", "GET /*/*/*"] {
-                self.responses.push(Response {
-                    service: name.clone(),
-                    request: request.into(),
-                    body: EMPTY_CONFIG.into(),
-                });
+                self.responses.push(Response::new(&name, request, vec![EMPTY_CONFIG.into()]));
             }
         }
         self.changes.push(format!("a stub for {address}"));
@@ -234,7 +261,9 @@ impl<'a> Setup<'a> {
             let required = environment::required(self.context.repository).into_iter();
             let mut names: Vec<String> = required.map(str::to_owned).collect();
             if has_started {
-                names.retain(|name| has_word(name, "topic url") && log.error().is_some());
+                let loaded = environment::loaded(self.context.repository);
+                names.retain(|name| has_word(name, "topic url") && !loaded.contains_key(name));
+                names.retain(|_| log.error().is_some());
             } else {
                 names.extend(log.missing_variables());
                 names.extend(self.documented.keys().cloned());
@@ -317,11 +346,14 @@ impl<'a> Setup<'a> {
         for (address, name) in &self.stubs {
             draft.table(HOSTS).set(address, name.as_str());
         }
-        for Response { service, request, body } in &self.responses {
+        for Response { service, request, bodies, attempt } in &self.responses {
             let mut table = Table::new("[[test.route]]");
             table.set("http", service.as_str());
             table.set("request", request.as_str());
-            table.set("body", body.as_str());
+            let body = table.set("body", bodies[attempt % bodies.len()].as_str());
+            if *attempt == bodies.len() {
+                body.comment("This is a guess. If inputs have no outputs, write a real response.");
+            }
             draft.tables.push(table);
         }
     }

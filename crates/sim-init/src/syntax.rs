@@ -23,6 +23,9 @@ fn yaml(text: &str) -> Vec<Value> {
     const MAX_DEPTH: usize = 64;
     const MAX_ANCHOR_BYTES: usize = 8_192;
     let text = regex!(r": (@[\w.-]+@)").replace_all(text, ": '$1'");
+    // Compose accepts a closing bracket that is not indented, unlike the standard.
+    let indented = format!("{}$1", " ".repeat(MAX_DEPTH));
+    let text = regex!(r"(?m)^ *([\]}]) *$").replace_all(&text, indented);
     let mut open = vec![Vec::new()];
     let mut open_anchors = Vec::new();
     let mut anchors: BTreeMap<usize, Value> = BTreeMap::new();

@@ -184,6 +184,9 @@ services:
   other: {image: x, environment: [OTHER=1]}
   app:
     build: .
+    command: [
+      run
+    ]
     environment:
       DB: postgres://me:s3cret@db/shop
       COPY: ${DB_PASSWORD}

@@ -60,6 +60,13 @@ pub fn documented(repository: &Repository) -> Settings {
     usable
 }
 
+/// Returns the variables that the application probably loads from a file by itself.
+pub fn loaded(repository: &Repository) -> Settings {
+    let has_loader = repository.uses(&["dotenv", ".env\"", ".env'"]);
+    let files = repository.own_files().filter(|file| has_loader && file.name() == ".env");
+    files.flat_map(|file| syntax::variables(&file.text)).collect()
+}
+
 /// Returns the variables that the code reads without a default.
 pub fn required(repository: &Repository) -> Vec<&str> {
     let read = regex!(

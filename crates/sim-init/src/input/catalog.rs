@@ -143,8 +143,25 @@ impl<'a> Catalog<'a> {
         routes.collect()
     }
 
-    /// Returns a response for a stub, with the fields that its client may expect.
-    pub fn response(&self, call: &StubCall, log: &str) -> String {
+    /// Returns the bodies that the client of a stub may expect, the likeliest first.
+    pub fn responses(&self, call: &StubCall, log: &str) -> Vec<String> {
+        let object = self.response(call, log);
+        let list = format!("[{object}]");
+        let reads_flag = ["Boolean.class", "Boolean.valueOf", "parseBoolean", "<Boolean>"];
+        if regex!(r"`(java.lang.B|b)oolean` from Object").is_match(log) {
+            vec!["true".into()]
+        } else if regex!(r"(List<\S+|;)` from Object|into Go value of type \[").is_match(log) {
+            vec![list]
+        } else if call.method != "GET" {
+            vec![object]
+        } else if self.repository.uses(&reads_flag) {
+            vec!["true".into(), object]
+        } else {
+            vec![object, list, "true".into()]
+        }
+    }
+
+    fn response(&self, call: &StubCall, log: &str) -> String {
         let path = &call.path;
         let records = self.types.records().filter(|found| {
             found.file.distance == 0
@@ -182,8 +199,8 @@ impl<'a> Catalog<'a> {
         }
         let mut default = Shape::Object(Vec::new());
         default.at(&["id"]);
-        all.push(Candidate::new("a guess".into(), subject, default, 1));
-        all.push(Candidate::new("a guess".into(), subject, Shape::Text, 0));
+        all.push(Candidate::new("the defaults".into(), subject, default, 1));
+        all.push(Candidate::new("the defaults".into(), subject, Shape::Text, 0));
         all
     }
 
@@ -204,7 +221,11 @@ impl<'a> Catalog<'a> {
         all_files.extend(self.repository.own_code().take(3 * MAX_FILES));
         let mut all = Vec::new();
         for files in [&receiver.files, &all_files] {
-            let shape = accesses::shape(files, receiver.subject);
+            let mut shape = accesses::shape(files, receiver.subject);
+            let mut names = shape.fields().iter().map(|field| &field.name);
+            if !shape.fields().is_empty() && !names.any(|name| IdKind::of(name).is_some()) {
+                shape.at(&["id"]);
+            }
             let origin = format!("the code in {}", first.location());
             let is_dynamic = first.has_extension("py js mjs cjs ts rb php");
             let score = if all.is_empty() && is_dynamic { ACCESSED } else { 2 * PER_WORD };

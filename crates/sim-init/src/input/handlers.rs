@@ -33,6 +33,11 @@ pub fn is_consumer(file: &File) -> bool {
         )
 }
 
+fn decodes_records(file: &File) -> bool {
+    file.text.contains("Unmarshal(")
+        && !has_word(&file.location(), "storage repository repo cache redis postgres db config")
+}
+
 /// Returns the line that declares the variable into which Go code decodes.
 fn go_target<'a>(before: &'a str, call: &str) -> Option<&'a str> {
     let variable = capture(regex!(r"^.*?(?:&|, )(\w+)\)"), call)?;
@@ -48,9 +53,7 @@ pub fn of_records<'a>(repository: &'a Repository, spring: &Spring) -> Vec<Handle
         r"|JSON\.parse|model_validate|from_(json|dict)|\(\*\*|value_type|Deserialize<|from_slice"
     );
     let mut handlers = Vec::new();
-    for file in
-        repository.own_code().filter(|file| is_consumer(file) || file.text.contains("Unmarshal("))
-    {
+    for file in repository.own_code().filter(|file| is_consumer(file) || decodes_records(file)) {
         for found in marker.find_iter(&file.text) {
             let start = file.text[..found.start()].rfind('\n').map_or(0, |at| at + 1);
             let before = tail(&file.text[..start], 1_500);

@@ -124,7 +124,7 @@ fn formatted_time(pattern: &str) -> String {
 fn constraint(text: &str) -> Option<Shape> {
     if let Some(pattern) = capture(regex!(r#"JsonFormat\([^)]*pattern *= *"([^"]+)"#), text) {
         Some(Shape::fixed_text(&formatted_time(pattern)))
-    } else if text.contains('{') {
+    } else if text.contains("{\n") {
         None
     } else if let Some(values) = capture(regex!(r"oneof=([\w -]+)"), text) {
         Some(choice(values.split(' ')))

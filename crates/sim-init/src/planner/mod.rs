@@ -10,7 +10,7 @@ use crate::feed::Feed;
 use crate::input::{Candidate, Catalog};
 use crate::log::Log;
 use crate::setup::{Context, Response, Setup};
-use crate::text::{has_word, regex};
+use crate::text::has_word;
 
 const MAX_RUNS: usize = 16;
 /// The runs without a hint after which a topic or a route is given up.
@@ -139,7 +139,9 @@ impl<'a> Planner<'a> {
             !feed.is_settled
                 && feed.current.iter().any(|next| next.candidate.encoding.schema.is_some())
         });
-        if matches!(error, FirstRunError::Store(_)) && self.setup.replace_content() {
+        if matches!(error, FirstRunError::Store(_))
+            && (self.setup.replace_content() || self.setup.remove_expected_stores())
+        {
             return Ok(true);
         } else if matches!(error, FirstRunError::Store(_) | FirstRunError::Interrupted) {
             return Err(error);
@@ -178,26 +180,27 @@ impl<'a> Planner<'a> {
     fn add_responses(&mut self, run: &FirstRun, log: &Log) {
         let has_failed = run.inputs.with_output == 0
             || run.flows.iter().any(|flow| Log::after_inputs(run, flow).error().is_some());
+        let mut seen = BTreeSet::new();
         for call in run.stub_calls.iter().filter(|call| has_failed && !call.is_before_inputs) {
             let request = format!("{} {}", call.method, call.path);
             let responses = &mut self.setup.responses;
-            if responses.iter().any(|known| known.request == request)
-                || call.path.contains(['{', ' '])
-            {
-                continue;
+            let mut of_service = responses.iter_mut().filter(|known| known.service == call.service);
+            match of_service.find(|known| known.request == request) {
+                // Calls with and without tokens are listed separately.
+                _ if call.path.contains(['{', ' ']) || !seen.insert(request.clone()) => continue,
+                Some(known) if run.has_outputs() || known.attempt == known.bodies.len() => continue,
+                Some(known) => {
+                    known.attempt += 1;
+                    if known.attempt == known.bodies.len() {
+                        continue;
+                    }
+                }
+                None => {
+                    let bodies = self.catalog.responses(call, &log.0);
+                    responses.push(Response::new(&call.service, &request, bodies));
+                }
             }
-            let object = self.catalog.response(call, &log.0);
-            let body = if regex!(r"`(java.lang.B|b)oolean` from Object").is_match(&log.0) {
-                "true".into()
-            } else if regex!(r"(List<\S+|;)` from Object|object into Go value of type \[")
-                .is_match(&log.0)
-            {
-                format!("[{object}]")
-            } else {
-                object
-            };
             self.setup.changes.push(format!("a response to {request}"));
-            responses.push(Response { service: call.service.clone(), request, body });
         }
     }
 

@@ -1,10 +1,10 @@
 //! Writes the test file for the next run, and the one for the user.
 
-use seedlog_sim_test::Question;
+use seedlog_sim_test::{ConnectionAttempt, Question};
 
 use super::Planner;
 use crate::draft::{Draft, Line, Table, key_text};
-use crate::feed::{COUNT, Feed, Outputs, Proposal};
+use crate::feed::{Attempt, COUNT, Feed, Outputs, Proposal};
 use crate::input::Encoding;
 use crate::log::Log;
 use crate::options::Options;
@@ -59,7 +59,7 @@ fn write_options(draft: &mut Draft, options: &Options) {
 
 fn new_draft(options: &Options) -> Draft {
     let mut draft = Draft::default();
-    draft.notes.push("The application loses no input. Run this test with `sim test`.".into());
+    draft.notes.push("`sim test` runs this file, and checks that no input is lost.".into());
     draft.test.set_list("command", &options.command);
     draft
         .test
@@ -125,20 +125,26 @@ impl Planner<'_> {
             self.write_working(&mut draft, options);
         }
         self.setup.write(&mut draft, path_for);
-        for attempt in self.result.run.attempts.iter().filter(|attempt| attempt.is_obstacle()) {
-            draft.notes.push(format!("The test has no server for {attempt}; see {HOSTS}."));
-            let line = draft.table(HOSTS).set(&attempt.to.to_string(), "ignore");
-            line.comment(
-                "The test has no verdict while this address is refused. If it \
-                 gets no outputs, enable the line.",
+        for attempt in self.refused() {
+            let step = format!(
+                "The test has no server for {attempt}. If the application works without it, and \
+                 it gets no outputs, keep \"ignore\". Otherwise, {}.",
+                attempt.next_step()
             );
-            line.comment(format!("Otherwise, {}.", attempt.next_step())).is_disabled = true;
+            let error = quote(Log::whole(&self.result.run).error().as_ref());
+            draft.table(HOSTS).set(&attempt.to.to_string(), "ignore").mark([step, error]);
         }
         if !self.works() {
             self.write_unfinished(&mut draft, options);
         }
         write_options(&mut draft, options);
         draft
+    }
+
+    /// A driver tries its default Unix socket if it lacks an address, which a variable gives it.
+    fn refused(&self) -> impl Iterator<Item = &ConnectionAttempt> {
+        let attempts = self.result.run.attempts.iter().filter(|attempt| attempt.is_obstacle());
+        attempts.filter(|attempt| attempt.to.port != 0 || self.works())
     }
 
     fn write_working(&self, draft: &mut Draft, options: &Options) {
@@ -222,41 +228,45 @@ impl Planner<'_> {
         let value = proposal
             .map(|proposal| write_value(table_of(draft, feed, is_alone), proposal, options));
         let error = quote(best.map_or_else(|| log.error(), |best| best.error.clone()).as_ref());
-        let refused = run.attempts.iter().find(|attempt| attempt.is_obstacle());
         if let Some(key) = self.setup.database().filter(|_| log.lacks_table()) {
             let step = "Name a file of SQL that creates the tables. Or write true, and \
                  add reset = \"YOUR MIGRATION COMMAND\".";
             draft.test.set(key, "schema.sql").mark([step.into(), error]);
-        } else if let Some(attempt) = refused {
-            let step = format!(
-                "If the application works without this server, keep \"ignore\". Otherwise, {}.",
-                attempt.next_step()
-            );
-            draft.table(HOSTS).set(&attempt.to.to_string(), "ignore").mark([step, error]);
+        } else if self.refused().next().is_some() {
+            draft.notes.push(format!("No input has had an output yet; see {HOSTS}."));
         } else if let Some(best) = best
             && let Some(value) = value
         {
-            let step = if best.outputs == Outputs::WithoutTokens {
-                "The outputs had no token. Put {token} in a field that reaches them. If \
-                 they are totals, add claim = \"changed=0\"."
-            } else if best.lacks_row {
-                "The input refers to a row that does not exist. Correct its IDs, or add \
-                 the row to the file of the database."
-            } else {
-                "No input had an output. Write a valid one, with {token} in a field that \
-                 reaches the output."
-            };
-            value.mark([step.into(), error]);
+            value.mark([input_step(best), error]);
         } else if run.exit.is_none() && !run.listeners.is_empty() && self.feeds.is_empty() {
             let step = "The application listens on a port, and read no topic. Name the \
                  request that makes it write a record; `value` is its body.";
             draft.test.set("input-http", "POST /path").mark([step.into(), error]);
         } else {
             let name = log.missing_variables().into_iter().next().unwrap_or("NAME".into());
-            let step = "The application got no inputs. Set the variable that it needs, or \
-                 remove this line and correct `command`.";
-            let seen = self.result.failure.iter().map(|failure| format!("The last run: {failure}"));
-            draft.table(ENV).set(&name, "").mark([step.into(), error].into_iter().chain(seen));
+            let step = "The application got no inputs. Set the variable that it lacks. Or fix the \
+                        error in another way, remove this file, and run `sim init` again.";
+            let seen =
+                self.result.failure.as_ref().map(|failure| format!("The last run: {failure}"));
+            draft.table(ENV).set(&name, "").mark([step.into(), seen.unwrap_or(error)]);
         }
+    }
+}
+
+/// Says what became of the best input, and how to correct it.
+fn input_step(best: &Attempt) -> String {
+    let valid = "Write a valid input, with {token} in a field that reaches the output.";
+    let rows = "If it refers to a row, add that to the file of the database, or add the process \
+                that creates it as a [[test.process]].";
+    if best.outputs == Outputs::WithoutTokens {
+        format!("The outputs had no token. {valid} If they are totals, add claim = \"changed=0\".")
+    } else if best.flow.diverted > 0
+        && let Some(topic) = best.flow.written.first()
+    {
+        format!("The inputs went to {topic}. {valid} {rows}")
+    } else if best.lacks_row {
+        format!("No input had an output. {valid} {rows}")
+    } else {
+        format!("No input had an output. {valid}")
     }
 }
