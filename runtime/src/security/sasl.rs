@@ -87,7 +87,13 @@ enum SaslStage {
     /// Waiting for the first token. If `wrapped`, tokens arrive in SaslAuthenticate requests.
     AwaitingToken { mechanism: Mechanism, wrapped: bool },
     /// The SCRAM challenge has been sent.
-    Challenge { user: String, mechanism: ScramMechanism, keys: Keys, challenge: Box<Challenge>, wrapped: bool },
+    Challenge {
+        user: String,
+        mechanism: ScramMechanism,
+        keys: Keys,
+        challenge: Box<Challenge>,
+        wrapped: bool,
+    },
 }
 
 /// The SASL state of one connection.
@@ -143,10 +149,12 @@ impl Login {
                 .send_challenge(mechanism, &token, wrapped, node)
                 .await
                 .map(|reply| (reply, None)),
-            SaslStage::Challenge { user, mechanism, keys, challenge, .. } => challenge.check(&keys, &token).map_or_else(
-                || Err(invalid(mechanism)),
-                |reply| Ok((reply.into(), Some((user, Mechanism::Scram(mechanism))))),
-            ),
+            SaslStage::Challenge { user, mechanism, keys, challenge, .. } => {
+                challenge.check(&keys, &token).map_or_else(
+                    || Err(invalid(mechanism)),
+                    |reply| Ok((reply.into(), Some((user, Mechanism::Scram(mechanism))))),
+                )
+            }
         };
         let done = done.and_then(|(token, user)| Ok((token, self.prove(user)?)));
         match (done, head) {
@@ -214,7 +222,8 @@ impl Login {
         let algorithm = scram_algorithm(mechanism);
         let iterations = credential.iterations.into();
         let challenge = Box::new(Challenge::new(algorithm, &credential.salt, iterations, &first));
-        let keys = Keys { stored: credential.stored_key.to_vec(), server: credential.server_key.to_vec() };
+        let keys =
+            Keys { stored: credential.stored_key.to_vec(), server: credential.server_key.to_vec() };
         let reply = challenge.message.clone();
         self.stage = SaslStage::Challenge { user: first.user, mechanism, keys, challenge, wrapped };
         Ok(reply.into())
@@ -266,7 +275,12 @@ mod tests {
     fn credential(mechanism: ScramMechanism, password: &str) -> ScramCredential {
         let salt = Bytes::from_static(b"salt");
         let Keys { stored, server } = Keys::derive(scram_algorithm(mechanism), password, &salt);
-        ScramCredential { salt, stored_key: stored.into(), server_key: server.into(), iterations: 4_096 }
+        ScramCredential {
+            salt,
+            stored_key: stored.into(),
+            server_key: server.into(),
+            iterations: 4_096,
+        }
     }
 
     /// Returns a node on which the user `ann` has the password `right`.
