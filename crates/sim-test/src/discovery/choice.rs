@@ -258,7 +258,8 @@ impl TopicChoice {
                 )
             };
             let mut last = results(TopicRole::Other);
-            let is_all_copied = flow.copied == flow.sent;
+            let is_all_copied =
+                flow.copied == flow.sent && !last.iter().any(|name| names::is_for_results(name));
             let is_doubtful = match last.len() {
                 _ if flow.has_other_effects || given.has_check => false,
                 0 => true,

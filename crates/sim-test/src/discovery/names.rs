@@ -60,6 +60,23 @@ const MONITORING_WORDS: &[&str] = &[
     "traces",
     "zipkin",
 ];
+const RESULT_WORDS: &[&str] = &[
+    "accepted",
+    "copy",
+    "destination",
+    "filtered",
+    "forwarded",
+    "mirror",
+    "out",
+    "output",
+    "processed",
+    "result",
+    "results",
+    "sink",
+    "target",
+    "valid",
+    "validated",
+];
 /// Units of delays, and other words that do not tell topics apart.
 const FILLER_WORDS: &[&str] =
     &["", "h", "letter", "letters", "m", "min", "ms", "queue", "s", "sec", "topic"];
@@ -76,6 +93,10 @@ pub fn is_for_retries(topic: &str) -> bool {
 
 pub fn is_for_failures(topic: &str) -> bool {
     is_for_retries(topic) || has_word(topic, FAILURE_WORDS)
+}
+
+pub fn is_for_results(topic: &str) -> bool {
+    has_word(topic, RESULT_WORDS)
 }
 
 pub fn is_for_monitoring(topic: &str) -> bool {

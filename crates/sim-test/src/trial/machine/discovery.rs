@@ -14,7 +14,7 @@ use super::clock::WaitStart;
 use super::io::Action;
 use super::normal::is_blocked;
 use crate::discovery::FirstRun;
-use crate::history::{Trace, Turn};
+use crate::history::{History, Trace, Turn};
 use crate::inputs::Input;
 use crate::spec::Transport;
 use crate::trial::error::{Stall, Stop};
@@ -38,8 +38,11 @@ impl Wait {
     fn is_over(self, app: &App<'_>, start: WaitStart) -> bool {
         let least = if app.test.spec.idle.is_some() { app.test.idle } else { Duration::ZERO };
         let waited = app.clock.waited(start);
-        waited >= self.total.max(least)
-            || waited.saturating_sub(app.clock.skipped(start)) >= self.real.max(least)
+        let skipped = app.clock.skipped(start);
+        // An application that wakes up often seems busy, and is slow to simulate.
+        let is_costly = app.clock.passed(start).saturating_sub(skipped) >= self.real;
+        let total = if is_costly { self.total / 2 } else { self.total };
+        waited >= total.max(least) || waited.saturating_sub(skipped) >= self.real.max(least)
     }
 }
 
@@ -64,6 +67,8 @@ pub struct Discovering {
     phase_start: WaitStart,
     activity: Activity,
     quiet_since: WaitStart,
+    /// When the current turn ended, apart from a read of the sink and the tables.
+    turn_end: Option<Instant>,
     /// The inputs of the topics that have had no turn.
     unsent: Vec<Input>,
 }
@@ -78,7 +83,8 @@ impl Discovering {
             return end(app);
         }
         self.watch(app);
-        match self.phase {
+        let phase = self.phase;
+        match phase {
             Phase::Starting if self.has_started(app) => {
                 if app.supervisor.is_held || next_topic(app).is_none() {
                     return end(app);
@@ -103,6 +109,7 @@ impl Discovering {
     fn enter(&mut self, app: &mut App<'_>, phase: Phase) {
         debug!(?phase, "the run for discovery enters a phase");
         self.phase = phase;
+        self.turn_end = None;
         self.phase_start = app.clock.start_wait();
         self.quiet_since = self.phase_start;
         app.clock.refine();
@@ -125,15 +132,14 @@ impl Discovering {
         wait.is_over(app, self.quiet_since) || PHASE.is_over(app, self.phase_start)
     }
 
-    fn is_turn_over(&self, app: &mut App<'_>) -> bool {
-        app.read_sink();
-        let history = &app.history;
-        let has_effect = history.inputs.iter().any(|trace| {
-            trace.outputs().next().is_some() || trace.has_rows() || trace.failure().is_some()
-        });
-        let wait = if has_effect { QUIET } else { FIRST_OUTPUT };
-        (wait.is_over(app, self.quiet_since) && app.known_idle().is_some())
-            || PHASE.is_over(app, self.phase_start)
+    fn is_turn_over(&mut self, app: &mut App<'_>) -> bool {
+        let wait = if has_any_effect(&app.history) { QUIET } else { FIRST_OUTPUT };
+        if wait.is_over(app, self.quiet_since) || PHASE.is_over(app, self.phase_start) {
+            self.turn_end.get_or_insert(app.now());
+        }
+        let Some(end) = self.turn_end else { return false };
+        // Tables that stay locked cannot be read.
+        app.poll_read_since(end) || (app.check.is_none() && app.now() >= end + PHASE.real)
     }
 
     /// Returns whether the run has settled instead.
@@ -150,6 +156,15 @@ impl Discovering {
         self.enter(app, Phase::Turn);
         Ok(false)
     }
+}
+
+/// Returns whether the inputs were refused, or have led to a write.
+fn has_any_effect(history: &History) -> bool {
+    let Some(first) = history.traffic.turns.first() else { return false };
+    history.batches.first().is_some_and(|batch| batch.at >= first.at)
+        || history.inputs.iter().any(|trace| {
+            !trace.batches.is_empty() || !trace.calls.is_empty() || trace.failure().is_some()
+        })
 }
 
 fn next_topic(app: &App<'_>) -> Option<TopicName> {
