@@ -31,6 +31,7 @@ pub struct Attempt {
     pub proposal: Proposal,
     pub outputs: Outputs,
     pub error: Option<String>,
+    pub last_line: Option<String>,
     pub flow: Flow,
     pub lacks_row: bool,
 }
@@ -155,6 +156,7 @@ impl Feed {
                 proposal: sent.clone(),
                 outputs,
                 error,
+                last_line: log.0.lines().next_back().map(str::to_owned),
                 flow: flow.clone(),
                 lacks_row,
             });

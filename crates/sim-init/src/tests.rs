@@ -117,6 +117,18 @@ lines.forEach((line) => save(id, line.price));
 }
 
 #[test]
+fn defaults_are_kept() {
+    let code = r#"== consumer.py
+class Sale(BaseModel):
+    id: UUID
+    kind: str = "sale.placed"
+    failure: Literal["always"] | None = None
+sale = Sale.model_validate(record.value)
+"#;
+    assert_eq!(first_value(code), r#"{"id":"{uuid}","kind":"sale.placed"}"#);
+}
+
+#[test]
 fn documents_and_tables_describe_inputs() {
     let readme = r#"== README.md
 Send this to orders: {"id": 7, "password": "hunter22", "size": "XL", "x": "{env:HOME}"}"#;

@@ -20,6 +20,7 @@ pub struct Candidate {
     pub origin: String,
     /// The topic or the route.
     pub subject: String,
+    pub type_name: String,
     pub encoding: Encoding,
     pub shape: Shape,
     /// Templates that replace those of the shape.
@@ -31,7 +32,15 @@ pub struct Candidate {
 impl Candidate {
     pub fn new(origin: String, subject: &str, shape: Shape, score: usize) -> Candidate {
         let encoding = Encoding::default();
-        Candidate { origin, subject: subject.into(), encoding, shape, templates: Vec::new(), score }
+        Candidate {
+            origin,
+            subject: subject.into(),
+            type_name: String::new(),
+            encoding,
+            shape,
+            templates: Vec::new(),
+            score,
+        }
     }
 
     /// Returns its templates that have a token, the likeliest first.
@@ -40,7 +49,8 @@ impl Candidate {
         if !self.templates.is_empty() {
             return self.templates.clone();
         }
-        let usual = Variant { placement: Usual, choice: 0, subject: &self.subject };
+        let subject = &format!("{} {}", self.subject, self.type_name);
+        let usual = Variant { placement: Usual, choice: 0, subject };
         let choices = (0..MAX_CHOICES).map(|choice| Variant { choice, ..usual });
         let placements =
             [WithoutId, Text, Everywhere, Uuids].map(|placement| Variant { placement, ..usual });

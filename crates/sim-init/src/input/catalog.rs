@@ -238,6 +238,7 @@ impl<'a> Catalog<'a> {
         let origin = format!("the type {} in {}", found.name, found.file.location());
         let score = score + PER_WORD * shared_words(subject, found.name);
         let mut candidate = Candidate::new(origin, subject, self.types.shape(found, &[]), score);
+        candidate.type_name = found.name.into();
         let readers = ["JsonDeserializer", "JsonSerde", "JsonMessageConverter"];
         let reads_header =
             self.repository.uses(&readers) || readers.iter().any(|name| self.spring.mentions(name));

@@ -120,12 +120,16 @@ fn formatted_time(pattern: &str) -> String {
     time.into()
 }
 
-/// Returns the shape that the annotations or tags of a field require.
-fn constraint(text: &str) -> Option<Shape> {
+/// Returns the shape that the annotations, the tags or the default of a field call for.
+fn constraint(name: &str, text: &str) -> Option<Shape> {
     if let Some(pattern) = capture(regex!(r#"JsonFormat\([^)]*pattern *= *"([^"]+)"#), text) {
         Some(Shape::fixed_text(&formatted_time(pattern)))
     } else if text.contains("{\n") {
         None
+    } else if let Some(flag) = capture(regex!("(?i)= *(true|false)$"), text) {
+        Some(Shape::Fixed(flag.to_lowercase()))
+    } else if let Some(default) = capture(regex!(r#"= *["']([\w.:-]+)["']$"#), text) {
+        Some(Shape::of_sample(name, &default.into()))
     } else if let Some(values) = capture(regex!(r"oneof=([\w -]+)"), text) {
         Some(choice(values.split(' ')))
     } else if regex!(r#"@IsUUID|(validate|binding):"[^"]*uuid|type:uuid"#).is_match(text) {
@@ -134,6 +138,12 @@ fn constraint(text: &str) -> Option<Shape> {
         let is_email = regex!(r"@(Is)?Email\b|EmailStr").is_match(text);
         is_email.then(|| Shape::Example("user@example.com".into()))
     }
+}
+
+/// Such a field turns on special behavior, which an ordinary input does not ask for.
+fn is_optional_switch(text: &str, shape: &Shape) -> bool {
+    (matches!(shape, Shape::Choice(_)) || *shape == Shape::Fixed("true".into()))
+        && regex!(r"= *(None|null)\b|\w\?:").is_match(text)
 }
 
 /// Returns a choice in which the values for a new record are first, and those for a failure last.
@@ -231,11 +241,11 @@ impl<'a> Types<'a> {
         let mut fields = Vec::new();
         for text in split_outside(body, separators) {
             let Some(member) = member(text, owner.file, is_snake_case) else { continue };
-            let shape =
-                constraint(text).unwrap_or_else(|| self.resolve(&member.type_name, owner, parents));
+            let shape = constraint(&member.name, text)
+                .unwrap_or_else(|| self.resolve(&member.type_name, owner, parents));
             if member.name.is_empty() {
                 fields.extend_from_slice(shape.fields());
-            } else {
+            } else if !is_optional_switch(text, &shape) {
                 fields.push(Field { name: member.name, shape });
             }
         }

@@ -237,7 +237,9 @@ impl Planner<'_> {
         } else if let Some(best) = best
             && let Some(value) = value
         {
-            value.mark([input_step(best), error]);
+            let last = best.last_line.as_ref().filter(|_| best.error.is_none());
+            let seen = last.map_or(error, |line| format!("The application's last line: {line}"));
+            value.mark([input_step(best), seen]);
         } else if run.exit.is_none() && !run.listeners.is_empty() && self.feeds.is_empty() {
             let step = "The application listens on a port, and read no topic. Name the \
                  request that makes it write a record; `value` is its body.";
