@@ -122,33 +122,22 @@ impl Evidence<'_> {
             TopicRole::Ignored
         } else if topic.kind == TopicKind::Internal {
             TopicRole::Internal
-        } else if self.is_own_retry(name) {
+        } else if topic.requests.is_created && run.is_own_retry(name) {
             TopicRole::Failures
         } else {
             return None;
         })
     }
 
-    /// An application that reads only dead letters has them as its input.
-    fn is_own_retry(self, name: &str) -> bool {
-        let run = self.run;
-        let read = run.topics.iter().filter(|(other, topic)| {
-            (run.reads(other) || topic.is_missing) && !names::is_for_retries(other)
-        });
-        let sources: Vec<&str> = read.map(|(other, _)| other.as_str()).collect();
-        let groups = run.groups.keys().map(String::as_str);
-        let groups = groups.filter(|group| !names::is_for_retries(group));
-        !sources.is_empty() && names::is_retry_of(name, sources.into_iter().chain(groups))
-    }
-
     /// Returns whether a topic is kept as a table, and its records trigger nothing.
     fn is_reference(self, topic: &TopicUse, flow: &Flow) -> bool {
         let topics = &self.run.topics;
         let mut written = flow.written.iter().filter_map(|name| topics.get(name));
-        let is_table = topic.requests.is_compacted
-            || (!topic.has_group() && topics.values().any(TopicUse::has_group))
-            || written
-                .any(|state| state.kind == TopicKind::Internal && state.requests.is_compacted);
+        let is_changelog = |state: &TopicUse| {
+            state.kind == TopicKind::Internal && state.requests.is_compacted && state.has_tokens
+        };
+        let is_table = written.any(is_changelog)
+            || (!topic.has_group() && topics.values().any(TopicUse::has_group));
         is_table
             && self.run.flows.len() > 1
             && !(flow.has_own_results || flow.has_other_effects || flow.diverted > 0)
@@ -167,6 +156,8 @@ impl Evidence<'_> {
         {
             TopicRole::Ignored
         } else if topic.kind == TopicKind::Failures && (is_downstream || !run.reads(name)) {
+            TopicRole::Failures
+        } else if run.is_own_retry(name) && !flow.is_some_and(|flow| run.has_final_outputs(flow)) {
             TopicRole::Failures
         } else if is_downstream && topic.is_subscribed {
             TopicRole::Intermediate
@@ -317,7 +308,7 @@ impl TopicChoice {
         });
         for topic in seen.requested.difference(&seen.written) {
             let is_known = self.roles.get(topic).is_some_and(|role| *role != TopicRole::Other);
-            if !is_known && !names::is_for_retries(topic) {
+            if !is_known && !names::is_retry_of(topic, self.inputs.iter().map(String::as_str)) {
                 let inputs = self.inputs.clone();
                 self.roles.insert(topic.clone(), TopicRole::Untested);
                 self.questions.push(Question::Late { topic: topic.clone(), inputs });
@@ -340,6 +331,11 @@ impl TopicChoice {
                 obstacle.kind = if run.flows.is_empty() { Topics } else { Input };
                 obstacle.step = Step::plain(question.step());
             }
+        } else if self.has_chosen_inputs
+            && run.has_connected
+            && !run.topics.keys().any(|name| run.reads(name))
+        {
+            obstacle.seen = "the application connected to Kafka, and read no topic".into();
         } else if obstacle.error.is_none() && run.flows.len() > 1 {
             obstacle.step = obstacle.step.clone().otherwise(self.hint().map(Step::plain));
         }

@@ -128,11 +128,14 @@ pub(super) fn is_internal(history: &History, topic: &str) -> bool {
 
 fn kind_of(history: &History, topic: &TopicName, outputs: &[TopicName]) -> TopicKind {
     let mut origins = history.inputs.iter().map(|trace| &trace.partition.topic);
+    let is_named_for_failures = names::is_for_failures(topic)
+        && (history.inputs.is_empty()
+            || !origins.clone().all(|origin| names::is_compensation(origin, topic)));
     if outputs.contains(topic) && !is_dead_letter_name(topic) {
         TopicKind::Data
     } else if is_internal(history, topic) {
         TopicKind::Internal
-    } else if names::is_for_failures(topic) || flow::has_only_errors(history, topic) {
+    } else if is_named_for_failures || flow::has_only_errors(history, topic) {
         TopicKind::Failures
     } else if names::is_for_monitoring(topic)
         && !origins.all(|origin| names::is_for_monitoring(origin))
@@ -269,7 +272,27 @@ impl FirstRun {
 
     /// Returns whether the inputs of another topic have made the application write to this one.
     pub(crate) fn is_downstream(&self, topic: &str) -> bool {
-        self.flows.iter().any(|flow| flow.origin != topic && flow.written.contains(topic))
+        self.flows.iter().any(|flow| {
+            flow.origin != topic
+                && flow.written.contains(topic)
+                && !(self.reads(topic) && self.is_own_retry(&flow.origin))
+        })
+    }
+
+    /// Returns whether a topic is named for the retries or dead letters of another that is read.
+    pub(super) fn is_own_retry(&self, name: &str) -> bool {
+        let read = self.topics.iter().filter(|(other, topic)| {
+            (self.reads(other) || topic.is_missing) && !names::is_for_retries(other)
+        });
+        let sources: Vec<&str> = read.map(|(other, _)| other.as_str()).collect();
+        let groups = self.groups.keys().map(String::as_str);
+        let groups = groups.filter(|group| !names::is_for_retries(group));
+        !sources.is_empty() && names::is_retry_of(name, sources.into_iter().chain(groups))
+    }
+
+    /// Returns whether some inputs have outputs, and were not put back into a topic that it reads.
+    pub(super) fn has_final_outputs(&self, flow: &Flow) -> bool {
+        flow.has_outputs() && !flow.results.iter().any(|topic| self.reads(topic))
     }
 
     /// Returns whether it may wait for topics that match a pattern, or look for some in a list.

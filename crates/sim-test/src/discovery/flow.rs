@@ -11,14 +11,13 @@ use crate::call::Call;
 use crate::content::has_word;
 use crate::history::{Field, Fields, History, Logged, Record, Turn};
 use crate::inventory::bookkeeping;
+use crate::obstacle::application_error;
 use crate::trial::Note;
 
 const ERROR_FIELDS: &[&str] =
     &["dead", "dlq", "dlt", "err", "error", "errors", "exception", "stacktrace", "traceback"];
 const ERROR_VALUES: &[&str] = &["error", "failed", "failure", "invalid", "malformed"];
 const EMPTY_VALUES: &[&str] = &["", "0", "0.0", "[]", "false", "none", "null", "{}"];
-const ERROR_MESSAGES: &[&str] =
-    &["cannot", "error", "exception", "fail", "invalid", "malformed", "missing", "reject"];
 
 /// What became of the inputs of one topic or route.
 #[derive(Clone, Debug, Default)]
@@ -57,6 +56,16 @@ fn is_error(output: &Fields, input: Option<&Fields>) -> bool {
             (is_set || ERROR_VALUES.contains(&text.as_str()))
                 && !input.is_some_and(|fields| fields.values().any(|given| given == field))
         })
+}
+
+/// A field such as `failed=0` reports no error.
+pub(super) fn is_error_line(line: &str) -> bool {
+    let is_unset = |word: &&str| {
+        let value = word.split_once('=').map(|(_, value)| value.trim_end_matches([',', ';']));
+        value.is_some_and(|value| EMPTY_VALUES.contains(&value.to_ascii_lowercase().as_str()))
+    };
+    let words = Vec::from_iter(line.split(' ').filter(|word| !is_unset(word)));
+    application_error(&[&words.join(" ")]).is_some()
 }
 
 fn reports_error(history: &History, input: usize, record: &Record) -> bool {
@@ -192,8 +201,7 @@ impl Flow {
     /// Returns whether the application has logged an error for nearly every input.
     pub(super) fn has_logged_errors(&self, log: &[Note]) -> bool {
         let lines = log.iter().filter(|note| self.period.contains(&note.at));
-        let lines = lines.map(|note| note.message.to_ascii_lowercase());
-        let errors = lines.filter(|line| ERROR_MESSAGES.iter().any(|word| line.contains(word)));
+        let errors = lines.filter(|note| is_error_line(&note.message));
         10 * errors.count() >= 9 * self.read.max(1)
     }
 }

@@ -11,8 +11,6 @@ const RETRY_WORDS: &[&str] = &[
     "deadletters",
     "dlq",
     "dlt",
-    "error",
-    "errors",
     "retries",
     "retry",
 ];
@@ -22,6 +20,8 @@ const FAILURE_WORDS: &[&str] = &[
     "discarded",
     "dropped",
     "err",
+    "error",
+    "errors",
     "exception",
     "exceptions",
     "fail",
@@ -93,6 +93,12 @@ pub fn is_for_retries(topic: &str) -> bool {
 
 pub fn is_for_failures(topic: &str) -> bool {
     is_for_retries(topic) || has_word(topic, FAILURE_WORDS)
+}
+
+/// Returns whether both names are those of events, as `payment-failed` and `order-rejected` are.
+pub fn is_compensation(input: &str, output: &str) -> bool {
+    let is_event = |name| has_word(name, &["failed", "rejected"]) && !is_for_retries(name);
+    is_event(input) && is_event(output) && !output.contains(input)
 }
 
 pub fn is_for_results(topic: &str) -> bool {

@@ -65,7 +65,14 @@ impl Plan {
             next.inputs = possible_inputs(Evidence { given, run });
             let mut waiting = next.inputs.iter().filter(|name| run.flow(name).is_none());
             let has_exited_in_turn = run.exit.is_some() && !run.flows.is_empty();
-            is_needed |= waiting.any(|name| has_exited_in_turn || !self.inputs.contains(name));
+            is_needed |= waiting.any(|name| {
+                let is_retry = run.is_own_retry(name);
+                if self.inputs.contains(name) {
+                    has_exited_in_turn && !is_retry
+                } else {
+                    run.reads(name) || !is_retry
+                }
+            });
         }
         is_needed.then_some(next)
     }
@@ -94,7 +101,13 @@ fn possible_inputs(evidence: Evidence<'_>) -> Vec<String> {
     inputs.sort_by_key(|name| {
         let topic = &run.topics[name];
         let has_failed = run.flow(name).is_some_and(|flow| !flow.has_outputs());
-        [has_failed, !topic.has_group(), topic.requests.is_compacted, names::is_for_failures(name)]
+        [
+            run.is_own_retry(name),
+            has_failed,
+            !topic.has_group(),
+            topic.requests.is_compacted,
+            names::is_for_failures(name),
+        ]
     });
     inputs
 }

@@ -101,11 +101,12 @@ impl Application {
 }
 
 #[test]
-fn own_retry_topics_exist_and_get_no_inputs() {
+fn own_retry_topics_are_tried_last_and_are_no_inputs_if_they_only_relay() {
     let mut app = Application::subscribing(&["orders", "orders-retry-5s", "orders.DLT"]);
     let plan = app.next(&Plan::default()).unwrap();
-    assert_eq!(plan.inputs, ["orders"]);
+    assert_eq!(plan.inputs, ["orders", "orders-retry-5s", "orders.DLT"]);
     app.gets("orders").writes("invoices");
+    app.gets("orders-retry-5s").writes("orders").writes("invoices").gets("orders.DLT");
     assert!(app.next(&plan).is_none());
     app.has_roles("input orders; output invoices; retries or errors orders-retry-5s, orders.DLT");
     assert_eq!(app.choice().declared, ["orders-retry-5s", "orders.DLT"]);
@@ -166,6 +167,30 @@ fn a_listener_that_appears_only_in_a_trial_is_a_question() {
     let mut choice = app.gets("orders").writes("invoices").choice();
     choice.review(&Application::subscribing(&["orders", "refunds"]).seen());
     assert!(matches!(choice.questions[..], [Question::Late { .. }]));
+}
+
+#[test]
+fn no_name_and_no_compaction_hides_an_input() {
+    for topic in ["orders-errors", "orders-retry"] {
+        let mut app = Application::subscribing(&["orders", topic]);
+        app.gets("orders").writes("invoices").gets(topic).writes("refunds");
+        app.has_roles(&format!("input orders, {topic}; output invoices, refunds"));
+    }
+    for topic in ["orders-errors", "users"] {
+        let mut app = Application::subscribing(&["orders", topic]);
+        app.topic(topic).is_compacted = true;
+        let choice = app.gets("orders").writes("invoices").gets(topic).choice();
+        assert!(matches!(choice.questions[..], [Question::Untested { .. }]));
+    }
+}
+
+#[test]
+fn events_and_counters_about_failures_are_no_errors() {
+    let mut app = Application::subscribing(&["payment-failed"]);
+    app.gets("payment-failed").writes("order-rejected");
+    app.has_roles("input payment-failed; output order-rejected");
+    assert!(!flow::is_error_line("processed order, errors=0, failed=0 error=None"));
+    assert!(flow::is_error_line("invalid order 7"));
 }
 
 #[test]

@@ -29,10 +29,13 @@ struct Wait {
 /// Kafka Streams flushes every 30 s, and Kafka Connect every 60 s.
 const QUIET: Wait = Wait { total: Duration::from_secs(65), real: Duration::from_secs(3) };
 const START: Wait = Wait { real: Duration::from_secs(8), ..QUIET };
+/// The wait for an application that has shown no reason not to start.
+const SLOW_START: Wait = Wait { real: Duration::from_secs(30), ..QUIET };
 /// A scheduler may write the outputs.
 const FIRST_OUTPUT: Wait = Wait { total: Duration::from_secs(330), ..START };
 /// The limit of a phase in which the application never becomes idle.
 const PHASE: Wait = Wait { total: Duration::from_mins(10), real: Duration::from_secs(20) };
+const LONGEST_START: Wait = Wait { real: Duration::from_mins(1), ..PHASE };
 
 impl Wait {
     fn is_over(self, app: &App<'_>, start: WaitStart) -> bool {
@@ -128,8 +131,14 @@ impl Discovering {
     }
 
     fn has_started(&self, app: &App<'_>) -> bool {
+        let history = &app.history;
+        let may_lack_topic = history.traffic.lists_all_topics
+            || history.absent_topics.iter().any(|topic| history.partition_count(topic) == 0);
+        if !(app.have_all_started() || may_lack_topic || app.supervisor.is_held) {
+            return SLOW_START.is_over(app, self.quiet_since);
+        }
         let wait = if app.have_all_started() { QUIET } else { START };
-        wait.is_over(app, self.quiet_since) || PHASE.is_over(app, self.phase_start)
+        wait.is_over(app, self.quiet_since) || LONGEST_START.is_over(app, self.phase_start)
     }
 
     fn is_turn_over(&mut self, app: &mut App<'_>) -> bool {

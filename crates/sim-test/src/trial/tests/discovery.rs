@@ -15,8 +15,14 @@ fn an_application_that_exits_is_not_started_again() {
 }
 
 #[test]
-fn an_application_that_only_retries_gets_no_inputs_and_little_time() {
+fn an_application_that_only_retries_gets_no_inputs() {
     let run = discover(Model { start: &[], cycle: &[FailToJoin, Sleep(500)], ..CORRECT });
     assert!(run.history.inputs.is_empty() && run.end != Ending::Settled);
-    assert!(run.ended < Instant::ZERO + Duration::from_secs(10));
+    assert!(run.ended < Instant::ZERO + Duration::from_secs(32));
+}
+
+#[test]
+fn a_slow_start_is_awaited() {
+    let run = discover(Model { start: &[Join, Sleep(12_000)], ..CORRECT });
+    assert!(run.history.has_sent("app", Api::Fetch));
 }
