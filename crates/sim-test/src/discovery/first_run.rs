@@ -109,6 +109,8 @@ pub struct FirstRun {
     /// What became of the inputs of each topic or route, in the order in which they were sent.
     pub flows: Vec<Flow>,
     pub stub_calls: BTreeSet<StubCall>,
+    /// The names of the stores and services that it has connected to.
+    pub dependencies: BTreeSet<String>,
     /// The path of a request for something that the schema registry did not have.
     pub missing_schema: Option<String>,
     /// Why connections to its dependencies could not be used.
@@ -201,6 +203,7 @@ impl FirstRun {
             log: run.log.clone(),
             missing_schema: observations.missing_schema.clone(),
             problems: observations.problems.clone(),
+            dependencies: observations.usage.keys().map(ToString::to_string).collect(),
             ..FirstRun::of_history(&run.history, outputs)
         }
     }
