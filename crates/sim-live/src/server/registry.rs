@@ -1,5 +1,6 @@
 //! Serves the schema registry of a cluster on loopback.
 
+use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -43,6 +44,8 @@ struct State {
     /// The requests that fail get no response until this is dropped.
     silence: Option<watch::Sender<()>>,
     traffic: RegistryTraffic,
+    /// Its names besides those of the loopback address.
+    hosts: BTreeSet<String>,
 }
 
 /// A running registry. It stops when its last clone is dropped.
@@ -59,7 +62,9 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
 
 async fn handle(state: &Mutex<State>, request: Request) -> Result<Response, Failure> {
     let (head, body) = request.into_parts();
-    check_sender(&head.headers, None)?;
+    if !lock(state).hosts.iter().any(|host| check_sender(&head.headers, Some(host)).is_ok()) {
+        check_sender(&head.headers, None)?;
+    }
     let body = read_body(body).await?;
     let result = respond(&mut lock(state), &head, &body);
     let silence = lock(state).silence.as_ref().map(watch::Sender::subscribe);
@@ -128,6 +133,11 @@ impl RegistryServer {
     #[must_use]
     pub fn url(&self) -> String {
         format!("http://{}", self.address)
+    }
+
+    /// Also accepts requests for this host name.
+    pub fn add_host(&self, name: &str) {
+        lock(&self.state).hosts.insert(name.into());
     }
 
     /// Decodes a key or a value that starts with the ID of a registered schema.

@@ -312,7 +312,7 @@ impl<'a> Driver<'a> {
             networks: Arc::new(Networks::new(test, root, &clock)),
             instance: None,
             brokers: brokers(&parameters.bootstrap),
-            registry: registry.address(),
+            registry: registry.clone(),
             proxies: proxies.addresses(None),
         });
         Ok(Driver {

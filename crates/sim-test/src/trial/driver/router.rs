@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use seedlog_clock::Clock;
 use seedlog_isolation::{Destination, Network, Progress, Route, Router};
+use seedlog_sim_live::server::RegistryServer;
 use seedlog_stores::MYSQL;
 
 use super::networks::Networks;
@@ -33,7 +34,7 @@ pub struct TrialRouter {
     pub networks: Arc<Networks>,
     pub instance: Option<Instance>,
     pub brokers: Vec<SocketAddr>,
-    pub registry: SocketAddr,
+    pub registry: RegistryServer,
     pub proxies: BTreeMap<Name, SocketAddr>,
 }
 
@@ -60,9 +61,10 @@ fn is_mysql(attempt: &ConnectionAttempt) -> bool {
 impl TrialRouter {
     pub fn into_network(self, clock: &Clock) -> Result<Arc<Network>, Fatal> {
         let TrialRouter { brokers, registry, proxies, .. } = &self;
-        let addresses = brokers.iter().chain([registry]).chain(proxies.values());
+        let addresses = brokers.iter().chain(proxies.values());
         let mut state = lock(&self.networks.state);
         state.server_ports.extend(addresses.map(SocketAddr::port));
+        state.server_ports.insert(registry.address().port());
         state.count = state.count.wrapping_add(1);
         let number = state.count;
         drop(state);
@@ -95,7 +97,10 @@ impl TrialRouter {
                 // The first broker that is up responds, as behind a load balancer.
                 return self.brokers.iter().find_map(connect);
             }
-            TrialServer::Registry => self.registry,
+            TrialServer::Registry => {
+                self.registry.add_host(&to.host);
+                self.registry.address()
+            }
             TrialServer::Dependency(name) => *self.proxies.get(name)?,
             // The instance calls itself before it listens.
             TrialServer::Process(name) if to.is_local() && self.process() == Some(name) => {
