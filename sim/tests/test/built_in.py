@@ -8,7 +8,7 @@ from confluent_kafka import Consumer, Producer
 
 metrics = socket.create_server(("127.0.0.1", 9464))
 with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", sys.argv[1])) as traces:
-    traces.sendall(b"POST /v1/traces HTTP/1.1\r\n\r\n")
+    traces.sendall(b"POST /api/v2/spans HTTP/1.1\r\n\r\n")
 servers = {"bootstrap.servers": "kafka:9092"}
 producer = Producer({**servers, "enable.idempotence": True})
 consumer = Consumer(

@@ -84,6 +84,7 @@ pub enum ServerKind {
 }
 
 impl ServerKind {
+    pub const OTLP: ServerKind = ServerKind::Other("OTLP");
     pub const UDP: ServerKind = ServerKind::Other("UDP");
     pub const UNIX_SOCKET: ServerKind = ServerKind::Other("Unix socket");
     pub const SRV_LOOKUP: ServerKind = ServerKind::Other("DNS SRV lookup");

@@ -44,7 +44,6 @@ const AUXILIARIES: [Auxiliary; 3] = [
         // OTLP, Jaeger's sampling, Datadog, Zipkin, SkyWalking and Jaeger's collector.
         ports: &[4317, 4318, 5778, 8126, 9411, 11800, 14250, 14268],
         services: &[
-            "apm",
             "datadog-agent",
             "jaeger",
             "jaeger-collector",
@@ -70,12 +69,9 @@ const AUXILIARIES: [Auxiliary; 3] = [
             "/api/*/envelope",
             "/api/v1/spans",
             "/api/v2/spans",
-            "/intake/v2",
+            "/intake/v2/events",
             "/loki/api",
             "/metrics/job",
-            "/v1/logs",
-            "/v1/metrics",
-            "/v1/traces",
         ],
     },
     Auxiliary {
@@ -85,7 +81,8 @@ const AUXILIARIES: [Auxiliary; 3] = [
         services: &["eureka", "nacos"],
         domains: &[],
         paths: &[
-            "/eureka",
+            "/eureka/apps",
+            "/eureka/v2/apps",
             "/nacos",
             "/v1/agent/check",
             "/v1/agent/self",

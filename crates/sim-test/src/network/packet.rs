@@ -10,6 +10,9 @@ const MAX_LINE: usize = 4_096;
 const MAX_SEGMENTS: usize = 4;
 const MAX_SEGMENT_LENGTH: usize = 20;
 const METHODS: [&str; 8] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "CONNECT"];
+const OTLP_PATHS: [&str; 3] = ["/v1/traces", "/v1/metrics", "/v1/logs"];
+/// Parts of the User-Agent of exporters. Other APIs may have the same paths.
+const OTLP_AGENTS: [&str; 3] = ["otlp", "opentelemetry", "micrometer"];
 const INLINE_REDIS_COMMANDS: [&[u8]; 3] = [b"PING\r\n", b"AUTH ", b"HELLO "];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +37,13 @@ impl FirstPacket {
         let Some((path, _)) = rest.split_once([' ', '?', '\r']) else {
             return (bytes.len() >= MAX_LINE).then_some(FirstPacket::UNKNOWN);
         };
+        if OTLP_PATHS.contains(&path) {
+            if text.lines().any(names_otlp_agent) {
+                return Some(FirstPacket { kind: ServerKind::OTLP, request: None });
+            } else if !text.contains("\r\n\r\n") && bytes.len() < MAX_LINE {
+                return None;
+            }
+        }
         let is_registry = is_registry_path(path) || text.contains("application/vnd.schemaregistry");
         Some(FirstPacket {
             kind: if is_registry { ServerKind::Registry } else { ServerKind::Http },
@@ -67,6 +77,11 @@ fn binary_kind(bytes: &[u8]) -> Option<ServerKind> {
         }
         _ => return None,
     })
+}
+
+fn names_otlp_agent(header: &str) -> bool {
+    let header = header.to_ascii_lowercase();
+    header.starts_with("user-agent:") && OTLP_AGENTS.iter().any(|agent| header.contains(agent))
 }
 
 fn starts_with_name(bytes: &[u8]) -> bool {

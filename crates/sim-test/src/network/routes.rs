@@ -56,6 +56,7 @@ impl Routes {
             let server = self.server(to, kind, listeners).map(ConnectionOutcome::Forwarded);
             let may_be_exempt = !matches!(kind, ServerKind::Store(_));
             let purpose = exemption(to, request.as_ref()).filter(|_| may_be_exempt);
+            let purpose = purpose.or((kind == ServerKind::OTLP).then_some("telemetry"));
             server.or(purpose.map(ConnectionOutcome::Exempt))
         });
         let is_open = *opening == Opening::Connecting && kind == ServerKind::Unknown;
