@@ -5,7 +5,7 @@
 //! other server. `trust` gives that authority to the application. Nothing here protects anything.
 //!
 //! This crate is internal. Use the `sim` command.
-#![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "it serves real clients")]
+#![expect(clippy::disallowed_methods, reason = "it serves real clients")]
 
 mod authority;
 mod cluster;

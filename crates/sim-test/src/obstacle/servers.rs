@@ -34,7 +34,10 @@ pub fn unused_dependency<'a>(test: &'a Test, run: &Finished) -> Option<Unused<'a
     }
     run.history.inputs.first()?;
     let unused = test.services.iter().map(|service| &*service.name).find(|name| {
-        !run.history.calls_since_first_input().any(|call| *call.operation.dependency == **name)
+        // An isolated application cannot bypass a stub, and may need it only to start.
+        let is_known = test.options.isolate && usage.contains_key(*name);
+        let mut calls = run.history.calls_since_first_input();
+        !is_known && !calls.any(|call| *call.operation.dependency == **name)
     });
     let Some(name) = unused else {
         let route = test.failing_routes.iter().find(|route| {

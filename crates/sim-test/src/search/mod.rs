@@ -331,7 +331,13 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, St
     let started = Instant::now();
     let outcome = with_context(test, secrets, console, |context, console| {
         let context = &Context { kafka, records, ..*context };
-        if lacks_topics(test) {
+        // Without isolation, a store or a stub implies that no topic is an output.
+        let may_have_outputs = test.options.isolate
+            && test.outputs.is_empty()
+            && test.spec.check.is_none()
+            && mode.replayed.is_none()
+            && kafka.is_none();
+        if lacks_topics(test) || may_have_outputs {
             discover_and_test(context, mode, console, started)
         } else {
             test_topics(context, mode, console, started, None)

@@ -316,6 +316,11 @@ impl Test {
             if let Some(table) = file.spec {
                 runs_here = table.fault.is_some() && !spec.command.is_empty();
                 spec = spec.over(path, table)?;
+            } else if spec.command.is_empty() {
+                return Err(format!(
+                    "{}: has no [test] table; add one, or name the application after `--`",
+                    path.display()
+                ));
             }
             options.add(file.options);
             (setup.file, setup.text) = (path.display().to_string(), file.cluster);
