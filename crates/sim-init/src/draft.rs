@@ -120,6 +120,11 @@ impl Draft {
         &mut self.tables[index]
     }
 
+    /// Returns the key of a line that the user has to enable before the test can hold.
+    pub fn disabled_key(&self) -> Option<String> {
+        self.test.lines.iter().find(|line| line.is_disabled).map(|line| line.key.clone())
+    }
+
     /// `hide` removes the secrets from a comment.
     pub fn text(&self, hide: &dyn Fn(&str) -> String) -> String {
         let mut text: String = self.notes.iter().map(|note| comment_lines(&hide(note))).collect();

@@ -27,6 +27,8 @@ pub struct Written {
     pub other_files: Vec<String>,
     /// The line that the user has to complete.
     pub marked_line: Option<usize>,
+    /// The key of a line that is a comment, and keeps the test from holding.
+    pub disabled_key: Option<String>,
     pub starts: usize,
 }
 
@@ -106,9 +108,11 @@ fn explore(
         draft.test.set("directory", current.display().to_string());
         let path = scratch.0.join("draft.toml");
         save(&path, &draft.text(&str::to_owned), &draft)?;
-        let activity = format!("{title}: waiting for outputs");
+        let activity = format!("waiting for the outputs of {title}");
         let console = Console { progress: &|_| (console.progress)(&activity), ..*console };
         let test = Test::with_options(Some(&path), Spec::default(), SearchOptions::default());
+        // Even SIGKILL then leaves no secret, and a directory only if the run needs other files.
+        let _ = fs::remove_file(&path).and_then(|()| fs::remove_dir(&scratch.0));
         let goes_on = match test.map_err(Into::into).and_then(|test| first_run(&test, &console)) {
             Ok(found) => {
                 starts += found.starts;
@@ -169,8 +173,9 @@ pub fn init(path: &Path, options: &Options, console: &Console<'_>) -> Result<Wri
     }
     let text = draft.text(&hide);
     save(path, &text, &draft)?;
+    let disabled_key = draft.disabled_key();
     let other_files = draft.files.into_keys().collect();
-    Ok(Written { marked_line: marked_line(&text), text, other_files, starts })
+    Ok(Written { marked_line: marked_line(&text), text, other_files, disabled_key, starts })
 }
 
 /// Checks that the user has completed the line that `sim init` has marked.

@@ -161,6 +161,8 @@ impl Feed {
                 lacks_row,
             });
         }
+        // A run may end before a slow application has handled all inputs.
+        let is_sufficient = outputs >= Outputs::ForSome && 2 * flow.delivered.len() >= COUNT;
         let is_closed =
             flow.refusals.iter().any(|response| regex!(r"\b(30\d|40[1345])\b").is_match(response));
         if let Some(repaired) = self.repaired(log) {
@@ -170,7 +172,7 @@ impl Feed {
             self.waiting.retain(|proposal| proposal.candidate != sent.candidate);
             self.current = proposals(&repaired);
             self.current.drain(1..).rev().for_each(|proposal| self.waiting.push_front(proposal));
-        } else if outputs == Outputs::ForAll || is_closed || (is_unrelated && flow.has_outputs()) {
+        } else if is_sufficient || is_closed || (is_unrelated && flow.has_outputs()) {
             self.settle();
         } else {
             self.advance(survives);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use seedlog_sim_test::{ConnectionAttempt, ConnectionOutcome, FirstRun, ServerKind, TrialServer};
+use seedlog_sim_test::{ConnectionAttempt, ConnectionOutcome, FirstRun, ServerKind};
 
 use crate::draft::{Draft, Table};
 use crate::hints::environment;
@@ -56,6 +56,8 @@ pub struct Setup<'a> {
     /// The name of the stub at each address.
     stubs: Settings,
     pub responses: Vec<Response>,
+    /// The request at which valid inputs have stopped, whatever its response was.
+    pub rejected_response: Option<String>,
     ignored_stubs: Vec<String>,
     balanced_services: BTreeSet<String>,
     migration: Option<String>,
@@ -100,6 +102,7 @@ impl<'a> Setup<'a> {
             expected_stores: Vec::new(),
             stubs: Settings::new(),
             responses: Vec::new(),
+            rejected_response: None,
             ignored_stubs: Vec::new(),
             balanced_services: BTreeSet::new(),
             migration: None,
@@ -274,12 +277,8 @@ impl<'a> Setup<'a> {
 
     /// Removes what a successful run has not used, and waives the stubs that no input affects.
     pub fn prune(&mut self, run: &FirstRun) {
-        self.stores.retain(|key, _| {
-            run.attempts.iter().any(|attempt| {
-                let ConnectionOutcome::Forwarded(server) = &attempt.outcome else { return false };
-                matches!(server, TrialServer::Dependency(name) if letters(name).starts_with(key))
-            })
-        });
+        self.stores
+            .retain(|key, _| run.dependencies.iter().any(|name| letters(name).starts_with(key)));
         self.stubs.retain(|_, name| run.stub_calls.iter().any(|call| call.service == *name));
         self.responses.retain(|response| self.stubs.values().any(|name| *name == response.service));
         for name in self.stubs.values() {
@@ -351,8 +350,9 @@ impl<'a> Setup<'a> {
             table.set("http", service.as_str());
             table.set("request", request.as_str());
             let body = table.set("body", bodies[attempt % bodies.len()].as_str());
-            if *attempt == bodies.len() {
-                body.comment("This is a guess. If inputs have no outputs, write a real response.");
+            if self.rejected_response.as_ref() == Some(request) {
+                let step = "The inputs led to this call, but to no output. Write a real response.";
+                body.mark([step.into()]);
             }
             draft.tables.push(table);
         }

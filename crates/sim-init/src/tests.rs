@@ -249,7 +249,7 @@ fn one_run_chooses_among_several_inputs() {
 /// Returns the file for an application whose runs all have these flows.
 fn file_after(flows: Vec<Flow>) -> String {
     let options = &Options { command: vec!["app".into()], ..Options::default() };
-    let repository = &repository("");
+    let repository = &repository("== app.py\nimport psycopg, pymongo");
     let spring = &Spring::default();
     let inherited = &BTreeSet::new();
     let mut planner = Planner::new(Context { options, repository, spring, inherited });
@@ -257,6 +257,7 @@ fn file_after(flows: Vec<Flow>) -> String {
     found.topics.roles =
         flows.iter().map(|flow| (flow.origin.clone(), TopicRole::Untested)).collect();
     found.run.flows = flows;
+    found.run.dependencies.insert("PostgreSQL".into());
     while planner.observe(found.clone()) {
         planner.begin_run();
     }
@@ -269,6 +270,7 @@ fn file_after(flows: Vec<Flow>) -> String {
 fn the_file_leaves_open_what_no_run_has_shown() {
     let working = file_after(vec![flow("orders", 0..COUNT)]);
     assert!(working.contains("\ninput = \"orders\"") && marked_line(&working).is_none());
+    assert!(working.contains("postgres = true") && !working.contains("mongodb"));
     let partial = file_after(vec![flow("orders", 0..COUNT), flow("refunds", [])]);
     assert!(partial.contains("\n# input = \"orders\""), "{partial}");
     assert!(file_after(vec![flow("orders", [])]).contains("\nvalue = 'EDIT_ME {"));

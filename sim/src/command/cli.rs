@@ -7,8 +7,8 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use seedlog::time::Duration;
 
 use super::control::DoArgs;
-use super::serve::ServeArgs;
 use super::init::InitArgs;
+use super::serve::ServeArgs;
 use super::test::TestArgs;
 use crate::scenario::Client;
 use crate::value::parse_duration;

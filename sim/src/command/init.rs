@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use clap::Args;
-use seedlog_sim_init::{Options, init};
+use seedlog_sim_init::{Options, Written, init};
 use serde_json::Value;
 
 use super::output::{CommandReport, Output, warn};
@@ -34,15 +34,17 @@ pub fn command(args: &InitArgs) -> Result<u8, String> {
         result => result.map_err(|error| error.to_string())?,
     };
     let files = [vec![DEFAULT_FILE.into()], written.other_files].concat().join(" and ");
-    let edit =
-        written.marked_line.map(|line| format!("complete line {line} of {DEFAULT_FILE}, then "));
-    let verdict = if edit.is_some() { Verdict::Undecided } else { Verdict::Held };
-    let text = format!(
-        "\n{}\nwrote:   {files}\nstarts:  {}\nnext:    {}run `sim test`\n",
-        written.text,
-        written.starts,
-        edit.unwrap_or_default()
-    );
+    let is_complete = written.marked_line.is_none() && written.disabled_key.is_none();
+    let verdict = if is_complete { Verdict::Held } else { Verdict::Undecided };
+    let next = if let Some(line) = written.marked_line {
+        format!("complete line {line} of {DEFAULT_FILE}, then run `sim test`")
+    } else if let Some(key) = written.disabled_key {
+        format!("read the comment at `{key}`; as it is, `sim test` can fail, but cannot hold")
+    } else {
+        "run `sim test`".into()
+    };
+    let Written { text, starts, .. } = written;
+    let text = format!("\n{text}\nwrote:   {files}\nstarts:  {starts}\nnext:    {next}\n");
     let output = Output { json: false, junit: None, html: None };
     output.write(CommandReport::new(verdict, text, Value::Null))
 }

@@ -94,12 +94,12 @@ impl<'a> Catalog<'a> {
             }
         }
         let mut all = self.ranked(&receiver, all);
-        let mut headers = all.iter().map(|candidate| &candidate.encoding.headers);
-        let type_header = headers.find(|list| !list.is_empty()).cloned().unwrap_or_default();
+        let typed = all.iter().find(|candidate| !candidate.type_name.is_empty());
+        let type_header = typed.map(|best| best.encoding.headers.clone()).unwrap_or_default();
         let key = self.spring.key(self.repository);
-        for Candidate { encoding, .. } in &mut all {
+        for Candidate { encoding, type_name, .. } in &mut all {
             encoding.key = key;
-            if encoding.headers.is_empty() && encoding.schema.is_none() {
+            if type_name.is_empty() && encoding.schema.is_none() {
                 encoding.headers.clone_from(&type_header);
             }
         }

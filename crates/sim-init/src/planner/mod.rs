@@ -121,6 +121,7 @@ impl<'a> Planner<'a> {
         let is_changed = !self.setup.changes.is_empty();
         let waits_for_requests = is_discovery && run.exit.is_none() && !run.listeners.is_empty();
         let is_blocked = (run.flows.is_empty() && !waits_for_requests)
+            || self.setup.rejected_response.is_some()
             || (log.lacks_table() && !run.has_outputs() && self.setup.database().is_some());
         if !is_changed {
             self.update_feeds(run, is_discovery);
@@ -180,6 +181,7 @@ impl<'a> Planner<'a> {
     fn add_responses(&mut self, run: &FirstRun, log: &Log) {
         let has_failed = run.inputs.with_output == 0
             || run.flows.iter().any(|flow| Log::after_inputs(run, flow).error().is_some());
+        let mut rejected = None;
         let mut seen = BTreeSet::new();
         for call in run.stub_calls.iter().filter(|call| has_failed && !call.is_before_inputs) {
             let request = format!("{} {}", call.method, call.path);
@@ -192,6 +194,7 @@ impl<'a> Planner<'a> {
                 Some(known) => {
                     known.attempt += 1;
                     if known.attempt == known.bodies.len() {
+                        rejected = rejected.or(call.has_tokens.then_some(request));
                         continue;
                     }
                 }
@@ -202,6 +205,7 @@ impl<'a> Planner<'a> {
             }
             self.setup.changes.push(format!("a response to {request}"));
         }
+        self.setup.rejected_response = rejected.filter(|_| self.setup.changes.is_empty());
     }
 
     fn update_feeds(&mut self, run: &FirstRun, is_discovery: bool) {

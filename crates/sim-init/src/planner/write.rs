@@ -160,7 +160,8 @@ impl Planner<'_> {
         let is_http = working[0].is_http();
         let input = write_origins(draft, &working, options);
         // With the topics named, the test would hold without a doubt about the others.
-        if !is_http && !(untested.is_empty() && self.questions.is_empty()) {
+        let is_covered = untested.is_empty() && self.questions.is_empty();
+        if !is_http && !is_covered {
             input.comment(
                 "The test cannot hold while a topic is untested. To leave the \
                  others out, enable this line.",
@@ -232,6 +233,8 @@ impl Planner<'_> {
             let step = "Name a file of SQL that creates the tables. Or write true, and \
                  add reset = \"YOUR MIGRATION COMMAND\".";
             draft.test.set(key, "schema.sql").mark([step.into(), error]);
+        } else if self.setup.rejected_response.is_some() {
+            draft.notes.extend(["No input has had an output yet; see `body`.".into(), error]);
         } else if self.refused().next().is_some() {
             draft.notes.push(format!("No input has had an output yet; see {HOSTS}."));
         } else if let Some(best) = best
