@@ -106,6 +106,13 @@ impl Feed {
         self.outputs() >= Outputs::ForSome
     }
 
+    /// Makes a proposal the current one, if it is among those that wait.
+    pub fn prefer(&mut self, proposal: &Proposal) {
+        if let Some(waiting) = self.waiting.iter_mut().find(|known| known.is_same(proposal)) {
+            std::mem::swap(waiting, &mut self.current[0]);
+        }
+    }
+
     /// Ends the search with the best input so far.
     pub fn settle(&mut self) {
         self.is_settled = true;

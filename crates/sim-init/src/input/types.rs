@@ -191,7 +191,7 @@ impl<'a> Types<'a> {
     pub fn records(&self) -> impl Iterator<Item = &Declaration<'a>> {
         let roles = "service controller repository repo config configuration consumer producer \
                      handler listener application exception client server settings mapper group \
-                     publisher processor module logger properties impl factory options";
+                     publisher processor module logger properties impl factory options app main";
         self.by_name.values().flatten().filter(|declaration| {
             !declaration.is_enum && !crate::text::ends_with_word(declaration.name, roles)
         })

@@ -165,6 +165,13 @@ impl<'a> Planner<'a> {
         inputs.extend(untested.map(|topic| topic.0.clone()));
         inputs.sort_by_key(|topic| !has_word(topic, "create created new placed"));
         self.feeds = inputs.iter().map(|topic| self.topic_feed(topic)).collect();
+        if let [feed] = &mut self.feeds[..]
+            && let [sent] = &self.unnamed.current[..]
+            && found.run.inputs.with_output == found.run.inputs.sent
+            && 2 * sent.candidate.score > feed.current[0].candidate.score
+        {
+            feed.prefer(sent);
+        }
         self.declared.extend(self.feeds.iter().map(|feed| feed.name().to_owned()));
         self.questions.clone_from(&found.topics.questions);
         self.questions.retain(|question| matches!(question, Question::Pattern { .. }));
