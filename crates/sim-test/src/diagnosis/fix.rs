@@ -141,6 +141,19 @@ fn earliest_offset(software: Software, product: Option<Product>) -> &'static str
     }
 }
 
+/// Returns the setting that turns off the automatic commits of a client.
+fn manual_commits(software: Software) -> Option<&'static str> {
+    if software == Software::Librdkafka {
+        Some("enable.auto.commit=false")
+    } else if software == Software::Aiokafka {
+        Some("enable_auto_commit=False")
+    } else if software == Software::FranzGo {
+        Some("kgo.DisableAutoCommit()")
+    } else {
+        None
+    }
+}
+
 /// Returns the setting that removes a cause, for a client that has its own name for it.
 const fn client_setting(cause: Cause, software: Software) -> Option<&'static str> {
     use Cause::{AbortedInputProcessed, NewPartitionUnread};
@@ -268,6 +281,11 @@ impl Evidence<'_> {
                 fix.text = SEVERAL_RECORDS.into();
             }
             None if fix.text != cause.general_fix() || !self.baseline.commits(process) => {}
+            None if cause == Cause::CommitBeforeProcessing => {
+                if let Some(setting) = manual_commits(software) {
+                    fix.text += &format!("; automatic commits are on unless you set {setting}");
+                }
+            }
             None if cause == Cause::SwallowedError => {
                 fix.text = format!(
                     "after a failed call, retry without a limit, seek back to the record, or stop \

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use seedlog::message::Api;
 use seedlog::message::produce::Acks;
 
 use super::loss::is_retriable;
@@ -126,6 +127,18 @@ impl Evidence<'_> {
             (start.offset > record.offset).then_some((name, start))
         });
         let (name, start) = later.min_by_key(|(_, start)| start.at)?;
-        if start.is_at_end { explained(Cause::StartAtEnd, name) } else { None }
+        if start.is_at_end {
+            return explained(Cause::StartAtEnd, name);
+        }
+        // Some clients look up both ends. If such a member finds no committed offset and starts at
+        // the end, a reset and a stored position look the same.
+        let written = self.history.inputs.iter().filter(|trace| trace.written <= start.at);
+        let is_end = written
+            .flat_map(|trace| &trace.records)
+            .all(|other| other.partition != record.partition || other.offset < start.offset);
+        let may_be_reset = is_end
+            && self.history.is_member(name.process())
+            && self.history.has_sent(name.process(), Api::OffsetFetch);
+        explained(Cause::Unknown, name).filter(|_| may_be_reset)
     }
 }

@@ -272,6 +272,13 @@ const OTHER_LOSSES: &[Row] = &[
     row(PositionBeforeAck, producer, |it| {
         it.fetch(0..2).fault(Kill).start("app#2").fetch(2..4).send(2..4, Written).restart()
     }),
+    row(Unknown, producer, |app| {
+        let partition = app.history.inputs[0].partition.clone();
+        let at = app.fetch(0..4).fault(Kill).start("app#2").history.active;
+        app.request(Api::JoinGroup, None).request(Api::OffsetFetch, None);
+        app.client().starts.insert(partition, Start { at, offset: 4, is_at_end: false });
+        app.wait(10).inputs(1).fetch(4..5).send(4..5, Written).restart()
+    }),
     row(StartAtEnd, producer, |it| {
         let (partition, at) = (it.history.inputs[0].partition.clone(), it.history.active);
         it.client().starts.insert(partition, Start { at, offset: 2, is_at_end: true });
