@@ -280,8 +280,10 @@ pub fn written_files(processes: &[Process]) -> Vec<PathBuf> {
         let is_written = descriptor.metadata().is_ok_and(|it| it.permissions().mode() & 0o200 != 0);
         let Ok(file) = fs::read_link(descriptor.path()) else { continue };
         // Every JVM writes its counters to a file of its own, and ignores `java.io.tmpdir` for it.
+        // Every `npm start` writes a log of its own.
         let is_internal = file.starts_with("/proc")
             || file.starts_with("/sys")
+            || file.to_string_lossy().contains("/.npm/_logs/")
             || file.to_string_lossy().contains("/hsperfdata_");
         if is_written && !is_internal && file.is_absolute() && file.is_file() {
             files.insert(file);

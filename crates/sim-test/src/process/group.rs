@@ -182,8 +182,6 @@ impl<'a> Group<'a> {
         let directory = directory.canonicalize().unwrap_or_else(|_| directory.clone());
         let mut files = descendants::written_files(&self.processes());
         files.retain(|file| !file.starts_with(&directory));
-        // Every `npm start` writes a log of its own.
-        files.retain(|file| !file.parent().is_some_and(|parent| parent.ends_with(".npm/_logs")));
         files
     }
 
