@@ -69,6 +69,8 @@ pub enum Failure {
     Unfinished,
     /// It settled, and this was seen.
     Untestable(String),
+    /// It settled, but the brokers rejected a request that the application may depend on.
+    Rejected(String),
     NoTokens,
     /// It differs from another run in this way.
     Differs {
@@ -126,13 +128,20 @@ impl Obstacle {
         }
         let Advice { kind, step } = match &failure {
             Failure::Unfinished | Failure::Untestable(_) => facts.advice(),
+            Failure::Rejected(_) => ObstacleKind::Protocol.with(Step::plain(
+                "upgrade its Kafka client, or set a newer protocol version in it; like Kafka 4, \
+                 the brokers reject the oldest versions of requests",
+            )),
             Failure::NoTokens => facts.logged_problem().unwrap_or_else(|| facts.no_token()),
             Failure::Differs { shared_files, .. } => {
                 facts.port_in_use().unwrap_or_else(|| facts.shared_state(shared_files.as_deref()))
             }
         };
         let seen = match (failure, &run.end) {
-            (Failure::Untestable(seen) | Failure::Differs { seen, .. }, _) => seen,
+            (
+                Failure::Untestable(seen) | Failure::Rejected(seen) | Failure::Differs { seen, .. },
+                _,
+            ) => seen,
             (Failure::NoTokens, _) => {
                 "no table keeps the tokens of the inputs, and no record or call has them".into()
             }

@@ -73,7 +73,11 @@ fn other_servers(runs: &[Finished]) -> Vec<SocketAddr> {
 fn untestable_reason(test: &Test, baseline: &Baseline, run: &Finished) -> Option<Failure> {
     let has_table = baseline.judged.iter().any(|destination| destination.table().is_some());
     let mut calls = run.history.calls_since_first_input();
-    if let Some(unused) = unused_dependency(test, run) {
+    // Some clients probe versions with requests that fail, so a rejection alone shows nothing.
+    let lacks_commits = !run.history.subscriptions.is_empty() && run.history.commits.is_empty();
+    if let Some(error) = run.observations.protocol_error.as_ref().filter(|_| lacks_commits) {
+        return Some(Failure::Rejected(format!("no offset was committed, and {error}")));
+    } else if let Some(unused) = unused_dependency(test, run) {
         return Some(Failure::Untestable(unused.to_string()));
     } else if has_table && test.spec.send_command.is_none() && !calls.any(Call::has_effect) {
         let seen = "tables get tokens, but no statement that writes them was recognized";

@@ -99,6 +99,8 @@ pub struct Observations {
     pub missing_schema: Option<String>,
     /// Why connections to its dependencies could not be used.
     pub problems: BTreeSet<String>,
+    /// Why a broker first closed a connection after a request that it could not read.
+    pub protocol_error: Option<String>,
     pub login_failure: Option<seedlog_logins::LoginFailure>,
     /// How it used each dependency.
     pub usage: BTreeMap<Name, Usage>,

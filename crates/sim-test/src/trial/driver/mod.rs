@@ -606,6 +606,7 @@ impl<'a> Driver<'a> {
         };
         info!(clock = ?observations.clock);
         let protocol_error = self.cluster.protocol_error().map(Into::into);
+        observations.protocol_error.clone_from(&protocol_error);
         self.trial.finish(stop, Evidence { log, observations, protocol_error })
     }
 }
