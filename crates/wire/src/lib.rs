@@ -184,7 +184,8 @@ pub fn decode_request(
     }
     let row = role.row(key).filter(|row| row.serves(version));
     let row = row.ok_or_else(|| {
-        CodecError::new(format!("version {version} of API {key} is not supported"))
+        let name = role.row(key).map(|row| format!(" ({:?})", row.api)).unwrap_or_default();
+        CodecError::new(format!("version {version} of API {key}{name} is not supported"))
     })?;
     let header = (row.request_header)(version);
     walk(&frame, version, header, row.shape)?;
