@@ -15,6 +15,8 @@ jobs:
       - uses: actions/checkout@v4
       - run: rustup toolchain install 1.95 --profile minimal
       - run: scripts/install-test-tools
+      # For the tests of `--isolate`.
+      - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       # The ignored tests under `released` are started by other tests. Spring and the stores have their own jobs.
       - shell: bash
         run: |

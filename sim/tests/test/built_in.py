@@ -1,4 +1,4 @@
-"""Copies orders to invoices, with built-in addresses. It also tries the port in its argument."""
+"""Turns orders into invoices, with built-in addresses. It also tries the port in its argument."""
 
 import contextlib
 import socket
@@ -25,7 +25,8 @@ consumer.subscribe(["orders"])
 while True:
     orders = [order for order in consumer.consume(100, timeout=0.2) if not order.error()]
     for order in orders:
-        producer.produce("invoices", order.value(), order.key(), on_delivery=on_delivery)
+        invoice = b"invoice for " + order.value()
+        producer.produce("invoices", invoice, order.key(), on_delivery=on_delivery)
     if orders:
         producer.flush()
         consumer.commit(asynchronous=False)
