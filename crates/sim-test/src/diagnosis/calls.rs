@@ -102,6 +102,9 @@ fn transaction(calls: &[&Call]) -> Fact {
         }
         (Some(reason), true, Some(_)) => format!(", and {reason}; the transaction was committed"),
         (Some(reason), true, None) => format!(", and {reason}; the transaction was rolled back"),
+        (Some(reason), false, _) if main.is_in_transaction => {
+            format!(" in a transaction that {reason}")
+        }
         (Some(reason), false, _) => format!(", and {reason}"),
         (None, true, Some(_)) => ", and committed the transaction".into(),
         (None, true, None) => "; the transaction was never committed".into(),

@@ -234,9 +234,24 @@ impl<'a> Evidence<'a> {
             }
         });
         let mut step = direct.or(indirect)?;
-        while let Some(earlier) = steps.iter().find(|earlier| earlier.feeds(step)) {
+        while let Some(earlier) = steps
+            .iter()
+            .find(|earlier| earlier.feeds(step) || self.lacks_record(input, earlier, step))
+        {
             step = earlier;
         }
         Some(*step)
+    }
+
+    /// Returns whether a step normally follows the fetch of a record that was never written.
+    fn lacks_record(&self, input: usize, writer: &Step<'_>, reader: &Step<'_>) -> bool {
+        let Some(topic) = writer.output_topic() else { return false };
+        let mut fetches = self.baseline.history.inputs[self.normal_input(input)].fetches.iter();
+        self.history.inputs[input].outputs_in(topic).next().is_none()
+            && fetches.any(|fetch| {
+                fetch.topic == *topic
+                    && fetch.by.process() == reader.process
+                    && (writer.at..reader.at).contains(&fetch.at)
+            })
     }
 }

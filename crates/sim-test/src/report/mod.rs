@@ -168,7 +168,10 @@ impl Outcome {
         let Finding { diagnosis, trial, faults, reruns, .. } = finding;
         let Diagnosis { violation, summary, cause, software, library, timeline, .. } = diagnosis;
         let Reruns { count, reproduced, without_result, .. } = *reruns;
-        let mut summary = format!("{summary} (reproduced {reproduced} of {count} times");
+        let mut summary = match count {
+            0 => format!("{summary} (not run again"),
+            _ => format!("{summary} (reproduced {reproduced} of {count} times"),
+        };
         if without_result > 0 {
             let _ = write!(summary, "; {without_result} stalled or missed the fault");
         }
