@@ -2,15 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::cache::Cache;
+use crate::client_names::owner;
 use crate::delivery::is_kafka_delivery;
 use crate::detect::{self, Detected};
 use crate::found::Found;
 use crate::location::{Location, Pair, Syntax};
-use crate::manifest::VariableSet;
+use crate::manifest::{Manifest, VariableSet};
 use crate::model::{ConfigFile, Error, Format, Input, Loader, Options, Origin, SUPPORTED};
+use crate::placeholder::Resolver;
 use crate::source::{Application, Source};
 use crate::text::letters;
-use crate::{build_file, flat, framework, infra};
+use crate::{build_file, flat, framework};
 
 /// The most environments with which one application is read.
 const MAX_ENVIRONMENTS: usize = 200;
@@ -28,16 +31,34 @@ pub fn read(
     options: &Options,
     load: Loader<'_>,
 ) -> Result<Vec<ConfigFile>, Error> {
-    let (mut all, mut manifests, mut sources) = (Vec::new(), Vec::new(), Vec::new());
+    read_cached(inputs, options, load, &mut Cache::default())
+}
+
+/// Like [`read`], for files that are read in several combinations.
+pub fn read_cached(
+    inputs: &[Input],
+    options: &Options,
+    load: Loader<'_>,
+    cache: &mut Cache,
+) -> Result<Vec<ConfigFile>, Error> {
+    let mut all = Vec::new();
+    let mut manifests = Vec::new();
+    let mut sources = Vec::new();
+    let mut names = BTreeSet::new();
     for Input { name, bytes, parts } in inputs {
-        match detect::file(name, bytes, parts.clone()).map_err(|it| it.in_file(name))? {
+        // Two inputs may have the same name and different content.
+        let parsed =
+            if names.insert(name) { cache.parse(name, bytes) } else { detect::file(name, bytes) };
+        match parsed.map_err(|error| error.in_file(name))? {
             Detected::Described(found) => all.push(*found),
-            Detected::Manifest(manifest) => manifests.push(manifest),
+            Detected::Manifest(manifest) => {
+                manifests.push(Manifest { parts: parts.clone(), ..manifest })
+            }
             Detected::Source(source) => sources.push(source),
         }
     }
     let first = inputs.first().map_or("", |it| &it.name);
-    let deployed = infra::read(&manifests, options, load).map_err(|it| it.in_file(first))?;
+    let deployed = cache.deployed(&manifests, options, load).map_err(|it| it.in_file(first))?;
     all.extend(deployed.found);
     for embedded in &deployed.embedded {
         sources.extend(detect::embedded(embedded)?);
@@ -255,7 +276,10 @@ pub fn application(
     )
     .map_err(|it| it.in_file(main.unwrap_or("")))?;
     for found in all.iter_mut().filter(|it| !it.is_empty()) {
-        build_file::check_client_version(main.unwrap_or(""), found, load);
+        if format == Format::Environment {
+            apply_arguments(set, options, found);
+        }
+        build_file::apply_client_version(main.unwrap_or(""), found, load);
         for Pair { key, value, location } in variables.iter().filter(|_| format == Format::Spring) {
             let options =
                 value.split_whitespace().filter_map(|it| it.strip_prefix("-D")?.split_once('='));
@@ -272,4 +296,14 @@ pub fn application(
         found.notes.extend(set.notes.iter().cloned());
     }
     Ok(all)
+}
+
+/// Applies options such as `--auto-offset-reset` to the client that has the setting.
+fn apply_arguments(set: &VariableSet, options: &Options, found: &mut Found) {
+    for argument in &set.arguments {
+        if let Some(role) = owner(&argument.key).filter(|role| found.roles.contains(role)) {
+            let (value, location) = Resolver::new(&[], options, false).resolve(argument, found);
+            found.set(role, &argument.key, value, location);
+        }
+    }
 }

@@ -9,12 +9,13 @@ use crate::properties::{check_length, is_comment};
 use crate::secret::is_key;
 use crate::source::Source;
 use crate::text::{base_name, letters};
-use crate::{client_names, describe, flat, framework, infra, json, text, yaml};
+use crate::{client_names, describe, flat, framework, infra, json, nested, text, yaml};
 
 /// The tables that only a scenario has.
 const SCENARIO_TABLES: [&str; 6] =
     ["[[", "[workload]", "[claims]", "[cluster]", "[phases]", "[atlas]"];
 
+#[derive(Clone)]
 pub enum Detected {
     Described(Box<Found>),
     Manifest(Manifest),
@@ -31,7 +32,7 @@ pub fn kind_by_name(name: &str) -> Option<ManifestKind> {
         .then_some(ManifestKind::DotEnv)
 }
 
-pub fn file(name: &str, bytes: &[u8], parts: Option<Vec<String>>) -> Result<Detected, Error> {
+pub fn file(name: &str, bytes: &[u8]) -> Result<Detected, Error> {
     if name.ends_with(".properties") {
         check_length(bytes)?;
     }
@@ -68,7 +69,8 @@ pub fn file(name: &str, bytes: &[u8], parts: Option<Vec<String>>) -> Result<Dete
         }
     };
     let Found { file, notes, .. } = found;
-    Ok(Detected::Manifest(Manifest { file, kind, text, documents, notes, parts }))
+    let documents = documents.into();
+    Ok(Detected::Manifest(Manifest { file, kind, text, documents, notes, parts: None }))
 }
 
 /// Parses a file in a ConfigMap. Returns `None` if it has nothing to do with Kafka.
@@ -80,7 +82,7 @@ pub fn embedded(embedded: &Embedded) -> Result<Option<Source>, Error> {
             let source = Source { name: name.clone(), ..source };
             let is_relevant = framework::of_source(&source).is_some()
                 || flat::recognizes(&source) && flat::is_readable(&source)
-                || flat::unknown_format(&source).is_some()
+                || nested::recognizes(&source)
                 || framework::is_application(name);
             Ok(is_relevant.then_some(source))
         }

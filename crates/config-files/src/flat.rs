@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::client_names::{from_any_spelling, owner};
-use crate::delivery::{is_kafka_delivery, may_affect_delivery};
+use crate::client_names::owner;
+use crate::delivery::is_kafka_delivery;
 use crate::found::Found;
 use crate::location::{Addition, Pair, Syntax};
 use crate::model::{Error, Format, Options, SUPPORTED, Scope};
+use crate::nested;
 use crate::placeholder::Resolver;
 use crate::properties::{Section, is_single_word};
-use crate::secret::quotable;
 use crate::source::Source;
 use crate::text::is_listed;
 
@@ -59,39 +59,14 @@ pub fn is_readable(source: &Source) -> bool {
     source.is_flat && source.keys().any(|key| is_kafka_key(key) || is_kafka_delivery(key))
 }
 
-/// Returns the error for a file of an unknown program, if it has a delivery setting of Kafka.
-pub fn unknown_format(source: &Source) -> Option<Error> {
-    // In a schema or a dashboard, a setting's name is not the end of a key.
-    let is_setting = |pair: &&Pair| {
-        let last = pair.key.rsplit('.').next().unwrap_or("");
-        let mut ends = pair.key.rmatch_indices('.').take(6).map(|(at, _)| &pair.key[at + 1..]);
-        is_kafka_delivery(&pair.key)
-            && !pair.value.is_empty()
-            && (may_affect_delivery(last) && !is_listed("replicas replicaCount", last)
-                || ends.any(|it| {
-                    from_any_spelling(it).is_some()
-                        || is_listed("min.insync.replicas replication.factor", it)
-                }))
-    };
-    let pair = source.pairs().find(is_setting)?;
-    let key = Some(quotable(&pair.key)).filter(|it| !it.is_empty()).unwrap_or("a key");
-    let message = format!("{key} may affect delivery, but the program that reads it is not known");
-    let fix = "add the main file of its framework, or copy the settings to a properties file \
-        under Kafka's names";
-    Some(Error::at(&pair.location.origin, message, fix))
-}
-
-pub fn read(source: &Source, options: &Options) -> Result<Found, Error> {
-    let mut found = Found::new(&source.file, Format::Properties);
+pub fn read(source: &Source, options: &Options) -> Result<Vec<Found>, Error> {
     if !is_readable(source) {
-        return match unknown_format(source) {
-            None if source.is_embedded() => Ok(found),
-            None => {
-                Err(Error::new(None, "the file has no Kafka settings that can be read", SUPPORTED))
-            }
-            Some(error) => Err(error),
-        };
+        if nested::recognizes(source) || source.is_embedded() {
+            return Ok(nested::read(source, options));
+        }
+        return Err(Error::new(None, "the file has no Kafka settings that can be read", SUPPORTED));
     }
+    let mut found = Found::new(&source.file, Format::Properties);
     found.notes.clone_from(&source.notes);
     if source.syntax == Syntax::Json {
         let addition = Addition::new(&source.file, Syntax::Json, "", "{name}");
@@ -101,7 +76,7 @@ pub fn read(source: &Source, options: &Options) -> Result<Found, Error> {
     let sections: Vec<Section> =
         sections.map(|(header, pairs)| Section { header, pairs }).collect();
     read_sections(&sections, options, &mut found);
-    Ok(found)
+    Ok(vec![found])
 }
 
 fn read_sections(sections: &[Section], options: &Options, found: &mut Found) {

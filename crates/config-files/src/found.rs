@@ -30,6 +30,14 @@ pub struct Found {
     pub notes: Vec<Note>,
     pub assumptions: Vec<String>,
     pub other_profiles: BTreeSet<String>,
+    pub development: Option<&'static str>,
+}
+
+impl ConfigFile {
+    /// Returns a configuration without settings.
+    pub fn new(name: &str, format: Format) -> Self {
+        Found::new(name, format).finish()
+    }
 }
 
 impl Found {
@@ -162,6 +170,7 @@ impl Found {
             notes: self.notes,
             assumptions: self.assumptions,
             other_profiles: self.other_profiles,
+            development: self.development,
             locations,
         }
     }

@@ -106,7 +106,11 @@ pub fn read(format: Format, application: &Application<'_>) -> Result<Vec<Found>,
     }
     match format {
         Format::Properties => {
-            application.sources.iter().map(|it| flat::read(it, application.options)).collect()
+            let mut all = Vec::new();
+            for source in application.sources {
+                all.extend(flat::read(source, application.options)?);
+            }
+            Ok(all)
         }
         Format::Spring => spring::read(application),
         Format::Quarkus => quarkus::read(application),

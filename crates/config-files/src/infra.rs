@@ -4,6 +4,7 @@ mod broker;
 mod command;
 mod compose;
 mod container;
+mod development;
 mod dotenv;
 mod files;
 mod hcl;
@@ -21,6 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use container::{Container, is_broker_variable};
 use dotenv::Interpolator;
 use files::Files;
+pub use kubernetes::config_maps;
 
 use crate::found::Found;
 use crate::location::{Location, Syntax};
@@ -42,6 +44,11 @@ pub fn recognizes(name: &str, documents: &[Node]) -> bool {
     documents.iter().any(|it| {
         kubernetes::is_resource(it) || compose::recognizes(name, it) || helm::recognizes(name, it)
     })
+}
+
+/// Returns whether the content of a manifest can depend on the active profiles.
+pub fn has_profiles(manifest: &Manifest) -> bool {
+    manifest.documents.iter().any(|document| compose::recognizes(&manifest.file, document))
 }
 
 pub fn read(
@@ -74,9 +81,17 @@ pub fn read(
     Ok(Deployed { found, variables, embedded })
 }
 
-pub fn survey(manifest: &Manifest) -> Result<Vec<Content>, Error> {
+/// The content of a manifest without the files that it refers to.
+pub struct Surveyed {
+    pub contents: Vec<Content>,
+    /// Its variables and embedded files.
+    pub deployed: Deployed,
+}
+
+pub fn survey(manifest: &Manifest) -> Result<Surveyed, Error> {
     if terraform::has_values(&manifest.file, &manifest.text) {
-        return Ok(vec![Content { kind: ContentKind::Topics, part: None }]);
+        let contents = vec![Content { kind: ContentKind::Topics, part: None }];
+        return Ok(Surveyed { contents, deployed: Deployed::default() });
     }
     let options = Options::default();
     let contents = contents(&Files::new(std::slice::from_ref(manifest), &options, &|_| Ok(None)))?;
@@ -88,16 +103,16 @@ pub fn survey(manifest: &Manifest) -> Result<Vec<Content>, Error> {
         };
         Content { kind, part: it.part }
     });
-    let applications = contents.applications.into_iter().map(|it| {
-        let has_kafka = it.variables.iter().any(|it| it.key.to_lowercase().contains("kafka"));
-        let Container { image, build_directory, found, .. } = it;
-        let build_directory = build_directory.filter(|it| !it.contains("://"));
-        Content {
-            kind: ContentKind::Variables { has_kafka, image, build_directory },
-            part: found.part,
-        }
-    });
-    Ok(described.chain(applications).collect())
+    let mut all: Vec<Content> = described.collect();
+    let mut deployed = Deployed { embedded: contents.embedded, ..Deployed::default() };
+    for mut container in contents.applications {
+        let image = container.image.take();
+        let build_directory = container.build_directory.take().filter(|path| !path.contains("://"));
+        let kind = ContentKind::Variables { has_kafka: false, image, build_directory };
+        all.push(Content { kind, part: container.found.part.clone() });
+        deployed.variables.push(container.into_variables());
+    }
+    Ok(Surveyed { contents: all, deployed })
 }
 
 fn contents<'a>(files: &'a Files<'a>) -> Result<Contents, Error> {

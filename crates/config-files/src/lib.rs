@@ -5,6 +5,7 @@
 
 mod assemble;
 mod build_file;
+mod cache;
 mod client_names;
 mod delivery;
 mod describe;
@@ -19,6 +20,7 @@ mod location;
 mod manifest;
 mod mapping;
 mod model;
+mod nested;
 mod origin;
 mod placeholder;
 mod profile;
@@ -33,8 +35,9 @@ mod text;
 mod units;
 mod yaml;
 
-pub use assemble::read;
+pub use assemble::{read, read_cached};
+pub use cache::Cache;
 pub use delivery::may_affect_delivery;
 pub use model::*;
 pub use secret::{holds_secret, is_secret_name};
-pub use survey::survey;
+pub use survey::{survey, survey_cached, unread_variables};

@@ -16,12 +16,13 @@ pub enum ManifestKind {
 }
 
 /// A file that describes containers, clusters or topics.
+#[derive(Clone)]
 pub struct Manifest {
     pub file: Arc<str>,
     pub kind: ManifestKind,
     pub text: String,
     /// Empty unless the file is YAML.
-    pub documents: Vec<Node>,
+    pub documents: Arc<[Node]>,
     /// What the YAML parser skipped.
     pub notes: Vec<Note>,
     /// The only containers or clusters to read.
@@ -37,6 +38,8 @@ pub struct VariableSet {
     pub part: Option<String>,
     /// A later one replaces an earlier one. An unknown value is `${NAME}`.
     pub pairs: Vec<Pair>,
+    /// The options of its command that have the name of a client setting, under that name.
+    pub arguments: Vec<Pair>,
     pub notes: Vec<Note>,
     /// How to add a variable. `{name}` in its key is the whole name.
     pub addition: Addition,
@@ -50,6 +53,7 @@ impl VariableSet {
 }
 
 /// A file in a ConfigMap.
+#[derive(Clone)]
 pub struct Embedded {
     /// Its key, such as `application.yml`.
     pub name: String,
@@ -60,7 +64,7 @@ pub struct Embedded {
 }
 
 /// The content of all manifests.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Deployed {
     /// Clusters and topics.
     pub found: Vec<Found>,

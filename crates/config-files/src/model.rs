@@ -142,7 +142,18 @@ pub struct ConfigFile {
     pub assumptions: Vec<String>,
     /// The profiles that the files have, and that are not active.
     pub other_profiles: BTreeSet<String>,
+    /// Why its brokers seem to be for development, as a clause.
+    pub development: Option<&'static str>,
     pub(crate) locations: Locations,
+}
+
+/// The names of the ConfigMaps and Secrets of a manifest.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct ConfigMaps {
+    pub defined: BTreeSet<String>,
+    /// Those that it refers to, and does not define.
+    pub missing: BTreeSet<String>,
 }
 
 /// A change to a file. For [`Format::Describe`], and for anything that the file cannot express,

@@ -118,6 +118,9 @@ impl Source {
 
     /// Returns the notes, except those about the syntax of keys that are not read.
     pub fn notes_for(&self, is_read: impl Fn(&str) -> bool) -> Vec<Note> {
+        if self.notes.is_empty() {
+            return Vec::new();
+        }
         let others = self.pairs().filter(|pair| !is_read(&pair.key));
         let others: std::collections::BTreeSet<_> = others.map(|it| &it.location.origin).collect();
         self.notes.iter().filter(|note| !others.contains(&note.origin)).cloned().collect()

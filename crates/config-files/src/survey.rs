@@ -1,12 +1,16 @@
 //! Tells what a file of a repository contributes.
 
+use std::collections::BTreeMap;
+
+use crate::cache::Cache;
 use crate::delivery::is_kafka_delivery;
 use crate::detect::{self, Detected};
+use crate::found::Found;
 use crate::manifest::Manifest;
-use crate::model::{Content, ContentKind, Error, Format, MAX_BYTES, Options, Scope};
+use crate::model::{ConfigFile, Content, ContentKind, Error, Format, MAX_BYTES, Options, Scope};
 use crate::source::Source;
 use crate::text::{base_name, contains_any, is_listed, letters};
-use crate::{assemble, flat, framework, infra, spring, text};
+use crate::{assemble, flat, framework, infra, nested, spring, text};
 
 const EXTENSIONS: &str = "properties props yml yaml json conf config cfg ini toml hocon txt";
 /// The parts of the paths of files that tools other than the application read.
@@ -28,20 +32,29 @@ const TOOLS: [&str; 12] = [
 /// Returns what a file contributes, which is nothing if it has nothing to do with Kafka. It fails
 /// only if the file seems to have delivery settings that cannot be read.
 pub fn survey(name: &str, bytes: &[u8]) -> Result<Vec<Content>, Error> {
+    let contents = survey_cached(name, bytes, &mut Cache::default())?;
+    match unread_variables(name, bytes).notes.first().filter(|_| contents.is_empty()) {
+        Some(note) => Err(Error::at(&note.origin, &note.text, "")),
+        None => Ok(contents),
+    }
+}
+
+fn is_of_tool(name: &str) -> bool {
+    TOOLS.iter().any(|part| if part.ends_with('/') { name } else { base_name(name) }.contains(part))
+}
+
+/// Like [`survey`], for a file that is read afterwards. If it contributes nothing, the caller
+/// has to look for [`unread_variables`].
+pub fn survey_cached(name: &str, bytes: &[u8], cache: &mut Cache) -> Result<Vec<Content>, Error> {
     let base = base_name(name).to_ascii_lowercase();
     let extension = base.rsplit('.').next().unwrap_or("");
-    let is_tool = |part: &&str| {
-        if part.ends_with('/') { name.contains(part) } else { base_name(name).contains(part) }
-    };
-    if base.starts_with("dockerfile") {
-        return expect_no_variables(name, bytes).map(|()| Vec::new());
-    }
-    if TOOLS.iter().any(is_tool)
+    if base.starts_with("dockerfile")
+        || is_of_tool(name)
         || !is_listed(EXTENSIONS, extension) && detect::kind_by_name(name).is_none()
     {
         return Ok(Vec::new());
     }
-    let contents = match detect::file(name, bytes, None) {
+    let contents = match cache.parse(name, bytes) {
         Ok(Detected::Described(found)) => {
             let has_brokers = found.settings.keys().any(|(scope, _)| *scope == Scope::Broker);
             let kinds = [
@@ -51,8 +64,8 @@ pub fn survey(name: &str, bytes: &[u8]) -> Result<Vec<Content>, Error> {
             Ok(kinds.into_iter().flatten().map(whole).collect())
         }
         _ if extension == "txt" => Ok(Vec::new()),
-        Ok(Detected::Manifest(manifest)) => of_manifest(manifest),
-        Ok(Detected::Source(source)) => of_source(&source),
+        Ok(Detected::Manifest(manifest)) => of_manifest(&manifest),
+        Ok(Detected::Source(source)) => Ok(Vec::from_iter(of_source(&source))),
         Err(error) => {
             let start = &bytes[..bytes.len().min(MAX_BYTES)];
             let text =
@@ -68,61 +81,56 @@ pub fn survey(name: &str, bytes: &[u8]) -> Result<Vec<Content>, Error> {
             }
         }
     };
-    let contents = contents.map_err(|error| error.in_file(name))?;
-    if contents.is_empty() && is_listed("yml yaml json", extension) {
-        expect_no_variables(name, bytes)?;
-    }
-    Ok(contents)
+    contents.map_err(|error| error.in_file(name))
 }
 
-/// Fails if a file that is not read names a variable that may affect delivery.
-fn expect_no_variables(name: &str, bytes: &[u8]) -> Result<(), Error> {
-    let text = text::decode(bytes).unwrap_or_default();
-    // A ConfigMap is read with the containers that refer to it.
-    if !text.contains("KAFKA") || text.contains("kind: ConfigMap") {
-        return Ok(());
+/// Returns a note for each variable that may affect delivery, in a file that is not read.
+pub fn unread_variables(name: &str, bytes: &[u8]) -> ConfigFile {
+    let mut found = Found::new(name, Format::Environment);
+    let base = base_name(name).to_ascii_lowercase();
+    let is_data = is_listed("yml yaml json", base.rsplit('.').next().unwrap_or(""));
+    if !(base.starts_with("dockerfile") || is_data && !is_of_tool(name)) {
+        return found.finish();
     }
-    for (number, line) in (1..).zip(text.lines()).filter(|(_, it)| !it.trim().starts_with('#')) {
-        let mut words = line.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
-        if let Some(key) = words.find(|it| it.contains("KAFKA_") && is_kafka_delivery(it)) {
-            let message =
-                format!("{key} may affect delivery, but this file's variables are not read");
-            let fix = "pass the variable with --var, and list the file in .ignore";
-            return Err(Error::new(Some(number), message, fix).in_file(name));
+    let text = text::decode(bytes).unwrap_or_default();
+    let lines = text::lines(&text).filter(|(_, line)| line.contains("KAFKA_"));
+    for (number, line) in lines.filter(|(_, line)| !line.trim().starts_with('#')) {
+        let words = line.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+        for key in words.filter(|word| word.contains("KAFKA_") && is_kafka_delivery(word)) {
+            let predicate = "may affect delivery, but this file's variables are not read; pass \
+                the variable with --var, and leave the file out with --exclude";
+            found.unread(&found.at(number), key, predicate);
         }
     }
-    Ok(())
+    found.finish()
 }
 
 fn whole(kind: ContentKind) -> Content {
     Content { kind, part: None }
 }
 
-fn of_manifest(manifest: Manifest) -> Result<Vec<Content>, Error> {
-    let mut contents = infra::survey(&manifest)?;
-    let (options, load) = (Options::default(), |_: &str| Ok(None));
-    // An error appears when the file is read with the files that it refers to.
-    let deployed = infra::read(&[manifest], &options, &load).unwrap_or_default();
+fn of_manifest(manifest: &Manifest) -> Result<Vec<Content>, Error> {
+    let infra::Surveyed { mut contents, deployed } = infra::survey(manifest)?;
+    let mut uses_kafka = BTreeMap::new();
+    for set in &deployed.variables {
+        let clients = assemble::read_set(set, &Options::default(), &|_| Ok(None));
+        *uses_kafka.entry(&set.part).or_default() |= !clients.is_ok_and(|all| all.is_empty());
+    }
     for Content { kind, part } in &mut contents {
         if let ContentKind::Variables { has_kafka, .. } = kind {
-            let mut sets = deployed.variables.iter().filter(|set| set.part == *part).peekable();
-            if sets.peek().is_some() {
-                *has_kafka = sets.any(|set| {
-                    !assemble::read_set(set, &options, &load).is_ok_and(|it| it.is_empty())
-                });
-            }
+            *has_kafka = uses_kafka.get(&*part) == Some(&true);
         }
     }
     for embedded in &deployed.embedded {
         if let Some(source) = detect::embedded(embedded)? {
-            contents.extend(of_source(&source)?);
+            contents.extend(of_source(&source));
         }
     }
     contents.dedup();
     Ok(contents)
 }
 
-fn of_source(source: &Source) -> Result<Vec<Content>, Error> {
+fn of_source(source: &Source) -> Option<Content> {
     let is_kafka = |key: &str| {
         let plain = letters(key);
         let is_tooling = contains_any(&plain, "logg serilog quarkuslog devservices testresources");
@@ -147,7 +155,8 @@ fn of_source(source: &Source) -> Result<Vec<Content>, Error> {
         None if flat::is_readable(source) && flat::recognizes(source) => ContentKind::Plain,
         None if is_application && !any(&is_kafka_delivery) => ContentKind::Companion,
         None if is_application => ContentKind::Plain,
-        Some(_) | None => return flat::unknown_format(source).map_or(Ok(Vec::new()), Err),
+        Some(_) | None if nested::recognizes(source) => ContentKind::Plain,
+        Some(_) | None => return None,
     };
-    Ok(vec![whole(kind)])
+    Some(whole(kind))
 }

@@ -10,6 +10,9 @@ pub fn decode(bytes: &[u8]) -> Result<String, Error> {
         let message = format!("the file is larger than {} MiB", MAX_BYTES >> 20);
         return Err(Error::new(None, message, "keep only the Kafka settings"));
     }
+    if let Some(text) = plain_text(bytes) {
+        return Ok(text.to_owned());
+    }
     // The DOS end-of-file mark.
     let bytes = bytes.strip_suffix(b"\x1a").unwrap_or(bytes);
     let encoding = match (Encoding::for_bom(bytes), bytes) {
@@ -32,6 +35,13 @@ pub fn decode(bytes: &[u8]) -> Result<String, Error> {
         }
         None => Ok(without_fences(&text)),
     }
+}
+
+/// Returns text that needs no correction, as most files do not.
+fn plain_text(bytes: &[u8]) -> Option<&str> {
+    let is_plain =
+        bytes.iter().all(|byte| matches!(byte, b'\t' | b'\n' | b' '..=b'_' | b'a'..=b'~'));
+    std::str::from_utf8(bytes).ok().filter(|text| is_plain && text.ends_with('\n'))
 }
 
 /// Blanks the fences of a Markdown code block.

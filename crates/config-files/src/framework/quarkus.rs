@@ -9,7 +9,7 @@ use crate::mapping::KeyKind::{Harmless, Only, Setting, Topics};
 use crate::mapping::{Rule, rule};
 use crate::model::{Error, Format, Scope, Value};
 use crate::secret::is_key;
-use crate::source::Application;
+use crate::source::{Application, Source};
 
 const QUARKUS: &str = "Quarkus";
 const CONNECTOR: &str = "mp.messaging.connector.smallrye-kafka";
@@ -129,6 +129,14 @@ pub fn read(application: &Application<'_>) -> Result<Vec<Found>, Error> {
 /// Returns the active profiles, the one with the highest precedence last.
 fn profiles(application: &Application<'_>, found: &mut Found) -> Vec<String> {
     let mut stated = |profiles: &[String], key: &str| {
+        // Merging is slow, and few applications have these keys.
+        let last = key.rsplit('.').next().unwrap_or(key);
+        let ends = [last.to_owned(), last.to_uppercase()];
+        let in_files = application.sources.iter().flat_map(Source::pairs);
+        let mut pairs = in_files.chain(application.variables);
+        pairs.find(|pair| {
+            ends.iter().any(|end| pair.key.trim_end_matches(['.', '~']).ends_with(end))
+        })?;
         let mut scratch = Found::new("", Format::Quarkus);
         let files = layers::active(application.sources, profiles, &mut scratch);
         let property = merge(application, &files, profiles, &mut scratch)

@@ -306,14 +306,12 @@ fn a_survey_classifies_a_file() {
     ] {
         assert_eq!(kind(name, text), Ok(None), "{name}");
     }
-    for (name, text) in [
-        ("a.conf", "kafka {\n acks = 0\n}"),
-        ("a.toml", "acks = 0"),
-        ("a.yml", "out:\n  required_acks: 0"),
-        ("a.json", "{\"acks\": 0,, "),
-    ] {
+    for (name, text) in
+        [("a.conf", "kafka {\n acks = 0\n}"), ("a.toml", "acks = 0"), ("a.json", "{\"acks\": 0,, ")]
+    {
         assert_eq!(kind(name, text).unwrap_err().file, name);
     }
+    assert_eq!(kind("a.yml", "out:\n  required_acks: 0"), Ok(Some(ContentKind::Plain)));
 }
 
 #[test]

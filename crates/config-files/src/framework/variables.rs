@@ -34,7 +34,7 @@ pub fn read(application: &Application<'_>) -> Result<Vec<Found>, Error> {
     }
     client::check_size(groups.len(), properties.len())?;
     base.assumptions.push(
-        "the application passes its KAFKA_ variables to Java clients, and sets nothing else".into(),
+        "the application passes its KAFKA_ variables to its clients, and sets nothing else".into(),
     );
     let mut parts = Vec::new();
     for (group, mut attributes) in groups {

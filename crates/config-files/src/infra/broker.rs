@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::command;
 use super::container::{Container, suffix};
 use super::pool::{self, Pool};
 use super::reader::{Reader, TopicFields, property_addition};
+use super::{command, development};
 use crate::delivery::may_affect_delivery;
 use crate::found::Found;
 use crate::location::{Addition, Pair, Spelling};
@@ -92,13 +92,16 @@ pub fn read(containers: &[Container], options: &Options) -> Result<Vec<Found>, E
         let name = part.as_deref().unwrap_or("kafka");
         let mut reader = Reader::new(file, Format::Environment, name, options);
         pool::combine(pools, false, &mut reader.found);
+        reader.found.development = development::reason(&brokers, containers);
         for broker in brokers.iter().filter(|it| it.is_optional && has_default) {
             reader.found.note(&broker.origin, "skipped: the profile of this broker is not active");
         }
         readers.push(reader);
     }
     let mut lists = BTreeSet::new();
-    for container in containers {
+    for container in
+        containers.iter().filter(|container| container.script.is_some() || container.is_broker())
+    {
         if clusters.len() != 1 {
             let name = format!("{}-topics", container.found.part.as_deref().unwrap_or("kafka"));
             readers.push(Reader::new(&container.found.file, Format::Environment, &name, options));
@@ -139,6 +142,12 @@ fn quorum(found: &Found) -> BTreeSet<String> {
         .collect()
 }
 
+/// Returns whether a broker is also the only controller.
+fn is_only_node(found: &Found) -> bool {
+    setting(found, "process.roles").is_some_and(|roles| roles.contains(','))
+        && setting(found, "controller.quorum.voters").is_some_and(|voters| !voters.contains(','))
+}
+
 fn pool(container: &Container, options: &Options) -> Result<Pool, Error> {
     let mut reader = Reader::new("", Format::Environment, "", options);
     reader.found = container.found.clone();
@@ -176,7 +185,10 @@ fn pool(container: &Container, options: &Options) -> Result<Pool, Error> {
     }
     let (count, origin) = match &container.replicas {
         Some(pair) => (reader.count(Some(pair))?, &pair.location.origin),
-        None => ((!container.is_partial()).then_some(1), &container.origin),
+        None => {
+            let is_one = !container.is_partial() || is_only_node(&reader.found);
+            (is_one.then_some(1), &container.origin)
+        }
     };
     let roles = container.variables.iter().rfind(|it| suffix(&it.key) == Some("PROCESS_ROLES"));
     let roles = roles.and_then(|it| reader.text(it));

@@ -26,7 +26,7 @@ fn has_any(service: &Node, keys: &str) -> bool {
 
 pub fn recognizes(name: &str, document: &Node) -> bool {
     let has_services = document.get(&["services"]).is_some_and(|it| !it.is_list);
-    (has_services || base_name(name).contains("compose"))
+    (has_services || name.rsplit('/').take(2).any(|part| part.contains("compose")))
         && !has_any(document, "spring quarkus micronaut")
         && services(document)
             .iter()
@@ -183,8 +183,18 @@ fn apply(
         let (key, value) = (path(service, &node.key), values.expand(&words.join(" "))?);
         container.script = Some(Pair { key, value, location: node.location.clone() });
     }
+    let properties = container.service.get_or_insert_default();
+    properties.publishes_ports |= service.get(&["ports"]).is_some();
+    properties.restarts |= service.get(&["restart"]).or(service.get(&["deploy"])).is_some();
+    properties.has_data_volume |= children(service, &["volumes"]).iter().any(may_hold_data);
     environment(service, values, container)?;
     volumes(service, values, container)
+}
+
+fn may_hold_data(volume: &Node) -> bool {
+    let text = volume.text.as_deref().unwrap_or_default();
+    let target = volume.text_at(&["target"]).or(text.split(':').nth(1)).unwrap_or(text);
+    !target.starts_with("/etc/") && !base_name(target).contains('.')
 }
 
 fn environment(

@@ -3,7 +3,8 @@
 use super::command;
 use super::files::base_name;
 use super::reader::{Properties, printable};
-use crate::delivery::may_affect_delivery;
+use crate::client_names::from_any_spelling;
+use crate::delivery::{is_kafka_delivery, may_affect_delivery};
 use crate::found::Found;
 use crate::location::{Addition, Pair};
 use crate::manifest::VariableSet;
@@ -47,6 +48,15 @@ pub struct Container {
     pub server_properties: Option<Properties>,
     /// Its volumes, if a restart erases everything else.
     pub mounts: Option<Vec<Mount>>,
+    pub service: Option<Service>,
+}
+
+/// The properties of a container that Compose runs.
+#[derive(Clone, Copy, Default)]
+pub struct Service {
+    pub publishes_ports: bool,
+    pub restarts: bool,
+    pub has_data_volume: bool,
 }
 
 #[derive(Clone)]
@@ -81,6 +91,7 @@ impl Container {
             is_optional: false,
             server_properties: None,
             mounts: None,
+            service: None,
         }
     }
 
@@ -110,10 +121,20 @@ impl Container {
             || self.has_kafka_image() && !self.script().contains("connect")
     }
 
+    /// A quick test that most containers fail.
+    fn may_be_broker(&self) -> bool {
+        self.script.is_some()
+            || self.variables.iter().any(|variable| variable.key.starts_with("KAFKA_"))
+            || self.has_kafka_image()
+    }
+
     pub fn is_broker(&self) -> bool {
         let script = self.script();
         let mut names = self.variables.iter().filter(|it| it.value != "ignored").map(|it| &it.key);
-        if contains_any(self.image(), TOOLS) || self.image().contains("connect") {
+        if !self.may_be_broker()
+            || contains_any(self.image(), TOOLS)
+            || self.image().contains("connect")
+        {
             false
         } else if script.contains("kafka-server-start")
             || self.has_kafka_image() && (script.is_empty() || contains_any(script, START_COMMANDS))
@@ -149,6 +170,30 @@ impl Container {
         }
         let Found { file, mut names, part, notes, .. } = self.found;
         names.insert(0, file.to_string());
-        VariableSet { names, part, pairs: self.variables, notes, addition: self.addition }
+        let arguments = self.script.iter().flat_map(client_arguments).collect();
+        VariableSet {
+            names,
+            part,
+            pairs: self.variables,
+            arguments,
+            notes,
+            addition: self.addition,
+        }
     }
+}
+
+/// Returns the options of a command that only a Kafka client has, under Kafka's names.
+fn client_arguments(script: &Pair) -> Vec<Pair> {
+    let words: Vec<&str> = command::words(&script.value).flat_map(|word| word.split('=')).collect();
+    let mut arguments = Vec::new();
+    for (option, value) in words.iter().zip(words.iter().skip(1)) {
+        if option.starts_with("--")
+            && !value.starts_with("--")
+            && let Some(name) = from_any_spelling(option).filter(|name| is_kafka_delivery(name))
+        {
+            let location = command::argument(script, &format!("{option}={{value}}"));
+            arguments.push(Pair { key: name.to_owned(), value: (*value).to_owned(), location });
+        }
+    }
+    arguments
 }

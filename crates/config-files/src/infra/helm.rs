@@ -102,9 +102,10 @@ fn locate<'a>(name: &str, document: &'a Node) -> Option<Values<'a>> {
     let is_chart = |it: &Values<'_>| {
         let has = |paths| it.any(paths).is_some();
         let image = it.node.text_at(&["image", "repository"]);
+        let has_nodes = has("broker.replicaCount controller.replicaCount");
         let has_settings = |node: &Node| {
             let mut texts = node.children.iter().map(|it| &it.key).chain(&node.text);
-            is_listed(LAYERS, &node.key)
+            (is_listed(LAYERS, &node.key) || node.key == "config" && has_nodes)
                 && texts.any(|it| contains_any(it, "replication.factor insync unclean.leader"))
         };
         let pools = children(it.node, &["controller"]).iter().chain(children(it.node, &["broker"]));
@@ -146,7 +147,7 @@ pub fn read(files: &Files<'_>) -> Result<Vec<Found>, Error> {
         let base = manifests.iter().find(|it| overrides(manifest, it));
         for mut document in manifest.documents.iter().cloned() {
             let mut reader = Reader::new(&manifest.file, Format::Helm, "kafka", files.options);
-            for base in base.iter().flat_map(|it| &it.documents) {
+            for base in base.iter().flat_map(|manifest| manifest.documents.iter()) {
                 inherit(&mut document, base, files)?;
                 reader.found.names.push(file(base).to_owned());
             }

@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::container::{Container, Mount};
 use super::files::Files;
 use super::reader::{Properties, addition, children, field, location_of, printable};
+use crate::delivery::is_kafka_delivery;
 use crate::location::{Addition, KeyPath, Location, Pair};
-use crate::manifest::Embedded;
-use crate::model::{Error, Origin, Scope};
+use crate::manifest::{Embedded, Manifest};
+use crate::model::{ConfigMaps, Error, Origin, Scope};
 use crate::secret::is_secret_name;
 use crate::text::{contains_any, is_listed};
 use crate::yaml::Node;
@@ -17,6 +18,9 @@ const POD_PATHS: [&[&str]; 3] = [
     &["spec", "jobTemplate", "spec", "template", "spec"],
     &["spec"],
 ];
+/// The kinds of resources that have another reader, or that run nothing.
+const WITHOUT_CLIENTS: &str = "ConfigMap Secret Service CustomResourceDefinition Kafka \
+    KafkaNodePool KafkaTopic BuildConfig";
 /// The types of volumes that are deleted with their pod.
 const TEMPORARY: &str = "name emptyDir ephemeral configMap secret projected downwardAPI";
 
@@ -26,8 +30,11 @@ pub fn is_resource(document: &Node) -> bool {
 }
 
 pub fn resources<'a>(files: &Files<'a>) -> Vec<&'a Node> {
-    let documents =
-        files.manifests.iter().flat_map(|it| &it.documents).filter(|it| is_resource(it));
+    let documents = files
+        .manifests
+        .iter()
+        .flat_map(|manifest| manifest.documents.iter())
+        .filter(|it| is_resource(it));
     let unwrap = |it: &'a Node| {
         let list = it.get(&["items"]).or(it.get(&["objects"]));
         list.map_or(std::slice::from_ref(it), |list| &list.children)
@@ -101,8 +108,12 @@ pub fn read<'a>(
     }
     let mut containers = Vec::new();
     for resource in &resources {
+        let count = containers.len();
         for path in POD_PATHS {
             maps.workload(resource, path, &mut containers)?;
+        }
+        if containers.len() == count && !is_listed(WITHOUT_CLIENTS, kind(resource)) {
+            maps.custom(resource, printable(name(resource)), &mut containers)?;
         }
     }
     for map in resources.iter().filter(|it| kind(it) == "ConfigMap") {
@@ -126,10 +137,85 @@ pub fn read<'a>(
             containers.push(container);
         }
     }
+    apply_parameters(files, &mut containers);
     Ok(containers)
 }
 
+/// Gives variables the defaults of the parameters of their OpenShift template.
+fn apply_parameters(files: &Files<'_>, containers: &mut [Container]) {
+    let documents = files.manifests.iter().flat_map(|manifest| manifest.documents.iter());
+    for template in documents.filter(|document| kind(document) == "Template") {
+        let items = children(template, &["parameters"]).iter();
+        let defaults: BTreeMap<String, Pair> = items
+            .filter_map(|item| env_item(item, "parameters"))
+            .filter(|pair| {
+                !is_secret_name(&pair.key) && !files.options.variables.contains_key(&pair.key)
+            })
+            .map(|pair| (pair.key.clone(), pair))
+            .collect();
+        for variable in containers.iter_mut().flat_map(|container| &mut container.variables) {
+            if let Some(reference) = variable.value.strip_prefix("${")
+                && let Some(default) = defaults.get(reference.trim_matches(['{', '}']))
+                && variable.location.file() == default.location.file()
+            {
+                variable.value.clone_from(&default.value);
+                variable.location.clone_from(&default.location);
+            }
+        }
+    }
+}
+
+pub fn config_maps(manifest: &Manifest) -> ConfigMaps {
+    let mut maps = ConfigMaps::default();
+    let mut pending: Vec<&Node> = manifest.documents.iter().collect();
+    while let Some(node) = pending.pop() {
+        if matches!(kind(node), "ConfigMap" | "Secret") {
+            maps.defined.insert(format!("{} {}", kind(node), name(node)));
+        } else if node.key.starts_with("configMap") || node.key == "secretRef" {
+            let kind = if node.key == "secretRef" { "Secret" } else { "ConfigMap" };
+            maps.missing.extend(node.text_at(&["name"]).map(|name| format!("{kind} {name}")));
+        }
+        pending.extend(&node.children);
+    }
+    maps.missing.retain(|name| !maps.defined.contains(name));
+    maps
+}
+
+/// Returns the variable about delivery that a key or a value names.
+fn delivery_variable(node: &Node) -> Option<&str> {
+    let texts = node.text.iter().chain([&node.key]).filter(|text| text.contains("KAFKA_"));
+    let mut words = texts.flat_map(|text| text.split(|c: char| !c.is_alphanumeric() && c != '_'));
+    words.find(|word| word.contains("KAFKA_") && is_kafka_delivery(word))
+}
+
 impl<'a> Maps<'a> {
+    /// Reads the variables in a resource of an unknown kind. `part` is the name of the resource.
+    fn custom(
+        &mut self,
+        node: &Node,
+        part: &str,
+        containers: &mut Vec<Container>,
+    ) -> Result<(), Error> {
+        let has_list = children(node, &["env"]).iter().any(|item| item.get(&["name"]).is_some());
+        let unread = delivery_variable(node);
+        if has_list || unread.is_some() {
+            let line = node.location.line();
+            let addition = env_addition(&node.location, "env");
+            let mut container =
+                Container::new(file(node), Some(&format!("{part}.{line}")), line, addition);
+            container.image = Some(node.text_at(&["image"]).unwrap_or_default().to_owned());
+            self.environment(node, &mut container)?;
+            if let Some(key) = unread {
+                let location = Location::of(node.location.origin.clone());
+                let value = format!("${{{key}}}");
+                container.variables.push(Pair { key: key.to_owned(), value, location });
+            }
+            containers.push(container);
+        }
+        let mut others = node.children.iter().filter(|child| !has_list || child.key != "env");
+        others.try_for_each(|child| self.custom(child, part, containers))
+    }
+
     fn workload(
         &mut self,
         resource: &Node,

@@ -85,10 +85,7 @@ impl Environment {
                 }
             }
         }
-        for pair in pairs.iter().filter(|it| is_custom(&it.key) && !resolver.has_used(&it.key)) {
-            let predicate = "is not read: only the application's code says how it is used";
-            found.unread_pair(pair, predicate);
-        }
+        report_custom_keys(&pairs, &mut resolver, found);
         // These load keys from a server without an import.
         let servers = "spring.cloud.config.uri spring.cloud.config.discovery.service-id \
             spring.cloud.nacos.config.server-addr spring.cloud.kubernetes.config.name";
@@ -108,6 +105,19 @@ impl Environment {
 
     pub fn view(&self) -> View<'_> {
         View { environment: self, prefixes: vec![String::new()] }
+    }
+}
+
+fn report_custom_keys(pairs: &[&Pair], resolver: &mut Resolver<'_>, found: &mut Found) {
+    let custom = pairs.iter().filter(|pair| is_custom(&pair.key) && !resolver.has_used(&pair.key));
+    for pair in Vec::from_iter(custom) {
+        // The default of the brokers is judged with them, and three replicas are assumed anyway.
+        let sound = ["", "-1", "3"].map(|text| Value::Text(text.into()));
+        let is_sound = crate::text::letters(&pair.key).ends_with("replicationfactor")
+            && sound.contains(&resolver.resolve(pair, found).0);
+        if !is_sound {
+            found.unread_pair(pair, "is not read: only the application's code says how it is used");
+        }
     }
 }
 
