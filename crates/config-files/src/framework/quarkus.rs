@@ -23,6 +23,9 @@ const READ: [&str; 8] = [
     "quarkus.kafka.devservices.",
     "quarkus.log.",
 ];
+const OTHER_EXTENSIONS: &str = "banner container datasource flyway grpc hibernate http jackson \
+    knative kubernetes liquibase log micrometer mongodb native oidc openshift otel package redis \
+    rest stork swagger";
 const IMPORTS: &str = "quarkus.config.locations smallrye.config.locations config.ordinal \
     quarkus.kubernetes.config.enabled quarkus.spring.cloud.config.enabled \
     quarkus.consul.config.enabled";
@@ -55,6 +58,8 @@ const STREAMS: &[Rule] = &[
 ];
 
 pub fn read(application: &Application<'_>) -> Result<Vec<Found>, Error> {
+    let sources = &without_other_extensions(application);
+    let application = &Application { sources, ..*application };
     let mut base = Found::new("", Format::Quarkus);
     let profiles = profiles(application, &mut base);
     let files = layers::active(application.sources, &profiles, &mut base);
@@ -124,6 +129,34 @@ pub fn read(application: &Application<'_>) -> Result<Vec<Found>, Error> {
         parts.push(base);
     }
     Ok(parts)
+}
+
+/// Returns whether a key configures an extension that has nothing to do with messaging.
+fn is_of_other_extension(key: &str) -> bool {
+    let Some((profile, rest)) = key.split_once("quarkus.") else { return false };
+    let extension = rest.split(['.', '-']).next().unwrap_or(rest);
+    (profile.is_empty() || profile.starts_with('%') && profile.matches('.').count() == 1)
+        && !rest.contains("kafka")
+        && !rest.contains("config.enabled")
+        && crate::text::is_listed(OTHER_EXTENSIONS, extension)
+}
+
+/// Returns the files without the keys that cannot matter, which are most of the work of a merge.
+fn without_other_extensions(application: &Application<'_>) -> Vec<Source> {
+    let pairs = application.sources.iter().flat_map(Source::pairs).chain(application.variables);
+    let references = pairs.flat_map(|pair| pair.value.split("${").skip(1));
+    let referenced: Vec<&str> =
+        references.filter_map(|rest| rest.split([':', '}']).next()).collect();
+    let mut sources = application.sources.to_vec();
+    // The notes of the parser are selected by their keys.
+    for source in sources.iter_mut().filter(|source| source.notes.is_empty()) {
+        for pairs in &mut source.documents {
+            pairs.retain(|Pair { key, .. }| {
+                !is_of_other_extension(key) || referenced.iter().any(|name| key.ends_with(name))
+            });
+        }
+    }
+    sources
 }
 
 /// Returns the active profiles, the one with the highest precedence last.

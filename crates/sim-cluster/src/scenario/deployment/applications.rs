@@ -1,6 +1,6 @@
 //! Splits a deployment into the parts whose settings do not apply to each other.
 
-use seedlog_config_files::Scope;
+use seedlog_config_files::{Format, Scope};
 
 use super::{Deployment, File};
 
@@ -13,6 +13,13 @@ impl File {
 
     fn without(&self, omitted: &[Scope]) -> Option<File> {
         let mut file = self.clone();
+        // The producer and the consumer of one stream are not clients of their own.
+        if self.scopes.contains(&Scope::Streams)
+            && self.content.roles.iter().eq([&Scope::Streams])
+            && self.content.format != Format::Spring
+        {
+            return (!omitted.contains(&Scope::Streams)).then_some(file);
+        }
         file.scopes.retain(|scope| !omitted.contains(scope));
         file.content.entries.retain(|entry| !omitted.contains(&entry.scope));
         file.has_client().then_some(file)
@@ -47,15 +54,20 @@ impl Deployment {
         for cluster in clusters {
             let is_in = |it: &&&File| [None, cluster].contains(&it.content.part.as_ref());
             for clients in &parts {
-                let has_other_topics = self.has_other_topics;
-                let mut part = Deployment { has_other_topics, ..Deployment::default() };
+                let mut part = Deployment {
+                    is_in_repository: self.is_in_repository,
+                    profile: self.profile.clone(),
+                    ..Deployment::default()
+                };
                 // A topic that exists keeps its settings, whatever a client would create it with.
                 for file in clients.iter().chain(servers.iter().filter(is_in).copied()) {
                     part.add_file(file.clone()).expect("the settings were valid before");
                 }
+                part.add_guesses();
                 all.push(part);
             }
         }
+        all.extend(self.other_profiles.iter().flat_map(Deployment::applications));
         all
     }
 
@@ -65,7 +77,9 @@ impl Deployment {
     pub fn part(&self) -> Option<String> {
         let mut parts = Vec::from_iter(self.files.iter().flat_map(|it| it.content.part.as_deref()));
         parts.dedup();
-        (!parts.is_empty()).then(|| parts.join(" on "))
+        let part = (!parts.is_empty()).then(|| parts.join(" on "));
+        let profile = self.profile.iter().map(|name| format!("profile {name}"));
+        profile.chain(part).reduce(|profile, part| format!("{profile}, {part}"))
     }
 
     pub(in crate::scenario) fn mixes_streams_and_clients(&self) -> bool {
@@ -82,7 +96,7 @@ impl Deployment {
         let is_described = |name: &&str| {
             servers.iter().any(|file| file.scopes.contains(&Scope::Topic((*name).into())))
         };
-        let is_complete = self.has_other_topics || names.iter().all(is_described);
+        let is_complete = names.iter().all(is_described);
         (content.part.is_some() && !names.is_empty() && is_complete).then_some(names)
     }
 }

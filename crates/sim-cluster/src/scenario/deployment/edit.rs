@@ -131,7 +131,15 @@ impl Deployment {
         self.files.iter().rposition(|file| file.scopes.contains(scope))
     }
 
-    fn change(&self, scope: &Scope, name: &str, value: &str) -> Option<Change> {
+    pub(super) fn change(&self, scope: &Scope, name: &str, value: &str) -> Option<Change> {
+        if let Some(file) = self.file_of(scope).map(|index| &self.files[index]) {
+            if file.code.decides(scope, name) {
+                return file.code.change(scope, name, value);
+            } else if file.content.names.is_empty() {
+                // The assumed clients of a cluster are not the user's to change.
+                return None;
+            }
+        }
         let client =
             if *scope == Scope::Producer { self.clients.producer } else { self.clients.consumer };
         let origin = self.origin(scope, name);

@@ -4,17 +4,27 @@
 //! - `tables` turns the settings into the tables of a scenario.
 //! - `edit` turns a change to that scenario back into a line of the user's files.
 //! - `applications` separates channels and clusters, and `repository` groups a `survey`.
-//! - `sources` says where each value comes from.
+//! - `modules` finds the applications of a repository, `code` their settings in source code, and
+//!   `clusters` its servers, of which `development` sets some aside.
+//! - `sources` says where each value comes from. `unread` and `guesses` say what is not known.
 
 mod applications;
+mod clusters;
+mod code;
+mod development;
 mod edit;
+mod guesses;
+mod modules;
 mod plain;
 mod repository;
+#[cfg(test)]
+mod scan_tests;
 mod sources;
 mod survey;
 mod tables;
 #[cfg(test)]
 mod tests;
+mod unread;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -24,12 +34,15 @@ use seedlog::config::{
     closest_name,
 };
 use seedlog_config_files::{
-    ConfigFile, Entry, Format, Input, MAX_BYTES, Origin, Scope, Value, may_affect_delivery,
+    Cache, ConfigFile, Entry, Format, Input, MAX_BYTES, Origin, Scope, Value, may_affect_delivery,
 };
 
+pub use self::code::is_source_file;
+pub use self::development::Development;
 pub use self::edit::Change;
-pub use self::repository::{Application, Repository, Variant};
+pub use self::repository::{Application, Repository, ScanOptions, ScanProgress, Subject, Variant};
 pub use self::sources::Source;
+pub use self::unread::{Place, Unread, UnreadKind};
 use super::catalog::{Class, Section};
 use super::client::{Client, Clients};
 use super::notes::Notes;
@@ -59,28 +72,12 @@ pub struct Deployment {
     unread: Vec<Unread>,
     /// The files so far, which a further one may change the meaning of. They may hold passwords.
     inputs: Vec<Input>,
-    /// Whether the files also describe the topics of other applications.
-    has_other_topics: bool,
-}
-
-/// A key that may affect delivery, and that is not simulated as it is written.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Unread {
-    /// The key, or its place if it cannot be quoted.
-    pub key: String,
-    /// The warning about it, which is also among the notes.
-    pub warning: Error,
-    pub kind: UnreadKind,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum UnreadKind {
-    NotSimulated,
-    UnknownValue,
-    /// A similar setting of the consumer is simulated, which cannot change what is written.
-    SimilarConsumer,
+    /// Whether the files were found in a directory, and not named.
+    is_in_repository: bool,
+    /// The same files with each profile whose file was named, and is not active.
+    other_profiles: Vec<Deployment>,
+    /// The profile of one of those.
+    profile: Option<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -89,6 +86,23 @@ struct File {
     /// What the file configures. No scope is `Flat` or `Clients`.
     scopes: BTreeSet<Scope>,
     client: Client,
+    code: code::Spellings,
+}
+
+impl File {
+    fn new(content: ConfigFile, scopes: BTreeSet<Scope>, client: Client) -> File {
+        File { content, scopes, client, code: code::Spellings::default() }
+    }
+
+    /// Returns the name of its framework or client library, if that is known.
+    fn library(&self) -> Option<&str> {
+        self.code.library().or(match (self.content.format, self.client) {
+            (Format::Environment, Client::Java) => None,
+            (Format::Properties, Client::Java) => self.content.part.is_none().then_some("Java"),
+            (Format::Properties | Format::Environment, other) => Some(other.name()),
+            (framework, _) => Some(framework.name()),
+        })
+    }
 }
 
 /// The value of a setting, and the entry that gives it.
@@ -143,7 +157,36 @@ impl Deployment {
     /// If a file cannot be read, has no Kafka settings, or has an invalid value.
     pub fn read(paths: &[impl AsRef<Path>], options: &Options) -> Result<Deployment, Error> {
         let inputs = paths.iter().map(|path| input(path.as_ref()));
-        Deployment::of(inputs.collect::<Result<_, _>>()?, options)
+        let mut deployment = Deployment::of(inputs.collect::<Result<_, _>>()?, options)?;
+        if options.profiles.is_empty() {
+            deployment.add_named_profiles(options)?;
+        }
+        Ok(deployment)
+    }
+
+    /// Reads the files again with each profile that activates a file that was skipped.
+    fn add_named_profiles(&mut self, options: &Options) -> Result<(), Error> {
+        let all = self.files.iter().flat_map(|file| file.content.other_profiles.clone());
+        for profile in all.collect::<BTreeSet<String>>() {
+            let is_skipped = |name: &String| {
+                name.contains(&profile)
+                    && self.files.iter().all(|file| !file.content.names.contains(name))
+            };
+            if !self.inputs.iter().any(|input| is_skipped(&input.name)) {
+                continue;
+            }
+            let options = Options { profiles: vec![profile.clone()], ..options.clone() };
+            let other = Deployment::of(self.inputs.clone(), &options)?;
+            self.other_profiles.push(Deployment { profile: Some(profile), ..other });
+        }
+        Ok(())
+    }
+
+    /// Combines files of a repository.
+    fn in_repository(files: impl IntoIterator<Item = File>) -> Result<Deployment, Error> {
+        let mut deployment = Deployment { is_in_repository: true, ..Deployment::default() };
+        files.into_iter().try_for_each(|file| deployment.add_file(file))?;
+        Ok(deployment)
     }
 
     /// Adds the settings of one more file.
@@ -168,19 +211,24 @@ impl Deployment {
     }
 
     fn of(inputs: Vec<Input>, options: &Options) -> Result<Deployment, Error> {
-        let deployment = Deployment::parse(inputs, options)?;
+        let deployment = Deployment::parse(inputs, options, &mut Cache::default())?;
         deployment.expect_settings().map(|()| deployment)
     }
 
-    fn parse(inputs: Vec<Input>, options: &Options) -> Result<Deployment, Error> {
+    fn parse(
+        inputs: Vec<Input>,
+        options: &Options,
+        cache: &mut Cache,
+    ) -> Result<Deployment, Error> {
         let Options { profiles, variables, client } = options.clone();
         let syntax = seedlog_config_files::Options { profiles, variables };
-        let contents = seedlog_config_files::read(&inputs, &syntax, &load).map_err(from_syntax)?;
+        let contents = seedlog_config_files::read_cached(&inputs, &syntax, &load, cache)
+            .map_err(from_syntax)?;
         let mut deployment = Deployment { inputs, ..Deployment::default() };
         for content in contents {
             let client = client.unwrap_or_else(|| plain::client(&content));
             let scopes = plain::scopes(&content, client);
-            deployment.add_file(File { content, scopes, client })?;
+            deployment.add_file(File::new(content, scopes, client))?;
         }
         Ok(deployment)
     }
@@ -201,24 +249,17 @@ impl Deployment {
                 let message =
                     "has no settings of a Kafka client, broker or topic in a known format";
                 let fix = "`sim check --help` lists the supported formats";
-                let mut warnings = self.unread.iter().map(|unread| unread.warning.clone());
-                let unread = warnings.find(|warning| warning.place.starts_with(file));
+                let keys = self.unread.iter().filter(|key| key.warning.place.starts_with(file));
+                let unread =
+                    keys.min_by_key(|key| !key.is_decisive()).map(|key| key.warning.clone());
                 return Err(unread.unwrap_or_else(|| Error::new(file, "", message, fix)));
             }
         }
         Ok(())
     }
 
-    fn add_unread(&mut self, key: &str, warning: Error, kind: UnreadKind) {
-        if !self.notes.warnings.contains(&warning) {
-            self.notes.warn(&warning);
-            let key = if key.is_empty() { warning.place.clone() } else { key.into() };
-            self.unread.push(Unread { key, warning, kind });
-        }
-    }
-
     fn add_file(&mut self, file: File) -> Result<(), Error> {
-        let File { content, scopes, client } = file;
+        let File { ref content, ref scopes, client, .. } = file;
         let is_streams = scopes.contains(&Scope::Streams);
         if is_streams || scopes.contains(&Scope::Producer) {
             self.clients.producer = Some(client);
@@ -226,19 +267,25 @@ impl Deployment {
         if is_streams || scopes.contains(&Scope::Consumer) {
             self.clients.consumer = Some(client);
         }
+        let has_own_keys =
+            file.has_client() || scopes.is_empty() && content.format != Format::Terraform;
+        let scope = if has_own_keys { Scope::Flat } else { Scope::Broker };
         for note in &content.notes {
             let key =
                 note.unread.clone().filter(|key| !note.text.contains(key)).unwrap_or_default();
             let warning = Error::new(&note.origin, &key, &note.text, "");
             match &note.unread {
-                Some(key) => self.add_unread(key, warning, UnreadKind::NotSimulated),
+                Some(key) => {
+                    let kind = UnreadKind::NotSimulated;
+                    self.add_unread(Unread::new(&note.origin, &scope, key, warning, kind));
+                }
                 None => self.notes.warn(&warning),
             }
         }
         let mut entries = content.entries.clone();
         // A setting for one client takes precedence over a setting for all of them.
         entries.sort_by_key(|it| (it.scope != Scope::Clients, plain::prefix(&it.name).0.is_some()));
-        self.files.push(File { content, scopes, client });
+        self.files.push(file);
         entries.iter().try_for_each(|entry| self.add_entry(entry))
     }
 
@@ -286,7 +333,8 @@ impl Deployment {
                 if let Value::Unresolved(variable) = &entry.value {
                     warning.cure = format!("pass --var {variable}=VALUE");
                 }
-                self.add_unread(name, warning, UnreadKind::UnknownValue);
+                let kind = UnreadKind::UnknownValue;
+                self.add_unread(Unread::new(&entry.origin, scope, name, warning, kind));
                 self.unresolved.insert(name.into());
                 return Ok(());
             }
@@ -304,7 +352,13 @@ impl Deployment {
             match entry.origin {
                 Origin::Default(_) => self.notes.warn(&at(entry, warning)),
                 Origin::Line { .. } | Origin::Variable(_) => {
-                    self.add_unread(name, at(entry, warning), kind)
+                    self.add_unread(Unread::new(
+                        &entry.origin,
+                        scope,
+                        name,
+                        at(entry, warning),
+                        kind,
+                    ));
                 }
             }
         }
@@ -342,7 +396,8 @@ impl Deployment {
             self.notes.warn(&warning("has no effect here"));
         } else if may_affect_delivery(name) || plain::ends_with_setting(name) {
             let warning = warning("is not a known setting here, and may affect delivery");
-            self.add_unread(&entry.name, warning, UnreadKind::NotSimulated);
+            let kind = UnreadKind::NotSimulated;
+            self.add_unread(Unread::new(&entry.origin, &entry.scope, &entry.name, warning, kind));
         } else {
             self.notes.warn(&warning("is not a known setting, and is not read"));
         }
@@ -363,7 +418,19 @@ impl Deployment {
     /// Returns whether a file configures a consumer or a Kafka Streams application.
     #[must_use]
     pub fn has_consumer(&self) -> bool {
-        self.clients.consumer.is_some()
+        self.clients.consumer.is_some() || self.other_profiles.iter().any(Deployment::has_consumer)
+    }
+
+    /// Returns whether a file configures a producer or a Kafka Streams application.
+    #[must_use]
+    pub fn has_producer(&self) -> bool {
+        self.clients.producer.is_some() || self.other_profiles.iter().any(Deployment::has_producer)
+    }
+
+    /// Returns whether source code configures one of the clients.
+    #[must_use]
+    pub fn is_configured_in_code(&self) -> bool {
+        self.files.iter().any(|file| file.code.library().is_some())
     }
 
     /// Returns the simulated settings whose value is a placeholder without a value.
@@ -400,24 +467,19 @@ impl Deployment {
     #[must_use]
     pub fn files(&self) -> Vec<(&str, String)> {
         let mut names: Vec<&str> = Vec::new();
-        for name in self.files.iter().flat_map(|file| &file.content.names) {
+        let all =
+            || self.files.iter().chain(self.other_profiles.iter().flat_map(|other| &other.files));
+        for name in all().flat_map(|file| &file.content.names) {
             if !names.contains(&&**name) {
                 names.push(&**name);
             }
         }
         let describe = |name: &str| {
-            let files =
-                || self.files.iter().filter(|file| file.content.names.iter().any(|it| it == name));
+            let files = || all().filter(|file| file.content.names.iter().any(|it| it == name));
             let sections: BTreeSet<Section> =
                 files().flat_map(|it| &it.scopes).filter_map(section).collect();
             let names: Vec<&str> = sections.iter().map(|section| section.name()).collect();
-            let library = files().find(|file| file.has_client()).map(|file| {
-                match (file.content.format, file.client) {
-                    (Format::Properties | Format::Environment, Client::Java) => "Java",
-                    (Format::Properties | Format::Environment, other) => other.name(),
-                    (framework, _) => framework.name(),
-                }
-            });
+            let library = files().find(|file| file.has_client()).and_then(File::library);
             let list = match &names[..] {
                 [others @ .., last] if !others.is_empty() => {
                     format!("{} and {last}", others.join(", "))

@@ -3,7 +3,7 @@
 use seedlog::config::{AcksSetting, OffsetReset};
 use seedlog_config_files::Scope;
 
-use super::{Deployment, section};
+use super::{Deployment, Place, UnreadKind, section};
 use crate::scenario::client::Client;
 use crate::scenario::{CommitMode, Scenario};
 
@@ -17,9 +17,14 @@ pub struct Source {
     /// What it configures, such as `producer`.
     pub section: &'static str,
     pub name: String,
+    /// The name in the Java client, where `name` is that in the user's library.
+    pub setting: String,
     pub value: String,
     /// A file and a line, `--var NAME`, `default of ...` or `assumed`.
     pub origin: String,
+    /// The line that sets it, or for a client's default the file that configures the client.
+    pub place: Option<Place>,
+    pub is_guessed: bool,
 }
 
 fn default_of(client: Option<Client>) -> String {
@@ -38,24 +43,15 @@ impl Deployment {
         let Ok(scenario) = Scenario::parse("check.toml", &text, &[]) else { return Vec::new() };
         let mut all = vec![self.replicas_source(topic, &scenario)];
         let mut add = |scope: &Scope, name: &str, default: &str, origin: &str| {
-            let section = section(scope).map_or("listener", |section| section.name());
-            let (name, value, origin) = match self.origin(scope, name) {
-                Some(it) => (it.name.clone(), it.written.clone(), it.entry.origin.to_string()),
-                None => (name.into(), default.into(), origin.into()),
-            };
-            let source = Source { section, name, value, origin };
+            let source = self.source(scope, name, default, origin);
             if !all.contains(&source) {
                 all.push(source);
             }
         };
         let of_topic = &Scope::Topic(topic.into());
-        let of_servers = if self.describes_servers() { KAFKA_DEFAULT } else { ASSUMED };
-        add(
-            of_topic,
-            "min.insync.replicas",
-            if self.describes_servers() { "1" } else { "2" },
-            of_servers,
-        );
+        let of_servers = if self.knows_broker_defaults() { KAFKA_DEFAULT } else { ASSUMED };
+        let is_one = self.knows_broker_defaults() || scenario.topics[0].replication_factor == 1;
+        add(of_topic, "min.insync.replicas", if is_one { "1" } else { "2" }, of_servers);
         add(of_topic, "unclean.leader.election.enable", "false", of_servers);
         let producer = &default_of(self.clients.producer);
         let acks = if scenario.producer.acks == AcksSetting::Leader { "1" } else { "all" };
@@ -101,16 +97,63 @@ impl Deployment {
         all
     }
 
+    /// Returns a setting as a file gives it, or else with a default from `origin`.
+    fn source(&self, scope: &Scope, name: &str, default: &str, origin: &str) -> Source {
+        let section = section(scope).map_or("listener", |section| section.name());
+        let file = self.files.iter().rfind(|file| file.scopes.contains(scope));
+        let main = file.and_then(|file| file.content.names.first());
+        let place = main.map(|file| Place { file: file.clone(), line: None });
+        let Some(given) = self.origin(scope, name) else {
+            let mut guesses =
+                self.unread.iter().filter(|unread| unread.kind == UnreadKind::Guessed);
+            let is_guessed = guesses.any(|guess| guess.key == name);
+            let origin = if is_guessed { ASSUMED } else { origin }.into();
+            return Source {
+                section,
+                name: name.into(),
+                setting: name.into(),
+                value: default.into(),
+                origin,
+                place,
+                is_guessed,
+            };
+        };
+        let origin = match self.files[given.file].code.default_of(scope, name) {
+            Some(library) => format!("default of {library}"),
+            None => given.entry.origin.to_string(),
+        };
+        Source {
+            section,
+            name: given.name.clone(),
+            setting: name.into(),
+            value: given.written.clone(),
+            origin,
+            place: Place::of(&given.entry.origin).or(place),
+            is_guessed: false,
+        }
+    }
+
     fn replicas_source(&self, topic: &str, scenario: &Scenario) -> Source {
         let described =
             self.topics().into_iter().find(|it| it.name == topic && it.replicas.is_some());
-        let origin = match (described, self.given(&Scope::Broker, "default.replication.factor")) {
-            (Some(topic), _) => topic.origin.to_string(),
-            (None, Some(given)) => given.entry.origin.to_string(),
-            (None, None) if self.creates_single_replicas() => KAFKA_DEFAULT.into(),
-            (None, None) => ASSUMED.into(),
+        let default = self.given(&Scope::Broker, "default.replication.factor");
+        let stated =
+            described.map(|topic| topic.origin).or(default.map(|given| given.entry.origin.clone()));
+        let place = stated.as_ref().and_then(Place::of);
+        let origin = match stated {
+            Some(origin) => origin.to_string(),
+            None if self.creates_single_replicas() => KAFKA_DEFAULT.into(),
+            None => ASSUMED.into(),
         };
         let value = scenario.topics[0].replication_factor.to_string();
-        Source { section: "topic", name: "replicas".into(), value, origin }
+        Source {
+            section: "topic",
+            name: "replicas".into(),
+            setting: "replicas".into(),
+            value,
+            origin,
+            place,
+            is_guessed: false,
+        }
     }
 }

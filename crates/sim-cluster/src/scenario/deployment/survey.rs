@@ -1,11 +1,14 @@
 //! Finds out what each file of a repository contributes, and which others it needs.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Component, Path, PathBuf};
 
-use seedlog_config_files::{Content, ContentKind, Input, Scope, survey};
+use seedlog_config_files::{
+    Cache, Content, ContentKind, Input, Scope, survey_cached, unread_variables,
+};
 
-use super::{Deployment, Options, from_syntax, input};
+use super::{Deployment, File, Options, ScanProgress, Unread, from_syntax, input, is_source_file};
+use crate::scenario::client::Client;
 use crate::scenario::text::Error;
 
 /// A file, or one container or cluster in it.
@@ -14,6 +17,8 @@ pub struct Found {
     pub kind: ContentKind,
     /// The files that it may refer to: ConfigMaps, or the rest of a Terraform module.
     pub context: Vec<Input>,
+    /// The settings of a cluster or of topics.
+    pub files: Vec<File>,
 }
 
 impl Found {
@@ -22,11 +27,69 @@ impl Found {
     }
 }
 
+/// A file that cannot be read.
+pub struct Unreadable {
+    pub error: Error,
+    /// Its keys, if only their meaning is unknown.
+    pub keys: Vec<Unread>,
+}
+
 #[derive(Default)]
 pub struct Survey {
     pub found: Vec<Found>,
-    /// The files that cannot be read, by name.
-    pub errors: BTreeMap<String, Error>,
+    pub unreadable: BTreeMap<String, Unreadable>,
+}
+
+/// Some files that are read together.
+#[derive(Clone, Default)]
+pub struct Group<'a> {
+    /// The directory of an application, or else the first file.
+    pub path: PathBuf,
+    pub members: Vec<&'a Found>,
+}
+
+impl<'a> Group<'a> {
+    pub fn of(found: &'a Found) -> Group<'a> {
+        Group { path: found.input.name.clone().into(), members: vec![found] }
+    }
+
+    pub fn labels(&self) -> Vec<String> {
+        self.members.iter().map(|found| label(&found.input)).collect()
+    }
+
+    pub fn read(&self, options: &Options, cache: &mut Cache) -> Result<Deployment, Error> {
+        let inputs = self.members.iter().flat_map(|it| it.context.iter().chain([&it.input]));
+        let deployment = Deployment::parse(merged(inputs), options, cache)?;
+        deployment.expect_settings().map(|()| deployment)
+    }
+}
+
+pub fn label(input: &Input) -> String {
+    match &input.parts {
+        Some(parts) => format!("{} ({})", input.name, parts.join(", ")),
+        None => input.name.clone(),
+    }
+}
+
+pub fn directory(input: &Input) -> &Path {
+    Path::new(&input.name).parent().unwrap_or(Path::new(""))
+}
+
+pub fn file_name(path: impl AsRef<Path>) -> String {
+    path.as_ref().file_name().unwrap_or_default().to_string_lossy().to_lowercase()
+}
+
+/// Resolves `.` and `..` without looking at the disk.
+pub fn normalized(path: &Path) -> PathBuf {
+    let mut result = PathBuf::new();
+    for component in path.components().filter(|it| *it != Component::CurDir) {
+        if component == Component::ParentDir && result.file_name().is_some() {
+            result.pop();
+        } else {
+            result.push(component);
+        }
+    }
+    result
 }
 
 fn contains(input: &Input, text: &str) -> bool {
@@ -50,34 +113,88 @@ fn may_be_relevant(Input { name, bytes, .. }: &Input) -> bool {
 }
 
 impl Survey {
-    pub fn of(paths: &[PathBuf], options: &Options) -> Survey {
+    pub fn of(
+        paths: &[PathBuf],
+        options: &Options,
+        cache: &mut Cache,
+        progress: &dyn Fn(ScanProgress),
+    ) -> Survey {
         let mut directories: BTreeMap<Option<&Path>, Vec<&Path>> = BTreeMap::new();
-        paths.iter().for_each(|path| directories.entry(path.parent()).or_default().push(path));
+        for path in paths.iter().filter(|path| !is_source_file(path)) {
+            directories.entry(path.parent()).or_default().push(path);
+        }
+        let total = directories.values().map(Vec::len).sum();
+        let mut done = 0;
         let mut survey = Survey::default();
         for paths in directories.values() {
-            for found in survey.directory(paths) {
+            let paths = paths.iter().copied().inspect(|_| {
+                done += 1;
+                progress(ScanProgress { stage: "reading files", done, total });
+            });
+            for found in survey.directory(paths, cache) {
                 let name = found.input.name.clone();
-                match classified(found, options) {
-                    Ok(found) => survey.found.extend(found),
-                    Err(error) => drop(survey.errors.insert(name, error)),
+                if let Err(error) = survey.add(found, options, cache) {
+                    survey.reject(name, error);
                 }
             }
         }
         survey
     }
 
-    fn directory(&mut self, paths: &[&Path]) -> Vec<Found> {
-        let (mut all, mut config_maps) = (Vec::new(), Vec::new());
-        let (mut module, mut module_kinds) = (Vec::new(), Vec::new());
+    fn reject(&mut self, name: String, error: Error) {
+        self.unreadable.insert(name, Unreadable { error, keys: Vec::new() });
+    }
+
+    fn reject_keys(&mut self, name: String, keys: Vec<Unread>) {
+        if let Some(first) = keys.iter().min_by_key(|key| !key.is_decisive()) {
+            let error = first.warning.clone();
+            let file =
+                self.unreadable.entry(name).or_insert(Unreadable { error, keys: keys.clone() });
+            if !file.keys.is_empty() && file.keys != keys {
+                file.keys.extend(keys);
+            }
+        }
+    }
+
+    /// Tells plain files apart, and reads servers.
+    fn add(&mut self, mut found: Found, options: &Options, cache: &mut Cache) -> Result<(), Error> {
+        if matches!(found.kind, ContentKind::Plain | ContentKind::Cluster | ContentKind::Topics) {
+            let inputs = merged(found.context.iter().chain([&found.input]));
+            let deployment = Deployment::parse(inputs, options, cache)?;
+            if !deployment.configures_anything() {
+                self.reject_keys(found.input.name, deployment.unread);
+                return Ok(());
+            }
+            deployment.expect_settings()?;
+            if found.kind == ContentKind::Plain && !deployment.files.iter().any(File::has_client) {
+                let is_cluster = deployment.configures(&Scope::Broker);
+                found.kind = if is_cluster { ContentKind::Cluster } else { ContentKind::Topics };
+            }
+            found.files = deployment.files;
+        }
+        self.found.push(found);
+        Ok(())
+    }
+
+    fn directory<'p>(
+        &mut self,
+        paths: impl Iterator<Item = &'p Path>,
+        cache: &mut Cache,
+    ) -> Vec<Found> {
+        let mut all = Vec::new();
+        let mut config_maps = ConfigMaps::default();
+        let mut module = Vec::new();
+        let mut module_kinds = Vec::new();
         for path in paths {
             let file = input(path);
-            if file.as_ref().is_ok_and(|it| !may_be_relevant(it)) {
+            if file.as_ref().is_ok_and(|file| !may_be_relevant(file)) {
                 continue;
             }
-            let read = file
-                .and_then(|file| Ok((survey(&file.name, &file.bytes).map_err(from_syntax)?, file)));
+            let read = file.and_then(|file| {
+                Ok((survey_cached(&file.name, &file.bytes, cache).map_err(from_syntax)?, file))
+            });
             let Ok((contents, file)) =
-                read.map_err(|error| self.errors.insert(path.display().to_string(), error))
+                read.map_err(|error| self.reject(path.display().to_string(), error))
             else {
                 continue;
             };
@@ -86,17 +203,20 @@ impl Survey {
                 module.push(file);
                 continue;
             }
-            // A file inside a ConfigMap has no part, and would be merged into every application.
-            if contents.iter().all(|it| it.part.is_some()) && contains(&file, "kind: ConfigMap") {
-                config_maps.push(Input { parts: Some(Vec::new()), ..file.clone() });
+            if contents.is_empty() {
+                let content = unread_variables(&file.name, &file.bytes);
+                let notes = File::new(content, BTreeSet::new(), Client::Java);
+                let keys = Deployment::in_repository([notes]).expect("it has no values").unread;
+                self.reject_keys(file.name.clone(), keys);
             }
+            config_maps.add(&file, &contents, cache);
             all.extend(contents.into_iter().map(|Content { kind, part }| {
                 let input = Input { parts: part.map(|part| vec![part]), ..file.clone() };
-                Found { input, kind, context: Vec::new() }
+                Found { input, kind, context: Vec::new(), files: Vec::new() }
             }));
         }
-        for found in all.iter_mut().filter(|found| contains(&found.input, "configMap")) {
-            found.context.clone_from(&config_maps);
+        for found in &mut all {
+            found.context = config_maps.needed_by(&found.input);
         }
         if let Some(kind) =
             module_kinds.into_iter().max_by_key(|kind| *kind == ContentKind::Cluster)
@@ -120,7 +240,12 @@ fn terraform(files: Vec<Input>, kind: &ContentKind) -> Vec<Found> {
     }
     values
         .into_iter()
-        .map(|input| Found { input, kind: kind.clone(), context: context.clone() })
+        .map(|input| Found {
+            input,
+            kind: kind.clone(),
+            context: context.clone(),
+            files: Vec::new(),
+        })
         .collect()
 }
 
@@ -139,19 +264,35 @@ pub fn merged<'a>(inputs: impl IntoIterator<Item = &'a Input>) -> Vec<Input> {
     all
 }
 
-/// Tells plain files apart. Servers that cannot be read fail here, and not in every application.
-fn classified(mut found: Found, options: &Options) -> Result<Option<Found>, Error> {
-    if matches!(found.kind, ContentKind::Plain | ContentKind::Cluster | ContentKind::Topics) {
-        let deployment =
-            Deployment::parse(merged(found.context.iter().chain([&found.input])), options)?;
-        if !deployment.configures_anything() && deployment.unread.is_empty() {
-            return Ok(None);
+/// The ConfigMaps of one directory.
+#[derive(Default)]
+struct ConfigMaps {
+    /// The files that define each.
+    definitions: BTreeMap<String, Vec<Input>>,
+    /// Those that each file refers to, and does not define.
+    missing: BTreeMap<String, BTreeSet<String>>,
+}
+
+impl ConfigMaps {
+    fn add(&mut self, file: &Input, contents: &[Content], cache: &mut Cache) {
+        if !contains(file, "ConfigMap") && !contains(file, "configMap") {
+            return;
         }
-        deployment.expect_settings()?;
-        if found.kind == ContentKind::Plain && !deployment.files.iter().any(|it| it.has_client()) {
-            let is_cluster = deployment.configures(&Scope::Broker);
-            found.kind = if is_cluster { ContentKind::Cluster } else { ContentKind::Topics };
+        let names = cache.config_maps(file);
+        self.missing.insert(file.name.clone(), names.missing);
+        // A file inside a ConfigMap has no part, and would be merged into every application.
+        if contents.iter().all(|content| content.part.is_some()) {
+            for name in names.defined {
+                let definition = Input { parts: Some(Vec::new()), ..file.clone() };
+                self.definitions.entry(name).or_default().push(definition);
+            }
         }
     }
-    Ok(Some(found))
+
+    /// Returns the files that define what a file lacks. Two suffice to show an ambiguous name.
+    fn needed_by(&self, file: &Input) -> Vec<Input> {
+        let names = self.missing.get(&file.name).into_iter().flatten();
+        let definitions = names.filter_map(|name| self.definitions.get(name));
+        definitions.flat_map(|files| files.iter().take(2).cloned()).collect()
+    }
 }

@@ -46,10 +46,16 @@ pub(super) fn listener_setting(name: &str, value: &str) -> Resolved {
 }
 
 /// Returns a setting's value with the TOML type that a user would write.
-fn typed(value: &str) -> Value {
+pub(super) fn typed(value: &str) -> Value {
     let number = value.parse::<i64>().ok().filter(|number| number.to_string() == value);
     let boolean = || value.parse::<bool>().ok().map(Value::from);
     number.map(Value::from).or_else(boolean).unwrap_or_else(|| value.into())
+}
+
+/// Returns whether a topic setting is anything but a limit that no run reaches.
+pub(super) fn is_reachable(name: &str, value: &Value) -> bool {
+    let limit = if name.ends_with(".ms") { 3_600_000 } else { 1_000_000 };
+    !value.as_integer().is_some_and(|value| value < 0 || value >= limit)
 }
 
 fn table<const N: usize>(entries: [(&str, Value); N]) -> Table {
@@ -94,11 +100,7 @@ impl Deployment {
         let mut groups: Vec<(_, Vec<String>)> = Vec::new();
         for topic in self.topics() {
             let mut config = self.topic_config(&topic.name);
-            // Limits that no run reaches do not distinguish two topics.
-            config.retain(|name, value| {
-                let limit = if name.ends_with(".ms") { 3_600_000 } else { 1_000_000 };
-                !value.as_integer().is_some_and(|value| value < 0 || value >= limit)
-            });
+            config.retain(|name, value| is_reachable(name, value));
             let key = (topic.replicas, config);
             match groups.iter_mut().find(|(known, _)| *known == key) {
                 Some((_, names)) => names.push(topic.name),
@@ -108,7 +110,29 @@ impl Deployment {
         groups.into_iter().map(|(_, names)| names).collect()
     }
 
-    pub(super) fn describes_servers(&self) -> bool {
+    /// Returns whether a file has the name of a topic, which is otherwise made up for the scenario.
+    #[must_use]
+    pub fn names_topic(&self, name: &str) -> bool {
+        let mut topics = self.files.iter().flat_map(|file| &file.content.topics);
+        topics.any(|topic| topic.name == name) || self.configures(&Scope::Topic(name.into()))
+    }
+
+    /// Returns whether a file has the name of the consumers' group.
+    #[must_use]
+    pub fn names_group(&self) -> bool {
+        let group = self.given(&Scope::Consumer, "group.id");
+        let given = self.given(&Scope::Streams, "application.id").or(group);
+        given.is_some_and(|given| matches!(given.entry.value, seedlog_config_files::Value::Text(_)))
+    }
+
+    /// Returns how messages refer to a topic.
+    fn topic_label<'n>(&self, name: &'n str) -> &'n str {
+        if self.names_topic(name) { name } else { "the topic" }
+    }
+
+    /// Returns whether a file describes a broker or a topic.
+    #[must_use]
+    pub fn describes_servers(&self) -> bool {
         self.files
             .iter()
             .flat_map(|file| &file.scopes)
@@ -200,7 +224,7 @@ impl Builder<'_> {
                 self.assume(format!(
                     "{} has default.replication.factor=1, which is Kafka's default; add a topic \
                      description if it has more replicas",
-                    topic.name
+                    deployment.topic_label(&topic.name)
                 ));
             }
         }
@@ -249,20 +273,29 @@ impl Builder<'_> {
             self.root.insert("topic".into(), deployment.table_of(&ANY_TOPIC).into());
         }
         if is_scaled {
-            self.min_insync_replicas(&topics[0].name, brokers);
+            self.min_insync_replicas(&topics[0], brokers);
         }
     }
 
     /// Limits the number of partitions of a topic.
     fn scale(&mut self, topic: &mut Topic, default: Option<u32>) {
+        let name = self.deployment.topic_label(&topic.name);
+        let is_shared = self.deployment.is_in_repository
+            && topic.assignments.is_empty()
+            && !self.deployment.files.iter().any(super::File::has_client);
         let partitions = match topic.partitions.or(default) {
+            // Equal scenarios share their runs.
+            Some(count) if count != 3 && is_shared => {
+                self.assume(format!("3 partitions of {name}, instead of {count}"));
+                3
+            }
             Some(count) if count > PARTITIONS => {
-                self.assume(format!("{PARTITIONS} of the {count} partitions of {}", topic.name));
+                self.assume(format!("{PARTITIONS} of the {count} partitions of {name}"));
                 PARTITIONS
             }
             Some(count) => count,
             None => {
-                self.assume(format!("3 partitions of {}", topic.name));
+                self.assume(format!("3 partitions of {name}"));
                 3
             }
         };
@@ -292,7 +325,8 @@ impl Builder<'_> {
         }
         let default = self.deployment.value(&Scope::Broker, "default.replication.factor");
         if topic.replicas.is_none() {
-            let (name, typical) = (&topic.name, brokers.min(3).to_string());
+            let name = self.deployment.topic_label(&topic.name);
+            let typical = brokers.min(3);
             self.assume(match default {
                 Some(default) => format!("{name} has default.replication.factor={default}"),
                 None => {
@@ -300,22 +334,30 @@ impl Builder<'_> {
                 }
             });
         }
-        let config = self.deployment.topic_config(&topic.name);
+        let mut config = self.deployment.topic_config(&topic.name);
+        if self.deployment.is_in_repository && !self.deployment.configures(&Scope::Broker) {
+            // Topics that differ only in these ways can then share their runs.
+            config.retain(|name, value| {
+                is_reachable(name, value)
+                    && name != "compression.type"
+                    && (name != "cleanup.policy" || value.as_str() != Some("delete"))
+            });
+        }
         if !config.is_empty() {
             entry.insert("config".into(), config.into());
         }
         entry.into()
     }
 
-    /// Assumes the usual production value if no file describes a topic or a broker.
-    fn min_insync_replicas(&mut self, topic: &str, brokers: u32) {
+    /// Assumes the usual production value if no file describes the brokers.
+    fn min_insync_replicas(&mut self, topic: &Topic, brokers: u32) {
         let (deployment, name) = (self.deployment, "min.insync.replicas");
-        if deployment.topic_config(topic).contains_key(name)
+        if deployment.topic_config(&topic.name).contains_key(name)
             || deployment.given(&Scope::Broker, name).is_some()
         {
             return;
         }
-        if brokers < 3 || deployment.describes_servers() {
+        if brokers < 3 || topic.replicas == Some(1) || deployment.knows_broker_defaults() {
             self.assume(format!("{name}=1, which is Kafka's default"));
         } else {
             self.assume(format!("{name}=2; add a topic description or server.properties"));
@@ -377,6 +419,9 @@ impl Builder<'_> {
             );
             consumer.insert("auto.offset.reset".into(), "earliest".into());
         }
+        if deployment.guessed_offset_reset().is_some() {
+            consumer.insert("auto.offset.reset".into(), "earliest".into());
+        }
         let is_spring = deployment.commits_on_assignment();
         // Spring's listener containers commit by themselves unless auto-commit is switched on.
         let default = Value::from(deployment.has_consumer() && !is_spring);
@@ -405,7 +450,8 @@ impl Builder<'_> {
 
     /// Adds a Kafka Streams application, as one that copies its input.
     fn streams(&mut self, input: &str) {
-        self.assume(format!("2 stateless Streams instances copy {input} to {OUTPUT_TOPIC}"));
+        let name = self.deployment.topic_label(input);
+        self.assume(format!("2 stateless Streams instances copy {name} to another topic"));
         let value = |name| self.deployment.value(&Scope::Streams, name);
         let is_exact = value("processing.guarantee") == Some("exactly_once_v2");
         let interval =

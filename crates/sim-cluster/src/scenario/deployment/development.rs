@@ -1,0 +1,52 @@
+//! Tells which brokers and topics of a repository are for development.
+
+use std::path::Path;
+
+use seedlog_config_files::ContentKind;
+
+use super::survey::{Found, label, normalized};
+use super::{Place, ScanOptions};
+
+const DEVELOPMENT: &str = "dev develop development devcontainer local localhost test tests testing \
+    testdata fixtures e2e ci example examples sample samples demo demos quickstart doc docs";
+const PRODUCTION: &str = "prod production prd live";
+
+/// Brokers or topics that are not judged, because they seem to be for development.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Development {
+    pub name: String,
+    pub place: Place,
+    /// The evidence, as a clause.
+    pub reason: String,
+}
+
+/// Returns the word of a list that a path has.
+fn word_in(path: &Path, list: &'static str) -> Option<&'static str> {
+    let path = path.to_string_lossy().to_lowercase();
+    list.split(' ').find(|word| path.split(['/', '\\', '.', '-', '_']).any(|part| part == *word))
+}
+
+impl Development {
+    pub(super) fn of(found: &Found, scan: &ScanOptions) -> Option<Development> {
+        let path = normalized(found.input.name.as_ref());
+        // The directories above the one that the user named say nothing about a file.
+        let below = scan.roots.iter().filter_map(|root| path.strip_prefix(normalized(root)).ok());
+        let path = below.min_by_key(|rest| rest.as_os_str().len()).unwrap_or(&path);
+        let is_named = path.as_os_str().is_empty();
+        if scan.includes_development || is_named || word_in(path, PRODUCTION).is_some() {
+            return None;
+        }
+        // The name of a topic or of its team may have such a word, as in `test-results.yaml`.
+        let has_brokers = found.kind == ContentKind::Cluster;
+        let word = word_in(path, DEVELOPMENT).filter(|word| {
+            has_brokers || *word == "dev" || path.iter().any(|directory| directory == *word)
+        });
+        let reason = match word {
+            Some(word) => format!("its path has the word \"{word}\""),
+            None => found.files.iter().find_map(|file| file.content.development)?.into(),
+        };
+        let place = Place { file: found.input.name.clone(), line: None };
+        Some(Development { name: label(&found.input), place, reason })
+    }
+}
