@@ -1,0 +1,179 @@
+//! Adds the clients that source code creates to the applications of a repository.
+//!
+//! `settings` writes the settings of one client into a configuration.
+
+mod settings;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use seedlog_config_files::{Format, MAX_BYTES, Origin, Scope};
+pub use seedlog_source_settings::is_source_file;
+use seedlog_source_settings::{
+    Client, Doubt, Ecosystem, Findings, Input, Relation, Setting, Value, is_input, scan,
+};
+
+pub(super) use self::settings::Spellings;
+use self::settings::{configured, empty_file, scope};
+use super::{File, Options};
+use crate::scenario::text::read_bytes;
+
+pub(super) struct Code {
+    findings: Findings,
+    /// The directories with a file of a framework in or below them.
+    with_files: BTreeSet<PathBuf>,
+}
+
+/// The clients of a module that no framework configures.
+pub(super) struct CodeApplication {
+    pub directory: PathBuf,
+    pub kind: String,
+    pub files: Vec<File>,
+}
+
+fn read_input(path: &Path) -> Option<Input> {
+    let bytes = read_bytes(path, MAX_BYTES, "").ok()?;
+    // Without its zeros, ASCII in UTF-16 is readable too.
+    let text = String::from_utf8_lossy(&bytes).replace('\0', "");
+    let text = if text.contains('\n') { text } else { text.replace('\r', "\n") };
+    Some(Input { name: path.display().to_string(), text })
+}
+
+fn is_framework_file(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    name.starts_with("application.") || name.starts_with("appsettings.")
+}
+
+/// Keeps the settings of some of the clients of a file.
+fn retain_scopes(file: &mut File, is_kept: impl Fn(&Scope) -> bool) {
+    file.scopes.retain(&is_kept);
+    file.content.entries.retain(|entry| {
+        matches!(entry.scope, Scope::Clients | Scope::Flat)
+            || is_kept(if entry.scope == Scope::Listener { &Scope::Consumer } else { &entry.scope })
+    });
+}
+
+/// Returns whether a file has the settings that a client starts from or replaces.
+fn is_base(file: &File, client: &Client) -> bool {
+    let is_binding = file.content.format == Format::Spring && file.content.part.is_some();
+    file.scopes.contains(&scope(client.role)) && !is_binding
+}
+
+/// Returns what a client takes from a file of its framework.
+fn inherited(file: &File, client: &Client) -> File {
+    let mut file = file.clone();
+    retain_scopes(&mut file, |kept| *kept == scope(client.role));
+    if client.relation == Relation::Independent {
+        file.content.entries.retain(|entry| entry.scope == Scope::Listener);
+        file.content.notes.clear();
+    }
+    file
+}
+
+impl Code {
+    pub fn read(paths: &[PathBuf], options: &Options) -> Code {
+        let relevant = paths.iter().filter(|path| is_input(path));
+        let inputs: Vec<Input> = relevant.filter_map(|path| read_input(path)).collect();
+        let files = paths.iter().filter(|path| is_framework_file(path));
+        let with_files = files.flat_map(|path| path.ancestors()).map(PathBuf::from).collect();
+        Code { findings: scan(&inputs, &options.variables), with_files }
+    }
+
+    /// Returns whether the settings of any client were read from code.
+    pub fn has_clients(&self) -> bool {
+        let mut settings = self.findings.clients.iter().flat_map(|client| client.settings.values());
+        settings.any(|setting| setting.value.text().is_some())
+    }
+
+    /// Returns whether all delivery settings of a file were traced to clients in code.
+    pub fn has_read(&self, file: &str) -> bool {
+        self.findings.traced_files.contains(file)
+    }
+
+    /// Returns whether a client runs in the application of a framework. A module without files of
+    /// its own is taken as a library of the applications next to it.
+    fn belongs_to(&self, client: &Client, application: &Path) -> bool {
+        let module = Path::new(&client.module);
+        if client.relation == Relation::Independent {
+            return client.is_bean && module == application;
+        }
+        let parent = module.parent().filter(|_| !self.with_files.contains(module));
+        application.starts_with(parent.unwrap_or(module))
+    }
+
+    /// Applies the code that overrides the files of the application in a directory.
+    pub fn apply(&self, directory: &Path, files: &mut Vec<File>) {
+        let is_dot_net = files.iter().any(|file| file.content.format == Format::DotNet);
+        let mut clients = Vec::from_iter(&self.findings.clients);
+        clients.retain(|client| {
+            client.relation != Relation::Fallback
+                && (client.ecosystem == Ecosystem::DotNet) == is_dot_net
+                && self.belongs_to(client, directory)
+        });
+        for file in files.iter_mut() {
+            file.content.notes.retain(
+                |note| !matches!(&note.origin, Origin::Line { file, .. } if self.has_read(file)),
+            );
+        }
+        let mut added = Vec::new();
+        let mut replacing = Vec::new();
+        let mut unchanged = BTreeSet::new();
+        for client in clients {
+            let is_own = Path::new(&client.module) == directory;
+            let mut values = client.settings.values().map(|setting| &setting.value);
+            let overrides = client.relation == Relation::Independent
+                || values.any(|value| !matches!(value, Value::Default(_)));
+            let bases: Vec<&mut File> =
+                files.iter_mut().filter(|file| is_base(file, client)).collect();
+            if bases.is_empty() {
+                if is_own || !client.settings.is_empty() {
+                    added.push(configured(empty_file(client), client));
+                }
+            } else if overrides {
+                added.extend(bases.iter().map(|file| configured(inherited(file, client), client)));
+                replacing.extend(is_own.then_some(client));
+            } else {
+                bases.into_iter().for_each(|file| settings::add(file, client));
+                unchanged.extend(is_own.then_some(client.role));
+            }
+        }
+        for client in replacing.into_iter().filter(|client| !unchanged.contains(&client.role)) {
+            files.retain_mut(|file| {
+                let is_replaced = is_base(file, client);
+                retain_scopes(file, |kept| !is_replaced || *kept != scope(client.role));
+                !is_replaced || file.has_client()
+            });
+        }
+        files.extend(added);
+    }
+
+    /// Returns the clients that [`apply`](Self::apply) does not add to one of these applications.
+    pub fn applications(&self, frameworks: &[PathBuf]) -> Vec<CodeApplication> {
+        let mut modules: BTreeMap<&str, CodeApplication> = BTreeMap::new();
+        for client in &self.findings.clients {
+            if frameworks.iter().any(|directory| self.belongs_to(client, directory)) {
+                continue;
+            }
+            let application = modules.entry(&client.module).or_insert_with(|| CodeApplication {
+                directory: client.module.clone().into(),
+                kind: client.library.name.into(),
+                files: Vec::new(),
+            });
+            application.files.push(configured(empty_file(client), &without_files(client)));
+        }
+        modules.into_values().collect()
+    }
+}
+
+/// Returns a client whose files were not found. In .NET, its section may be anywhere else.
+fn without_files(client: &Client) -> Client {
+    let mut client = client.clone();
+    if client.ecosystem == Ecosystem::DotNet && client.relation == Relation::Inherits {
+        for key in client.role.keys() {
+            let unknown =
+                Setting { value: Value::Unknown(Doubt::External), place: client.place.clone() };
+            client.settings.entry(*key).or_insert(unknown);
+        }
+    }
+    client
+}

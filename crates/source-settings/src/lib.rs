@@ -1,0 +1,31 @@
+//! Finds Kafka clients and their delivery settings in source code and build files.
+//!
+//! It starts at each call that creates a client, and follows its arguments back through variables
+//! and functions by their names. What it cannot follow is reported with a [`Doubt`]. Only known
+//! keys and validated values are returned, never source text. This crate has no I/O.
+
+mod advice;
+mod bindings;
+mod configuration;
+mod data;
+mod dependencies;
+mod evaluate;
+mod files;
+mod key;
+mod lexer;
+mod libraries;
+mod library;
+mod model;
+mod program;
+mod scan;
+mod sites;
+mod syntax;
+#[cfg(test)]
+mod tests;
+mod text;
+
+pub use files::{Ecosystem, is_input, is_source_file};
+pub use key::{Key, Role};
+pub use library::{Library, Preset};
+pub use model::{Client, Doubt, Findings, Input, Place, Relation, Setting, Value, Version};
+pub use scan::scan;

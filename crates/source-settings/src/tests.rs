@@ -1,0 +1,298 @@
+use std::collections::BTreeMap;
+
+use crate::{Client, Input, Key, Value, scan};
+
+/// Scans files that each start with a line `--- NAME`.
+fn clients(files: &str) -> Vec<Client> {
+    let named = files.split("--- ").filter_map(|file| file.split_once('\n'));
+    let inputs = named.map(|(name, text)| Input { name: name.into(), text: text.into() });
+    scan(&inputs.collect::<Vec<_>>(), &BTreeMap::new()).clients
+}
+
+/// Lists a setting of all clients. `?` is unknown, and `-` is left to the preset or the framework.
+fn values(files: &str, key: Key) -> String {
+    let all = clients(files);
+    let relevant = all.iter().filter(|client| client.role.keys().contains(&key));
+    let values = relevant.map(|client| {
+        client.settings.get(&key).map_or("-", |setting| setting.value.text().unwrap_or("?"))
+    });
+    values.collect::<Vec<_>>().join(" ")
+}
+
+/// Checks pairs of a result and the code that replaces `CODE` in some files.
+fn check(key: Key, files: &str, cases: &[[&str; 2]]) {
+    let mut wrong = Vec::new();
+    for [expected, code] in cases {
+        let text = files.replace("CODE", code);
+        let found = values(&text, key);
+        if found != *expected {
+            wrong.push(format!("{found:?} instead of {expected:?}: {code:?}"));
+        }
+        // Incomplete code must not cause a panic.
+        for (end, _) in code.match_indices(['(', '{', '.', '"', '=']) {
+            clients(&files.replace("CODE", &code[..=end]));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn sarama() {
+    let files = "--- a.go\nimport s \"github.com/IBM/sarama\"\n\
+        func weaken(x *s.Config) { x.Producer.Retry.Max = 1 }\n\
+        func run() {\nc := s.NewConfig()\nCODE\np, err := s.NewSyncProducer(b, c)\n}";
+    check(
+        Key::Acks,
+        files,
+        &[
+            ["1", "// c.Producer.RequiredAcks = s.WaitForAll"],
+            ["all", "c.Producer.RequiredAcks = s.WaitForAll\nweaken(c)"],
+            ["0", "c.Producer.RequiredAcks = s.RequiredAcks(0)"],
+            ["?", "if safe {\nc.Producer.RequiredAcks = s.WaitForAll\n}"],
+            ["?", "other.Producer.RequiredAcks = s.WaitForAll"],
+            ["?", "c.Producer.RequiredAcks = cfg.RequiredAcks"],
+            ["?", "c.Producer.RequiredAcks = -1\nfor _, option := range all {\noption(c)\n}"],
+            ["?", "c.Producer.RequiredAcks = -1\nshared.TuneProducer(c)"],
+            ["?", "c = shared.NewConfig()"],
+        ],
+    );
+    check(Key::Retries, files, &[["1", "weaken(c)"]]);
+}
+
+#[test]
+fn kafka_go_and_franz_go() {
+    let files = "--- c.yml\nkafka:\n  acks: 1\n--- a.go\nimport (\n\
+        \"github.com/segmentio/kafka-go\"\n\"github.com/twmb/franz-go/pkg/kgo\"\n)\n\
+        const level = -1\nfunc run() *kafka.Writer {\nCODE\nc.Produce(r)\n}";
+    check(
+        Key::Acks,
+        files,
+        &[
+            ["0", "w := &kafka.Writer{Topic: t}"],
+            ["0", "w := new(kafka.Writer)"],
+            ["?", "w := &kafka.Writer{RequiredAcks: -1, Async: true}"],
+            ["all", "w := &kafka.Writer{RequiredAcks: level}"],
+            ["1", "w := &kafka.Writer{RequiredAcks: kafka.RequiredAcks(cfg.Kafka.Acks)}"],
+            ["all", "w := &kafka.Writer{}\nw.RequiredAcks = kafka.RequireAll"],
+            ["all", "w := kafka.NewWriter(kafka.WriterConfig{RequiredAcks: 0})"],
+            ["all 0", "a := kafka.Writer{RequiredAcks: -1}\nb := kafka.Writer{}"],
+            ["all ?", "kafka.Writer{RequiredAcks: -1}\nkafka.Writer{RequiredAcks: o.RequiredAcks}"],
+            ["all", "c, _ := kgo.NewClient(kgo.SeedBrokers(b...))"],
+            [
+                "0",
+                "o := []kgo.Opt{}\no = append(o, kgo.RequiredAcks(kgo.NoAck()))\n\
+                 kgo.NewClient(o...)",
+            ],
+            ["?", "kgo.NewClient(more...)"],
+        ],
+    );
+    check(
+        Key::AutoCommit,
+        files,
+        &[
+            ["true", "r := kafka.NewReader(kafka.ReaderConfig{GroupID: g})\nr.ReadMessage(x)"],
+            ["false", "r := kafka.NewReader(kafka.ReaderConfig{GroupID: g})\nr.FetchMessage(x)"],
+            ["?", "r := kafka.NewReader(kafka.ReaderConfig{})"],
+        ],
+    );
+}
+
+#[test]
+fn python() {
+    let files = "--- a.py\nfrom confluent_kafka import Producer as P\nCODE\n";
+    check(
+        Key::Acks,
+        files,
+        &[
+            ["all", "'''P({'acks': 0})'''\nP({'a': b})\n--- tests/b.py\nc = {'acks': 0}"],
+            ["1", "C = {'acks': 1}\ndef f():\n  return P({'a': b, **C})"],
+            ["0", "def f():\n  c = {}\n  c['acks'] = 0\n  return c\nP(f())"],
+            ["0", "c = dict(acks=0)\nP(c)"],
+            ["1", "class A:\n  def __init__(self, c):\n    self.p = P(c)\nA({'acks': 1})"],
+            ["?", "def f(c):\n  P(c)\nf({'acks': 1})\nf({})"],
+            ["?", "def f(**more):\n  P({'acks': 'all', **more})"],
+            ["all", "P({**json.load(f), 'acks': 'all'})"],
+            ["?", "c = {}\nfor k, v in more:\n  c[k] = v\nP(c)"],
+            ["?", "c = {}\nif fast:\n  c.update({'acks': 0})\nP(c)"],
+            ["?", "c = {'acks': 0}\nif safe: c['acks'] = -1\nP(c)"],
+            ["all", "c = {}\nif tls:\n  c.update({'ssl.ca': x})\nP(c)"],
+            ["?", "class Mine(P):\n  pass"],
+            ["1", "P({'acks': os.getenv('ACKS', '1')})"],
+            ["?", "P({'acks': os.environ['ACKS']})"],
+            ["0", "P({'acks': os.getenv('A', 'all')})\n--- d.yml\n- name: A\n  value: '0'"],
+            ["?", "P({'acks': os.getenv('A', 'all')})\n--- d.yml\n- name: A\n  valueFrom:"],
+            ["1", "P({'acks': os.getenv('A', 'all')})\n--- d.yml\n- A=${A:-1}"],
+            ["?", "P({'acks': os.getenv('A', '0')})\n--- compose.yml\n- A=all"],
+            ["1", "P({'acks': s.level})\n--- b.py\nclass S(Base):\n  level: str = '1'"],
+            ["?", "c = yaml.load(f)\nP(c['kafka'])\nother = {'kafka': {'up': True}}"],
+        ],
+    );
+}
+
+#[test]
+fn defaults_depend_on_the_version() {
+    check(
+        Key::Acks,
+        "--- a.py\nimport kafka\nkafka.KafkaProducer()\n--- CODE\n",
+        &[
+            ["1", "requirements.txt\nkafka-python==2.0.2"],
+            ["all", "requirements.txt\nkafka-python==3.0.0"],
+            ["?", "requirements.txt\nkafka-python>=2.0"],
+            ["1", "uv.lock\nname = \"kafka-python\"\nversion = \"2.3.0\""],
+        ],
+    );
+    check(
+        Key::Acks,
+        "--- A.kt\nval p = KafkaProducer<A, B>(Properties())\n--- CODE\n",
+        &[
+            ["1", "build.gradle\napi 'org.apache.kafka:kafka-clients:2.8.1'"],
+            ["all", "build.gradle\nkafkaVersion = '3.6.0'\napi \"o:kafka-clients:$kafkaVersion\""],
+            ["1", "pom.xml\n<k.v>2.4.0</k.v>kafka-clients<version>${k.v}"],
+            ["1", "build.sbt\n\"org.apache.kafka\" % \"kafka-clients\" % \"6.2.0-ccs\""],
+        ],
+    );
+}
+
+#[test]
+fn node() {
+    let files = "--- a.ts\nimport { Kafka } from 'kafkajs'\nconst k = new Kafka({ b })\nCODE";
+    check(
+        Key::Acks,
+        files,
+        &[
+            ["all", "const producer = k.producer()\nproducer.send({ topic })"],
+            ["0 all", "k.producer()\nproducer.send({ acks: 0 })\nproducer.send({ topic })"],
+            ["1", "k.producer()\nconst acks = Number(process.env.A ?? 1)\np.send({ acks })"],
+            ["?", "k.producer()\nqueue.push({ acks: 0 })"],
+            ["?", "k.producer()\nproducer.send({ topic, ...require('./options.json') })"],
+            [
+                "1",
+                "ClientsModule.add({ transport: Transport.KAFKA, options: { send: { acks: 1 } } })",
+            ],
+        ],
+    );
+    check(
+        Key::Acks,
+        "--- a.js\nconst K = require('node-rdkafka')\nCODE",
+        &[
+            ["1", "new K.Producer({}, { 'request.required.acks': 1 })"],
+            ["?", "new K.Producer(config.get('kafka'))"],
+            ["?", "const c = {}\nall.map(c => new K.Producer(c))"],
+        ],
+    );
+}
+
+#[test]
+fn jvm() {
+    let files = "--- build.gradle\napi 'o:kafka-clients:3.6.0'\n--- p.properties\nacks=0\n\
+        --- A.java\nclass A {\n@Value(\"${a.b:1}\")\nprivate String level;\n\
+        Object make() {\nMap<String, Object> p = new HashMap<>();\nCODE\n\
+        return new DefaultKafkaProducerFactory<>(p);\n}\n}";
+    check(
+        Key::Acks,
+        files,
+        &[
+            ["all", "p.put(ProducerConfig.CLIENT_ID_CONFIG, id);"],
+            ["1", "p.put(ProducerConfig.ACKS_CONFIG, level);"],
+            ["0", "p.putAll(Map.of(\"a\", b, \"acks\", \"0\"));"],
+            ["-", "p.putAll(properties.buildProducerProperties(null));"],
+            ["0", "p.load(open(\"p.properties\"));"],
+            ["?", "p.load(open(path));"],
+            ["?", "more.forEach(p::put);"],
+            ["?", "if (fast) p.put(\"acks\", \"0\");"],
+        ],
+    );
+    check(
+        Key::Acks,
+        "--- CODE",
+        &[
+            [
+                "0",
+                "A.kt\nfun f() = KafkaProducer<A, B>(Properties().apply { put(\"acks\", \"0\") })",
+            ],
+            ["1", "A.kt\nval c = mapOf(ACKS_CONFIG to \"1\")\nval p = KafkaProducer<A, B>(c)"],
+            ["1", "A.scala\nnew KafkaProducer[A, B](Map(\"acks\" -> \"1\").asJava)"],
+            ["0", "A.java\nreturn f -> f.updateConfigs(Map.of(ACKS_CONFIG, \"0\"));"],
+            ["?", "A.java\nnew KafkaTemplate<>(f, Map.of(ACKS_CONFIG, \"0\"));"],
+        ],
+    );
+}
+
+#[test]
+fn other_languages() {
+    check(
+        Key::Acks,
+        "--- A.cs\nusing Confluent.Kafka;\nCODE\nnew ProducerBuilder<A, B>(c);",
+        &[
+            ["1", "var c = new ProducerConfig\n{\nAcks = Acks.Leader\n};"],
+            ["0", "ProducerConfig c = new() { A = b };\nc.Acks = Acks.None;"],
+            ["0", "var c = new Dictionary<string, string> { { \"acks\", \"0\" } };"],
+            ["-", "var c = new ProducerConfig();\nsection.Bind(c);"],
+        ],
+    );
+    check(
+        Key::Acks,
+        "--- a.rs\nuse rdkafka::X;\nfn f<'a>() -> FutureProducer {\nCODE\n}",
+        &[
+            ["1", "ClientConfig::new()\n.set(\"acks\", \"1\")\n.create()"],
+            ["?", "let mut c = ClientConfig::new();\nfor (k, v) in m { c.set(k, v); }\nc.create()"],
+            [
+                "all",
+                "ClientConfig::new().create()\n}\n#[cfg(test)]\nmod t { c.set(\"acks\", \"0\");",
+            ],
+        ],
+    );
+    check(
+        Key::Acks,
+        "--- Gemfile\ngem CODE",
+        &[
+            ["1", "'ruby-kafka'\n--- a.rb\nkafka.producer(required_acks: 1)"],
+            ["1", "'ruby-kafka'\n--- a.rb\nkafka.producer required_acks: 1"],
+            ["0", "'rdkafka'\n--- a.rb\nc = { :\"acks\" => 0 }\nRdkafka::Config.new(c).producer"],
+            [
+                "1",
+                "'karafka'\n--- a.rb\nclass A < Karafka::App\n \
+                 setup do |c|\n  c.kafka = { acks: 1 }",
+            ],
+        ],
+    );
+    check(
+        Key::Acks,
+        "--- a.php\n$c = new \\RdKafka\\Conf();\nCODE\nnew \\RdKafka\\Producer($c);",
+        &[
+            ["all", "# $c->set('acks', '0');"],
+            ["0", "$c->set('acks', '0');"],
+            ["?", "$topic->set('request.required.acks', '0');"],
+        ],
+    );
+}
+
+#[test]
+fn a_library_that_is_not_read_is_unknown() {
+    check(
+        Key::Acks,
+        "--- CODE",
+        &[
+            ["?", "go.mod\nmodule a\nrequire github.com/IBM/sarama v1.45.0"],
+            ["?", "go.mod\nmodule a\nrequire example.com/kafkakit v1.0.0"],
+            ["", "go.mod\nmodule example.com/kafkakit"],
+            ["?", "package.json\n{\"dependencies\": {\"no-kafka\": \"^3.0.0\"}}"],
+            ["", "package.json\n{\"name\": \"kafka-demo\"}"],
+            ["?", "a.py\nimport faust"],
+            ["?", "mix.exs\n{:brod, \"~> 3.0\"}"],
+        ],
+    );
+}
+
+#[test]
+fn a_setting_has_a_place_and_a_fix_but_no_source_text() {
+    let all = clients(
+        "--- a.py\nimport aiokafka\naiokafka.AIOKafkaProducer(\n\
+        acks=0, transactional_id='hunter2', enable_idempotence='hunter2')",
+    );
+    let acks = &all[0].settings[&Key::Acks];
+    assert_eq!(acks.value, Value::Written("0".into()));
+    assert_eq!(acks.place.to_string(), "a.py:3");
+    assert_eq!(all[0].fix(Key::Acks, "all").unwrap(), "set acks to \"all\"");
+    assert!(!format!("{all:?}").contains("hunter2"));
+}
