@@ -188,7 +188,7 @@ fn with_passwords(name: &str) -> PathBuf {
 #[test]
 fn a_violated_claim_fails_and_every_output_is_free_of_passwords() {
     let folder = with_passwords("outputs");
-    let flags = "--claim lost=0 --junit r.xml --html r.html --write saved";
+    let flags = "--claim lost=0 --junit r.xml --html r.html --sarif r.sarif --write saved";
     let (code, out, err) = sim(&folder, &format!("{CHECK} {flags}"));
     assert_eq!(code, 1, "{out}{err}");
     assert!(out.contains("producer.properties:2: acks=all") && err.contains("running"), "{out}");
@@ -197,6 +197,12 @@ fn a_violated_claim_fails_and_every_output_is_free_of_passwords() {
     let read = |name| fs::read_to_string(folder.join(name)).expect("the file was written");
     assert!(read("r.xml").contains("name=\"broker crash: lost = 0\"><failure type=\"violated\""));
     assert!(read("r.html").contains("<code>producer.properties:2: acks=all</code>"));
+    let sarif: Value = serde_json::from_str(&read("r.sarif")).expect("the file is JSON");
+    let result = &sarif["runs"][0]["results"][0];
+    assert_eq!([&result["ruleId"], &result["level"]], ["acks-1", "error"]);
+    let location = &result["locations"][0]["physicalLocation"];
+    assert_eq!(location["artifactLocation"]["uri"], "producer.properties");
+    assert_eq!(location["region"]["startLine"], 2);
     assert_eq!(sim(&folder, "run saved/broker-crash.toml").0, 1);
 }
 
@@ -204,7 +210,10 @@ fn a_violated_claim_fails_and_every_output_is_free_of_passwords() {
 fn a_claim_about_an_unknown_value_is_undecided() {
     let folder = folder("unknown", 0, "acks=${ACKS}");
     let (code, out, _) = sim(&folder, "check producer.properties --seeds 1 --claim lost=0");
-    assert_eq!((code, out.contains("the value of acks is not known")), (3, true), "{out}");
+    assert!(code == 3 && out.contains(":2: undecided[unknown-value]: acks"), "{out}");
+    assert!(out.contains("--var ACKS=") && !out.contains("--ignore-key"), "{out}");
+    let (code, out, _) = sim(&folder, &format!("{CHECK} --claim lost=0 --ignore-key *"));
+    assert_eq!(code, 3, "{out}");
 }
 
 #[test]
@@ -229,7 +238,7 @@ fn a_scenario_includes_files_and_its_recording_does_not_need_them() {
 fn assert_reports(name: &str, file: &str, text: &str, flags: &str, expected: &[&str]) -> String {
     let folder = folder(name, 0, "");
     write(&folder, file, text);
-    let (_, out, err) = sim(&folder, &format!("check {file} --seeds 1{flags}"));
+    let (_, out, err) = sim(&folder, &format!("check {file} -v --seeds 1{flags}"));
     let line = out.split_whitespace().collect::<Vec<_>>().join(" ");
     for text in expected {
         assert!(line.contains(text), "{text}\n{out}{err}");
@@ -318,7 +327,15 @@ fn a_directory_has_one_line_for_each_application_and_the_worst_comes_first() {
     let all = report["applications"].as_array().into_iter().flatten();
     let lines: Vec<String> =
         all.map(|it| format!("{} {}", it["name"], it["verdict"]).replace('"', "")).collect();
-    assert_eq!(lines, ["shop violated", "akka.conf undecided", "producer.properties undecided"]);
+    assert_eq!(
+        lines,
+        [
+            "shop violated",
+            "akka.conf undecided",
+            "producer.properties undecided",
+            "server.properties held"
+        ]
+    );
     assert_eq!((code, &report["clusters"][0]), (1, &"server.properties".into()));
     let flags = "--application producer.properties --ignore-key interceptor.classes";
     let (code, out, _) = sim(&folder, &format!("check . --seeds 1 --claim lost=0 {flags}"));
@@ -349,16 +366,69 @@ fn a_loss_that_depends_on_an_unknown_value_is_undecided() {
         ("server.properties", "default.replication.factor=3\nmin.insync.replicas=${ISR}");
     let folder = folder("unknown-isr", 0, "");
     write(&folder, file, text);
-    let (code, out, _) = sim(&folder, "check server.properties --seeds 1 --claim lost=0");
+    let (code, out, _) = sim(&folder, "check server.properties -v --seeds 1 --claim lost=0");
     assert!(code == 3 && out.contains("were lost"), "{out}");
 }
 
 #[test]
-fn the_default_acks_of_an_old_client_is_undecided() {
+fn the_default_acks_of_an_old_client_loses_records() {
     let (folder, file) = (folder("old-client", 0, ""), "src/main/resources/application.yml");
     let text = "micronaut.application.name: shop\nkafka.bootstrap.servers: localhost:9092";
     write(&folder, file, text);
     write(&folder, "gradle.properties", "micronautVersion=2.3.3");
     let (code, out, _) = sim(&folder, &format!("check {file} --seeds 1 --claim lost=0"));
-    assert!(code == 3 && out.contains("gradle.properties:1: acks is not set"), "{out}");
+    assert!(code == 1 && out.contains("error[acks-1]"), "{out}");
+}
+
+const DEVELOPMENT_BROKER: &str = "services:\n  kafka:\n    image: apache/kafka:4.0.0\n    \
+    environment:\n      KAFKA_NODE_ID: 1\n      KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR: 1\n";
+const CHECK_DIRECTORY: &str = "check . --seeds 1 --claim lost=0";
+
+#[test]
+fn a_shared_finding_is_reported_once_and_before_those_of_the_cluster() {
+    let folder = folder("shared", 0, "").join("repository");
+    write(&folder, "compose.dev.yml", DEVELOPMENT_BROKER);
+    for name in ["a", "b", "examples/c"] {
+        write(&folder, &format!("{name}/application.yml"), "spring.kafka.producer.acks: 1");
+    }
+    let (code, out, _) =
+        sim(&folder, &format!("{CHECK_DIRECTORY} --exclude examples --include-dev"));
+    assert!(code == 1 && out.starts_with("violated    lost = 0\n"), "{out}");
+    let errors = Vec::from_iter(out.lines().filter(|line| line.contains(": error[")));
+    let first = "a/application.yml:1: error[acks-1]: records are lost with acks=1 (2 places)";
+    assert!(
+        errors.len() == 2 && errors[0] == first && errors[1].contains("single-replica"),
+        "{out}"
+    );
+    assert!(out.contains("b/application.yml:1: spring.kafka.producer.acks: all"), "{out}");
+    assert!(!out.contains("orders") && !out.contains("followers behind"), "{out}");
+}
+
+#[test]
+fn nothing_holds_if_there_is_only_a_development_broker() {
+    let folder = folder("development", 0, "").join("repository");
+    write(&folder, "compose.dev.yml", DEVELOPMENT_BROKER);
+    let (code, out, err) = sim(&folder, &format!("{CHECK_DIRECTORY} --junit r.xml"));
+    assert!(code == 3 && out.contains("--include-dev"), "{out}{err}");
+    assert!(fs::read_to_string(folder.join("r.xml")).unwrap().contains("failures=\"1\""));
+    assert_eq!(sim(&folder, "check . --claim lots=0").0, 2);
+}
+
+#[test]
+fn a_long_report_is_cut_unless_it_is_verbose() {
+    let folder = folder("long", 0, "").join("repository");
+    for number in 0..80 {
+        write(&folder, &format!("{number}.conf"), format!("kafka {{\n  a{number}.sync = 1\n}}"));
+    }
+    let (code, out, _) = sim(&folder, CHECK_DIRECTORY);
+    assert!(code == 3 && out.lines().count() <= 60, "{out}");
+    assert!(sim(&folder, &format!("{CHECK_DIRECTORY} -v")).1.contains("79.conf:2"));
+}
+
+#[test]
+fn the_verdict_on_lost_records_mentions_skipped_ones() {
+    let folder = folder("held-but", 1, "auto.offset.reset=latest");
+    let (code, out, _) = sim(&folder, &format!("{CHECK} --claim lost=0"));
+    let verdict = "held        lost = 0, but consumers skip records (--claim skipped=0)\n";
+    assert!(code == 0 && out.starts_with(verdict), "{out}");
 }

@@ -7,8 +7,8 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use seedlog::time::Duration;
 
 use super::control::DoArgs;
-use super::serve::ServeArgs;
 use super::init::InitArgs;
+use super::serve::ServeArgs;
 use super::test::TestArgs;
 use crate::scenario::Client;
 use crate::value::parse_duration;
@@ -37,18 +37,20 @@ pub enum Command {
     ///
     /// Builds the matching cluster and clients, and injects each failure at the worst moment:
     /// broker crash, power loss, zone outage, rolling restart, slow network, consumer crash,
-    /// deployment, slow consumer, and added partitions. Prints the loss, duplicates, reordering and
-    /// longest stall for each, the cause, and a verified fix for your files.
+    /// deployment, slow consumer, and added partitions. Prints the verdict, and then each finding
+    /// with its file and line, its cause, and a verified fix.
     ///
     /// Reads Java .properties, librdkafka and kcat configuration, Spring Boot and Cloud Stream,
     /// Quarkus, Micronaut, .NET appsettings.json, Kafka Connect, variables in Compose, .env and
     /// Kubernetes files, Strimzi, Bitnami Helm values, Terraform, and the output of `kafka-topics`
-    /// and `kafka-configs` with `--describe`. In a directory, it finds these files and checks each
-    /// application. Passwords are never printed or saved.
+    /// and `kafka-configs` with `--describe`. In a directory, it also reads client libraries from
+    /// build files and literal settings from source code, and checks applications and clusters
+    /// separately. Passwords are never printed or saved.
     ///
     /// Exits with 0 unless a `--claim` is violated (1) or undecided (3), or a file is invalid (2).
     #[command(after_help = "Examples:\n  \
         sim check .\n  \
+        sim check . --claim lost=0 --exclude examples --sarif check.sarif\n  \
         sim check producer.properties consumer.properties topics.txt\n  \
         sim check application.yaml --profile prod --claim lost=0,skipped=0 --junit check.xml")]
     Check(CheckArgs),
@@ -521,9 +523,21 @@ pub struct CheckArgs {
     /// process. `sim script` lists all claims.
     #[arg(long, value_name = "CLAIM=BOUND", value_delimiter = ',')]
     pub claim: Vec<String>,
-    /// Let claims hold although this key is not read or not simulated.
-    #[arg(long, value_name = "KEY", value_delimiter = ',')]
+    /// Let claims hold although these keys are not read or not simulated.
+    ///
+    /// `*` matches any text, and `shop.kafka` matches every key below it. A key that decides a
+    /// claim, such as `acks`, is matched only by its exact name.
+    #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
     pub ignore_key: Vec<String>,
+    /// Skip the paths in a directory that match a pattern, as in .gitignore. Can be repeated.
+    #[arg(long, value_name = "PATTERN")]
+    pub exclude: Vec<String>,
+    /// Also check the brokers in a directory that appear to be for development.
+    #[arg(long)]
+    pub include_dev: bool,
+    /// Print every finding and place, with the settings, the assumptions and the runs.
+    #[arg(short, long)]
+    pub verbose: bool,
     /// Check only this application of a directory, and print its full report. Can be repeated.
     #[arg(long, value_name = "NAME")]
     pub application: Vec<String>,
@@ -558,6 +572,9 @@ pub struct CheckArgs {
     /// Write the report as a self-contained HTML page.
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
+    /// Write the findings as SARIF 2.1.0, for code review.
+    #[arg(long, value_name = "FILE")]
+    pub sarif: Option<PathBuf>,
     /// Save the scenario of each failure in a directory. If the path ends in `.toml`, save only the
     /// scenario of the first finding.
     #[arg(long, value_name = "PATH")]
@@ -565,6 +582,13 @@ pub struct CheckArgs {
     /// The number of threads [default: one per core].
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
+}
+
+impl CheckArgs {
+    /// Returns whether to print the full report.
+    pub fn is_full(&self) -> bool {
+        self.verbose || !self.application.is_empty()
+    }
 }
 
 #[derive(Args, Debug)]

@@ -9,7 +9,7 @@ use std::sync::Arc;
 pub use seedlog_sim_run::execute::*;
 
 use super::cli::{RunArgs, RunSelector};
-use super::output::{CommandReport, Output};
+use super::output::{CommandReport, FileError, Output};
 use super::print;
 use super::progress::finish_with_bar;
 use crate::run::{Recording, Run};
@@ -81,31 +81,7 @@ pub fn read(path: &Path, hint: &str) -> Result<String, String> {
 /// # Errors
 /// Returns a one-line message for the user.
 pub fn create(path: &Path) -> Result<File, String> {
-    File::create(path).map_err(|error| unwritable(path, &error))
-}
-
-/// Checks that an output file can be written later, without changing an existing file.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn may_write(path: &Path) -> Result<(), String> {
-    let tried = match path.symlink_metadata() {
-        // Opening and closing a named pipe would end the input of its reader.
-        Ok(_) if path.exists() && !path.is_file() && !path.is_dir() => Ok(()),
-        Ok(_) => File::options().append(true).open(path).map(drop),
-        Err(_) => File::create_new(path).and_then(|_| std::fs::remove_file(path)),
-    };
-    tried.map_err(|error| unwritable(path, &error))
-}
-
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn write(path: &Path, text: &str) -> Result<(), String> {
-    std::fs::write(path, text).map_err(|error| unwritable(path, &error))
-}
-
-pub fn unwritable(path: &Path, error: &std::io::Error) -> String {
-    format!("{}: cannot be written: {error}; choose a file in a writable directory", path.display())
+    File::create(path).map_err(|error| FileError::unwritable(path, error).into())
 }
 
 /// Runs `sim run`.

@@ -83,7 +83,7 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> Result<u8, String> {
         }
     };
     match cli.command {
-        Command::Check(args) => check::command(&args),
+        Command::Check(args) => check::command(&args).map_err(|error| error.to_string()),
         Command::Run(args) => execute::command(&args),
         Command::Init(args) => {
             log::open();

@@ -6,7 +6,8 @@ use std::io::{ErrorKind, Write as _};
 use std::path::Path;
 
 use super::cli::NewArgs;
-use super::{execute, print};
+use super::output::FileError;
+use super::print;
 use crate::run::shell_word;
 use crate::scenario::starter::Starter;
 
@@ -52,7 +53,7 @@ fn write(path: &Path, starter: &Starter) -> Result<(), String> {
         if error.kind() == ErrorKind::AlreadyExists {
             return format!("{}: already exists; pass a different file name", path.display());
         }
-        execute::unwritable(path, &error)
+        FileError::unwritable(path, error).into()
     };
     let mut file = File::create_new(path).map_err(message)?;
     file.write_all(starter.text.as_bytes()).map_err(message)

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use super::cli::{RunSelector, ShrinkArgs};
+use super::output::{may_write, write_file};
 use super::progress::{INTERRUPTED, catch_ctrl_c, is_interrupted};
 use super::{execute, print};
 use crate::analysis::shrink::{Changes, Effort, Shrunk, left, replay, smallest};
@@ -21,7 +22,7 @@ const LINES: usize = 60;
 /// Returns a one-line message for the user.
 pub fn command(args: &ShrinkArgs) -> Result<u8, String> {
     let whole = load_or_record(&args.selector)?;
-    args.record.iter().chain(&args.script).try_for_each(|path| execute::may_write(path))?;
+    args.record.iter().chain(&args.script).try_for_each(|path| may_write(path))?;
     let (report, size) = measure(&whole);
     let Some(failure) = Failure::of(&report) else {
         let verdict = report.verdict.name();
@@ -50,7 +51,7 @@ pub fn command(args: &ShrinkArgs) -> Result<u8, String> {
     for (path, (content, verb)) in [(&args.record, (&*recording, "replay")), (&args.script, script)]
     {
         if let Some(path) = path {
-            execute::write(path, content)?;
+            write_file(path, content)?;
             let _ = writeln!(text, "sim {verb} {}", word(path));
         }
     }

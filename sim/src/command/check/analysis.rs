@@ -1,136 +1,174 @@
 //! Runs the failures on one topic, and finds a verified fix for each problem that they cause.
 
-use indicatif::ProgressBar;
-use seedlog::time::Duration;
+use std::rc::Rc;
+use std::sync::Arc;
 
-pub use super::cache::Cache;
+use toml::{Table, Value};
+
+use super::cache::{Cache, SettingsKey};
 use super::clients::Clients;
+use super::error::CheckError;
 use super::failures::{Conditions, FAILURES, Needs};
-use super::remedy::{FILE, Trials};
-use super::results::risks;
-pub use super::results::{Risk, Row};
+use super::names::Names;
+use super::progress::Progress;
+use super::remedy::{Editor, FILE, Trials};
+use super::results::{Results, Risk, Row, risks};
+use crate::command::cli::CheckArgs;
+use crate::command::parallel;
 use crate::command::progress::is_interrupted;
-use crate::scenario::claims::Claim;
-use crate::scenario::deployment::{Deployment, POLL_LOOP_ASSUMPTION};
-use crate::scenario::{Error, Notes, Scenario};
+use crate::scenario::claims::{Claim, ClaimKind, Scope};
+use crate::scenario::deployment::{Deployment, POLL_LOOP_ASSUMPTION, Source, Unread};
+use crate::scenario::{Notes, Scenario};
 
 const EMPTY_DISKS: &str =
     "the pod of a broker that stops or crashes is replaced, which erases its ephemeral storage";
 
-/// The reason why a plan cannot run.
-pub enum PlanError {
-    /// A `--claim` is invalid, which ends the command.
-    Claim(Error),
-    /// The settings of one application conflict with each other.
-    Settings(Error),
-}
-
-impl PlanError {
-    pub fn into_inner(self) -> Error {
-        let (PlanError::Claim(error) | PlanError::Settings(error)) = self;
-        error
-    }
-}
-
 /// What to run.
 pub struct Plan<'a> {
-    pub deployment: &'a Deployment,
+    pub deployment: &'a Rc<Deployment>,
+    /// Topics with equivalent settings. The first one is simulated.
+    pub topics: Vec<String>,
     /// `--claim`, as keys of `[claims]` with their values.
-    pub claims: &'a toml::Table,
-    /// The number of seeds for each failure. Fixes are verified with twice as many.
-    pub seeds: u64,
-    pub per_record: Duration,
-    /// The number of threads in which each consumer processes records.
-    pub workers: Option<u16>,
-    pub threads: usize,
+    pub claims: &'a Table,
+    pub args: &'a CheckArgs,
     pub progress: &'a Progress,
     pub cache: &'a Cache,
 }
 
-/// Shows what is being run: as a spinner on a terminal, and otherwise as one line per stage.
-pub struct Progress(pub ProgressBar);
-
-impl Progress {
-    pub fn stage(&self, message: String) {
-        if self.0.is_hidden() {
-            eprintln!("sim: {message}");
-        }
-        self.0.set_message(message);
-    }
-}
-
 /// The results for a list of topics with equivalent settings.
-#[derive(Clone)]
 pub struct Analysis {
-    pub deployment: Deployment,
+    pub deployment: Rc<Deployment>,
     /// The keys of the scenario that the files give.
-    pub settings: toml::Table,
+    pub settings: Table,
+    pub sources: Vec<Source>,
     /// The first one was simulated.
     pub topics: Vec<String>,
-    /// The partition count and the replication factor of that topic.
-    pub layout: (u32, u32),
+    pub partitions: u32,
+    pub replicas: u32,
     pub notes: Notes,
+    /// The unread keys that apply to these topics.
+    pub unread: Vec<Unread>,
+    /// The kinds of problem that may occur only because a value was guessed.
+    pub guessed: Vec<ClaimKind>,
     pub claims: Vec<Claim>,
-    pub rows: Vec<Row>,
+    /// What the placeholders in the reports of `rows` stand for.
+    pub names: Names,
+    pub rows: Arc<[Row]>,
     pub risks: Vec<Risk>,
 }
 
 impl Plan<'_> {
-    /// Checks the first of `topics`. Returns `None` after Ctrl-C.
-    pub fn analyze(&self, topics: Vec<String>) -> Result<Option<Analysis>, PlanError> {
-        let topic = &topics[0];
+    pub fn analyze(mut self) -> Result<Analysis, CheckError> {
+        let topic = &self.topics[0];
         let (mut settings, mut notes) = self.deployment.scenario(Some(topic));
-        if let (Some(workers), Some(toml::Value::Table(group))) =
-            (self.workers, settings.get_mut("group"))
+        self.add_options(&mut settings, &mut notes);
+        let base = self.parse(&settings.to_string())?;
+        let warnings = base.notes.warnings.iter().cloned();
+        notes.warnings.extend(warnings.map(|warning| self.deployment.locate(topic, warning)));
+
+        let claims_have_names = base.claims.iter().any(|claim| claim.whose != Scope::Everybodys);
+        let mut shown = Names::in_settings(&settings);
+        if !claims_have_names {
+            shown = shown.known_to(self.deployment);
+        }
+        let settings = shown.applied_to(&settings);
+        // A saved scenario has the user's names, and must be the one that ran.
+        let keeps_names = claims_have_names || self.args.write.is_some();
+        let simulated = if keeps_names { shown.clone() } else { Names::placeholders() };
+        let names = if keeps_names { Names::placeholders() } else { shown.clone() };
+        let Results { rows, mut risks } = self.results(&simulated.applied_to(&settings))?;
+        for Risk { statement, .. } in &mut risks {
+            statement.what = names.fill_in(&statement.what);
+            statement.why = names.fill_in(&statement.why);
+        }
+        let sources = self.deployment.sources(topic);
+        let unread = self.deployment.unread().iter().filter(|unread| {
+            unread.topic.as_ref().is_none_or(|name| name.is_empty() || self.topics.contains(name))
+        });
+        let unread = unread.cloned().collect();
+        let kinds = risks.iter().map(|risk| risk.statement.harm);
+        let guessed = kinds.filter(|kind| self.deployment.guess_decides(topic, *kind)).collect();
+        self.topics[0] = shown.topic;
+        Ok(Analysis {
+            deployment: Rc::clone(self.deployment),
+            settings,
+            sources,
+            topics: self.topics,
+            partitions: base.topics[0].partitions,
+            replicas: base.topics[0].replication_factor,
+            notes,
+            unread,
+            guessed,
+            claims: base.claims,
+            names,
+            rows,
+            risks,
+        })
+    }
+
+    fn add_options(&self, settings: &mut Table, notes: &mut Notes) {
+        if let Some(workers) = self.args.workers
+            && self.deployment.has_consumer()
+            && let Some(Value::Table(group)) = settings.get_mut("group")
         {
             group.insert("workers".into(), i64::from(workers).into());
-            notes.assumptions.retain(|it| it != POLL_LOOP_ASSUMPTION);
-            notes
-                .assumptions
-                .push(format!("each consumer passes its records to {workers} threads"));
+            notes.assumptions.retain(|assumption| assumption != POLL_LOOP_ASSUMPTION);
+            let assumption = format!("each consumer passes its records to {workers} threads");
+            notes.assumptions.push(assumption);
         }
         if !self.claims.is_empty() {
             settings.insert("claims".into(), self.claims.clone().into());
         }
-        let locate = |error: Error| match error.key.strip_prefix("claims.") {
-            Some(key) => {
-                PlanError::Claim(Error { place: "--claim".into(), key: key.into(), ..error })
-            }
-            None => PlanError::Settings(self.deployment.locate(topic, error)),
-        };
-        let parse = |text: &str| Scenario::parse(FILE, text, &[]).map_err(locate);
-        let base = parse(&settings.to_string())?;
-        notes.warnings.extend(base.notes.warnings.iter().map(|it| locate(it.clone()).into_inner()));
-
-        let is_ephemeral = self.deployment.ephemeral_storage().is_some();
-        if is_ephemeral {
+        if self.conditions().is_ephemeral {
             notes.assumptions.push(EMPTY_DISKS.into());
         }
-        let rows = self.rows(&settings, &base, is_ephemeral);
-        for row in rows.iter().filter(|row| !row.text.is_empty()) {
-            parse(&row.text)?;
+    }
+
+    fn conditions(&self) -> Conditions {
+        Conditions {
+            per_record: self.args.processing_time,
+            is_ephemeral: self.deployment.ephemeral_storage().is_some(),
+            commits_on_assignment: self.deployment.commits_on_assignment(),
         }
-        let Some((rows, risks)) = self.run(&settings, &base, rows) else { return Ok(None) };
-        let layout = (base.topics[0].partitions, base.topics[0].replication_factor);
-        let (deployment, claims) = (self.deployment.clone(), base.claims);
-        let analysis =
-            Analysis { deployment, settings, layout, topics, notes, claims, rows, risks };
-        Ok((!is_interrupted()).then_some(analysis))
+    }
+
+    fn parse(&self, text: &str) -> Result<Scenario, CheckError> {
+        Scenario::parse(FILE, text, &[]).map_err(|error| {
+            CheckError::of_claim(&error).unwrap_or_else(|| {
+                CheckError::Settings(self.deployment.locate(&self.topics[0], error))
+            })
+        })
+    }
+
+    /// Returns the results of equal settings if their fixes apply to these files, or else new ones.
+    fn results(&self, settings: &Table) -> Result<Results, CheckError> {
+        let clients = Clients(settings);
+        let editor = Editor { deployment: self.deployment, topic: &self.topics[0], clients };
+        let key = SettingsKey {
+            text: settings.to_string(),
+            conditions: self.conditions(),
+            has_consumer: self.deployment.has_consumer(),
+        };
+        let results = match self.cache.results(&key).and_then(|known| editor.adopt(known)) {
+            Some(results) => results,
+            None => self.simulate(settings, editor)?,
+        };
+        if is_interrupted() {
+            return Err(CheckError::Interrupted);
+        }
+        self.cache.insert(key, results.clone());
+        Ok(results)
     }
 
     /// Returns a row without reports for each failure.
-    fn rows(&self, settings: &toml::Table, base: &Scenario, is_ephemeral: bool) -> Vec<Row> {
-        let commits_on_assignment = self.deployment.commits_on_assignment();
-        let conditions =
-            Conditions { per_record: self.per_record, is_ephemeral, commits_on_assignment };
+    fn rows(&self, settings: &Table, base: &Scenario, conditions: Conditions) -> Vec<Row> {
         let rows = FAILURES.iter().map(|failure| {
             let applies = match failure.needs {
                 Needs::Nothing => true,
-                Needs::ThreeReplicas => base.topics[0].replication_factor >= 3,
+                Needs::Replicas(count) => base.topics[0].replication_factor >= count,
                 Needs::Consumer => self.deployment.has_consumer(),
                 Needs::PollLoop => self.deployment.has_consumer() && base.group.is_some(),
             };
-
             let text =
                 if applies { failure.scenario(settings, base, conditions) } else { String::new() };
             Row { failure, text, reports: Vec::new() }
@@ -138,39 +176,37 @@ impl Plan<'_> {
         rows.collect()
     }
 
-    /// Runs the rows, and finds their problems and the fixes. Returns `None` after Ctrl-C.
-    fn run(
-        &self,
-        settings: &toml::Table,
-        base: &Scenario,
-        rows: Vec<Row>,
-    ) -> Option<(Vec<Row>, Vec<Risk>)> {
-        let runs: u64 = rows.iter().filter(|row| !row.text.is_empty()).map(|_| self.seeds).sum();
-        self.progress.stage(format!("running {runs} simulations of {}", base.topics[0].name));
+    /// Runs the failures, and finds their problems and the fixes.
+    fn simulate(&self, settings: &Table, editor: Editor<'_>) -> Result<Results, CheckError> {
+        let base = &self.parse(&settings.to_string())?;
+        let conditions = self.conditions();
+        let rows = self.rows(settings, base, conditions);
+        let mut runs = 0;
+        for row in rows.iter().filter(|row| !row.text.is_empty()) {
+            self.parse(&row.text)?;
+            runs += self.args.seeds;
+        }
+        self.progress.stage(format!("running {runs} simulations"));
         let mut trials = Trials {
-            deployment: self.deployment,
+            editor,
             base,
-            clients: Clients(settings),
-            seeds: self.seeds,
-            threads: self.threads,
+            seeds: self.args.seeds,
+            threads: self.args.jobs.map_or_else(parallel::cores, usize::from),
             cache: self.cache,
-            is_canceled: &|| self.is_canceled(),
             rows,
-            persistent: self.rows(settings, base, false),
+            persistent: self.rows(settings, base, Conditions { is_ephemeral: false, ..conditions }),
         };
-        trials.run_failures()?;
+        trials.run_failures().ok_or(CheckError::Interrupted)?;
         let mut risks = risks(&trials.rows, &base.claims);
-        let count = risks.len();
-        for (number, risk) in (1..).zip(&mut risks) {
-            self.progress.stage(format!("testing fixes for finding {number} of {count}"));
+        // Searches that find nothing take the longest, and only the details show their results.
+        let has_details = self.args.is_full() || self.args.json || self.args.html.is_some();
+        let shown = risks.iter_mut().filter(|risk| has_details || !risk.is_routine(&base.claims));
+        let shown = Vec::from_iter(shown);
+        let count = shown.len();
+        for (number, risk) in (1..).zip(shown) {
+            self.progress.stage(format!("testing fixes for problem {number} of {count}"));
             risk.fix = trials.remedy(risk);
         }
-        Some((trials.rows, risks))
-    }
-
-    /// Counts a run, and returns whether to stop instead.
-    fn is_canceled(&self) -> bool {
-        self.progress.0.inc(1);
-        is_interrupted()
+        Ok(Results { rows: trials.rows.into(), risks })
     }
 }

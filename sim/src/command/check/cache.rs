@@ -1,61 +1,57 @@
-//! Remembers the result of each run, so that findings and applications can share it.
+//! Remembers results, so that equal settings are simulated once.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use super::failures::Conditions;
+use super::results::Results;
 use crate::command::execute;
 use crate::run::{Report, Run};
 use crate::scenario::Scenario;
 
-/// The runs of one scenario by overrides and seed, each with the id of its group.
-type Runs = BTreeMap<(Vec<String>, u64), (String, Report)>;
+/// Everything that the results of the failures depend on, within one command.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub struct SettingsKey {
+    pub text: String,
+    pub conditions: Conditions,
+    pub has_consumer: bool,
+}
 
-/// The runs of each scenario, by its text without the id of its group.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct RunKey {
+    seed: u64,
+    overrides: Vec<String>,
+    text: String,
+}
+
 #[derive(Default)]
-pub struct Cache(Mutex<BTreeMap<String, Runs>>);
+pub struct Cache {
+    results: Mutex<BTreeMap<SettingsKey, Results>>,
+    /// The searches for fixes repeat many runs.
+    runs: Mutex<BTreeMap<RunKey, Report>>,
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().expect("the lock is not poisoned")
+}
 
 impl Cache {
+    pub fn results(&self, key: &SettingsKey) -> Option<Results> {
+        locked(&self.results).get(key).cloned()
+    }
+
+    pub fn insert(&self, key: SettingsKey, results: Results) {
+        locked(&self.results).insert(key, results);
+    }
+
     /// Returns the result of a run. `scenario` is `text`, parsed with any overrides.
-    pub(super) fn run(&self, text: &str, scenario: &Arc<Scenario>, seed: u64) -> Report {
-        let group = scenario.group.as_ref().map_or("", |group| &group.id);
-        let text = text.replace(&format!("\nid = \"{group}\"\n"), "\n");
-        let text = text.replace(&format!("group_coordinator({group})"), "");
-        let key = (scenario.overrides.clone(), seed);
-        let all = || self.0.lock().expect("the lock is not poisoned");
-        let known = all().get(&text).and_then(|runs| runs.get(&key)).cloned();
-        if let Some(report) = known.and_then(|(old, report)| renamed(report, &old, group)) {
-            return report;
+    pub fn run(&self, text: &str, scenario: &Arc<Scenario>, seed: u64) -> Report {
+        let key = RunKey { seed, overrides: scenario.overrides.clone(), text: text.into() };
+        if let Some(report) = locked(&self.runs).get(&key) {
+            return report.clone();
         }
         let report = execute::finish(Run::new(scenario, seed, true).quick());
-        all().entry(text).or_default().insert(key, (group.into(), report.clone()));
+        locked(&self.runs).insert(key, report.clone());
         report
-    }
-}
-
-/// Returns a report for another group, unless more than its delivery report would be shown.
-fn renamed(mut report: Report, old: &str, new: &str) -> Option<Report> {
-    for statement in &mut report.account {
-        statement.rename_group(old, new);
-    }
-    (old == new || super::results::incomplete_reason(&report).is_none()).then_some(report)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn groups_with_the_same_settings_share_a_run() {
-        let run = |cache: &Cache, id: &str| {
-            let text = format!(
-                "phases.safety = \"5s\"\nworkload.every = \"50ms\"\n\
-                 transactions.aborts = \"1/2\"\n[group]\nid = \"{id}\"\n"
-            );
-            cache.run(&text, &Arc::new(Scenario::parse("s.toml", &text, &[]).unwrap()), 1).account
-        };
-        let cache = Cache::default();
-        let (first, second) = (run(&cache, "a"), run(&cache, "b"));
-        assert!(second[0].what.starts_with("group b ") && second[0].count == first[0].count);
-        assert_eq!(cache.0.into_inner().unwrap().len(), 1);
     }
 }

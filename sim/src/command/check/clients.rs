@@ -28,6 +28,14 @@ impl Clients<'_> {
         name.and_then(|name| Client::parse(name.as_str()?)).unwrap_or(Client::Java)
     }
 
+    /// Returns whether a key of the user's files stands for a simulated setting.
+    pub fn is_name_of(self, key: &str, setting: &str) -> bool {
+        let mut sections = [Section::Producer, Section::Consumer].into_iter();
+        key == setting
+            || setting == "replicas" && key == "default.replication.factor"
+            || sections.any(|section| name_in(self.of(section), section, setting) == Some(key))
+    }
+
     /// Rewrites each `name=value` in a cause as the client's users write it.
     pub fn reword(self, statement: &mut Statement) {
         let native_name = |word: &str| -> Option<String> {
@@ -60,6 +68,20 @@ impl Clients<'_> {
             }
         }
         Some(fix)
+    }
+
+    /// Returns the parts of a fix that the user has to write. With idempotence, librdkafka limits
+    /// the requests in flight by itself.
+    pub fn explicit_settings(self, fix: &Fix) -> Vec<String> {
+        const IN_FLIGHT: &str = "max.in.flight.requests.per.connection";
+        let mut settings = fix.set.clone();
+        if self.of(Section::Producer) == Client::Librdkafka
+            && settings.iter().any(|set| set == "producer.enable.idempotence=true")
+            && self.0.get("producer").is_none_or(|table| table.get(IN_FLIGHT).is_none())
+        {
+            settings.retain(|set| setting(set) != Some((Section::Producer, IN_FLIGHT, "5")));
+        }
+        settings
     }
 
     /// Returns whether librdkafka, if it is used, starts with the timeouts of a scenario.

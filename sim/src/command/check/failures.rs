@@ -30,7 +30,7 @@ pub struct Failure {
 pub enum Needs {
     Nothing,
     /// With fewer, the failure is the same as another one.
-    ThreeReplicas,
+    Replicas(u32),
     /// A consumer or a Kafka Streams application.
     Consumer,
     /// A consumer that is not a Kafka Streams application.
@@ -38,7 +38,7 @@ pub enum Needs {
 }
 
 /// The properties of a deployment that are not settings.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Conditions {
     /// The time that a slow consumer needs for one record.
     pub per_record: Duration,
@@ -57,37 +57,37 @@ const RECOVERY: Duration = Duration::from_secs(80);
 pub const FAILURES: [Failure; 13] = [
     Failure {
         name: "broker crash",
-        description: "a leader crashes just after a write, and is down for 90 s",
+        description: "a broker crashes just after a write, and is down for 90 s",
         expected_stall: Some(RECOVERY),
         needs: Needs::Nothing,
         script: broker_crash,
     },
     Failure {
         name: "broker crash, followers behind",
-        description: "a leader crashes after its followers have dropped out of the ISR",
+        description: "a broker crashes while the other replicas lag far behind it",
         expected_stall: None,
-        needs: Needs::Nothing,
+        needs: Needs::Replicas(2),
         script: |script| followers_behind(script, "crash $old"),
     },
     Failure {
         name: "all in-sync replicas crash",
-        description: "one follower has dropped out of the ISR, and then the other replicas crash",
+        description: "one replica lags far behind, and then the other replicas crash",
         expected_stall: None,
-        needs: Needs::ThreeReplicas,
+        needs: Needs::Replicas(3),
         script: in_sync_replicas_crash,
     },
     Failure {
         name: "power loss",
-        description: "a leader loses power just after a write, and with it all unflushed data",
+        description: "a broker loses power just after a write, and with it all unflushed data",
         expected_stall: None,
         needs: Needs::Nothing,
         script: power_loss,
     },
     Failure {
         name: "power loss, followers behind",
-        description: "a leader loses power after its followers have dropped out of the ISR",
+        description: "a broker loses power while the other replicas lag far behind it",
         expected_stall: None,
-        needs: Needs::Nothing,
+        needs: Needs::Replicas(2),
         script: |script| followers_behind(script, "power $old lost"),
     },
     Failure {

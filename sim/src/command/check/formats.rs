@@ -1,106 +1,97 @@
-//! Builds the report of `sim check`: its blocks, its test cases and its JSON.
+//! The test cases and the JSON of `sim check`.
 
 use serde_json::{Value, json};
 
-use super::analysis::{Analysis, Risk, Row};
-use super::summary::{Summary, table};
-use crate::command::output::{Block, Case, CommandReport, Suite};
+use super::analysis::Analysis;
+use super::details::table;
+use super::findings::{Finding, Occurrence};
+use super::results::{Risk, Row};
+use super::verdict::Summary;
+use crate::command::output::{Case, Suite};
 use crate::run::Verdict;
 use crate::scenario::claims::ClaimKind;
+use crate::scenario::deployment::{Change, Source};
 
-pub fn report(summary: &Summary<'_>) -> CommandReport {
-    CommandReport {
-        verdict: summary.verdict(),
-        blocks: blocks(summary),
-        suites: suites(summary),
-        json: json(summary),
-        page: None,
-    }
-}
-
-fn blocks(summary: &Summary<'_>) -> Vec<Block> {
-    let mut blocks = vec![Block::Rows(summary.inputs())];
-    for analysis in &summary.analyses {
-        blocks.push(Block::Rows(summary.heading(analysis)));
-        blocks.push(Block::Table(table(analysis)));
-        blocks.push(Block::Rows(summary.legend(analysis)));
-        blocks.extend(analysis.risks.iter().map(|it| Block::Rows(summary.finding(analysis, it))));
-        blocks.push(Block::Rows(summary.claims(analysis)));
-    }
-    blocks.push(Block::Rows(summary.closing()));
-    blocks.retain(|block| !matches!(block, Block::Rows(rows) if rows.is_empty()));
-    blocks
+pub fn suites(summary: &Summary<'_>) -> Vec<Suite> {
+    summary.analyses.iter().map(|analysis| suite(summary, analysis)).collect()
 }
 
 /// Returns a test case for each claim and failure. Without claims, there is one for each failure,
 /// which has the results as its output and passes.
-fn suites(summary: &Summary<'_>) -> Vec<Suite> {
-    let suite = |analysis: &Analysis| {
-        let judged = summary.claim_results(analysis).into_iter().map(|it| Case {
-            name: format!("{}: {}", it.failure, it.claim),
-            verdict: it.verdict,
-            message: it.reason,
-            detail: String::new(),
-        });
-        let mut cases: Vec<Case> = judged.collect();
-        if cases.is_empty()
-            && let [header, rows @ ..] = &table(analysis)[..]
-        {
-            for cells in rows {
-                let results = header.iter().zip(cells).skip(1);
-                let results = results.map(|(name, cell)| format!("{}: {}", name.text, cell.text));
-                let name = cells[0].text.clone();
-                let detail = results.collect::<Vec<_>>().join("; ");
-                cases.push(Case { name, verdict: Verdict::Held, message: String::new(), detail });
-            }
+fn suite(summary: &Summary<'_>, analysis: &Analysis) -> Suite {
+    let judged = summary.claim_results(analysis).into_iter().map(|result| Case {
+        name: format!("{}: {}", result.failure, result.claim),
+        verdict: result.verdict(),
+        message: result.reason(),
+        detail: String::new(),
+    });
+    let mut cases: Vec<Case> = judged.collect();
+    if cases.is_empty()
+        && let [header, rows @ ..] = &table(analysis)[..]
+    {
+        for cells in rows {
+            let results = header.iter().zip(cells).skip(1);
+            let results = results.map(|(name, cell)| format!("{}: {}", name.text, cell.text));
+            let name = cells[0].text.clone();
+            let detail = results.collect::<Vec<_>>().join("; ");
+            cases.push(Case { name, verdict: Verdict::Held, message: String::new(), detail });
         }
-        let part = analysis.deployment.part().map(|part| format!(" ({part})"));
-        Suite { name: analysis.topics[0].clone() + &part.unwrap_or_default(), cases }
-    };
-    summary.analyses.iter().map(suite).collect()
+    }
+    let part = analysis.deployment.part().map(|part| format!(" ({part})"));
+    Suite { name: analysis.topics[0].clone() + &part.unwrap_or_default(), cases }
 }
 
-fn json(summary: &Summary<'_>) -> Value {
+pub fn json(summary: &Summary<'_>) -> Value {
     let files = summary.deployment.files().into_iter();
-    let topic = |analysis: &Analysis| {
-        let rows = analysis.rows.iter().filter(|row| !row.reports.is_empty());
-        let claims = summary.claim_results(analysis).into_iter().map(|it| {
-            let verdict = it.verdict.name();
-            json!({"claim": it.claim, "failure": it.failure, "verdict": verdict, "why": it.reason})
-        });
-        let sources = analysis.deployment.sources(&analysis.topics[0]).into_iter().map(|it| {
-            json!({"section": it.section, "name": it.name, "value": it.value, "origin": it.origin})
-        });
-        json!({
-            "part": analysis.deployment.part(),
-            "sources": sources.collect::<Vec<_>>(),
-            "names": analysis.topics,
-            "settings": analysis.settings,
-            "assumptions": summary.assumptions(analysis),
-            "failures": rows.map(failure).collect::<Vec<_>>(),
-            "findings": analysis.risks.iter().map(|it| finding(analysis, it)).collect::<Vec<_>>(),
-            "claims": claims.collect::<Vec<_>>(),
-        })
-    };
-    let unread = summary.unread().into_iter().map(|it| {
-        let is_ignored = summary.is_ignored(it);
-        json!({"key": it.key, "warning": it.warning.to_string(), "ignored": is_ignored})
+    let unread = summary.unread().into_iter().map(|unread| {
+        let is_ignored = summary.is_ignored(unread);
+        json!({"key": unread.key, "warning": unread.warning.to_string(), "ignored": is_ignored})
     });
     json!({
         "verdict": summary.verdict().map(Verdict::name),
-        "files": files.map(|(name, kind)| json!({"name": name, "kind": kind})).collect::<Vec<_>>(),
-        "warnings": summary.warnings(),
-        "unread": unread.collect::<Vec<_>>(),
+        "files": Vec::from_iter(files.map(|(name, kind)| json!({"name": name, "kind": kind}))),
+        "warnings": Vec::from_iter(summary.warnings().iter().map(ToString::to_string)),
+        "unread": Vec::from_iter(unread),
         "no_effect": summary.irrelevant(),
-        "topics": summary.analyses.iter().map(topic).collect::<Vec<_>>(),
+        "topics": Vec::from_iter(summary.analyses.iter().map(|analysis| topic(summary, analysis))),
     })
 }
 
-fn failure(row: &Row) -> Value {
+fn topic(summary: &Summary<'_>, analysis: &Analysis) -> Value {
+    let rows = analysis.rows.iter().filter(|row| !row.reports.is_empty());
+    let claims = summary.claim_results(analysis).into_iter().map(|result| {
+        json!({
+            "claim": result.claim.to_string(),
+            "failure": result.failure,
+            "verdict": result.verdict().name(),
+            "why": result.reason(),
+        })
+    });
+    json!({
+        "part": analysis.deployment.part(),
+        "sources": Vec::from_iter(analysis.sources.iter().map(source)),
+        "names": analysis.topics,
+        "settings": analysis.settings,
+        "assumptions": summary.assumptions(analysis),
+        "failures": Vec::from_iter(rows.map(|row| failure(analysis, row))),
+        "findings": Vec::from_iter(analysis.risks.iter().map(|risk| problem(analysis, risk))),
+        "claims": Vec::from_iter(claims),
+    })
+}
+
+fn source(Source { section, name, value, origin, .. }: &Source) -> Value {
+    json!({"section": section, "name": name, "value": value, "origin": origin})
+}
+
+fn change(Change { file, line, text, under }: &Change) -> Value {
+    json!({"file": file, "line": line, "under": under, "text": text})
+}
+
+fn failure(analysis: &Analysis, row: &Row) -> Value {
     let mut object = json!({
         "name": row.failure.name,
         "longest_stall_ms": row.longest_stall_ms(),
-        "incomplete": row.incomplete_reason().map(|(_, reason)| reason),
+        "incomplete": row.incomplete_reason().map(|run| analysis.names.fill_in(&run.reason)),
     });
     for kind in ClaimKind::ALL.iter().filter(|kind| **kind != ClaimKind::Blocked) {
         object[kind.key()] = row.worst(*kind).into();
@@ -108,16 +99,13 @@ fn failure(row: &Row) -> Value {
     object
 }
 
-fn finding(analysis: &Analysis, risk: &Risk) -> Value {
-    let name = |row: usize| analysis.rows[row].failure.name;
-    let seen = |(row, seed): &(usize, u64)| json!({"failure": name(*row), "seed": seed});
+fn problem(analysis: &Analysis, risk: &Risk) -> Value {
+    let runs = risk.seen.iter();
+    let seen =
+        runs.map(|run| json!({"failure": analysis.rows[run.row].failure.name, "seed": run.seed}));
     let fix = risk.fix.as_ref().map(|remedy| {
-        let changes = remedy.changes.iter();
-        let changes = changes.map(
-            |it| json!({"file": it.file, "line": it.line, "under": it.under, "text": it.text}),
-        );
         json!({
-            "changes": changes.collect::<Vec<_>>(),
+            "changes": Vec::from_iter(remedy.changes.iter().map(change)),
             "set": remedy.verified.fix.set,
             "cost": remedy.verified.fix.cost,
             "side_effects": remedy.side_effects,
@@ -130,7 +118,26 @@ fn finding(analysis: &Analysis, risk: &Risk) -> Value {
         "cause": risk.statement.cause,
         "what": risk.statement.what,
         "why": risk.statement.why,
-        "seen": risk.seen.iter().map(seen).collect::<Vec<_>>(),
+        "seen": Vec::from_iter(seen),
         "fix": fix,
+    })
+}
+
+pub fn finding(finding: &Finding) -> Value {
+    json!({
+        "level": finding.level.name(),
+        "rule": finding.rule,
+        "message": finding.message,
+        "kinds": Vec::from_iter(finding.kinds.iter().map(|kind| kind.key())),
+        "places": Vec::from_iter(finding.occurrences.iter().map(occurrence)),
+    })
+}
+
+fn occurrence(Occurrence { place, setting, changes }: &Occurrence) -> Value {
+    json!({
+        "file": place.as_ref().map(|place| &place.file),
+        "line": place.as_ref().and_then(|place| place.line),
+        "setting": setting,
+        "changes": Vec::from_iter(changes.iter().map(change)),
     })
 }

@@ -9,14 +9,15 @@ use seedlog_sim_run::cause::Cause;
 use super::cache::Cache;
 use super::clients::Clients;
 use super::failures::Needs;
-use super::results::{Risk, Row, SEVERITY, VerifiedFix, incomplete_reason};
+use super::results::{Results, Risk, Row, RunId, SEVERITY, VerifiedFix, incomplete_reason};
 use crate::command::parallel;
+use crate::command::progress::is_interrupted;
 use crate::command::verify::{Experiment, Verified, combined, key};
 use crate::delivery::{Fix, Statement, seconds, thousands};
 use crate::run::Report;
 use crate::scenario::Scenario;
 use crate::scenario::claims::ClaimKind;
-use crate::scenario::deployment::Deployment;
+use crate::scenario::deployment::{Change, Deployment};
 
 /// The name of the generated scenarios.
 pub const FILE: &str = "check.toml";
@@ -24,16 +25,45 @@ pub const FILE: &str = "check.toml";
 /// The seeds with which a difference between two configurations is confirmed.
 const CONFIRM_SEEDS: Range<u64> = 1..5;
 
+/// Turns fixes into changes to the user's files.
+#[derive(Clone, Copy)]
+pub struct Editor<'a> {
+    pub deployment: &'a Deployment,
+    pub topic: &'a str,
+    pub clients: Clients<'a>,
+}
+
+impl Editor<'_> {
+    /// Returns `None` if the user cannot apply the fix.
+    fn changes(self, fix: &Fix) -> Option<Vec<Change>> {
+        let mut changes =
+            self.deployment.changes(self.topic, &self.clients.explicit_settings(fix))?;
+        if !self.deployment.is_configured_in_code() {
+            changes.extend(self.clients.code_changes(fix));
+        }
+        Some(changes)
+    }
+
+    /// Moves the fixes in the results of equal settings to these files, if all of them apply.
+    pub fn adopt(self, mut results: Results) -> Option<Results> {
+        for fix in results.risks.iter_mut().flat_map(|risk| &mut risk.fix) {
+            fix.changes = match fix.verified.fix.set.is_empty() {
+                true => vec![self.deployment.ephemeral_storage()?],
+                false => self.changes(&fix.verified.fix)?,
+            };
+        }
+        Some(results)
+    }
+}
+
 /// Runs the failures of one topic, with and without fixes.
 pub struct Trials<'a> {
-    pub deployment: &'a Deployment,
+    pub editor: Editor<'a>,
     /// The scenario without a failure.
     pub base: &'a Scenario,
-    pub clients: Clients<'a>,
     pub seeds: u64,
     pub threads: usize,
     pub cache: &'a Cache,
-    pub is_canceled: &'a (dyn Fn() -> bool + Sync),
     pub rows: Vec<Row>,
     /// The same failures with persistent storage, without reports.
     pub persistent: Vec<Row>,
@@ -42,6 +72,7 @@ pub struct Trials<'a> {
 /// The results that a fix makes worse.
 #[derive(Default)]
 struct SideEffects {
+    /// The most serious one is the first.
     texts: Vec<String>,
     /// Those that would be findings, each with its position in [`SEVERITY`].
     risks: Vec<(usize, Statement)>,
@@ -85,7 +116,7 @@ impl Trials<'_> {
         }
         let run = |at: usize| {
             let (index, scenario, seed) = &runs[at];
-            (!(self.is_canceled)()).then(|| self.cache.run(&rows[*index].text, scenario, *seed))
+            (!is_interrupted()).then(|| self.cache.run(&rows[*index].text, scenario, *seed))
         };
         let reports = parallel::until(self.threads, runs.len(), run, Option::is_none);
         let empty = |row: &Row| Row { text: row.text.clone(), reports: Vec::new(), ..*row };
@@ -106,7 +137,7 @@ impl Trials<'_> {
         for (row, persistent) in rows.iter_mut().zip(&self.persistent) {
             let is_wiped = row.text != persistent.text;
             for statement in row.reports.iter_mut().flat_map(|report| &mut report.account) {
-                self.clients.reword(statement);
+                self.editor.clients.reword(statement);
                 if is_wiped {
                     self.attribute_to_storage(statement, persistent)?;
                 }
@@ -153,8 +184,7 @@ impl Trials<'_> {
             })
         });
         let (effects, verified) = better.unwrap_or(first);
-        let mut changes = self.deployment.changes(&self.base.topics[0].name, &verified.fix.set)?;
-        changes.extend(self.clients.code_changes(&verified.fix));
+        let changes = self.editor.changes(&verified.fix)?;
         Some(VerifiedFix { verified, changes, side_effects: effects.texts })
     }
 
@@ -162,12 +192,13 @@ impl Trials<'_> {
     fn persistent_storage(&self, risk: &Risk) -> Option<VerifiedFix> {
         let Statement { harm: kind, cause, .. } = risk.statement;
         let change = self
+            .editor
             .deployment
             .ephemeral_storage()
             .filter(|_| cause == Cause::EphemeralStorage.id())?;
         let fix = Fix { set: Vec::new(), cost: "each broker needs a persistent volume".into() };
         let mut verified = Verified { fix, seeds: 0, without: 0 };
-        for (index, _) in &risk.seen {
+        for RunId { row: index, .. } in &risk.seen {
             let run = |rows: &[Row]| self.run_one(&rows[*index], &[], self.fresh_seeds(risk));
             let with = run(&self.persistent)
                 .filter(|it| it.worst(kind) == 0 && it.incomplete_reason().is_none())?;
@@ -183,10 +214,10 @@ impl Trials<'_> {
         let mut effects = SideEffects::default();
         for (with, without) in self.run(rows, set, 1..2)?.iter().zip(&self.rows) {
             let name = with.failure.name;
-            if let (Some((_, reason)), None) =
-                (with.incomplete_reason(), without.incomplete_reason())
+            if let Some(run) = with.incomplete_reason()
+                && without.incomplete_reason().is_none()
             {
-                effects.texts.push(format!("{name}: the run is incomplete: {reason}"));
+                effects.texts.push(format!("{name}: the run is incomplete: {}", run.reason));
             }
             if SEVERITY.iter().all(|kind| worse_runs(with, without, *kind) == 0) {
                 continue;
@@ -194,6 +225,7 @@ impl Trials<'_> {
             let without = self.run_one(without, &[], self.all_seeds())?;
             let with = self.run_one(with, set, CONFIRM_SEEDS)?;
             let mut texts = Vec::new();
+            let worst_so_far = effects.worst().map(|(rank, _)| *rank);
             let kinds = SEVERITY.into_iter().enumerate();
             for (rank, kind) in kinds.filter(|(_, kind)| worse_runs(&with, &without, *kind) > 1) {
                 let (new, old) = (amount(&with.reports, kind), amount(&without.reports, kind));
@@ -208,7 +240,9 @@ impl Trials<'_> {
                 effects.risks.extend(risk.map(|it| (rank, it.clone())));
             }
             if !texts.is_empty() {
-                effects.texts.push(format!("{name}: {}", texts.join(", ")));
+                let is_worst = effects.worst().map(|(rank, _)| *rank) != worst_so_far;
+                let index = if is_worst { 0 } else { effects.texts.len() };
+                effects.texts.insert(index, format!("{name}: {}", texts.join(", ")));
             }
         }
         Some(effects)
@@ -216,12 +250,12 @@ impl Trials<'_> {
 
     /// Returns the candidate fixes for a problem that the user can apply.
     fn fixes(&self, statement: &Statement) -> impl Iterator<Item = Fix> {
-        let fixes = statement.fixes.iter().filter_map(|fix| self.clients.adapt(fix.clone()));
+        let fixes = statement.fixes.iter().filter_map(|fix| self.editor.clients.adapt(fix.clone()));
         fixes.filter(|fix| {
             let scenario = Scenario::parse(FILE, &self.rows[0].text, &fix.set);
-            let is_rejected = scenario.is_ok_and(|it| !self.clients.accept(&it));
-            self.deployment.changes(&self.base.topics[0].name, &fix.set).is_some()
-                && !(is_rejected && self.clients.accept(self.base))
+            let is_rejected = scenario.is_ok_and(|it| !self.editor.clients.accept(&it));
+            self.editor.changes(fix).is_some()
+                && !(is_rejected && self.editor.clients.accept(self.base))
         })
     }
 
@@ -232,9 +266,9 @@ impl Trials<'_> {
         let is_new = |set: &String| avoided.iter().all(|it| key(it) != key(set));
         let mut all: Vec<Verified> = Vec::new();
         // If a later failure needs a larger fix, that fix is tested again on the earlier ones.
-        let mut queue: Vec<(usize, u64)> = risk.seen.clone();
+        let mut queue = risk.seen.clone();
         let mut restarts = 0;
-        while let Some((index, seed)) = queue.pop() {
+        while let Some(RunId { row: index, seed }) = queue.pop() {
             let row = &self.rows[index];
             let first = row.reports.iter().find(|report| report.seed == seed)?;
             // A fix must not replace the problem with the loss of records.
@@ -267,14 +301,14 @@ impl Trials<'_> {
                 threads: self.threads,
                 fails: &fails,
                 candidates: &candidates,
-                is_canceled: self.is_canceled,
+                is_canceled: &is_interrupted,
             };
             let run = |scenario: &Arc<Scenario>, seed| self.cache.run(&row.text, scenario, seed);
             let verified = experiment.first_fix(first, Some(&run))?;
             if so_far.is_some_and(|fix| fix.set != verified.fix.set) {
                 restarts += 1;
                 all.clear();
-                queue = risk.seen.iter().copied().filter(|(other, _)| *other != index).collect();
+                queue = risk.seen.iter().copied().filter(|other| other.row != index).collect();
             }
             all.push(verified);
             if restarts > risk.seen.len() {

@@ -1,12 +1,15 @@
 //! The results of the failures, and the problems in them.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use seedlog::time::Duration;
 use seedlog_sim_run::cause::Cause;
 
+use super::causes;
 use super::failures::Failure;
-use crate::command::verify::Verified;
+use crate::command::output::Labeled;
+use crate::command::verify::{Verified, key};
 use crate::delivery::{Statement, broken};
 use crate::run::{Report, Verdict};
 use crate::scenario::claims::{Claim, ClaimKind};
@@ -15,6 +18,33 @@ use crate::scenario::deployment::Change;
 /// A group without a coordinator processes one poll after each failed commit, which splits its
 /// stall into parts. A part that is longer than this is therefore a finding.
 const WITHOUT_COORDINATOR: Duration = Duration::from_secs(10);
+
+const ROUTINE_CAUSES: [Cause; 5] = [
+    Cause::CrashBeforeCommit,
+    Cause::RebalanceBeforeCommit,
+    Cause::SessionTimeout,
+    Cause::RequestTimeout,
+    Cause::Unknown,
+];
+
+/// The results of all failures with some settings.
+#[derive(Clone)]
+pub struct Results {
+    pub rows: Arc<[Row]>,
+    pub risks: Vec<Risk>,
+}
+
+#[derive(Clone, Copy)]
+pub struct RunId {
+    /// The index of its row.
+    pub row: usize,
+    pub seed: u64,
+}
+
+pub struct FailedRun {
+    pub seed: u64,
+    pub reason: String,
+}
 
 /// The runs of one failure.
 #[derive(Clone)]
@@ -31,8 +61,8 @@ pub struct Row {
 pub struct Risk {
     /// The problem in its first run.
     pub statement: Statement,
-    /// The index of each row that has the problem, with its first such seed.
-    pub seen: Vec<(usize, u64)>,
+    /// The first run with the problem, for each row that has it.
+    pub seen: Vec<RunId>,
     pub fix: Option<VerifiedFix>,
 }
 
@@ -43,6 +73,56 @@ pub struct VerifiedFix {
     pub changes: Vec<Change>,
     /// The results that the fix makes worse, one for each failure.
     pub side_effects: Vec<String>,
+}
+
+impl Risk {
+    /// Returns whether correct at-least-once clients have the problem too, and no claim limits it.
+    pub fn is_routine(&self, claims: &[Claim]) -> bool {
+        let Statement { harm: kind, cause, .. } = self.statement;
+        matches!(kind, ClaimKind::Repeated | ClaimKind::Blocked)
+            && ROUTINE_CAUSES.map(Cause::id).contains(&cause)
+            && claims.iter().all(|claim| claim.harm != kind)
+    }
+
+    /// Returns the first seed with which a row has the problem.
+    pub fn seed_in(&self, row: usize) -> Option<u64> {
+        self.seen.iter().find(|run| run.row == row).map(|run| run.seed)
+    }
+
+    /// Returns the names of the settings that the fix changes.
+    pub fn changed_settings(&self) -> Vec<&str> {
+        let set = self.fix.iter().flat_map(|fix| &fix.verified.fix.set);
+        set.filter_map(|set| setting_name(key(set))).collect()
+    }
+
+    /// Returns the rows that say how the fix was tested, and what it costs.
+    pub fn verification(&self) -> Vec<Labeled> {
+        let Some(VerifiedFix { verified, side_effects, .. }) = &self.fix else {
+            return vec![("no fix", causes::without_fix(self.statement.harm).into())];
+        };
+        // The runs that showed the problem were repeated with the fix, besides the fresh seeds.
+        let runs = verified.seeds + self.seen.len();
+        let failed = verified.without + self.seen.len();
+        let text = format!("{failed} of {runs} runs fail without the fix, and none with it");
+        let mut rows = vec![("verified", text)];
+        if !verified.fix.cost.is_empty() {
+            rows.push(("trade-off", verified.fix.cost.clone()));
+        }
+        rows.extend(side_effects.iter().map(|effect| ("side effect", effect.clone())));
+        rows
+    }
+}
+
+/// Returns the name of the Kafka setting that a key of a scenario stands for.
+fn setting_name(key: &str) -> Option<&str> {
+    Some(match key.split_once('.')? {
+        ("topics", rest) => rest.split_once(".config.").map_or("replicas", |(_, name)| name),
+        ("group", "commit") => "enable.auto.commit",
+        ("workload", "poll-records") => "max.poll.records",
+        ("app", "0.delivery") => "processing.guarantee",
+        ("app", rest) => rest.split_once('.')?.1,
+        (_, name) => name,
+    })
 }
 
 impl Row {
@@ -59,13 +139,17 @@ impl Row {
     }
 
     /// Returns the first run that violates `claim`, and how.
-    pub fn violation(&self, claim: &Claim, all: &[Claim]) -> Option<(u64, String)> {
-        self.reports.iter().find_map(|it| Some((it.seed, broken(claim, all, &it.account)?.0)))
+    pub fn violation(&self, claim: &Claim, all: &[Claim]) -> Option<FailedRun> {
+        self.reports.iter().find_map(|report| {
+            Some(FailedRun { seed: report.seed, reason: broken(claim, all, &report.account)?.0 })
+        })
     }
 
     /// Returns the first run whose results are incomplete, and why.
-    pub fn incomplete_reason(&self) -> Option<(u64, String)> {
-        self.reports.iter().find_map(|report| Some((report.seed, incomplete_reason(report)?)))
+    pub fn incomplete_reason(&self) -> Option<FailedRun> {
+        self.reports.iter().find_map(|report| {
+            Some(FailedRun { seed: report.seed, reason: incomplete_reason(report)? })
+        })
     }
 
     /// Returns whether a statement is worth a fix. Every failure causes some stall.
@@ -105,9 +189,15 @@ pub const SEVERITY: [ClaimKind; 11] = [
     ClaimKind::Blocked,
 ];
 
+/// Returns the position of a kind in [`SEVERITY`].
+pub fn rank(kind: ClaimKind) -> usize {
+    SEVERITY.iter().position(|other| *other == kind).unwrap_or(SEVERITY.len())
+}
+
 /// Groups the problems of all runs by kind and cause.
 pub fn risks(rows: &[Row], claims: &[Claim]) -> Vec<Risk> {
-    let (mut risks, mut known) = (Vec::<Risk>::new(), BTreeSet::new());
+    let mut risks: Vec<Risk> = Vec::new();
+    let mut known = BTreeSet::new();
     for (index, row) in rows.iter().enumerate() {
         for report in &row.reports {
             for statement in report.account.iter().filter(|it| row.is_risk(it, claims)) {
@@ -115,7 +205,7 @@ pub fn risks(rows: &[Row], claims: &[Claim]) -> Vec<Risk> {
                 if !known.insert((index, key(statement))) {
                     continue;
                 }
-                let seen = (index, report.seed);
+                let seen = RunId { row: index, seed: report.seed };
                 match risks.iter_mut().find(|risk| key(&risk.statement) == key(statement)) {
                     Some(risk) => risk.seen.push(seen),
                     None => risks.push(Risk {
@@ -127,6 +217,6 @@ pub fn risks(rows: &[Row], claims: &[Claim]) -> Vec<Risk> {
             }
         }
     }
-    risks.sort_by_key(|risk| SEVERITY.iter().position(|kind| *kind == risk.statement.harm));
+    risks.sort_by_key(|risk| rank(risk.statement.harm));
     risks
 }

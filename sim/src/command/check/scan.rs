@@ -2,7 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use ignore::gitignore::{Gitignore, GitignoreBuilder};
 use ignore::{DirEntry, WalkBuilder};
+
+use super::error::CheckError;
+use super::progress::Progress;
+use crate::scenario::deployment::is_source_file;
 
 const EXTENSIONS: [&str; 15] = [
     "props",
@@ -49,7 +54,7 @@ const BUILD_FILES: [&str; 9] = [
 
 /// What the report says about the files that are not read.
 pub const SKIPPED: &str = "ignored files, build output, dependencies, src/test, the profile test \
-                           and links to directories; settings in code or templates are not seen";
+                           and links to directories";
 
 #[derive(Default)]
 pub struct Scan {
@@ -77,14 +82,41 @@ fn is_skipped(entry: &DirEntry) -> bool {
 fn is_candidate(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
     let has_extension = name.rsplit_once('.').is_some_and(|(_, it)| EXTENSIONS.contains(&it));
-    (has_extension || name.starts_with(".env") || name.starts_with("dockerfile")) && path.is_file()
+    (has_extension
+        || name.starts_with(".env")
+        || name.starts_with("dockerfile")
+        || is_source_file(path))
+        && path.is_file()
+}
+
+fn exclusions(patterns: &[String]) -> Result<Gitignore, ignore::Error> {
+    let mut builder = GitignoreBuilder::new(".");
+    for pattern in patterns {
+        let anchored = pattern.strip_prefix("./").map(|rest| format!("/{rest}"));
+        builder.add_line(None, anchored.as_ref().unwrap_or(pattern))?;
+    }
+    builder.build()
+}
+
+/// Matches the path as the report prints it, and the path below the directory that is searched.
+fn is_excluded(exclusions: &Gitignore, root: &Path, entry: &DirEntry) -> bool {
+    let path = entry.path();
+    let is_directory = entry.file_type().is_some_and(|kind| kind.is_dir());
+    let paths = [Path::new("/"), root].map(|start| path.strip_prefix(start).unwrap_or(path));
+    paths.iter().any(|path| exclusions.matched(path, is_directory).is_ignore())
 }
 
 /// Walks some directories. A file among them is a candidate in any case.
 ///
 /// # Errors
 /// Fails if a directory cannot be listed, because it may have configuration.
-pub fn scan(roots: &[PathBuf]) -> Result<Scan, String> {
+pub fn scan(
+    roots: &[PathBuf],
+    excluded: &[String],
+    progress: &Progress,
+) -> Result<Scan, CheckError> {
+    let exclusions = exclusions(excluded).map_err(CheckError::Exclude)?;
+    progress.stage("looking for Kafka configuration".into());
     let mut scan = Scan::default();
     for root in roots {
         let mut walk = WalkBuilder::new(root);
@@ -92,10 +124,18 @@ pub fn scan(roots: &[PathBuf]) -> Result<Scan, String> {
         let is_in_git = std::path::absolute(root)
             .is_ok_and(|it| it.ancestors().any(|it| it.join(".git").exists()));
         walk.hidden(false).git_global(false).require_git(is_in_git).parents(is_in_git);
-        for entry in walk.filter_entry(|entry| !is_skipped(entry)).build() {
-            let entry = entry
-                .map_err(|error| format!("{error}; make it readable, or list it in .ignore"))?;
-            let (path, is_file) = (entry.path(), entry.file_type().is_some_and(|it| !it.is_dir()));
+        let exclusions = exclusions.clone();
+        let root = root.clone();
+        walk.filter_entry(move |entry| {
+            !is_skipped(entry) && !is_excluded(&exclusions, &root, entry)
+        });
+        for entry in walk.build() {
+            let entry = entry.map_err(CheckError::Walk)?;
+            let path = entry.path();
+            let is_file = entry.file_type().is_some_and(|kind| !kind.is_dir());
+            if !is_file {
+                progress.stage(format!("listing files: {}", scan.files));
+            }
             scan.files += u64::from(is_file);
             if is_file && (is_candidate(path) || (entry.depth() == 0 && !path.is_dir())) {
                 scan.candidates.push(path.strip_prefix(".").unwrap_or(path).into());

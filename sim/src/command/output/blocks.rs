@@ -11,11 +11,18 @@ pub type Labeled = (&'static str, String);
 
 /// The labels of rows that must not be wrapped, because users copy them.
 const VERBATIM: [&str; 2] = ["fix", "reproduce"];
+/// The labels of other rows that stay on one line.
+const UNWRAPPED: [&str; 2] = ["next", "not checked"];
 
 pub enum Block {
     /// Lines that are formatted already.
     Text(String),
     Rows(Vec<Labeled>),
+    /// One line, and rows that are indented below it.
+    Titled {
+        title: String,
+        rows: Vec<Labeled>,
+    },
     /// The first row and the first column are headers.
     Table(Vec<Vec<Cell>>),
     /// The text has these blocks only if they are open.
@@ -24,6 +31,17 @@ pub enum Block {
         is_open: bool,
         blocks: Vec<Block>,
     },
+}
+
+impl Block {
+    /// Returns the number of lines in its text.
+    pub fn lines(&self) -> usize {
+        block_text(self).lines().count()
+    }
+
+    fn is_only_title(&self) -> bool {
+        matches!(self, Block::Titled { rows, .. } if rows.is_empty())
+    }
 }
 
 pub struct Cell {
@@ -47,12 +65,20 @@ fn shown_label(rows: &[Labeled], index: usize) -> &'static str {
 }
 
 pub fn text(blocks: &[Block]) -> String {
-    blocks.iter().map(block_text).filter(|text| !text.is_empty()).collect::<Vec<_>>().join("\n")
+    let paragraphs = blocks.chunk_by(|one, next| one.is_only_title() && next.is_only_title());
+    let paragraphs = paragraphs.map(|blocks| blocks.iter().map(block_text).collect::<String>());
+    paragraphs.filter(|text| !text.is_empty()).collect::<Vec<_>>().join("\n")
 }
 
 fn block_text(block: &Block) -> String {
     match block {
         Block::Text(text) => text.clone(),
+        Block::Titled { title, rows } => {
+            let mut text = title.replace(char::is_control, " ") + "\n";
+            let rows = block_text(&Block::Rows(rows.clone()));
+            text.extend(rows.lines().map(|line| format!("  {line}\n")));
+            text
+        }
         Block::Details { is_open: false, .. } => String::new(),
         Block::Details { title, blocks, .. } => {
             row("report", &title.replace(char::is_control, " ")) + &text(blocks)
@@ -60,7 +86,11 @@ fn block_text(block: &Block) -> String {
         Block::Rows(rows) => {
             let mut lines = String::new();
             for (index, (label, text)) in rows.iter().enumerate() {
-                let format = if VERBATIM.contains(label) { unwrapped_row } else { row };
+                let format = if VERBATIM.contains(label) || UNWRAPPED.contains(label) {
+                    unwrapped_row
+                } else {
+                    row
+                };
                 lines += &format(shown_label(rows, index), &text.replace(char::is_control, " "));
             }
             lines
@@ -88,6 +118,10 @@ fn html_body(blocks: &[Block]) -> String {
     for block in blocks {
         match block {
             Block::Text(text) => body += &format!("<pre>{}</pre>\n", escape_lines(text)),
+            Block::Titled { title, rows } => {
+                let _ = writeln!(body, "<h2>{}</h2>", escape(title));
+                body += &html_body(&[Block::Rows(rows.clone())]);
+            }
             Block::Details { title, is_open, blocks } => {
                 let open = if *is_open { " open" } else { "" };
                 let _ = writeln!(body, "<details{open}><summary>{}</summary>", escape(title));

@@ -1,6 +1,7 @@
 //! The report of a command, and its writers for text, JSON, JUnit XML and HTML.
 
 mod blocks;
+mod file;
 mod junit;
 
 use std::io::Write as _;
@@ -8,9 +9,10 @@ use std::path::Path;
 
 use serde_json::Value;
 
-pub use self::blocks::{Block, Cell, Labeled};
+pub use self::blocks::{Block, Cell, Labeled, html};
+pub use self::file::{FileError, check_file, may_write, write_file};
 pub use self::junit::{Case, Suite};
-use super::{execute, print};
+use super::print;
 use crate::run::Verdict;
 
 /// The content of every output format.
@@ -43,17 +45,22 @@ pub struct Output<'a> {
 
 impl Output<'_> {
     /// Checks its files before the long work begins.
-    pub fn check(&self, inputs: &[impl AsRef<Path>]) -> Result<(), String> {
+    pub fn check(&self, inputs: &[impl AsRef<Path>]) -> Result<(), FileError> {
         self.junit.iter().chain(&self.html).try_for_each(|path| check_file(path, inputs))
     }
 
-    /// Prints a report, also if one of its files cannot be written. Returns the exit code.
+    /// Like [`Self::try_write`], for the commands whose errors are messages.
     pub fn write(&self, report: CommandReport) -> Result<u8, String> {
+        Ok(self.try_write(report)?)
+    }
+
+    /// Prints a report, also if one of its files cannot be written. Returns the exit code.
+    pub fn try_write(&self, report: CommandReport) -> Result<u8, FileError> {
         let CommandReport { verdict, blocks, suites, json, page } = report;
         // Write the files first, because the process exits if it cannot print.
-        let junit = self.junit.map(|path| execute::write(path, &junit::print(&suites)));
-        let page = || page.unwrap_or_else(|| blocks::html(&blocks));
-        let html = self.html.map(|path| execute::write(path, &page()).map(|()| path));
+        let junit = self.junit.map(|path| write_file(path, &junit::print(&suites)));
+        let page = || page.unwrap_or_else(|| html(&blocks));
+        let html = self.html.map(|path| write_file(path, &page()).map(|()| path));
         if !self.json {
             print::out(&blocks::text(&blocks));
         } else if !json.is_null() {
@@ -65,15 +72,6 @@ impl Output<'_> {
         }
         Ok(verdict.map_or(0, Verdict::exit_code))
     }
-}
-
-/// Rejects an output file that cannot be written, or is one of the command's input files.
-pub fn check_file(path: &Path, inputs: &[impl AsRef<Path>]) -> Result<(), String> {
-    let mut inputs = inputs.iter().flat_map(|input| input.as_ref().canonicalize());
-    if path.canonicalize().is_ok_and(|path| inputs.any(|input| input == path)) {
-        return Err(format!("{}: is an input file; choose a different one", path.display()));
-    }
-    execute::may_write(path)
 }
 
 /// Prints a line to stderr, which is gone after SIGHUP.
