@@ -108,6 +108,8 @@ fn a_broker_describes_its_volume_and_an_unknown_group() {
 
     let find = FindCoordinatorRequest::default().with_key(text("unknown"));
     let describe = DescribeGroupsRequest::default().with_groups(vec![text("unknown").into()]);
+    // As in Kafka, the first request only starts the creation of the offsets topic.
+    assert_eq!(send_request(&broker, 3, &find).error_code, 15, "COORDINATOR_NOT_AVAILABLE");
     // The coordinator is unavailable, not this broker, or still loading.
     while send_request(&broker, 3, &find).error_code != 0
         || (14..=16).contains(&send_request(&broker, 6, &describe).groups[0].error_code)

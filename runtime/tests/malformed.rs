@@ -175,7 +175,7 @@ fn an_unknown_api_versions_version_keeps_the_connection_open() {
         );
         let next = &response[4 + length..];
         assert_eq!(next[4..10], [0, 0, 0, 7, 0, 0], "the next request should succeed");
-        assert_eq!(next[10..], response[10..4 + length], "both should list the same APIs");
+        assert_eq!(response[10..16], [0, 0, 0, 1, 0, 18], "the error should list only ApiVersions");
     }
 }
 

@@ -250,8 +250,13 @@ fn decode<T: Decodable>(frame: &mut Bytes, version: i16) -> Result<T> {
 
 fn handle_api_versions(head: Head, server: &ServerContext, mut frame: Bytes) -> Result<Bytes> {
     if !(0..=API_VERSIONS_MAX).contains(&head.version) {
-        // KIP-511: for an unknown version, list the supported versions in version 0.
-        return api_versions(Head { version: 0, ..head }, server, ErrorCode::UnsupportedVersion);
+        // KIP-511: the response has version 0, which has no features. It lists only this API, so
+        // that the client asks again. franz-go accepts a full list, and then misses the features.
+        let own = ApiVersion::default().with_api_key(API_VERSIONS);
+        let body = wire::ApiVersionsResponse::default()
+            .with_error_code(ErrorCode::UnsupportedVersion.code())
+            .with_api_keys(vec![own.with_max_version(API_VERSIONS_MAX)]);
+        return response_frame(Head { version: 0, ..head }, &body);
     }
     let header = wire::ApiVersionsRequest::header_version(head.version);
     let shape = if head.version >= 3 { API_VERSIONS_SHAPE } else { &[] };
@@ -263,7 +268,7 @@ fn handle_api_versions(head: Head, server: &ServerContext, mut frame: Bytes) -> 
         let body = wire::ApiVersionsResponse::default();
         return response_frame(head, &body.with_error_code(ErrorCode::InvalidRequest.code()));
     }
-    api_versions(head, server, ErrorCode::None)
+    api_versions(head, server)
 }
 
 /// KIP-511: a name has letters and digits, and may have dots and hyphens in between.
@@ -290,7 +295,7 @@ fn supported_apis(role: Role) -> Vec<ApiVersion> {
 /// Encodes an ApiVersions response. Features are included only from version 4. They are tagged
 /// fields, which librdkafka before 2.2.0 misparses in version 3, and librdkafka never requests a
 /// later version.
-fn api_versions(head: Head, server: &ServerContext, error: ErrorCode) -> Result<Bytes> {
+fn api_versions(head: Head, server: &ServerContext) -> Result<Bytes> {
     let mut body = wire::ApiVersionsResponse::default().with_api_keys(supported_apis(server.role));
     if head.version >= 4 {
         let name = || convert::string("transaction.version");
@@ -309,7 +314,7 @@ fn api_versions(head: Head, server: &ServerContext, error: ErrorCode) -> Result<
     {
         body.unknown_tagged_fields.insert(convert::SEEDLOG_TAG, id.to_string().into());
     }
-    response_frame(head, &body.with_error_code(error.code()))
+    response_frame(head, &body)
 }
 
 /// The result of ApiVersions on an outbound connection.

@@ -285,6 +285,7 @@ fn codec_response(request: &'static [u8]) -> Bytes {
 fn an_unknown_api_versions_version_gets_a_version_0_response() {
     let reply = codec_response(&[0, 18, 0, 99, 0, 0, 0, 5, 0xff, 0xff]);
     assert_eq!(reply[4..10], [0, 0, 0, 5, 0, 35], "correlation id, then UNSUPPORTED_VERSION");
+    assert_eq!(reply[10..], [0, 0, 0, 1, 0, 18, 0, 0, 0, 4], "only ApiVersions, as in Kafka 4.3");
 }
 
 #[test]
