@@ -3,7 +3,7 @@
 use crate::files::{Ecosystem, Kind, kind};
 use crate::key::Key;
 use crate::library::Preset;
-use crate::model::{Client, Doubt, Place};
+use crate::model::{Client, Doubt, Place, Version};
 
 impl Client {
     /// Returns the client to simulate. If no setting is known, it is the one with safe defaults.
@@ -27,6 +27,12 @@ impl Client {
     /// Returns the instruction that gives a setting a value, or `None` if the library cannot.
     pub fn fix(&self, key: Key, value: &str) -> Option<String> {
         let in_code = self.library.fix(self.settable(key), value)?;
+        if self.library.name == "kafka-python"
+            && matches!(key, Key::Idempotence | Key::DeliveryTimeout | Key::Isolation)
+            && self.version < Some(Version { major: 2, minor: 2 })
+        {
+            return Some(format!("use kafka-python 2.2 or later, and {in_code}"));
+        }
 
         if kind(&self.place_of(key).file) != Some(Kind::Data) {
             return Some(in_code);
@@ -87,6 +93,9 @@ impl Client {
                 "the {role} gets settings here that cannot be traced; \
                  set it after them, or run `sim test`"
             ),
+            Doubt::PossiblyWeak => "this line sets it to 0 or 1, which loses records unless other \
+                 settings override it; set it to all, or run `sim test`"
+                .into(),
             Doubt::Varies => "it differs between branches, callers or deployments; \
                  use one value, or run `sim test`"
                 .into(),

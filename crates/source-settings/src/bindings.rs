@@ -267,6 +267,15 @@ impl<'a> Resolver<'a> {
             _ if is_field(*other) => {
                 is_member || name.source.ecosystem == Ecosystem::Node && is_upper_case(text)
             }
+            // The object that another class keeps under this name is a client, not its settings.
+            Some(_)
+                if is_member
+                    && is_listed("producer consumer", text)
+                    && other.source.index != name.source.index
+                    && !other.source.name.contains("onfig") =>
+            {
+                false
+            }
             Some(_) if other.qualifier().is_some() => {
                 name.qualifier().is_some() || other.before(2) == "this"
             }

@@ -86,7 +86,10 @@ impl Configuration {
         if let Some(unknown) =
             choices.iter().flatten().find(|setting| setting.value.text().is_none())
         {
-            return Some(unknown.clone());
+            let weak = choices.iter().flatten().find(|setting| setting.is_weak(key));
+            return Some(weak.map_or(unknown.clone(), |weak| {
+                Setting::unknown(Doubt::PossiblyWeak, weak.place.clone())
+            }));
         }
         let mut values =
             choices.iter().map(|choice| choice.as_ref().or(default.as_ref())?.value.text());

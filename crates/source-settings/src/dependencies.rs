@@ -179,12 +179,16 @@ impl<'a> Builds<'a> {
             return;
         }
         let lines = lines(input);
+        let mut is_managed = false;
         let mut is_dependency = !input.name.ends_with(".xml");
         for (number, (index, line)) in (1..).zip(lines.iter().enumerate()) {
             if !is_lock
                 && words(line).next().is_some_and(|first| matches!(first, "module" | "name"))
             {
                 self.own.extend(words(line).nth(1).map(String::from));
+            }
+            if line.ends_with("dependencymanagement>") {
+                is_managed = !line.starts_with("</");
             }
             is_dependency |= !is_dependency && line.contains("<dependenc");
             if !line.contains("afka")
@@ -207,7 +211,7 @@ impl<'a> Builds<'a> {
             {
                 continue;
             }
-            let is_direct = !is_resolved && !line.contains("// indirect");
+            let is_direct = !is_resolved && !is_managed && !line.contains("// indirect");
             for name in names {
                 let library = known(name, ecosystem);
                 if library.is_some() || is_direct && is_client_name(name) {

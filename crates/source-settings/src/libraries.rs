@@ -198,7 +198,7 @@ pub static UNKNOWN: Library = library("unknown Kafka library", Ecosystem::Other,
 
 /// The parts of the names of packages that are clients or wrap one.
 pub const CLIENT_WORDS: &str = "kafka karafka sarama faust quixstreams faststream lovoo/goka \
-    racecar delivery_boy phobos sentry-arroyo jackdaw kaffe :brod {brod parallel-consumer \
+    racecar delivery_boy phobos sentry-arroyo jackdaw kaffe :brod {brod \
     go-queue/kq";
 
 /// The parts of the names of such packages that create no client for the application.

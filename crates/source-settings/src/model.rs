@@ -43,6 +43,8 @@ pub enum Doubt {
     /// A library is a dependency, but no call that creates a client was found.
     NoConstructor,
     UnknownLibrary,
+    /// This line has a weak value, but it is not certain that it applies.
+    PossiblyWeak,
     /// The code never learns whether a record was written.
     Unconfirmed,
 }
@@ -106,6 +108,11 @@ impl Value {
 }
 
 impl Setting {
+    /// Returns whether this is `acks=0` or `acks=1`.
+    pub(crate) fn is_weak(&self, key: Key) -> bool {
+        key == Key::Acks && matches!(self.value.text(), Some("0" | "1"))
+    }
+
     pub(crate) fn unknown(doubt: Doubt, place: Place) -> Self {
         Self { value: Value::Unknown(doubt), place }
     }

@@ -58,7 +58,16 @@ impl<'a> Program<'a> {
     pub fn functions(&self, call: Span<'a>) -> Vec<Function<'a>> {
         let all = self.functions.get(call.text()).map_or(&[][..], Vec::as_slice);
         let own = &all[module_range(all, call.source.module, |function| function.at.source.module)];
-        let candidates = if own.is_empty() { all } else { own };
+        let index = |source| own.partition_point(|function| function.at.source.index < source);
+        let in_file = &own[index(call.source.index)..index(call.source.index + 1)];
+        let is_local = !in_file.is_empty() && call.qualifier().is_none();
+        let candidates = if is_local {
+            in_file
+        } else if own.is_empty() {
+            all
+        } else {
+            own
+        };
         if candidates.len() > MAX_OCCURRENCES / 10 {
             return Vec::new();
         }

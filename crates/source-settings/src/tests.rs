@@ -211,6 +211,11 @@ fn jvm() {
                 "A.kt\nfun f() = KafkaProducer<A, B>(Properties().apply { put(\"acks\", \"0\") })",
             ],
             ["1", "A.kt\nval c = mapOf(ACKS_CONFIG to \"1\")\nval p = KafkaProducer<A, B>(c)"],
+            [
+                "?",
+                "A.kt\n@ConfigurationProperties\nclass A {\nval c = mapOf(\"acks\" to 1)\n}\n\
+                 val p = KafkaProducer<A, B>(a.c)",
+            ],
             ["1", "A.scala\nnew KafkaProducer[A, B](Map(\"acks\" -> \"1\").asJava)"],
             ["0", "A.java\nreturn f -> f.updateConfigs(Map.of(ACKS_CONFIG, \"0\"));"],
             ["?", "A.java\nnew KafkaTemplate<>(f, Map.of(ACKS_CONFIG, \"0\"));"],

@@ -237,6 +237,7 @@ impl<'a> Evaluator<'a, '_> {
         let before_use = name.scope().until(name.start);
         for binding in self.resolver.resolve(name) {
             let mut value = match binding.value {
+                Bound::Expression(_) if self.is_injected(binding.name) => self.external(name),
                 Bound::Expression(expression) => self.cached(expression),
                 Bound::Arguments(arguments) => self.list(arguments),
                 Bound::Tag(_) | Bound::Unknown => {
@@ -266,6 +267,17 @@ impl<'a> Evaluator<'a, '_> {
             return Some(base.then(self.changes(name, before_use, name)));
         };
         Some(self.bound(name).unwrap_or_default().then(assigned))
+    }
+
+    /// Returns whether a framework fills a field, whatever its initial value is.
+    fn is_injected(&self, field: Span<'a>) -> bool {
+        let earlier = field.source.all().until(field.start);
+        let has = |word| !self.resolver.program.within(word, earlier).is_empty();
+        let is_field = field.function().is_none_or(|function| function.at.before(1) == "class");
+        let is_annotated =
+            field.source.span(field.start.saturating_sub(9)..field.start).has("Value");
+        is_field && (has("ConfigurationProperties") || has("BaseSettings") && field.after(1) == ":")
+            || is_annotated && field.source.ecosystem == Ecosystem::Jvm
     }
 
     fn cached(&mut self, expression: Span<'a>) -> Configuration {

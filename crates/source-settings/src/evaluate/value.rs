@@ -150,7 +150,10 @@ impl<'a> Evaluator<'a, '_> {
             elements.iter().position(|element| element.len() == 1 && element.is(Class::Text))
         {
             let key = elements[index];
-            let is_variable = is_upper_case(key.text())
+            let is_constant = whole.has("settings config")
+                && (name.is_empty() || name.text() == "get")
+                && !self.resolver.shared(key).is_empty();
+            let is_variable = is_upper_case(key.text()) && !is_constant
                 || whole.has("getProperty flag")
                 || key.text().contains(':');
             let found = if is_variable {

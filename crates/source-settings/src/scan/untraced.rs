@@ -118,7 +118,8 @@ pub fn add<'a>(context: &mut Context<'a>, sources: &[Source], clients: &mut Vec<
                 .unwrap_or(Role::Streams);
             for found in values(context, module, library, role, spelling) {
                 let is_safe = found.value.text() == Some(safest);
-                let unknown = Setting::unknown(Doubt::Scope, found.place.clone());
+                let doubt = if found.is_weak(key) { Doubt::PossiblyWeak } else { Doubt::Scope };
+                let unknown = Setting::unknown(doubt, found.place.clone());
                 if !is_safe && !clients.iter().any(|client| client.role == role) {
                     let relation =
                         if has_frameworks { Relation::Inherits } else { Relation::Independent };
@@ -145,7 +146,9 @@ pub fn add<'a>(context: &mut Context<'a>, sources: &[Source], clients: &mut Vec<
                             found.value.text() != Some(value)
                                 && (value == safest || is_safe || found.value.text().is_none())
                         }
-                        Some(Value::Unknown(_)) => false,
+                        Some(Value::Unknown(doubt)) => {
+                            *doubt == Doubt::External && found.is_weak(key)
+                        }
                         None => !is_safe,
                     };
                     if may_change {

@@ -65,7 +65,6 @@ fn inherited(file: &File, client: &Client) -> File {
     retain_scopes(&mut file, |kept| *kept == scope(client.role));
     if client.relation == Relation::Independent {
         file.content.entries.retain(|entry| entry.scope == Scope::Listener);
-        file.content.notes.clear();
     }
     file
 }
@@ -94,11 +93,18 @@ impl Code {
     /// its own is taken as a library of the applications next to it.
     fn belongs_to(&self, client: &Client, application: &Path) -> bool {
         let module = Path::new(&client.module);
-        if client.relation == Relation::Independent {
+        if client.relation == Relation::Independent && client.ecosystem != Ecosystem::DotNet {
             return client.is_bean && module == application;
         }
         let parent = module.parent().filter(|_| !self.with_files.contains(module));
         application.starts_with(parent.unwrap_or(module))
+    }
+
+    /// Returns whether a file has a main setting of a client's role that no code was seen to read.
+    fn has_untraced(&self, file: &File, client: &Client) -> bool {
+        let mut keys = client.role.keys().iter().filter(|key| !key.values().is_empty());
+        keys.any(|key| file.content.entries.iter().any(|entry| entry.name.ends_with(key.name())))
+            && !file.content.names.iter().all(|name| self.has_read(name))
     }
 
     /// Applies the code that overrides the files of the application in a directory.
@@ -131,10 +137,17 @@ impl Code {
                 }
             } else if overrides {
                 added.extend(bases.iter().map(|file| configured(inherited(file, client), client)));
-                replacing.extend(is_own.then_some(client));
+                // .NET creates no client by itself, so a section counts only for what it sets.
+                let is_replaced = if is_dot_net {
+                    client.relation == Relation::Inherits
+                        || !bases.iter().any(|file| self.has_untraced(file, client))
+                } else {
+                    is_own
+                };
+                replacing.extend(is_replaced.then_some(client));
             } else {
                 bases.into_iter().for_each(|file| settings::add(file, client));
-                unchanged.extend(is_own.then_some(client.role));
+                unchanged.extend((is_own || is_dot_net).then_some(client.role));
             }
         }
         for client in replacing.into_iter().filter(|client| !unchanged.contains(&client.role)) {
