@@ -4,7 +4,7 @@ use crate::text::{contains_any, is_listed, letters, words};
 
 /// A key with one of these words is about security, logging or monitoring.
 const OTHER_SUBJECTS: &str = "ssl tls sasl jaas oauth oauthbearer kerberos security log4j logging \
-    logger loggers loglevel appender serilog metrics jmx health healthcheck";
+    logger loggers loglevel appender serilog metrics jmx health healthcheck accesslog";
 /// A key that ends with one of these words has an address, a name or a format.
 const NAMES: &str = "topic topics name servers server brokers host port url uri address dir dirs \
     path serializer deserializer serde converter password secret version sha hash";

@@ -57,7 +57,11 @@ pub fn read(
     load: Loader<'_>,
 ) -> Result<Deployed, Error> {
     let files = Files::new(manifests, options, load);
-    let Contents { mut found, mut applications, embedded } = contents(&files)?;
+    let Contents { mut found, mut applications, mut embedded } = contents(&files)?;
+    // A manifest of which nothing is selected only resolves the references of others.
+    embedded.retain(|inner| {
+        files.manifest(&inner.file).is_none_or(|outer| outer.parts != Some(Vec::new()))
+    });
     let mut clusters = BTreeMap::new();
     for it in found.iter().filter(|it| it.brokers.is_some()) {
         *clusters.entry(it.file.clone()).or_insert(0) += 1;

@@ -14,7 +14,8 @@ use crate::{assemble, flat, framework, infra, nested, spring, text};
 
 const EXTENSIONS: &str = "properties props yml yaml json conf config cfg ini toml hocon txt";
 /// The parts of the paths of files that tools other than the application read.
-const TOOLS: [&str; 12] = [
+const TOOLS: [&str; 13] = [
+    "clusterConfigs.json",
     ".github/",
     ".gitlab-ci",
     ".circleci/",
@@ -84,7 +85,8 @@ pub fn survey_cached(name: &str, bytes: &[u8], cache: &mut Cache) -> Result<Vec<
     contents.map_err(|error| error.in_file(name))
 }
 
-/// Returns a note for each variable that may affect delivery, in a file that is not read.
+/// Returns a note for each variable that may affect delivery, in a file that is not read. The
+/// Dockerfile of a broker has the role [`Scope::Broker`].
 pub fn unread_variables(name: &str, bytes: &[u8]) -> ConfigFile {
     let mut found = Found::new(name, Format::Environment);
     let base = base_name(name).to_ascii_lowercase();
@@ -93,7 +95,13 @@ pub fn unread_variables(name: &str, bytes: &[u8]) -> ConfigFile {
         return found.finish();
     }
     let text = text::decode(bytes).unwrap_or_default();
-    let lines = text::lines(&text).filter(|(_, line)| line.contains("KAFKA_"));
+    if base.starts_with("dockerfile") && contains_any(&text, "KAFKA_PROCESS_ROLES KAFKA_CFG_") {
+        found.roles.insert(Scope::Broker);
+    }
+    let is_empty = |next: &str| next.trim().trim_end_matches(',') == r#""value": """#;
+    let lines = text::lines(&text).zip(text.lines().skip(1).chain([""]));
+    let lines = lines.filter(|((_, line), next)| line.contains("KAFKA_") && !is_empty(next));
+    let lines = lines.map(|(line, _)| line);
     for (number, line) in lines.filter(|(_, line)| !line.trim().starts_with('#')) {
         let words = line.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
         for key in words.filter(|word| word.contains("KAFKA_") && is_kafka_delivery(word)) {

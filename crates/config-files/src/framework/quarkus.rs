@@ -63,7 +63,7 @@ pub fn read(application: &Application<'_>) -> Result<Vec<Found>, Error> {
     let mut base = Found::new("", Format::Quarkus);
     let profiles = profiles(application, &mut base);
     let files = layers::active(application.sources, &profiles, &mut base);
-    let properties = merge(application, &files, &profiles, &mut base);
+    let properties = merge(application, &files, &profiles, &|_| true, &mut base);
     client::report_others(&properties, &READ, IMPORTS, &mut base);
     let target = Target { source: files.first().map(|it| it.source), application };
     let mut global = under(&properties, "kafka.");
@@ -162,17 +162,19 @@ fn without_other_extensions(application: &Application<'_>) -> Vec<Source> {
 /// Returns the active profiles, the one with the highest precedence last.
 fn profiles(application: &Application<'_>, found: &mut Found) -> Vec<String> {
     let mut stated = |profiles: &[String], key: &str| {
-        // Merging is slow, and few applications have these keys.
         let last = key.rsplit('.').next().unwrap_or(key);
         let ends = [last.to_owned(), last.to_uppercase()];
         let in_files = application.sources.iter().flat_map(Source::pairs);
-        let mut pairs = in_files.chain(application.variables);
-        pairs.find(|pair| {
+        let states_it = |pair: &Pair| {
             ends.iter().any(|end| pair.key.trim_end_matches(['.', '~']).ends_with(end))
-        })?;
+        };
+        let mut pairs = in_files.chain(application.variables);
+        let has_placeholder = pairs.any(|pair| pair.value.contains('$') && states_it(pair));
         let mut scratch = Found::new("", Format::Quarkus);
         let files = layers::active(application.sources, profiles, &mut scratch);
-        let property = merge(application, &files, profiles, &mut scratch)
+        // Without a placeholder, the value does not depend on other keys.
+        let is_needed = |pair: &Pair| has_placeholder || states_it(pair);
+        let property = merge(application, &files, profiles, &is_needed, &mut scratch)
             .into_iter()
             .find(|it| it.key == key)?;
         if property.text().is_none() && application.options.profiles.is_empty() {
@@ -188,6 +190,7 @@ fn merge(
     application: &Application<'_>,
     files: &[Active<'_>],
     profiles: &[String],
+    is_needed: &dyn Fn(&Pair) -> bool,
     found: &mut Found,
 ) -> Vec<Property> {
     let mut candidates = Vec::new();
@@ -197,11 +200,18 @@ fn merge(
             + 10 * usize::from(*is_external)
             + 5 * usize::from(source.syntax != Syntax::Properties);
         candidates.extend(
-            source.pairs().filter_map(|it| candidate(it, ordinal + profile, profiles, found)),
+            source
+                .pairs()
+                .filter(|pair| is_needed(pair))
+                .filter_map(|it| candidate(it, ordinal + profile, profiles, found)),
         );
     }
     candidates.extend(
-        application.variables.iter().filter_map(|it| candidate(it, VARIABLES, profiles, found)),
+        application
+            .variables
+            .iter()
+            .filter(|pair| is_needed(pair))
+            .filter_map(|it| candidate(it, VARIABLES, profiles, found)),
     );
     layers::merge(candidates, application, found)
 }

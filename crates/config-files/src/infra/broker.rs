@@ -92,7 +92,6 @@ pub fn read(containers: &[Container], options: &Options) -> Result<Vec<Found>, E
         let name = part.as_deref().unwrap_or("kafka");
         let mut reader = Reader::new(file, Format::Environment, name, options);
         pool::combine(pools, false, &mut reader.found);
-        reader.found.development = development::reason(&brokers, containers);
         for broker in brokers.iter().filter(|it| it.is_optional && has_default) {
             reader.found.note(&broker.origin, "skipped: the profile of this broker is not active");
         }
@@ -117,7 +116,8 @@ pub fn read(containers: &[Container], options: &Options) -> Result<Vec<Found>, E
             listed_topics(container, list, reader)?;
         }
     }
-    Ok(readers.into_iter().map(|it| it.found).collect())
+    let development = development::reason(&brokers, containers);
+    Ok(readers.into_iter().map(|reader| Found { development, ..reader.found }).collect())
 }
 
 fn is_same_node(a: &Found, b: &Found) -> bool {

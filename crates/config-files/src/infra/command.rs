@@ -75,7 +75,9 @@ pub fn topics(script: &Pair, is_kafka_image: bool, reader: &mut Reader<'_>) -> R
         let changes_topics = command.contains("kafka-")
             && contains_any(&command, "--alter --replica-assignment --execute")
             && !contains_any(&command, "SCRAM- kafka-consumer-groups")
-            || contains_any(&command, "rpk kafkactl") && command.contains(" create ");
+            || contains_any(&command, "rpk kafkactl")
+                && command.contains(" create ")
+                && command.contains(" topic");
         let mut names = option(script, &command, "--topic");
         if changes_topics || is_creation && names.len() != 1 {
             reader.found.unread(origin, "command", "changes topics in a way that is not read");
@@ -84,7 +86,8 @@ pub fn topics(script: &Pair, is_kafka_image: bool, reader: &mut Reader<'_>) -> R
         }
         for name in words(&command).map(base_name).filter(|it| it.ends_with(".sh")) {
             let known = "kafka-topics. kafka-co kafka-server- kafka-storage kafka-acls \
-                kafka-broker-api zookeeper- connect- run. setup. entrypoint. start-kafka. wait";
+                kafka-broker-api zookeeper- connect- run. setup. entrypoint. start-kafka. wait \
+                kafka-preferred- kafka-leader-";
             if (is_kafka_image || name.contains("topic")) && !starts_with_any(name, known) {
                 reader.found.unread(origin, name, "is not read, and may configure topics");
             }

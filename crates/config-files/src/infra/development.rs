@@ -1,7 +1,7 @@
 //! Tells from a Compose project whether its brokers are for development.
 
 use super::container::{Container, suffix};
-use crate::text::is_listed;
+use crate::text::{contains_any, is_listed};
 
 const LOCAL_HOSTS: &str =
     "localhost 127.0.0.1 [::1] host.docker.internal kubernetes.docker.internal";
@@ -29,6 +29,14 @@ fn is_client(container: &Container) -> bool {
 
 /// Returns the evidence that the brokers of a project are for development.
 pub fn reason(brokers: &[&Container], project: &[Container]) -> Option<&'static str> {
+    let is_local_redpanda = |container: &Container| {
+        container.image().contains("redpanda")
+            && contains_any(container.script(), "dev-container --overprovisioned ://localhost")
+            && container.script().contains("start")
+    };
+    if brokers.is_empty() && project.iter().any(is_local_redpanda) {
+        return Some("its broker is a local Redpanda");
+    }
     let service = brokers.first().filter(|broker| !broker.is_partial())?.service?;
     let hosts: Vec<&str> = brokers.iter().copied().flat_map(advertised_hosts).collect();
     let (local, others): (Vec<&str>, Vec<&str>) = hosts.iter().partition(|host| is_local(host));

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::delivery::may_affect_delivery;
 use crate::found::Found;
 use crate::location::Location;
-use crate::model::{Brokers, Edit, Origin, Scope};
+use crate::model::{Brokers, Edit, Origin, Scope, Value};
 use crate::text::{is_listed, starts_with_any};
 
 /// The topic defaults that a KRaft controller takes from its own configuration.
@@ -19,6 +19,11 @@ pub struct Pool {
     pub origin: Origin,
     pub is_broker: bool,
     pub ephemeral: Option<Edit>,
+}
+
+fn default_of(name: &str) -> Option<Value> {
+    let text = if name.ends_with(".enable") { "false" } else { "1" };
+    is_listed(CONTROLLER_SETTINGS, name).then(|| Value::Text(text.into()))
 }
 
 /// Adds the nodes and their settings to a cluster.
@@ -45,7 +50,10 @@ pub fn combine(pools: &[Pool], has_racks: bool, cluster: &mut Found) {
                 is_listed(CONTROLLER_SETTINGS, name)
             };
             let others = || brokers.iter().map(|it| it.found.settings.get(key));
-            if is_relevant && others().any(|it| it.is_none_or(|(other, _)| other != value)) {
+            let default = default_of(name);
+            let mut values =
+                others().map(|other| other.map(|(value, _)| value).or(default.as_ref()));
+            if is_relevant && values.any(|other| other != Some(value)) {
                 cluster.unread(&location.origin, name, "differs between the nodes of the cluster");
             }
             if pool.is_broker && !cluster.settings.contains_key(key) {

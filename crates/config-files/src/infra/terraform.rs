@@ -156,7 +156,9 @@ fn instances(resource: &Resource<'_>, reader: &mut Reader<'_>) -> Result<(), Err
         Data::Null | Data::Text(_) | Data::Heredoc(..) => BTreeMap::new(),
     };
     if items.is_empty() {
-        reader.found.unread(&location.origin, "for_each", "is empty or cannot be evaluated");
+        let reason =
+            "is empty or cannot be evaluated; check the output of `kafka-topics --describe`";
+        reader.found.unread(&location.origin, "for_each", reason);
     }
     for (key, value) in items {
         let field =

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use seedlog_config_files::ContentKind;
+use seedlog_config_files::{ContentKind, Format};
 
 use super::survey::{Found, label, normalized};
 use super::{Place, ScanOptions};
@@ -28,7 +28,12 @@ fn word_in(path: &Path, list: &'static str) -> Option<&'static str> {
 }
 
 impl Development {
-    pub(super) fn of(found: &Found, scan: &ScanOptions) -> Option<Development> {
+    /// `context` is any evidence from other files or containers.
+    pub(super) fn of(
+        found: &Found,
+        scan: &ScanOptions,
+        context: Option<&str>,
+    ) -> Option<Development> {
         let path = normalized(found.input.name.as_ref());
         // The directories above the one that the user named say nothing about a file.
         let below = scan.roots.iter().filter_map(|root| path.strip_prefix(normalized(root)).ok());
@@ -38,13 +43,16 @@ impl Development {
             return None;
         }
         // The name of a topic or of its team may have such a word, as in `test-results.yaml`.
-        let has_brokers = found.kind == ContentKind::Cluster;
+        let runs_servers = found.kind != ContentKind::Topics
+            || found.files.iter().any(|file| file.content.format == Format::Environment);
         let word = word_in(path, DEVELOPMENT).filter(|word| {
-            has_brokers || *word == "dev" || path.iter().any(|directory| directory == *word)
+            runs_servers || *word == "dev" || path.iter().any(|directory| directory == *word)
         });
         let reason = match word {
             Some(word) => format!("its path has the word \"{word}\""),
-            None => found.files.iter().find_map(|file| file.content.development)?.into(),
+            None => {
+                found.files.iter().find_map(|file| file.content.development).or(context)?.into()
+            }
         };
         let place = Place { file: found.input.name.clone(), line: None };
         Some(Development { name: label(&found.input), place, reason })

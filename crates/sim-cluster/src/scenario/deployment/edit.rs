@@ -169,6 +169,11 @@ impl Deployment {
             }
             Scope::Flat | Scope::Clients | Scope::Streams | Scope::Listener | Scope::Broker => None,
         });
+        // A program that lists its topics in its own format may not read any further key.
+        let target = target.filter(|(file, scope, _)| {
+            self.files[*file].content.format != Format::Properties
+                || !matches!(scope, Scope::Topic(name) if !name.is_empty())
+        });
         let Some((file, scope, name)) = target else {
             let file = format!("{} configuration", super::section(scope)?.name());
             return Some(external(&file, format!("{name}={value}")));

@@ -4,6 +4,7 @@
 
 use seedlog_config_files::{Format, Origin, Scope, Topic};
 
+use super::unread::is_reference;
 use super::{Deployment, Unread, UnreadKind};
 use crate::scenario::claims::ClaimKind;
 use crate::scenario::text::Error;
@@ -12,9 +13,16 @@ const MIN_IN_SYNC: &str = "min.insync.replicas";
 const OFFSET_RESET: &str = "auto.offset.reset";
 
 impl Deployment {
+    /// Returns whether the brokers take settings from a file that was not read.
+    pub(super) fn lacks_broker_file(&self) -> bool {
+        let brokers = self.files.iter().filter(|file| file.scopes.contains(&Scope::Broker));
+        let notes = brokers.flat_map(|file| &file.content.notes);
+        notes.filter_map(|note| note.unread.as_deref()).any(is_reference)
+    }
+
     /// Returns whether the files show what the brokers set. `--describe` lists inherited values.
     pub(super) fn knows_broker_defaults(&self) -> bool {
-        self.configures(&Scope::Broker)
+        self.configures(&Scope::Broker) && !self.lacks_broker_file()
             || self.files.iter().any(|file| file.content.format == Format::Describe)
     }
 

@@ -42,6 +42,7 @@ fn application_directory(found: &Found) -> Option<PathBuf> {
 /// Returns whether a container or a `.env` file belongs to the application in a directory.
 fn runs(found: &Found, path: &Path, module: &str) -> bool {
     let ContentKind::Variables { image, build_directory, .. } = &found.kind else { return false };
+    let is_map = image.is_none() && build_directory.is_none();
     let letters = |name: &str| name.replace(['-', '_', '.'], "").to_lowercase();
     let image = image.iter().filter_map(|it| it.rsplit('/').next()?.split([':', '@']).next());
     let mut names =
@@ -51,7 +52,12 @@ fn runs(found: &Found, path: &Path, module: &str) -> bool {
         (built.map(|it| normalized(&directory(&found.input).join(it))), normalized(path));
     built.as_ref() == Some(&path)
         || built.is_none_or(|it| path.starts_with(&it) || it.starts_with(&path))
-            && names.any(|name| letters(name) == letters(module))
+            && names.any(|name| {
+                let name = letters(name);
+                name.strip_prefix(&letters(module)).is_some_and(|rest| {
+                    rest.is_empty() || is_map && ["config", "configmap", "env"].contains(&rest)
+                })
+            })
 }
 
 /// Returns a module once for each set of variables, and without any if none is for production.
@@ -189,4 +195,15 @@ pub fn variants(
         }
     }
     all
+}
+
+/// Returns whether variables give a client only its address and its group.
+pub fn has_only_names(deployment: &Deployment) -> bool {
+    deployment.unread.is_empty()
+        && deployment.settings.keys().all(|(_, name)| name == "group.id")
+        && deployment.files.iter().all(|file| file.content.format == Format::Environment)
+}
+
+pub fn is_connect(deployment: &Deployment) -> bool {
+    deployment.files.iter().all(|file| file.content.format == Format::Connect)
 }

@@ -108,32 +108,68 @@ impl Repository {
         progress: &dyn Fn(ScanProgress),
     ) -> Repository {
         let cache = &mut Cache::default();
-        let Survey { found, unreadable } = Survey::of(paths, options, cache, progress);
+        let Survey { found, unreadable, images } = Survey::of(paths, options, cache, progress);
         progress(ScanProgress { stage: "reading source code", done: 0, total: 1 });
         let code = Code::read(paths, options);
         let mut repository = Repository::default();
-        for (name, Unreadable { error, keys }) in unreadable {
-            if !code.has_read(&name) {
-                let file =
-                    repository.entry(Subject::NotRead, &name, "not read", vec![name.clone()]);
-                file.variants.push(Variant::of(Err(error)));
-                file.unread = keys;
-            }
+        for (name, file) in unreadable.into_iter().filter(|(name, _)| !code.has_read(name)) {
+            repository.add_unreadable(&name, file);
         }
+        let servers = repository.judged_servers(&found, &images, scan);
         let mut groups = modules::applications(&found, options, cache);
         groups.retain(|group| group.is_module() || !code.has_read(&group.members[0].input.name));
+        let mut directories = Vec::new();
         for (done, group) in (1..).zip(&groups) {
             progress(ScanProgress { stage: "reading applications", done, total: groups.len() });
-            repository.add_application(group, modules::variants(group, options, &code, cache));
+            let variants = modules::variants(group, options, &code, cache);
+            if group.is_module() && variants.iter().any(|variant| variant.deployment.is_ok()) {
+                directories.push(group.path.clone());
+            } else if repository.omits(group, &variants[0], &code, scan) {
+                continue;
+            }
+            repository.add_application(group, variants);
         }
-        repository.add_code(&code, &groups);
+        directories.dedup();
+        repository.add_code(&code, &directories);
         let mut usage = Usage::default();
         let variants = repository.applications.iter().flat_map(|application| &application.variants);
         variants.flat_map(|variant| &variant.deployment).for_each(|clients| usage.add(clients));
-        for group in repository.judged_servers(&found, scan) {
+        for group in servers {
             repository.add_servers(&group, &usage, options, cache);
         }
         repository
+    }
+
+    fn add_unreadable(&mut self, name: &str, Unreadable { error, keys }: Unreadable) {
+        let file = self.entry(Subject::NotRead, name, "not read", vec![name.into()]);
+        file.variants.push(Variant::of(Err(error)));
+        file.unread = keys;
+    }
+
+    /// Returns whether some files only supply a client in code, or are for development.
+    fn omits(&mut self, group: &Group, variant: &Variant, code: &Code, scan: &ScanOptions) -> bool {
+        let first = group.members[0];
+        match &variant.deployment {
+            Err(_) => {
+                let mut files = group.members.iter().filter(|file| {
+                    file.kind != ContentKind::Companion
+                        && !matches!(file.kind, ContentKind::Variables { has_kafka: false, .. })
+                });
+                files.all(|file| code.has_read(&file.input.name))
+            }
+            Ok(worker) if modules::is_connect(worker) => {
+                self.development.iter().any(|broker| broker.place.file == first.input.name)
+                    && self.sets_aside(first, scan, Some("it runs with a broker for development"))
+            }
+            Ok(client) => modules::has_only_names(client) && code.has_clients(),
+        }
+    }
+
+    /// Returns whether a file is for development, and if so lists it.
+    fn sets_aside(&mut self, found: &Found, scan: &ScanOptions, context: Option<&str>) -> bool {
+        let Some(development) = Development::of(found, scan, context) else { return false };
+        self.development.push(development);
+        true
     }
 
     fn add_application(&mut self, group: &Group, variants: Vec<Variant>) {
@@ -147,11 +183,8 @@ impl Repository {
         self.entry(Subject::Application, &name, &kind, group.labels()).variants.extend(variants);
     }
 
-    fn add_code(&mut self, code: &Code, groups: &[Group]) {
-        let modules = groups.iter().filter(|group| group.is_module());
-        let mut directories: Vec<PathBuf> = modules.map(|group| group.path.clone()).collect();
-        directories.dedup();
-        for found in code.applications(&directories) {
+    fn add_code(&mut self, code: &Code, directories: &[PathBuf]) {
+        for found in code.applications(directories) {
             let mut files =
                 Vec::from_iter(found.files.iter().flat_map(|file| file.content.names.clone()));
             files.sort();
@@ -163,19 +196,29 @@ impl Repository {
     }
 
     /// Lists all clusters and topics, and returns those that are not for development.
-    fn judged_servers<'a>(&mut self, all: &'a [Found], scan: &ScanOptions) -> Vec<Group<'a>> {
+    fn judged_servers<'a>(
+        &mut self,
+        all: &'a [Found],
+        images: &'a [Found],
+        scan: &ScanOptions,
+    ) -> Vec<Group<'a>> {
         let mut clusters = clusters::clusters(all);
         let mut topics =
             Vec::from_iter(all.iter().filter(|found| found.kind == ContentKind::Topics));
         self.clusters = clusters.iter().map(|group| group.labels().join(", ")).collect();
         self.topic_files = topics.iter().map(|found| label(&found.input)).collect();
-        let mut is_judged = |found: &Found| {
-            let Some(development) = Development::of(found, scan) else { return true };
-            self.development.push(development);
-            false
-        };
-        clusters.retain(|group| is_judged(group.members[0]));
-        topics.retain(|found| is_judged(found));
+        clusters.retain(|group| !self.sets_aside(group.members[0], scan, None));
+        let all_are_local = clusters.is_empty() && !self.development.is_empty();
+        let context = all_are_local.then_some("all brokers of the repository are");
+        topics.retain(|found| !self.sets_aside(found, scan, None));
+        topics.extend(images.iter().filter(|image| !self.sets_aside(image, scan, context)));
+        for found in
+            topics.extract_if(.., |found| found.files.iter().all(|file| file.scopes.is_empty()))
+        {
+            if let Some(file) = Unreadable::of(found.files.clone()) {
+                self.add_unreadable(&label(&found.input), file);
+            }
+        }
         clusters::with_topics(&clusters, &topics)
     }
 

@@ -231,3 +231,37 @@ fn a_manifest_is_read_with_only_the_config_maps_that_it_lacks() {
         survey::Survey::of(&directory.paths, &Options::default(), &mut Cache::default(), &|_| {});
     assert!(matches!(&all.found[0].context[..], [only] if only.name.ends_with("a.yml")));
 }
+
+#[test]
+fn what_serves_only_a_development_broker_is_not_judged() {
+    let worker = "  worker: {image: connect, environment: {CONNECT_BOOTSTRAP_SERVERS: kafka}}";
+    let compose = format!("{BROKER}{worker}");
+    let image = ["Dockerfile", "ENV KAFKA_CFG_MIN_INSYNC_REPLICAS=1"];
+    for (name, judged) in [("compose.dev.yml", 0), ("compose.prod.yml", 3)] {
+        let repository = Directory::new("serves", &[[name, &compose], image]).scan();
+        assert_eq!(repository.applications.len(), judged);
+        assert_eq!(repository.development.len(), 3 - judged);
+    }
+}
+
+#[test]
+fn a_node_that_states_a_default_agrees_with_the_others() {
+    for (value, differences) in [(1, 0), (2, 1)] {
+        let text =
+            format!("broker:\n  replicaCount: 1\n  config: {{min.insync.replicas: {value}}}");
+        assert_eq!(parts_of("values.yaml", &text)[0].unread().len(), differences);
+    }
+}
+
+#[test]
+fn the_defaults_of_brokers_are_unknown_without_their_config_map() {
+    let brokers = "kind: StatefulSet\nspec:\n  replicas: 3\n  template:\n    spec:\n      \
+                   containers: [{name: a, image: kafka}]\n      volumes: [{configMap: {name: a}}]";
+    let map = "kind: ConfigMap\napiVersion: v1\nmetadata: {name: a}\ndata:\n  \
+               server.properties: |\n    default.replication.factor=2\n";
+    let alone = parts_of("a.yml", brokers);
+    assert_eq!(values(&alone, "replicas"), ["3"]);
+    assert!(alone[0].unread()[0].is_decisive());
+    let both = Directory::new("mounted", &[["a.yml", brokers], ["b.yml", map]]);
+    assert_eq!(values(&both.parts(Subject::Cluster), "replicas")[0], "2");
+}

@@ -139,7 +139,9 @@ impl Deployment {
         let default = self.given(&Scope::Broker, "default.replication.factor");
         let stated =
             described.map(|topic| topic.origin).or(default.map(|given| given.entry.origin.clone()));
-        let place = stated.as_ref().and_then(Place::of);
+        let brokers = self.files.iter().filter(|file| file.scopes.contains(&Scope::Broker));
+        let settings = brokers.flat_map(|file| &file.content.entries).map(|entry| &entry.origin);
+        let place = stated.iter().chain(settings).find_map(Place::of);
         let origin = match stated {
             Some(origin) => origin.to_string(),
             None if self.creates_single_replicas() => KAFKA_DEFAULT.into(),

@@ -34,8 +34,19 @@ pub struct Unreadable {
     pub keys: Vec<Unread>,
 }
 
+impl Unreadable {
+    /// Collects the unread keys of files that configure nothing.
+    pub fn of(files: Vec<File>) -> Option<Unreadable> {
+        let keys = Deployment::in_repository(files).expect("there is no value to reject").unread;
+        let error = keys.iter().min_by_key(|key| !key.is_decisive())?.warning.clone();
+        Some(Unreadable { error, keys })
+    }
+}
+
 #[derive(Default)]
 pub struct Survey {
+    /// The Dockerfiles of brokers, whose variables are not read.
+    pub images: Vec<Found>,
     pub found: Vec<Found>,
     pub unreadable: BTreeMap<String, Unreadable>,
 }
@@ -145,14 +156,9 @@ impl Survey {
         self.unreadable.insert(name, Unreadable { error, keys: Vec::new() });
     }
 
-    fn reject_keys(&mut self, name: String, keys: Vec<Unread>) {
-        if let Some(first) = keys.iter().min_by_key(|key| !key.is_decisive()) {
-            let error = first.warning.clone();
-            let file =
-                self.unreadable.entry(name).or_insert(Unreadable { error, keys: keys.clone() });
-            if !file.keys.is_empty() && file.keys != keys {
-                file.keys.extend(keys);
-            }
+    fn reject_keys(&mut self, name: String, files: Vec<File>) {
+        if let Some(file) = Unreadable::of(files) {
+            self.unreadable.entry(name).or_insert(file);
         }
     }
 
@@ -161,11 +167,12 @@ impl Survey {
         if matches!(found.kind, ContentKind::Plain | ContentKind::Cluster | ContentKind::Topics) {
             let inputs = merged(found.context.iter().chain([&found.input]));
             let deployment = Deployment::parse(inputs, options, cache)?;
-            if !deployment.configures_anything() {
-                self.reject_keys(found.input.name, deployment.unread);
+            if deployment.configures_anything() {
+                deployment.expect_settings()?;
+            } else if found.kind == ContentKind::Plain || deployment.unread.is_empty() {
+                self.reject_keys(found.input.name, deployment.files);
                 return Ok(());
             }
-            deployment.expect_settings()?;
             if found.kind == ContentKind::Plain && !deployment.files.iter().any(File::has_client) {
                 let is_cluster = deployment.configures(&Scope::Broker);
                 found.kind = if is_cluster { ContentKind::Cluster } else { ContentKind::Topics };
@@ -206,10 +213,19 @@ impl Survey {
             if contents.is_empty() {
                 let content = unread_variables(&file.name, &file.bytes);
                 let notes = File::new(content, BTreeSet::new(), Client::Java);
-                let keys = Deployment::in_repository([notes]).expect("it has no values").unread;
-                self.reject_keys(file.name.clone(), keys);
+                if notes.content.roles.contains(&Scope::Broker) && !notes.content.notes.is_empty() {
+                    let kind = ContentKind::Cluster;
+                    self.images.push(Found {
+                        input: file,
+                        kind,
+                        context: Vec::new(),
+                        files: vec![notes],
+                    });
+                    continue;
+                }
+                self.reject_keys(file.name.clone(), vec![notes]);
             }
-            config_maps.add(&file, &contents, cache);
+            config_maps.add(&file, cache);
             all.extend(contents.into_iter().map(|Content { kind, part }| {
                 let input = Input { parts: part.map(|part| vec![part]), ..file.clone() };
                 Found { input, kind, context: Vec::new(), files: Vec::new() }
@@ -274,18 +290,15 @@ struct ConfigMaps {
 }
 
 impl ConfigMaps {
-    fn add(&mut self, file: &Input, contents: &[Content], cache: &mut Cache) {
+    fn add(&mut self, file: &Input, cache: &mut Cache) {
         if !contains(file, "ConfigMap") && !contains(file, "configMap") {
             return;
         }
         let names = cache.config_maps(file);
         self.missing.insert(file.name.clone(), names.missing);
-        // A file inside a ConfigMap has no part, and would be merged into every application.
-        if contents.iter().all(|content| content.part.is_some()) {
-            for name in names.defined {
-                let definition = Input { parts: Some(Vec::new()), ..file.clone() };
-                self.definitions.entry(name).or_default().push(definition);
-            }
+        for name in names.defined {
+            let definition = Input { parts: Some(Vec::new()), ..file.clone() };
+            self.definitions.entry(name).or_default().push(definition);
         }
     }
 

@@ -146,6 +146,7 @@ impl Deployment {
             .iter()
             .any(|it| it.scopes.contains(&Scope::Broker) && it.content.format != Format::Describe)
             && self.given(&Scope::Broker, "default.replication.factor").is_none()
+            && !self.lacks_broker_file()
             && !self.unresolved.contains("default.replication.factor")
             && self.value(&Scope::Broker, "auto.create.topics.enable") != Some("false")
     }

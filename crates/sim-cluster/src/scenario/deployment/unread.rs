@@ -60,6 +60,8 @@ pub struct Unread {
     /// The change that states a guessed value.
     pub fix: Option<Change>,
     effect: Effect,
+    /// Whether it stands for the configuration of brokers, which are then assumed to be sound.
+    hides_brokers: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,6 +85,12 @@ enum Effect {
     Sending,
     /// Both of these, but not whether an acknowledged record stays in the log.
     Timing,
+}
+
+/// Returns whether a key refers to a whole configuration.
+pub(super) fn is_reference(key: &str) -> bool {
+    let references = "configMap server.properties envFrom env_file extends existingConfigmap";
+    references.split(' ').any(|reference| key.ends_with(reference))
 }
 
 fn has_any(key: &str, parts: &str) -> bool {
@@ -141,6 +149,7 @@ impl Unread {
             place: Place::of(origin),
             topic: topic.filter(|name| !name.is_empty() && !name.starts_with("__")),
             fix: None,
+            hides_brokers: *scope == Scope::Broker && is_reference(key),
             warning,
             kind,
         }
@@ -167,7 +176,7 @@ impl Unread {
     /// Returns whether the value of the key alone can violate a claim.
     #[must_use]
     pub fn is_decisive(&self) -> bool {
-        has_any(&self.key, DURABILITY) || has_any(&self.key, OTHER_DECISIVE)
+        self.hides_brokers || has_any(&self.key, DURABILITY) || has_any(&self.key, OTHER_DECISIVE)
     }
 }
 
