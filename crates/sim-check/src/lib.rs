@@ -52,8 +52,8 @@ use seedlog::time::{Duration, Instant, Timestamp};
 
 use application::Applications;
 pub use application::{
-    Content, DeliveryGuarantee, ExpectedOutputs, Function, Invariant, Pipeline, ProcessingSpec,
-    Values, Visible,
+    Content, DeliveryGuarantee, DuplicateOutputs, ExpectedOutputs, Function, Invariant, Pipeline,
+    ProcessingSpec, RepeatedStep, Values, Visible,
 };
 use checks::CheckResults;
 pub use checks::{Check, Count, Violation};

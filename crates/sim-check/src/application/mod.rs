@@ -1,5 +1,6 @@
 //! Checks the outputs of applications (A1-A3) and user-defined invariants.
 
+mod duplicates;
 mod invariant;
 mod pipeline;
 mod spec;
@@ -15,6 +16,8 @@ use seedlog::time::Instant;
 use super::Checkers;
 use super::shadow::ShadowBatch;
 use super::transaction::TransactionOutcome;
+use duplicates::DuplicateCounter;
+pub use duplicates::{DuplicateOutputs, RepeatedStep};
 pub use invariant::{Invariant, Invariants};
 use pipeline::Pipelines;
 pub use pipeline::{Content, DeliveryGuarantee, Function, Pipeline};
@@ -38,6 +41,7 @@ pub struct Applications {
     pub pipelines: Pipelines,
     pub duties: ProcessingSpecs,
     pub invariants: Invariants,
+    duplicates: DuplicateCounter,
     /// The record that was being checked when the first violation was detected.
     subject: Option<Record>,
     /// Whether a record has become visible since the last consistent cut.
@@ -103,6 +107,9 @@ impl Checkers {
         if let (Some(reader), Event::Reset(note)) = (reader, event) {
             self.reset(reader, note);
         }
+        if let Event::Application(note) = event {
+            self.applications.duplicates.noted(note);
+        }
         // No application can keep its guarantees after more data loss than the protocol tolerates.
         if matches!(event, Event::Application(_))
             && self.partitions.values().any(|shadow| shadow.exempt)
@@ -118,6 +125,18 @@ impl Checkers {
     /// Records that a group member processed these records.
     pub fn worked(&mut self, group: &str, records: &[ConsumedRecord]) {
         self.applications.pipelines.worked(group, records);
+    }
+
+    /// Returns the output of processors that `read_committed` consumers see more than once.
+    #[must_use]
+    pub fn duplicate_outputs(&self) -> &[DuplicateOutputs] {
+        &self.applications.duplicates.found
+    }
+
+    /// Returns the topics in which the output of a processor has become visible.
+    #[must_use]
+    pub fn output_topics(&self) -> &[TopicName] {
+        &self.applications.duplicates.topics
     }
 
     /// Returns the record that had just become visible when the first violation was detected.
@@ -155,6 +174,7 @@ impl Checkers {
                 if !is_lost {
                     applications.duties.visible(&visible, checks);
                 }
+                applications.duplicates.visible(&visible);
                 applications.invariants.visible(&visible, checks);
                 if applications.subject.is_none() && !checks.violations().is_empty() {
                     applications.subject = Some(record.clone());

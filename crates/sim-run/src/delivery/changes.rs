@@ -1,7 +1,9 @@
 //! The changes that mitigations consist of. Each function returns `None` if the scenario already
 //! has the value, or cannot use it.
 
-use seedlog::config::{AcksSetting, AppConfig, Delivery, GroupProtocol, OffsetReset, TopicConfig};
+use seedlog::config::{
+    AcksSetting, AppConfig, Delivery, GroupProtocol, OffsetReset, ProducerConfig, TopicConfig,
+};
 use seedlog::time::Duration;
 use seedlog_sim_cluster::scenario::{CommitMode, Topic};
 
@@ -119,18 +121,45 @@ impl EndOfRun<'_> {
     }
 }
 
+/// The settings of a producer, and the section of the scenario in which to change them.
+pub(super) struct ProducerSection<'a> {
+    pub config: &'a ProducerConfig,
+    name: String,
+}
+
+impl ProducerSection<'_> {
+    /// Returns the change to a setting such as `acks=all`, if it `applies`.
+    pub fn change(&self, applies: bool, setting: &str, cost: &str) -> Option<Change> {
+        Change::when(applies, format!("{}.{setting}", self.name), cost)
+    }
+
+    /// Enables idempotence, with the settings that it requires.
+    pub fn idempotence(&self) -> Option<Change> {
+        let config = self.config;
+        Change::all([
+            self.change(!config.enable_idempotence, "enable.idempotence=true", ""),
+            self.change(config.acks != AcksSetting::All, "acks=all", ""),
+            self.change(config.retries == 0, "retries=2147483647", ""),
+            self.change(config.max_in_flight > 5, "max.in.flight.requests.per.connection=5", ""),
+        ])
+    }
+}
+
 /// Clients.
 impl EndOfRun<'_> {
-    /// Enables idempotence, with the settings that it requires.
-    pub(super) fn idempotence(&self) -> Option<Change> {
-        let producer = &self.scenario.producer;
-        let in_flight = "producer.max.in.flight.requests.per.connection=5";
-        Change::all([
-            Change::when(!producer.enable_idempotence, "producer.enable.idempotence=true", ""),
-            Change::when(producer.acks != AcksSetting::All, "producer.acks=all", ""),
-            Change::when(producer.retries == 0, "producer.retries=2147483647", ""),
-            Change::when(producer.max_in_flight > 5, in_flight, ""),
-        ])
+    /// Returns the settings of producers and feeds.
+    pub(super) fn producer(&self) -> ProducerSection<'_> {
+        ProducerSection { config: &self.scenario.producer, name: "producer".into() }
+    }
+
+    /// Returns the producer settings of the application that is this group.
+    pub(super) fn producer_of(&self, group: &str) -> ProducerSection<'_> {
+        match self.app_of(group).filter(|(_, app)| app.producer != self.scenario.producer) {
+            Some((index, app)) => {
+                ProducerSection { config: &app.producer, name: format!("app.{index}") }
+            }
+            None => self.producer(),
+        }
     }
 
     pub(super) fn no_linger(&self) -> Option<Change> {

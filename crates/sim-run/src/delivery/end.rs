@@ -149,6 +149,7 @@ impl DeliveryReport {
         statements.extend(self.aborted(end, logs));
         statements.extend(self.misplaced(end, logs));
         statements.extend(self.resent(end, logs));
+        statements.extend(super::outputs::duplicates(end));
         statements.extend(self.misordered(end));
         statements.extend(end.fenced.iter().map(fencing_statement));
         statements.extend(waits);

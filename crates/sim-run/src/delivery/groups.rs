@@ -91,7 +91,11 @@ impl DeliveryReport {
             let committed = (end.committed)(&group.name, tp).filter(|offset| *offset >= log.start);
             let end_offset = committed.or_else(reset).unwrap_or_default().max(log.start);
             let passed = part.acked.iter().filter(|acked| acked.offset < end_offset);
-            for acked in passed.filter(|acked| group.has_missed(tp, acked)) {
+            let unprocessed = passed.filter(|acked| {
+                group.has_missed(tp, acked)
+                    || (acked.offset >= log.start && group.has_missed_from_start(tp, acked))
+            });
+            for acked in unprocessed {
                 if acked.offset < log.start {
                     missed.push((SkipCause::Deleted, tp, 1));
                 // One replica may have compacted away what another one still has.

@@ -220,7 +220,14 @@ fn duplicates(scenario: &Scenario, topic: &Topic) -> Option<Weakness> {
         && (topic.partitions > 1 || scenario.topics.len() > 1);
     let setting =
         unchecked_retries(producer).or(restarts.then_some("producer.sequence.restart=all"));
-    Some(Weakness::new(setting?, "a retry can write a record twice"))
+    if let Some(setting) = setting {
+        return Some(Weakness::new(setting, "a retry can write a record twice"));
+    }
+    let mut writers = scenario.apps.iter().filter(|app| app.output.contains(&topic.name));
+    writers.any(|app| app.config.delivery == Delivery::AtLeastOnce).then(|| {
+        let effect = "an application that processes a record again can write its output twice";
+        Weakness::new("delivery=at-least-once", effect)
+    })
 }
 
 fn reordering(producer: &ProducerConfig) -> Option<Weakness> {

@@ -7,8 +7,8 @@
 //!
 //! During the run, `written` tracks acknowledgments, `readers` what groups have processed,
 //! `standalone` what other consumers have read, and `outages`, `leaders` and `limits` the state of
-//! the cluster. At the `end`, `losses`, `records`, `groups`, `processing` and `waits` turn this
-//! data into statements. Each has a `reason`, whose mitigations come from `changes`.
+//! the cluster. At the `end`, `losses`, `records`, `outputs`, `groups`, `processing` and `waits`
+//! turn this data into statements. Each has a `reason`, whose mitigations come from `changes`.
 
 mod changes;
 mod end;
@@ -20,6 +20,7 @@ mod limits;
 mod losses;
 mod notes;
 mod outages;
+mod outputs;
 mod processing;
 mod readers;
 mod reason;
@@ -200,7 +201,7 @@ impl DeliveryReport {
         }
         DeliveryReport {
             is_served: false,
-            written: Written::default(),
+            written: Written::new(scenario),
             groups,
             members,
             consumers,
@@ -230,7 +231,11 @@ impl DeliveryReport {
         match event {
             ClientEvent::Sent(Sent { record, topic, outcome, since }) => {
                 let Some(by) = self.producer(record.source) else { return };
+                self.written.resumed(&by, *since);
                 self.sent(&by, topic, (*record).into(), outcome, Period::new(*since, now));
+                if matches!(outcome, Outcome::Failed(_) | Outcome::Unknown(_)) {
+                    self.written.gave_up(&by, now);
+                }
             }
             ClientEvent::Abandoned { record, topic, since } => {
                 let Some(by) = self.producer(record.source) else { return };

@@ -72,6 +72,8 @@ pub struct GroupPosition {
     pub done: Processed,
     /// The offset after the highest record that a member received.
     received: Offset,
+    /// The offset at which the group began to read.
+    start: Option<Offset>,
     /// The value of `received` when the last owner lost the partition.
     received_before: Offset,
     last: Instant,
@@ -348,6 +350,7 @@ impl Group {
         }
         if self.began.is_some_and(|began| now.since(began) <= STARTUP_WINDOW) {
             self.since = Some(now);
+            self.reader((note.topic.clone(), note.partition)).start = Some(note.offset);
         }
         let reader = self.reader((note.topic.clone(), note.partition));
         reader.poison.take_if(|poison| poison.offset < note.offset);
@@ -377,10 +380,21 @@ impl Group {
     /// processing it.
     #[must_use]
     pub fn has_missed(&self, tp: &TopicPartition, acked: &Acked) -> bool {
-        let is_expected = self.since.is_some_and(|since| since <= acked.at);
+        self.since.is_some_and(|since| since <= acked.at) && self.is_unprocessed(tp, acked)
+    }
+
+    /// Like [`Self::has_missed`], for any record from the offset at which the group began to read,
+    /// even if it is older than the group.
+    #[must_use]
+    pub fn has_missed_from_start(&self, tp: &TopicPartition, acked: &Acked) -> bool {
+        let start = self.parts.get(tp).and_then(|reader| reader.start);
+        start.is_some_and(|start| start <= acked.offset) && self.is_unprocessed(tp, acked)
+    }
+
+    fn is_unprocessed(&self, tp: &TopicPartition, acked: &Acked) -> bool {
         let done = self.parts.get(tp).is_some_and(|it| it.done.has(acked.offset, acked.tag));
         let mut held = self.in_progress.values().flatten();
-        is_expected && !done && !held.any(|(at, offset)| at == tp && *offset == acked.offset)
+        !done && !held.any(|(at, offset)| at == tp && *offset == acked.offset)
     }
 
     /// Returns the records that the group still has to process, latest first.

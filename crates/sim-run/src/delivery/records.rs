@@ -11,7 +11,7 @@ use seedlog_sim_check::{Misplaced, ReadableRecords, Tag};
 use seedlog_sim_cluster::scenario::Topic;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 
-use super::changes::double_ms;
+use super::changes::{ProducerSection, double_ms};
 use super::end::Logs;
 use super::reason::Change;
 use super::written::{Failure, Records};
@@ -194,7 +194,12 @@ fn misplaced_in(log: &ReadableRecords) -> [Option<Misplaced>; 2] {
     found
 }
 
-fn written(reason: Reason, kind: ClaimKind, topic: &TopicName, records: Records) -> Statement {
+pub(super) fn written(
+    reason: Reason,
+    kind: ClaimKind,
+    topic: &TopicName,
+    records: Records,
+) -> Statement {
     let Records { count, partition, offset } = records;
     let verb = match kind == ClaimKind::Doubled {
         true => "more than once",
@@ -209,7 +214,17 @@ fn written(reason: Reason, kind: ClaimKind, topic: &TopicName, records: Records)
 /// Explains why a producer's retries duplicated or reordered records. `has_lost` is whether the
 /// partition lost committed records.
 pub(super) fn retried(end: &EndOfRun<'_>, kind: ClaimKind, has_lost: bool) -> Reason {
-    let producer = &end.scenario.producer;
+    retried_by(end, &end.producer(), kind, has_lost)
+}
+
+/// Like [`retried`], for a producer with its own settings.
+pub(super) fn retried_by(
+    end: &EndOfRun<'_>,
+    section: &ProducerSection<'_>,
+    kind: ClaimKind,
+    has_lost: bool,
+) -> Reason {
+    let producer = section.config;
     if !producer.is_idempotent() {
         let setting = without_idempotence(producer);
         if kind == ClaimKind::Doubled {
@@ -217,7 +232,7 @@ pub(super) fn retried(end: &EndOfRun<'_>, kind: ClaimKind, has_lost: bool) -> Re
                 "the producer retried sends that got no response, and with {setting} brokers \
                  cannot detect the duplicates"
             );
-            return Reason::new(Cause::NoIdempotence, text).fix(end.idempotence());
+            return Reason::new(Cause::NoIdempotence, text).fix(section.idempotence());
         }
         let (name, many) = ("max.in.flight.requests.per.connection", producer.max_in_flight > 1);
         let text = match many {
@@ -228,8 +243,8 @@ pub(super) fn retried(end: &EndOfRun<'_>, kind: ClaimKind, has_lost: bool) -> Re
             ),
             false => format!("with {setting}, brokers accept a request that arrives late"),
         };
-        let one = Change::when(many, format!("producer.{name}=1"), "lower throughput");
-        return Reason::new(Cause::NoIdempotence, text).fix(end.idempotence()).fix(one);
+        let one = section.change(many, &format!("{name}=1"), "lower throughput");
+        return Reason::new(Cause::NoIdempotence, text).fix(section.idempotence()).fix(one);
     }
     if has_lost {
         let text = "the partition lost committed records, and with them the sequence numbers that \
@@ -239,7 +254,7 @@ pub(super) fn retried(end: &EndOfRun<'_>, kind: ClaimKind, has_lost: bool) -> Re
         let text = "after an error in one partition, this client (librdkafka; here \
                    producer.sequence.restart=all) resends records of other partitions with new \
                    sequence numbers, so brokers cannot detect the duplicates";
-        let java = Change::when(true, "producer.producer.sequence.restart=partition", "");
+        let java = section.change(true, "producer.sequence.restart=partition", "");
         Reason::new(Cause::SequenceRestart, text)
             .advise("deduplicate by ID in consumers")
             .fix_as("use the Java client", java)

@@ -84,9 +84,11 @@ impl DeliveryReport {
             ClaimKind::Lost => unwritten()
                 .or_else(|| self.unverifiable_partition(end, logs, &covers))
                 .or_else(|| self.untracked_output(end, &covers)),
-            ClaimKind::Doubled | ClaimKind::Reordered => {
-                unwritten().or_else(|| self.suspended(end, &covers))
-            }
+            ClaimKind::Doubled => unwritten()
+                .filter(|_| !end.checkers.output_topics().iter().any(covers))
+                .or_else(|| self.suspended(end, &covers))
+                .or_else(|| uncounted_output(end, &covers)),
+            ClaimKind::Reordered => unwritten().or_else(|| self.suspended(end, &covers)),
             ClaimKind::Failed | ClaimKind::Unflushed => unsent(),
             ClaimKind::Skipped => {
                 unread().or_else(|| readers().find_map(|it| self.at_risk(end, &it)))
@@ -219,4 +221,20 @@ impl DeliveryReport {
         })?;
         Some(format!("{topic}-{partition} no longer has all records that {} read", reader.name))
     }
+}
+
+/// Describes a partition in which the duplicates of an application were no longer counted.
+fn uncounted_output(end: &EndOfRun<'_>, covers: &dyn Fn(&TopicName) -> bool) -> Option<String> {
+    let image = end.checkers.image();
+    image.partitions().find_map(|(id, _)| {
+        let topic = &image.topics.get(&id.topic)?.name;
+        let is_output = covers(topic) && end.checkers.output_topics().contains(topic);
+        (is_output && end.checkers.has_lost_records(id)).then(|| {
+            format!(
+                "{topic}-{} lost committed records, and the output of applications is not counted \
+                 after that; prevent the loss first",
+                id.partition
+            )
+        })
+    })
 }

@@ -66,7 +66,8 @@ impl DeliveryReport {
         let mut waits: Vec<_> = of_topics.collect();
         let longest = waits.iter().map(|(wait, _)| ms(wait.length())).max().unwrap_or(0);
         for (name, sender) in &self.written.senders {
-            let wait = sender.longest(end.waiting.get(name).copied(), end.now);
+            let wait =
+                sender.longest(end.waiting.get(name).copied(), self.written.max_send_gap, end.now);
             if ms(wait.length()) > longest {
                 waits.push((wait, Waiter::Sender(name)));
             }
@@ -150,7 +151,7 @@ impl DeliveryReport {
         let is_exact = matches!(waiter, Waiter::Group(group, _) if group.exact);
         let stall = if is_exact { self.explain_transaction_stall(end, wait) } else { None };
         let reason = stall.unwrap_or(reason);
-        // If the last sends fail, the wait continues after its cause has ended.
+        // A series of failed sends can continue after its cause has ended.
         let start = Period { from: wait.from, to: wait.to.min(wait.from + MIN_REPORTED) };
         let period = if reason.cause == Cause::Unknown.id() { start } else { wait };
         let limited = |wait| self.explain_limit(end, waiter, tp, wait);

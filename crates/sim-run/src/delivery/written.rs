@@ -8,6 +8,7 @@ use seedlog::ids::{Offset, TopicName};
 use seedlog::op::ConsumedRecord;
 use seedlog::time::{Duration, Instant};
 use seedlog_sim_check::{RecordId, Tag};
+use seedlog_sim_cluster::scenario::Scenario;
 use seedlog_sim_world::value::Span;
 
 use super::end::Logs;
@@ -49,6 +50,9 @@ pub struct Sender {
     last: Instant,
     /// The start of the current series of failed sends.
     failing: Option<Instant>,
+    /// When the last send of that series failed, or its transaction ended. `None` if the sender
+    /// repeats what has failed, and so still waits.
+    gave_up: Option<Instant>,
     /// When it began to end its transaction, if that is in progress.
     ending: Option<Instant>,
     /// The longest interval in which its sends were pending and none was acknowledged.
@@ -101,9 +105,17 @@ pub struct Written {
     pub latency: Latency,
     /// The wall-clock time at time zero, if it is not the default.
     pub epoch_ms: Option<i64>,
+    /// The longest time between two sends of a producer that has work. `None` with transactions,
+    /// because a producer may then be unable to send.
+    pub max_send_gap: Option<Duration>,
 }
 
 impl Written {
+    pub fn new(scenario: &Scenario) -> Self {
+        let max_send_gap = scenario.transactions.is_none().then(|| scenario.workload.every.high());
+        Written { max_send_gap, ..Written::default() }
+    }
+
     /// Converts a record's timestamp to simulated time. Client clocks have no skew.
     pub fn created_at(&self, record: &ConsumedRecord) -> Instant {
         let epoch = self.epoch_ms.unwrap_or(seedlog_sim_world::EPOCH_MS);
@@ -119,6 +131,7 @@ impl Written {
         let from = sender.failing.take().unwrap_or(since.max(sender.last));
         sender.waited.keep_longer(from, now);
         sender.last = now;
+        sender.gave_up = None;
         let part = self.parts.entry(tp).or_default();
         part.first.get_or_insert(now);
         if acked.offset == Offset::NONE {
@@ -145,6 +158,21 @@ impl Written {
         sender.failure = Some(Failure { error, after, at: pending.to });
     }
 
+    /// Records that a producer does not repeat a failed send.
+    pub fn gave_up(&mut self, by: &Arc<str>, now: Instant) {
+        self.sender(by).gave_up = Some(now);
+    }
+
+    /// Ends a producer's series of failed sends if it was idle before the send at `since`.
+    pub fn resumed(&mut self, by: &str, since: Instant) {
+        if let Some(sender) = self.senders.get_mut(by)
+            && let Some(idle) = sender.idle_before(since, self.max_send_gap)
+            && let Some(from) = sender.failing.take()
+        {
+            sender.waited.keep_longer(from, idle);
+        }
+    }
+
     /// Records that a producer began to commit or abort. It cannot send until that completes.
     pub fn ending(&mut self, by: &Arc<str>, now: Instant) {
         self.sender(by).ending.get_or_insert(now);
@@ -155,6 +183,7 @@ impl Written {
         let sender = self.sender(by);
         let Some(since) = sender.ending.take().map(|since| since.max(sender.last)) else { return };
         sender.waited.keep_longer(since, now);
+        sender.gave_up = has_succeeded.then_some(now);
         if !has_succeeded {
             sender.failing.get_or_insert(since);
         }
@@ -196,12 +225,27 @@ impl Written {
 }
 
 impl Sender {
+    /// Returns when it gave up, if that was more than `max_gap` before its next send.
+    fn idle_before(&self, send: Instant, max_gap: Option<Duration>) -> Option<Instant> {
+        self.gave_up.filter(|at| max_gap.is_some_and(|gap| send.since(*at) > gap))
+    }
+
     /// Returns the longest wait, including an ongoing one for a send that is pending since `open`.
     #[must_use]
-    pub fn longest(&self, open: Option<Instant>, now: Instant) -> Period {
+    pub fn longest(
+        &self,
+        open: Option<Instant>,
+        max_gap: Option<Duration>,
+        now: Instant,
+    ) -> Period {
         let mut longest = self.waited;
         let open = open.into_iter().chain(self.ending).map(|since| since.max(self.last));
-        if let Some(from) = self.failing.into_iter().chain(open).min() {
+        let open = open.min();
+        if let Some(from) = self.failing {
+            let idle = open.map_or(self.gave_up, |send| self.idle_before(send, max_gap));
+            longest.keep_longer(from, idle.unwrap_or(now));
+        }
+        if let Some(from) = open {
             longest.keep_longer(from, now);
         }
         longest

@@ -6,6 +6,7 @@ use seedlog_sim_world::ProcessId;
 
 use super::{Phase, Run};
 use crate::fault::aim::{Aim, Context, RiskMonitor};
+use crate::workload::MemberClient;
 
 /// How long before the end of the safety phase the last delay ends.
 const MARGIN: Duration = Duration::from_millis(100);
@@ -79,6 +80,10 @@ impl Run {
         }
     }
 
+    fn member_at(&self, process: ProcessId) -> Option<&MemberClient> {
+        self.workload.members.iter().find(|member| member.process == process)
+    }
+
     /// Calls the aim, executes its actions and sets its timer. Removes it after the safety phase.
     fn with_aim<T>(&mut self, call: impl FnOnce(&mut Aim, &mut Context<'_>) -> T) -> Option<T> {
         let (mut aimed, now) = (self.aimed.take()?, self.world.now());
@@ -91,6 +96,8 @@ impl Run {
             survivors: self.survivors(),
             risks: self.watch.risks.as_ref()?,
             is_holding: &|name| self.held.count(name, &self.world) > 0,
+            early_commit_until: &|process| self.member_at(process)?.early_commit_until(),
+            next_commit: &|process| self.member_at(process)?.next_commit(),
             now,
             end: if self.script.is_empty() { end } else { Instant::FAR },
             actions: Vec::new(),

@@ -219,6 +219,18 @@ impl MemberClient {
         Some(call)
     }
 
+    /// Returns when the periodic commit of its worker pool is due, if it has partitions.
+    pub(crate) fn next_commit(&self) -> Option<Instant> {
+        (self.work.commit == CommitMode::Auto && !self.owned.is_empty()).then_some(self.next_commit)
+    }
+
+    /// Returns until when its last pending commit covers an unfinished record, if it does.
+    pub(crate) fn early_commit_until(&self) -> Option<Instant> {
+        let pool = self.pool.as_ref()?;
+        let (_, positions) = self.commits.last()?;
+        positions.iter().filter_map(|position| pool.busy_below(position)).max()
+    }
+
     /// Removes and returns the uncommitted offsets, for a transaction to commit.
     pub fn take_positions(&mut self) -> Vec<Position> {
         let positions = self.positions();

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use seedlog::ids::{Offset, TopicName};
-use seedlog::op::ConsumedRecord;
+use seedlog::op::{ConsumedRecord, Position};
 use seedlog::rng::Rng;
 use seedlog::time::Instant;
 use seedlog_sim_cluster::scenario::{CommitPosition, Workers};
@@ -121,6 +121,16 @@ impl Pool {
         }
         self.wakes_at = Some(next);
         Some(next)
+    }
+
+    /// Returns when the workers finish the last record in progress below a position.
+    pub fn busy_below(&self, position: &Position) -> Option<Instant> {
+        let below = self.working.iter().filter(|(_, record)| {
+            record.topic == position.topic
+                && record.partition == position.partition
+                && record.offset < position.offset
+        });
+        below.map(|(until, _)| *until).max()
     }
 
     /// Returns whether the queue is full.

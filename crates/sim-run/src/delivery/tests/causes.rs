@@ -230,3 +230,70 @@ fn a_violated_invariant_has_a_cause() {
     assert_eq!(report.failure(), Some(("S1".into(), "assertion")));
     assert!(print::report(&report, &[]).contains("\ncause       the cluster was not"));
 }
+
+const COPY: &str = r#"
+topics = [{ name = "in" }, { name = "out" }]
+workload = { consumers = 0, every = "100ms" }
+consumer.session.timeout.ms = 6000
+"#;
+
+#[test]
+fn the_output_of_a_reprocessed_record_is_a_duplicate() {
+    let lines = format!(
+        r#"{COPY}app = [{{ kind = "copy", instances = 1, input = "in", output = "out" }}]
+step = [
+    {{ after = "5s", do = "hold late OffsetCommit request x1 -> brokers" }},
+    {{ after = "1s", do = ["crash x1", "drop late", "start x1"] }},
+    {{ after = "12s" }},
+]
+claims.duplicated = 0"#
+    );
+    let fix = "app.0.delivery=exactly-once";
+    assert_fixed(&lines, "duplicated", "application-output", "the first is out-0", fix);
+    let required = format!("{lines}\nrequire = ['reprocessed >= 1']");
+    assert_eq!(run(&required).verdict, Verdict::Held);
+    let for_topic = run(&format!("{required}\nclaims.topics.out.duplicated = 0"));
+    assert_eq!(for_topic.verdict, Verdict::Violated);
+}
+
+#[test]
+fn the_retries_of_an_application_duplicate_its_output() {
+    let lines = format!(
+        r#"{COPY}step = [
+    {{ after = "5s", do = "hold late Produce response brokers -> x1" }},
+    {{ after = "1s", do = ["drop late", "reset x1"] }},
+    {{ after = "2s" }},
+]
+app = [{{ kind = "copy", instances = 1, input = "in", output = "out", enable.idempotence = false }}]
+claims.topics.out.duplicated = 0"#
+    );
+    let fix = "app.0.enable.idempotence=true";
+    assert_fixed(&lines, "duplicated", "no-idempotence", "the first is out-0", fix);
+}
+
+#[test]
+fn equal_outputs_for_different_inputs_are_not_duplicates() {
+    let report = run(r#"
+topics = [{ name = "in" }, { name = "out" }]
+workload = { producers = 0, consumers = 0 }
+feed = [{ kind = "messages", topic = "in", repeat = "1/3", every = "100ms" }]
+app = [{ kind = "copy", input = "in", output = "out" }]
+phases.safety = "5s"
+claims.topics.out.duplicated = 0"#);
+    assert_eq!(report.verdict, Verdict::Held, "{}", print::report(&report, &[]));
+}
+
+#[test]
+fn an_aimed_crash_interrupts_short_work_below_the_highest_offset() {
+    let lines = r#"
+aim = true
+consumer.session.timeout.ms = 6000
+group = { commit = "sync", workers = 4, work = "1ms..15ms", position = "highest" }
+fault = [{ kind = "crash", target = "consumer", every = "4s..7s", for = "1s", count = 1 }]
+phases.safety = "8s"
+claims.skipped = 0"#;
+    // The second crash interrupts records that were written before the group formed.
+    for lines in [lines, &lines.replace("4s..7s", "1s..7s")] {
+        assert_fixed(lines, "skipped", "commit-highest", "highest finished", "group.position=done");
+    }
+}

@@ -89,3 +89,23 @@ claims = { aborted = 0, misordered = 0, lost = 0 }"#);
     assert_eq!(aborted["cause"], "read-uncommitted");
     assert_eq!(aborted["fixes"][0]["set"][0], "consumer.isolation.level=read_committed");
 }
+
+#[test]
+fn a_producer_is_not_blocked_while_it_is_idle_after_a_failed_send() {
+    for last_action in ["workload off", "workload on"] {
+        let report = run(&format!(
+            r#"producer = {{ delivery.timeout.ms = 2000, request.timeout.ms = 1000 }}
+workload = {{ consumers = 0, every = "200ms" }}
+phases.liveness = "0s"
+step = [
+  {{ after = "2s", do = "isolate p1" }},
+  {{ after = "4s", do = "workload off" }},
+  {{ after = "3s", do = "heal everything" }},
+  {{ after = "20s", do = "{last_action}" }},
+  {{ after = "2s" }},
+]"#
+        ));
+        let text = print::report(&report, &[]);
+        assert!((4_000..7_000).contains(&report.longest_stall_ms()), "{text}");
+    }
+}

@@ -9,10 +9,13 @@
 //!    the wait begins at the start of the range.
 //! 3. At the end of its range, it begins anyway.
 //!
+//! A crash of a member with a worker pool may instead wait for an `early_commit`.
+//!
 //! `recovery` slows the recovery from a fault. Every decision is an ordinary script action, so a
 //! recording of an aimed run replays without this module.
 
 mod delays;
+mod early_commit;
 mod recovery;
 mod risk;
 mod target;
@@ -66,6 +69,8 @@ struct PendingFault {
 enum State {
     Idle,
     AwaitsRareRisk,
+    /// It waits for a commit that covers an unfinished record.
+    AwaitsEarlyCommit,
     /// It waits for this exposure from its `wake` time on.
     Selected(Exposure),
     Awaits(Exposure),
@@ -84,6 +89,10 @@ pub(crate) struct Context<'a> {
     pub risks: &'a RiskMonitor,
     /// Returns whether the hold with this name has messages.
     pub is_holding: &'a dyn Fn(&str) -> bool,
+    /// Returns until when the commit that a process is sending covers an unfinished record.
+    pub early_commit_until: &'a dyn Fn(ProcessId) -> Option<Instant>,
+    /// Returns when the next periodic commit of a process is due.
+    pub next_commit: &'a dyn Fn(ProcessId) -> Option<Instant>,
     pub now: Instant,
     /// The time by which waiting faults begin and delays end.
     pub end: Instant,
@@ -127,7 +136,11 @@ impl Aim {
         };
         let mut fault =
             PendingFault { source, earliest, latest, drawn, selects, state, wake, delay: None };
-        self.slow_catch_up(&mut fault, recovering, cx);
+        if cx.needs_early_commit(source) && self.rng.chance(3, 4) {
+            fault.state = State::AwaitsEarlyCommit;
+        } else {
+            self.slow_catch_up(&mut fault, recovering, cx);
+        }
         self.pending.push(fault);
     }
 
@@ -140,6 +153,10 @@ impl Aim {
             for fault in &mut self.pending {
                 let is_ready = match fault.state {
                     State::Awaits(awaited) => awaited == exposure,
+                    State::AwaitsEarlyCommit => {
+                        fault.observe_commit(exposure, cx);
+                        continue;
+                    }
                     State::AwaitsRareRisk if fault.earliest <= cx.now => {
                         let count = *count.get_or_insert_with(|| cx.risks.count(exposure));
                         count < RARE_THRESHOLD
@@ -200,6 +217,7 @@ impl Aim {
                 State::Selected(exposure) | State::Awaits(exposure) => {
                     fault.state = State::Ready(Some(exposure))
                 }
+                State::AwaitsEarlyCommit => self.prepare_early_commit(&mut fault, cx),
                 State::Ready(exposure) => {
                     if let Some(id) = fault.delay {
                         let limit =
