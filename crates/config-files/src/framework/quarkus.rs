@@ -9,7 +9,7 @@ use crate::mapping::KeyKind::{Harmless, Only, Setting, Topics};
 use crate::mapping::{Rule, rule};
 use crate::model::{Error, Format, Scope, Value};
 use crate::secret::is_key;
-use crate::source::Application;
+use crate::source::{Application, Source};
 
 const QUARKUS: &str = "Quarkus";
 const CONNECTOR: &str = "mp.messaging.connector.smallrye-kafka";
@@ -23,6 +23,9 @@ const READ: [&str; 8] = [
     "quarkus.kafka.devservices.",
     "quarkus.log.",
 ];
+const OTHER_EXTENSIONS: &str = "banner container datasource flyway grpc hibernate http jackson \
+    knative kubernetes liquibase log micrometer mongodb native oidc openshift otel package redis \
+    rest stork swagger";
 const IMPORTS: &str = "quarkus.config.locations smallrye.config.locations config.ordinal \
     quarkus.kubernetes.config.enabled quarkus.spring.cloud.config.enabled \
     quarkus.consul.config.enabled";
@@ -55,10 +58,12 @@ const STREAMS: &[Rule] = &[
 ];
 
 pub fn read(application: &Application<'_>) -> Result<Vec<Found>, Error> {
+    let sources = &without_other_extensions(application);
+    let application = &Application { sources, ..*application };
     let mut base = Found::new("", Format::Quarkus);
     let profiles = profiles(application, &mut base);
     let files = layers::active(application.sources, &profiles, &mut base);
-    let properties = merge(application, &files, &profiles, &mut base);
+    let properties = merge(application, &files, &profiles, &|_| true, &mut base);
     client::report_others(&properties, &READ, IMPORTS, &mut base);
     let target = Target { source: files.first().map(|it| it.source), application };
     let mut global = under(&properties, "kafka.");
@@ -126,12 +131,50 @@ pub fn read(application: &Application<'_>) -> Result<Vec<Found>, Error> {
     Ok(parts)
 }
 
+/// Returns whether a key configures an extension that has nothing to do with messaging.
+fn is_of_other_extension(key: &str) -> bool {
+    let Some((profile, rest)) = key.split_once("quarkus.") else { return false };
+    let extension = rest.split(['.', '-']).next().unwrap_or(rest);
+    (profile.is_empty() || profile.starts_with('%') && profile.matches('.').count() == 1)
+        && !rest.contains("kafka")
+        && !rest.contains("config.enabled")
+        && crate::text::is_listed(OTHER_EXTENSIONS, extension)
+}
+
+/// Returns the files without the keys that cannot matter, which are most of the work of a merge.
+fn without_other_extensions(application: &Application<'_>) -> Vec<Source> {
+    let pairs = application.sources.iter().flat_map(Source::pairs).chain(application.variables);
+    let references = pairs.flat_map(|pair| pair.value.split("${").skip(1));
+    let referenced: Vec<&str> =
+        references.filter_map(|rest| rest.split([':', '}']).next()).collect();
+    let mut sources = application.sources.to_vec();
+    // The notes of the parser are selected by their keys.
+    for source in sources.iter_mut().filter(|source| source.notes.is_empty()) {
+        for pairs in &mut source.documents {
+            pairs.retain(|Pair { key, .. }| {
+                !is_of_other_extension(key) || referenced.iter().any(|name| key.ends_with(name))
+            });
+        }
+    }
+    sources
+}
+
 /// Returns the active profiles, the one with the highest precedence last.
 fn profiles(application: &Application<'_>, found: &mut Found) -> Vec<String> {
     let mut stated = |profiles: &[String], key: &str| {
+        let last = key.rsplit('.').next().unwrap_or(key);
+        let ends = [last.to_owned(), last.to_uppercase()];
+        let in_files = application.sources.iter().flat_map(Source::pairs);
+        let states_it = |pair: &Pair| {
+            ends.iter().any(|end| pair.key.trim_end_matches(['.', '~']).ends_with(end))
+        };
+        let mut pairs = in_files.chain(application.variables);
+        let has_placeholder = pairs.any(|pair| pair.value.contains('$') && states_it(pair));
         let mut scratch = Found::new("", Format::Quarkus);
         let files = layers::active(application.sources, profiles, &mut scratch);
-        let property = merge(application, &files, profiles, &mut scratch)
+        // Without a placeholder, the value does not depend on other keys.
+        let is_needed = |pair: &Pair| has_placeholder || states_it(pair);
+        let property = merge(application, &files, profiles, &is_needed, &mut scratch)
             .into_iter()
             .find(|it| it.key == key)?;
         if property.text().is_none() && application.options.profiles.is_empty() {
@@ -147,6 +190,7 @@ fn merge(
     application: &Application<'_>,
     files: &[Active<'_>],
     profiles: &[String],
+    is_needed: &dyn Fn(&Pair) -> bool,
     found: &mut Found,
 ) -> Vec<Property> {
     let mut candidates = Vec::new();
@@ -156,11 +200,18 @@ fn merge(
             + 10 * usize::from(*is_external)
             + 5 * usize::from(source.syntax != Syntax::Properties);
         candidates.extend(
-            source.pairs().filter_map(|it| candidate(it, ordinal + profile, profiles, found)),
+            source
+                .pairs()
+                .filter(|pair| is_needed(pair))
+                .filter_map(|it| candidate(it, ordinal + profile, profiles, found)),
         );
     }
     candidates.extend(
-        application.variables.iter().filter_map(|it| candidate(it, VARIABLES, profiles, found)),
+        application
+            .variables
+            .iter()
+            .filter(|pair| is_needed(pair))
+            .filter_map(|it| candidate(it, VARIABLES, profiles, found)),
     );
     layers::merge(candidates, application, found)
 }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::command;
 use super::container::{Container, suffix};
 use super::pool::{self, Pool};
 use super::reader::{Reader, TopicFields, property_addition};
+use super::{command, development};
 use crate::delivery::may_affect_delivery;
 use crate::found::Found;
 use crate::location::{Addition, Pair, Spelling};
@@ -98,7 +98,9 @@ pub fn read(containers: &[Container], options: &Options) -> Result<Vec<Found>, E
         readers.push(reader);
     }
     let mut lists = BTreeSet::new();
-    for container in containers {
+    for container in
+        containers.iter().filter(|container| container.script.is_some() || container.is_broker())
+    {
         if clusters.len() != 1 {
             let name = format!("{}-topics", container.found.part.as_deref().unwrap_or("kafka"));
             readers.push(Reader::new(&container.found.file, Format::Environment, &name, options));
@@ -114,7 +116,8 @@ pub fn read(containers: &[Container], options: &Options) -> Result<Vec<Found>, E
             listed_topics(container, list, reader)?;
         }
     }
-    Ok(readers.into_iter().map(|it| it.found).collect())
+    let development = development::reason(&brokers, containers);
+    Ok(readers.into_iter().map(|reader| Found { development, ..reader.found }).collect())
 }
 
 fn is_same_node(a: &Found, b: &Found) -> bool {
@@ -137,6 +140,12 @@ fn quorum(found: &Found) -> BTreeSet<String> {
     addresses
         .map(|it| it.trim().replace("localhost", part).replace("127.0.0.1", part) + root)
         .collect()
+}
+
+/// Returns whether a broker is also the only controller.
+fn is_only_node(found: &Found) -> bool {
+    setting(found, "process.roles").is_some_and(|roles| roles.contains(','))
+        && setting(found, "controller.quorum.voters").is_some_and(|voters| !voters.contains(','))
 }
 
 fn pool(container: &Container, options: &Options) -> Result<Pool, Error> {
@@ -176,7 +185,10 @@ fn pool(container: &Container, options: &Options) -> Result<Pool, Error> {
     }
     let (count, origin) = match &container.replicas {
         Some(pair) => (reader.count(Some(pair))?, &pair.location.origin),
-        None => ((!container.is_partial()).then_some(1), &container.origin),
+        None => {
+            let is_one = !container.is_partial() || is_only_node(&reader.found);
+            (is_one.then_some(1), &container.origin)
+        }
     };
     let roles = container.variables.iter().rfind(|it| suffix(&it.key) == Some("PROCESS_ROLES"));
     let roles = roles.and_then(|it| reader.text(it));
