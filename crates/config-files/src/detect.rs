@@ -76,6 +76,10 @@ pub fn file(name: &str, bytes: &[u8]) -> Result<Detected, Error> {
 /// Parses a file in a ConfigMap. Returns `None` if it has nothing to do with Kafka.
 pub fn embedded(embedded: &Embedded) -> Result<Option<Source>, Error> {
     let Embedded { name, file, first_line, text } = embedded;
+    // Cruise Control has a copy of some broker settings.
+    if name == "clusterConfigs.json" {
+        return Ok(None);
+    }
     let padded: String = (1..*first_line).map(|_| "\n").chain([text.as_str()]).collect();
     match syntax(name, text).and_then(|syntax| Source::parse(file, &padded, syntax)) {
         Ok(source) => {

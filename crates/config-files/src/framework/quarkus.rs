@@ -118,9 +118,8 @@ pub fn read(application: &Application<'_>) -> Result<Vec<Found>, Error> {
         let is_configured =
             |it: &Attribute<'_>| parts.is_empty() || owner(it.name).as_ref() == Some(&role);
         if !has_client && shared.iter().any(is_configured) {
-            channel(&role, &shared, &mut base);
+            unnamed_channel(&role, &shared, mentions("messaging"), &mut base);
             target.declare(&role, "kafka", &mut base);
-            base.assumptions.push("the clients are channels that only the code names".into());
             base.roles.insert(role);
         }
     }
@@ -129,6 +128,17 @@ pub fn read(application: &Application<'_>) -> Result<Vec<Found>, Error> {
         parts.push(base);
     }
     Ok(parts)
+}
+
+/// Reads a client that has only shared keys. Without any key for channels, it need not be one.
+fn unnamed_channel(role: &Scope, shared: &[Attribute<'_>], is_certain: bool, found: &mut Found) {
+    channel(role, shared, found);
+    found.assumptions.push("the clients are channels that only the code names".into());
+    let has_default = get(shared, "acks").is_none() && found.text(role, "acks") == Some("1");
+    if let Some(first) = shared.first().filter(|_| has_default && !is_certain) {
+        let reason = "is not set, and is 1 if the code has an outgoing channel; set kafka.acks=all";
+        found.unread(&first.property.location.origin, "acks", reason);
+    }
 }
 
 /// Returns whether a key configures an extension that has nothing to do with messaging.

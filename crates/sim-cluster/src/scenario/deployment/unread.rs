@@ -17,7 +17,7 @@ const READING: &str = "maxpoll pollfreq pollinterval polltimeout autocommit comm
     sessiontimeout heartbeat rebalance isolation ackmode assignmentstrategy groupinstance fetch";
 const SENDING: &str = "linger batchsize batchnum buffer inflight idempot partitioner compression \
     maxblock deliverytimeout messagetimeout requestsize";
-const TIMING: &str = "retry retries backoff timeout attempts streamthreads refresh";
+const TIMING: &str = "retry retries backoff timeout attempts streamthreads taskidle refresh";
 /// The starts of the names of server settings.
 const SERVER_READING: &str = "max.compaction. min.compaction. min.cleanable. log.cleaner. \
     local.retention. log.local.retention. remote.storage. remote.log.storage. group. fetch.";
