@@ -140,11 +140,17 @@ fn the_reference_lists_every_check() {
 struct Sample {
     command: String,
     shown: Vec<String>,
+    /// The blocks with `title="PATH"` since the previous command, by path.
+    files: BTreeMap<String, String>,
 }
 
 fn samples(page: &str) -> Vec<Sample> {
     let mut samples: Vec<Sample> = Vec::new();
-    for (_, block) in blocks(&read(page)) {
+    let mut files = BTreeMap::new();
+    for (fence, block) in blocks(&read(page)) {
+        if let Some((_, title)) = fence.split_once(" title=") {
+            files.insert(title.trim_matches('"').to_owned(), format!("{block}\n"));
+        }
         let mut is_sample = false;
         for line in block.lines() {
             if let Some(line) = line.strip_prefix("$ ") {
@@ -152,7 +158,11 @@ fn samples(page: &str) -> Vec<Sample> {
                 // A node recording needs a real server, which `runtime/tests/recordings.rs` covers.
                 let command = command.filter(|command| !command.ends_with(".rec"));
                 is_sample = command.is_some();
-                samples.extend(command.map(|it| Sample { command: it.into(), shown: Vec::new() }));
+                samples.extend(command.map(|command| Sample {
+                    command: command.into(),
+                    shown: Vec::new(),
+                    files: std::mem::take(&mut files),
+                }));
             } else if is_sample {
                 samples.last_mut().expect("a command precedes it").shown.push(line.to_owned());
             }
@@ -197,6 +207,12 @@ fn commands_print_the_output_that_the_pages_show() {
             // The time limit must not stop a search on a busy machine.
             let searches = command.starts_with("explain") || command.starts_with("shrink");
             let command = command + if searches { " --budget 1h" } else { "" };
+            for (name, text) in &sample.files {
+                let path = folder.join(name);
+                fs::create_dir_all(path.parent().unwrap()).expect("the directory is created");
+                fs::write(path, text).expect("the file is written");
+                outputs.remove(&command);
+            }
             let printed = outputs.entry(command).or_insert_with_key(|it| sim_in(&folder, it).1);
             if let Some(line) = sample.mismatch(printed) {
                 let command = &sample.command;
