@@ -16,10 +16,12 @@ use seedlog_source_settings::{
 pub(super) use self::settings::Spellings;
 use self::settings::{configured, empty_file, scope};
 use super::{File, Options};
-use crate::scenario::text::read_bytes;
+use crate::scenario::text::{Error, read_bytes};
 
 pub(super) struct Code {
     findings: Findings,
+    /// The source files that cannot be read, by name.
+    pub unreadable: BTreeMap<String, Error>,
     /// The directories with a file of a framework in or below them.
     with_files: BTreeSet<PathBuf>,
 }
@@ -31,12 +33,17 @@ pub(super) struct CodeApplication {
     pub files: Vec<File>,
 }
 
-fn read_input(path: &Path) -> Option<Input> {
-    let bytes = read_bytes(path, MAX_BYTES, "").ok()?;
+fn read_input(path: &Path) -> Result<Input, Error> {
+    let bytes = read_bytes(path, MAX_BYTES, "make it readable, or leave it out with --exclude")?;
+    if bytes.len() > MAX_BYTES {
+        let problem = format!("is larger than {} MiB, and is not read", MAX_BYTES >> 20);
+        let fix = "if it configures no Kafka client, leave it out with --exclude";
+        return Err(Error::new(path.display(), "", &problem, fix));
+    }
     // Without its zeros, ASCII in UTF-16 is readable too.
     let text = String::from_utf8_lossy(&bytes).replace('\0', "");
     let text = if text.contains('\n') { text } else { text.replace('\r', "\n") };
-    Some(Input { name: path.display().to_string(), text })
+    Ok(Input { name: path.display().to_string(), text })
 }
 
 fn is_framework_file(path: &Path) -> bool {
@@ -71,11 +78,21 @@ fn inherited(file: &File, client: &Client) -> File {
 
 impl Code {
     pub fn read(paths: &[PathBuf], options: &Options) -> Code {
-        let relevant = paths.iter().filter(|path| is_input(path));
-        let inputs: Vec<Input> = relevant.filter_map(|path| read_input(path)).collect();
+        let mut inputs = Vec::new();
+        let mut unreadable = BTreeMap::new();
+        for path in paths.iter().filter(|path| is_input(path)) {
+            match read_input(path) {
+                Ok(input) => inputs.push(input),
+                Err(error) if is_source_file(path) => {
+                    unreadable.insert(path.display().to_string(), error);
+                }
+                // The survey reports configuration files.
+                Err(_) => {}
+            }
+        }
         let files = paths.iter().filter(|path| is_framework_file(path));
         let with_files = files.flat_map(|path| path.ancestors()).map(PathBuf::from).collect();
-        Code { findings: scan(&inputs, &options.variables), with_files }
+        Code { findings: scan(&inputs, &options.variables), unreadable, with_files }
     }
 
     /// Returns whether the settings of any client were read from code.

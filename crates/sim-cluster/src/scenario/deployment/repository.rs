@@ -115,6 +115,9 @@ impl Repository {
         for (name, file) in unreadable.into_iter().filter(|(name, _)| !code.has_read(name)) {
             repository.add_unreadable(&name, file);
         }
+        for (name, error) in code.unreadable.clone() {
+            repository.add_unreadable(&name, Unreadable { error, keys: Vec::new() });
+        }
         let servers = repository.judged_servers(&found, &images, scan);
         let mut groups = modules::applications(&found, options, cache);
         groups.retain(|group| group.is_module() || !code.has_read(&group.members[0].input.name));

@@ -265,3 +265,11 @@ fn the_defaults_of_brokers_are_unknown_without_their_config_map() {
     let both = Directory::new("mounted", &[["a.yml", brokers], ["b.yml", map]]);
     assert_eq!(values(&both.parts(Subject::Cluster), "replicas")[0], "2");
 }
+
+#[test]
+fn source_code_that_cannot_be_read_is_listed() {
+    let mut directory = Directory::new("source", &[["large.go", &" ".repeat(MAX_BYTES + 1)]]);
+    directory.paths.push(directory.root.join("missing.go"));
+    let subjects = Vec::from_iter(directory.scan().applications.iter().map(|file| file.subject));
+    assert_eq!(subjects, [Subject::NotRead; 2]);
+}
