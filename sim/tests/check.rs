@@ -415,14 +415,14 @@ fn nothing_holds_if_there_is_only_a_development_broker() {
 }
 
 #[test]
-fn a_long_report_is_cut_unless_it_is_verbose() {
+fn a_long_report_is_cut_and_one_pattern_accepts_its_keys() {
     let folder = folder("long", 0, "").join("repository");
-    for number in 0..80 {
-        write(&folder, &format!("{number}.conf"), format!("kafka {{\n  a{number}.sync = 1\n}}"));
-    }
+    let keys = String::from_iter((0..80).map(|number| format!("shop.kafka.a{number}.sync=1\n")));
+    write(&folder, "application.properties", keys + "spring.kafka.producer.acks=all");
     let (code, out, _) = sim(&folder, CHECK_DIRECTORY);
     assert!(code == 3 && out.lines().count() <= 60, "{out}");
-    assert!(sim(&folder, &format!("{CHECK_DIRECTORY} -v")).1.contains("79.conf:2"));
+    assert!(out.contains("--ignore-key 'shop.kafka.*'"), "{out}");
+    assert_eq!(sim(&folder, &format!("{CHECK_DIRECTORY} --ignore-key shop.kafka.*")).0, 0);
 }
 
 #[test]

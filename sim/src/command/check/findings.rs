@@ -75,6 +75,7 @@ struct Identity {
     level: Level,
     rule: &'static str,
     message: String,
+    lacks_fix: bool,
 }
 
 impl Finding {
@@ -135,7 +136,8 @@ fn merged(all: Vec<Finding>) -> Vec<Finding> {
     for mut finding in all {
         let occurrences = std::mem::take(&mut finding.occurrences);
         let Finding { level, rule, .. } = finding;
-        let identity = Identity { level, rule, message: finding.message.clone() };
+        let lacks_fix = occurrences[0].changes.is_empty();
+        let identity = Identity { level, rule, message: finding.message.clone(), lacks_fix };
         let known = distinct.entry(identity).or_insert(finding);
         occurrences.into_iter().for_each(|occurrence| known.add(occurrence));
     }

@@ -1,5 +1,6 @@
 //! The patterns of `--ignore-key`.
 
+use crate::scenario::catalog::Section;
 use crate::scenario::claims::ClaimKind;
 use crate::scenario::deployment::Unread;
 
@@ -16,9 +17,11 @@ pub fn is_ignored(patterns: &[String], unread: &Unread) -> bool {
 
 /// Returns whether a key names one setting, which is not decisive.
 pub fn is_ordinary(unread: &Unread) -> bool {
-    // A plain word, such as `command` or `for_each`, is syntax that may hide any setting.
+    // A short name, such as `command` or `init.sh`, may stand for text that has any setting.
     let is_syntax = unread.affects(ClaimKind::Lost)
-        && unread.key.chars().all(|c| c.is_ascii_lowercase() || c == '_');
+        && words(&unread.key).count() < 3
+        && !unread.key.starts_with("kafka.")
+        && Section::ALL.iter().all(|section| section.class(None, &unread.key).is_none());
     !unread.is_decisive() && !is_syntax && unread.key != unread.warning.place
 }
 
