@@ -53,7 +53,7 @@ const BUILD_FILES: [&str; 9] = [
 ];
 
 /// What the report says about the files that are not read.
-pub const SKIPPED: &str = "ignored files, build output, dependencies, src/test, the profile test \
+pub const SKIPPED: &str = "ignored files, build output, dependencies, tests, the profile test \
                            and links to directories";
 
 #[derive(Default)]
@@ -76,6 +76,8 @@ fn is_skipped(entry: &DirEntry) -> bool {
     entry.file_type().is_some_and(|it| it.is_dir())
         && ((DEPENDENCIES.contains(&&*name) && !path.join("src/main").is_dir())
             || path.ends_with("src/test")
+            || path.ends_with("src/it/resources")
+            || path.ends_with("src/it/java")
             || (OUTPUTS.contains(&&*name) && is_built()))
 }
 
