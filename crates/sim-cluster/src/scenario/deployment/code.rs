@@ -33,6 +33,21 @@ pub(super) struct CodeApplication {
     pub files: Vec<File>,
 }
 
+/// The application that the files of a framework configure.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Framework {
+    directory: PathBuf,
+    ecosystem: Ecosystem,
+}
+
+impl Framework {
+    fn of(directory: &Path, files: &[File]) -> Framework {
+        let is_dot_net = files.iter().any(|file| file.content.format == Format::DotNet);
+        let ecosystem = if is_dot_net { Ecosystem::DotNet } else { Ecosystem::Jvm };
+        Framework { directory: directory.into(), ecosystem }
+    }
+}
+
 fn read_input(path: &Path) -> Result<Input, Error> {
     let bytes = read_bytes(path, MAX_BYTES, "make it readable, or leave it out with --exclude")?;
     if bytes.len() > MAX_BYTES {
@@ -108,7 +123,11 @@ impl Code {
 
     /// Returns whether a client runs in the application of a framework. A module without files of
     /// its own is taken as a library of the applications next to it.
-    fn belongs_to(&self, client: &Client, application: &Path) -> bool {
+    fn belongs_to(&self, client: &Client, framework: &Framework) -> bool {
+        if client.ecosystem != framework.ecosystem {
+            return false;
+        }
+        let application = &framework.directory;
         let module = Path::new(&client.module);
         if client.relation == Relation::Independent && client.ecosystem != Ecosystem::DotNet {
             return client.is_bean && module == application;
@@ -125,13 +144,12 @@ impl Code {
     }
 
     /// Applies the code that overrides the files of the application in a directory.
-    pub fn apply(&self, directory: &Path, files: &mut Vec<File>) {
-        let is_dot_net = files.iter().any(|file| file.content.format == Format::DotNet);
+    pub fn apply(&self, directory: &Path, files: &mut Vec<File>) -> Framework {
+        let framework = Framework::of(directory, files);
+        let is_dot_net = framework.ecosystem == Ecosystem::DotNet;
         let mut clients = Vec::from_iter(&self.findings.clients);
         clients.retain(|client| {
-            client.relation != Relation::Fallback
-                && (client.ecosystem == Ecosystem::DotNet) == is_dot_net
-                && self.belongs_to(client, directory)
+            client.relation != Relation::Fallback && self.belongs_to(client, &framework)
         });
         for file in files.iter_mut() {
             file.content.notes.retain(
@@ -149,7 +167,7 @@ impl Code {
             let bases: Vec<&mut File> =
                 files.iter_mut().filter(|file| is_base(file, client)).collect();
             if bases.is_empty() {
-                if is_own || !client.settings.is_empty() {
+                if is_own || overrides || !client.settings.is_empty() {
                     added.push(configured(empty_file(client), client));
                 }
             } else if overrides {
@@ -175,13 +193,14 @@ impl Code {
             });
         }
         files.extend(added);
+        framework
     }
 
     /// Returns the clients that [`apply`](Self::apply) does not add to one of these applications.
-    pub fn applications(&self, frameworks: &[PathBuf]) -> Vec<CodeApplication> {
+    pub fn applications(&self, frameworks: &[Framework]) -> Vec<CodeApplication> {
         let mut modules: BTreeMap<&str, CodeApplication> = BTreeMap::new();
         for client in &self.findings.clients {
-            if frameworks.iter().any(|directory| self.belongs_to(client, directory)) {
+            if frameworks.iter().any(|framework| self.belongs_to(client, framework)) {
                 continue;
             }
             let application = modules.entry(&client.module).or_insert_with(|| CodeApplication {

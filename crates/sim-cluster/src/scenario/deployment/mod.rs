@@ -76,7 +76,9 @@ pub struct Deployment {
     is_in_repository: bool,
     /// The same files with each profile whose file was named, and is not active.
     other_profiles: Vec<Deployment>,
-    /// The profile of one of those.
+    /// The application whose source code has been applied to the files.
+    framework: Option<code::Framework>,
+    /// The profile of one of `other_profiles`.
     profile: Option<String>,
 }
 
@@ -275,6 +277,23 @@ impl Deployment {
                 note.unread.clone().filter(|key| !note.text.contains(key)).unwrap_or_default();
             let warning = Error::new(&note.origin, &key, &note.text, "");
             match &note.unread {
+                // This is the number of brokers, which says nothing about the replicas of a topic.
+                Some(key)
+                    if key == "replicas"
+                        && content.brokers.is_some()
+                        && content.topics.is_empty() =>
+                {
+                    let problem = "the number of brokers is not known";
+                    let warning = Error::new(&note.origin, key, problem, &note.text);
+                    let kind = UnreadKind::NotSimulated;
+                    self.add_unread(Unread::new(
+                        &note.origin,
+                        &scope,
+                        "broker.count",
+                        warning,
+                        kind,
+                    ));
+                }
                 Some(key) => {
                     let kind = UnreadKind::NotSimulated;
                     self.add_unread(Unread::new(&note.origin, &scope, key, warning, kind));

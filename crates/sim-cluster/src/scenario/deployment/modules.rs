@@ -145,10 +145,8 @@ impl Group<'_> {
             for file in files.iter_mut().filter(|file| file.content.format != Format::Properties) {
                 file.content.notes.retain(|note| note.unread.as_deref() != Some("include"));
             }
-            if self.is_module() {
-                code.apply(&self.path, &mut files);
-            }
-            Deployment::in_repository(files)
+            let framework = self.is_module().then(|| code.apply(&self.path, &mut files));
+            Ok(Deployment { framework, ..Deployment::in_repository(files)? })
         });
         let variables = self.members.iter().skip(1).find(|member| member.has_variables());
         Variant {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use seedlog_config_files::{Cache, ContentKind};
 
 use super::clusters::{self, Usage};
-use super::code::Code;
+use super::code::{Code, Framework};
 use super::survey::{Found, Group, Survey, Unreadable, label};
 use super::{Deployment, Development, Options, Place, Unread, modules};
 use crate::scenario::text::Error;
@@ -121,19 +121,20 @@ impl Repository {
         let servers = repository.judged_servers(&found, &images, scan);
         let mut groups = modules::applications(&found, options, cache);
         groups.retain(|group| group.is_module() || !code.has_read(&group.members[0].input.name));
-        let mut directories = Vec::new();
+        let mut frameworks = Vec::new();
         for (done, group) in (1..).zip(&groups) {
             progress(ScanProgress { stage: "reading applications", done, total: groups.len() });
             let variants = modules::variants(group, options, &code, cache);
-            if group.is_module() && variants.iter().any(|variant| variant.deployment.is_ok()) {
-                directories.push(group.path.clone());
+            let mut read = variants.iter().flat_map(|variant| &variant.deployment);
+            if let Some(framework) = read.find_map(|deployment| deployment.framework.clone()) {
+                frameworks.push(framework);
             } else if repository.omits(group, &variants[0], &code, scan) {
                 continue;
             }
             repository.add_application(group, variants);
         }
-        directories.dedup();
-        repository.add_code(&code, &directories);
+        frameworks.dedup();
+        repository.add_code(&code, &frameworks);
         let mut usage = Usage::default();
         let variants = repository.applications.iter().flat_map(|application| &application.variants);
         variants.flat_map(|variant| &variant.deployment).for_each(|clients| usage.add(clients));
@@ -186,8 +187,8 @@ impl Repository {
         self.entry(Subject::Application, &name, &kind, group.labels()).variants.extend(variants);
     }
 
-    fn add_code(&mut self, code: &Code, directories: &[PathBuf]) {
-        for found in code.applications(directories) {
+    fn add_code(&mut self, code: &Code, frameworks: &[Framework]) {
+        for found in code.applications(frameworks) {
             let mut files =
                 Vec::from_iter(found.files.iter().flat_map(|file| file.content.names.clone()));
             files.sort();

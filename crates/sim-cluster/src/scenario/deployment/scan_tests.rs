@@ -273,3 +273,47 @@ fn source_code_that_cannot_be_read_is_listed() {
     let subjects = Vec::from_iter(directory.scan().applications.iter().map(|file| file.subject));
     assert_eq!(subjects, [Subject::NotRead; 2]);
 }
+
+#[test]
+fn a_framework_does_not_hide_a_client_in_another_language() {
+    let code = "using Confluent.Kafka;\nvar config = new ProducerConfig { Acks = Acks.None };\n\
+                var producer = new ProducerBuilder<int, int>(config).Build();";
+    let files = [
+        ["shop/application.yml", "spring.kafka.producer.acks: all"],
+        ["mail/Mail.csproj", "<PackageReference Include=\"Confluent.Kafka\" Version=\"2.3.0\" />"],
+        ["mail/Mail.cs", code],
+        ["audit/go.mod", "module audit\nrequire github.com/IBM/sarama v1.43.0\n"],
+    ];
+    let directory = Directory::new("languages", &files);
+    assert_eq!(directory.scan().applications.len(), 3);
+    assert!(values(&directory.parts(Subject::Application), "acks").contains(&"0".into()));
+}
+
+#[test]
+fn a_file_with_only_custom_keys_does_not_hide_beans() {
+    let code = "import org.apache.kafka.clients.producer.ProducerConfig;\nclass Beans {\n\
+                @Bean ProducerFactory<String, String> factory() {\n\
+                Map<String, Object> config = new HashMap<>();\n\
+                config.put(ProducerConfig.ACKS_CONFIG, \"0\");\n\
+                return new DefaultKafkaProducerFactory<>(config);\n}\n}";
+    let files = [
+        [SPRING, "spring.application.name: shop\nkafka.consumer.maxPollIntervalMs: 9"],
+        ["pom.xml", "<artifactId>spring-kafka</artifactId>"],
+        ["src/main/java/Beans.java", code],
+    ];
+    let applications = Directory::new("beans", &files).scan().applications.into_iter();
+    let variants = applications.flat_map(|application| application.variants);
+    let read = Vec::from_iter(variants.flat_map(|variant| variant.deployment));
+    assert_eq!(values(&read, "acks"), ["0"]);
+}
+
+#[test]
+fn what_may_not_exist_is_not_taken_as_a_fact() {
+    let quarkus = "quarkus.application.name=a\nkafka.bootstrap.servers=a";
+    assert_eq!(parts_of("application.properties", quarkus)[0].unread()[0].key, "acks");
+    let chart = "kind: Kafka\nspec:\n  kafka:\n    replicas: {{ .Values.count }}\n";
+    assert!(parts_of("a.yml", chart)[0].unread().iter().any(|key| key.key == "broker.count"));
+    let copy = "kind: ConfigMap\napiVersion: v1\ndata:\n  clusterConfigs.json: |\n    \
+                {\"min.insync.replicas\": 1}\n";
+    assert!(Directory::new("copy", &[["a.yml", copy]]).scan().clusters.is_empty());
+}
