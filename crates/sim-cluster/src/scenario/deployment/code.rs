@@ -16,10 +16,12 @@ use seedlog_source_settings::{
 pub(super) use self::settings::Spellings;
 use self::settings::{configured, empty_file, scope};
 use super::{File, Options};
-use crate::scenario::text::read_bytes;
+use crate::scenario::text::{Error, read_bytes};
 
 pub(super) struct Code {
     findings: Findings,
+    /// The source files that cannot be read, by name.
+    pub unreadable: BTreeMap<String, Error>,
     /// The directories with a file of a framework in or below them.
     with_files: BTreeSet<PathBuf>,
 }
@@ -31,12 +33,32 @@ pub(super) struct CodeApplication {
     pub files: Vec<File>,
 }
 
-fn read_input(path: &Path) -> Option<Input> {
-    let bytes = read_bytes(path, MAX_BYTES, "").ok()?;
+/// The application that the files of a framework configure.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Framework {
+    directory: PathBuf,
+    ecosystem: Ecosystem,
+}
+
+impl Framework {
+    fn of(directory: &Path, files: &[File]) -> Framework {
+        let is_dot_net = files.iter().any(|file| file.content.format == Format::DotNet);
+        let ecosystem = if is_dot_net { Ecosystem::DotNet } else { Ecosystem::Jvm };
+        Framework { directory: directory.into(), ecosystem }
+    }
+}
+
+fn read_input(path: &Path) -> Result<Input, Error> {
+    let bytes = read_bytes(path, MAX_BYTES, "make it readable, or leave it out with --exclude")?;
+    if bytes.len() > MAX_BYTES {
+        let problem = format!("is larger than {} MiB, and is not read", MAX_BYTES >> 20);
+        let fix = "if it configures no Kafka client, leave it out with --exclude";
+        return Err(Error::new(path.display(), "", &problem, fix));
+    }
     // Without its zeros, ASCII in UTF-16 is readable too.
     let text = String::from_utf8_lossy(&bytes).replace('\0', "");
     let text = if text.contains('\n') { text } else { text.replace('\r', "\n") };
-    Some(Input { name: path.display().to_string(), text })
+    Ok(Input { name: path.display().to_string(), text })
 }
 
 fn is_framework_file(path: &Path) -> bool {
@@ -71,11 +93,21 @@ fn inherited(file: &File, client: &Client) -> File {
 
 impl Code {
     pub fn read(paths: &[PathBuf], options: &Options) -> Code {
-        let relevant = paths.iter().filter(|path| is_input(path));
-        let inputs: Vec<Input> = relevant.filter_map(|path| read_input(path)).collect();
+        let mut inputs = Vec::new();
+        let mut unreadable = BTreeMap::new();
+        for path in paths.iter().filter(|path| is_input(path)) {
+            match read_input(path) {
+                Ok(input) => inputs.push(input),
+                Err(error) if is_source_file(path) => {
+                    unreadable.insert(path.display().to_string(), error);
+                }
+                // The survey reports configuration files.
+                Err(_) => {}
+            }
+        }
         let files = paths.iter().filter(|path| is_framework_file(path));
         let with_files = files.flat_map(|path| path.ancestors()).map(PathBuf::from).collect();
-        Code { findings: scan(&inputs, &options.variables), with_files }
+        Code { findings: scan(&inputs, &options.variables), unreadable, with_files }
     }
 
     /// Returns whether the settings of any client were read from code.
@@ -91,7 +123,11 @@ impl Code {
 
     /// Returns whether a client runs in the application of a framework. A module without files of
     /// its own is taken as a library of the applications next to it.
-    fn belongs_to(&self, client: &Client, application: &Path) -> bool {
+    fn belongs_to(&self, client: &Client, framework: &Framework) -> bool {
+        if client.ecosystem != framework.ecosystem {
+            return false;
+        }
+        let application = &framework.directory;
         let module = Path::new(&client.module);
         if client.relation == Relation::Independent && client.ecosystem != Ecosystem::DotNet {
             return client.is_bean && module == application;
@@ -108,13 +144,12 @@ impl Code {
     }
 
     /// Applies the code that overrides the files of the application in a directory.
-    pub fn apply(&self, directory: &Path, files: &mut Vec<File>) {
-        let is_dot_net = files.iter().any(|file| file.content.format == Format::DotNet);
+    pub fn apply(&self, directory: &Path, files: &mut Vec<File>) -> Framework {
+        let framework = Framework::of(directory, files);
+        let is_dot_net = framework.ecosystem == Ecosystem::DotNet;
         let mut clients = Vec::from_iter(&self.findings.clients);
         clients.retain(|client| {
-            client.relation != Relation::Fallback
-                && (client.ecosystem == Ecosystem::DotNet) == is_dot_net
-                && self.belongs_to(client, directory)
+            client.relation != Relation::Fallback && self.belongs_to(client, &framework)
         });
         for file in files.iter_mut() {
             file.content.notes.retain(
@@ -132,7 +167,7 @@ impl Code {
             let bases: Vec<&mut File> =
                 files.iter_mut().filter(|file| is_base(file, client)).collect();
             if bases.is_empty() {
-                if is_own || !client.settings.is_empty() {
+                if is_own || overrides || !client.settings.is_empty() {
                     added.push(configured(empty_file(client), client));
                 }
             } else if overrides {
@@ -158,13 +193,14 @@ impl Code {
             });
         }
         files.extend(added);
+        framework
     }
 
     /// Returns the clients that [`apply`](Self::apply) does not add to one of these applications.
-    pub fn applications(&self, frameworks: &[PathBuf]) -> Vec<CodeApplication> {
+    pub fn applications(&self, frameworks: &[Framework]) -> Vec<CodeApplication> {
         let mut modules: BTreeMap<&str, CodeApplication> = BTreeMap::new();
         for client in &self.findings.clients {
-            if frameworks.iter().any(|directory| self.belongs_to(client, directory)) {
+            if frameworks.iter().any(|framework| self.belongs_to(client, framework)) {
                 continue;
             }
             let application = modules.entry(&client.module).or_insert_with(|| CodeApplication {
