@@ -11,7 +11,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # The packages need at most the glibc of the machine that builds them, so use an old one.
+        # The container fixes the version of glibc that is linked into the programs.
         include:
           - { os: ubuntu-24.04, container: "rust:1.95-bookworm" }
           - { os: ubuntu-24.04-arm, container: "rust:1.95-bookworm" }
