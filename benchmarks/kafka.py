@@ -4,8 +4,11 @@
     benchmarks/kafka.py KAFKA [SEEDLOG]
 
 The two systems run on the same machine, in alternating order. Each run starts a new cluster on
-loopback with one process per broker. The replication factor is the number of brokers, up to 3. The
-final table shows the medians and their ratio.
+loopback with one process per broker. The replication factor is the number of brokers, up to 3.
+A cluster first goes through all measurements as a warm-up, so that the JVM has compiled the code
+for writing and for reading. The final table shows the medians of the later rounds, and seedlog's
+figure divided by Kafka's. Every round is printed to stderr: if Kafka still gets faster, raise
+--warm-ups.
 
     produce       records per second from one producer with acks=all
     consume       records per second read back by one consumer
@@ -14,13 +17,13 @@ final table shows the medians and their ratio.
     end to end    latency from send to receipt, for 100-byte records sent singly at a fixed rate
     memory        proportional set size of all server processes at the end (Linux only)
 
-Requires confluent-kafka (`pip install confluent-kafka`) and a JDK. The defaults take five minutes.
+Requires confluent-kafka (`pip install confluent-kafka`) and a JDK. With three brokers, each round
+writes 1 GB, which is kept until the run ends. For a short comparison, pass `--turns 1 --seconds 2`.
 """
 import argparse
 import contextlib
 import glob
 import pathlib
-import shutil
 import statistics
 import subprocess
 import sys
@@ -36,9 +39,15 @@ PARTITIONS = 3
 # Record size in bytes, and number of records.
 SIZES = [(100, 1_000_000), (1_000, 200_000)]
 RECORDS_IN_TRANSACTION = 100
-TRANSACTION_SECONDS = 5.0
-PACES, PACED_SECONDS = [200, 1_000], 5
+PACES = [200, 1_000]
+WARM_UP_SECONDS = 5
 CLUSTER_ID = "c2VlZGxvZy1iZW5jaC0tMQ"
+
+
+def positive(text):
+    if int(text) < 1:
+        raise argparse.ArgumentTypeError("must be at least 1")
+    return int(text)
 
 
 def arguments():
@@ -49,7 +58,12 @@ def arguments():
     parser.add_argument("kafka", help="directory of Kafka's jars (`libs` in a release)")
     parser.add_argument("seedlog", nargs="?", default="target/release/seedlog", help="binary")
     parser.add_argument("--brokers", type=int, default=3, help="default 3")
-    parser.add_argument("--turns", type=int, default=3, help="runs of each system (default 3)")
+    parser.add_argument("--turns", type=positive, default=3, help="runs of each system (default 3)")
+    parser.add_argument("--warm-ups", type=positive, default=1, help="per run (default 1)")
+    parser.add_argument("--rounds", type=positive, default=3, help="per run (default 3)")
+    parser.add_argument(
+        "--seconds", type=positive, default=5, help="for transactions and each rate (default 5)"
+    )
     parser.add_argument("--port", type=int, default=21_900, help="first port (default 21900)")
     parser.add_argument("--in-process", action="store_true", help="run seedlog in one process")
     return parser.parse_args()
@@ -112,7 +126,8 @@ def apache_kafka(options, directory):
         yield bootstrap, [process.pid for process in processes]
     finally:
         for process in processes:
-            process.terminate()
+            # A controlled shutdown waits for the quorum, which stops at the same time.
+            process.kill()
         for process in processes:
             process.wait()
 
@@ -162,6 +177,8 @@ def check_delivery(error, _message):
 
 def produce(bootstrap, name, size, count):
     sender, value = producer(bootstrap, linger_ms=5), b"x" * size
+    # Connect before the measurement begins.
+    sender.list_topics(name, TIMEOUT)
     began = time.monotonic()
     for number in range(count):
         while True:
@@ -204,11 +221,11 @@ def consume(bootstrap, name, count):
     return count / took
 
 
-def transactions(bootstrap, name):
-    sender, value = producer(bootstrap, transactional_id="bench"), b"x" * 100
+def transactions(bootstrap, name, seconds):
+    sender, value = producer(bootstrap, transactional_id=name), b"x" * 100
     sender.init_transactions(TIMEOUT)
     commits, began = [], time.monotonic()
-    while time.monotonic() < began + TRANSACTION_SECONDS:
+    while time.monotonic() < began + seconds:
         sender.begin_transaction()
         for number in range(RECORDS_IN_TRANSACTION):
             sender.produce(name, value, partition=number % PARTITIONS, on_delivery=check_delivery)
@@ -218,9 +235,10 @@ def transactions(bootstrap, name):
     return len(commits) / (time.monotonic() - began), statistics.median(commits) * 1_000
 
 
-def end_to_end(bootstrap, name, per_second):
+def end_to_end(bootstrap, name, per_second, seconds):
     """Returns the median and 99th percentile latency, in milliseconds."""
-    count, times = per_second * PACED_SECONDS, []
+    count = per_second * seconds
+    times = []
     ready = threading.Semaphore(0)
 
     def read():
@@ -266,35 +284,47 @@ def memory(processes):
     return kilobytes / 1_000
 
 
-def measure(cluster, options):
-    """Runs all measurements on one cluster. Returns the results by table row."""
-    directory = tempfile.mkdtemp(prefix="seedlog-bench-")
-    try:
-        with cluster(options, directory) as (bootstrap, processes):
-            measured = {}
-            for size, count in SIZES:
-                name = f"bench-{size}"
-                topic(bootstrap, name, options.brokers)
-                # Warm up the connections and the JIT compiler.
-                produce(bootstrap, name, size, count // 10)
-                rate = produce(bootstrap, name, size, count)
-                measured[f"produce, {size} B, records/s"] = rate
-                measured[f"consume, {size} B, records/s"] = consume(bootstrap, name, count)
-            topic(bootstrap, "bench-transactions", options.brokers)
-            transactions(bootstrap, "bench-transactions")
-            rate, commit = transactions(bootstrap, "bench-transactions")
-            measured["transactions/s"], measured["commit, ms"] = rate, commit
-            # The first rate runs twice. Its first run is a warm-up.
-            for number, pace in enumerate([*PACES[:1], *PACES]):
-                name = f"bench-paced-{number}"
-                topic(bootstrap, name, options.brokers)
-                what = f"end to end at {pace:,} records/s"
-                median, p99 = end_to_end(bootstrap, name, pace)
-                measured[f"{what}, median, ms"], measured[f"{what}, p99, ms"] = median, p99
+def measure_round(bootstrap, prefix, brokers, seconds):
+    """Runs each measurement once, on new topics. Returns the results by table row."""
+    measured = {}
+    for size, count in SIZES:
+        name = f"{prefix}-{size}"
+        topic(bootstrap, name, brokers)
+        measured[f"produce, {size} B, records/s"] = produce(bootstrap, name, size, count)
+        measured[f"consume, {size} B, records/s"] = consume(bootstrap, name, count)
+    name = f"{prefix}-transactions"
+    topic(bootstrap, name, brokers)
+    measured["transactions/s"], measured["commit, ms"] = transactions(bootstrap, name, seconds)
+    for pace in PACES:
+        name = f"{prefix}-paced-{pace}"
+        topic(bootstrap, name, brokers)
+        median, p99 = end_to_end(bootstrap, name, pace, seconds)
+        measured[f"end to end at {pace:,} records/s, median, ms"] = median
+        measured[f"end to end at {pace:,} records/s, p99, ms"] = p99
+    return measured
+
+
+def print_round(label, measured):
+    figures = "; ".join(f"{what}: {figure:,.1f}" for what, figure in measured.items())
+    print(f"{label}: {figures}", file=sys.stderr, flush=True)
+
+
+def measure(cluster, label, options):
+    """Starts a cluster and warms it up. Returns the results of each later round."""
+    rounds = []
+    with (
+        tempfile.TemporaryDirectory(prefix="seedlog-bench-") as directory,
+        cluster(options, directory) as (bootstrap, processes),
+    ):
+        for number in range(1, options.warm_ups + 1):
+            measured = measure_round(bootstrap, f"warm-{number}", options.brokers, WARM_UP_SECONDS)
+            print_round(f"{label}, warm-up {number}", measured)
+        for number in range(1, options.rounds + 1):
+            measured = measure_round(bootstrap, f"bench-{number}", options.brokers, options.seconds)
             measured["memory, MB"] = memory(processes)
-            return measured
-    finally:
-        shutil.rmtree(directory, ignore_errors=True)
+            print_round(f"{label}, round {number}", measured)
+            rounds.append(measured)
+    return rounds
 
 
 def format_figure(figure):
@@ -310,16 +340,13 @@ def main():
     for number in range(options.turns):
         order = list(kinds) if number % 2 == 0 else list(reversed(kinds))
         for kind in order:
-            measured = measure(kinds[kind], options)
-            all_turns[kind].append(measured)
-            figures = ", ".join(f"{what}: {figure:,.1f}" for what, figure in measured.items())
-            print(f"run {number + 1}, {kind}: {figures}", file=sys.stderr, flush=True)
+            all_turns[kind] += measure(kinds[kind], f"run {number + 1}, {kind}", options)
     print("| | seedlog | Apache Kafka | ratio |\n|---|---:|---:|---:|")
     for what in all_turns["seedlog"][0]:
         ours, theirs = (
             statistics.median(measured[what] for measured in all_turns[kind]) for kind in kinds
         )
-        print(f"| {what} | {format_figure(ours)} | {format_figure(theirs)} | {ours / theirs:.2g} |")
+        print(f"| {what} | {format_figure(ours)} | {format_figure(theirs)} | {ours / theirs:.2f} |")
 
 
 if __name__ == "__main__":
