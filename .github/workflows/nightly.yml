@@ -143,6 +143,31 @@ jobs:
       - run: rustup toolchain install 1.95 --profile minimal
       - run: cargo mutation check
       - run: cargo mutation harmless
+  book:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install 1.95 --profile minimal
+      - run: cargo install mdbook --version 0.5.2 --locked
+      - run: scripts/build-book
+      - uses: actions/upload-artifact@v4
+        with: { name: book, path: target/book, retention-days: 7 }
+  action:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with: { go-version: stable, cache: false }
+      - run: go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+      - uses: actions/setup-python@v5
+        with: { python-version: "3.12" }
+      - run: pip install confluent-kafka
+      - uses: ./
+        with:
+          working-directory: examples/commit-before-flush
+          args: test.toml -- python fixed.py
   crates:
     runs-on: ubuntu-latest
     timeout-minutes: 60
