@@ -8,6 +8,7 @@ use std::time::Duration;
 use crate::address::LOOPBACK;
 use crate::cluster::{BrokerOptions, Cluster, Hosting, Ports, defaults};
 use crate::config::Config;
+use crate::error::NodeError;
 use crate::settings::Settings;
 
 /// Startup normally takes a fraction of a second.
@@ -29,7 +30,7 @@ impl Brokers {
         let mut cluster =
             Cluster::start(count, 1, ports, options, Hosting::Shared, None, None).await?;
         match tokio::time::timeout(STARTUP_TIMEOUT, cluster.ready()).await {
-            Ok(ready) => ready.map(|()| Brokers(cluster)),
+            Ok(ready) => Ok(ready.map(|()| Brokers(cluster))?),
             Err(_) => Err("timed out waiting for the brokers to start".to_owned()),
         }
     }
@@ -68,7 +69,7 @@ impl Brokers {
     /// # Errors
     /// Returns an error if its port is in use.
     pub async fn restart(&mut self, broker: usize) -> Result<(), String> {
-        self.0.start_broker(broker).await
+        Ok(self.0.start_broker(broker).await?)
     }
 
     /// Stops all brokers.
@@ -84,7 +85,7 @@ const SLOT: u16 = 10;
 
 /// Returns the first of `count` consecutive free ports. The ports must stay free until they are
 /// bound, so each process starts at a different block, and concurrent calls never try the same one.
-fn free(count: u16) -> Result<u16, String> {
+fn free(count: u16) -> Result<u16, NodeError> {
     static NEXT_PORT: AtomicU32 = AtomicU32::new(0);
     let slots = u32::from((PORTS.end - PORTS.start) / SLOT);
     let next_block = |_| {
@@ -94,5 +95,5 @@ fn free(count: u16) -> Result<u16, String> {
     };
     let is_free = |port: u16| TcpListener::bind((LOOPBACK, port)).is_ok();
     let found = (0..slots).map(next_block).find(|first| (*first..*first + count).all(is_free));
-    found.ok_or_else(|| format!("cannot find {count} consecutive free ports"))
+    found.ok_or(NodeError::NoBrokerPorts { count })
 }

@@ -12,6 +12,7 @@ use tokio::process::{Child as Process, Command};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
+use crate::error::NodeError;
 use crate::http::is_healthy;
 use crate::log::{self, warn};
 use crate::settings::PREFIX;
@@ -83,10 +84,10 @@ impl Child {
     ///
     /// # Errors
     /// Returns an error if the child failed to start. The child has logged the reason.
-    pub async fn started(&mut self) -> Result<(), String> {
+    pub async fn started(&mut self) -> Result<(), NodeError> {
         let started = self.supervisor.as_mut().and_then(|supervisor| supervisor.started.take());
         let Some(started) = started else { return Ok(()) };
-        started.await.map_err(|_| format!("{} failed to start", self.program.name))
+        started.await.map_err(|_| NodeError::ProcessFailed { name: self.program.name.to_string() })
     }
 
     pub async fn status(&self) -> Status {

@@ -20,6 +20,7 @@ use tokio::task::JoinSet;
 use crate::address::LOOPBACK;
 use crate::child::{Child, Program};
 use crate::disk::{Disk, Files, create_dir, save};
+use crate::error::{ListenerError, NodeError, SettingError, StorageError};
 use crate::http;
 use crate::log::warn;
 use crate::mailbox::{Clock, Handle};
@@ -134,7 +135,7 @@ fn listener(UpListener { name, protocol, .. }: &UpListener, at: Endpoint) -> Lis
 }
 
 /// Builds the acceptor for a broker's listener.
-fn acceptor(settings: &Settings, listener: &Listener) -> Result<Acceptor, String> {
+fn acceptor(settings: &Settings, listener: &Listener) -> Result<Acceptor, SettingError> {
     let limits = Arc::new(Limits::read(settings)?);
     Acceptor::new(settings, listener, Role::Broker, &limits, false)
 }
@@ -153,7 +154,7 @@ pub fn check_listener(
     ports: Ports,
     brokers: u16,
     options: ListenerOptions,
-) -> Result<Listener, String> {
+) -> Result<Listener, SettingError> {
     let ListenerOptions { processes, services, allow_unauthenticated } = options;
     validate(settings, Role::Broker)?;
     let up = up_listener(settings, ports.first)?;
@@ -165,7 +166,7 @@ pub fn check_listener(
     }
     if let Some(at) = up.advertised.as_ref().filter(|at| at.port.checked_add(brokers - 1).is_none())
     {
-        return Err(format!("advertised.listeners: {brokers} ports do not fit after {at}"));
+        return Err(ListenerError::PortsDoNotFit { brokers, at: at.clone() }.into());
     }
     let listener = listener(&up, ports.listen(1));
     if !allow_unauthenticated {
@@ -174,9 +175,7 @@ pub fn check_listener(
     acceptor(settings, &listener)?;
     if services && listener.protocol != Protocol::Plaintext {
         let protocol = listener.protocol.name();
-        return Err(format!(
-            "--services requires a PLAINTEXT listener, but the brokers use {protocol}"
-        ));
+        return Err(ListenerError::ServicesNeedPlaintext { protocol }.into());
     }
     if processes {
         Connectors::of_node(settings, Some(&listener), Vec::new())?;
@@ -194,11 +193,11 @@ impl Cluster {
         hosting: Hosting,
         data: Option<PathBuf>,
         record: Option<PathBuf>,
-    ) -> Result<Cluster, String> {
+    ) -> Result<Cluster, NodeError> {
         let BrokerOptions { config, settings, racks } = options;
         if let Some(dir) = &record {
             let created = std::fs::create_dir_all(dir);
-            created.map_err(|error| format!("{}: {error}", dir.display()))?;
+            created.map_err(|error| StorageError::Io { path: dir.to_path_buf(), source: error })?;
         }
         let voter_ports = match hosting {
             Hosting::Shared => vec![0; controllers.into()],
@@ -283,7 +282,7 @@ impl Cluster {
         Some((known::RACK, Arc::clone(&self.racks[index])))
     }
 
-    fn disk(&self, node: &str) -> Result<Disk, String> {
+    fn disk(&self, node: &str) -> Result<Disk, StorageError> {
         let files = |data: &PathBuf| Files::open(&data.join(node));
         let files = self.data.as_ref().map(files).transpose()?;
         Ok(files.map_or_else(Disk::default, |files| Disk::Files(Box::new(files))))
@@ -370,7 +369,7 @@ impl Cluster {
         )
     }
 
-    fn start_controller(&mut self, index: usize) -> Result<(), String> {
+    fn start_controller(&mut self, index: usize) -> Result<(), NodeError> {
         let voter = &self.voters[index];
         if let Hosting::Processes { .. } = self.hosting {
             let mut controller =
@@ -406,7 +405,7 @@ impl Cluster {
     }
 
     /// Starts a broker with the data of its previous incarnation.
-    pub async fn start_broker(&mut self, number: usize) -> Result<(), String> {
+    pub async fn start_broker(&mut self, number: usize) -> Result<(), NodeError> {
         match &mut self.brokers[number - 1] {
             Slot::Up { .. } => return Ok(()),
             Slot::Process(broker) => {
@@ -548,7 +547,7 @@ impl Cluster {
     }
 
     /// Waits until every broker is serving, then starts the services.
-    pub async fn ready(&mut self) -> Result<(), String> {
+    pub async fn ready(&mut self) -> Result<(), NodeError> {
         for slot in &mut self.brokers {
             if let Slot::Process(broker) = slot {
                 broker.started().await?;
@@ -576,17 +575,13 @@ fn restart_hint(number: usize) -> String {
 
 /// Finds free ports for the controllers, which only the nodes use. They are below the ephemeral
 /// range, so that a connection to a stopped controller cannot take the port as its source port.
-fn free_ports(count: u16) -> Result<Vec<u16>, String> {
+fn free_ports(count: u16) -> Result<Vec<u16>, NodeError> {
     const PORTS: std::ops::Range<u16> = 10_000..32_000;
     let offset = u16::try_from(std::process::id() % 2_000).expect("below 2000") * 11;
     let ports = PORTS.cycle().skip(offset.into()).take(PORTS.len());
     let free = |port: &u16| std::net::TcpListener::bind((LOOPBACK, *port)).is_ok();
     let found: Vec<u16> = ports.filter(free).take(count.into()).collect();
-    if found.len() == usize::from(count) {
-        Ok(found)
-    } else {
-        Err("cannot find free ports for the controllers".to_owned())
-    }
+    if found.len() == usize::from(count) { Ok(found) } else { Err(NodeError::NoControllerPorts) }
 }
 
 /// Returns whether any broker has partitions in this directory.
@@ -600,17 +595,17 @@ fn has_records(data: &Path) -> bool {
 
 /// Checks that the number of controllers is unchanged, and that a majority still have their data.
 /// Otherwise an empty controller could be elected, and the brokers would delete all their logs.
-fn check_controllers(data: &Path, controllers: u16) -> Result<(), String> {
-    let (path, shown) = (data.join("controllers"), data.display());
-    let failed = |error| format!("{}: {error}", path.display());
+fn check_controllers(data: &Path, controllers: u16) -> Result<(), StorageError> {
+    let path = data.join("controllers");
+    let failed = |error| StorageError::Io { path: path.to_path_buf(), source: error };
     let is_known = match std::fs::read_to_string(&path) {
         Ok(found) if found.trim() == controllers.to_string() => true,
         Ok(found) => {
             let found = found.trim();
-            return Err(format!(
-                "{shown} was created with --controllers {found}; use the same value, or another \
-                 --data directory"
-            ));
+            return Err(StorageError::ControllerCountChanged {
+                path: data.into(),
+                found: found.to_string(),
+            });
         }
         Err(error) if error.kind() == ErrorKind::NotFound => false,
         Err(error) => return Err(failed(error)),
@@ -618,11 +613,7 @@ fn check_controllers(data: &Path, controllers: u16) -> Result<(), String> {
     let log = |number| data.join(format!("controller-{number}/__cluster_metadata-0"));
     let stored = (1..=controllers).filter(|number| log(*number).exists()).count();
     if has_records(data) && stored <= usize::from(controllers / 2) {
-        return Err(format!(
-            "{shown}: the brokers have records, but only {stored} of {controllers} controller \
-             directories (controller-1, ..) exist, so starting would delete the records; restore \
-             those directories, or use another --data directory"
-        ));
+        return Err(StorageError::ControllersMissing { path: data.into(), stored, controllers });
     }
     if !is_known {
         create_dir(data).map_err(failed)?;
@@ -632,14 +623,10 @@ fn check_controllers(data: &Path, controllers: u16) -> Result<(), String> {
 }
 
 /// Checks that no existing broker is left out, because any of them may hold replicas.
-fn check_brokers(data: &Path, brokers: u16) -> Result<(), String> {
+fn check_brokers(data: &Path, brokers: u16) -> Result<(), StorageError> {
     let stored = (1..).take_while(|number| data.join(format!("broker-{number}")).exists()).count();
     if stored <= usize::from(brokers) {
         return Ok(());
     }
-    Err(format!(
-        "{} contains the data of {stored} brokers; start it with --brokers {stored} or more, or \
-         use another --data directory",
-        data.display()
-    ))
+    Err(StorageError::TooFewBrokers { path: data.to_path_buf(), stored })
 }

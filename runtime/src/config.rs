@@ -9,6 +9,7 @@ use seedlog::ids::Endpoint;
 use seedlog::time::Duration;
 
 use crate::address::endpoints;
+use crate::error::SettingError;
 use crate::security::{CLIENT_SECURITY_SETTINGS, Connector};
 use crate::settings::{Settings, environment_variables, lines};
 
@@ -125,7 +126,7 @@ impl Config {
     }
 
     /// Validates the settings and applies them to the defaults.
-    pub(crate) fn resolve(&self) -> Result<Resolved, String> {
+    pub(crate) fn resolve(&self) -> Result<Resolved, SettingError> {
         let mut resolved = Resolved {
             bootstrap: endpoints("127.0.0.1:9092")?,
             client_id: None,
@@ -146,7 +147,7 @@ impl Config {
             if CLIENT_SECURITY_SETTINGS.contains(&&**name) {
                 security.put(name, value, source.clone());
             } else {
-                resolved.set(name, value).map_err(|reason| format!("{source}: {reason}"))?;
+                resolved.set(name, value).map_err(|reason| reason.at(source))?;
             }
         }
         resolved.connector = Connector::of_client(&security)?;
@@ -180,7 +181,7 @@ impl Resolved {
         (self.consumer.reconnect_backoff, self.consumer.reconnect_backoff_max) = (base, max);
     }
 
-    fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
+    fn set(&mut self, name: &str, value: &str) -> Result<(), SettingError> {
         match name {
             "bootstrap.servers" => self.bootstrap = endpoints(value)?,
             "client.id" => self.client_id = Some(value.into()),
@@ -191,7 +192,7 @@ impl Resolved {
         Ok(())
     }
 
-    fn set_client(&mut self, name: &str, value: &str) -> Result<(), String> {
+    fn set_client(&mut self, name: &str, value: &str) -> Result<(), SettingError> {
         let strip = |prefix: &str| name.strip_prefix(prefix).filter(|_| !is_known(name));
         let (names, base_name) = match (strip("producer."), strip("consumer.")) {
             (Some(suffix), _) => (ProducerConfig::NAMES.to_vec(), suffix),
@@ -199,17 +200,20 @@ impl Resolved {
             (None, None) => (known().collect(), name),
         };
         if !names.contains(&base_name) {
-            return Err(format!("{name}: unknown setting; {}", suggestion(base_name, &names)));
+            return Err(SettingError::Unknown {
+                name: name.to_string(),
+                hint: suggestion(base_name, &names),
+            });
         }
         let is_for = |client: &str| name == base_name || name.starts_with(client);
         if is_for("producer.") && ProducerConfig::NAMES.contains(&base_name) {
-            self.producer.set(base_name, value)?;
+            self.producer.set(base_name, value).map_err(SettingError::Rejected)?;
         }
         if is_for("consumer.") && ConsumerConfig::NAMES.contains(&base_name) {
-            self.consumer.set(base_name, value)?;
+            self.consumer.set(base_name, value).map_err(SettingError::Rejected)?;
         }
         if name == base_name && AppConfig::NAMES.contains(&base_name) {
-            self.app.set(base_name, value)?;
+            self.app.set(base_name, value).map_err(SettingError::Rejected)?;
         }
         Ok(())
     }
@@ -221,10 +225,10 @@ mod tests {
 
     use super::*;
 
-    fn of(variables: &[(&str, &str)]) -> Result<Resolved, String> {
+    fn of(variables: &[(&str, &str)]) -> Result<Resolved, SettingError> {
         let variables = variables.iter().map(|(name, value)| ((*name).into(), (*value).into()));
         let config = Config::new().set("acks", "all").set("workers", "2");
-        config.environment_of(variables)?.resolve()
+        config.environment_of(variables).expect("no file is read").resolve()
     }
 
     #[test]
@@ -256,18 +260,25 @@ mod tests {
 
     #[test]
     fn errors_name_the_source_of_the_setting() {
-        let error_of =
-            |variables: &[(&str, &str)]| of(variables).err().expect("the input is invalid");
+        let error_of = |variables: &[(&str, &str)]| {
+            of(variables).err().expect("the input is invalid").to_string()
+        };
         let reason = error_of(&[("KAFKA_PRODUCER_AKCS", "1")]);
         assert!(reason.starts_with("environment variable KAFKA_PRODUCER_AKCS: "), "{reason}");
         assert!(reason.ends_with("did you mean \"acks\"?"), "{reason}");
         let reason = error_of(&[("KAFKA_WORKERS", "many")]);
         assert!(
-            reason.starts_with("environment variable KAFKA_WORKERS: workers = \"many\": "),
+            reason
+                .to_string()
+                .starts_with("environment variable KAFKA_WORKERS: workers = \"many\": "),
             "{reason}"
         );
-        let reason =
-            Config::new().set("linger", "0").resolve().err().expect("the input is invalid");
+        let reason = Config::new()
+            .set("linger", "0")
+            .resolve()
+            .err()
+            .expect("the input is invalid")
+            .to_string();
         assert!(reason.starts_with("in the program: linger: unknown setting; "), "{reason}");
     }
 }

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 
 use seedlog::access::ScramMechanism;
 
+use crate::error::{SaslError, SettingError};
+
 /// A supported SASL mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mechanism {
@@ -34,10 +36,12 @@ impl Mechanism {
         }
     }
 
-    pub fn read(name: &str) -> Result<Mechanism, String> {
+    pub fn read(name: &str) -> Result<Mechanism, SettingError> {
         let found = Mechanism::ALL.into_iter().find(|mechanism| mechanism.name() == name.trim());
         let all = Mechanism::ALL.map(Mechanism::name).join(", ");
-        found.ok_or_else(|| format!("SASL mechanism {name} is not supported; use one of {all}"))
+        found.ok_or_else(|| {
+            SaslError::UnsupportedMechanism { name: name.to_string(), supported: all }.into()
+        })
     }
 }
 
@@ -50,15 +54,14 @@ const USER: &str = "user_";
 
 impl Jaas {
     /// Parses the JAAS configuration of a mechanism. Errors never include option values.
-    pub fn read(text: &str, mechanism: Mechanism) -> Result<Jaas, String> {
+    pub fn read(text: &str, mechanism: Mechanism) -> Result<Jaas, SettingError> {
         let module = mechanism.module();
-        let expected = || format!("expected {module} required username=\"..\" password=\"..\";");
         let mut tokens = Tokens(text);
         let (given, flag) = (tokens.next(), tokens.next());
         let flags = ["required", "requisite", "sufficient", "optional"];
         let is_flag = |flag: String| flags.contains(&&*flag.to_lowercase());
         if given.as_deref() != Some(module) || !flag.is_some_and(is_flag) {
-            return Err(expected());
+            return Err(SaslError::InvalidJaas { module }.into());
         }
         let mut options = BTreeMap::new();
         loop {
@@ -66,10 +69,11 @@ impl Jaas {
                 (Some(";"), None) => return Ok(Jaas(options)),
                 (Some(name), Some("=")) => {
                     let value = tokens.next().filter(|value| value != ";");
-                    let value = value.ok_or_else(|| format!("{name} has no value"))?;
+                    let value = value
+                        .ok_or_else(|| SaslError::EmptyJaasOption { name: name.to_string() })?;
                     options.insert(name.to_owned(), value);
                 }
-                _ => return Err(format!("{}, ending with a semicolon", expected())),
+                _ => return Err(SaslError::UnterminatedJaas { module }.into()),
             }
         }
     }
@@ -151,9 +155,15 @@ mod tests {
         ] {
             let error = Jaas::read(&format!("{PLAIN}{rest}"), Mechanism::Plain);
             let error = error.err().expect("the input is invalid");
-            assert!(!error.contains("secret"), "{error}");
+            assert!(!error.to_string().contains("secret"), "{error}");
         }
         let other = Jaas::read("a.ScramLoginModule required;", Mechanism::Plain);
-        assert!(other.err().expect("the module belongs to another mechanism").contains(PLAIN));
+        assert!(
+            other
+                .err()
+                .expect("the module belongs to another mechanism")
+                .to_string()
+                .contains(PLAIN)
+        );
     }
 }

@@ -14,6 +14,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 
+use crate::error::NodeError;
 use crate::mailbox::{Handle, NodeMessage};
 use crate::signal::shutdown_signal;
 use crate::{descriptors, socket};
@@ -26,7 +27,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// Binds the HTTP address, if there is one.
-pub async fn bind(at: Option<&Endpoint>) -> Result<Option<TcpListener>, String> {
+pub async fn bind(at: Option<&Endpoint>) -> Result<Option<TcpListener>, NodeError> {
     match at {
         Some(at) => socket::bind(at).await.map(Some),
         None => Ok(None),

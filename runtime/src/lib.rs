@@ -28,6 +28,7 @@ mod credentials;
 mod descriptors;
 mod disk;
 mod entropy;
+mod error;
 mod http;
 mod log;
 mod mailbox;

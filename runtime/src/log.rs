@@ -13,6 +13,8 @@ use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 
+use crate::error::SettingError;
+
 /// The environment variable equivalent to `--log`.
 pub const VARIABLE: &str = "SEEDLOG_LOG";
 
@@ -30,9 +32,9 @@ impl Default for Log {
 }
 
 impl FromStr for Log {
-    type Err = String;
+    type Err = SettingError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, SettingError> {
         let mut log = Log::default();
         for word in text.split(',') {
             match word.trim() {
@@ -42,10 +44,7 @@ impl FromStr for Log {
                 "info" => log.level = Level::INFO,
                 "debug" => log.level = Level::DEBUG,
                 _ => {
-                    return Err(format!(
-                        "{word:?}: expected text or json, or a level (warn, info or debug), such \
-                         as json,info"
-                    ));
+                    return Err(SettingError::InvalidLogOption { word: word.to_string() });
                 }
             }
         }
@@ -67,7 +66,7 @@ static NODE: OnceLock<String> = OnceLock::new();
 static PROMPT_PRINTER: OnceLock<mpsc::Sender<String>> = OnceLock::new();
 
 /// Initializes logging from `--log`, or else from the environment.
-pub fn open(given: Option<Log>) -> Result<(), String> {
+pub fn open(given: Option<Log>) -> Result<(), SettingError> {
     let is_first = open_as(given)?;
     assert!(is_first, "logging should be initialized only once");
     Ok(())
@@ -79,15 +78,15 @@ pub fn open(given: Option<Log>) -> Result<(), String> {
 /// # Errors
 /// Returns an error if `SEEDLOG_LOG` is invalid.
 pub fn open_once() -> Result<(), String> {
-    open_as(None).map(drop)
+    open_as(None)?;
+    Ok(())
 }
 
 /// Returns whether this call has opened the log.
-pub fn open_as(given: Option<Log>) -> Result<bool, String> {
+pub fn open_as(given: Option<Log>) -> Result<bool, SettingError> {
     let of_environment = || match std::env::var(VARIABLE) {
-        Ok(text) => {
-            text.parse().map_err(|reason| format!("environment variable {VARIABLE}: {reason}"))
-        }
+        Ok(text) => Log::from_str(text.as_str())
+            .map_err(|error| error.at(format!("environment variable {VARIABLE}"))),
         Err(_) => Ok(Log::default()),
     };
     let log = given.map_or_else(of_environment, Ok)?;
@@ -251,6 +250,6 @@ mod tests {
             assert_eq!(log_of(log), log_of(text));
         }
         let error = "jsn".parse::<Log>().expect_err("the input is invalid");
-        assert!(error.starts_with("\"jsn\": expected text or json"), "{error}");
+        assert!(error.to_string().starts_with("\"jsn\": expected text or json"), "{error}");
     }
 }

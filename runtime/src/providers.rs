@@ -5,6 +5,8 @@ use std::path::Path;
 
 use seedlog::config::known::items;
 
+use crate::error::SettingError;
+
 /// The setting that lists the providers, and the prefix of their own settings.
 const PROVIDERS: &str = "config.providers";
 
@@ -15,7 +17,7 @@ const PACKAGE: &str = "org.apache.kafka.common.config.provider.";
 pub type Entry = (String, String, String);
 
 /// Reads the settings in a properties file.
-type ReadFile = fn(&Path) -> Result<Vec<Entry>, String>;
+type ReadFile = fn(&Path) -> Result<Vec<Entry>, SettingError>;
 
 /// The class of each declared provider.
 pub struct Providers(BTreeMap<String, String>);
@@ -41,7 +43,7 @@ impl Providers {
     }
 
     /// Replaces the references to declared providers, and leaves all other text unchanged.
-    pub fn resolve(&self, mut rest: &str, read_file: ReadFile) -> Result<String, String> {
+    pub fn resolve(&self, mut rest: &str, read_file: ReadFile) -> Result<String, SettingError> {
         let mut resolved = String::new();
         while let Some((before, behind)) = rest.split_once("${")
             && let Some((reference, after)) = behind.split_once('}')
@@ -49,7 +51,7 @@ impl Providers {
             let declared =
                 reference.split_once(':').and_then(|(name, key)| Some((self.0.get(name)?, key)));
             let value = declared.map(|(class, key)| look_up(class, key, read_file)).transpose();
-            let value = value.map_err(|reason| format!("${{{reference}}}: {reason}"))?;
+            let value = value.map_err(|reason| reason.at(format!("${{{reference}}}")))?;
             resolved += before;
             resolved += &value.unwrap_or_else(|| format!("${{{reference}}}"));
             rest = after;
@@ -59,21 +61,23 @@ impl Providers {
 }
 
 /// Returns the value of `[PATH:]KEY` from a provider.
-fn look_up(class: &str, reference: &str, read_file: ReadFile) -> Result<String, String> {
+fn look_up(class: &str, reference: &str, read_file: ReadFile) -> Result<String, SettingError> {
     let (path, key) = reference.split_once(':').unwrap_or(("", reference));
     match class.strip_prefix(PACKAGE) {
-        Some("EnvVarConfigProvider") => std::env::var(key).map_err(|error| error.to_string()),
+        Some("EnvVarConfigProvider") => std::env::var(key).map_err(SettingError::Variable),
         Some("FileConfigProvider") => {
             let found = read_file(Path::new(path))?.into_iter().rfind(|(name, ..)| name == key);
-            found.map(|(_, value, _)| value).ok_or_else(|| format!("{path} does not set {key}"))
+            found.map(|(_, value, _)| value).ok_or_else(|| SettingError::MissingKey {
+                path: path.to_string(),
+                key: key.to_string(),
+            })
         }
         Some("DirectoryConfigProvider") => {
-            std::fs::read_to_string(Path::new(path).join(key)).map_err(|error| error.to_string())
+            std::fs::read_to_string(Path::new(path).join(key)).map_err(SettingError::ProviderFile)
         }
-        Some(_) | None => Err(format!(
-            "the provider class {class:?} is not supported; use EnvVarConfigProvider, \
-             FileConfigProvider or DirectoryConfigProvider of {}",
-            PACKAGE.trim_end_matches('.')
-        )),
+        Some(_) | None => Err(SettingError::UnsupportedProvider {
+            class: class.to_string(),
+            package: PACKAGE.trim_end_matches('.'),
+        }),
     }
 }

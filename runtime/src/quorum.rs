@@ -15,6 +15,7 @@ use seedlog::ids::{Endpoint, NodeId};
 
 use crate::disk::save;
 use crate::entropy::random_bytes;
+use crate::error::StorageError;
 
 /// The controller directory IDs that a broker has seen.
 pub struct ControllerDirectories {
@@ -31,9 +32,9 @@ struct KnownDirectories {
 }
 
 /// Returns the ID of a controller's directory, creating it on the first start.
-pub fn directory_id(data: &Path) -> Result<String, String> {
+pub fn directory_id(data: &Path) -> Result<String, StorageError> {
     let file = data.join("directory-id");
-    let failed = |error| format!("{}: {error}", file.display());
+    let failed = |error| StorageError::Io { path: file.to_path_buf(), source: error };
     match std::fs::read_to_string(&file) {
         Ok(id) => Ok(id.trim().to_owned()),
         Err(error) if error.kind() == ErrorKind::NotFound => {
@@ -47,12 +48,12 @@ pub fn directory_id(data: &Path) -> Result<String, String> {
 
 impl ControllerDirectories {
     /// Loads the IDs stored in a broker's data directory.
-    pub fn open(voters: &[Voter], data: &Path) -> Result<ControllerDirectories, String> {
+    pub fn open(voters: &[Voter], data: &Path) -> Result<ControllerDirectories, StorageError> {
         let file = data.join("controllers");
         let text = match std::fs::read_to_string(&file) {
             Ok(text) => text,
             Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
-            Err(error) => return Err(format!("{}: {error}", file.display())),
+            Err(error) => return Err(StorageError::Io { path: file.to_path_buf(), source: error }),
         };
         let line = |line: &str| {
             let (node, id) = line.split_once(' ')?;
@@ -75,7 +76,7 @@ impl ControllerDirectories {
     ///
     /// # Errors
     /// Returns an error if the ID has changed and the controller cannot be trusted.
-    pub fn verify(&self, at: &Endpoint, id: &str) -> Result<(), String> {
+    pub fn verify(&self, at: &Endpoint, id: &str) -> Result<(), StorageError> {
         let Some((_, node)) = self.voters.iter().find(|(voter, _)| voter == at) else {
             return Ok(());
         };
@@ -95,12 +96,7 @@ impl ControllerDirectories {
             }
         };
         if !is_trusted {
-            let file = self.file.display();
-            return Err(format!(
-                "controller {node} has a different data directory than before, so it has no \
-                 metadata for this broker's records; restart it with its original directory. If \
-                 that is lost and the records may be deleted, remove {file}"
-            ));
+            return Err(StorageError::ControllerReplaced { node: *node, path: self.file.clone() });
         }
         if known.is_none() {
             same.insert(*node);
@@ -109,7 +105,7 @@ impl ControllerDirectories {
         let lines = directories.iter().map(|(node, id)| format!("{node} {id}\n"));
         let text = lines.collect::<String>();
         save(&self.file, text.as_bytes())
-            .map_err(|error| format!("{}: {error}", self.file.display()))
+            .map_err(|error| StorageError::Io { path: self.file.to_path_buf(), source: error })
     }
 }
 

@@ -14,6 +14,7 @@ use seedlog::time::Now;
 use seedlog_recording::{HEAD, Start, Writer, end_of};
 
 use crate::disk::hold;
+use crate::error::StorageError;
 use crate::log::warn;
 
 /// The maximum number of queued bytes. Beyond it, the machine blocks until the writer catches up.
@@ -51,20 +52,14 @@ impl Recorder {
     ///
     /// # Errors
     /// Returns an error if the file cannot be written or is not a recording.
-    pub fn open(path: &Path, start: Start) -> Result<Recorder, String> {
-        let at = |error| {
-            let file_name = path.display();
-            format!("cannot write to {file_name}: {error}; pass a writable path to --record")
-        };
+    pub fn open(path: &Path, start: Start) -> Result<Recorder, StorageError> {
+        let at = |error| StorageError::UnwritableRecording { path: path.into(), source: error };
         let file = File::options().read(true).write(true).create(true).truncate(false).open(path);
         let mut file = file.map_err(at)?;
         hold(&file, path)?;
         let end = end_of(&file).map_err(at)?;
         if end.is_none() && file.metadata().map_err(at)?.len() > 0 {
-            let file_name = path.display();
-            return Err(format!(
-                "{file_name} exists and is not a recording; pass another path to --record"
-            ));
+            return Err(StorageError::NotARecording { path: path.into() });
         }
         // Drop an incomplete last block.
         file.set_len(end.unwrap_or(0)).map_err(at)?;
@@ -212,7 +207,10 @@ mod tests {
         let path = std::env::temp_dir().join(format!("seedlog-{}.rec", std::process::id()));
         std::fs::write(&path, "mine").expect("the write should succeed");
         let error = Recorder::open(&path, start()).err().expect("it should be rejected");
-        assert!(error.ends_with("is not a recording; pass another path to --record"), "{error}");
+        assert!(
+            error.to_string().ends_with("is not a recording; pass another path to --record"),
+            "{error}"
+        );
         assert_eq!(std::fs::read(&path).expect("it should exist"), b"mine");
         std::fs::remove_file(&path).expect("the file should be removed");
     }

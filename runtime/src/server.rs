@@ -19,6 +19,7 @@ use tokio::task::JoinHandle;
 
 use crate::disk::Disk;
 use crate::entropy::seed;
+use crate::error::{NodeError, StorageError};
 use crate::mailbox::{Clock, Handle, NodeMessage};
 use crate::metrics::Metrics;
 use crate::node::{Network, Node, View};
@@ -82,35 +83,23 @@ pub fn stop_reason(ended: Option<&Ended>) -> &'static str {
 }
 
 /// Rejects the data directory of another node, whose records this node would delete.
-fn check_owner(disk_state: &Survived, node: NodeId) -> Result<(), String> {
+fn check_owner(disk_state: &Survived, node: NodeId) -> Result<(), StorageError> {
     let Some(file) = disk_state.file(FileKey::MetaProperties) else { return Ok(()) };
     match MetaProperties::decode(file) {
         Some(found) if found.node == node => Ok(()),
-        Some(found) => Err(format!(
-            "the data directory belongs to node {} (meta.properties), but this is node {node}; \
-             correct --data or --id",
-            found.node
-        )),
-        None => {
-            Err("meta.properties in the data directory is corrupt, so the owner of its records is \
-             unknown; restore the file from a backup"
-                .to_owned())
-        }
+        Some(found) => Err(StorageError::OtherOwner { owner: found.node, node }),
+        None => Err(StorageError::CorruptMetaProperties),
     }
 }
 
 impl NodeContext {
     /// Checks that an authorizer has super users. Nodes that connect over sockets need to be
     /// authorized before any ACL can exist.
-    fn check_access(&self) -> Result<(), String> {
+    fn check_access(&self) -> Result<(), NodeError> {
         let is_only_node =
             matches!(self.network, Network::Sockets(_)) && self.config.authorizer().is_some();
         if is_only_node && self.config.super_users.0.is_empty() {
-            return Err(
-                "authorizer.class.name requires super.users; list the nodes' own principals as \
-                 User:NAME, or User:ANONYMOUS if they do not authenticate"
-                    .to_owned(),
-            );
+            return Err(NodeError::NoSuperUsers);
         }
         Ok(())
     }
@@ -135,7 +124,7 @@ impl NodeContext {
         setup: Setup,
         seed: [u8; 32],
         disk_state: &Survived,
-    ) -> Result<Recorder, String> {
+    ) -> Result<Recorder, StorageError> {
         let Some(path) = &self.record else { return Ok(Recorder::default()) };
         let (release, disk_state) = (env!("CARGO_PKG_VERSION").to_owned(), disk_state.clone());
         Recorder::open(path, Start { release, setup, seed, survived: disk_state })
@@ -148,7 +137,7 @@ impl NodeContext {
         voter: &Voter,
         mut disk: Disk,
         with_brokers: bool,
-    ) -> Result<Running, String> {
+    ) -> Result<Running, NodeError> {
         self.check_access()?;
         let Voter { key: ReplicaKey { node, directory }, endpoint } = voter.clone();
         let (mailbox, inbox) = mpsc::unbounded_channel();
@@ -200,7 +189,7 @@ impl NodeContext {
         endpoint: Endpoint,
         listeners: Listeners,
         disk: &mut Disk,
-    ) -> Result<Running, String> {
+    ) -> Result<Running, NodeError> {
         self.check_access()?;
         let (mailbox, inbox) = mpsc::unbounded_channel();
         let mut disk_state = disk.recover(&mailbox)?;

@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use seedlog::ids::Endpoint;
 
 use crate::child::{Child, Program};
+use crate::error::NodeError;
 
 pub const SERVICES: [&str; 2] = ["producer", "consumer"];
 
@@ -49,7 +50,7 @@ impl Services {
     }
 
     /// Starts a service, if it exists, and waits until it is listening.
-    pub async fn start(&mut self, name: &str) -> Result<(), String> {
+    pub async fn start(&mut self, name: &str) -> Result<(), NodeError> {
         let Some(child) = self.child(name) else { return Ok(()) };
         child.start(&[]);
         child.started().await

@@ -12,6 +12,7 @@ use seedlog::config::{BrokerConfig, Pair, is_misspelled, known};
 use toml::de::{DeTable, DeValue};
 
 use crate::credentials::{Jaas, Mechanism};
+use crate::error::SettingError;
 use crate::providers::{Entry, Providers};
 
 /// The prefix of environment variables that hold settings. The name follows in upper case, with `_`
@@ -93,18 +94,19 @@ fn may_ignore(name: &str) -> bool {
         && !plain.split('.').any(|word| SECURITY_WORDS.contains(&word))
         && !["ssl", "sasl", "listener", "advertised.listener", "allow.everyone"]
             .iter()
-            .any(|it| plain.starts_with(it))
+            .any(|prefix| plain.starts_with(prefix))
         && !is_misspelled(&plain, &BrokerConfig::all_names())
 }
 
 /// Parses `name=value` for a server or one of its listeners.
-fn pair(text: &str) -> Result<Pair, String> {
-    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
+fn pair(text: &str) -> Result<Pair, SettingError> {
+    let (name, value) = text.split_once('=').ok_or(SettingError::NotAPair)?;
     let name = name.trim();
     if base_name(name).is_empty() {
-        return Err(format!("expected {LISTENER_PREFIX}NAME.SETTING"));
+        return Err(SettingError::NoSettingAfterListener);
     }
-    let (_, value) = BrokerConfig::pair(&format!("{}={value}", base_name(name)))?;
+    let (_, value) = BrokerConfig::pair(&format!("{}={value}", base_name(name)))
+        .map_err(SettingError::Rejected)?;
     // Kafka uses lower-case listener names in these prefixes.
     let key = if name.starts_with(LISTENER_PREFIX) { name.to_lowercase() } else { name.to_owned() };
     Ok((key, value))
@@ -121,7 +123,7 @@ fn must_hide(name: &str, value: &str) -> bool {
 /// Parses a `--set` argument. Config providers and their references are validated later, when all
 /// providers are known.
 #[cfg(feature = "cli")]
-pub fn argument(text: &str) -> Result<Pair, String> {
+pub fn argument(text: &str) -> Result<Pair, SettingError> {
     let is_deferred = |name, value: &str| value.contains("${") || Providers::is_declaration(name);
     pair(text).or_else(|reason| match text.split_once('=') {
         Some((name, value)) if is_deferred(name, value) => Ok((name.into(), value.into())),
@@ -137,13 +139,16 @@ pub struct SourcedValue {
 }
 
 impl SourcedValue {
-    pub fn parse<T>(&self, read: impl FnOnce(&str) -> Result<T, String>) -> Result<T, String> {
+    pub fn parse<T>(
+        &self,
+        read: impl FnOnce(&str) -> Result<T, SettingError>,
+    ) -> Result<T, SettingError> {
         read(&self.value).map_err(|reason| self.error(reason))
     }
 
     /// Formats an error about this value, prefixed with its source.
-    pub fn error(&self, reason: impl std::fmt::Display) -> String {
-        format!("{}: {reason}", self.location)
+    pub fn error(&self, reason: impl Into<SettingError>) -> SettingError {
+        reason.into().at(&self.location)
     }
 }
 
@@ -166,12 +171,14 @@ impl<'a> Scope<'a> {
         self.prefixed(name).or_else(|| self.settings.get(name))
     }
 
-    pub fn number<T: FromStr>(self, name: &str, default: T) -> Result<T, String> {
-        let read = |text: &str| text.trim().parse().map_err(|_| format!("{name} must be a number"));
+    pub fn number<T: FromStr>(self, name: &str, default: T) -> Result<T, SettingError> {
+        let read = |text: &str| {
+            text.trim().parse().map_err(|_| SettingError::NotNumeric { name: name.to_string() })
+        };
         self.get(name).map_or(Ok(default), |given| given.parse(read))
     }
 
-    pub fn millis(self, name: &str, default: u64) -> Result<Duration, String> {
+    pub fn millis(self, name: &str, default: u64) -> Result<Duration, SettingError> {
         self.number(name, default).map(Duration::from_millis)
     }
 
@@ -184,7 +191,7 @@ impl<'a> Scope<'a> {
         format!("{LISTENER_PREFIX}{scope}.{JAAS}")
     }
 
-    pub fn jaas(self, mechanism: Mechanism) -> Result<Option<Jaas>, String> {
+    pub fn jaas(self, mechanism: Mechanism) -> Result<Option<Jaas>, SettingError> {
         let given = self.settings.get(&self.jaas_name(mechanism));
         given.map(|given| given.parse(|text| Jaas::read(text, mechanism))).transpose()
     }
@@ -205,7 +212,7 @@ pub struct Settings {
 impl Settings {
     /// Merges the file, the environment and the `--set` arguments. Later sources take precedence.
     #[cfg(feature = "cli")]
-    pub fn load(file: Option<&Path>, arguments: &[Pair]) -> Result<Settings, String> {
+    pub fn load(file: Option<&Path>, arguments: &[Pair]) -> Result<Settings, SettingError> {
         let mut others = from_variables(environment_variables());
         others.extend(arguments.iter().map(|(name, value)| {
             let shown = if must_hide(name, value) { String::new() } else { format!("={value}") };
@@ -221,7 +228,7 @@ impl Settings {
         self.argument_names.iter().any(|other| other == name)
     }
 
-    fn merge(mut file: Vec<Entry>, others: Vec<Entry>) -> Result<Settings, String> {
+    fn merge(mut file: Vec<Entry>, others: Vec<Entry>) -> Result<Settings, SettingError> {
         let providers = Providers::read(file.iter().chain(&others));
         let is_foreign =
             |(name, ..): &mut Entry| may_ignore(name) && !Providers::is_declaration(name);
@@ -234,9 +241,9 @@ impl Settings {
             }
             let value = providers.resolve(&value, lines);
             let parsed = value.and_then(|value| pair(&format!("{name}={value}")));
-            let (name, value) = parsed.map_err(|error| match error.contains(&name) {
-                true => format!("{location}: {error}"),
-                false => format!("{location}: {name}: {error}"),
+            let (name, value) = parsed.map_err(|error| {
+                let has_name = error.to_string().contains(&name);
+                if has_name { error.at(&location) } else { error.at(&name).at(&location) }
             })?;
             settings.values.insert(name, SourcedValue { value, location });
         }
@@ -264,10 +271,12 @@ impl Settings {
     }
 
     /// Applies the settings to the core's configuration, except for per-listener ones.
-    pub fn apply(&self, config: &mut BrokerConfig) -> Result<(), String> {
+    pub fn apply(&self, config: &mut BrokerConfig) -> Result<(), SettingError> {
         let mut of_all = self.values.iter().filter(|(name, _)| !name.starts_with(LISTENER_PREFIX));
         of_all.try_for_each(|(name, given)| {
-            config.set(name, &given.value).map_err(|reason| given.error(reason))
+            config
+                .set(name, &given.value)
+                .map_err(|reason| given.error(SettingError::Rejected(reason)))
         })
     }
 
@@ -289,16 +298,18 @@ fn from_variables(variables: impl IntoIterator<Item = (String, String)>) -> Vec<
 }
 
 /// Reads a settings file. Returns the name, value and `file:line` of each setting.
-pub fn lines(path: &Path) -> Result<Vec<Entry>, String> {
+pub fn lines(path: &Path) -> Result<Vec<Entry>, SettingError> {
     let shown = path.display();
-    let bytes = std::fs::read(path).map_err(|error| format!("{shown}: {error}"))?;
+    let bytes = std::fs::read(path)
+        .map_err(|error| SettingError::Unreadable { path: path.into(), source: error })?;
     if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) {
-        return Err(format!("{shown}: the file is UTF-16; save it as UTF-8"));
+        return Err(SettingError::Utf16 { path: path.into() });
     }
     let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
     let is_toml = path.extension().is_some_and(|kind| kind.eq_ignore_ascii_case("toml"));
     let items = if is_toml { from_toml(bytes) } else { from_properties(bytes) };
-    let items = items.map_err(|(line, reason)| format!("{shown}:{line}: {reason}"))?;
+    let items =
+        items.map_err(|(line, reason)| SettingError::Syntax { path: path.into(), line, reason })?;
     let with_source = |(line, name, value)| (name, value, format!("{shown}:{line}"));
     Ok(items.into_iter().map(with_source).collect())
 }
@@ -381,7 +392,7 @@ mod tests {
         let settings = lines(&path).and_then(|file| Settings::merge(file, Vec::new()));
         std::fs::remove_file(&path).expect("the file should be removed");
         settings.map_err(|error| {
-            error.split_once(name).expect("the error should name the file").1.to_owned()
+            error.to_string().split_once(name).expect("the error should name the file").1.to_owned()
         })
     }
 
@@ -435,7 +446,9 @@ mod tests {
         let settings = merged("SEEDLOG_SET_LOG_RETENTION_MS").expect("the input is valid");
         assert_eq!((settings.values.len(), retention(&settings)), (2, "5"));
         let error = merged("SEEDLOG_SET_LOG_RETENTOIN_MS").expect_err("the name is misspelled");
-        assert!(error.starts_with("environment variable SEEDLOG_SET_LOG_RETENTOIN_MS: "));
+        assert!(
+            error.to_string().starts_with("environment variable SEEDLOG_SET_LOG_RETENTOIN_MS: ")
+        );
     }
 
     #[test]
@@ -451,7 +464,7 @@ mod tests {
             "listener.name.ssl.own",
             "num.partition",
         ] {
-            assert!(merged(name).expect_err(name).contains(name));
+            assert!(merged(name).expect_err(name).to_string().contains(name));
         }
     }
 
@@ -468,9 +481,17 @@ mod tests {
         };
         assert_eq!(retention(&merged("1${own:FILE:days}0").expect("the key exists")), "170");
         assert!(
-            merged("${own:FILE:weeks}").expect_err("no such key").contains("does not set weeks")
+            merged("${own:FILE:weeks}")
+                .expect_err("no such key")
+                .to_string()
+                .contains("does not set weeks")
         );
-        assert!(merged("${other:days}").expect_err("no provider").contains("\"${other:days}\""));
+        assert!(
+            merged("${other:days}")
+                .expect_err("no provider")
+                .to_string()
+                .contains("\"${other:days}\"")
+        );
         std::fs::remove_file(&path).expect("the file should be removed");
     }
 }

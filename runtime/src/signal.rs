@@ -2,9 +2,11 @@
 
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::error::NodeError;
+
 /// Waits for SIGTERM or Ctrl-C.
-pub async fn shutdown_signal() -> Result<(), String> {
-    let mut terminate = signal(SignalKind::terminate()).map_err(|error| error.to_string())?;
+pub async fn shutdown_signal() -> Result<(), NodeError> {
+    let mut terminate = signal(SignalKind::terminate()).map_err(NodeError::Signal)?;
     tokio::select! {
         _ = tokio::signal::ctrl_c() => {}
         _ = terminate.recv() => {}

@@ -21,6 +21,7 @@ use tokio::time::Instant;
 use crate::descriptors;
 use crate::disk::RELEASE_TIMEOUT;
 use crate::entropy::random_bytes;
+use crate::error::NodeError;
 use crate::log::warn;
 use crate::mailbox::{Handle, Mailbox, NodeMessage, Peer};
 use crate::quorum::ControllerDirectories;
@@ -73,14 +74,16 @@ pub async fn accept(from: TcpListener, node: Handle, acceptor: Acceptor) {
 }
 
 /// Binds an address. Retries briefly if it is in use, in case its owner is about to exit.
-pub async fn bind(at: &Endpoint) -> Result<TcpListener, String> {
+pub async fn bind(at: &Endpoint) -> Result<TcpListener, NodeError> {
     let deadline = Instant::now() + RELEASE_TIMEOUT;
     loop {
         match TcpListener::bind((&*at.host, at.port)).await {
             Err(error) if error.kind() == ErrorKind::AddrInUse && Instant::now() < deadline => {
                 tokio::time::sleep(RETRY_DELAY).await;
             }
-            listener => return listener.map_err(|error| format!("{at}: {error}")),
+            listener => {
+                return listener.map_err(|error| NodeError::Bind { at: at.clone(), source: error });
+            }
         }
     }
 }

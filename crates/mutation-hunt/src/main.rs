@@ -1,13 +1,14 @@
 //! The mutation test runner: the simulator, linked against a core that contains every mutant.
 //! `cargo mutation` builds and starts it.
 
+mod error;
 mod page;
 mod row;
 mod search;
 mod suite;
 
+use std::error::Error;
 use std::ffi::OsString;
-use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -15,6 +16,7 @@ use clap::{Args, Parser};
 use seedlog_mutation_switch::{self as switch, CATALOG, Kind, MODULES, Mutant, hash};
 use seedlog_sim::command::{self, print_out};
 
+use crate::error::HuntError;
 use crate::row::{Method, Outcome, Row, Table};
 use crate::suite::{Checks, TestCase};
 
@@ -104,9 +106,9 @@ struct Sweep {
     jobs: Option<u16>,
 }
 
-fn shard(text: &str) -> Result<(usize, usize), &'static str> {
+fn shard(text: &str) -> Result<(usize, usize), HuntError> {
     let both = text.split_once('/').and_then(|(i, n)| i.parse().ok().zip(n.parse().ok()));
-    both.filter(|(index, count)| (1..=*count).contains(index)).ok_or("expected I/N, such as 2/8")
+    both.filter(|(index, count)| (1..=*count).contains(index)).ok_or(HuntError::InvalidShard)
 }
 
 fn main() -> ExitCode {
@@ -116,12 +118,12 @@ fn main() -> ExitCode {
     }))
 }
 
-fn run(command: Command) -> Result<u8, String> {
+fn run(command: Command) -> Result<u8, HuntError> {
     let catalog = format!("{}/../../{CATALOG}", env!("CARGO_MANIFEST_DIR"));
     let all: Vec<Mutant> = read(&catalog, |text| serde_json::from_str(text))
-        .map_err(|error| format!("{error}; start this with `cargo mutation`"))?;
+        .map_err(|error| HuntError::NoCatalog { source: Box::new(error) })?;
     let (harmless, all): (Vec<_>, Vec<_>) =
-        all.into_iter().partition(|it| it.kind == Kind::Harmless);
+        all.into_iter().partition(|mutant| mutant.kind == Kind::Harmless);
     match command {
         Command::List { file } => list(&named(&all, &[file.unwrap_or_default()])?),
         Command::Unreached { file, events } => {
@@ -143,13 +145,13 @@ fn run(command: Command) -> Result<u8, String> {
             let has_one_thread = ["run", "trace"].contains(&&*command);
             let words = ["sim".into(), command.into()].into_iter().chain(words);
             if mutant == "none" {
-                return command::run(words);
+                return command::run(words).map_err(HuntError::Sim);
             } else if !has_one_thread {
-                return Err("only `run` and `trace` can be used with a mutant".into());
+                return Err(HuntError::UnsupportedCommand);
             }
-            let known = all.iter().chain(&harmless).find(|it| it.name == mutant);
+            let known = all.iter().chain(&harmless).find(|known| known.name == mutant);
             let known = known.ok_or_else(|| unknown(&mutant))?;
-            return switch::with(&[known.number], || command::run(words)).0;
+            return switch::with(&[known.number], || command::run(words)).0.map_err(HuntError::Sim);
         }
     }
     Ok(0)
@@ -159,23 +161,32 @@ fn list(mutants: &[Mutant]) {
     mutants.iter().for_each(|mutant| print_out(&format!("{}\n", row::describe(mutant))));
 }
 
-fn read<T, E: Display>(file: &str, parse: impl Fn(&str) -> Result<T, E>) -> Result<T, String> {
-    let text = std::fs::read_to_string(file).map_err(|error| format!("{file}: {error}"))?;
-    parse(&text).map_err(|error| format!("{file}: {error}"))
+fn read<T, E: Error + Send + Sync + 'static>(
+    file: &str,
+    parse: impl Fn(&str) -> Result<T, E>,
+) -> Result<T, HuntError> {
+    let text = std::fs::read_to_string(file)
+        .map_err(|error| HuntError::Io { path: file.into(), source: error })?;
+    parse(&text)
+        .map_err(|error| HuntError::Parse { file: file.to_string(), source: Box::new(error) })
 }
 
-fn unknown(name: &str) -> String {
-    format!("{name:?} matches no mutant; see `cargo mutation list`")
+fn unknown(name: &str) -> HuntError {
+    HuntError::UnknownMutant { name: name.to_string() }
 }
 
 /// Returns the mutants whose name or file path matches one of `names`.
-fn named(all: &[Mutant], names: &[String]) -> Result<Vec<Mutant>, String> {
-    let is = |it: &Mutant, name: &str| it.name == name || format!("src/{}", it.file).contains(name);
-    match names.iter().find(|name| !all.iter().any(|it| is(it, name))) {
+fn named(all: &[Mutant], names: &[String]) -> Result<Vec<Mutant>, HuntError> {
+    let is = |mutant: &Mutant, name: &str| {
+        mutant.name == name || format!("src/{}", mutant.file).contains(name)
+    };
+    match names.iter().find(|name| !all.iter().any(|mutant| is(mutant, name))) {
         Some(name) => Err(unknown(name)),
-        None => {
-            Ok(all.iter().filter(|it| names.iter().any(|name| is(it, name))).cloned().collect())
-        }
+        None => Ok(all
+            .iter()
+            .filter(|mutant| names.iter().any(|name| is(mutant, name)))
+            .cloned()
+            .collect()),
     }
 }
 
@@ -184,7 +195,7 @@ fn named(all: &[Mutant], names: &[String]) -> Result<Vec<Mutant>, String> {
 fn sample(all: &[Mutant], each: usize, seed: u64) -> Vec<Mutant> {
     let of_module = |module: &&str| {
         let mut some: Vec<Mutant> =
-            all.iter().filter(|it| it.module() == *module).cloned().collect();
+            all.iter().filter(|mutant| mutant.module() == *module).cloned().collect();
         some.sort_by_cached_key(|mutant| hash(&format!("{seed} {}", mutant.name)));
         some.truncate(each);
         some.sort_by_cached_key(|mutant| (mutant.file.clone(), mutant.line));
@@ -193,7 +204,7 @@ fn sample(all: &[Mutant], each: usize, seed: u64) -> Vec<Mutant> {
     MODULES.iter().flat_map(of_module).collect()
 }
 
-fn sweep(all: &[Mutant], args: &Sweep) -> Result<(), String> {
+fn sweep(all: &[Mutant], args: &Sweep) -> Result<(), HuntError> {
     let Sweep { each, seed, events, .. } = *args;
     let mutants =
         if args.only.is_empty() { sample(all, each, seed) } else { named(all, &args.only)? };
@@ -207,7 +218,8 @@ fn sweep(all: &[Mutant], args: &Sweep) -> Result<(), String> {
         rows.len(),
         rows.iter().filter_map(Row::killed).count(),
     ));
-    let modules = MODULES.map(|module| all.iter().filter(|it| it.module() == module).count());
+    let modules =
+        MODULES.map(|module| all.iter().filter(|mutant| mutant.module() == module).count());
     let table = Table { method: Method { mutants: all.len(), modules, seed, events }, rows };
     match &args.rows {
         Some(file) => table.write(file),
@@ -216,13 +228,17 @@ fn sweep(all: &[Mutant], args: &Sweep) -> Result<(), String> {
     }
 }
 
-fn merge(shards: &[String]) -> Result<(), String> {
+fn merge(shards: &[String]) -> Result<(), HuntError> {
     let mut whole = read(&shards[0], Table::parse)?;
     for file in &shards[1..] {
         let Table { method, rows } = read(file, Table::parse)?;
-        let is_known = |row: &Row| whole.rows.iter().any(|it| it.mutant.name == row.mutant.name);
+        let is_known =
+            |row: &Row| whole.rows.iter().any(|known| known.mutant.name == row.mutant.name);
         if method != whole.method || rows.iter().any(is_known) {
-            return Err(format!("{file}: is not another shard of the sweep in {}", shards[0]));
+            return Err(HuntError::OtherSweep {
+                file: file.to_string(),
+                first: shards[0].to_string(),
+            });
         }
         whole.rows.extend(rows);
     }
@@ -230,7 +246,7 @@ fn merge(shards: &[String]) -> Result<(), String> {
     whole.write(Path::new(ROWS)).and_then(|()| write_page())
 }
 
-fn page() -> Result<String, String> {
+fn page() -> Result<String, HuntError> {
     let parse = |text: &str| Table::parse(text).map(|table| (table, hash(text)));
     let (mut table, results_hash) = read(ROWS, parse)?;
     let review: page::Review = read(SURVIVORS, |text| toml::from_str(text))?;
@@ -238,26 +254,27 @@ fn page() -> Result<String, String> {
     Ok(page::page(&table, &format!("{results_hash:016x}"), &review))
 }
 
-fn write_page() -> Result<(), String> {
-    std::fs::write(PAGE, page()?).map_err(|error| format!("{PAGE}: {error}"))
+fn write_page() -> Result<(), HuntError> {
+    std::fs::write(PAGE, page()?)
+        .map_err(|error| HuntError::Io { path: PAGE.into(), source: error })
 }
 
 /// Repeats the runs in which a sample of mutants broke a guarantee, and returns the exit code.
 ///
 /// A run may no longer kill its mutant after the core or a scenario has changed. Such a mutant gets
 /// a new search with the original budget.
-fn check(all: &[Mutant], each: usize, seed: u64) -> Result<u8, String> {
+fn check(all: &[Mutant], each: usize, seed: u64) -> Result<u8, HuntError> {
     if std::fs::read_to_string(PAGE).ok() != Some(page()?) {
         print_out(&format!("{PAGE} is out of date; run `cargo mutation page`\n"));
         return Ok(1);
     }
     let table = read(ROWS, Table::parse)?;
-    let killed = |it: &Mutant| table.rows.iter().find(|row| row.mutant.name == it.name)?.broke();
-    let known: Vec<Mutant> = all.iter().filter(|it| killed(it).is_some()).cloned().collect();
+    let killed =
+        |mutant: &Mutant| table.rows.iter().find(|row| row.mutant.name == mutant.name)?.broke();
+    let known: Vec<Mutant> =
+        all.iter().filter(|mutant| killed(mutant).is_some()).cloned().collect();
     if known.is_empty() {
-        return Err(format!(
-            "no killed mutant in {ROWS} exists in the core; run `cargo mutation sweep`"
-        ));
+        return Err(HuntError::NoKilledMutant { file: ROWS });
     }
     let mut moved = Vec::new();
     for mutant in sample(&known, each, seed) {

@@ -5,6 +5,8 @@ use std::path::Path;
 use seedlog_mutation_switch::{MODULES, Mutant};
 use serde::{Deserialize, Serialize};
 
+use crate::error::HuntError;
+
 /// The result of testing a mutant, ordered from the weakest evidence to the strongest.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Outcome {
@@ -65,9 +67,9 @@ impl Row {
                 other.description().into()
             }
         };
-        let without = self.guarantees.as_ref().filter(|it| **it != self.outcome);
-        let without =
-            without.map(|it| format!("; {} without the reference model", it.description()));
+        let without = self.guarantees.as_ref().filter(|outcome| **outcome != self.outcome);
+        let without = without
+            .map(|outcome| format!("; {} without the reference model", outcome.description()));
         let outcome = outcome + &without.unwrap_or_default();
         format!("{}\n    {outcome}", describe(&self.mutant))
     }
@@ -114,10 +116,11 @@ impl Table {
         Ok(Table { method: serde_json::from_str(method)?, rows })
     }
 
-    pub fn write(&self, file: &Path) -> Result<(), String> {
+    pub fn write(&self, file: &Path) -> Result<(), HuntError> {
         let rows = self.rows.iter().map(serde_json::to_string);
         let lines = std::iter::once(serde_json::to_string(&self.method)).chain(rows);
         let text: String = lines.map(|line| line.expect("plain data serializes") + "\n").collect();
-        std::fs::write(file, text).map_err(|error| format!("{}: {error}", file.display()))
+        std::fs::write(file, text)
+            .map_err(|error| HuntError::Io { path: file.to_path_buf(), source: error })
     }
 }

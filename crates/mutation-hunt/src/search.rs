@@ -9,6 +9,7 @@ use std::sync::{Mutex, MutexGuard};
 use seedlog_mutation_switch::Mutant;
 use seedlog_sim::run::Verdict;
 
+use crate::error::HuntError;
 use crate::row::{Kill, Outcome, Row};
 use crate::suite::{CaseResult, Checks, Suite, TestCase};
 
@@ -25,7 +26,7 @@ pub fn search(
     checks: Checks,
     events: u64,
     threads: usize,
-) -> Result<Vec<Row>, String> {
+) -> Result<Vec<Row>, HuntError> {
     let row = |mutant: &Mutant| Row {
         mutant: mutant.clone(),
         outcome: Outcome::NotReached,
@@ -44,12 +45,12 @@ pub fn search(
             |_| std::thread::Builder::new().stack_size(STACK_SIZE).spawn_scoped(scope, work);
         (0..threads).try_for_each(|thread| start(thread).map(drop))
     })
-    .map_err(|error| format!("cannot start a thread: {error}; try fewer --jobs"))?;
+    .map_err(|error| HuntError::Thread { source: error })?;
     Ok(locked(&rows).clone())
 }
 
 /// Tests each mutant against the guarantees alone, and the survivors again with all checks.
-pub fn both(mutants: &[Mutant], events: u64, threads: usize) -> Result<Vec<Row>, String> {
+pub fn both(mutants: &[Mutant], events: u64, threads: usize) -> Result<Vec<Row>, HuntError> {
     let mut rows = search(mutants, Checks::Guarantees, events, threads)?;
     rows.iter_mut().for_each(|row| row.guarantees = Some(row.outcome.clone()));
     let mut left: Vec<&mut Row> = rows.iter_mut().filter(|row| row.killed().is_none()).collect();
@@ -63,7 +64,7 @@ pub fn both(mutants: &[Mutant], events: u64, threads: usize) -> Result<Vec<Row>,
 }
 
 /// Returns the mutants that no run reaches within `events`.
-pub fn unreached(mut mutants: Vec<Mutant>, events: u64) -> Result<Vec<Mutant>, String> {
+pub fn unreached(mut mutants: Vec<Mutant>, events: u64) -> Result<Vec<Mutant>, HuntError> {
     let mut suite = Suite::load(Checks::All)?;
     while suite.events() < events && !mutants.is_empty() {
         let (_, baseline) = suite.advance();

@@ -9,6 +9,8 @@ use seedlog_sim::command::advance;
 use seedlog_sim::run::{Report, Run};
 use seedlog_sim::scenario::Scenario;
 
+use crate::error::HuntError;
+
 /// How many times slower an event may be with a mutant than without. Allows for a busy machine.
 const MAX_SLOWDOWN: u64 = 8;
 
@@ -88,14 +90,15 @@ impl TestCase {
 }
 
 /// Loads a scenario with defects disabled.
-pub fn load(file: &Path, checks: Checks) -> Result<Arc<Scenario>, String> {
+pub fn load(file: &Path, checks: Checks) -> Result<Arc<Scenario>, HuntError> {
     let conformance = format!("conformance={}", checks == Checks::All);
     let scenario = Scenario::load(file, &["defects=none".into(), conformance]);
-    scenario.map(Arc::new).map_err(|error| error.to_string())
+    Ok(Arc::new(scenario?))
 }
 
-fn folder(name: &str, checks: Checks) -> Result<Vec<Arc<Scenario>>, String> {
-    let entries = std::fs::read_dir(name).map_err(|error| format!("{name}: {error}"))?;
+fn folder(name: &str, checks: Checks) -> Result<Vec<Arc<Scenario>>, HuntError> {
+    let entries = std::fs::read_dir(name)
+        .map_err(|error| HuntError::Io { path: name.into(), source: error })?;
     let mut files: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
     files.retain(|file| file.extension().is_some_and(|ending| ending == "toml"));
     files.sort();
@@ -116,9 +119,10 @@ struct Pool {
 }
 
 impl Suite {
-    pub fn load(checks: Checks) -> Result<Suite, String> {
-        let (swarms, others) =
-            folder("scenarios", checks)?.into_iter().partition(|it| it.name.starts_with("swarm_"));
+    pub fn load(checks: Checks) -> Result<Suite, HuntError> {
+        let (swarms, others) = folder("scenarios", checks)?
+            .into_iter()
+            .partition(|scenario| scenario.name.starts_with("swarm_"));
         let pool = |(scenarios, share)| Pool { scenarios, share, runs: 0, events: 0 };
         let pools = [(folder("scenarios/zoo", checks)?, 1), (swarms, 8), (others, 11)];
         Ok(Suite { pools: pools.map(pool).into() })

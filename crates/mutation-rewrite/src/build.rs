@@ -7,10 +7,11 @@ use std::process::{Command, Stdio};
 use seedlog_mutation_switch::{Kind, Mutant};
 use serde_json::Value;
 
+use crate::error::RewriteError;
 use crate::tree;
 
 /// Builds the runner and returns the path of its executable.
-pub fn runner(root: &Path, profile: &str) -> Result<PathBuf, String> {
+pub fn runner(root: &Path, profile: &str) -> Result<PathBuf, RewriteError> {
     let tree = root.join("target/mutation");
     let rejected_file = tree.join("refused.txt");
     let before = std::fs::read_to_string(&rejected_file).unwrap_or_default();
@@ -22,14 +23,15 @@ pub fn runner(root: &Path, profile: &str) -> Result<PathBuf, String> {
         if let Some(program) = messages.iter().find_map(|line| line["executable"].as_str()) {
             return Ok(program.into());
         }
-        let errors =
-            messages.iter().map(|line| &line["message"]).filter(|it| it["level"] == "error");
-        let failing: Vec<&Mutant> = errors.clone().flat_map(|it| failing(it, &mutants)).collect();
+        let errors = messages
+            .iter()
+            .map(|line| &line["message"])
+            .filter(|message| message["level"] == "error");
+        let failing: Vec<&Mutant> =
+            errors.clone().flat_map(|error| failing(error, &mutants)).collect();
         if failing.is_empty() || failing.iter().any(|mutant| mutant.kind == Kind::Harmless) {
             let errors: String = errors.filter_map(|error| error["rendered"].as_str()).collect();
-            return Err(format!(
-                "the rewritten workspace does not build; check that the original does\n{errors}"
-            ));
+            return Err(RewriteError::Build { errors });
         }
         eprintln!("mutation: dropping the mutants on lines that do not compile");
         rejected.extend(failing.into_iter().map(|mutant| mutant.name.clone()));
@@ -39,12 +41,12 @@ pub fn runner(root: &Path, profile: &str) -> Result<PathBuf, String> {
 }
 
 /// Runs `cargo build` and returns its JSON messages.
-fn cargo(tree: &Path, profile: &str) -> Result<Vec<Value>, String> {
+fn cargo(tree: &Path, profile: &str) -> Result<Vec<Value>, RewriteError> {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["build", "--package", "seedlog-mutation-hunt", "--profile", profile]);
     cargo.args(["--message-format", "json", "--target-dir", "target"]);
     let output = cargo.current_dir(tree).stderr(Stdio::inherit()).output();
-    let output = output.map_err(|error| format!("cargo: {error}"))?;
+    let output = output.map_err(|error| RewriteError::Cargo { source: error })?;
     Ok(output.stdout.split(|byte| *byte == b'\n').flat_map(serde_json::from_slice).collect())
 }
 

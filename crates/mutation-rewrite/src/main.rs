@@ -2,6 +2,7 @@
 //! builds the runner (`seedlog-mutation-runner`) from the copy, and passes the command line to it.
 
 mod build;
+mod error;
 mod scope;
 mod sites;
 mod text;
@@ -9,6 +10,8 @@ mod tree;
 
 use std::path::Path;
 use std::process::{Command, ExitCode};
+
+use crate::error::RewriteError;
 
 fn main() -> ExitCode {
     run().unwrap_or_else(|message| {
@@ -18,7 +21,7 @@ fn main() -> ExitCode {
 }
 
 #[expect(clippy::disallowed_methods, reason = "the entry point reads the command line")]
-fn run() -> Result<ExitCode, String> {
+fn run() -> Result<ExitCode, RewriteError> {
     let args: Vec<_> = std::env::args_os().skip(1).collect();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"))
         .ancestors()
@@ -28,7 +31,8 @@ fn run() -> Result<ExitCode, String> {
     let is_long = args.first().is_some_and(|word| word != "check" && word != "page");
     let runner = build::runner(root, if is_long { tree::OPTIMIZED } else { tree::PLAIN })?;
     let status = Command::new(&runner).args(args).current_dir(root).status();
-    let status = status.map_err(|error| format!("{}: {error}", runner.display()))?;
+    let status =
+        status.map_err(|error| RewriteError::Io { path: runner.to_path_buf(), source: error })?;
     let code = status.code().and_then(|code| u8::try_from(code).ok());
-    code.map(ExitCode::from).ok_or_else(|| format!("the mutation runner ended with {status}"))
+    code.map(ExitCode::from).ok_or(RewriteError::RunnerKilled { status })
 }

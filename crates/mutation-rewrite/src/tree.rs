@@ -6,6 +6,7 @@ use std::path::Path;
 
 use seedlog_mutation_switch::{CATALOG, Mutant};
 
+use crate::error::RewriteError;
 use crate::scope;
 use crate::sites::Catalog;
 
@@ -19,7 +20,11 @@ const HARMLESS_FILE: &str = "tests/mutation/harmless.toml";
 const FOLDERS: [&str; 5] = ["src", "sim", "runtime", "crates", "scenarios"];
 
 /// Writes the copy without the `rejected` mutants, and returns the mutants that it contains.
-pub fn write(root: &Path, tree: &Path, rejected: &BTreeSet<String>) -> Result<Vec<Mutant>, String> {
+pub fn write(
+    root: &Path,
+    tree: &Path,
+    rejected: &BTreeSet<String>,
+) -> Result<Vec<Mutant>, RewriteError> {
     let mut catalog = Catalog::without(rejected.clone());
     let mut changed = with_harmless_changes(root, &mut catalog)?;
     let mut names = vec!["Cargo.toml".to_owned(), "Cargo.lock".to_owned()];
@@ -29,16 +34,22 @@ pub fn write(root: &Path, tree: &Path, rejected: &BTreeSet<String>) -> Result<Ve
         list(tree, folder, &mut old);
     }
     for name in old.iter().filter(|name| !names.contains(name)) {
-        fs::remove_file(tree.join(name)).map_err(|error| format!("{name}: {error}"))?;
+        fs::remove_file(tree.join(name))
+            .map_err(|error| RewriteError::Io { path: name.into(), source: error })?;
     }
     for name in &names {
-        let bytes = fs::read(root.join(name)).map_err(|error| format!("{name}: {error}"))?;
+        let bytes = fs::read(root.join(name))
+            .map_err(|error| RewriteError::Io { path: name.into(), source: error })?;
         let text = || String::from_utf8_lossy(&bytes);
         let new = match name.strip_prefix("src/") {
             Some(file) if scope::has_file(file) => {
                 let new =
                     catalog.rewrite(file, &changed.remove(file).unwrap_or_else(|| text().into()));
-                Some(new.map_err(|error| format!("{name}:{}: {error}", error.span().start().line))?)
+                Some(new.map_err(|error| RewriteError::Syntax {
+                    file: name.to_string(),
+                    line: error.span().start().line,
+                    source: error,
+                })?)
             }
             Some("lib.rs") => {
                 Some(format!("#![allow(warnings, unused_qualifications)] {}", text()))
@@ -57,17 +68,26 @@ pub fn write(root: &Path, tree: &Path, rejected: &BTreeSet<String>) -> Result<Ve
 fn with_harmless_changes(
     root: &Path,
     catalog: &mut Catalog,
-) -> Result<BTreeMap<String, String>, String> {
-    let read =
-        |name: &str| fs::read_to_string(root.join(name)).map_err(|it| format!("{name}: {it}"));
-    let all: BTreeMap<String, BTreeMap<String, String>> = toml::from_str(&read(HARMLESS_FILE)?)
-        .map_err(|error| format!("{HARMLESS_FILE}: {error}"))?;
+) -> Result<BTreeMap<String, String>, RewriteError> {
+    let read = |name: &str| {
+        fs::read_to_string(root.join(name))
+            .map_err(|error| RewriteError::Io { path: name.into(), source: error })
+    };
+    let all: BTreeMap<String, BTreeMap<String, String>> =
+        toml::from_str(&read(HARMLESS_FILE)?).map_err(|error| {
+            RewriteError::InvalidHarmlessList { list: HARMLESS_FILE, source: Box::new(error) }
+        })?;
     let mut changed = BTreeMap::new();
     for (name, keys) in &all {
-        let [file, old, new] = ["file", "old", "new"].map(|key| keys.get(key).map_or("", |it| it));
+        let [file, old, new] =
+            ["file", "old", "new"].map(|key| keys.get(key).map_or("", |value| value));
         let source = changed.remove(file).map_or_else(|| read(&format!("src/{file}")), Ok)?;
         let source = catalog.add_harmless(name, file, &source, [old, new]);
-        let missing = || format!("{HARMLESS_FILE}: {name}: `old` must occur once in src/{file}");
+        let missing = || RewriteError::StaleHarmlessChange {
+            list: HARMLESS_FILE,
+            name: name.to_string(),
+            file: file.to_string(),
+        };
         changed.insert(file.to_owned(), source.ok_or_else(missing)?);
     }
     Ok(changed)
@@ -89,17 +109,20 @@ fn list(root: &Path, name: &str, files: &mut Vec<String>) {
         return files.push(name.to_owned());
     }
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
-    let entries: BTreeSet<String> = entries.flat_map(|it| it.file_name().into_string()).collect();
+    let entries: BTreeSet<String> =
+        entries.flat_map(|entry| entry.file_name().into_string()).collect();
     for entry in entries.iter().filter(|entry| *entry != "target") {
         list(root, &format!("{name}/{entry}"), files);
     }
 }
 
 /// Writes a file only if its content has changed, so that Cargo does not rebuild it needlessly.
-pub fn update(path: &Path, bytes: &[u8]) -> Result<(), String> {
+pub fn update(path: &Path, bytes: &[u8]) -> Result<(), RewriteError> {
     if fs::read(path).is_ok_and(|old| old == bytes) {
         return Ok(());
     }
     let folder = fs::create_dir_all(path.parent().expect("the path has a parent directory"));
-    folder.and_then(|()| fs::write(path, bytes)).map_err(|it| format!("{}: {it}", path.display()))
+    folder
+        .and_then(|()| fs::write(path, bytes))
+        .map_err(|error| RewriteError::Io { path: path.to_path_buf(), source: error })
 }

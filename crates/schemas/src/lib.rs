@@ -2,6 +2,7 @@
 //! Confluent's REST API. See `docs/reference/schema-registry.md`.
 
 mod avro;
+mod error;
 mod identity;
 mod json;
 mod limits;

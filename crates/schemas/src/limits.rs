@@ -25,7 +25,7 @@ impl Budget {
     }
 
     /// Accounts for one value with `bytes` of content. After one failure, all calls fail.
-    pub fn consume(&mut self, bytes: usize, depth: usize) -> Result<(), String> {
+    pub fn consume(&mut self, bytes: usize, depth: usize) -> Result<(), OverBudget> {
         self.0 = self.0.saturating_sub(bytes).saturating_sub(Self::BYTES_PER_VALUE);
         if depth > VALUE_DEPTH {
             self.0 = 0;
@@ -33,18 +33,15 @@ impl Budget {
         self.check()
     }
 
-    pub fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), OverBudget> {
         if self.0 > 0 {
             return Ok(());
         }
-        Err(format!("too large, or nested more than {VALUE_DEPTH} levels deep; simplify it"))
+        Err(OverBudget)
     }
 }
 
-pub fn too_deep() -> String {
-    format!("the schema is nested more than {SCHEMA_DEPTH} levels deep; flatten it")
-}
-
-pub fn too_many_imports() -> String {
-    format!("more than {IMPORTS} imports or {SCHEMA_DEPTH} levels of imports; merge some files")
-}
+/// A traversal has used up its [`Budget`].
+#[derive(Debug, thiserror::Error)]
+#[error("too large, or nested more than {VALUE_DEPTH} levels deep; simplify it")]
+pub struct OverBudget;

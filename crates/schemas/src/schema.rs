@@ -7,6 +7,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::avro::{self, Avro};
+use crate::error::SchemaError;
 use crate::identity::IdKind;
 use crate::json::JsonSchema;
 use crate::limits::{Budget, RECORD_BYTES, SCHEMA_DEPTH};
@@ -179,14 +180,14 @@ fn in_file(path: &Path, error: impl Display) -> String {
     format!("{}:{rest}", path.display()).replace(char::is_control, " ")
 }
 
-fn load_codec(path: &Path, name: Option<&str>) -> Result<Codec, String> {
+fn load_codec(path: &Path, name: Option<&str>) -> Result<Codec, SchemaError> {
     let text = source::read(path)?;
     let extension = path.extension().unwrap_or_default().to_string_lossy().to_lowercase();
     let is_json = match extension.as_str() {
         "avsc" | "json" => true,
         "proto" => false,
-        "avdl" | "avpr" => return Err("Avro protocols are not supported; convert to .avsc".into()),
-        "yaml" | "yml" => return Err("YAML is not supported; convert the schema to JSON".into()),
+        "avdl" | "avpr" => return Err(SchemaError::AvroProtocol),
+        "yaml" | "yml" => return Err(SchemaError::Yaml),
         _ => {
             let code = source::blank_comments(&text, false);
             matches!(code.trim_ascii_start(), [b'{' | b'[' | b'"', ..])

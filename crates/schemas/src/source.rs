@@ -6,17 +6,18 @@ use std::path::{Path, PathBuf};
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use serde_json::Value;
 
+use crate::error::SchemaError;
 use crate::limits::MAX_SCHEMA_BYTES;
 
 /// The text of a file, with LF line endings.
-pub fn read(path: &Path) -> Result<String, String> {
+pub fn read(path: &Path) -> Result<String, SchemaError> {
     let mut bytes = Vec::new();
     let limit = u64::try_from(MAX_SCHEMA_BYTES + 1).unwrap_or(u64::MAX);
     std::fs::File::open(path)
         .and_then(|file| file.take(limit).read_to_end(&mut bytes))
-        .map_err(|error| format!("cannot read the schema: {error}; check the path"))?;
+        .map_err(|error| SchemaError::Unreadable { source: error })?;
     if bytes.len() > MAX_SCHEMA_BYTES {
-        return Err("the schema is larger than 1 MiB; remove the types that are not used".into());
+        return Err(SchemaError::TooLarge);
     }
     let fallback: &Encoding = match bytes[..] {
         [0, _, ..] => UTF_16BE,
@@ -27,10 +28,10 @@ pub fn read(path: &Path) -> Result<String, String> {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     if malformed || text.contains('\0') {
         let line = text.lines().take_while(|line| !line.contains(['\0', '\u{fffd}'])).count() + 1;
-        return Err(format!("line {line} is not UTF-8 or UTF-16 text; save the file as UTF-8"));
+        return Err(SchemaError::InvalidEncoding { line });
     }
     if text.trim().is_empty() {
-        return Err("the file is empty; give an Avro, Protobuf or JSON Schema file".into());
+        return Err(SchemaError::Empty);
     }
     Ok(text)
 }
@@ -42,10 +43,10 @@ pub fn directory(path: &Path) -> PathBuf {
 }
 
 /// Parses JSON that may have comments, which Avro's Java parser allows.
-pub fn parse_json(text: &str) -> Result<Value, String> {
+pub fn parse_json(text: &str) -> Result<Value, SchemaError> {
     serde_json::from_str(text)
         .or_else(|_| serde_json::from_slice(&blank_comments(text, false)))
-        .map_err(|error| format!("invalid JSON: {error}; correct the schema there"))
+        .map_err(|error| SchemaError::InvalidJson { source: error })
 }
 
 /// Replaces C-style comments, and optionally string literals, with spaces. Positions are kept.

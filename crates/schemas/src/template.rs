@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use crate::error::SchemaError;
 use crate::identity::{IdKind, words};
 use crate::limits::Budget;
 use crate::value::list;
@@ -184,12 +185,13 @@ impl Shape {
     }
 
     /// Finds a field that the user named, in camel case or snake case.
-    pub fn find_path(&self, requested: &str) -> Result<String, String> {
+    pub fn find_path(&self, requested: &str) -> Result<String, SchemaError> {
         let paths = self.token_paths("");
         let exact = paths.iter().find(|path| *path == requested);
         let found = exact.or_else(|| paths.iter().find(|path| words(path) == words(requested)));
-        found.cloned().ok_or_else(|| {
-            format!("no field `{requested}` can hold the token; use one of: {}", list(paths.iter()))
+        found.cloned().ok_or_else(|| SchemaError::UnknownTokenField {
+            requested: requested.to_string(),
+            fields: list(paths.iter()),
         })
     }
 }

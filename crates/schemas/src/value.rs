@@ -6,6 +6,8 @@ use std::str::FromStr;
 use prost_reflect::prost_types::Timestamp;
 use serde_json::Value;
 
+use crate::limits::OverBudget;
+
 #[derive(Debug)]
 pub struct FieldError {
     path: Vec<String>,
@@ -13,17 +15,21 @@ pub struct FieldError {
 }
 
 impl FieldError {
+    pub fn new(message: impl Display) -> Self {
+        Self { path: Vec::new(), message: message.to_string() }
+    }
+
     pub fn expected(expected: impl Display, found: &Value) -> Self {
-        format!("expected {}, found {}", shorten(expected), shorten(found)).into()
+        Self::new(format!("expected {}, found {}", shorten(expected), shorten(found)))
     }
 
     pub fn unknown(name: &str, known: impl Iterator<Item = impl Display>) -> Self {
-        Self::from(format!("not in the schema; remove it or use one of: {}", list(known)))
+        Self::new(format!("not in the schema; remove it or use one of: {}", list(known)))
             .within(name)
     }
 
     pub fn missing(name: &str) -> Self {
-        Self::from("missing, and the schema requires it; add it".to_owned()).within(name)
+        Self::new("missing, and the schema requires it; add it").within(name)
     }
 
     pub fn within(mut self, parent: impl Display) -> Self {
@@ -36,9 +42,11 @@ impl FieldError {
     }
 }
 
-impl From<String> for FieldError {
-    fn from(message: String) -> Self {
-        Self { path: Vec::new(), message }
+impl std::error::Error for FieldError {}
+
+impl From<OverBudget> for FieldError {
+    fn from(error: OverBudget) -> Self {
+        Self::new(error)
     }
 }
 

@@ -10,6 +10,20 @@ use seedlog::message::store::{Apply, Change, Fence, StoreRequest, StoreResponse}
 use crate::log::warn;
 use crate::store::{Memory, Store, StoreFuture};
 
+/// Why a request to Redis failed.
+#[derive(Debug, thiserror::Error)]
+enum RequestError {
+    #[error(transparent)]
+    Client(#[from] redis::RedisError),
+    #[error(
+        "Redis may evict request IDs, which would apply a repeated request twice; set its \
+         maxmemory-policy to noeviction"
+    )]
+    MayEvict,
+    #[error("unexpected response from Redis: {status:?}")]
+    UnexpectedResponse { status: String },
+}
+
 /// How long a request ID is kept, in seconds. One day is far longer than any client retries.
 const ID_TTL_SECONDS: u64 = 86_400;
 
@@ -136,7 +150,7 @@ impl Redis {
         Ok(Arc::new(Redis { server, apply, put, read, claim }))
     }
 
-    async fn serve(&self, request: StoreRequest) -> Result<StoreResponse, String> {
+    async fn serve(&self, request: StoreRequest) -> Result<StoreResponse, RequestError> {
         let mut call;
         match &request {
             StoreRequest::Get { key } => {
@@ -161,8 +175,7 @@ impl Redis {
             }
         }
         let mut server = self.server.clone();
-        let reply: (String, Vec<Option<i64>>) =
-            call.invoke_async(&mut server).await.map_err(|error| error.to_string())?;
+        let reply: (String, Vec<Option<i64>>) = call.invoke_async(&mut server).await?;
         let (status, found) = reply;
         let numbers: Vec<i64> = found.iter().map(|number| number.unwrap_or(0)).collect();
         Ok(match (&*status, &request) {
@@ -177,13 +190,9 @@ impl Redis {
             ("read", StoreRequest::Tokens { .. }) => StoreResponse::Tokens(numbers),
             ("read", _) => StoreResponse::Value(found.first().copied().flatten()),
             ("evicts", _) => {
-                return Err(
-                    "Redis may evict request IDs, which would apply a repeated request twice; \
-                            set its maxmemory-policy to noeviction"
-                        .to_owned(),
-                );
+                return Err(RequestError::MayEvict);
             }
-            _ => return Err(format!("unexpected response from Redis: {status:?}")),
+            _ => return Err(RequestError::UnexpectedResponse { status }),
         })
     }
 
@@ -213,6 +222,6 @@ fn token(fence: Option<&Fence>) -> String {
 
 impl Store for Redis {
     fn ask(&self, request: StoreRequest) -> StoreFuture<'_> {
-        Box::pin(self.serve(request))
+        Box::pin(async { self.serve(request).await.map_err(|error| error.to_string()) })
     }
 }

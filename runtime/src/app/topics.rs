@@ -10,6 +10,20 @@ use seedlog::ids::{Offset, TopicName};
 use crate::client::topics::Topics;
 use crate::log::warn;
 
+/// Why the topics of a service are not ready.
+#[derive(Debug, thiserror::Error)]
+enum TopicError {
+    #[error("waiting for topic {input:?}: {code}")]
+    Input { input: TopicName, code: ErrorCode },
+    #[error("changelog {changelog:?}: {code}")]
+    Changelog { changelog: TopicName, code: ErrorCode },
+    #[error(
+        "cannot start processing: changelog {changelog:?} has {found} partitions, but needs \
+         {needed} to match {input:?}; add partitions to it"
+    )]
+    TooFewPartitions { changelog: TopicName, found: usize, needed: usize, input: TopicName },
+}
+
 /// Interval between checks for missing topics.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -37,7 +51,8 @@ impl ServiceTopics {
     /// Waits until all topics exist, and warns about what is missing. Creates the changelog.
     pub async fn prepare(self) {
         let mut last_warning = String::new();
-        while let Err(missing) = self.check().await {
+        while let Err(error) = self.check().await {
+            let missing = error.to_string();
             if missing != last_warning {
                 warn(&missing);
                 last_warning = missing;
@@ -46,26 +61,35 @@ impl ServiceTopics {
         }
     }
 
-    async fn check(&self) -> Result<(), String> {
+    async fn check(&self) -> Result<(), TopicError> {
         for input in &self.inputs {
-            let to_error = |error| format!("waiting for topic {input:?}: {error}");
+            let to_error = |error| TopicError::Input { input: input.clone(), code: error };
             let input = self.topics.find(input).await.map_err(to_error)?;
             let Some(changelog) = &self.changelog else { continue };
             let found = match self.topics.find(changelog).await {
                 Ok(found) => found.partitions,
                 Err(ErrorCode::UnknownTopicOrPartition) => {
                     let created = self.topics.create_compacted(changelog, input.partitions).await;
-                    created.map_err(|error| format!("changelog {changelog:?}: {error}"))?;
+                    created.map_err(|error| TopicError::Changelog {
+                        changelog: changelog.clone(),
+                        code: error,
+                    })?;
                     input.partitions
                 }
-                Err(error) => return Err(format!("changelog {changelog:?}: {error}")),
+                Err(error) => {
+                    return Err(TopicError::Changelog {
+                        changelog: changelog.clone(),
+                        code: error,
+                    });
+                }
             };
             if found < input.partitions {
-                return Err(format!(
-                    "cannot start processing: changelog {changelog:?} has {found} partitions, \
-                     but needs {} to match {:?}; add partitions to it",
-                    input.partitions, input.name
-                ));
+                return Err(TopicError::TooFewPartitions {
+                    changelog: changelog.clone(),
+                    found,
+                    needed: input.partitions,
+                    input: input.name,
+                });
             }
         }
         Ok(())

@@ -7,6 +7,7 @@ use seedlog::config::{AdminConfig, ConsumerConfig, Pair, ProducerConfig, known, 
 
 use super::error::Error;
 use super::settings::listed;
+use crate::error::SettingError;
 use crate::log::warn_no_effect;
 use crate::security::{CLIENT_SECURITY_SETTINGS, Connector};
 use crate::settings::{Settings, lines};
@@ -19,12 +20,12 @@ pub struct FileArgs {
 }
 
 /// Parses `name=value`. Accepts the security settings, and passes any other to `others`.
-pub fn pair(text: &str, others: fn(&str) -> Result<Pair, String>) -> Result<Pair, String> {
+pub fn pair(text: &str, others: fn(&str) -> Result<Pair, String>) -> Result<Pair, SettingError> {
     match text.split_once('=') {
         Some((name, value)) if CLIENT_SECURITY_SETTINGS.contains(&name.trim()) => {
             Ok((name.trim().to_owned(), value.trim().to_owned()))
         }
-        _ => others(text),
+        _ => others(text).map_err(SettingError::Rejected),
     }
 }
 
@@ -44,7 +45,11 @@ impl FileArgs {
         self.read(arguments, extra).map_err(Error::Usage)
     }
 
-    fn read(&self, arguments: &[Pair], extra: &[&str]) -> Result<(Connector, Vec<Pair>), String> {
+    fn read(
+        &self,
+        arguments: &[Pair],
+        extra: &[&str],
+    ) -> Result<(Connector, Vec<Pair>), SettingError> {
         let given = self.config.as_deref().map_or_else(|| Ok(Vec::new()), lines)?;
         let (mut settings, mut others) = (Settings::default(), Vec::new());
         for (name, value, source) in given {
@@ -58,7 +63,7 @@ impl FileArgs {
                     is_security_setting.iter().any(|start| name.starts_with(start));
                 if is_security_setting && known::of_broker(&name).is_none() {
                     let hint = suggestion(&name, &CLIENT_SECURITY_SETTINGS);
-                    return Err(format!("{source}: {name}: unknown setting; {hint}"));
+                    return Err(SettingError::Unknown { name, hint }.at(source));
                 }
                 warn_no_effect(&name, Some(&source));
             }

@@ -15,8 +15,10 @@ use super::line::Line;
 use super::settings::SettingParser;
 use super::terminal::print;
 use crate::address::endpoints;
+use crate::cli::error::CommandError;
 use crate::client::topics::Topics;
 use crate::client::{Client, connection_context};
+use crate::error::SettingError;
 use crate::log::warn;
 use crate::security::Connector;
 
@@ -64,14 +66,14 @@ async fn partitions(
     args: &ConsumeArgs,
     connector: Connector,
     idle: Duration,
-) -> Result<usize, String> {
+) -> Result<usize, CommandError> {
     let topics = Topics::new(&args.bootstrap, connector, idle);
     match topics.find(&args.topic).await {
         Ok(found) => Ok(found.partitions),
-        Err(ErrorCode::RequestTimedOut) => {
-            Err("no broker responded; check --bootstrap and that the cluster is running".to_owned())
+        Err(ErrorCode::RequestTimedOut) => Err(CommandError::NoBroker),
+        Err(error) => {
+            Err(CommandError::UnreadableTopic { topic: args.topic.to_string(), code: error })
         }
-        Err(error) => Err(format!("cannot read topic {:?}: {error}", args.topic)),
     }
 }
 
@@ -81,7 +83,7 @@ pub async fn consume(args: ConsumeArgs) -> Result<(), Error> {
         config.auto_offset_reset = OffsetReset::Earliest;
     }
     let (connector, settings) = args.file.load(&args.settings, ConsumerConfig::NAMES)?;
-    config.set_pairs(&settings)?;
+    config.set_pairs(&settings).map_err(SettingError::Rejected)?;
     let begins_at_the_end = config.auto_offset_reset == OffsetReset::Latest;
     let topic: TopicName = args.topic.as_str().into();
     let timeout = Duration::from_secs(args.idle_seconds.unwrap_or(3_600));
@@ -104,9 +106,11 @@ pub async fn consume(args: ConsumeArgs) -> Result<(), Error> {
         if let Outcome::Failed(error) = outcome {
             let unreadable = client.context.unreadable.get();
             let reason = unreadable.map_or_else(|| error.to_string(), ToString::to_string);
-            return Err(format!("cannot continue reading topic {topic}: {reason}").into());
+            return Err(CommandError::PollFailed { topic: topic.to_string(), reason }.into());
         }
-        let Outcome::Polled(records) = outcome else { return Err(format!("{outcome:?}").into()) };
+        let Outcome::Polled(records) = outcome else {
+            return Err(CommandError::UnexpectedOutcome { outcome: Box::new(outcome) }.into());
+        };
         if records.is_empty() && args.idle_seconds.is_some() {
             break;
         }

@@ -6,6 +6,7 @@ use tokio::io::{AsyncBufReadExt, BufReader, Lines, Stdin};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::terminal::{input_ends, print};
+use crate::cli::error::CommandError;
 use crate::status::{ENCODED_STATUS_COMMAND, Status};
 
 const HELP: &str = "status | help | quit\n";
@@ -42,8 +43,8 @@ pub struct ControlInput {
 }
 
 impl ControlInput {
-    pub fn listen() -> Result<Self, String> {
-        let take = |kind| signal(kind).map_err(|error| error.to_string());
+    pub fn listen() -> Result<Self, CommandError> {
+        let take = |kind| signal(kind).map_err(CommandError::Signal);
         let (interrupt, terminate) =
             (take(SignalKind::interrupt())?, take(SignalKind::terminate())?);
         let lines = BufReader::new(tokio::io::stdin()).lines();

@@ -14,6 +14,7 @@ use seedlog_wire::Role;
 
 use super::settings::{SettingsArgs, warn_about_ignored};
 use crate::address::{endpoint, endpoints};
+use crate::error::SettingError;
 use crate::security::listeners::{ADVERTISED, LISTENERS, addresses, is_loopback};
 use crate::security::{Acceptor, Connectors, Limits, Listener, validate};
 use crate::server::{self, voter};
@@ -72,7 +73,7 @@ pub struct Identity {
 }
 
 impl NodeArgs {
-    pub fn identity(&self, role: Role) -> Result<Identity, String> {
+    pub fn identity(&self, role: Role) -> Result<Identity, SettingError> {
         let mut settings = self.settings.load()?;
         let ids = (settings.take("node.id"), settings.take("broker.id"));
         let id = ids.0.or(ids.1).map(|given| given.parse(number)).transpose()?;
@@ -107,11 +108,11 @@ impl NodeArgs {
 }
 
 fn has_role(settings: &Settings, role: &str) -> bool {
-    settings.get(ROLES).is_some_and(|given| items(&given.value).any(|it| it == role))
+    settings.get(ROLES).is_some_and(|given| items(&given.value).any(|listed| listed == role))
 }
 
 /// Returns the addresses in `controller.quorum.bootstrap.servers`.
-fn bootstrap(settings: &Settings) -> Result<Option<Arc<[Endpoint]>>, String> {
+fn bootstrap(settings: &Settings) -> Result<Option<Arc<[Endpoint]>>, SettingError> {
     let given = settings.get(BOOTSTRAP).filter(|given| !given.value.is_empty());
     given.map(|given| given.parse(endpoints)).transpose()
 }
@@ -122,7 +123,7 @@ fn bootstrap_voters(
     settings: &Settings,
     id: NodeId,
     role: Role,
-) -> Result<Option<Arc<[Voter]>>, String> {
+) -> Result<Option<Arc<[Voter]>>, SettingError> {
     let Some(all) = bootstrap(settings)? else { return Ok(None) };
     if role == Role::Broker && !has_role(settings, "controller") {
         return Ok(Some([].into()));
@@ -138,10 +139,7 @@ fn bootstrap_voters(
         {
             Ok(Some([voter(id, only.clone())].into()))
         }
-        _ => Err(format!(
-            "{BOOTSTRAP} names other controllers, and seedlog's quorum cannot change; list all \
-             controllers in {VOTERS}"
-        )),
+        _ => Err(SettingError::DynamicQuorum),
     }
 }
 
@@ -158,7 +156,7 @@ impl Identity {
 
     /// Asks the controllers for the voters if only their addresses are configured, and waits until
     /// one responds.
-    pub async fn discover(&mut self) -> Result<(), String> {
+    pub async fn discover(&mut self) -> Result<(), SettingError> {
         let addresses = bootstrap(&self.settings)?.filter(|_| self.voters.is_empty());
         let Some(addresses) = addresses else { return Ok(()) };
         let connectors = Connectors::of_node(&self.settings, None, addresses.to_vec())?;
@@ -184,7 +182,7 @@ impl Identity {
     }
 
     /// Returns the connectors to other nodes. On a broker, `brokers` is the inter-broker listener.
-    pub fn connectors(&self, brokers: Option<&Listener>) -> Result<Connectors, String> {
+    pub fn connectors(&self, brokers: Option<&Listener>) -> Result<Connectors, SettingError> {
         let controllers = self.voters.iter().map(|voter| voter.endpoint.clone()).collect();
         Connectors::of_node(&self.settings, brokers, controllers)
     }
@@ -196,7 +194,7 @@ impl Identity {
         open: &[Listener],
         role: Role,
         inter_node: usize,
-    ) -> Result<Vec<Acceptor>, String> {
+    ) -> Result<Vec<Acceptor>, SettingError> {
         let limits = Arc::new(Limits::read(&self.settings)?);
         let acceptors = open.iter().enumerate().map(|(at, listener)| {
             let inter_node = open.len() > 1 && at == inter_node;
@@ -212,33 +210,33 @@ fn given<T>(
     setting: Option<T>,
     option: &str,
     name: &str,
-) -> Result<T, String> {
-    let missing = || format!("missing {option}; pass it, or set {name} in the --config file");
+) -> Result<T, SettingError> {
+    let missing = || SettingError::Missing { option: option.to_string(), name: name.to_string() };
     argument.or(setting).ok_or_else(missing)
 }
 
-fn voters(list: &str) -> Result<Arc<[Voter]>, String> {
+fn voters(list: &str) -> Result<Arc<[Voter]>, SettingError> {
     let parse = |text: &str| {
         let (id, at) = text.trim().split_once('@')?;
         let id = id.parse().ok().filter(|id| *id >= 0)?;
         Some(voter(NodeId(id), endpoint(at).ok()?))
     };
-    let to_error = |text| format!("{text:?}: expected ID@HOST:PORT");
+    let to_error = |text: &str| SettingError::InvalidVoter { text: text.to_string() };
     let voters = list.split(',').map(|text| parse(text).ok_or_else(|| to_error(text)));
-    let voters = voters.collect::<Result<Vec<Voter>, String>>()?;
+    let voters = voters.collect::<Result<Vec<Voter>, SettingError>>()?;
     for (at, voter) in voters.iter().enumerate() {
         if voters[..at].iter().any(|other| other.key.node == voter.key.node) {
-            return Err(format!("controller {} is listed twice", voter.key.node));
+            return Err(SettingError::DuplicateVoter { node: voter.key.node });
         }
     }
     Ok(voters.into())
 }
 
-fn number(text: &str) -> Result<i32, String> {
-    text.parse().map_err(|_| format!("{text:?}: expected a number"))
+fn number(text: &str) -> Result<i32, SettingError> {
+    text.parse().map_err(|_| SettingError::InvalidNodeId { text: text.to_string() })
 }
 
-fn directory(list: &str) -> Result<PathBuf, String> {
+fn directory(list: &str) -> Result<PathBuf, SettingError> {
     let one = (!list.contains(',')).then(|| list.into());
-    one.ok_or_else(|| format!("{list:?}: only one log directory per node is supported"))
+    one.ok_or_else(|| SettingError::SeveralLogDirectories { list: list.to_string() })
 }

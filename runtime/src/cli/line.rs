@@ -10,6 +10,22 @@ use seedlog::op::{ConsumedRecord, SendRecord};
 use seedlog::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
+/// Why JSON input is not a record.
+#[derive(Debug, thiserror::Error)]
+pub enum LineError {
+    #[error(transparent)]
+    Json(serde_json::Error),
+    /// The input is a single line, so the message has only the column.
+    #[error("{}", .0.to_string().replace(" at line 1 column ", " at column "))]
+    JsonLine(#[source] serde_json::Error),
+    #[error("{text:?} is not valid base64: {source}")]
+    InvalidBase64 { text: String, source: base64::DecodeError },
+    #[error("record {number}: {source}")]
+    InRecord { number: usize, source: Box<LineError> },
+    #[error("line {number}: {source}")]
+    InLine { number: u64, source: Box<LineError> },
+}
+
 /// A record in JSON. All fields are optional on input, and `offset` is ignored.
 #[derive(Serialize, Deserialize, Default)]
 #[serde(default, deny_unknown_fields)]
@@ -47,12 +63,12 @@ impl Data {
         }
     }
 
-    fn bytes(self) -> Result<Bytes, String> {
+    fn bytes(self) -> Result<Bytes, LineError> {
         match self {
             Data::Text(text) => Ok(text.into()),
             Data::Other { base64 } => match BASE64.decode(&base64) {
                 Ok(bytes) => Ok(bytes.into()),
-                Err(error) => Err(format!("{base64:?} is not valid base64: {error}")),
+                Err(error) => Err(LineError::InvalidBase64 { text: base64, source: error }),
             },
         }
     }
@@ -78,27 +94,27 @@ impl Line {
         lines.push(b'\n');
     }
 
-    pub fn read(line: &[u8], topic: &TopicName) -> Result<SendRecord, String> {
+    pub fn read(line: &[u8], topic: &TopicName) -> Result<SendRecord, LineError> {
         let line: Line = serde_json::from_slice(line)
             // The parser sees one line at a time, so its line number is misleading.
-            .map_err(|error| error.to_string().replace(" at line 1 column ", " at column "))?;
+            .map_err(LineError::JsonLine)?;
         line.record(topic.clone())
     }
 
     /// Parses a sequence of JSON objects, each of which may span lines. Records without a topic are
     /// sent to `topic`.
-    pub fn read_all(text: &[u8], topic: &TopicName) -> Result<Vec<SendRecord>, String> {
+    pub fn read_all(text: &[u8], topic: &TopicName) -> Result<Vec<SendRecord>, LineError> {
         let objects = serde_json::Deserializer::from_slice(text).into_iter::<Line>();
         let records = objects.zip(1..).map(|(object, number)| {
-            let to_error = |reason: String| format!("record {number}: {reason}");
-            let line = object.map_err(|error| to_error(error.to_string()))?;
+            let to_error = |error| LineError::InRecord { number, source: Box::new(error) };
+            let line = object.map_err(|error| to_error(LineError::Json(error)))?;
             let topic = line.topic.as_deref().map_or_else(|| topic.clone(), TopicName::from);
             line.record(topic).map_err(to_error)
         });
         records.collect()
     }
 
-    fn record(self, topic: TopicName) -> Result<SendRecord, String> {
+    fn record(self, topic: TopicName) -> Result<SendRecord, LineError> {
         let header =
             |header: Header| Ok((header.key.into(), header.value.map(Data::bytes).transpose()?));
         Ok(SendRecord {
@@ -106,7 +122,7 @@ impl Line {
             partition: self.partition,
             key: self.key.map(Data::bytes).transpose()?,
             value: self.value.map(Data::bytes).transpose()?,
-            headers: self.headers.into_iter().map(header).collect::<Result<_, String>>()?,
+            headers: self.headers.into_iter().map(header).collect::<Result<_, LineError>>()?,
             timestamp: self.timestamp.map(Timestamp).filter(|time| *time != Timestamp::NONE),
         })
     }
@@ -156,8 +172,8 @@ mod tests {
         assert_eq!(sent.collect::<Vec<_>>(), [("other", Some(&b"a"[..])), ("own", None)]);
         let error = Line::read_all(b"{}\n{\"valu\": 1}", &"t".into())
             .expect_err("the second record is invalid");
-        assert!(error.starts_with("record 2: unknown field `valu`"), "{error}");
-        assert!(error.contains("line 2 column "), "{error}");
+        assert!(error.to_string().starts_with("record 2: unknown field `valu`"), "{error}");
+        assert!(error.to_string().contains("line 2 column "), "{error}");
     }
 
     #[test]
@@ -171,7 +187,7 @@ mod tests {
         ] {
             let refused =
                 Line::read(line.as_bytes(), &"t".into()).expect_err("the line is invalid");
-            assert!(refused.contains(error), "{refused}");
+            assert!(refused.to_string().contains(error), "{refused}");
         }
     }
 }

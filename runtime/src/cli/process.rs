@@ -15,7 +15,9 @@ use super::identity::{Identity, NodeArgs};
 use super::settings::settings_help;
 use super::terminal::{print, warn_if_slow};
 use crate::address::{LOOPBACK, endpoint};
+use crate::cli::error::CommandError;
 use crate::disk::{Disk, Files};
+use crate::error::{NodeError, SettingError};
 use crate::mailbox::Clock;
 use crate::node::Network;
 use crate::quorum::{self, ControllerDirectories};
@@ -96,7 +98,7 @@ impl Identity {
         data: &Path,
         connections: ConnectionContext,
         record: Option<PathBuf>,
-    ) -> Result<(Disk, NodeContext), String> {
+    ) -> Result<(Disk, NodeContext), NodeError> {
         let context = NodeContext {
             voters: Arc::clone(&self.voters),
             config: self.config.clone(),
@@ -117,8 +119,7 @@ impl Identity {
     ) -> Result<(Running, Vec<Listener>), Error> {
         let id = self.id;
         let Some(voter) = self.voters.iter().find(|voter| voter.key.node == id) else {
-            let message = format!("this controller is missing from --voters; add {id}@HOST:PORT");
-            return Err(Error::Usage(message));
+            return Err(Error::Usage(SettingError::NotAVoter { id }));
         };
         let prepare = || {
             let all = listeners::read(
@@ -159,7 +160,7 @@ fn serve_http(listener: Option<TcpListener>, node: &Running) {
 }
 
 /// Binds all listeners of a node.
-async fn open(listeners: &[Listener]) -> Result<Vec<TcpListener>, String> {
+async fn open(listeners: &[Listener]) -> Result<Vec<TcpListener>, NodeError> {
     let mut open = Vec::new();
     for listener in listeners {
         open.push(bind(&listener.at).await?);
@@ -239,7 +240,8 @@ pub async fn broker(args: BrokerArgs) -> Result<(), Error> {
     let end = tokio::select! {
         end = supervise(&mut running, Some(ready)) => end?,
         Some(ended) = async { Some((&mut controller.as_mut()?.node).await.ok()) } => {
-            return Err(format!("the controller stopped: {}", stop_reason(ended.as_ref())).into());
+            let reason = stop_reason(ended.as_ref()).to_string();
+            return Err(CommandError::ControllerStopped { reason }.into());
         }
     };
     match end {
@@ -266,10 +268,7 @@ async fn start_embedded_controller(
         return Ok((data.clone(), None));
     }
     if !identity.is_combined() {
-        return Err(Error::Usage(format!(
-            "--id {id} is the ID of a controller in --voters; choose another, run `seedlog \
-             controller`, or set process.roles=broker,controller to run both"
-        )));
+        return Err(Error::Usage(SettingError::BrokerHasVoterId { id: *id }));
     }
     let arguments = Arguments { allow_unauthenticated, ..Arguments::default() };
     let dir = data.join(format!("controller-{id}"));
@@ -279,7 +278,7 @@ async fn start_embedded_controller(
 
 /// Handles stdin commands until shutdown. Prints the text in `ready` as soon as the node accepts
 /// requests.
-async fn supervise(running: &mut Running, mut ready: Option<String>) -> Result<End, String> {
+async fn supervise(running: &mut Running, mut ready: Option<String>) -> Result<End, CommandError> {
     let mut control = ControlInput::listen()?;
     let mut ready_poll = tokio::time::interval(READY_POLL_INTERVAL);
     let slow_start = warn_if_slow("the broker is not ready");
@@ -297,7 +296,8 @@ async fn supervise(running: &mut Running, mut ready: Option<String>) -> Result<E
                     Some(_) => "; restart the node after fixing the disk",
                     None => "",
                 };
-                return Err(format!("the node stopped: {}{hint}", stop_reason(ended.as_ref())));
+                let reason = stop_reason(ended.as_ref()).to_string();
+                return Err(CommandError::NodeStopped { reason, hint });
             }
             () = &mut slow_start, if ready.is_some() => None,
             _ = ready_poll.tick(), if ready.is_some() => {

@@ -14,7 +14,10 @@ use super::error::Error;
 use super::line::Line;
 use super::settings::SettingParser;
 use crate::address::endpoints;
+use crate::cli::error::CommandError;
+use crate::cli::line::LineError;
 use crate::client::{Client, connection_context};
+use crate::error::SettingError;
 use crate::log::warn;
 
 /// Errors of the topic or the cluster. Later records would fail too, so reading stops.
@@ -57,9 +60,9 @@ pub struct ProduceArgs {
 fn start(args: &ProduceArgs) -> Result<Client, Error> {
     let mut config = ProducerConfig::default();
     let (connector, settings) = args.file.load(&args.settings, ProducerConfig::NAMES)?;
-    config.set_pairs(&settings)?;
+    config.set_pairs(&settings).map_err(SettingError::Rejected)?;
     if let Some(compression) = &args.compression {
-        config.set("compression.type", compression)?;
+        config.set("compression.type", compression).map_err(SettingError::Rejected)?;
     }
     config.max_block = config.max_block.min(config.delivery_timeout);
     let mut context = connection_context(connector);
@@ -76,13 +79,14 @@ pub async fn produce(args: ProduceArgs) -> Result<(), Error> {
     let mut parse_error = None;
     while open || client.calls > 0 {
         tokio::select! {
-            line = lines.next_segment(), if open => match line.map_err(|error| error.to_string())? {
+            line = lines.next_segment(), if open => match line? {
                 Some(line) => match args.read(&line, &topic) {
                     Ok(record) => {
                         client.send(Op::Send(record));
                     }
                     Err(error) => {
-                        parse_error = Some(format!("line {}: {error}", client.calls + 1));
+                        let number = client.calls + 1;
+                        parse_error = Some(LineError::InLine { number, source: Box::new(error) });
                         client.send(Op::Flush);
                         open = false;
                     }
@@ -116,19 +120,19 @@ pub async fn produce(args: ProduceArgs) -> Result<(), Error> {
     }
     match parse_error {
         Some(parse_error) if failed == 0 => {
-            return Err(format!("{parse_error}; all earlier lines were sent").into());
+            return Err(CommandError::InvalidInput { source: parse_error }.into());
         }
         Some(parse_error) => warn(parse_error),
         None => {}
     }
     if failed > 0 {
-        return Err(format!("{failed} records were not acknowledged{reason}").into());
+        return Err(CommandError::Unacknowledged { failed, reason }.into());
     }
     Ok(())
 }
 
 impl ProduceArgs {
-    fn read(&self, line: &[u8], topic: &TopicName) -> Result<SendRecord, String> {
+    fn read(&self, line: &[u8], topic: &TopicName) -> Result<SendRecord, LineError> {
         if self.json {
             return Line::read(line, topic);
         }

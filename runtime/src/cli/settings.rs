@@ -8,6 +8,7 @@ use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, Args, Command};
 use seedlog::config::{BrokerConfig, Pair, known};
 
+use crate::error::SettingError;
 use crate::log::{warn, warn_no_effect};
 use crate::settings::{Settings, argument};
 
@@ -25,7 +26,7 @@ pub struct SettingsArgs {
 
 impl SettingsArgs {
     /// Returns the settings from the file, the environment and the command line.
-    pub fn load(&self) -> Result<Settings, String> {
+    pub fn load(&self) -> Result<Settings, SettingError> {
         Settings::load(self.config.as_deref(), &self.settings)
     }
 }
@@ -33,7 +34,7 @@ impl SettingsArgs {
 /// Parses a `--set` argument of a server or a client. An error quotes only the name of the
 /// argument, because a misspelled name does not show whether its value is a secret.
 #[derive(Clone)]
-pub struct SettingParser(pub fn(&str) -> Result<Pair, String>);
+pub struct SettingParser(pub fn(&str) -> Result<Pair, SettingError>);
 
 impl TypedValueParser for SettingParser {
     type Value = Pair;

@@ -16,6 +16,7 @@ use crate::address::LOOPBACK;
 use crate::cluster::{self, BrokerOptions, Cluster, Hosting, Ports};
 use crate::descriptors;
 use crate::entropy::random_bytes;
+use crate::error::{NodeError, SettingError, StorageError};
 use crate::log::warn;
 use crate::security::listeners::{LISTENERS, addresses};
 use crate::security::{Listener, warn_about_unused};
@@ -86,7 +87,7 @@ pub async fn up(args: UpArgs) -> Result<(), Error> {
     let (listener, settings) = given.map_err(Error::Usage)?;
     warn_about_ignored(&config, &settings, &[]);
     warn_about_listeners(&settings, listener);
-    config.check_replicas(brokers).map_err(Error::Usage)?;
+    config.check_replicas(brokers).map_err(SettingError::Rejected).map_err(Error::Usage)?;
     let temporary = if processes && data.is_none() { Some(temporary()?) } else { None };
     let storage_notice = match (&data, &temporary) {
         (Some(data), _) => format!("records are stored in {}", data.display()),
@@ -140,17 +141,17 @@ fn warn_about_listeners(settings: &Settings, listener: Listener) {
 }
 
 /// Creates a temporary directory that only the current user can access.
-fn temporary() -> Result<PathBuf, String> {
+fn temporary() -> Result<PathBuf, StorageError> {
     let name = format!("seedlog-{:08x}", u32::from_be_bytes(random_bytes()));
     let dir = std::env::temp_dir().join(name);
     let created = std::fs::DirBuilder::new().mode(0o700).create(&dir);
-    created.map_err(|error| format!("{}: {error}", dir.display()))?;
+    created.map_err(|error| StorageError::Io { path: dir.to_path_buf(), source: error })?;
     Ok(dir)
 }
 
 /// Waits for the brokers to start, then runs the console until shutdown.
-async fn supervise(mut cluster: Cluster, port: u16, storage_notice: &str) -> Result<(), String> {
-    let mut terminate = signal(SignalKind::terminate()).map_err(|error| error.to_string())?;
+async fn supervise(mut cluster: Cluster, port: u16, storage_notice: &str) -> Result<(), NodeError> {
+    let mut terminate = signal(SignalKind::terminate()).map_err(NodeError::Signal)?;
     let ready = tokio::select! {
         ready = cluster.ready() => ready.map(|()| true),
         () = warn_if_slow("some brokers are not ready") => Ok(false),

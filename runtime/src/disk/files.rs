@@ -26,6 +26,7 @@ use super::naming::{self, DELETE_SUFFIX, PARTITION};
 use super::sync::{create_dir, read_if_exists, save};
 use super::worker::{Job, Worker};
 use crate::descriptors::retrying;
+use crate::error::StorageError;
 use crate::log::warn;
 use crate::mailbox::{Mailbox, NodeMessage};
 
@@ -64,12 +65,12 @@ pub struct Files {
 }
 
 /// Returns a function that prefixes an I/O error with the path.
-fn at(path: &Path) -> impl FnOnce(io::Error) -> String + '_ {
-    move |error| format!("{}: {error}", path.display())
+fn at(path: &Path) -> impl FnOnce(io::Error) -> StorageError + '_ {
+    move |error| StorageError::Io { path: path.to_path_buf(), source: error }
 }
 
 /// Locks a file exclusively, waiting briefly for another process to release it. Errors name `path`.
-pub fn hold(lock: &File, path: &Path) -> Result<(), String> {
+pub fn hold(lock: &File, path: &Path) -> Result<(), StorageError> {
     let mut held = lock.try_lock();
     let deadline = Instant::now() + RELEASE_TIMEOUT;
     while matches!(held, Err(TryLockError::WouldBlock)) && Instant::now() < deadline {
@@ -77,10 +78,7 @@ pub fn hold(lock: &File, path: &Path) -> Result<(), String> {
         held = lock.try_lock();
     }
     held.map_err(|error| match error {
-        TryLockError::WouldBlock => format!(
-            "{}: in use by another process; stop that process, or use another path",
-            path.display()
-        ),
+        TryLockError::WouldBlock => StorageError::Locked { path: path.to_path_buf() },
         TryLockError::Error(error) => at(path)(error),
     })
 }
@@ -88,7 +86,7 @@ pub fn hold(lock: &File, path: &Path) -> Result<(), String> {
 /// Startup.
 impl Files {
     /// Locks and opens a data directory, creating it if needed.
-    pub fn open(root: &Path) -> Result<Files, String> {
+    pub fn open(root: &Path) -> Result<Files, StorageError> {
         create_dir(root).map_err(at(root))?;
         let path = root.join(".lock");
         let lock = retrying(|| File::create(&path)).map_err(at(&path))?;
@@ -109,21 +107,21 @@ impl Files {
         match found.as_deref() {
             None => files.save_format().map(|()| files),
             Some("1" | FORMAT) => Ok(files),
-            Some(found) => Err(format!(
-                "{}: has format {found:?}, but this version supports up to {FORMAT}; use the newer \
-                 seedlog that wrote it",
-                root.display()
-            )),
+            Some(found) => Err(StorageError::NewerFormat {
+                path: root.to_path_buf(),
+                found: found.to_string(),
+                supported: FORMAT,
+            }),
         }
     }
 
-    fn save_format(&self) -> Result<(), String> {
+    fn save_format(&self) -> Result<(), StorageError> {
         let path = self.root.join("format");
         save(&path, format!("{FORMAT}\n").as_bytes()).map_err(at(&path))
     }
 
     /// Reads the state that the previous incarnation left.
-    pub fn recover(&mut self, mailbox: &Mailbox) -> Result<Survived, String> {
+    pub fn recover(&mut self, mailbox: &Mailbox) -> Result<Survived, StorageError> {
         // Finish the jobs of the previous incarnation first.
         self.wait_for_worker();
         self.running = None;
@@ -156,7 +154,9 @@ impl Files {
             let segments = checkpoints.get(key, Kind::SEGMENTS).filter(|_| is_clean);
             let start = match disk_state.file(FileKey::Snapshot).filter(|_| id == LogId(0)) {
                 Some(_) => Some(Offset::MAX),
-                None => checkpoints.get(key, Kind::LOG_START).and_then(|it| decode_offset(it)),
+                None => {
+                    checkpoints.get(key, Kind::LOG_START).and_then(|bytes| decode_offset(bytes))
+                }
             };
             let found = log.open(segments.map_or(&[], |list| list), start.unwrap_or_default());
             let FoundLog { headers, chunks, damage } = found.map_err(at(&dir))?;
@@ -164,7 +164,7 @@ impl Files {
                 self.check_metadata(&dir, damage.as_ref())?;
             }
             for (file, (_, kind)) in
-                FileKey::of_log(id).into_iter().filter_map(|it| Some((it, Kind::of(it)?)))
+                FileKey::of_log(id).into_iter().filter_map(|file| Some((file, Kind::of(file)?)))
             {
                 if let (FileKey::Incomplete(_), Some(damage)) = (file, &damage) {
                     warn(format_args!("{}: {}", dir.display(), damage.message));
@@ -188,24 +188,21 @@ impl Files {
 
     /// Fails if the metadata log has lost flushed records, which this start or an earlier one
     /// found.
-    fn check_metadata(&self, dir: &Path, damage: Option<&Damage>) -> Result<(), String> {
+    fn check_metadata(&self, dir: &Path, damage: Option<&Damage>) -> Result<(), StorageError> {
         let marker = self.root.join(INCOMPLETE_METADATA);
         if let Some(damage) = damage {
             save(&marker, damage.message.as_bytes()).map_err(at(&marker))?;
         }
         let Some(message) = read_if_exists(&marker).map_err(at(&marker))? else { return Ok(()) };
-        Err(format!(
-            "{}: {}, and no other controller has a copy. Starting would delete the topics that \
-             the lost part describes. Restore this directory from a backup and delete {}, or only \
-             delete that file to accept the loss",
-            dir.display(),
-            String::from_utf8_lossy(&message),
-            marker.display()
-        ))
+        Err(StorageError::MetadataLost {
+            path: dir.to_path_buf(),
+            damage: String::from_utf8_lossy(&message).to_string(),
+            marker: marker.to_path_buf(),
+        })
     }
 
     /// Returns the log directories in order, and those that are marked for deletion.
-    fn directories(&self) -> Result<(Vec<Directory>, Vec<PathBuf>), String> {
+    fn directories(&self) -> Result<(Vec<Directory>, Vec<PathBuf>), StorageError> {
         let (mut found, mut deleted) = (Vec::new(), Vec::new());
         for entry in retrying(|| std::fs::read_dir(&self.root)).map_err(at(&self.root))? {
             let path = entry.map_err(at(&self.root))?.path();
@@ -226,7 +223,7 @@ impl Files {
 
     /// Reads the checkpoints of these logs, and returns whether their file is intact. Migrates a
     /// directory of format 1, whose files stay valid until the new format is recorded.
-    fn checkpoints(&mut self, logs: &[Directory]) -> Result<(Checkpoints, bool), String> {
+    fn checkpoints(&mut self, logs: &[Directory]) -> Result<(Checkpoints, bool), StorageError> {
         let mut checkpoints = Checkpoints::new(&self.root);
         if self.has_old_format {
             for (dir, _, key) in logs {

@@ -26,6 +26,7 @@ pub use files::{Files, hold};
 pub use memory::Memory;
 pub use sync::{create_dir, save};
 
+use crate::error::StorageError;
 use crate::mailbox::Mailbox;
 
 /// How long to wait for a port or directory that is in use. The processes of a killed cluster exit
@@ -49,7 +50,7 @@ impl Disk {
     ///
     /// # Errors
     /// Returns an error with the path if a file cannot be read.
-    pub fn recover(&mut self, mailbox: &Mailbox) -> Result<Survived, String> {
+    pub fn recover(&mut self, mailbox: &Mailbox) -> Result<Survived, StorageError> {
         match self {
             Disk::Memory(memory) => Ok(memory.recover()),
             Disk::Files(files) => files.recover(mailbox),

@@ -11,6 +11,7 @@ use seedlog::machine::LogName;
 use super::checkpoints::LogKey;
 use crate::descriptors::retrying;
 use crate::entropy::random_bytes;
+use crate::error::StorageError;
 
 const METADATA: &str = "__cluster_metadata-0";
 
@@ -56,25 +57,22 @@ pub fn write_identity(dir: &Path, name: &LogName) -> io::Result<LogKey> {
 }
 
 /// Identifies the log in the directory `path`, whose name is `dir`.
-pub fn read_identity(path: &Path, dir: &str) -> Result<(LogName, LogKey), String> {
+pub fn read_identity(path: &Path, dir: &str) -> Result<(LogName, LogKey), StorageError> {
     if dir == METADATA {
         return Ok((LogName::Metadata, 0));
     }
     let file = path.join(PARTITION);
     let text = retrying(|| std::fs::read_to_string(&file));
-    let text = text.or_else(|it| {
-        if it.kind() == io::ErrorKind::NotFound { Ok(String::new()) } else { Err(it) }
+    let text = text.or_else(|error| {
+        if error.kind() == io::ErrorKind::NotFound { Ok(String::new()) } else { Err(error) }
     });
-    let text = text.map_err(|error| format!("{}: {error}", file.display()))?;
+    let text =
+        text.map_err(|error| StorageError::Io { path: file.to_path_buf(), source: error })?;
     let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
     let id = field("topic_id: ").and_then(|id| BASE64.decode(id).ok()?.try_into().ok());
     let named = dir.rsplit_once('-').and_then(|(name, number)| Some((name, number.parse().ok()?)));
     let (Some(id), Some((name, partition))) = (id, named) else {
-        return Err(format!(
-            "{}: not a partition directory, or its {PARTITION} is damaged; move it out of the data \
-             directory, and the broker copies the partition from another replica",
-            path.display()
-        ));
+        return Err(StorageError::NotAPartition { path: path.to_path_buf() });
     };
     let topic = field("topic: ").filter(|_| name.contains('~')).unwrap_or(name).into();
     // A directory of format 1 has no key.
@@ -89,5 +87,7 @@ pub fn read_identity(path: &Path, dir: &str) -> Result<(LogName, LogKey), String
 /// creation. Such a directory is reused.
 pub fn is_unfinished(dir: &Path) -> bool {
     let files = retrying(|| std::fs::read_dir(dir));
-    files.is_ok_and(|mut files| files.all(|file| file.is_ok_and(|it| it.file_name() == PARTITION)))
+    files.is_ok_and(|mut files| {
+        files.all(|file| file.is_ok_and(|file| file.file_name() == PARTITION))
+    })
 }

@@ -321,8 +321,8 @@ impl Bench {
             let bytes = batches[first..].iter().map(|batch| batch.size).sum();
             let range = LogRange { log: LOG, from, to: self.log.end_offset(), bytes };
             let joined = |chunks: Vec<Bytes>| {
-                chunks.iter().fold(BytesMut::new(), |mut all, it| {
-                    all.extend_from_slice(it);
+                chunks.iter().fold(BytesMut::new(), |mut all, chunk| {
+                    all.extend_from_slice(chunk);
                     all
                 })
             };
@@ -485,11 +485,11 @@ fn a_directory_belongs_to_one_process_and_to_one_format() {
     let directory = Directory::new();
     let files = Files::open(&directory.0).unwrap();
     let error = Files::open(&directory.0).err().unwrap();
-    assert!(error.contains("in use by another process"), "{error}");
+    assert!(error.to_string().contains("in use by another process"), "{error}");
     drop(files);
     std::fs::write(directory.0.join("format"), "3\n").unwrap();
     let error = Files::open(&directory.0).err().unwrap();
-    assert!(error.contains("newer seedlog that wrote it"), "{error}");
+    assert!(error.to_string().contains("newer seedlog that wrote it"), "{error}");
 }
 
 proptest! {

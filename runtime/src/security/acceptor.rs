@@ -19,6 +19,7 @@ use super::sasl::{Login, Rejection, Rules};
 use super::stream::{self, Reader, Writer};
 use super::subject::subject;
 use super::tls::{self, explain, is_disconnect};
+use crate::error::SettingError;
 use crate::log::warn;
 use crate::mailbox::Handle;
 use crate::settings::Settings;
@@ -59,7 +60,7 @@ impl Acceptor {
         role: Role,
         limits: &Arc<Limits>,
         inter_node: bool,
-    ) -> Result<Acceptor, String> {
+    ) -> Result<Acceptor, SettingError> {
         let scope = settings.of(&listener.name);
         let clients = client_auth(settings, listener);
         let encrypted = listener.protocol.is_encrypted();

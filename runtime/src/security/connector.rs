@@ -21,6 +21,7 @@ use super::sasl::scram_algorithm;
 use super::stream::{self, Writer};
 use super::tls;
 use crate::credentials::Mechanism;
+use crate::error::{SaslError, SettingError};
 use crate::settings::{Scope, Settings};
 
 /// The `client.id` of outbound requests, unless another one is configured.
@@ -66,7 +67,7 @@ struct Identity {
 
 impl Connector {
     /// Builds a connector from client settings.
-    pub fn of_client(settings: &Settings) -> Result<Connector, String> {
+    pub fn of_client(settings: &Settings) -> Result<Connector, SettingError> {
         let given = settings.get("security.protocol");
         let protocol =
             given.map_or(Ok(Protocol::Plaintext), |given| given.parse(Protocol::read))?;
@@ -74,22 +75,21 @@ impl Connector {
     }
 
     /// Builds a connector for a protocol. `mechanism` names the setting for the SASL mechanism.
-    fn read(settings: Scope<'_>, protocol: Protocol, mechanism: &str) -> Result<Connector, String> {
+    fn read(
+        settings: Scope<'_>,
+        protocol: Protocol,
+        mechanism: &str,
+    ) -> Result<Connector, SettingError> {
         let tls = protocol.is_encrypted().then(|| tls::connector(&settings)).transpose()?;
         if !protocol.has_passwords() {
             return Ok(Connector { tls, login: None });
         }
         let protocol = protocol.name();
-        let missing = || {
-            format!("{protocol} requires a SASL mechanism; set {mechanism}, for example to PLAIN")
-        };
+        let missing = || SaslError::NoMechanism { protocol, setting: mechanism.to_string() };
         let mechanism = settings.get(mechanism).ok_or_else(missing)?.parse(Mechanism::read)?;
         let jaas = settings.jaas(mechanism)?.unwrap_or_default();
         let (name, module) = (settings.jaas_name(mechanism), mechanism.module());
-        let missing = || {
-            let example = format!("{module} required username=\"..\" password=\"..\";");
-            format!("{protocol} requires a user name and password; set {name}={example}")
-        };
+        let missing = || SaslError::NoCredentials { protocol, name, module };
         let (user, password) = jaas.login().ok_or_else(missing)?;
         let (user, password) = (user.to_owned(), password.to_owned());
         Ok(Connector { tls, login: Some(Identity { mechanism, user, password }) })
@@ -195,7 +195,7 @@ impl Connectors {
         settings: &Settings,
         brokers: Option<&Listener>,
         controllers: Vec<Endpoint>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, SettingError> {
         let to_brokers = brokers.map(|listener| {
             let scope = settings.of(&listener.name);
             Connector::read(scope, listener.protocol, "sasl.mechanism.inter.broker.protocol")

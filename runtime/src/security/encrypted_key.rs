@@ -10,6 +10,7 @@ use md5::{Digest, Md5};
 use ring::{digest, pbkdf2};
 
 use super::der::{Item, Items, dotted};
+use crate::error::TlsError;
 
 const PBES2: &str = "1.2.840.113549.1.5.13";
 const PBKDF2: &str = "1.2.840.113549.1.5.12";
@@ -26,19 +27,16 @@ const SHA1_BLOCK: usize = 64;
 type Cipher = fn(&[u8], &[u8], &[u8]) -> Option<Vec<u8>>;
 
 /// Returns the unencrypted key in PKCS #8 format, or the reason why that is not possible.
-pub fn decrypt(encrypted: &[u8], password: &str) -> Result<Vec<u8>, String> {
+pub fn decrypt(encrypted: &[u8], password: &str) -> Result<Vec<u8>, TlsError> {
     let parts = || {
         let mut items = Items(Items(encrypted).next()?.content);
         let (scheme, data) = (items.next()?, items.next()?);
         Some((derive(&scheme, password)?, data.content))
     };
-    let ((cipher, key, iv), data) = parts().ok_or(
-        "the key is corrupt, or its encryption is not supported; encrypt it again with \
-         `openssl pkcs8 -topk8 -v2 aes-256-cbc -in KEY -out NEW`",
-    )?;
+    let ((cipher, key, iv), data) = parts().ok_or(TlsError::UnsupportedEncryption)?;
     let is_key = |plain: &Vec<u8>| Items(plain).next().is_some_and(|key| key.whole == plain);
     let plain = cipher(&key, &iv, data).filter(is_key);
-    plain.ok_or_else(|| "ssl.key.password does not decrypt the key".to_owned())
+    plain.ok_or(TlsError::WrongPassword)
 }
 
 /// Splits an algorithm identifier into its object ID and its parameters.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use seedlog::config::known::items;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use crate::error::SettingError;
 use crate::settings::{Scope, Settings};
 
 /// The number of bytes per permit of request memory.
@@ -36,7 +37,7 @@ pub struct Limits {
 }
 
 impl Limits {
-    pub fn read(settings: &Settings) -> Result<Limits, String> {
+    pub fn read(settings: &Settings) -> Result<Limits, SettingError> {
         let all = settings.of("");
         let max = Semaphore::MAX_PERMITS;
         let memory: i64 = all.number("queued.max.request.bytes", -1)?;
@@ -91,16 +92,18 @@ impl Limits {
 }
 
 /// Parses per-address limits such as `localhost:100,10.0.0.7:5`.
-fn overrides(settings: Scope<'_>) -> Result<BTreeMap<IpAddr, u32>, String> {
+fn overrides(settings: Scope<'_>) -> Result<BTreeMap<IpAddr, u32>, SettingError> {
     let mut all = BTreeMap::new();
     let Some(given) = settings.get("max.connections.per.ip.overrides") else { return Ok(all) };
     for item in items(&given.value) {
         let parts = item.rsplit_once(':').and_then(|(host, max)| Some((host, max.parse().ok()?)));
         let to_error =
-            || given.error(format!("{item:?}: expected HOST:NUMBER, such as 127.0.0.1:100"));
+            || given.error(SettingError::InvalidConnectionLimit { item: item.to_string() });
         let (host, max): (&str, u32) = parts.ok_or_else(to_error)?;
         let found = (host.trim_matches(['[', ']']), 0).to_socket_addrs();
-        let found = found.map_err(|error| given.error(format!("{host}: {error}")))?;
+        let found = found.map_err(|error| {
+            given.error(SettingError::UnknownHost { host: host.to_string(), source: error })
+        })?;
         all.extend(found.map(|address| (address.ip(), max)));
     }
     Ok(all)

@@ -10,6 +10,7 @@ use seedlog_wire::Role;
 
 use super::tls::ClientAuth;
 use crate::address::{LOOPBACK, endpoint};
+use crate::error::{ListenerError, SettingError};
 use crate::log::warn;
 use crate::settings::Settings;
 
@@ -35,11 +36,13 @@ impl Protocol {
         }
     }
 
-    pub fn read(name: &str) -> Result<Protocol, String> {
+    pub fn read(name: &str) -> Result<Protocol, SettingError> {
         let is_named = |protocol: &Protocol| protocol.name().eq_ignore_ascii_case(name.trim());
         let found = Protocol::ALL.into_iter().find(is_named);
         let all = Protocol::ALL.map(Protocol::name).join(", ");
-        found.ok_or_else(|| format!("{name:?}: expected one of {all}"))
+        found.ok_or_else(|| {
+            ListenerError::UnknownProtocol { name: name.to_string(), supported: all }.into()
+        })
     }
 
     pub fn is_encrypted(self) -> bool {
@@ -69,18 +72,19 @@ const BROKERS: &str = "inter.broker.listener.name";
 
 /// Returns the entries of `listener.security.protocol.map`. As in Kafka, listener names are
 /// converted to upper case everywhere.
-fn protocols(settings: &Settings) -> Result<BTreeMap<String, Protocol>, String> {
+fn protocols(settings: &Settings) -> Result<BTreeMap<String, Protocol>, SettingError> {
     let mut all = BTreeMap::new();
     let Some(given) = settings.get(PROTOCOLS) else { return Ok(all) };
     for item in items(&given.value) {
-        let to_error = |reason: String| given.error(format!("{PROTOCOLS}: {reason}"));
+        let to_error = |error: SettingError| given.error(error.at(PROTOCOLS));
         let parts = item.split_once(':');
-        let (name, protocol) =
-            parts.ok_or_else(|| to_error(format!("{item:?}: expected NAME:PROTOCOL")))?;
+        let (name, protocol) = parts.ok_or_else(|| {
+            to_error(ListenerError::InvalidProtocolEntry { item: item.to_string() }.into())
+        })?;
         let (name, protocol) =
             (name.trim().to_uppercase(), Protocol::read(protocol).map_err(to_error)?);
         if all.insert(name.clone(), protocol).is_some_and(|other| other != protocol) {
-            return Err(to_error(format!("listener {name} has two protocols")));
+            return Err(to_error(ListenerError::TwoProtocols { name }.into()));
         }
     }
     Ok(all)
@@ -94,7 +98,7 @@ fn controller_names(settings: &Settings) -> Vec<String> {
 }
 
 /// Returns the security protocol of a listener, which must be mapped or be its name.
-fn protocol(settings: &Settings, name: &str) -> Result<Protocol, String> {
+fn protocol(settings: &Settings, name: &str) -> Result<Protocol, SettingError> {
     if let Some(protocol) = protocols(settings)?.get(name).copied().or(Protocol::read(name).ok()) {
         return Ok(protocol);
     }
@@ -103,17 +107,14 @@ fn protocol(settings: &Settings, name: &str) -> Result<Protocol, String> {
     let listeners = entries(settings, LISTENERS)?.into_iter().map(|(name, _)| name);
     let mut named =
         listeners.chain(controllers.clone()).filter_map(|name| Protocol::read(&name).ok());
-    if controllers.iter().any(|it| it == name)
+    if controllers.iter().any(|controller| controller == name)
         && settings.get(PROTOCOLS).is_none()
         && named.all(|protocol| protocol == Protocol::Plaintext)
     {
         return Ok(Protocol::Plaintext);
     }
     let all = Protocol::ALL.map(Protocol::name).join(", ");
-    Err(format!(
-        "listener {name} has no security protocol; name it one of {all}, or add {name}:PROTOCOL to \
-         {PROTOCOLS}"
-    ))
+    Err(ListenerError::NoProtocol { name: name.to_string(), supported: all }.into())
 }
 
 /// Returns the name of the controller listener.
@@ -123,7 +124,7 @@ pub fn of_controllers(settings: &Settings) -> String {
 
 /// Returns the security protocol of the controller listener. It is PLAINTEXT if no setting names
 /// that listener.
-pub fn controller_protocol(settings: &Settings) -> Result<Protocol, String> {
+pub fn controller_protocol(settings: &Settings) -> Result<Protocol, SettingError> {
     let name = of_controllers(settings);
     if controller_names(settings).is_empty() && !protocols(settings)?.contains_key(&name) {
         return Ok(Protocol::Plaintext);
@@ -132,7 +133,7 @@ pub fn controller_protocol(settings: &Settings) -> Result<Protocol, String> {
 }
 
 /// Returns all listener names that the settings define. Fails if one has no security protocol.
-pub fn known_names(settings: &Settings) -> Result<BTreeSet<String>, String> {
+pub fn known_names(settings: &Settings) -> Result<BTreeSet<String>, SettingError> {
     let (bound, advertised) = (entries(settings, LISTENERS)?, entries(settings, ADVERTISED)?);
     let mut names: BTreeSet<String> = bound.iter().map(|(name, _)| name.clone()).collect();
     if bound.is_empty() {
@@ -147,15 +148,15 @@ pub fn known_names(settings: &Settings) -> Result<BTreeSet<String>, String> {
 }
 
 /// Returns the names and addresses in a listener setting. A host may be empty.
-fn entries(settings: &Settings, setting: &str) -> Result<Vec<(String, Endpoint)>, String> {
+fn entries(settings: &Settings, setting: &str) -> Result<Vec<(String, Endpoint)>, SettingError> {
     let mut all: Vec<(String, Endpoint)> = Vec::new();
     let Some(given) = settings.get(setting) else { return Ok(all) };
     for item in items(&given.value) {
-        let to_error = || given.error(format!("{item:?}: expected NAME://HOST:PORT"));
+        let to_error = || given.error(ListenerError::InvalidEntry { item: item.to_string() });
         let (name, at) = item.split_once("://").ok_or_else(to_error)?;
         let name = name.to_uppercase();
         if all.iter().any(|(other, _)| *other == name) {
-            return Err(given.error(format!("listener {name} is listed twice")));
+            return Err(given.error(ListenerError::Duplicate { name }));
         }
         all.push((name, endpoint(at).map_err(|reason| given.error(reason))?));
     }
@@ -167,7 +168,7 @@ pub fn addresses(
     settings: &Settings,
     setting: &str,
     role: Role,
-) -> Result<Vec<(String, Endpoint)>, String> {
+) -> Result<Vec<(String, Endpoint)>, SettingError> {
     let (controllers, mut all) = (controller_names(settings), entries(settings, setting)?);
     all.retain(|(name, _)| controllers.contains(name) == (role == Role::Controller));
     Ok(all)
@@ -188,24 +189,19 @@ pub fn read(
     role: Role,
     arguments: &Arguments,
     default: Endpoint,
-) -> Result<Vec<Listener>, String> {
+) -> Result<Vec<Listener>, SettingError> {
     let mut bound = addresses(settings, LISTENERS, role)?;
     let mut found = addresses(settings, ADVERTISED, role)?;
     if bound.len() > 1 && (arguments.listen.is_some() || arguments.advertise.is_some()) {
-        let reason = format!(
-            "--listen and --advertise require a single listener, but there are {}",
-            bound.len()
-        );
-        return Err(format!("{reason}; set {LISTENERS} and {ADVERTISED} instead"));
+        return Err(ListenerError::AmbiguousArguments { count: bound.len() }.into());
     }
     if bound.is_empty() {
         // A listener of the other role on this port was meant for this node.
         let port = arguments.listen.as_ref().unwrap_or(&default).port;
-        if let Some((name, _)) = entries(settings, LISTENERS)?.iter().find(|it| it.1.port == port) {
-            return Err(format!(
-                "listener {name} has this node's port {port}, but belongs to the other role; \
-                 correct {CONTROLLERS}"
-            ));
+        if let Some((name, _)) =
+            entries(settings, LISTENERS)?.iter().find(|(_, at)| at.port == port)
+        {
+            return Err(ListenerError::OtherRole { name: name.to_string(), port }.into());
         }
         let name = match role {
             Role::Broker => Protocol::Plaintext.name().to_owned(),
@@ -222,7 +218,7 @@ pub fn read(
     let unknown =
         found.iter().find(|(name, _)| !bound.iter().any(|(bound_name, _)| bound_name == name));
     if let Some((name, _)) = unknown {
-        return Err(format!("{ADVERTISED} contains {name}, which is not in {LISTENERS}"));
+        return Err(ListenerError::AdvertisedButNotBound { name: name.to_string() }.into());
     }
     let listener = |(name, at): (String, Endpoint)| {
         let protocol = match role {
@@ -248,12 +244,10 @@ fn complete(
     mut listener: Listener,
     role: Role,
     allow_unauthenticated: bool,
-) -> Result<Listener, String> {
+) -> Result<Listener, SettingError> {
     if role == Role::Broker && is_wildcard(&listener.advertised) {
         let host = &listener.advertised.host;
-        return Err(format!(
-            "clients cannot connect to {host}; pass --advertise HOST:PORT, or set {ADVERTISED}"
-        ));
+        return Err(ListenerError::WildcardHost { host: host.to_string() }.into());
     }
     if listener.at.host.is_empty() {
         // In Kafka, an empty host means all interfaces.
@@ -287,10 +281,10 @@ pub struct UpListener {
 }
 
 /// Returns the listener of the brokers of `seedlog up`, of which the first listens on `port`.
-pub fn up_listener(settings: &Settings, port: u16) -> Result<UpListener, String> {
+pub fn up_listener(settings: &Settings, port: u16) -> Result<UpListener, SettingError> {
     let first = addresses(settings, LISTENERS, Role::Broker)?.into_iter().next();
     if first.is_none() && !entries(settings, LISTENERS)?.is_empty() {
-        return Err(format!("{LISTENERS} has no listener for brokers; correct {CONTROLLERS}"));
+        return Err(ListenerError::NoneForBrokers.into());
     }
     let (name, given_port) =
         first.map_or(("PLAINTEXT".to_owned(), port), |(name, at)| (name, at.port));
@@ -302,52 +296,55 @@ pub fn up_listener(settings: &Settings, port: u16) -> Result<UpListener, String>
         port: if at.port == given_port { port } else { at.port },
     });
     if let (None, Some((other, _))) = (&advertised, all.first()) {
-        return Err(format!("{ADVERTISED} contains {other}, but the brokers' listener is {name}"));
+        return Err(ListenerError::OtherAdvertised { other: other.to_string(), name }.into());
     }
     if let Some(at) = advertised.as_ref().filter(|at| at.port == 0 || is_wildcard(at)) {
-        return Err(format!("{ADVERTISED}: clients cannot connect to {at}"));
+        return Err(ListenerError::UnreachableAdvertised { at: at.clone() }.into());
     }
     Ok(UpListener { name, protocol, advertised })
 }
 
 /// Fails if the settings select an inter-broker listener that they do not define.
-pub fn check_inter_broker(settings: &Settings) -> Result<(), String> {
+pub fn check_inter_broker(settings: &Settings) -> Result<(), SettingError> {
     let mut names: Vec<String> =
-        addresses(settings, LISTENERS, Role::Broker)?.into_iter().map(|it| it.0).collect();
+        addresses(settings, LISTENERS, Role::Broker)?.into_iter().map(|(name, _)| name).collect();
     if names.is_empty() {
         names.push(Protocol::Plaintext.name().to_owned());
     }
     for setting in [BROKERS, "security.inter.broker.protocol"] {
-        let Some(given) = settings.get(setting).filter(|it| !it.value.is_empty()) else { continue };
+        let Some(given) = settings.get(setting).filter(|given| !given.value.is_empty()) else {
+            continue;
+        };
         let requested = given.value.to_uppercase();
-        let has_protocol =
-            |name: &str| protocol(settings, name).is_ok_and(|it| it.name() == requested);
+        let has_protocol = |name: &str| {
+            protocol(settings, name).is_ok_and(|protocol| protocol.name() == requested)
+        };
         if !names
             .iter()
             .any(|name| *name == requested || (setting != BROKERS && has_protocol(name)))
         {
-            return Err(given.error(format!("{setting}: {requested} is not in {LISTENERS}")));
+            return Err(given.error(ListenerError::InterBrokerNotBound { setting, requested }));
         }
     }
     Ok(())
 }
 
 /// Returns the index of the inter-broker listener.
-pub fn of_brokers(settings: &Settings, all: &[Listener]) -> Result<usize, String> {
-    let by_name = |name: &str| all.iter().position(|it| it.name.eq_ignore_ascii_case(name));
+pub fn of_brokers(settings: &Settings, all: &[Listener]) -> Result<usize, SettingError> {
+    let by_name =
+        |name: &str| all.iter().position(|listener| listener.name.eq_ignore_ascii_case(name));
     if let Some(given) = settings.get(BROKERS).filter(|given| !given.value.is_empty()) {
         let missing =
-            || given.error(format!("{} is not a listener name in {LISTENERS}", given.value));
+            || given.error(ListenerError::UnknownInterBrokerName { name: given.value.to_string() });
         return by_name(&given.value).ok_or_else(missing);
     }
     let only = (all.len() == 1).then_some(0);
     if let Some(given) = settings.get("security.inter.broker.protocol") {
         let only = only.filter(|only| all[*only].protocol.name() == given.value);
-        let reason =
-            format!("security.inter.broker.protocol: no listener is named {}", given.value);
+        let reason = ListenerError::UnknownInterBrokerProtocol { name: given.value.to_string() };
         return by_name(&given.value).or(only).ok_or_else(|| given.error(reason));
     }
-    let missing = || format!("there are several listeners; set {BROKERS}=NAME to choose one");
+    let missing = || ListenerError::AmbiguousInterBroker.into();
     by_name("PLAINTEXT").or(only).ok_or_else(missing)
 }
 
@@ -379,17 +376,12 @@ pub fn client_auth(settings: &Settings, listener: &Listener) -> ClientAuth {
 }
 
 /// Rejects a listener on a non-loopback address that does not authenticate clients.
-pub fn check_exposure(settings: &Settings, listener: &Listener) -> Result<(), String> {
+pub fn check_exposure(settings: &Settings, listener: &Listener) -> Result<(), SettingError> {
     let authenticates = listener.protocol.has_passwords()
         || client_auth(settings, listener) == ClientAuth::Required;
     if authenticates || is_loopback(&listener.at) {
         return Ok(());
     }
     let Listener { name, at, .. } = listener;
-    Err(format!(
-        "listener {name} on {at} does not authenticate clients, so anyone who can reach it could \
-         read, change and delete all data. Either:\n  enable authentication with --set \
-         listeners=SASL_SSL://{at} (see docs/how-to/run-the-server.md), or\n  pass \
-         --allow-unauthenticated if the network is trusted"
-    ))
+    Err(ListenerError::Unauthenticated { name: name.to_string(), at: at.clone() }.into())
 }

@@ -5,6 +5,8 @@
 
 use regex_lite::{Captures, Regex};
 
+use crate::error::SettingError;
+
 /// Matches one rule and its separator. A slash in a pattern is escaped with a backslash.
 const RULE: &str = r"^\s*(?:(DEFAULT)|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?))\s*(?:,|$)";
 
@@ -31,15 +33,13 @@ impl Default for Mapping {
 }
 
 impl Mapping {
-    pub fn read(text: &str) -> Result<Mapping, String> {
+    pub fn read(text: &str) -> Result<Mapping, SettingError> {
         let one = Regex::new(RULE).expect("the regex should be valid");
         let (mut rules, mut rest) = (Vec::new(), text.trim());
         while !rest.is_empty() {
-            let found = one.captures(rest).ok_or_else(|| {
-                format!(
-                    "{rest:?}: expected DEFAULT or RULE:PATTERN/REPLACEMENT/, separated by commas"
-                )
-            })?;
+            let found = one
+                .captures(rest)
+                .ok_or_else(|| SettingError::InvalidMappingRule { rest: rest.to_string() })?;
             rules.push(rule(&found)?);
             rest = &rest[found[0].len()..];
         }
@@ -62,13 +62,16 @@ impl Mapping {
     }
 }
 
-fn rule(found: &Captures<'_>) -> Result<Rule, String> {
+fn rule(found: &Captures<'_>) -> Result<Rule, SettingError> {
     let part = |index| found.get(index).map(|part| part.as_str()).unwrap_or_default();
     if found.get(1).is_some() {
         return Ok(Rule::Default);
     }
     let pattern = Regex::new(&format!("^(?:{})$", part(2)));
-    let pattern = pattern.map_err(|error| format!("{:?}: {error}", part(2)))?;
+    let pattern = pattern.map_err(|error| SettingError::InvalidMappingPattern {
+        pattern: part(2).to_string(),
+        source: error,
+    })?;
     let case = match part(4) {
         "L" => Case::Lower,
         "U" => Case::Upper,
@@ -122,7 +125,7 @@ mod tests {
             [("DEFAULT,RULE:a", "\"RULE:a\": expected DEFAULT or RULE:"), ("RULE:(/a/", "\"(\": ")]
         {
             let error = Mapping::read(rules).expect_err("the rule is invalid");
-            assert!(error.starts_with(expected), "{error}");
+            assert!(error.to_string().starts_with(expected), "{error}");
         }
     }
 }

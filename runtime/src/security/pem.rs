@@ -8,6 +8,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::der::Items;
 use super::encrypted_key::decrypt;
+use crate::error::{SettingError, TlsError};
 use crate::settings::Scope;
 
 /// The usual locations of the system's CA bundle.
@@ -29,11 +30,11 @@ fn store(
     location: &str,
     inline: &[&str],
     convert: impl FnOnce(&str, bool) -> String,
-) -> Result<Option<Store>, String> {
+) -> Result<Option<Store>, SettingError> {
     let texts: Vec<_> = inline
         .iter()
         .filter_map(|name| settings.get(name))
-        .filter(|it| !it.value.is_empty())
+        .filter(|given| !given.value.is_empty())
         .collect();
     if let Some(first) = texts.first() {
         let text = texts.iter().flat_map(|given| [given.value.as_bytes(), b"\n"].concat());
@@ -41,69 +42,69 @@ fn store(
     }
     let Some(given) = settings.get(location) else { return Ok(None) };
     let path = &given.value;
-    let text = std::fs::read(path).map_err(|error| given.error(format!("{path}: {error}")))?;
+    let text = std::fs::read(path).map_err(|error| {
+        given.error(SettingError::Unreadable { path: path.into(), source: error })
+    })?;
     if !text.windows(11).any(|part| part == b"-----BEGIN ") {
         let is_jks = text.starts_with(&JKS);
         if !is_jks && text.first() != Some(&0x30) {
-            return Err(given.error(format!("{path} contains no PEM key or certificate")));
+            return Err(given.error(TlsError::NotPem { path: path.to_string() }));
         }
         let kind = if is_jks { "JKS" } else { "PKCS12" };
         let convert = convert(path, is_jks);
-        return Err(given.error(format!(
-            "{path} is a {kind} store, but only PEM is supported. Convert it, and use the PEM \
-             file instead:\n  {convert}"
-        )));
+        return Err(given.error(TlsError::UnsupportedStore {
+            path: path.to_string(),
+            kind,
+            command: convert,
+        }));
     }
     Ok(Some(Store { text, source: format!("{}: {path}", given.location) }))
 }
 
 impl Store {
-    fn error(&self, reason: impl std::fmt::Display) -> String {
-        format!("{}: {reason}", self.source)
+    fn error(&self, reason: TlsError) -> SettingError {
+        SettingError::Tls(reason).at(&self.source)
     }
 
     /// Returns the label and content of each block whose label ends in `kind`. Line breaks are
     /// optional, because a value in a properties file has none (KIP-651).
-    fn blocks(&self, kind: &str) -> Result<Vec<(String, Vec<u8>)>, String> {
+    fn blocks(&self, kind: &str) -> Result<Vec<(String, Vec<u8>)>, SettingError> {
         let text = String::from_utf8_lossy(&self.text);
         let blocks = text.split("-----BEGIN").skip(1).filter_map(|block| block.split_once("-----"));
         let decode = |(label, rest): (&str, &str)| {
             let (label, body) = (label.trim(), rest.split("-----END").next().unwrap_or_default());
             if body.contains("Proc-Type") {
-                return Err(self.error(
-                    "the key has OpenSSL's traditional encryption; convert it with \
-                     `openssl pkcs8 -topk8 -in KEY -out NEW`",
-                ));
+                return Err(self.error(TlsError::TraditionalEncryption));
             }
-            let digits = body.replace(|it: char| it.is_whitespace() || it == '=', "");
+            let digits = body.replace(|char: char| char.is_whitespace() || char == '=', "");
             let content = BASE64.decode(digits);
-            let content =
-                content.map_err(|_| self.error(format!("the {label} is not valid Base64")));
+            let content = content
+                .map_err(|_| self.error(TlsError::InvalidBase64 { label: label.to_string() }));
             Ok((label.to_owned(), content?))
         };
         blocks.filter(|(label, _)| label.trim().ends_with(kind)).map(decode).collect()
     }
 
-    fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, String> {
+    fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, SettingError> {
         let found = self.blocks("CERTIFICATE")?;
         if found.is_empty() {
-            return Err(self.error("no certificate found (BEGIN CERTIFICATE)"));
+            return Err(self.error(TlsError::NoCertificate));
         }
         // OpenSSL's TRUSTED CERTIFICATE has trust settings after the certificate.
         let first = |der: &[u8]| Items(der).next().map_or(der, |item| item.whole).to_vec();
         Ok(found.iter().map(|(_, content)| first(content).into()).collect())
     }
 
-    fn key(&self, password: Option<&str>) -> Result<PrivateKeyDer<'static>, String> {
+    fn key(&self, password: Option<&str>) -> Result<PrivateKeyDer<'static>, SettingError> {
         let first = self.blocks("PRIVATE KEY")?.into_iter().next();
-        let missing = || self.error("no private key found (BEGIN PRIVATE KEY)");
+        let missing = || self.error(TlsError::NoPrivateKey);
         let (label, mut content) = first.ok_or_else(missing)?;
         if label.starts_with("ENCRYPTED") {
-            let missing = || self.error("the key is encrypted; set ssl.key.password");
-            content =
-                decrypt(&content, password.ok_or_else(missing)?).map_err(|it| self.error(it))?;
+            let missing = || self.error(TlsError::NoPassword);
+            content = decrypt(&content, password.ok_or_else(missing)?)
+                .map_err(|error| self.error(error))?;
         }
-        content.try_into().map_err(|_| self.error("the private key is corrupt"))
+        content.try_into().map_err(|_| self.error(TlsError::CorruptKey))
     }
 }
 
@@ -115,7 +116,7 @@ pub struct KeyStore {
 }
 
 /// Loads this process's key and certificates, if configured.
-pub fn key_store(settings: &Scope<'_>) -> Result<Option<KeyStore>, String> {
+pub fn key_store(settings: &Scope<'_>) -> Result<Option<KeyStore>, SettingError> {
     let inline = ["ssl.keystore.key", "ssl.keystore.certificate.chain"];
     let convert = |path: &str, is_jks: bool| {
         let pem = |path: &str| format!("openssl pkcs12 -in {path} -nodes -out {path}.pem");
@@ -141,7 +142,7 @@ pub struct TrustStore {
 }
 
 /// Loads the trusted certificates, if configured.
-pub fn trusted(settings: &Scope<'_>) -> Result<Option<TrustStore>, String> {
+pub fn trusted(settings: &Scope<'_>) -> Result<Option<TrustStore>, SettingError> {
     let inline = ["ssl.truststore.certificates"];
     let convert = |path: &str, _: bool| format!("keytool -list -rfc -keystore {path} > {path}.pem");
     let Some(store) = store(settings, "ssl.truststore.location", &inline, convert)? else {
@@ -149,7 +150,9 @@ pub fn trusted(settings: &Scope<'_>) -> Result<Option<TrustStore>, String> {
     };
     let (mut roots, trusted) = (RootCertStore::empty(), store.certificates()?);
     for certificate in &trusted {
-        roots.add(certificate.clone()).map_err(|error| store.error(error))?;
+        roots
+            .add(certificate.clone())
+            .map_err(|error| store.error(TlsError::InvalidRoot(error)))?;
     }
     Ok(Some(TrustStore { roots, trusted }))
 }

@@ -13,8 +13,32 @@ use seedlog_wire::sasl::{
 use seedlog_wire::{Head, Role, ServerContext};
 
 use crate::credentials::{Jaas, Mechanism};
+use crate::error::{SaslError, SettingError};
 use crate::mailbox::Handle;
 use crate::settings::Scope;
+
+/// Why a client is not authenticated. The client receives the message.
+#[derive(Debug, thiserror::Error)]
+enum LoginError {
+    #[error("Authentication failed: Invalid username or password")]
+    InvalidPassword,
+    #[error("Invalid SASL/PLAIN response: expected 3 tokens")]
+    MalformedPlainToken,
+    #[error(
+        "Authentication failed: Client requested an authorization id that is different from \
+         username"
+    )]
+    OtherAuthorizationId,
+    #[error("Cannot change principals during re-authentication from {before}: {principal}")]
+    PrincipalChanged { before: String, principal: String },
+    #[error("received a SASL token before the handshake")]
+    TokenBeforeHandshake,
+    #[error(
+        "Authentication failed during authentication due to invalid credentials with SASL \
+         mechanism {mechanism}"
+    )]
+    InvalidScramCredentials { mechanism: &'static str },
+}
 
 /// The SASL configuration of a listener.
 pub struct Rules {
@@ -26,20 +50,18 @@ pub struct Rules {
 }
 
 impl Rules {
-    pub fn read(settings: &Scope<'_>, role: Role) -> Result<Rules, String> {
+    pub fn read(settings: &Scope<'_>, role: Role) -> Result<Rules, SettingError> {
         const ENABLED: &str = "sasl.enabled.mechanisms";
         const REAUTH: &str = "connections.max.reauth.ms";
         let listener = settings.listener;
         let Some(enabled) = settings.get(ENABLED) else {
-            return Err(format!(
-                "listener {listener} uses SASL; set {ENABLED}, for example to PLAIN"
-            ));
+            return Err(SaslError::NoEnabledMechanism { listener: listener.to_string() }.into());
         };
         let read = |list: &str| list.split(',').map(Mechanism::read).collect::<Result<_, _>>();
         let mechanisms: Vec<Mechanism> = enabled.parse(read)?;
         let is_scram = |mechanism: &Mechanism| *mechanism != Mechanism::Plain;
         if role == Role::Controller && mechanisms.iter().any(is_scram) {
-            let reason = "controller listeners do not support SCRAM; use PLAIN";
+            let reason = SaslError::ScramOnController;
             return Err(enabled.error(reason));
         }
         let mut users = Jaas::default();
@@ -48,10 +70,7 @@ impl Rules {
             if !users.has_users() {
                 let name = settings.jaas_name(Mechanism::Plain);
                 let module = Mechanism::Plain.module();
-                let users = "user_ann=\"password\"";
-                return Err(format!(
-                    "SASL/PLAIN has no users; set {name}={module} required {users};"
-                ));
+                return Err(SaslError::NoUsers { name, module }.into());
             }
         }
         // A mechanism can have its own lifetime. The shortest applies to all.
@@ -141,7 +160,7 @@ impl Login {
             }
         };
         let done = match std::mem::replace(&mut self.stage, SaslStage::Open) {
-            SaslStage::Open => Err("received a SASL token before the handshake".into()),
+            SaslStage::Open => Err(LoginError::TokenBeforeHandshake),
             SaslStage::AwaitingToken { mechanism: Mechanism::Plain, .. } => {
                 self.plain(&token).map(|user| (Vec::new(), Some((user, Mechanism::Plain))))
             }
@@ -162,7 +181,8 @@ impl Login {
                 Ok(encode_authenticate_response(head, token.into(), lifetime)?)
             }
             (Ok((token, _)), None) => Ok(encode_raw_token(&token)),
-            (Err(reason), Some(head)) => {
+            (Err(error), Some(head)) => {
+                let reason = error.to_string();
                 Err(Rejection { response: Some(encode_authenticate_error(head, &reason)?), reason })
             }
             (Err(reason), None) => Err(Rejection::from(reason)),
@@ -188,22 +208,20 @@ impl Login {
     }
 
     /// Checks a PLAIN token and returns the user name (RFC 4616).
-    fn plain(&self, token: &[u8]) -> Result<String, String> {
-        const INVALID_CREDENTIALS: &str = "Authentication failed: Invalid username or password";
-        let text = std::str::from_utf8(token).map_err(|_| INVALID_CREDENTIALS)?;
+    fn plain(&self, token: &[u8]) -> Result<String, LoginError> {
+        let text = std::str::from_utf8(token).map_err(|_| LoginError::InvalidPassword)?;
         let parts: Vec<&str> = text.split('\0').collect();
         let &[owner, user, password] = &parts[..] else {
-            return Err("Invalid SASL/PLAIN response: expected 3 tokens".to_owned());
+            return Err(LoginError::MalformedPlainToken);
         };
         let known = self.rules.users.password(user);
         // Compare even for an unknown user, so that the timing is the same.
         let right = constant_time_eq(password.as_bytes(), known.unwrap_or_default().as_bytes());
         if !right || known.is_none() || user.is_empty() {
-            return Err(INVALID_CREDENTIALS.to_owned());
+            return Err(LoginError::InvalidPassword);
         }
         if !owner.is_empty() && owner != user {
-            let reason = "Client requested an authorization id that is different from username";
-            return Err(format!("Authentication failed: {reason}"));
+            return Err(LoginError::OtherAuthorizationId);
         }
         Ok(user.to_owned())
     }
@@ -215,7 +233,7 @@ impl Login {
         token: &[u8],
         wrapped: bool,
         node: &Handle,
-    ) -> Result<Vec<u8>, String> {
+    ) -> Result<Vec<u8>, LoginError> {
         let first = ClientFirst::read(token).ok_or_else(|| invalid(mechanism))?;
         let credential = node.credential(&first.user, mechanism).await;
         let credential = credential.ok_or_else(|| invalid(mechanism))?;
@@ -230,14 +248,16 @@ impl Login {
     }
 
     /// Starts the session if the exchange is complete, and returns its lifetime in milliseconds.
-    fn prove(&mut self, user: Option<(String, Mechanism)>) -> Result<i64, String> {
+    fn prove(&mut self, user: Option<(String, Mechanism)>) -> Result<i64, LoginError> {
         let Some((user, mechanism)) = user else { return Ok(0) };
         let principal = Principal::user(user);
         if let Some((before, _)) =
             self.authenticated.as_ref().filter(|(before, _)| *before != principal)
         {
-            let change = format!("from {before}: {principal}");
-            return Err(format!("Cannot change principals during re-authentication {change}"));
+            return Err(LoginError::PrincipalChanged {
+                before: before.to_string(),
+                principal: principal.to_string(),
+            });
         }
         self.authenticated = Some((principal, mechanism));
         self.until = self.rules.lifetime.map(|lifetime| Instant::now() + lifetime);
@@ -254,9 +274,8 @@ pub fn scram_algorithm(mechanism: ScramMechanism) -> Algorithm {
 }
 
 /// Returns Kafka's error message, which does not reveal whether the user exists.
-fn invalid(mechanism: ScramMechanism) -> String {
-    let cause = "due to invalid credentials with SASL mechanism";
-    format!("Authentication failed during authentication {cause} {}", mechanism.name())
+fn invalid(mechanism: ScramMechanism) -> LoginError {
+    LoginError::InvalidScramCredentials { mechanism: mechanism.name() }
 }
 
 #[cfg(test)]

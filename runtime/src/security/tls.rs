@@ -15,6 +15,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::pem::{self, KeyStore, TrustStore};
 use super::verifier::{ClientVerifier, ServerVerifier, is_library_error};
+use crate::error::{SettingError, TlsError};
 use crate::settings::Scope;
 
 /// The keys that the TLS library supports, and how to create one.
@@ -27,20 +28,20 @@ const OLD_VERSIONS: [&str; 4] = ["SSLv2Hello", "SSLv3", "TLSv1", "TLSv1.1"];
 
 /// Returns the cryptography provider, with only the suites in `ssl.cipher.suites` if that is set.
 #[expect(deprecated, reason = "ring builds in seconds, although it has fewer key exchanges")]
-fn provider(settings: &Scope<'_>) -> Result<Arc<CryptoProvider>, String> {
+fn provider(settings: &Scope<'_>) -> Result<Arc<CryptoProvider>, SettingError> {
     let mut provider = ring::default_provider();
     if let Some(given) = settings.get("ssl.cipher.suites").filter(|given| !given.value.is_empty()) {
         let names = provider.cipher_suites.iter().map(|suite| format!("{:?}", suite.suite()));
         let names: Vec<String> = names.map(|name| name.replace("TLS13_", "TLS_")).collect();
         let is_suite = |name: &&str| name.starts_with("TLS_") || name.starts_with("SSL_");
         if let Some(other) = items(&given.value).find(|name| !is_suite(name)) {
-            return Err(given.error(format!("ssl.cipher.suites: {other} is not a cipher suite")));
+            return Err(given.error(TlsError::UnknownCipherSuite { name: other.to_string() }));
         }
-        let mut is_listed = names.iter().map(|name| items(&given.value).any(|it| it == name));
+        let mut is_listed =
+            names.iter().map(|name| items(&given.value).any(|listed| listed == name));
         provider.cipher_suites.retain(|_| is_listed.next() == Some(true));
         if provider.cipher_suites.is_empty() {
-            let reason =
-                format!("ssl.cipher.suites has no supported suite; use {}", names.join(", "));
+            let reason = TlsError::NoSupportedCipherSuite { supported: names.join(", ") };
             return Err(given.error(reason));
         }
     }
@@ -48,18 +49,16 @@ fn provider(settings: &Scope<'_>) -> Result<Arc<CryptoProvider>, String> {
 }
 
 /// Returns the enabled TLS versions.
-fn versions(settings: &Scope<'_>) -> Result<Vec<&'static SupportedProtocolVersion>, String> {
+fn versions(settings: &Scope<'_>) -> Result<Vec<&'static SupportedProtocolVersion>, SettingError> {
     let read = |list: &str| {
-        let to_error =
-            |found| format!("ssl.enabled.protocols has {found}; use TLSv1.2, TLSv1.3 or both");
         let versions =
             items(list).filter(|name| !OLD_VERSIONS.contains(name)).map(|name| match name {
                 "TLSv1.2" => Ok(&TLS12),
                 "TLSv1.3" => Ok(&TLS13),
-                other => Err(to_error(format!("the unknown protocol {other}"))),
+                other => Err(TlsError::UnknownProtocol(other.to_owned())),
             });
         let versions = Some(versions.collect::<Result<Vec<_>, _>>()?).filter(|all| !all.is_empty());
-        versions.ok_or_else(|| to_error("no supported protocol".to_owned()))
+        versions.ok_or(TlsError::NoSupportedProtocol.into())
     };
     match settings.get("ssl.enabled.protocols").filter(|given| !given.value.is_empty()) {
         Some(given) => given.parse(read),
@@ -67,8 +66,8 @@ fn versions(settings: &Scope<'_>) -> Result<Vec<&'static SupportedProtocolVersio
     }
 }
 
-fn cipher_suite_error(error: Error) -> String {
-    format!("ssl.cipher.suites has no suite for ssl.enabled.protocols ({error})")
+fn cipher_suite_error(error: Error) -> TlsError {
+    TlsError::NoCipherSuiteForProtocols { source: error }
 }
 
 /// Pairs a key with its certificates. The library's own check would reject an X.509 version 1
@@ -76,16 +75,16 @@ fn cipher_suite_error(error: Error) -> String {
 fn certified(
     key_store: KeyStore,
     provider: &CryptoProvider,
-) -> Result<Arc<SingleCertAndKey>, String> {
+) -> Result<Arc<SingleCertAndKey>, SettingError> {
     let KeyStore { key, chain, source } = key_store;
     let key = provider.key_provider.load_private_key(key);
-    let key =
-        key.map_err(|_| format!("{source}: the private key cannot be used; {SUPPORTED_KEYS}"))?;
+    let key = key
+        .map_err(|_| TlsError::UnsupportedKey { location: source.clone(), hint: SUPPORTED_KEYS })?;
     if key
         .public_key()
         .is_some_and(|public| !chain[0].windows(public.len()).any(|part| *part == *public))
     {
-        return Err(format!("{source}: the first certificate does not belong to the private key"));
+        return Err(TlsError::KeyMismatch { location: source }.into());
     }
     Ok(Arc::new(CertifiedKey::new(chain, key).into()))
 }
@@ -99,12 +98,10 @@ pub enum ClientAuth {
 }
 
 /// Builds the TLS acceptor of a listener.
-pub fn acceptor(settings: &Scope<'_>, clients: ClientAuth) -> Result<TlsAcceptor, String> {
+pub fn acceptor(settings: &Scope<'_>, clients: ClientAuth) -> Result<TlsAcceptor, SettingError> {
     let (listener, provider) = (settings.listener, provider(settings)?);
-    let key_store = pem::key_store(settings)?.ok_or_else(|| {
-        let expected = "a PEM file with the key and certificate";
-        format!("listener {listener} uses TLS; set ssl.keystore.location to {expected}")
-    })?;
+    let key_store = pem::key_store(settings)?
+        .ok_or_else(|| TlsError::NoKeyStore { listener: listener.to_string() })?;
     let key_store = certified(key_store, &provider)?;
     let config = ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(&versions(settings)?)
@@ -112,29 +109,24 @@ pub fn acceptor(settings: &Scope<'_>, clients: ClientAuth) -> Result<TlsAcceptor
     let config = if clients == ClientAuth::None {
         config.with_no_client_auth()
     } else {
-        let TrustStore { roots, trusted } = pem::trusted(settings)?.ok_or_else(|| {
-            let expected = "a PEM file with the CA of the clients";
-            format!(
-                "listener {listener} verifies client certificates; set ssl.truststore.location \
-                 to {expected}"
-            )
-        })?;
+        let TrustStore { roots, trusted } = pem::trusted(settings)?
+            .ok_or_else(|| TlsError::NoTrustStore { listener: listener.to_string() })?;
         let library = WebPkiClientVerifier::builder_with_provider(roots.into(), provider);
         let optional = clients == ClientAuth::Requested;
         let library = if optional { library.allow_unauthenticated() } else { library };
-        let library = library.build().map_err(|error| error.to_string())?;
+        let library = library.build().map_err(TlsError::ClientVerifier)?;
         config.with_client_cert_verifier(Arc::new(ClientVerifier { library, trusted }))
     };
     Ok(Arc::new(config.with_cert_resolver(key_store)).into())
 }
 
 /// Builds the TLS connector of a client.
-pub fn connector(settings: &Scope<'_>) -> Result<TlsConnector, String> {
+pub fn connector(settings: &Scope<'_>) -> Result<TlsConnector, SettingError> {
     let provider = provider(settings)?;
     let TrustStore { roots, trusted } = pem::trusted(settings)?.unwrap_or_else(pem::system);
     let library = WebPkiServerVerifier::builder_with_provider(roots.into(), Arc::clone(&provider));
-    let missing = "no trusted certificates; set ssl.truststore.location to a PEM file";
-    let library = library.build().map_err(|error| format!("{missing} ({error})"))?;
+    let library =
+        library.build().map_err(|error| TlsError::NoTrustedCertificates { source: error })?;
     let algorithm = settings.get("ssl.endpoint.identification.algorithm");
     let checks_name = algorithm.is_none_or(|given| !given.value.is_empty());
     let config = ClientConfig::builder_with_provider(Arc::clone(&provider))

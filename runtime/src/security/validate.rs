@@ -4,6 +4,7 @@ use seedlog::config::known;
 use seedlog_wire::Role;
 
 use super::listeners::{self, Listener, Protocol};
+use crate::error::{ListenerError, SettingError};
 use crate::log::{warn, warn_no_effect};
 use crate::settings::{Settings, base_name, listener_of};
 
@@ -32,28 +33,36 @@ const CHOICES: [(&str, &[&str]); 4] = [
 ];
 
 /// Rejects security settings that seedlog cannot honor, or that name no listener.
-pub fn validate(settings: &Settings, role: Role) -> Result<(), String> {
+pub fn validate(settings: &Settings, role: Role) -> Result<(), SettingError> {
     let names = listeners::known_names(settings)?;
     // A controller may be given the brokers' settings without their listeners.
     let knows_all = role == Role::Broker || settings.get("listeners").is_some();
     for (name, given) in settings.iter() {
         let (setting, value) = (base_name(name), &*given.value);
-        if let Some(listener) = listener_of(name).filter(|it| knows_all && !names.contains(it)) {
+        if let Some(listener) =
+            listener_of(name).filter(|listener| knows_all && !names.contains(listener))
+        {
             let names = names.into_iter().collect::<Vec<_>>().join(", ");
-            return Err(
-                given.error(format!("{name}: there is no listener {listener}, only {names}"))
-            );
+            return Err(given.error(ListenerError::UnknownInSetting {
+                name: name.to_string(),
+                listener,
+                names,
+            }));
         }
         if value.is_empty() {
             continue;
         }
         let class = value.strip_prefix("org.apache.kafka.common.security.");
         if PLUGINS.contains(&setting) && !class.is_some_and(|class| BUILT_IN.contains(&class)) {
-            return Err(given.error(format!("{name}: seedlog cannot load Java classes; remove it")));
+            return Err(given.error(SettingError::JavaClass { name: name.to_string() }));
         }
         let choices = CHOICES.iter().find(|(known, _)| *known == setting).map(|(_, all)| *all);
         if let Some(all) = choices.filter(|all| !all.contains(&&*value.to_uppercase())) {
-            return Err(given.error(format!("{name} = {value:?}: expected {}", all.join(", "))));
+            return Err(given.error(SettingError::InvalidChoice {
+                name: name.to_string(),
+                value: value.to_string(),
+                choices: all.join(", "),
+            }));
         }
     }
     Ok(())
@@ -62,12 +71,14 @@ pub fn validate(settings: &Settings, role: Role) -> Result<(), String> {
 /// Warns about the listener settings that do not apply to any of a broker's listeners.
 pub fn warn_about_unused(settings: &Settings, open: &[Listener]) {
     let controllers = listeners::of_controllers(settings);
-    let mut used: Vec<(&str, Protocol)> = open.iter().map(|it| (&*it.name, it.protocol)).collect();
-    used.extend(listeners::controller_protocol(settings).map(|it| (&*controllers, it)));
+    let mut used: Vec<(&str, Protocol)> =
+        open.iter().map(|listener| (&*listener.name, listener.protocol)).collect();
+    used.extend(listeners::controller_protocol(settings).map(|protocol| (&*controllers, protocol)));
     for (name, given) in settings.iter() {
         let (setting, listener) = (base_name(name), listener_of(name));
-        let mut protocols =
-            used.iter().filter(|(known, _)| listener.as_ref().is_none_or(|it| it == known));
+        let mut protocols = used
+            .iter()
+            .filter(|(known, _)| listener.as_ref().is_none_or(|listener| listener == known));
         let is_used = if !known::listeners_heed(setting) {
             // Such a setting has no effect for one listener. The general ones are reported
             // elsewhere.
@@ -89,7 +100,8 @@ pub fn warn_about_unused(settings: &Settings, open: &[Listener]) {
             continue;
         }
         if known::listeners_heed(setting) {
-            warn(given.error(format!("{name} has no effect on the listeners of this node")));
+            let location = &given.location;
+            warn(format_args!("{location}: {name} has no effect on the listeners of this node"));
         } else {
             warn_no_effect(name, Some(&given.location));
         }

@@ -29,7 +29,8 @@ impl Check<'_> {
         let aliases = reader.aliases.iter().filter_map(|alias| alias.as_str());
         let same_name =
             aliases.chain([&*reader.name]).any(|name| short_name(name) == short_name(&writer.name));
-        let mismatch = || format!("{} cannot be read as {}", writer.name, reader.name).into();
+        let mismatch =
+            || FieldError::new(format!("{} cannot be read as {}", writer.name, reader.name));
         match (&reader.kind, &writer.kind) {
             (_, Kind::Union(ids)) => ids.iter().try_for_each(|id| self.types(read, *id, depth + 1)),
             (Kind::Union(ids), _) => {
@@ -51,7 +52,9 @@ impl Check<'_> {
             }
             (Kind::Enum { symbols: known, has_default }, Kind::Enum { symbols, .. }) => {
                 let unknown = symbols.iter().find(|symbol| !has_default && !known.contains(symbol));
-                unknown.map_or(Ok(()), |s| Err(format!("the reader lacks the symbol {s}").into()))
+                unknown.map_or(Ok(()), |symbol| {
+                    Err(FieldError::new(format!("the reader lacks the symbol {symbol}")))
+                })
             }
             (Kind::Record(_), _) if self.assumed.contains(&[read, written]) => Ok(()),
             (Kind::Record(reader_fields), Kind::Record(given)) => {
@@ -77,7 +80,7 @@ impl Check<'_> {
             let result = match given.get(&*field.name).or_else(by_alias) {
                 Some(id) => self.types(field.id, *id, depth),
                 None if field.default.is_some() => Ok(()),
-                None => Err("only the reader has it; give it a default".to_owned().into()),
+                None => Err(FieldError::new("only the reader has it; give it a default")),
             };
             result.map_err(|error| error.within(&field.name))?;
         }

@@ -6,7 +6,8 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::types::{Avro, DECIMAL_LIMIT, Field, Kind, Logical, Type, TypeId, short_name};
-use crate::limits::{IMPORTS, SCHEMA_DEPTH, too_deep};
+use crate::error::SchemaError;
+use crate::limits::{IMPORTS, SCHEMA_DEPTH};
 use crate::source;
 use crate::value::{FieldError, items, list, number, shorten};
 
@@ -21,7 +22,7 @@ pub fn is_avro(json: &Value) -> bool {
 }
 
 impl Avro {
-    pub fn load(path: &Path, json: &Value, name: Option<&str>) -> Result<Self, String> {
+    pub fn load(path: &Path, json: &Value, name: Option<&str>) -> Result<Self, SchemaError> {
         let root = choose(json, name)?;
         let mut documents = vec![json.clone()];
         Self::parse(&root, &documents).or_else(|_| {
@@ -40,33 +41,35 @@ impl Avro {
             if siblings.len() > IMPORTS {
                 note = format!(" (only the first {IMPORTS} .avsc files were read)");
             }
-            Self::parse(&root, &documents).map_err(|error| error + &note)
+            Self::parse(&root, &documents)
+                .map_err(|error| SchemaError::WithSiblings { source: Box::new(error), note })
         })
     }
 
     /// `imports` define the named types that `json` uses and does not define.
-    pub fn parse(json: &Value, imports: &[Value]) -> Result<Self, String> {
+    pub fn parse(json: &Value, imports: &[Value]) -> Result<Self, SchemaError> {
         let mut parser = Parser::default();
         imports.iter().for_each(|import| parser.index(import, ""));
         let mut json = json.clone();
-        parser.resolve(&mut json, "", 0).map_err(|error| error.to_string())?;
+        parser.resolve(&mut json, "", 0)?;
         let text = json.to_string();
         relax(&mut json);
         apache_avro::Schema::parse(&json)
-            .map_err(|error| format!("invalid Avro: {}; correct the schema", shorten(error)))?;
+            .map_err(|error| SchemaError::InvalidAvro(Box::new(error)))?;
         Ok(Self { types: parser.types, text })
     }
 }
 
 /// The type called `name`, or the first record of a list that no other type uses.
-fn choose(json: &Value, name: Option<&str>) -> Result<Value, String> {
+fn choose(json: &Value, name: Option<&str>) -> Result<Value, SchemaError> {
     let mut parser = Parser::default();
     parser.index(json, "");
     if let Some(name) = name {
         let names = || parser.definitions.keys();
         let found = names().find(|full| *full == name || short_name(full) == name);
-        return found.map(|full| full.as_str().into()).ok_or_else(|| {
-            format!("no record `{name}`; after `#`, use one of: {}", list(names()))
+        return found.map(|full| full.as_str().into()).ok_or_else(|| SchemaError::UnknownRecord {
+            name: name.to_string(),
+            names: list(names()),
         });
     }
     if !items(json).iter().all(Value::is_object) {
@@ -122,7 +125,7 @@ impl<'a> Parser<'a> {
         depth: usize,
     ) -> Result<TypeId, FieldError> {
         if depth > SCHEMA_DEPTH {
-            return Err(too_deep().into());
+            return Err(FieldError::new(SchemaError::TooDeep));
         }
         if is_error(json) {
             json["type"] = "record".into();
@@ -137,7 +140,9 @@ impl<'a> Parser<'a> {
             if let Some(known) = self.resolved.get(&name) {
                 // Several files may each have a copy of a shared type.
                 if !self.definitions.contains_key(&name) {
-                    return Err(format!("`{name}` is defined twice; refer to it by name").into());
+                    return Err(FieldError::new(format!(
+                        "`{name}` is defined twice; refer to it by name"
+                    )));
                 }
                 *json = name.into();
                 return Ok(*known);
@@ -186,7 +191,7 @@ impl<'a> Parser<'a> {
             }
         }
         let fix = "correct it, or define it in an .avsc file in the same directory";
-        Err(format!("unknown type `{}`; {fix}", shorten(name)).into())
+        Err(FieldError::new(format!("unknown type `{}`; {fix}", shorten(name))))
     }
 
     /// Returns `None` if `json` only refers to a type.
@@ -201,8 +206,9 @@ impl<'a> Parser<'a> {
             let ids = branches.iter_mut().map(|branch| self.resolve(branch, owner, depth));
             return Ok(Some(Kind::Union(ids.collect::<Result<_, _>>()?)));
         }
-        let missing_key =
-            |key| format!(r#"write the type as {{"type": "{keyword}", "{key}": ...}}"#);
+        let missing_key = |key| {
+            FieldError::new(format!(r#"write the type as {{"type": "{keyword}", "{key}": ...}}"#))
+        };
         let mut child =
             |key| self.resolve(json.get_mut(key).ok_or_else(|| missing_key(key))?, owner, depth);
         Ok(Some(match keyword {

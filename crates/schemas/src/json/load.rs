@@ -7,7 +7,8 @@ use percent_encoding::percent_decode_str;
 use regex_lite::Regex;
 use serde_json::{Map, Value, json};
 
-use crate::limits::{IMPORTS, SCHEMA_DEPTH, too_deep, too_many_imports};
+use crate::error::SchemaError;
+use crate::limits::{IMPORTS, SCHEMA_DEPTH};
 use crate::source;
 use crate::value::{FieldError, items, list, shorten};
 
@@ -30,19 +31,19 @@ impl JsonSchema {
         text: &str,
         mut root: Value,
         name: Option<&str>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, SchemaError> {
         let keywords = ["$schema", "$ref", "type", "properties", "allOf", "anyOf", "oneOf", "enum"];
         if keywords.iter().all(|keyword| root.get(keyword).is_none()) {
-            return Err("this JSON has no `type` or `$schema`; give a schema, not a sample".into());
+            return Err(SchemaError::NotASchema);
         }
         if name.is_some_and(|name| root["title"] != name) {
-            return Err("a JSON Schema has only one root; remove `#NAME`".into());
+            return Err(SchemaError::NamedJsonRoot);
         }
         let files = vec![path.canonicalize().unwrap_or_else(|_| path.into())];
         let mut bundle = Bundle { files, ..Bundle::default() };
         bundle.document(&mut root)?;
         while let Some(file) = bundle.files.get(bundle.current).cloned() {
-            let in_file = |error| format!("{}: {error}", file.display());
+            let in_file = |error: SchemaError| error.in_file(file.display());
             let key = format!("file-{}", bundle.current);
             let mut json =
                 source::read(&file).and_then(|t| source::parse_json(&t)).map_err(in_file)?;
@@ -63,15 +64,13 @@ impl JsonSchema {
             }
         }
         match bundle.references.iter().find(|reference| schema.resolve(reference).is_none()) {
-            Some(bad) => {
-                Err(format!("`$ref` {} points to nothing; use #/$defs/NAME", shorten(bad)))
-            }
+            Some(bad) => Err(SchemaError::DanglingReference { reference: shorten(bad) }),
             None => Ok(schema),
         }
     }
 
     /// Checks the keywords of a schema without following its references.
-    pub fn check_syntax(json: &Value) -> Result<(), String> {
+    pub fn check_syntax(json: &Value) -> Result<(), SchemaError> {
         Bundle::default().document(&mut json.clone())
     }
 
@@ -94,9 +93,9 @@ struct Bundle {
 }
 
 impl Bundle {
-    fn document(&mut self, json: &mut Value) -> Result<(), String> {
+    fn document(&mut self, json: &mut Value) -> Result<(), SchemaError> {
         self.id = json["$id"].as_str().unwrap_or_default().trim_end_matches('#').into();
-        self.visit(json, 0).map_err(|error| error.to_string())?;
+        self.visit(json, 0)?;
         self.add_anchors(json, "");
         self.current += 1;
         Ok(())
@@ -133,7 +132,7 @@ impl Bundle {
 
     fn visit(&mut self, json: &mut Value, depth: usize) -> Result<(), FieldError> {
         if depth > SCHEMA_DEPTH {
-            return Err(too_deep().into());
+            return Err(FieldError::new(SchemaError::TooDeep));
         }
         if !json.is_object() && !json.is_boolean() {
             return Err(FieldError::expected(r#"a schema such as {"type": "string"}"#, json));
@@ -152,7 +151,7 @@ impl Bundle {
     fn keyword(&mut self, key: &str, value: &mut Value, depth: usize) -> Result<(), FieldError> {
         match (key, value) {
             ("$ref", Value::String(reference)) if !self.files.is_empty() => {
-                *reference = self.relocate(reference)?;
+                *reference = self.relocate(reference).map_err(FieldError::new)?;
                 self.references.push(reference.clone());
             }
             ("type", value) => {
@@ -185,21 +184,25 @@ impl Bundle {
     }
 
     /// Turns a reference in the current file into one in the bundle.
-    fn relocate(&mut self, reference: &str) -> Result<String, String> {
+    fn relocate(&mut self, reference: &str) -> Result<String, SchemaError> {
         let (target, pointer) = reference.split_once('#').unwrap_or((reference, ""));
         let mut index = self.current;
         if !target.is_empty() && target != self.id {
             let relative = if target.contains("://") { target.rsplit('/').next() } else { None };
             let file = self.files[index].with_file_name(relative.unwrap_or(target));
             let file = file.canonicalize().ok().filter(|file| file.is_file()).ok_or_else(|| {
-                format!("{} is not a local file; save it as {}", shorten(target), file.display())
+                SchemaError::RemoteReference { target: shorten(target), path: file.to_path_buf() }
             })?;
             index = self.files.iter().position(|known| *known == file).unwrap_or_else(|| {
                 self.files.push(file);
                 self.files.len() - 1
             });
         }
-        if index > IMPORTS { Err(too_many_imports()) } else { Ok(in_bundle(index, pointer)) }
+        if index > IMPORTS {
+            Err(SchemaError::TooManyImports)
+        } else {
+            Ok(in_bundle(index, pointer))
+        }
     }
 }
 

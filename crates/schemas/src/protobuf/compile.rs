@@ -11,11 +11,10 @@ use protox::file::{File, FileResolver, GoogleFileResolver};
 
 use super::built_in;
 use super::options::without_custom_options;
-use crate::limits::{IMPORTS, SCHEMA_DEPTH, too_deep, too_many_imports};
+use crate::error::{NO_EDITIONS, SchemaError};
+use crate::limits::{IMPORTS, SCHEMA_DEPTH};
 use crate::source;
 use crate::value::{list, shorten};
-
-const NO_EDITIONS: &str = "editions are not supported, so use proto2 or proto3";
 
 /// The text of each file, by the name that imports it.
 pub type Sources = BTreeMap<String, String>;
@@ -28,7 +27,7 @@ pub struct Protobuf {
 }
 
 impl Protobuf {
-    pub fn load(path: &Path, text: String, name: Option<&str>) -> Result<Self, String> {
+    pub fn load(path: &Path, text: String, name: Option<&str>) -> Result<Self, SchemaError> {
         let root = path.file_name().unwrap_or_default().to_string_lossy();
         let mut sources = Sources::new();
         read_imports(&source::directory(path), &root, text, 0, &mut sources)?;
@@ -42,9 +41,9 @@ fn read_imports(
     text: String,
     depth: usize,
     sources: &mut Sources,
-) -> Result<(), String> {
+) -> Result<(), SchemaError> {
     if sources.len() > IMPORTS || depth > SCHEMA_DEPTH {
-        return Err(too_many_imports());
+        return Err(SchemaError::TooManyImports);
     }
     let file = parse(name, &text)?;
     sources.insert(name.into(), text);
@@ -53,14 +52,14 @@ fn read_imports(
             continue;
         }
         if let Some(path) = directory.ancestors().map(|d| d.join(import)).find(|p| p.is_file()) {
-            let text = source::read(&path).map_err(|error| format!("{import}: {error}"))?;
+            let text = source::read(&path).map_err(|error| error.in_file(import))?;
             read_imports(directory, import, text, depth + 1, sources)?;
         }
     }
     Ok(())
 }
 
-fn choose(file: &FileDescriptor, name: Option<&str>) -> Result<MessageDescriptor, String> {
+fn choose(file: &FileDescriptor, name: Option<&str>) -> Result<MessageDescriptor, SchemaError> {
     let all = file.parent_pool().all_messages();
     let all: Vec<_> = all.filter(|m| m.parent_file() == *file && !m.is_map_entry()).collect();
     if let Some(name) = name {
@@ -68,7 +67,7 @@ fn choose(file: &FileDescriptor, name: Option<&str>) -> Result<MessageDescriptor
         let matching = all.iter().filter(|m| format!(".{}", m.full_name()).ends_with(&suffix));
         return matching.min_by_key(|m| m.full_name().len()).cloned().ok_or_else(|| {
             let names = list(all.iter().map(MessageDescriptor::name));
-            format!("no message `{name}`; after `#`, use one of: {names}")
+            SchemaError::UnknownMessage { name: name.to_string(), names }
         });
     }
     // The second element of a path is the index of the top-level message.
@@ -79,20 +78,20 @@ fn choose(file: &FileDescriptor, name: Option<&str>) -> Result<MessageDescriptor
         used.extend(others.map(|ty| ty.full_name().to_owned()));
     }
     let unused = file.messages().find(|message| !used.contains(message.full_name()));
-    unused.or(file.messages().next()).ok_or("no message is defined; give a file with one".into())
+    unused.or(file.messages().next()).ok_or(SchemaError::NoMessage)
 }
 
-pub fn compile(root: &str, sources: &Sources) -> Result<FileDescriptor, String> {
+pub fn compile(root: &str, sources: &Sources) -> Result<FileDescriptor, SchemaError> {
     let files = sources.iter().map(|(name, text)| Ok((name.clone(), parse(name, text)?)));
-    let resolver = Resolver(files.collect::<Result<_, String>>()?);
+    let resolver = Resolver(files.collect::<Result<_, SchemaError>>()?);
     let mut compiler = protox::Compiler::with_file_resolver(resolver);
     // `prost-reflect` trusts the indexes in a serialized descriptor.
     let open = std::panic::AssertUnwindSafe(|| compiler.open_file(root).map(drop));
-    let invalid = || "the descriptor is inconsistent; generate it again".to_owned();
+    let invalid = || SchemaError::InconsistentDescriptor;
     std::panic::catch_unwind(open).map_err(|_| invalid())?.map_err(explain)?;
     let pool = compiler.descriptor_pool();
     if let Some(entry) = pool.all_messages().find(|m| m.is_map_entry() && !is_valid_entry(m)) {
-        return Err(format!("`{}` is not a valid map entry; use map<K, V>", entry.full_name()));
+        return Err(SchemaError::InvalidMapEntry { name: entry.full_name().to_string() });
     }
     pool.get_file_by_name(root).ok_or_else(invalid)
 }
@@ -109,16 +108,16 @@ pub fn serialized(text: &str) -> Option<Vec<u8>> {
     BASE64_STANDARD.decode(text).ok()
 }
 
-fn parse(name: &str, text: &str) -> Result<File, String> {
+fn parse(name: &str, text: &str) -> Result<File, SchemaError> {
     if let Some(mut bytes) = serialized(text) {
         // Renames the file: the last occurrence of a field wins.
         string::encode(1, &name.to_owned(), &mut bytes);
         if let Ok(file) = File::decode_file_descriptor_proto(bytes.as_slice()) {
             if !["", "proto2", "proto3"].contains(&file.file_descriptor_proto().syntax()) {
-                return Err(NO_EDITIONS.into());
+                return Err(SchemaError::Editions);
             }
             let shallow = nesting(&file.file_descriptor_proto().message_type) <= SCHEMA_DEPTH;
-            return shallow.then_some(file).ok_or_else(too_deep);
+            return shallow.then_some(file).ok_or(SchemaError::TooDeep);
         }
     }
     // The parser of option values has no recursion limit.
@@ -126,7 +125,7 @@ fn parse(name: &str, text: &str) -> Result<File, String> {
     for byte in source::blank_comments(text, true) {
         match byte {
             b'{' | b'<' | b'[' if depth == SCHEMA_DEPTH => {
-                return Err(format!("{name}: {}", too_deep()));
+                return Err(SchemaError::TooDeep.in_file(name));
             }
             b'{' | b'<' | b'[' => depth += 1,
             b'}' | b'>' | b']' => depth = depth.saturating_sub(1),
@@ -141,7 +140,7 @@ fn nesting(messages: &[DescriptorProto]) -> usize {
     messages.iter().map(|message| 1 + nesting(&message.nested_type)).max().unwrap_or(0)
 }
 
-fn explain(error: protox::Error) -> String {
+fn explain(error: protox::Error) -> SchemaError {
     // Only the debug format has the line and the column.
     let message = shorten(format!("{error:?}"));
     let fix = if error.is_file_not_found() {
@@ -151,7 +150,7 @@ fn explain(error: protox::Error) -> String {
     } else {
         "correct the schema there"
     };
-    format!("{message}; {fix}")
+    SchemaError::InvalidProtobuf { message, hint: fix }
 }
 
 struct Resolver(BTreeMap<String, File>);

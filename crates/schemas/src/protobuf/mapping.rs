@@ -79,7 +79,7 @@ impl Mapper {
                     let bytes = self.message(&packed, &content, depth + 2)?;
                     content = BASE64_STANDARD.encode(bytes).into();
                 } else if !content.is_string() {
-                    return Err(format!("unknown type `{url}`; import its file").into());
+                    return Err(FieldError::new(format!("unknown type `{url}`; import its file")));
                 }
                 self.fields(ty, &json!({ "type_url": url, "value": content }), depth)
             }
@@ -120,7 +120,7 @@ impl Mapper {
                 && let Some(other) = oneof.fields().find(|f| encoded.contains_key(&f.number()))
             {
                 let error = format!("in the same oneof as `{}`; remove one of them", other.name());
-                return Err(FieldError::from(error).within(key));
+                return Err(FieldError::new(error).within(key));
             }
             let bytes = self.field(&field, value, depth + 2).map_err(|error| error.within(key))?;
             encoded.insert(field.number(), bytes);
@@ -148,7 +148,7 @@ impl Mapper {
                 scalar(&kind, value)?
             };
             let mut message = DynamicMessage::new(field.parent_message().clone());
-            message.try_set_field(field, value).map_err(|error| error.to_string())?;
+            message.try_set_field(field, value).map_err(FieldError::new)?;
             return Ok(message.encode_to_vec());
         };
         let mut out = Vec::new();

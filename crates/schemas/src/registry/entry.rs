@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::avro::Avro;
+use crate::error::SchemaError;
 use crate::json::JsonSchema;
 use crate::protobuf::{self, Sources};
 use crate::source::parse_json;
@@ -51,7 +52,7 @@ impl Entry {
         text: &str,
         references: Vec<Reference>,
         mut imports: Sources,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, SchemaError> {
         let bytes = text.len() + imports.values().map(String::len).sum::<usize>();
         let normalized;
         let parsed = match kind {
@@ -73,7 +74,7 @@ impl Entry {
                 normalized = json.to_string();
                 Parsed::Json
             }
-            _ => return Err("unknown schemaType; use AVRO, PROTOBUF or JSON".into()),
+            _ => return Err(SchemaError::UnknownSchemaType),
         };
         let is_descriptor = kind == "PROTOBUF" && protobuf::serialized(text).is_some();
         let content = json!([kind, normalized, references]).to_string();

@@ -8,12 +8,13 @@ use serde_json::Value;
 
 use super::entry::{Entry, Parsed, Reference};
 use super::response::{ApiError, Code};
+use crate::error::SchemaError;
 use crate::limits::{
     IMPORTS, MAX_SCHEMA_BYTES, RECORD_BYTES, REGISTRY_BYTES, REGISTRY_ENTRIES, SCHEMA_DEPTH,
-    too_many_imports,
 };
 use crate::protobuf::Sources;
 use crate::schema::{Codec, Schema};
+use crate::value::FieldError;
 use crate::wire::read_schema_id;
 
 /// The first byte of a framing that has a GUID instead of an ID.
@@ -119,14 +120,17 @@ impl Registry {
         references: &mut [Reference],
         depth: usize,
         imports: &mut Sources,
-    ) -> Result<(), String> {
+    ) -> Result<(), SchemaError> {
         for (index, Reference { name, subject, version }) in references.iter_mut().enumerate() {
             let found = self.version(subject, &version.to_string(), false);
-            let found = found.map_err(|error| format!("reference `{name}`: {}", error.message))?;
+            let found = found.map_err(|error| SchemaError::UnknownReference {
+                name: name.to_string(),
+                reason: error.message,
+            })?;
             *version = found.number;
             let is_new = imports.insert(name.clone(), found.entry.text.clone()).is_none();
             if imports.len().max(index) > IMPORTS || depth >= SCHEMA_DEPTH {
-                return Err(too_many_imports());
+                return Err(SchemaError::TooManyImports);
             }
             if is_new {
                 self.collect(&mut found.entry.references.clone(), depth + 1, imports)?;
@@ -181,7 +185,7 @@ impl Registry {
                     _ => new.can_read(old).and_then(|()| old.can_read(new)),
                 },
                 _ if entry.kind() != version.entry.kind() => {
-                    Err("the schema type differs".to_owned().into())
+                    Err(FieldError::new("the schema type differs"))
                 }
                 _ => {
                     verdict = Compatibility::Unchecked;

@@ -5,6 +5,8 @@ use seedlog::config::suggestion;
 use seedlog::error::ErrorCode::{self, *};
 use seedlog::message::Api;
 
+use super::error::ParseError;
+
 /// What the requests of an API name, and how they can fail.
 pub struct ApiRow {
     pub api: Api,
@@ -197,18 +199,18 @@ pub fn of(api: Api) -> &'static ApiRow {
 }
 
 /// Returns the API with this name, in any letter case.
-pub fn named(word: &str) -> Result<Api, String> {
+pub fn named(word: &str) -> Result<Api, ParseError> {
     let found = ROWS.iter().find(|row| row.api.name().eq_ignore_ascii_case(word));
     found.map(|row| row.api).ok_or_else(|| {
         let known: Vec<&str> = ROWS.iter().map(|row| row.api.name()).chain(["any"]).collect();
-        format!("a rule cannot match the API {word:?}; {}", suggestion(word, &known))
+        ParseError::UnknownApi { word: word.to_string(), hint: suggestion(word, &known) }
     })
 }
 
 /// Returns an error with which Kafka rejects some request, by its name or number.
-pub fn error_named(word: &str) -> Result<ErrorCode, String> {
+pub fn error_named(word: &str) -> Result<ErrorCode, ParseError> {
     let found = ROWS.iter().find_map(|row| row.error(word, false).ok());
-    let unknown = || format!("{word:?} is not an error code such as NOT_ENOUGH_REPLICAS");
+    let unknown = || ParseError::UnknownErrorCode { word: word.to_string() };
     found.map(|(error, _)| error).ok_or_else(unknown)
 }
 
@@ -221,24 +223,26 @@ pub fn can_reject(api: Api, error: ErrorCode) -> bool {
 impl ApiRow {
     /// Returns an error by its name or number, and whether it replaces the response to a request
     /// that took effect. `is_response` is whether the rule asks for that.
-    pub fn error(&self, word: &str, is_response: bool) -> Result<(ErrorCode, bool), String> {
+    pub fn error(&self, word: &str, is_response: bool) -> Result<(ErrorCode, bool), ParseError> {
         // An API without ambiguous errors changes nothing, so any error can replace its response.
         let is_after = is_response && !self.ambiguous.is_empty();
         let mut errors: Vec<(ErrorCode, bool)> = Vec::new();
         if !is_after {
-            errors.extend(self.rejected.iter().copied().flatten().map(|it| (*it, is_response)));
+            errors
+                .extend(self.rejected.iter().copied().flatten().map(|error| (*error, is_response)));
         }
         errors.push((UnknownServerError, is_response));
-        errors.extend(self.ambiguous.iter().map(|it| (*it, true)));
-        let is_named =
-            |it: ErrorCode| it.name().eq_ignore_ascii_case(word) || it.code().to_string() == word;
+        errors.extend(self.ambiguous.iter().map(|error| (*error, true)));
+        let is_named = |error: ErrorCode| {
+            error.name().eq_ignore_ascii_case(word) || error.code().to_string() == word
+        };
         errors.iter().copied().find(|(error, _)| is_named(*error)).ok_or_else(|| {
             let mut known: Vec<&str> = errors.iter().map(|(error, _)| error.name()).collect();
             known.sort_unstable();
             known.dedup();
             let (api, known) = (self.api.name(), known.join(", "));
             let when = if is_after { " after it took effect" } else { "" };
-            format!("Kafka does not respond to {api} with {word}{when}; one of: {known}")
+            ParseError::ImpossibleErrorCode { api, word: word.to_string(), when, known }
         })
     }
 }

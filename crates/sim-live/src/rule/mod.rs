@@ -3,6 +3,7 @@
 
 mod apis;
 mod control;
+mod error;
 mod filter;
 mod named;
 mod parse;
@@ -15,6 +16,7 @@ use seedlog::time::{Duration, Instant};
 
 pub use apis::can_reject;
 pub use control::{ClientEffect, ClientRule, Control};
+pub use error::ParseError;
 pub use filter::{Filter, Subject, for_each_record};
 pub use named::{FaultKind, NamedFault};
 pub use parse::{Command, parse};

@@ -8,6 +8,7 @@ use seedlog::message::Api;
 use seedlog::time::Duration;
 use seedlog_sim_world::value::parse_duration;
 
+use super::error::ParseError;
 use super::named::{FAULTS, FaultRow};
 use super::{FaultKind, Filter, Job, NamedFault, Rule, RuleEffect, apis};
 
@@ -34,13 +35,13 @@ pub enum Command {
 ///
 /// # Errors
 /// Returns a one-line message that says what was expected.
-pub fn parse(text: &str) -> Result<Command, String> {
+pub fn parse(text: &str) -> Result<Command, ParseError> {
     if text.len() > MAX_LENGTH {
-        return Err(format!("the command is longer than {MAX_LENGTH} bytes"));
+        return Err(ParseError::TooLong { max: MAX_LENGTH });
     }
     let text = text.trim();
     let mut words = Words(text);
-    let Some(verb) = words.next()? else { return Err("the command is empty".into()) };
+    let Some(verb) = words.next()? else { return Err(ParseError::Empty) };
     let rule = match verb.as_str() {
         "on" => rule(&mut words)?,
         "unreachable" => unreachable_rule(&mut words)?,
@@ -62,11 +63,14 @@ pub fn parse(text: &str) -> Result<Command, String> {
 }
 
 /// Looks up a named fault. Returns `None` for a word that may be the verb of an action.
-fn fault_row(word: &str) -> Result<Option<&'static FaultRow>, String> {
+fn fault_row(word: &str) -> Result<Option<&'static FaultRow>, ParseError> {
     let found = FAULTS.iter().find(|row| row.name == word);
     if found.is_none() && word.contains(['-', '_']) && word != "send-offsets" {
         let known: Vec<&str> = FAULTS.iter().map(|row| row.name).collect();
-        return Err(format!("unknown fault {word:?}; {}", suggestion(word, &known)));
+        return Err(ParseError::UnknownFault {
+            word: word.to_string(),
+            hint: suggestion(word, &known),
+        });
     }
     Ok(found)
 }
@@ -76,7 +80,7 @@ fn fault_row(word: &str) -> Result<Option<&'static FaultRow>, String> {
 struct Words<'a>(&'a str);
 
 impl Words<'_> {
-    fn next(&mut self) -> Result<Option<String>, String> {
+    fn next(&mut self) -> Result<Option<String>, ParseError> {
         let mut chars = self.0.trim_start().chars();
         if chars.as_str().is_empty() {
             return Ok(None);
@@ -97,20 +101,20 @@ impl Words<'_> {
             }
         }
         self.0 = chars.as_str();
-        quote.map_or(Ok(Some(word)), |quote| Err(format!("the closing {quote} is missing")))
+        quote.map_or(Ok(Some(word)), |quote| Err(ParseError::UnclosedQuote { quote }))
     }
 
-    fn expect(&mut self, expected: &str) -> Result<String, String> {
-        self.next()?.ok_or_else(|| format!("expected {expected} at the end"))
+    fn expect(&mut self, expected: &str) -> Result<String, ParseError> {
+        self.next()?.ok_or_else(|| ParseError::UnexpectedEnd { expected: expected.to_string() })
     }
 
-    fn end(&mut self) -> Result<(), String> {
+    fn end(&mut self) -> Result<(), ParseError> {
         let more = self.next()?;
-        more.map_or(Ok(()), |word| Err(format!("expected the end of the line, found {word:?}")))
+        more.map_or(Ok(()), |word| Err(ParseError::TrailingWord { word }))
     }
 
     /// Reads `key=value` words, and returns them with the first other word.
-    fn pairs(&mut self, allowed: &[&str]) -> Result<(Pairs, Option<String>), String> {
+    fn pairs(&mut self, allowed: &[&str]) -> Result<(Pairs, Option<String>), ParseError> {
         let mut pairs = BTreeMap::new();
         while let Some(word) = self.next()? {
             let Some((key, value)) = word.split_once('=') else {
@@ -118,13 +122,16 @@ impl Words<'_> {
             };
             let key = key.replace(['_', '.'], "-").replace("client-id", "client");
             if !allowed.contains(&key.as_str()) {
-                return Err(format!("{key}= does not apply here; {}", suggestion(&key, allowed)));
+                return Err(ParseError::UnknownKey {
+                    key: key.clone(),
+                    hint: suggestion(&key, allowed),
+                });
             }
             if value.is_empty() {
-                return Err(format!("{key}= needs a value"));
+                return Err(ParseError::EmptyValue { key });
             }
             if pairs.insert(key.clone(), value.to_owned()).is_some() {
-                return Err(format!("{key}= is given twice"));
+                return Err(ParseError::DuplicateKey { key });
             }
         }
         Ok((Pairs(pairs), None))
@@ -142,24 +149,28 @@ impl Pairs {
         keys.iter().any(|key| self.0.contains_key(*key))
     }
 
-    fn number(&self, key: &str, min: u32) -> Result<Option<u32>, String> {
+    fn number(&self, key: &str, min: u32) -> Result<Option<u32>, ParseError> {
         let read = |text: &String| {
-            let number = text.parse().ok().filter(|it| (min..=1_000_000_000).contains(it));
-            number.ok_or_else(|| format!("{key}={text}: expected a whole number from {min}"))
+            let number = text.parse().ok().filter(|number| (min..=1_000_000_000).contains(number));
+            number.ok_or_else(|| ParseError::InvalidNumber {
+                key: key.to_string(),
+                text: text.to_string(),
+                min,
+            })
         };
         self.0.get(key).map(read).transpose()
     }
 
-    fn partition(&self) -> Result<Option<i32>, String> {
+    fn partition(&self) -> Result<Option<i32>, ParseError> {
         Ok(self.number("partition", 0)?.map(u32::cast_signed))
     }
 
-    fn duration(&self, key: &str, default: Duration) -> Result<Duration, String> {
+    fn duration(&self, key: &str, default: Duration) -> Result<Duration, ParseError> {
         self.0.get(key).map_or(Ok(default), |text| duration(text))
     }
 
     /// Builds a filter from the keys that apply to all of `apis`.
-    fn filter(&self, apis: Vec<Api>, is_response: bool) -> Result<Filter, String> {
+    fn filter(&self, apis: Vec<Api>, is_response: bool) -> Result<Filter, ParseError> {
         let applies = |key: &str| apis.iter().all(|api| apis::of(*api).keys.contains(&key));
         let text = |key| if applies(key) { self.text(key) } else { None };
         Ok(Filter {
@@ -178,33 +189,41 @@ impl Pairs {
         })
     }
 
-    fn rule(&self, name: &str, filter: Option<Filter>, effect: RuleEffect) -> Result<Rule, String> {
+    fn rule(
+        &self,
+        name: &str,
+        filter: Option<Filter>,
+        effect: RuleEffect,
+    ) -> Result<Rule, ParseError> {
         let name = self.text("name").unwrap_or_else(|| name.into());
-        if !name.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it)) {
-            return Err(format!("name={name:?}: use letters, digits, '.', '_' or '-'"));
+        if !name.chars().all(|char| char.is_ascii_alphanumeric() || "-_.".contains(char)) {
+            return Err(ParseError::InvalidName { name });
         }
         let times = match self.0.get("times").is_some_and(|times| times == "all") {
             true => None,
-            false => {
-                Some(self.number("times", 1).map_err(|it| it + ", or all")?.unwrap_or(1).into())
-            }
+            false => Some(
+                self.number("times", 1)
+                    .map_err(|error| ParseError::InvalidTimes(Box::new(error)))?
+                    .unwrap_or(1)
+                    .into(),
+            ),
         };
         let nth = self.number("nth", 1)?.unwrap_or(1).into();
         Ok(Rule { nth, times, ..Rule::new(name, filter, effect) })
     }
 }
 
-fn duration(text: &str) -> Result<Duration, String> {
-    parse_duration(text).ok_or_else(|| format!("{text:?} is not a duration; write it like 500ms"))
+fn duration(text: &str) -> Result<Duration, ParseError> {
+    parse_duration(text).ok_or_else(|| ParseError::InvalidDuration { text: text.to_string() })
 }
 
 /// Parses an API name. `any` gives an empty list.
-fn api_list(word: &str) -> Result<Vec<Api>, String> {
+fn api_list(word: &str) -> Result<Vec<Api>, ParseError> {
     if word == "any" { Ok(Vec::new()) } else { apis::named(word).map(|api| vec![api]) }
 }
 
 /// Parses what follows `on`.
-fn rule(words: &mut Words<'_>) -> Result<Rule, String> {
+fn rule(words: &mut Words<'_>) -> Result<Rule, ParseError> {
     let apis = api_list(&words.expect("an API such as Produce")?)?;
     let before = words.0;
     let side = words.next()?.filter(|word| word == "request" || word == "response");
@@ -214,32 +233,37 @@ fn rule(words: &mut Words<'_>) -> Result<Rule, String> {
     let mut is_response = side.as_deref() == Some("response");
     let keys = apis.first().map_or(&FILTERS[1..5], |api| apis::of(*api).keys);
     let (pairs, effect) = words.pairs(&[&["client"], keys, &RULE_OPTIONS].concat())?;
-    let effect = match effect.ok_or_else(|| format!("expected {EFFECTS} at the end"))?.as_str() {
+    let effect = match effect
+        .ok_or_else(|| ParseError::UnexpectedEnd { expected: EFFECTS.into() })?
+        .as_str()
+    {
         "hold" => RuleEffect::Hold,
         "delay" => RuleEffect::Delay(duration(&words.expect("a duration such as 500ms")?)?),
         "drop" => RuleEffect::Drop,
         "close" => RuleEffect::Close,
         "error" => {
-            let api = apis.first().ok_or("an error code needs one API instead of `any`")?;
+            let api = apis.first().ok_or(ParseError::ErrorCodeForAnyApi)?;
             let word = words.expect("an error code such as NOT_LEADER_OR_FOLLOWER")?;
             let error;
             (error, is_response) = apis::of(*api).error(&word, is_response)?;
             RuleEffect::Error(error)
         }
         "do" => RuleEffect::Do(job(words)?),
-        other => return Err(format!("expected KEY=VALUE, {EFFECTS}, found {other:?}")),
+        other => {
+            return Err(ParseError::UnknownEffect { effects: EFFECTS, word: other.to_string() });
+        }
     };
     words.end()?;
     pairs.rule("", Some(pairs.filter(apis, is_response)?), effect)
 }
 
 /// Parses what follows `unreachable`.
-fn unreachable_rule(words: &mut Words<'_>) -> Result<Rule, String> {
+fn unreachable_rule(words: &mut Words<'_>) -> Result<Rule, ParseError> {
     let (pairs, effect) = words.pairs(&["client", "name"])?;
     let effect = match effect.as_deref() {
         Some("hold") => RuleEffect::Hold,
         Some("close") => RuleEffect::Close,
-        _ => return Err("expected hold or close at the end".into()),
+        _ => return Err(ParseError::NeitherHoldNorClose),
     };
     words.end()?;
     let filter = Filter::all_requests(pairs.text("client"));
@@ -247,21 +271,21 @@ fn unreachable_rule(words: &mut Words<'_>) -> Result<Rule, String> {
 }
 
 /// Parses what follows `do`.
-fn job(words: &mut Words<'_>) -> Result<Job, String> {
+fn job(words: &mut Words<'_>) -> Result<Job, ParseError> {
     let action = words.0.trim().to_owned();
     let Some(row) = fault_row(&words.expect("an action or a named fault")?)? else {
         words.0 = "";
         return Ok(Job::Action(action));
     };
     if row.targets.is_empty() {
-        return Err(format!("{} has its own trigger; write it without `on ... do`", row.name));
+        return Err(ParseError::FaultHasTrigger { fault: row.name });
     }
     let (pairs, rest) = words.pairs(&[row.targets, row.options].concat())?;
-    rest.map_or(Ok(()), |word| Err(format!("expected KEY=VALUE, found {word:?}")))?;
+    rest.map_or(Ok(()), |word| Err(ParseError::NotAPair { word }))?;
     fault(row, &pairs).map(Job::Fault)
 }
 
-fn fault(row: &FaultRow, pairs: &Pairs) -> Result<NamedFault, String> {
+fn fault(row: &FaultRow, pairs: &Pairs) -> Result<NamedFault, ParseError> {
     let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
     let default = NamedFault::new(row.kind);
     Ok(NamedFault {
@@ -271,35 +295,39 @@ fn fault(row: &FaultRow, pairs: &Pairs) -> Result<NamedFault, String> {
         group: pairs.text("group"),
         transactional_id: pairs.text("transactional-id"),
         client: pairs.text("client"),
-        broker: pairs.text("broker").map(|it| if is_number(&it) { format!("b{it}") } else { it }),
+        broker: pairs
+            .text("broker")
+            .map(|broker| if is_number(&broker) { format!("b{broker}") } else { broker }),
         duration: pairs.duration("for", default.duration)?,
         by: pairs.duration("by", default.by)?,
     })
 }
 
 /// Parses the parameters of a named fault. It starts at once if they name only its target.
-fn fault_rule(row: &FaultRow, words: &mut Words<'_>) -> Result<Rule, String> {
+fn fault_rule(row: &FaultRow, words: &mut Words<'_>) -> Result<Rule, ParseError> {
     let fault_keys = [row.targets, row.options, &["name"]].concat();
     let on: &[&str] = if row.targets.is_empty() { &[] } else { &["on"] };
     let mut allowed = [&fault_keys[..], &FILTERS, &RULE_OPTIONS, on].concat();
     allowed.sort_unstable();
     allowed.dedup();
     let (pairs, rest) = words.pairs(&allowed)?;
-    rest.map_or(Ok(()), |word| Err(format!("expected KEY=VALUE, found {word:?}")))?;
+    rest.map_or(Ok(()), |word| Err(ParseError::NotAPair { word }))?;
     let effect = RuleEffect::Do(Job::Fault(fault(row, &pairs)?));
     if pairs.has_any(row.targets) && pairs.0.keys().all(|key| fault_keys.contains(&key.as_str())) {
         return pairs.rule(row.name, None, effect);
     }
-    let given: Vec<&str> = FILTERS[1..].iter().copied().filter(|it| pairs.has_any(&[it])).collect();
+    let given: Vec<&str> =
+        FILTERS[1..].iter().copied().filter(|key| pairs.has_any(&[key])).collect();
     let fits = |api: &Api| given.iter().all(|key| apis::of(*api).keys.contains(key));
-    let mut apis = pairs.text("on").map_or_else(|| Ok(row.apis.to_vec()), |it| api_list(&it))?;
+    let mut apis =
+        pairs.text("on").map_or_else(|| Ok(row.apis.to_vec()), |word| api_list(&word))?;
     if apis.iter().any(fits) {
         apis.retain(fits);
     }
     let applies = |key: &&str| apis.iter().all(|api| apis::of(*api).keys.contains(key));
     if let Some(key) = given.iter().find(|key| !fault_keys.contains(key) && !applies(key)) {
         let api = apis.first().map_or("any", |api| api.name());
-        return Err(format!("{key}= does not apply to {api}, at which {} fires", row.name));
+        return Err(ParseError::KeyOfOtherApi { key: key.to_string(), api, fault: row.name });
     }
     let is_lost = matches!(row.kind, FaultKind::LostProduceResponse | FaultKind::LostEndTxn);
     let filter = Some(pairs.filter(apis, is_lost)?);

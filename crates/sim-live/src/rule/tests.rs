@@ -61,7 +61,7 @@ fn mistakes_are_explained() {
         ("leader_election", "did you mean \"leader-election\""),
         (&"x".repeat(5_000), "longer than 4096 bytes"),
     ] {
-        let error = parse(text).expect_err(text);
+        let error = parse(text).expect_err(text).to_string();
         assert!(error.contains(expected), "{text}: {error}");
     }
 }
@@ -71,7 +71,8 @@ fn the_reference_has_each_fault_and_its_examples_parse() {
     for row in FAULTS {
         assert!(REFERENCE.contains(&format!("\n| `{}` |", row.name)), "{}", row.name);
     }
-    let examples = REFERENCE.lines().filter(|it| it.starts_with("on ") && !it.contains("API"));
+    let examples =
+        REFERENCE.lines().filter(|line| line.starts_with("on ") && !line.contains("API"));
     assert!(examples.map(rule).count() >= 5);
 }
 
@@ -81,6 +82,7 @@ proptest! {
         text in "(on |slow-broker |remove )((Produce|any|response|do|error|delay|hold|nth=|times=|\
                  topic=|by=|name=|all|-?[0-9]{1,22}|ms|[\"'\\\\()=]|\\PC) ?){0,8}"
     ) {
-        prop_assert!(!parse(&text).is_err_and(|error| error.is_empty() || error.contains('\n')));
+        let parsed = parse(&text).map_err(|error| error.to_string());
+        prop_assert!(!parsed.is_err_and(|error| error.is_empty() || error.contains('\n')));
     }
 }

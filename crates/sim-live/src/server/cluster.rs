@@ -8,6 +8,7 @@ use tokio::sync::oneshot;
 
 use super::driver::{Driver, Message, Placement};
 use super::registry::RegistryServer;
+use crate::server::error::ServerError;
 use crate::session::SessionReport;
 use crate::setup::Setup;
 
@@ -24,9 +25,10 @@ pub struct Cluster {
 
 impl Cluster {
     /// Boots a cluster on a new thread.
-    pub async fn start(setup: Setup, placement: Placement) -> Result<Cluster, String> {
+    pub async fn start(setup: Setup, placement: Placement) -> Result<Cluster, ServerError> {
         let port = placement.port.checked_add(REGISTRY_OFFSET).filter(|_| placement.port != 0);
-        let registry = RegistryServer::start(Registry::default(), port.unwrap_or(0))?;
+        let registry = RegistryServer::start(Registry::default(), port.unwrap_or(0))
+            .map_err(ServerError::Registry)?;
         let (runtime, (ready, started)) = (Handle::current(), oneshot::channel());
         let spawned = std::thread::Builder::new().name("cluster".into()).spawn(move || {
             let _context = runtime.enter();
@@ -42,8 +44,8 @@ impl Cluster {
                 Err(reason) => drop(ready.send(Err(reason))),
             }
         });
-        spawned.map_err(|error| format!("cannot start a thread: {error}"))?;
-        started.await.map_err(|_| "the cluster panicked while it booted")?
+        spawned.map_err(|error| ServerError::Thread { source: error })?;
+        started.await.map_err(|_| ServerError::Panicked)?
     }
 
     /// Sends a message, and returns the response. Returns `None` if the cluster has stopped.

@@ -9,6 +9,7 @@ mod cluster;
 mod control;
 pub mod discovery;
 mod driver;
+mod error;
 mod http;
 mod proxy;
 mod registry;
@@ -26,6 +27,8 @@ use tokio::net::TcpListener;
 
 use crate::setup::Setup;
 use control::Control;
+
+use crate::server::error::ServerError;
 pub use driver::{Driver, wall_clock};
 pub use proxy::{Backend, Injected, Proxy};
 pub use registry::{RegistryServer, RegistryTraffic};
@@ -58,19 +61,22 @@ const CONTROL_OFFSET: u16 = 100;
 /// Returns a one-line message if the server cannot start.
 pub fn serve(options: Options) -> Result<u8, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|error| format!("cannot start the server: {error}"))?.block_on(run(options))
+    let runtime = runtime.map_err(|error| ServerError::Runtime { source: error })?;
+    Ok(runtime.block_on(run(options))?)
 }
 
-async fn run(options: Options) -> Result<u8, String> {
+async fn run(options: Options) -> Result<u8, ServerError> {
     let mut stops = stop_requests(&options)?;
     let listener = bind_control(&options).await?;
-    let address = listener.local_addr().map_err(|error| error.to_string())?;
+    let address = listener.local_addr().map_err(ServerError::Io)?;
     let control = Arc::new(Control::new(options.clone(), address));
     let mut lines = String::new();
     let mut first = None;
     if let Some((setup, port, commands)) = options.first {
-        let (id, cluster) =
-            control.create(setup, port, &commands).await.map_err(|(_, reason)| reason)?;
+        let (id, cluster) = control
+            .create(setup, port, &commands)
+            .await
+            .map_err(|(_, reason)| ServerError::FirstCluster { reason })?;
         lines = format!("bootstrap: {}\n", cluster.bootstrap);
         // Scripts expect exactly two lines before the report on stdout.
         let _ = writeln!(std::io::stderr(), "registry: {}", cluster.registry.url());
@@ -91,10 +97,10 @@ async fn run(options: Options) -> Result<u8, String> {
     Ok(code)
 }
 
-async fn bind_control(options: &Options) -> Result<TcpListener, String> {
+async fn bind_control(options: &Options) -> Result<TcpListener, ServerError> {
     if let Some(address) = options.control {
         let bound = TcpListener::bind(address).await;
-        return bound.map_err(|error| socket::bind_error(address, &error, "--control"));
+        return bound.map_err(|error| socket::bind_error(address, error, "--control"));
     }
     let first = options.first.as_ref().map(|(_, port, _)| *port).filter(|port| *port != 0);
     let default_port = first.and_then(|port| port.checked_add(CONTROL_OFFSET)).unwrap_or(0);
@@ -102,19 +108,19 @@ async fn bind_control(options: &Options) -> Result<TcpListener, String> {
         Ok(listener) => Ok(listener),
         Err(_) => TcpListener::bind(("127.0.0.1", 0))
             .await
-            .map_err(|error| format!("cannot listen: {error}")),
+            .map_err(|error| ServerError::NoControlPort { source: error }),
     }
 }
 
 /// Returns a channel that receives a message for Ctrl-C, SIGTERM, the end of stdin, or the time
 /// limit.
-fn stop_requests(options: &Options) -> Result<tokio::sync::mpsc::Receiver<()>, String> {
+fn stop_requests(options: &Options) -> Result<tokio::sync::mpsc::Receiver<()>, ServerError> {
     let (stop, stops) = tokio::sync::mpsc::channel(1);
     #[cfg(unix)]
     for kind in
         [tokio::signal::unix::SignalKind::interrupt(), tokio::signal::unix::SignalKind::terminate()]
     {
-        let mut signal = tokio::signal::unix::signal(kind).map_err(|error| error.to_string())?;
+        let mut signal = tokio::signal::unix::signal(kind).map_err(ServerError::Io)?;
         let stop = stop.clone();
         tokio::spawn(async move {
             signal.recv().await;

@@ -14,6 +14,7 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 
 use super::security::{Security, Stream};
+use crate::server::error::{FrameError, ServerError};
 
 /// The default of Kafka's `socket.request.max.bytes`.
 const MAX_FRAME: usize = 100 << 20;
@@ -47,13 +48,10 @@ pub enum SocketEvent {
     },
 }
 
-pub fn bind_error(address: SocketAddr, error: &io::Error, option: &str) -> String {
+pub fn bind_error(address: SocketAddr, error: io::Error, option: &'static str) -> ServerError {
     match error.kind() == ErrorKind::AddrInUse {
-        true => format!(
-            "port {} is in use; stop its user, or choose another with {option}",
-            address.port()
-        ),
-        false => format!("cannot listen on {address}: {error}"),
+        true => ServerError::PortInUse { port: address.port(), option },
+        false => ServerError::Bind { address, source: error },
     }
 }
 
@@ -130,7 +128,7 @@ async fn relay<M: From<SocketEvent>>(
     port: PortId,
     mailbox: &mpsc::Sender<M>,
     security: Option<&dyn Security>,
-) -> Result<(), String> {
+) -> Result<(), FrameError> {
     let _ = stream.set_nodelay(true);
     let (replies, mut received) = unbounded_channel();
     let _ = mailbox.send(SocketEvent::Open { conn, port, replies }.into());
@@ -194,14 +192,14 @@ async fn send(stream: &mut impl Stream, bytes: &[u8]) -> io::Result<()> {
 }
 
 /// Removes a complete frame from the buffer, and returns it without its length prefix.
-pub fn next_frame(buffer: &mut BytesMut) -> Result<Option<Bytes>, String> {
+pub fn next_frame(buffer: &mut BytesMut) -> Result<Option<Bytes>, FrameError> {
     let Some(prefix) = buffer.first_chunk::<4>() else { return Ok(None) };
     let size = i32::from_be_bytes(*prefix);
     let Some(length) = usize::try_from(size).ok().filter(|length| *length <= MAX_FRAME) else {
         return Err(match prefix {
-            [0x16, 3, ..] => "the client uses TLS; set security.protocol=PLAINTEXT".into(),
-            b"GET " | b"POST" | b"HEAD" => "the client speaks HTTP; use the control address".into(),
-            _ => format!("a request of {size} bytes is outside the limit of {MAX_FRAME}"),
+            [0x16, 3, ..] => FrameError::Tls,
+            b"GET " | b"POST" | b"HEAD" => FrameError::Http,
+            _ => FrameError::InvalidSize { size, max: MAX_FRAME },
         });
     };
     if buffer.len() < 4 + length {

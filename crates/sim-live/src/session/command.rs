@@ -10,9 +10,10 @@ use seedlog_sim_cluster::scenario::script::lex::{Token, tokens};
 use seedlog_sim_cluster::scenario::script::{Action, Condition, Number};
 use seedlog_sim_run::delivery::counted;
 
+use super::error::CommandError;
 use super::exchange::Gate;
 use super::{Output, Session};
-use crate::rule::{self, Command, Job, Rule, RuleEffect};
+use crate::rule::{self, Command, Job, ParseError, Rule, RuleEffect};
 use crate::traffic::checkers;
 
 /// The maximum number of rules in the life of a cluster.
@@ -24,15 +25,15 @@ const FIRED: &str = "fired:";
 /// characters that no token has, so this comes before the line is split into tokens.
 fn replace_clients(
     line: &str,
-    mut process_of: impl FnMut(&str) -> Result<String, String>,
-) -> Result<String, String> {
+    mut process_of: impl FnMut(&str) -> Result<String, CommandError>,
+) -> Result<String, CommandError> {
     let (mut replaced, mut rest) = (String::new(), line);
     while let Some((before, after)) = rest.split_once('(') {
         let function = tokens(before).ok().and_then(|mut all| all.pop());
         if function == Some(Token::Word("client".into()))
             && let Some(kept) = before.strip_suffix("client")
         {
-            let (id, tail) = after.split_once(')').ok_or("expected \")\" after the client ID")?;
+            let (id, tail) = after.split_once(')').ok_or(CommandError::UnclosedClient)?;
             let process = process_of(id.trim().trim_matches('"'))?;
             replaced.extend([kept, process.as_str()]);
             rest = tail;
@@ -45,8 +46,8 @@ fn replace_clients(
 }
 
 /// Replaces each `fired(NAME)` in a line with `held(fired:NAME)`.
-fn replace_fired(line: &str) -> Result<String, String> {
-    let mut tokens = tokens(line)?;
+fn replace_fired(line: &str) -> Result<String, CommandError> {
+    let mut tokens = tokens(line).map_err(CommandError::Script)?;
     for at in 0..tokens.len() {
         if let [Token::Word(function), Token::Sign("("), rest @ ..] = &mut tokens[at..]
             && function.as_str() == "fired"
@@ -65,20 +66,21 @@ fn replace_fired(line: &str) -> Result<String, String> {
 }
 
 impl Session {
-    pub(super) fn command(&mut self, id: u32, command: Result<Command, String>) {
-        let result = command.and_then(|command| match command {
+    pub(super) fn command(&mut self, id: u32, command: Result<Command, ParseError>) {
+        let result = command.map_err(CommandError::Parse).and_then(|command| match command {
             Command::Reject(name, error) => self.reject_held(&name, error).map(Some),
             Command::Rule(rule) => self.add_rule(id, *rule),
             Command::Remove(name) => self.remove(&name, Gate::Open).map(Some),
             Command::Action(line) => self.act(id, line),
         });
         // A command without a result yet has become a procedure, which reports it.
+        let result = result.map_err(String::from);
         self.outputs.extend(result.transpose().map(|result| Output::Done { id, result }));
     }
 
-    fn add_rule(&mut self, id: u32, mut rule: Rule) -> Result<Option<String>, String> {
+    fn add_rule(&mut self, id: u32, mut rule: Rule) -> Result<Option<String>, CommandError> {
         if self.rules.len() == MAX_RULES {
-            return Err(format!("the cluster has had {MAX_RULES} rules; create a new cluster"));
+            return Err(CommandError::TooManyRules { max: MAX_RULES });
         }
         if let RuleEffect::Do(Job::Action(line)) = &rule.effect {
             self.parse_action(line)?;
@@ -107,22 +109,27 @@ impl Session {
         self.rules.iter().any(|rule| rule.name == name)
     }
 
-    fn unknown_rule(&self, name: &str) -> String {
+    fn unknown_rule(&self, name: &str) -> CommandError {
         let rules = self.rules.iter().map(|rule| &rule.name);
         let known: Vec<&str> = rules.chain(&self.holds).map(String::as_str).collect();
         match known.is_empty() {
-            true => format!("there is no rule named {name:?}; name one with name={name}"),
-            false => format!("there is no rule named {name:?}; {}", suggestion(name, &known)),
+            true => CommandError::NoRules { name: name.to_string() },
+            false => {
+                CommandError::UnknownRule { name: name.to_string(), hint: suggestion(name, &known) }
+            }
         }
     }
 
     /// Ends the rules with this name, and the faults that they have begun. Their held messages get
     /// `gate`.
-    fn remove(&mut self, name: &str, gate: Gate) -> Result<String, String> {
+    fn remove(&mut self, name: &str, gate: Gate) -> Result<String, CommandError> {
         if !self.has_rule(name) {
             return Err(self.unknown_rule(name));
         }
-        self.rules.iter_mut().filter(|rule| rule.name == name).for_each(|it| it.is_removed = true);
+        self.rules
+            .iter_mut()
+            .filter(|rule| rule.name == name)
+            .for_each(|rule| rule.is_removed = true);
         let verb = if gate == Gate::Open { "released" } else { "dropped" };
         Ok(match self.release(name, u64::MAX, gate) {
             0 => format!("{name} has ended"),
@@ -131,14 +138,17 @@ impl Session {
     }
 
     /// Ends the rules with this name, and responds to the requests that they hold with an error.
-    fn reject_held(&mut self, name: &str, error: ErrorCode) -> Result<String, String> {
-        let mut filters =
-            self.rules.iter().filter(|it| it.name == name).filter_map(|it| it.filter.as_ref());
+    fn reject_held(&mut self, name: &str, error: ErrorCode) -> Result<String, CommandError> {
+        let mut filters = self
+            .rules
+            .iter()
+            .filter(|rule| rule.name == name)
+            .filter_map(|rule| rule.filter.as_ref());
         if filters.any(|filter| {
             let fits = |api: &Api| rule::can_reject(*api, error);
             filter.is_response || filter.apis.is_empty() || !filter.apis.iter().all(fits)
         }) {
-            return Err(format!("{name} does not hold requests that Kafka rejects with {error}"));
+            return Err(CommandError::CannotReject { name: name.to_string(), code: error });
         }
         let mut connections = std::mem::take(&mut self.connections);
         for (conn, connection) in &mut connections {
@@ -169,18 +179,18 @@ impl Session {
     }
 
     /// Parses an action of the scenario language, in which `client(ID)` is a process.
-    pub(super) fn parse_action(&mut self, line: &str) -> Result<Action, String> {
+    pub(super) fn parse_action(&mut self, line: &str) -> Result<Action, CommandError> {
         let line = replace_clients(line, |id| {
             let (_, process) = self.client(id);
             Ok(self.run.world.name(process).to_string())
         })?;
         action(&self.run.cluster.names(), &line).map_err(|error| match has_unknown_verb(&line) {
-            true => format!("{error} (`sim do --list` shows rules and named faults)"),
-            false => error,
+            true => CommandError::UnknownVerb { reason: error },
+            false => CommandError::Script(error),
         })
     }
 
-    fn act(&mut self, id: u32, line: String) -> Result<Option<String>, String> {
+    fn act(&mut self, id: u32, line: String) -> Result<Option<String>, CommandError> {
         let action = self.parse_action(&line)?;
         if let Some(result) = self.act_on_rule(&action) {
             return result.map(Some);
@@ -190,11 +200,11 @@ impl Session {
     }
 
     /// Executes `release` or `drop` unless it names a hold of the scenario language.
-    pub(super) fn act_on_rule(&mut self, action: &Action) -> Option<Result<String, String>> {
+    pub(super) fn act_on_rule(&mut self, action: &Action) -> Option<Result<String, CommandError>> {
         let (Action::Release(name, _) | Action::Drop(name)) = action else { return None };
         let mut steps = self.run.scenario.steps.iter().flat_map(|step| &step.act);
         let is_scripted =
-            steps.any(|it| matches!(&it.what, Action::Hold(hold) if hold.name == *name));
+            steps.any(|act| matches!(&act.what, Action::Hold(hold) if hold.name == *name));
         if !self.has_rule(name) && (self.holds.contains(name) || is_scripted) {
             return None;
         }
@@ -207,27 +217,27 @@ impl Session {
     }
 
     /// Executes an action of the scenario language.
-    pub(super) fn perform(&mut self, action: &Action) -> Result<(), String> {
+    pub(super) fn perform(&mut self, action: &Action) -> Result<(), CommandError> {
         let now = self.run.evaluator();
         if let Action::Send(_, topic, partition, _) = action {
             let count = now.view.partitions_of(topic).len();
             if usize::try_from(partition.unwrap_or(0)).is_ok_and(|index| index >= count) {
-                return Err("there is no such topic or partition".into());
+                return Err(CommandError::NoSuchPartition);
             }
         } else if let Action::Reconfigure(_, set, settings) = action {
             for process in now.members(set).unwrap_or_default() {
                 let mut scenario =
                     as_configured(&self.run.scenario, self.run.world.config(process));
-                scenario.reconfigure(self.run.cluster.who(process).role, settings)?;
+                scenario
+                    .reconfigure(self.run.cluster.who(process).role, settings)
+                    .map_err(CommandError::Script)?;
             }
         } else if let Action::Hold(hold) = action {
             self.holds.insert(hold.name.clone());
         }
         let is_done = self.run.perform(action);
         self.run.settle();
-        let reason = "no process can perform it now; check that its topic, group or \
-                      transactional ID exists and has a leader";
-        if is_done { Ok(()) } else { Err(reason.into()) }
+        if is_done { Ok(()) } else { Err(CommandError::NoProcess) }
     }
 
     /// Parses a condition of the scenario language, which can also use `client(ID)`, and `held` and
@@ -236,14 +246,19 @@ impl Session {
     /// # Errors
     /// Returns a one-line message that says what was expected.
     pub fn parse_condition(&self, line: &str) -> Result<Condition, String> {
+        Ok(self.read_condition(line)?)
+    }
+
+    pub(super) fn read_condition(&self, line: &str) -> Result<Condition, CommandError> {
         if line.len() > 4_096 {
-            return Err("the condition is longer than 4096 bytes".into());
+            return Err(CommandError::ConditionTooLong);
         }
         let line = replace_clients(line, |id| match self.clients.known.get(id) {
             Some(client) => Ok(self.run.world.name(client.process).to_string()),
-            None => Err(format!("no client with the ID {id:?} has connected yet")),
+            None => Err(CommandError::UnknownClient { id: id.to_string() }),
         })?;
-        let mut parsed = condition(&self.run.cluster.names(), &replace_fired(&line)?)?;
+        let mut parsed = condition(&self.run.cluster.names(), &replace_fired(&line)?)
+            .map_err(CommandError::Script)?;
         let mut unknown = None;
         for_each_number(&mut parsed, &mut |number| {
             let Number::Held(name) = number else { return };

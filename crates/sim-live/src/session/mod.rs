@@ -8,6 +8,7 @@
 mod clients;
 mod command;
 mod connection;
+mod error;
 pub(crate) mod exchange;
 mod plan;
 mod procedure;
@@ -331,7 +332,8 @@ impl Session {
 
     /// Closes the connections of a client that has stopped, or continues those of a resumed one.
     fn client_changed(&mut self, process: ProcessId, change: Lifecycle) {
-        let connections = self.connections.iter().filter(|(_, it)| it.process() == Some(process));
+        let connections =
+            self.connections.iter().filter(|(_, connection)| connection.process() == Some(process));
         for conn in connections.map(|(conn, _)| *conn).collect::<Vec<u32>>() {
             match change {
                 Lifecycle::Crashed | Lifecycle::PowerLost | Lifecycle::Halted => self.discard(conn),
@@ -357,7 +359,10 @@ impl Session {
     /// Compares the traffic with the logs, and announces new violations.
     fn reconcile(&mut self) {
         let mut in_flight = Floors::default();
-        self.connections.values().flat_map(Connection::floors).for_each(|it| in_flight.merge(it));
+        self.connections
+            .values()
+            .flat_map(Connection::floors)
+            .for_each(|floors| in_flight.merge(floors));
         self.traffic.reconcile(&self.run, &in_flight);
         let violations = checkers(&self.run).violations();
         for violation in violations.iter().skip(self.reported_violations) {

@@ -16,6 +16,7 @@ use seedlog_sim_cluster::scenario::script::{Part, Role};
 use seedlog_sim_world::value::print_duration;
 
 use super::Session;
+use super::error::CommandError;
 use super::procedure::{Call, JobStep, Plan, Trigger};
 use crate::rule::requests::{Rebalance, init_producer, leave};
 use crate::rule::{Control, FaultKind, NamedFault};
@@ -41,7 +42,7 @@ fn group_call(group: &Arc<str>, request: Request) -> JobStep {
 
 /// Returns a target that a fault names, or else the one that its trigger names.
 fn target(given: Option<&String>, seen: Option<&Vec<Arc<str>>>) -> Option<Arc<str>> {
-    given.map(|it| it.as_str().into()).or_else(|| seen?.first().cloned())
+    given.map(|name| name.as_str().into()).or_else(|| seen?.first().cloned())
 }
 
 impl Session {
@@ -49,13 +50,16 @@ impl Session {
         &self,
         fault: &NamedFault,
         trigger: Option<&Trigger>,
-    ) -> Result<Plan, String> {
+    ) -> Result<Plan, CommandError> {
         let subject = trigger.map(|trigger| &trigger.subject);
         let group = || {
-            let group = target(fault.group.as_ref(), subject.map(|it| &it.groups));
-            group.ok_or_else(|| "the request names no group; add group=NAME".to_owned())
+            let group = target(fault.group.as_ref(), subject.map(|subject| &subject.groups));
+            group.ok_or(CommandError::NoGroupInRequest)
         };
-        let id = target(fault.transactional_id.as_ref(), subject.map(|it| &it.transactional_ids));
+        let id = target(
+            fault.transactional_id.as_ref(),
+            subject.map(|subject| &subject.transactional_ids),
+        );
         let steps = match fault.kind {
             FaultKind::LeaderElection => self.move_leaders(&self.partitions(fault, trigger)?)?,
             FaultKind::BrokerOutage => {
@@ -89,14 +93,19 @@ impl Session {
             FaultKind::RebalanceDuringCommit => self.rebalance(&group()?, trigger)?,
             FaultKind::MemberExpired => {
                 // A transaction commits through a producer, which may have another client ID.
-                let matching = trigger.filter(|it| {
-                    it.subject.transactional_ids.is_empty() && !it.subject.groups.is_empty()
+                let matching = trigger.filter(|trigger| {
+                    trigger.subject.transactional_ids.is_empty()
+                        && !trigger.subject.groups.is_empty()
                 });
                 let client = fault.client.as_deref().map(Arc::from);
-                self.expire_members(group()?, client.or(matching.map(|it| Arc::clone(&it.client))))?
+                self.expire_members(
+                    group()?,
+                    client.or(matching.map(|trigger| Arc::clone(&trigger.client))),
+                )?
             }
-            FaultKind::ProducerFenced => self
-                .fence(id.ok_or("the request has no transactional ID; add transactional-id=ID")?)?,
+            FaultKind::ProducerFenced => {
+                self.fence(id.ok_or(CommandError::NoTransactionalIdInRequest)?)?
+            }
             FaultKind::OffsetsExpired => {
                 let group = group()?;
                 self.shard(CoordinatorKind::Group, &group)?;
@@ -120,7 +129,7 @@ impl Session {
         &self,
         fault: &NamedFault,
         trigger: Option<&Trigger>,
-    ) -> Result<Vec<Part>, String> {
+    ) -> Result<Vec<Part>, CommandError> {
         let view = self.run.view();
         let of = |topic: &Arc<str>, index: Option<i32>| {
             let all = view.partitions_of(topic).into_iter();
@@ -129,53 +138,67 @@ impl Session {
         let seen = trigger.into_iter().flat_map(|trigger| &trigger.subject.partitions);
         let mut parts: Vec<Part> = seen.flat_map(|(topic, index)| of(topic, *index)).collect();
         let Some(topic) = fault.topic.as_deref().map(Arc::<str>::from) else {
-            let reason = "the request names no partition that exists; add topic=NAME";
-            return if parts.is_empty() { Err(reason.into()) } else { Ok(parts) };
+            return if parts.is_empty() {
+                Err(CommandError::NoPartitionInRequest)
+            } else {
+                Ok(parts)
+            };
         };
         let named: Vec<Part> = of(&topic, fault.partition).collect();
         if named.is_empty() {
             let index =
-                fault.partition.map(|it| format!(" with partition {it}")).unwrap_or_default();
-            return Err(format!("there is no topic {topic:?}{index}"));
+                fault.partition.map(|index| format!(" with partition {index}")).unwrap_or_default();
+            return Err(CommandError::UnknownTopic {
+                topic: topic.to_string(),
+                with_partition: index,
+            });
         }
         parts.retain(|part| named.contains(part));
         Ok(if parts.is_empty() { named } else { parts })
     }
 
     /// Returns the state of a partition that has a leader and an in-sync follower.
-    fn replicated(&self, part: &Part) -> Result<(&PartitionImage, Vec<NodeId>), String> {
+    fn replicated(&self, part: &Part) -> Result<(&PartitionImage, Vec<NodeId>), CommandError> {
         let view = self.run.view();
         let state = view.partition(part).filter(|state| state.leader != NodeId::NONE);
-        let state = state.ok_or_else(|| format!("{part} has no leader"))?;
-        let is_up = |node: &NodeId| view.process(*node).is_some_and(|it| view.world.is_up(it));
+        let state = state.ok_or_else(|| CommandError::NoLeader { partition: part.to_string() })?;
+        let is_up =
+            |node: &NodeId| view.process(*node).is_some_and(|process| view.world.is_up(process));
         let followers =
             state.isr.iter().copied().filter(|node| *node != state.leader && is_up(node));
         let followers: Vec<NodeId> = followers.collect();
         if followers.is_empty() {
-            return Err(format!("{part} has no follower that is in sync; it needs two replicas"));
+            return Err(CommandError::NoFollower { partition: part.to_string() });
         }
         Ok((state, followers))
     }
 
     /// Returns the name of the broker that a fault names, that leads its partition, or that its
     /// trigger was sent to.
-    fn broker(&self, fault: &NamedFault, trigger: Option<&Trigger>) -> Result<String, String> {
+    fn broker(
+        &self,
+        fault: &NamedFault,
+        trigger: Option<&Trigger>,
+    ) -> Result<String, CommandError> {
         let process = match (&fault.broker, trigger) {
             (Some(text), _) => {
-                let node = self.run.cluster.names().node(&mut Cursor::new(text)?)?;
+                let mut cursor = Cursor::new(text).map_err(CommandError::Script)?;
+                let node =
+                    self.run.cluster.names().node(&mut cursor).map_err(CommandError::Script)?;
                 let process = self.run.evaluator().node(&node);
-                let is_broker = |it: &_| {
-                    self.run.cluster.who(*it).role == Role::Broker && self.run.world.is_up(*it)
+                let is_broker = |process: &_| {
+                    self.run.cluster.who(*process).role == Role::Broker
+                        && self.run.world.is_up(*process)
                 };
                 process
                     .filter(is_broker)
-                    .ok_or_else(|| format!("{text} is not a running broker"))?
+                    .ok_or_else(|| CommandError::BrokerNotRunning { broker: text.to_string() })?
             }
             (None, Some(trigger)) if fault.topic.is_none() => trigger.broker,
             (None, _) => {
                 let (view, part) = (self.run.view(), &self.partitions(fault, trigger)?[0]);
                 let leader = view.partition(part).and_then(|state| view.process(state.leader));
-                leader.ok_or_else(|| format!("{part} has no leader"))?
+                leader.ok_or_else(|| CommandError::NoLeader { partition: part.to_string() })?
             }
         };
         Ok(self.run.world.name(process).to_string())
@@ -183,7 +206,7 @@ impl Session {
 
     /// Returns the partition whose leader is the coordinator of a group or a transactional ID that
     /// a client has used.
-    fn shard(&self, kind: CoordinatorKind, key: &str) -> Result<Part, String> {
+    fn shard(&self, kind: CoordinatorKind, key: &str) -> Result<Part, CommandError> {
         let coordinators = &self.run.watch.coordinators;
         let (is_known, noun) = match kind {
             CoordinatorKind::Group => (
@@ -197,11 +220,11 @@ impl Session {
         if is_known && let Some(id) = shard_of(self.run.view().image, kind, key) {
             return Ok(Part { topic: kind.topic().into(), partition: id.partition });
         }
-        Err(format!("no client has used the {noun} {key:?} yet; add nth=1 to wait for it"))
+        Err(CommandError::UnusedKey { noun, key: key.to_string() })
     }
 
     /// Makes a follower the preferred replica of each partition, and elects it.
-    fn move_leaders(&self, parts: &[Part]) -> Result<Vec<JobStep>, String> {
+    fn move_leaders(&self, parts: &[Part]) -> Result<Vec<JobStep>, CommandError> {
         let mut steps = Vec::new();
         for part in parts {
             let (state, followers) = self.replicated(part)?;
@@ -221,12 +244,13 @@ impl Session {
 
     /// Stops one follower, and requires all replicas for a write. The other topics and the
     /// coordinators keep working.
-    fn shrink_isr(&self, parts: &[Part], duration: Duration) -> Result<Plan, String> {
+    fn shrink_isr(&self, parts: &[Part], duration: Duration) -> Result<Plan, CommandError> {
         const SETTING: &str = "min.insync.replicas";
         let (part, topic) = (&parts[0], &parts[0].topic);
         let (state, followers) = self.replicated(part)?;
         let configs = self.run.view().image.configs.get(&ConfigResource::Topic(topic.clone()));
-        let before = configs.and_then(|configs| configs.get(SETTING)).map_or("default", |it| it);
+        let before =
+            configs.and_then(|configs| configs.get(SETTING)).map_or("default", |value| value);
         let (follower, all) = (followers[followers.len() - 1], state.isr.len());
         let steps = vec![
             act!("set topic {topic} {SETTING} {all}"),
@@ -242,7 +266,7 @@ impl Session {
     }
 
     /// Lets the triggering write reach only the leader, and then elects a replica without it.
-    fn lose_write(&self, part: &Part) -> Result<Plan, String> {
+    fn lose_write(&self, part: &Part) -> Result<Plan, CommandError> {
         let (state, followers) = self.replicated(part)?;
         let (leader, followers) = (format!("b{}", state.leader), list(followers));
         let steps = vec![
@@ -271,10 +295,11 @@ impl Session {
         &self,
         group: &Arc<str>,
         trigger: Option<&Trigger>,
-    ) -> Result<Vec<JobStep>, String> {
+    ) -> Result<Vec<JobStep>, CommandError> {
         let join = self.traffic.groups.get(group).and_then(|group| group.join.as_deref());
-        let join = join.cloned().ok_or_else(|| format!("group {group:?} has no members"))?;
-        let commit = trigger.map_or(Api::OffsetCommit, |it| it.request.api());
+        let join =
+            join.cloned().ok_or_else(|| CommandError::EmptyGroup { group: group.to_string() })?;
+        let commit = trigger.map_or(Api::OffsetCommit, |trigger| trigger.request.api());
         let Rebalance { join, leave, error } = Rebalance::new(group, join, commit);
         let mut steps = Vec::new();
         if join.api() == Api::JoinGroup {
@@ -292,10 +317,10 @@ impl Session {
         &self,
         group: Arc<str>,
         client: Option<Arc<str>>,
-    ) -> Result<Vec<JobStep>, String> {
+    ) -> Result<Vec<JobStep>, CommandError> {
         if self.leave_group_calls(&group, client.as_deref()).is_empty() {
             let of = client.map(|id| format!(" with the client ID {id:?}")).unwrap_or_default();
-            return Err(format!("group {group:?} has no member{of}"));
+            return Err(CommandError::NoMember { group: group.to_string(), with_client: of });
         }
         Ok(vec![JobStep::RemoveMembers(group, client)])
     }
@@ -305,7 +330,7 @@ impl Session {
         let mut members = Vec::new();
         if let Some(client) = client {
             // The coordinator does not report a member until it has finished joining.
-            let known = self.traffic.groups.get(group).into_iter().flat_map(|it| &it.members);
+            let known = self.traffic.groups.get(group).into_iter().flat_map(|group| &group.members);
             let of_client = known.filter(|(member, of)| ***of == *client && !member.is_empty());
             members.extend(of_client.map(|(member, _)| Arc::clone(member)));
         } else if let Some(seen) = self.run.watch.coordinators.group(group) {
@@ -345,7 +370,7 @@ impl Session {
     }
 
     /// Initializes a transactional ID, as a second instance of its producer would.
-    fn fence(&self, id: Arc<str>) -> Result<Vec<JobStep>, String> {
+    fn fence(&self, id: Arc<str>) -> Result<Vec<JobStep>, CommandError> {
         self.shard(CoordinatorKind::Transaction, &id)?;
         let request = init_producer(Some(Arc::clone(&id)));
         let to = (CoordinatorKind::Transaction, id);

@@ -15,6 +15,7 @@ use seedlog_sim_run::run::refused;
 use seedlog_sim_world::ProcessId;
 
 use super::connection::SPACE;
+use super::error::CommandError;
 use super::exchange::Gate;
 use super::{Output, Session};
 use crate::rule::requests::COORDINATOR_NOT_READY;
@@ -79,7 +80,7 @@ enum Waiting {
     End(Instant),
     Call(ConnId, Call),
     Response,
-    Failed(String),
+    Failed(CommandError),
 }
 
 #[derive(Debug)]
@@ -114,11 +115,14 @@ impl Session {
         };
         let (plan, waiting) = match plan {
             Ok(Plan { subject: Some(planned), .. })
-                if self.procedures.iter().any(|it| it.subject.as_ref() == Some(&planned)) =>
+                if self
+                    .procedures
+                    .iter()
+                    .any(|procedure| procedure.subject.as_ref() == Some(&planned)) =>
             {
                 (
                     Plan::default(),
-                    Waiting::Failed(format!("{planned} is still in effect; remove it first")),
+                    Waiting::Failed(CommandError::StillInEffect { fault: planned.to_string() }),
                 )
             }
             Ok(plan) => (plan, Waiting::Nothing),
@@ -171,7 +175,7 @@ impl Session {
     }
 
     /// Returns the result of the current step, or `None` if it is still waiting.
-    fn poll_step(&self, procedure: &Procedure) -> Option<Result<(), String>> {
+    fn poll_step(&self, procedure: &Procedure) -> Option<Result<(), CommandError>> {
         let now = self.run.world.now();
         let (is_done, awaited) = match &procedure.waiting {
             Waiting::Nothing => return Some(Ok(())),
@@ -186,17 +190,28 @@ impl Session {
             Waiting::Condition(condition, text) => (self.run.evaluator().holds(condition), &**text),
             Waiting::Response => {
                 let (conn, correlation) = procedure.trigger.as_ref()?.message;
-                let mut pending =
-                    self.connections.get(&conn).into_iter().flat_map(|it| &it.exchanges);
-                (!pending.any(|it| it.correlation == correlation), "the response to the request")
+                let mut pending = self
+                    .connections
+                    .get(&conn)
+                    .into_iter()
+                    .flat_map(|connection| &connection.exchanges);
+                (
+                    !pending.any(|exchange| exchange.correlation == correlation),
+                    "the response to the request",
+                )
             }
         };
-        let late =
-            || Err(format!("timed out after {} s while waiting for {awaited}", TIMEOUT.as_secs()));
+        let late = || {
+            Err(CommandError::Timeout { seconds: TIMEOUT.as_secs(), awaited: awaited.to_string() })
+        };
         if is_done { Some(Ok(())) } else { (now >= procedure.deadline).then(late) }
     }
 
-    fn start_step(&mut self, procedure: &mut Procedure, step: JobStep) -> Result<Waiting, String> {
+    fn start_step(
+        &mut self,
+        procedure: &mut Procedure,
+        step: JobStep,
+    ) -> Result<Waiting, CommandError> {
         let now = self.run.world.now();
         if procedure.undo.is_none() {
             procedure.deadline = now + TIMEOUT;
@@ -207,21 +222,21 @@ impl Session {
                     (self.parse_action(&line)?, self.run.workload.admin.latest_call());
                 match self.act_on_rule(&action) {
                     Some(result) => drop(result?),
-                    None => self.perform(&action).map_err(|reason| format!("{line}: {reason}"))?,
+                    None => self.perform(&action).map_err(|reason| CommandError::Action {
+                        line: line.clone(),
+                        source: Box::new(reason),
+                    })?,
                 }
                 let call = self.run.workload.admin.latest_call();
                 if call == before { Waiting::Nothing } else { Waiting::Admin(call, line) }
             }
-            JobStep::Wait(line) => Waiting::Condition(self.parse_condition(&line)?, line),
+            JobStep::Wait(line) => Waiting::Condition(self.read_condition(&line)?, line),
             JobStep::Sleep(time) => {
                 self.wake_at(now + time);
                 Waiting::Until(now + time)
             }
             JobStep::Call(call) if now >= procedure.deadline => {
-                return Err(format!(
-                    "the coordinator of {:?} did not accept the request",
-                    call.to.1
-                ));
+                return Err(CommandError::CoordinatorUnavailable { key: call.to.1.to_string() });
             }
             JobStep::Call(call) => self.dial(procedure, call),
             JobStep::RemoveMembers(group, client) => {
@@ -242,7 +257,8 @@ impl Session {
     }
 
     /// Reports that a job has taken effect or has failed, and schedules the end of its fault.
-    fn finish_job(&mut self, procedure: &mut Procedure, failure: Option<String>) {
+    fn finish_job(&mut self, procedure: &mut Procedure, failure: Option<CommandError>) {
+        let failure = failure.map(String::from);
         let (duration, undo) = procedure.undo.take().unwrap_or_default();
         self.open_gate(procedure.trigger.take().as_ref(), None);
         for conn in std::mem::take(&mut procedure.detached) {
@@ -273,8 +289,9 @@ impl Session {
     fn open_gate(&mut self, trigger: Option<&Trigger>, error: Option<ErrorCode>) {
         let Some(Trigger { message: (conn, correlation), .. }) = trigger else { return };
         let Some(mut connection) = self.connections.remove(conn) else { return };
-        let mut waiting = connection.exchanges.iter_mut().filter(|it| it.gate == Gate::Busy);
-        if let Some(exchange) = waiting.find(|it| it.correlation == *correlation) {
+        let mut waiting =
+            connection.exchanges.iter_mut().filter(|exchange| exchange.gate == Gate::Busy);
+        if let Some(exchange) = waiting.find(|exchange| exchange.correlation == *correlation) {
             exchange.gate = error.map_or(Gate::Open, |error| self.reject(exchange, error));
         }
         self.connections.insert(*conn, connection);
@@ -307,7 +324,7 @@ impl Session {
     /// Handles an input of the connection of a call.
     pub(super) fn call_progressed(&mut self, conn: ConnId, input: Input) {
         let is_its =
-            |it: &Procedure| matches!(it.waiting, Waiting::Call(awaited, _) if awaited == conn);
+            |caller: &Procedure| matches!(caller.waiting, Waiting::Call(id, _) if id == conn);
         let Some(index) = self.procedures.iter().position(is_its) else { return };
         let Waiting::Call(_, call) = &self.procedures[index].waiting else { return };
         let call = call.clone();
@@ -338,7 +355,11 @@ impl Session {
             }
             Some(error) => {
                 let api = call.request.api().name();
-                procedure.waiting = Waiting::Failed(format!("{api} for {:?}: {error}", call.to.1));
+                procedure.waiting = Waiting::Failed(CommandError::CoordinatorRefused {
+                    api,
+                    key: call.to.1.to_string(),
+                    code: error,
+                });
             }
         }
     }
@@ -356,8 +377,12 @@ impl Session {
             if let Waiting::Admin(awaited, line) = &procedure.waiting
                 && *awaited == call
             {
-                procedure.waiting =
-                    error.map_or(Waiting::Nothing, |it| Waiting::Failed(format!("{line}: {it}")));
+                procedure.waiting = error.map_or(Waiting::Nothing, |code| {
+                    Waiting::Failed(CommandError::ControllerRefused {
+                        line: line.to_string(),
+                        code,
+                    })
+                });
                 // The brokers apply the change a moment after the controller.
                 procedure.steps.push_front(JobStep::Sleep(Duration::from_millis(5)));
             }
@@ -379,7 +404,7 @@ fn first_error(response: &Response) -> Option<ErrorCode> {
     } else if let Response::AlterPartitionReassignments(it) = response {
         it.partitions.iter().map(|(.., error)| *error).collect()
     } else if let Response::DeleteRecords(it) = response {
-        it.partitions.iter().map(|it| it.error).collect()
+        it.partitions.iter().map(|partition| partition.error).collect()
     } else if let Response::DeleteGroups(it) = response {
         it.groups.iter().map(|(_, error)| *error).collect()
     } else if let Response::OffsetDelete(it) = response {

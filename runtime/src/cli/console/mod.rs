@@ -13,7 +13,28 @@ use self::prompt::Prompt;
 use self::socket::Socket;
 use crate::cli::terminal::{input_ends, print};
 use crate::cluster::Cluster;
+use crate::error::NodeError;
 use crate::services::{SERVICES, Services};
+
+/// Why a console command failed.
+#[derive(Debug, thiserror::Error)]
+pub enum ConsoleError {
+    #[error(transparent)]
+    Service(#[from] NodeError),
+    #[error("no broker {which}: broker IDs are 1 to {count}")]
+    UnknownBroker { which: String, count: usize },
+    #[error("unknown command; {help}")]
+    UnknownCommand { help: String },
+    #[error("this cluster has no {name} service; start it with --services")]
+    NoServices { name: String },
+    #[error("broker {number}: {source}")]
+    Broker { number: usize, source: NodeError },
+    #[error(
+        "replicas did not catch up within {seconds} s, so broker {number} and later brokers were \
+         not restarted:\n{status}"
+    )]
+    ReplicasLag { seconds: u64, number: usize, status: String },
+}
 
 /// The commands, as `help` lists them. `N` is a broker ID.
 pub const COMMANDS: [&str; 14] = [
@@ -47,7 +68,7 @@ fn help(cluster: &Cluster) -> String {
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The output of a command, or its error message.
-type Reply = Result<String, String>;
+type Reply = Result<String, ConsoleError>;
 
 /// A command line and the channel for its reply.
 struct PendingCommand {
@@ -118,7 +139,7 @@ async fn read_lines(sender: CommandSender) {
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     while let Ok(Some(line)) = lines.next_line().await {
         let Ok(reply) = sender.submit(&line).await else { return };
-        if !print(reply.unwrap_or_else(|error| error) + "\n") {
+        if !print(reply.unwrap_or_else(|error| error.to_string()) + "\n") {
             ends = true;
             break;
         }
@@ -141,7 +162,8 @@ async fn command(cluster: &mut Cluster, line: &str) -> Reply {
         ["broker", "list"] => Ok(list(cluster)),
         ["broker", verb @ ("stop" | "start" | "restart"), which] => {
             let number = which.parse().ok().filter(|number| (1..=cluster.len()).contains(number));
-            let none = || format!("no broker {which}: broker IDs are 1 to {}", cluster.len());
+            let none =
+                || ConsoleError::UnknownBroker { which: which.to_string(), count: cluster.len() };
             let number = number.ok_or_else(none)?;
             match (*verb, cluster.is_running(number)) {
                 ("stop", false) => Ok(format!("broker {number} is already stopped")),
@@ -159,14 +181,14 @@ async fn command(cluster: &mut Cluster, line: &str) -> Reply {
         [name, verb @ ("stop" | "start" | "restart")] if SERVICES.contains(name) => {
             control_service(&mut cluster.services, name, verb).await
         }
-        _ => Err(format!("unknown command; {}", help(cluster))),
+        _ => Err(ConsoleError::UnknownCommand { help: help(cluster) }),
     }
 }
 
 /// Stops, starts or restarts a service.
 async fn control_service(services: &mut Services, name: &str, verb: &str) -> Reply {
     if services.is_empty() {
-        return Err(format!("this cluster has no {name} service; start it with --services"));
+        return Err(ConsoleError::NoServices { name: name.to_string() });
     }
     match (verb, services.is_running(name)) {
         ("stop", false) => Ok(format!("{name} is already stopped")),
@@ -193,9 +215,12 @@ fn list(cluster: &Cluster) -> String {
 }
 
 /// Stops a broker if it is running, then starts it.
-async fn restart(cluster: &mut Cluster, number: usize) -> Result<(), String> {
+async fn restart(cluster: &mut Cluster, number: usize) -> Result<(), ConsoleError> {
     cluster.stop_broker(number).await;
-    cluster.start_broker(number).await.map_err(|error| format!("broker {number}: {error}"))
+    cluster
+        .start_broker(number)
+        .await
+        .map_err(|error| ConsoleError::Broker { number, source: error })
 }
 
 /// Performs a rolling restart. Waits for replicas to catch up before each stop, because a partition
@@ -210,11 +235,11 @@ async fn restart_all(cluster: &mut Cluster) -> Reply {
         if tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up(cluster)).await.is_err() {
             let status = cluster.status().await.text;
             let waited = CATCH_UP_TIMEOUT.as_secs();
-            return Err(format!(
-                "replicas did not catch up within {waited} s, so broker {number} and later \
-                 brokers were not restarted:\n{}",
-                status.trim_end()
-            ));
+            return Err(ConsoleError::ReplicasLag {
+                seconds: waited,
+                number,
+                status: status.trim_end().to_string(),
+            });
         }
         restart(cluster, number).await?;
     }

@@ -59,7 +59,7 @@ fn read(mut editor: Editor<Completion, MemHistory>, sender: &CommandSender) {
         if is_quit(&line) {
             return;
         }
-        if !print(reply.unwrap_or_else(|error| error) + "\n") {
+        if !print(reply.unwrap_or_else(|error| error.to_string()) + "\n") {
             break;
         }
     }

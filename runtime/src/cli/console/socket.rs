@@ -16,6 +16,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 
 use super::{COMMANDS, CommandSender, is_quit};
+use crate::cli::error::CommandError;
 use crate::cli::terminal::print;
 use crate::log::warn;
 
@@ -121,14 +122,12 @@ async fn serve(stream: UnixStream, sender: CommandSender) {
 }
 
 /// Runs `seedlog ctl`.
-pub async fn ctl(args: CtlArgs) -> std::result::Result<(), String> {
+pub async fn ctl(args: CtlArgs) -> std::result::Result<(), CommandError> {
     let path = path(args.port);
-    let none = |error: Error| {
-        let (port, path) = (args.port, path.display());
-        format!(
-            "cannot reach `seedlog up --port {port}` ({path}: {error}); check that it is running \
-             as the same user"
-        )
+    let none = |error: Error| CommandError::ConsoleUnreachable {
+        port: args.port,
+        path: path.clone(),
+        source: error,
     };
     let mut stream = UnixStream::connect(&path).await.map_err(none)?;
     let words = args.words.join(" ").replace('\n', " ") + "\n";
@@ -136,7 +135,7 @@ pub async fn ctl(args: CtlArgs) -> std::result::Result<(), String> {
     let mut received = Vec::new();
     loop {
         let read = tokio::time::timeout(READ_TIMEOUT, stream.read_buf(&mut received)).await;
-        let silent = |_| format!("the cluster did not respond for {} s", READ_TIMEOUT.as_secs());
+        let silent = |_| CommandError::ConsoleTimeout { seconds: READ_TIMEOUT.as_secs() };
         if read.map_err(silent)?.map_err(none)? == 0 {
             break;
         }
@@ -148,7 +147,7 @@ pub async fn ctl(args: CtlArgs) -> std::result::Result<(), String> {
             print(format!("{reply}\n"));
             Ok(())
         }
-        Some((_, error)) => Err(error.to_owned()),
-        None => Err("the cluster exited before it responded".to_owned()),
+        Some((_, error)) => Err(CommandError::ConsoleRefused { reply: error.to_owned() }),
+        None => Err(CommandError::ClusterExited),
     }
 }

@@ -22,7 +22,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::{Lines, Service, ServiceHost, error_response, lines};
 use crate::address::{endpoint, endpoints};
-use crate::cli::error::Error;
+use crate::cli::error::{CommandError, Error};
 use crate::cli::line::Line;
 use crate::client::Client;
 use crate::metrics::Metrics;
@@ -180,7 +180,7 @@ impl Service for ConsumerService {
         call: CallId,
         outcome: Outcome,
         client: &mut Client,
-    ) -> Result<(), String> {
+    ) -> Result<(), CommandError> {
         if call != self.poll {
             return Ok(());
         }
@@ -194,7 +194,7 @@ impl Service for ConsumerService {
             Outcome::Failed(error) | Outcome::Unknown(error) => {
                 let unreadable = client.context.unreadable.get();
                 let reason = unreadable.map_or_else(|| error.to_string(), ToString::to_string);
-                return Err(format!("cannot continue reading topic {}: {reason}", self.topic));
+                return Err(CommandError::PollFailed { topic: self.topic.to_string(), reason });
             }
             Outcome::Done | Outcome::Sent { .. } | Outcome::Committed(_) | Outcome::Answered(_) => {
                 panic!("unexpected outcome of a poll")

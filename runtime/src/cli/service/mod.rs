@@ -18,9 +18,10 @@ use tokio::sync::{mpsc, oneshot};
 pub use self::consumer::{ConsumerArgs, consumer};
 pub use self::producer::{ProducerArgs, producer};
 use crate::cli::control::{ControlInput, End};
-use crate::cli::error::Error;
+use crate::cli::error::{CommandError, Error};
 use crate::cli::terminal::print;
 use crate::client::Client;
+use crate::error::SettingError;
 use crate::mailbox::{Handle, NodeMessage};
 use crate::metrics::Metrics;
 use crate::security::listeners::is_loopback;
@@ -51,7 +52,7 @@ trait Service {
         call: CallId,
         outcome: Outcome,
         client: &mut Client,
-    ) -> Result<(), String>;
+    ) -> Result<(), CommandError>;
 
     /// Ends all long polls, so that shutdown is not delayed.
     fn begin_shutdown(&mut self) {}
@@ -72,11 +73,9 @@ impl ServiceHost {
     /// Rejects a non-loopback address, unless `--allow-unauthenticated` is set.
     fn check_exposure(&self, allow_unauthenticated: bool) -> Result<(), Error> {
         if !allow_unauthenticated && !is_loopback(&self.listen) {
-            return Err(Error::Usage(format!(
-                "{} is not a loopback address, and this service does not authenticate clients; \
-                 listen on 127.0.0.1, or pass --allow-unauthenticated if the network is trusted",
-                self.listen
-            )));
+            return Err(Error::Usage(SettingError::UnauthenticatedService {
+                at: self.listen.clone(),
+            }));
         }
         Ok(())
     }
@@ -87,7 +86,7 @@ impl ServiceHost {
         mut client: Client,
         mut service: S,
         routes: impl FnOnce(mpsc::UnboundedSender<S::Request>) -> Router,
-    ) -> Result<(), String> {
+    ) -> Result<(), CommandError> {
         log::set_node_name(self.name.to_owned());
         let listener = bind(&self.listen).await?;
         let (mailbox, mut inbox) = mpsc::unbounded_channel();

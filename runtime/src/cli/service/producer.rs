@@ -20,7 +20,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::{Lines, Service, ServiceHost, error_response, lines};
 use crate::address::{endpoint, endpoints};
-use crate::cli::error::Error;
+use crate::cli::error::{CommandError, Error};
 use crate::cli::line::Line;
 use crate::cli::tools::explain_error;
 use crate::client::Client;
@@ -78,7 +78,12 @@ impl Service for ProducerService {
         self.waiting.insert(client.send(Op::Send(record)), reply);
     }
 
-    fn on_outcome(&mut self, call: CallId, outcome: Outcome, _: &mut Client) -> Result<(), String> {
+    fn on_outcome(
+        &mut self,
+        call: CallId,
+        outcome: Outcome,
+        _: &mut Client,
+    ) -> Result<(), CommandError> {
         let done = matches!(outcome, Outcome::Sent { .. });
         *(if done { &mut self.acknowledged } else { &mut self.failed }) += 1;
         if let Some(reply) = self.waiting.remove(&call) {

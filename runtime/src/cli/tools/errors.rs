@@ -1,8 +1,48 @@
-//! Explanations and suggested fixes for Kafka error codes.
+//! The errors of admin commands, and explanations and suggested fixes for Kafka error codes.
 
 use seedlog::error::ErrorCode;
 
 use super::table::printable;
+
+/// Why an admin command failed.
+#[derive(Debug, thiserror::Error)]
+pub enum AdminError {
+    #[error("{}", explain_error(.subject, *.code, None))]
+    Kafka { subject: String, code: ErrorCode },
+    /// The command failed for some of its topics, groups or transactions.
+    #[error("{}", .lines.join("\nseedlog: "))]
+    Several { lines: Vec<String> },
+    #[error(
+        "no response from {bootstrap} within {seconds} s; check --bootstrap and that the brokers \
+         are running, or raise --timeout{caveat}"
+    )]
+    Timeout { bootstrap: String, seconds: u64, caveat: &'static str },
+    #[error("{text:?}: expected a topic such as orders, or orders:0,2")]
+    InvalidSelection { text: String },
+    #[error("{source}: expected a time such as 2026-12-24T18:30:00, in UTC")]
+    InvalidTime { source: humantime::TimestampError },
+    #[error(
+        "group {group} is active ({state}, members: {members}), so its offsets cannot be reset; \
+         stop its members first"
+    )]
+    GroupActive { group: String, state: String, members: usize },
+    #[error("topic {topic} has no partition {index} (partition count: {count}, numbered from 0)")]
+    UnknownPartition { topic: String, index: i32, count: usize },
+    #[error("{partition} has no leader or was deleted; exclude it, or retry later")]
+    NoLeader { partition: String },
+    #[error("{partition}: the group has no committed offset to shift; use --to-offset instead")]
+    NoCommittedOffset { partition: String },
+    #[error(
+        "topic {topic}: the partition does not exist or has no leader; check with `seedlog topic \
+         describe`"
+    )]
+    PartitionUnavailable { topic: String },
+    #[error(
+        "{partition}: no open transaction begins at offset {start}; run `seedlog txn list \
+         --topic {topic}` to see the open ones"
+    )]
+    NoOpenTransaction { partition: String, start: seedlog::ids::Offset, topic: String },
+}
 
 /// Formats an error about `subject` on one line. `message` is the broker's error message.
 pub fn explain_error(subject: &str, error: ErrorCode, message: Option<&str>) -> String {

@@ -9,6 +9,7 @@ use seedlog::message::group::{DeleteGroupsRequest, ListGroupsRequest};
 use seedlog::message::offsets::OffsetSpec;
 use serde_json::{Value, json};
 
+use super::errors::AdminError;
 use super::lookup::{Group, Offsets, committed, find, list_offsets};
 use super::reset::{ResetArgs, reset};
 use super::table::{NONE, Table, or_none, printable};
@@ -65,7 +66,7 @@ pub async fn group(args: GroupArgs) -> Result<(), Error> {
     Ok(result?)
 }
 
-async fn list(admin: &mut Admin, server: &Server) -> Result<(), String> {
+async fn list(admin: &mut Admin, server: &Server) -> Result<(), AdminError> {
     let request = ListGroupsRequest { states: Vec::new(), types: Vec::new() };
     let response = request!(admin, ListGroups(request));
     // A group can be listed twice while its coordinator moves.
@@ -91,7 +92,7 @@ async fn describe(
     admin: &mut Admin,
     server: &Server,
     mut names: Vec<String>,
-) -> Result<(), String> {
+) -> Result<(), AdminError> {
     if names.is_empty() {
         let request = ListGroupsRequest { states: Vec::new(), types: Vec::new() };
         let all = request!(admin, ListGroups(request)).groups;

@@ -11,7 +11,7 @@ use seedlog::message::fetch::Isolation;
 use seedlog::message::group::DescribeGroupsRequest;
 use seedlog::message::offsets::{ListOffsetsPartition, ListOffsetsRequest, OffsetSpec};
 
-use super::errors::explain_error;
+use super::errors::AdminError;
 use super::table::printable;
 use super::topic::fetch_topics;
 use super::{Admin, request};
@@ -34,7 +34,7 @@ pub struct Member {
 }
 
 /// Describes a group, trying both protocols. Returns `None` if it does not exist.
-pub async fn find(admin: &mut Admin, name: &str) -> Result<Option<Group>, String> {
+pub async fn find(admin: &mut Admin, name: &str) -> Result<Option<Group>, AdminError> {
     let request = DescribeGroupsRequest { groups: vec![name.into()] };
     let response = request!(admin, DescribeGroups(request)).groups.pop();
     // Older brokers report an unknown group as `Dead`.
@@ -57,7 +57,10 @@ pub async fn find(admin: &mut Admin, name: &str) -> Result<Option<Group>, String
             }));
         }
         Some(group) if group.error != ErrorCode::GroupIdNotFound => {
-            return Err(explain_error(&format!("group {}", printable(name)), group.error, None));
+            return Err(AdminError::Kafka {
+                subject: format!("group {}", printable(name)),
+                code: group.error,
+            });
         }
         Some(_) | None => {}
     }
@@ -87,14 +90,17 @@ pub async fn find(admin: &mut Admin, name: &str) -> Result<Option<Group>, String
 /// Offsets by partition.
 pub type Offsets = BTreeMap<(TopicName, i32), i64>;
 
-pub async fn committed(admin: &mut Admin, group: &str) -> Result<Offsets, String> {
+pub async fn committed(admin: &mut Admin, group: &str) -> Result<Offsets, AdminError> {
     let query = OffsetFetchGroup { group: group.into(), member: None, partitions: None };
     let request = OffsetFetchRequest { groups: vec![query], require_stable: false };
     let Some(response) = request!(admin, OffsetFetch(request)).groups.pop() else {
         return Ok(Offsets::new());
     };
     if !response.error.is_ok() && response.error != ErrorCode::GroupIdNotFound {
-        return Err(explain_error(&format!("group {}", printable(group)), response.error, None));
+        return Err(AdminError::Kafka {
+            subject: format!("group {}", printable(group)),
+            code: response.error,
+        });
     }
     let one = |found: &seedlog::message::commit::FetchedOffset| match &found.topic {
         TopicRef::Name(topic) if found.offset != Offset::NONE => {
@@ -110,7 +116,7 @@ pub async fn list_offsets(
     admin: &mut Admin,
     partitions: impl IntoIterator<Item = (TopicName, i32)>,
     spec: OffsetSpec,
-) -> Result<Offsets, String> {
+) -> Result<Offsets, AdminError> {
     let requested: BTreeSet<(TopicName, i32)> = partitions.into_iter().collect();
     let names: BTreeSet<String> = requested.iter().map(|(topic, _)| topic.to_string()).collect();
     if names.is_empty() {
@@ -140,7 +146,7 @@ pub async fn list_offsets(
         let TopicRef::Name(topic) = found.topic else { continue };
         if !found.error.is_ok() {
             let partition = format!("{topic}-{}", found.partition);
-            return Err(explain_error(&partition, found.error, None));
+            return Err(AdminError::Kafka { subject: partition, code: found.error });
         }
         if found.offset != Offset::NONE {
             offsets.insert((topic, found.partition), found.offset.0);

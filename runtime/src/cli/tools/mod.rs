@@ -26,6 +26,7 @@ use seedlog::op::{Op, Outcome};
 use seedlog::time::Duration;
 use serde_json::{Value, json};
 
+use self::errors::AdminError;
 pub use self::errors::explain_error;
 pub use self::group::{GroupArgs, group};
 use self::table::printable;
@@ -78,7 +79,7 @@ struct Admin {
 
 impl Admin {
     /// Sends all requests concurrently. Returns the responses in request order.
-    async fn send_all(&mut self, requests: Vec<Request>) -> Result<Vec<Response>, String> {
+    async fn send_all(&mut self, requests: Vec<Request>) -> Result<Vec<Response>, AdminError> {
         let mut responses = BTreeMap::new();
         let count = requests.len();
         let changes = requests.iter().any(is_change);
@@ -101,14 +102,15 @@ impl Admin {
                 | Outcome::Committed(_) => panic!("unexpected outcome of an admin call"),
             };
             if error != ErrorCode::RequestTimedOut {
-                return Err(explain_error(&self.bootstrap, error, None));
+                return Err(AdminError::Kafka { subject: self.bootstrap.clone(), code: error });
             }
             let (bootstrap, waited) = (&self.bootstrap, self.timeout.as_secs());
             let uncertain = if uncertain { "; the change may still have been applied" } else { "" };
-            return Err(format!(
-                "no response from {bootstrap} within {waited} s; check --bootstrap and that the \
-                 brokers are running, or raise --timeout{uncertain}"
-            ));
+            return Err(AdminError::Timeout {
+                bootstrap: bootstrap.to_string(),
+                seconds: waited,
+                caveat: uncertain,
+            });
         }
         Ok(responses.into_values().collect())
     }
@@ -176,8 +178,12 @@ impl Report {
         self.documents.push(document);
     }
 
-    fn end(self, server: &Server) -> Result<(), String> {
+    fn end(self, server: &Server) -> Result<(), AdminError> {
         server.show(&json!({ self.key: self.documents }), self.text);
-        if self.errors.is_empty() { Ok(()) } else { Err(self.errors.join("\nseedlog: ")) }
+        if self.errors.is_empty() {
+            Ok(())
+        } else {
+            Err(AdminError::Several { lines: self.errors })
+        }
     }
 }

@@ -11,7 +11,7 @@ use seedlog::message::offsets::OffsetSpec;
 use seedlog::time::{Timestamp, millis};
 use serde_json::json;
 
-use super::errors::explain_error;
+use super::errors::AdminError;
 use super::lookup::{Offsets, committed, find, list_offsets};
 use super::table::{Table, or_none, printable};
 use super::topic::fetch_topics;
@@ -57,38 +57,40 @@ struct TopicSelection {
     partitions: Option<Vec<i32>>,
 }
 
-fn part(text: &str) -> Result<TopicSelection, String> {
+fn part(text: &str) -> Result<TopicSelection, AdminError> {
     let (topic, partitions) = match text.split_once(':') {
         Some((topic, partitions)) => (topic, Some(partitions)),
         None => (text, None),
     };
-    let to_error = || format!("{text:?}: expected a topic such as orders, or orders:0,2");
+    let to_error = || AdminError::InvalidSelection { text: text.to_string() };
     let number = |part: &str| part.parse().ok().filter(|number| *number >= 0).ok_or_else(to_error);
     let partitions = partitions.map(|partitions| partitions.split(',').map(number).collect());
     Ok(TopicSelection { topic: topic.to_owned(), partitions: partitions.transpose()? })
 }
 
-fn time(text: &str) -> Result<Timestamp, String> {
-    let to_error = |error| format!("{error}: expected a time such as 2026-12-24T18:30:00, in UTC");
+fn time(text: &str) -> Result<Timestamp, AdminError> {
+    let to_error = |error| AdminError::InvalidTime { source: error };
     let time = humantime::parse_rfc3339_weak(text).map_err(to_error)?;
     Ok(Timestamp(millis(time.duration_since(UNIX_EPOCH).unwrap_or_default())))
 }
 
-pub async fn reset(admin: &mut Admin, server: &Server, args: ResetArgs) -> Result<(), String> {
+pub async fn reset(admin: &mut Admin, server: &Server, args: ResetArgs) -> Result<(), AdminError> {
     let group = printable(&args.group);
     let found = find(admin, &args.group).await?;
     if let Some(found) = &found
         && (!found.members.is_empty() || !["Empty", "Dead"].contains(&&*found.state))
     {
-        return Err(format!(
-            "group {group} is active ({}, members: {}), so its offsets cannot be reset; stop its \
-             members first",
-            found.state,
-            found.members.len()
-        ));
+        return Err(AdminError::GroupActive {
+            group,
+            state: found.state.to_string(),
+            members: found.members.len(),
+        });
     }
     if found.is_none() && args.all_topics {
-        return Err(explain_error(&format!("group {group}"), ErrorCode::GroupIdNotFound, None));
+        return Err(AdminError::Kafka {
+            subject: format!("group {group}"),
+            code: ErrorCode::GroupIdNotFound,
+        });
     }
     let committed = committed(admin, &args.group).await?;
     let selected = selected(admin, &args, &committed).await?;
@@ -123,7 +125,7 @@ async fn selected(
     admin: &mut Admin,
     args: &ResetArgs,
     committed: &Offsets,
-) -> Result<TopicPartitions, String> {
+) -> Result<TopicPartitions, AdminError> {
     if args.all_topics {
         return Ok(committed.keys().cloned().collect());
     }
@@ -135,16 +137,20 @@ async fn selected(
         let error = topic.map_or(ErrorCode::UnknownTopicOrPartition, |topic| topic.error);
         let existing = topic.map_or(&[][..], |topic| &topic.partitions);
         if !error.is_ok() {
-            return Err(explain_error(&format!("topic {}", printable(&part.topic)), error, None));
+            return Err(AdminError::Kafka {
+                subject: format!("topic {}", printable(&part.topic)),
+                code: error,
+            });
         }
         let all = || existing.iter().map(|partition| partition.partition).collect();
         for index in part.partitions.clone().unwrap_or_else(all) {
             if !existing.iter().any(|partition| partition.partition == index) {
                 let (topic, count) = (&part.topic, existing.len());
-                return Err(format!(
-                    "topic {topic} has no partition {index} (partition count: {count}, numbered \
-                     from 0)"
-                ));
+                return Err(AdminError::UnknownPartition {
+                    topic: topic.to_string(),
+                    index,
+                    count,
+                });
             }
             selected.insert((part.topic.as_str().into(), index));
         }
@@ -158,7 +164,7 @@ async fn targets(
     args: &ResetArgs,
     selected: &TopicPartitions,
     committed: &Offsets,
-) -> Result<Offsets, String> {
+) -> Result<Offsets, AdminError> {
     let first = list_offsets(admin, selected.clone(), OffsetSpec::Earliest).await?;
     let last = list_offsets(admin, selected.clone(), OffsetSpec::Latest).await?;
     let at = match args.to_datetime {
@@ -168,17 +174,14 @@ async fn targets(
     let target = |partition: &(TopicName, i32)| {
         let name = format!("{}-{}", partition.0, partition.1);
         let bounds = first.get(partition).zip(last.get(partition));
-        let (first, last) = bounds.ok_or_else(|| {
-            format!("{name} has no leader or was deleted; exclude it, or retry later")
-        })?;
+        let (first, last) =
+            bounds.ok_or_else(|| AdminError::NoLeader { partition: name.clone() })?;
         let requested = if args.to_earliest {
             *first
         } else if let Some(shift) = args.shift_by {
-            let now = committed.get(partition).ok_or_else(|| {
-                format!(
-                    "{name}: the group has no committed offset to shift; use --to-offset instead"
-                )
-            })?;
+            let now = committed
+                .get(partition)
+                .ok_or_else(|| AdminError::NoCommittedOffset { partition: name.clone() })?;
             now.saturating_add(shift)
         } else {
             // Use the end of the log for `--to-latest`, and if no record is as new as
@@ -190,7 +193,7 @@ async fn targets(
     selected.iter().map(target).collect()
 }
 
-async fn commit(admin: &mut Admin, group: &str, offsets: &Offsets) -> Result<(), String> {
+async fn commit(admin: &mut Admin, group: &str, offsets: &Offsets) -> Result<(), AdminError> {
     let partition = |((topic, partition), offset): (&(TopicName, i32), &i64)| CommittedPartition {
         topic: TopicRef::Name(topic.clone()),
         partition: *partition,
@@ -205,7 +208,7 @@ async fn commit(admin: &mut Admin, group: &str, offsets: &Offsets) -> Result<(),
     let refused = response.partitions.iter().find(|(_, _, error)| !error.is_ok());
     match refused {
         Some((_, _, error)) => {
-            Err(explain_error(&format!("group {}", printable(group)), *error, None))
+            Err(AdminError::Kafka { subject: format!("group {}", printable(group)), code: *error })
         }
         None => Ok(()),
     }
@@ -218,11 +221,11 @@ mod tests {
     #[test]
     fn topics_and_times_parse_as_in_kafkas_tools() {
         let read = |text| part(text).map(|part| (part.topic, part.partitions));
-        assert_eq!(read("orders"), Ok(("orders".to_owned(), None)));
-        assert_eq!(read("orders:0,2"), Ok(("orders".to_owned(), Some(vec![0, 2]))));
+        assert_eq!(read("orders").ok(), Some(("orders".to_owned(), None)));
+        assert_eq!(read("orders:0,2").ok(), Some(("orders".to_owned(), Some(vec![0, 2]))));
         assert!(read("orders:").is_err() && read("orders:-1").is_err());
-        assert_eq!(time("2001-09-09T01:46:40.250"), Ok(Timestamp(1_000_000_000_250)));
-        assert_eq!(time("2001-09-09T01:46:40Z"), Ok(Timestamp(1_000_000_000_000)));
+        assert_eq!(time("2001-09-09T01:46:40.250").ok(), Some(Timestamp(1_000_000_000_250)));
+        assert_eq!(time("2001-09-09T01:46:40Z").ok(), Some(Timestamp(1_000_000_000_000)));
         assert!(time("yesterday").is_err());
     }
 }

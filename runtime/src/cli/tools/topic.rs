@@ -14,9 +14,11 @@ use seedlog::message::admin::{
 use seedlog::message::metadata::{MetadataRequest, TopicInfo};
 use serde_json::{Value, json};
 
+use super::errors::AdminError;
 use super::table::{NONE, Table, or_none, printable};
 use super::{Admin, Report, Server, request};
 use crate::cli::error::Error;
+use crate::error::SettingError;
 
 #[derive(Args)]
 pub struct TopicArgs {
@@ -75,8 +77,8 @@ enum Command {
     },
 }
 
-fn setting(text: &str) -> Result<(Arc<str>, Arc<str>), String> {
-    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
+fn setting(text: &str) -> Result<(Arc<str>, Arc<str>), SettingError> {
+    let (name, value) = text.split_once('=').ok_or(SettingError::NotAPair)?;
     Ok((name.trim().into(), value.into()))
 }
 
@@ -135,7 +137,7 @@ pub async fn topic(args: TopicArgs) -> Result<(), Error> {
 pub async fn fetch_topics(
     admin: &mut Admin,
     names: Option<Vec<String>>,
-) -> Result<Vec<TopicInfo>, String> {
+) -> Result<Vec<TopicInfo>, AdminError> {
     let by_name = |name: String| TopicRef::Name(name.into());
     let topics = names.map(|names| names.into_iter().map(by_name).collect());
     let request = MetadataRequest { topics, allow_auto_topic_creation: false };
@@ -156,7 +158,7 @@ fn id(topic: &TopicInfo) -> String {
     BASE64.encode(topic.id.to_bytes())
 }
 
-async fn list(admin: &mut Admin, server: &Server) -> Result<(), String> {
+async fn list(admin: &mut Admin, server: &Server) -> Result<(), AdminError> {
     let topics = fetch_topics(admin, None).await?;
     let mut table = Table::new(["TOPIC", "PARTITIONS", "REPLICAS"]);
     let mut documents = Vec::new();
@@ -175,7 +177,11 @@ async fn list(admin: &mut Admin, server: &Server) -> Result<(), String> {
     Ok(())
 }
 
-async fn describe(admin: &mut Admin, server: &Server, names: Vec<String>) -> Result<(), String> {
+async fn describe(
+    admin: &mut Admin,
+    server: &Server,
+    names: Vec<String>,
+) -> Result<(), AdminError> {
     let topics = fetch_topics(admin, Some(names).filter(|names| !names.is_empty())).await?;
     let exists = |topic: &&TopicInfo| topic.error.is_ok() && topic.name.is_some();
     let names = topics.iter().filter(exists).filter_map(|topic| topic.name.clone());
@@ -254,7 +260,7 @@ async fn alter(
     names: &[String],
     partitions: Option<i32>,
     changes: Vec<AlterConfig>,
-) -> Result<(), String> {
+) -> Result<(), AdminError> {
     let mut report = Report::new("topics");
     let mut failed: Vec<String> = Vec::new();
     if !changes.is_empty() {

@@ -12,7 +12,7 @@ use seedlog::message::transaction::{
 use seedlog::time::Timestamp;
 use serde_json::{Value, json};
 
-use super::errors::explain_error;
+use super::errors::AdminError;
 use super::table::{NONE, Table, or_none, printable};
 use super::topic::fetch_topics;
 use super::{Admin, Report, Server, request};
@@ -89,7 +89,7 @@ fn time(time: Timestamp) -> String {
 async fn ids(
     admin: &mut Admin,
     producer_ids: Vec<ProducerId>,
-) -> Result<BTreeMap<String, (ProducerId, String)>, String> {
+) -> Result<BTreeMap<String, (ProducerId, String)>, AdminError> {
     let (states, longer_than, pattern) = (Vec::new(), None, None);
     let request = ListTransactionsRequest { states, producer_ids, longer_than, pattern };
     let response = request!(admin, ListTransactions(request));
@@ -98,7 +98,7 @@ async fn ids(
     Ok(ids.map(|(id, producer, state)| (id.to_string(), (*producer, state.to_string()))).collect())
 }
 
-async fn list(admin: &mut Admin, server: &Server) -> Result<(), String> {
+async fn list(admin: &mut Admin, server: &Server) -> Result<(), AdminError> {
     let mut table = Table::new(["TRANSACTIONAL ID", "PRODUCER", "STATE"]);
     let mut documents = Vec::new();
     for (id, (producer, state)) in ids(admin, Vec::new()).await? {
@@ -113,14 +113,14 @@ async fn list(admin: &mut Admin, server: &Server) -> Result<(), String> {
 async fn transactions(
     admin: &mut Admin,
     ids: impl IntoIterator<Item = &String>,
-) -> Result<Vec<DescribedTransaction>, String> {
+) -> Result<Vec<DescribedTransaction>, AdminError> {
     let one =
         |id: &String| DescribeTransactionsRequest { transactional_ids: vec![id.as_str().into()] };
     let responses = request!(admin, each DescribeTransactions(ids.into_iter().map(one)));
     Ok(responses.into_iter().flat_map(|response| response.transactions).collect())
 }
 
-async fn describe(admin: &mut Admin, server: &Server, ids: &[String]) -> Result<(), String> {
+async fn describe(admin: &mut Admin, server: &Server, ids: &[String]) -> Result<(), AdminError> {
     let heads =
         ["TRANSACTIONAL ID", "STATE", "PRODUCER", "EPOCH", "TIMEOUT MS", "SINCE", "PARTITIONS"];
     let mut table = Table::new(heads);
@@ -166,22 +166,22 @@ async fn describe(admin: &mut Admin, server: &Server, ids: &[String]) -> Result<
 type Open = (i32, ActiveProducer);
 
 /// Fetches the producers that have an open transaction from the partition leaders.
-async fn open(admin: &mut Admin, topic: &str, only: Option<i32>) -> Result<Vec<Open>, String> {
+async fn open(admin: &mut Admin, topic: &str, only: Option<i32>) -> Result<Vec<Open>, AdminError> {
     let name: TopicName = topic.into();
     let mut partitions = Vec::new();
     for found in fetch_topics(admin, Some(vec![topic.to_owned()])).await? {
         if !found.error.is_ok() {
-            return Err(explain_error(&format!("topic {}", printable(topic)), found.error, None));
+            return Err(AdminError::Kafka {
+                subject: format!("topic {}", printable(topic)),
+                code: found.error,
+            });
         }
         let led = found.partitions.iter().filter(|partition| partition.leader != NodeId::NONE);
         partitions.extend(led.map(|partition| (name.clone(), partition.partition)));
     }
     partitions.retain(|(_, partition)| only.is_none_or(|only| only == *partition));
     if partitions.is_empty() {
-        return Err(format!(
-            "topic {topic}: the partition does not exist or has no leader; check with `seedlog \
-             topic describe`"
-        ));
+        return Err(AdminError::PartitionUnavailable { topic: topic.to_string() });
     }
     let mut open = Vec::new();
     let request = DescribeProducersRequest { partitions };
@@ -189,7 +189,7 @@ async fn open(admin: &mut Admin, topic: &str, only: Option<i32>) -> Result<Vec<O
         request!(admin, DescribeProducers(request)).partitions
     {
         if !error.is_ok() {
-            return Err(explain_error(&format!("{topic}-{partition}"), error, None));
+            return Err(AdminError::Kafka { subject: format!("{topic}-{partition}"), code: error });
         }
         let producers = producers.into_iter();
         let writing = producers.filter(|producer| producer.transaction_start != Offset::NONE);
@@ -198,7 +198,7 @@ async fn open(admin: &mut Admin, topic: &str, only: Option<i32>) -> Result<Vec<O
     Ok(open)
 }
 
-async fn list_open(admin: &mut Admin, server: &Server, topic: &str) -> Result<(), String> {
+async fn list_open(admin: &mut Admin, server: &Server, topic: &str) -> Result<(), AdminError> {
     let before = open(admin, topic, None).await?;
     let producers: BTreeSet<ProducerId> =
         before.iter().map(|(_, producer)| producer.producer_id).collect();
@@ -262,15 +262,16 @@ async fn abort(
     topic: &str,
     partition: i32,
     start: Offset,
-) -> Result<(), String> {
+) -> Result<(), AdminError> {
     let label = format!("{topic}-{partition}");
     let open = open(admin, topic, Some(partition)).await?;
     let found = open.iter().find(|(_, producer)| producer.transaction_start == start);
     let Some((_, producer)) = found else {
-        return Err(format!(
-            "{label}: no open transaction begins at offset {start}; run `seedlog txn list \
-             --topic {topic}` to see the open ones"
-        ));
+        return Err(AdminError::NoOpenTransaction {
+            partition: label,
+            start,
+            topic: topic.to_string(),
+        });
     };
     let marker = TxnMarker {
         producer_id: producer.producer_id,

@@ -532,5 +532,5 @@ fn a_start_names_the_file_that_it_cannot_read() {
     symlink("/proc/self/mem", directory.0.join("meta.properties")).unwrap();
     let (mailbox, _) = mpsc::unbounded_channel();
     let error = files.recover(&mailbox).unwrap_err();
-    assert!(error.contains("meta.properties: Input/output error"), "{error}");
+    assert!(error.to_string().contains("meta.properties: Input/output error"), "{error}");
 }

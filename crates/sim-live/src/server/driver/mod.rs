@@ -26,6 +26,7 @@ use super::socket::{self, Port, SocketEvent};
 use crate::min_bytes;
 use crate::recording::Recorder;
 use crate::rule::Control;
+use crate::server::error::ServerError;
 use crate::session::{Input, Output, Session, SessionReport};
 use crate::setup::Setup;
 
@@ -122,9 +123,12 @@ pub fn wall_clock() -> Timestamp {
 
 impl Driver {
     /// Boots a cluster that any client can use, and returns it with its bootstrap servers.
-    pub(super) fn public(setup: &Setup, placement: Placement) -> Result<(Driver, String), String> {
+    pub(super) fn public(
+        setup: &Setup,
+        placement: Placement,
+    ) -> Result<(Driver, String), ServerError> {
         let mut driver = Driver::boot(setup, placement, Clock::real())?;
-        let bootstrap = driver.listen(0, None, driver.placement.port)?;
+        let bootstrap = driver.open_listener(0, None, driver.placement.port)?;
         driver.start_recording(setup).map(|()| (driver, bootstrap))
     }
 
@@ -149,13 +153,14 @@ impl Driver {
         let placement = Placement { label: String::new(), host, advertised, port: 0, record };
         let mut driver = Driver::boot(setup, placement, clock)?;
         driver.session.is_observed = true;
-        driver.start_recording(setup).map(|()| driver)
+        driver.start_recording(setup)?;
+        Ok(driver)
     }
 
-    fn boot(setup: &Setup, placement: Placement, clock: Clock) -> Result<Driver, String> {
+    fn boot(setup: &Setup, placement: Placement, clock: Clock) -> Result<Driver, ServerError> {
         let wall = Timestamp(wall_clock().0 + millis(clock.skipped()));
         let started = clock.now();
-        let session = Session::boot(setup, wall, false)?;
+        let session = Session::boot(setup, wall, false).map_err(ServerError::Boot)?;
         let now = session.run.world.now();
         Ok(Driver {
             session,
@@ -183,10 +188,10 @@ impl Driver {
         })
     }
 
-    fn start_recording(&mut self, setup: &Setup) -> Result<(), String> {
+    fn start_recording(&mut self, setup: &Setup) -> Result<(), ServerError> {
         let Some(path) = &self.placement.record else { return Ok(()) };
-        let hint = "choose a file in a writable directory";
-        let unwritable = |error| format!("{}: cannot be written: {error}; {hint}", path.display());
+        let unwritable =
+            |error| ServerError::UnwritableRecording { path: path.to_path_buf(), source: error };
         self.recorder = Some(Recorder::create(path, setup, self.booted).map_err(unwritable)?);
         Ok(())
     }
@@ -211,6 +216,15 @@ impl Driver {
         client: Option<Arc<str>>,
         first: u16,
     ) -> Result<String, String> {
+        Ok(self.open_listener(index, client, first)?)
+    }
+
+    fn open_listener(
+        &mut self,
+        index: usize,
+        client: Option<Arc<str>>,
+        first: u16,
+    ) -> Result<String, ServerError> {
         let listener = self.listeners.entry(index).or_default();
         (listener.client, listener.first) = (client, first);
         if listener.ports.is_empty() {
@@ -236,14 +250,12 @@ impl Driver {
         }
     }
 
-    fn open_port(&mut self, index: usize, broker: u32, first: u16) -> Result<(), String> {
+    fn open_port(&mut self, index: usize, broker: u32, first: u16) -> Result<(), ServerError> {
         self.were_up.clear();
         let port = if first == 0 { Ok(0) } else { u16::try_from(u32::from(first) + broker - 1) };
-        let port = port.map_err(|_| {
-            format!("port {first} leaves no room for b{broker}; choose a lower one")
-        })?;
+        let port = port.map_err(|_| ServerError::PortTooHigh { first, broker })?;
         let address = SocketAddr::new(self.placement.host, port);
-        let failed = |error| socket::bind_error(address, &error, "--port (0 picks free ports)");
+        let failed = |error| socket::bind_error(address, error, "--port (0 picks free ports)");
         let socket = socket::listen(address).map_err(failed)?;
         let address = socket.local_addr().map_err(failed)?;
         self.clock.add_server(address.port());
@@ -316,7 +328,8 @@ impl Driver {
         self.update_ports();
         self.close_idle_sockets();
         satisfied.into_iter().for_each(|waiter| drop(waiter.response.send(Ok(true))));
-        let is_over = |it: &mut Waiter| it.deadline <= self.now || it.response.is_closed();
+        let is_over =
+            |waiter: &mut Waiter| waiter.deadline <= self.now || waiter.response.is_closed();
         for waiter in self.waiters.extract_if(.., is_over) {
             let _ = waiter.response.send(Ok(false));
         }
@@ -335,7 +348,7 @@ impl Driver {
                 }
                 Output::Close { conn } if self.sockets.remove(&conn).is_some() => {}
                 Output::Done { id, result } if self.commands.contains_key(&id) => {
-                    drop(self.commands.remove(&id).map(|it| it.send(result)));
+                    drop(self.commands.remove(&id).map(|response| response.send(result)));
                 }
                 Output::Notice(text) => self.notice(text),
                 Output::Reply { .. }
@@ -382,7 +395,7 @@ impl Driver {
             match self.open_port(index, broker, first).or_else(|_| self.open_port(index, broker, 0))
             {
                 Ok(()) => self.publish(index),
-                Err(reason) => self.notice(reason),
+                Err(error) => self.notice(error.to_string()),
             }
         }
     }
@@ -391,7 +404,8 @@ impl Driver {
         match message {
             Message::Socket(SocketEvent::Open { conn, port: (index, broker), replies }) => {
                 self.sockets.insert(conn, replies);
-                let client = self.listeners.get(&index).and_then(|it| it.client.clone());
+                let client =
+                    self.listeners.get(&index).and_then(|listener| listener.client.clone());
                 self.input(Input::Open { conn, broker, client });
             }
             Message::Socket(SocketEvent::Frame { conn, frame }) => {
@@ -425,7 +439,9 @@ impl Driver {
             Message::Stop(response) => {
                 self.end_recording();
                 let listeners = std::mem::take(&mut self.listeners).into_values();
-                let tasks = listeners.flat_map(|it| it.ports.into_values()).map(|(_, task)| task);
+                let tasks = listeners
+                    .flat_map(|listener| listener.ports.into_values())
+                    .map(|(_, task)| task);
                 let _ = response.send((self.report(), tasks.collect()));
                 self.is_stopped = true;
             }
@@ -465,7 +481,8 @@ impl Driver {
     }
 
     fn report(&mut self) -> SessionReport {
-        let path = self.placement.record.as_ref().map(|it| shell_word(&it.display().to_string()));
+        let path =
+            self.placement.record.as_ref().map(|path| shell_word(&path.display().to_string()));
         self.session.report(&path.map(|path| format!("sim replay {path}")).unwrap_or_default())
     }
 

@@ -13,12 +13,13 @@ use seedlog::message::{Request, Response};
 use seedlog::metadata::{Image, TopicImage};
 use seedlog::time::Instant;
 use seedlog_sim_world::ProcessId;
-use seedlog_wire::{self as wire, Body, CodecError, Role, ServerContext, relay};
+use seedlog_wire::{self as wire, Body, Role, ServerContext, relay};
 use tokio::sync::mpsc::UnboundedSender;
 
 use super::{Backend, Injected, Proxy, rewrite};
 use crate::fetch;
 use crate::rule::RuleEffect;
+use crate::server::error::ProxyError;
 use crate::session::Stage;
 use crate::session::exchange::{self, CLOSE_DELAY, Gate, Partial, Reply};
 
@@ -40,10 +41,6 @@ pub struct Connection {
 
 /// Its context is the frame of the request.
 type Exchange = exchange::Exchange<Bytes>;
-
-fn codec_failure(error: CodecError) -> String {
-    format!("the proxy cannot relay a message: {error}")
-}
 
 /// Gives the subject of an exchange an error, and returns the gate of the message.
 fn reject(exchange: &mut Exchange, error: ErrorCode, image: &Image) -> Gate {
@@ -90,8 +87,9 @@ impl Connection {
     }
 
     pub fn in_flight(&self) -> impl Iterator<Item = (&str, &Request)> {
-        let waiting = self.exchanges.iter().take(self.sent).filter(|it| it.reply.is_none());
-        waiting.filter_map(|it| Some((&*self.client, it.request.as_deref()?)))
+        let waiting =
+            self.exchanges.iter().take(self.sent).filter(|exchange| exchange.reply.is_none());
+        waiting.filter_map(|exchange| Some((&*self.client, exchange.request.as_deref()?)))
     }
 
     pub fn is_finished(&self) -> bool {
@@ -112,7 +110,9 @@ impl Connection {
 
     /// Sets the gate of the messages that a rule holds, or gives them an error.
     pub fn release(&mut self, rule: usize, gate: Gate, error: Option<ErrorCode>, image: &Image) {
-        for exchange in self.exchanges.iter_mut().filter(|it| it.gate == Gate::Held(rule)) {
+        for exchange in
+            self.exchanges.iter_mut().filter(|exchange| exchange.gate == Gate::Held(rule))
+        {
             exchange.gate = error.map_or(gate, |error| reject(exchange, error, image));
         }
     }
@@ -122,7 +122,7 @@ impl Connection {
         proxy: &mut Proxy,
         backend: &mut dyn Backend,
         frame: Bytes,
-    ) -> Result<(), String> {
+    ) -> Result<(), ProxyError> {
         if self.to_client.is_none() {
             return Ok(());
         }
@@ -139,7 +139,7 @@ impl Connection {
         proxy.software.entry(Arc::clone(&self.client)).or_default().observe(&frame);
         self.received = self.received.wrapping_add(1);
         if let Body::Request(request) = &incoming.body {
-            backend.admit(&self.client, request, &proxy.image)?;
+            backend.admit(&self.client, request, &proxy.image).map_err(ProxyError::Backend)?;
         }
         let (correlation, now) = (CorrelationId(self.received), proxy.now());
         let mut exchange = Exchange::new(correlation, incoming.head, incoming.body, now, frame);
@@ -157,16 +157,16 @@ impl Connection {
         proxy: &mut Proxy,
         backend: &mut dyn Backend,
         frame: Bytes,
-    ) -> Result<(), String> {
-        let exchange = self.exchanges.iter_mut().take(self.sent).find(|it| it.reply.is_none());
-        let exchange = exchange.ok_or("a broker sent a response without a request")?;
+    ) -> Result<(), ProxyError> {
+        let exchange =
+            self.exchanges.iter_mut().take(self.sent).find(|exchange| exchange.reply.is_none());
+        let exchange = exchange.ok_or(ProxyError::UnexpectedResponse)?;
         let Some(request) = &exchange.request else {
-            let versions = relay::limit_versions(exchange.head, frame).map_err(codec_failure)?;
+            let versions = relay::limit_versions(exchange.head, frame)?;
             exchange.reply = Some(Reply::Encoded(versions));
             return Ok(());
         };
-        let response =
-            relay::decode_response(exchange.head, request, frame.clone()).map_err(codec_failure)?;
+        let response = relay::decode_response(exchange.head, request, frame.clone())?;
         backend.on_response(&self.client, request, &response);
         learn_topics(&mut proxy.image, &response);
         let compacted = proxy.emulates_compaction.then(|| fetch::compacted(&response)).flatten();
@@ -178,15 +178,14 @@ impl Connection {
     }
 
     /// Passes on every message that can pass.
-    pub fn pump(&mut self, proxy: &mut Proxy, backend: &mut dyn Backend) -> Result<(), String> {
+    pub fn pump(&mut self, proxy: &mut Proxy, backend: &mut dyn Backend) -> Result<(), ProxyError> {
         if self.broken_at.is_some_and(|at| at <= proxy.now()) {
             self.close();
         }
         while self.sent < self.exchanges.len() && self.passes(self.sent, proxy, backend)? {
             let exchange = &mut self.exchanges[self.sent];
             if exchange.reply.is_none() {
-                let frame =
-                    forward(exchange, &proxy.transactional_prefix).map_err(codec_failure)?;
+                let frame = forward(exchange, &proxy.transactional_prefix)?;
                 let _ = self.to_broker.send(frame);
             }
             self.sent += 1;
@@ -209,7 +208,7 @@ impl Connection {
         index: usize,
         proxy: &mut Proxy,
         backend: &mut dyn Backend,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, ProxyError> {
         if self.exchanges[index].gate == Gate::Unchecked {
             self.exchanges[index].gate = self.apply_rules(index, proxy, backend)?;
         }
@@ -228,7 +227,7 @@ impl Connection {
         index: usize,
         proxy: &mut Proxy,
         backend: &mut dyn Backend,
-    ) -> Result<Gate, String> {
+    ) -> Result<Gate, ProxyError> {
         let (exchange, client) = (&mut self.exchanges[index], &self.client);
         if exchange.request.is_none() {
             return Ok(Gate::of_handshake(&mut proxy.rules, client));
@@ -244,7 +243,10 @@ impl Connection {
             RuleEffect::Drop => Gate::Dropped,
             RuleEffect::Close => Gate::Closing,
             RuleEffect::Error(error) => reject(exchange, error, &proxy.image),
-            RuleEffect::Do(_) => match backend.inject(proxy.effects[rule], client, request)? {
+            RuleEffect::Do(_) => match backend
+                .inject(proxy.effects[rule], client, request)
+                .map_err(ProxyError::Backend)?
+            {
                 Injected::Done => Gate::Open,
                 Injected::Rejected(error) => reject(exchange, error, &proxy.image),
                 Injected::NoEffect => return Ok(Gate::Open),
@@ -254,7 +256,7 @@ impl Connection {
         Ok(gate)
     }
 
-    fn deliver(&self, proxy: &mut Proxy, exchange: &Exchange) -> Result<(), String> {
+    fn deliver(&self, proxy: &mut Proxy, exchange: &Exchange) -> Result<(), ProxyError> {
         let (Some(reply), Some(to_client)) = (&exchange.reply, &self.to_client) else {
             return Ok(());
         };
@@ -265,7 +267,7 @@ impl Connection {
                 proxy.observe(exchange.observed(self.id, &self.client, proxy.now()), stage);
                 let addresses = &proxy.listeners[&self.listener].addresses;
                 let rewritten = rewrite::response(response, &proxy.transactional_prefix, addresses)
-                    .map_err(|node| format!("broker {node} joined the cluster during the test"))?;
+                    .map_err(|node| ProxyError::NewBroker { node })?;
                 match (&rewritten, frame) {
                     (Some(rewritten), _) => wire::encode_response(exchange.head, rewritten),
                     (None, Some(frame)) => relay::with_length(frame),
@@ -273,7 +275,7 @@ impl Connection {
                 }
             }
         };
-        let _ = to_client.send(bytes.map_err(codec_failure)?);
+        let _ = to_client.send(bytes?);
         Ok(())
     }
 }

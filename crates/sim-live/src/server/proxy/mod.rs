@@ -24,6 +24,7 @@ use self::connection::Connection;
 use self::upstream::Event;
 use super::socket::{self, Port, SocketEvent};
 use crate::rule::{ClientEffect, Control, Rule};
+use crate::server::error::{ProxyError, ServerError};
 use crate::session::exchange::Gate;
 use crate::session::{ClientSoftware, Observed, Stage};
 
@@ -150,12 +151,12 @@ impl Proxy {
         &self,
         index: usize,
         first_port: u16,
-    ) -> Result<BTreeMap<NodeId, Endpoint>, String> {
+    ) -> Result<BTreeMap<NodeId, Endpoint>, ServerError> {
         let mut addresses = BTreeMap::new();
         for node in self.brokers.keys() {
             let port = if addresses.is_empty() { first_port } else { 0 };
             let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-            let failed = |error| socket::bind_error(address, &error, "--port");
+            let failed = |error| socket::bind_error(address, error, "--port");
             let listener = socket::listen(address).map_err(failed)?;
             let address = listener.local_addr().map_err(failed)?;
             let port = Port {
@@ -201,7 +202,8 @@ impl Proxy {
     }
 
     fn end_rule(&mut self, name: &str, gate: Gate, error: Option<ErrorCode>) {
-        for (index, rule) in self.rules.iter_mut().enumerate().filter(|it| it.1.name == name) {
+        for (index, rule) in self.rules.iter_mut().enumerate().filter(|(_, rule)| rule.name == name)
+        {
             rule.is_removed = true;
             for connection in self.connections.values_mut() {
                 connection.release(index, gate, error, &self.image);
@@ -244,12 +246,13 @@ impl Proxy {
         self.observed.extend(observed.map(|observed| (observed, stage)));
     }
 
-    fn pump_all(&mut self, backend: &mut dyn Backend) -> Result<(), String> {
+    fn pump_all(&mut self, backend: &mut dyn Backend) -> Result<(), ProxyError> {
         if self.is_draining {
             return Ok(());
         }
         let mut connections = std::mem::take(&mut self.connections);
-        let result = connections.values_mut().try_for_each(|it| it.pump(self, backend));
+        let result =
+            connections.values_mut().try_for_each(|connection| connection.pump(self, backend));
         connections.retain(|_, connection| !connection.is_finished());
         self.connections = connections;
         result
@@ -258,15 +261,15 @@ impl Proxy {
     fn with_connection(
         &mut self,
         conn: u32,
-        action: impl FnOnce(&mut Connection, &mut Proxy) -> Result<(), String>,
-    ) -> Result<(), String> {
+        action: impl FnOnce(&mut Connection, &mut Proxy) -> Result<(), ProxyError>,
+    ) -> Result<(), ProxyError> {
         let Some(mut connection) = self.connections.remove(&conn) else { return Ok(()) };
         let result = action(&mut connection, self);
         self.connections.insert(conn, connection);
         result
     }
 
-    fn handle(&mut self, backend: &mut dyn Backend, event: Event) -> Result<(), String> {
+    fn handle(&mut self, backend: &mut dyn Backend, event: Event) -> Result<(), ProxyError> {
         match event {
             Event::Client(_) if self.is_draining => {}
             Event::Client(SocketEvent::Open { conn, port: (listener, node), replies }) => {
@@ -277,7 +280,9 @@ impl Proxy {
                 self.connections.insert(conn, connection);
             }
             Event::Client(SocketEvent::Frame { conn, frame }) => {
-                self.with_connection(conn, |it, proxy| it.on_request(proxy, backend, frame))?;
+                self.with_connection(conn, |connection, proxy| {
+                    connection.on_request(proxy, backend, frame)
+                })?;
             }
             Event::Client(SocketEvent::Close { conn, reason }) => {
                 self.protocol_error = self.protocol_error.take().or(reason);
@@ -286,11 +291,13 @@ impl Proxy {
                 }
             }
             Event::Response { conn, frame } => {
-                self.with_connection(conn, |it, proxy| it.on_response(proxy, backend, frame))?;
+                self.with_connection(conn, |connection, proxy| {
+                    connection.on_response(proxy, backend, frame)
+                })?;
             }
             Event::BrokerClosed { conn } => drop(self.connections.remove(&conn)),
             Event::Unreachable { address, error } => {
-                return Err(format!("cannot connect to {address}: {error}"));
+                return Err(ProxyError::Unreachable { address, source: error });
             }
         }
         Ok(())
