@@ -268,9 +268,7 @@ mod tests {
         assert!(reason.ends_with("did you mean \"acks\"?"), "{reason}");
         let reason = error_of(&[("KAFKA_WORKERS", "many")]);
         assert!(
-            reason
-                .to_string()
-                .starts_with("environment variable KAFKA_WORKERS: workers = \"many\": "),
+            reason.starts_with("environment variable KAFKA_WORKERS: workers = \"many\": "),
             "{reason}"
         );
         let reason = Config::new()
