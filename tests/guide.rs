@@ -193,8 +193,7 @@ impl Sample {
 #[test]
 fn commands_print_the_output_that_the_pages_show() {
     let folder = crate::shrink::folder("pages");
-    let scenario = &blocks_of("README.md", "toml")[0];
-    assert_eq!(scenario, &blocks_of("docs/getting-started.md", "toml")[0]);
+    let scenario = &blocks_of("docs/how-to/write-a-scenario.md", "toml")[0];
     fs::write(folder.join("orders.toml"), scenario).expect("the file is written");
     let properties = &blocks_of("README.md", "properties")[0];
     fs::write(folder.join("producer.properties"), properties).expect("the file is written");

@@ -22,25 +22,23 @@ CODE_OR_LINK = re.compile(
 )
 TITLED_FENCE = re.compile(r'^(```\w+) title="(.+)"$', re.MULTILINE)
 
-
 def resolve(directory: Path, link: str) -> Path:
     return Path(os.path.normpath(directory / link))
-
 
 def linked_paths(text: str, directory: Path) -> list[Path]:
     links = [match["path"] for match in CODE_OR_LINK.finditer(text)]
     return [resolve(directory, link) for link in links if link]
 
-
 def book_path(path: Path) -> Path:
     """Returns where a path of the repository is in the book."""
     if path.name == "README.md":
         return path.with_name("index.md")
+    if path == SUMMARY:
+        return path.with_name("contents.md")
     if path.suffix == ".md" or path.suffix in IMAGE_SUFFIXES:
         return path
     # Web servers often hide directories such as `.github`.
     return Path("files", f"{path}.md".lstrip("."))
-
 
 def directory_page(directory: Path) -> str:
     listing = subprocess.check_output(["git", "ls-files"], cwd=directory, text=True)
@@ -48,11 +46,9 @@ def directory_page(directory: Path) -> str:
     item = "- [`{0}`]({0})" if directory.is_relative_to("examples") else "- `{0}`"
     return "\n".join([f"# `{directory}/`\n", *map(item.format, listing.splitlines())])
 
-
 def source_page(path: Path) -> str:
     code = path.read_text(encoding="utf-8").rstrip()
     return f"# `{path}`\n\n`````{path.suffix[1:] or 'text'}\n{code}\n`````\n"
-
 
 def rewrite_links(text: str, directory: Path, book_directory: Path) -> str:
     def rewrite(match: re.Match[str]) -> str:
@@ -62,7 +58,6 @@ def rewrite_links(text: str, directory: Path, book_directory: Path) -> str:
         return f"]({os.path.relpath(target, book_directory)}{match['anchor'] or ''})"
 
     return CODE_OR_LINK.sub(rewrite, text)
-
 
 def add_page(path: Path, book: Path) -> list[Path]:
     """Writes the page for a path, and returns the paths that it links to."""
@@ -83,7 +78,6 @@ def add_page(path: Path, book: Path) -> list[Path]:
     destination.write_text(rewrite_links(text, directory, book_path(path).parent), encoding="utf-8")
     return linked_paths(text, directory)
 
-
 def add_reachable_pages(chapters: set[Path], book: Path) -> set[Path]:
     """Returns the added paths. A link to a missing one stays, and the link check reports it."""
     added: set[Path] = set()
@@ -95,7 +89,6 @@ def add_reachable_pages(chapters: set[Path], book: Path) -> set[Path]:
             added.add(path)
             waiting.extend(add_page(path, book))
     return added
-
 
 def main(book: Path) -> None:
     summary = SUMMARY.read_text(encoding="utf-8")
@@ -110,7 +103,6 @@ def main(book: Path) -> None:
     summary = rewrite_links(summary, SUMMARY.parent, Path())
     summary += "- [Linked files]()\n" + "".join(items)
     (book / "SUMMARY.md").write_text(summary, encoding="utf-8")
-
 
 if __name__ == "__main__":
     main(Path(sys.argv[1]))

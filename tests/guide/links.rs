@@ -89,6 +89,6 @@ fn links_anchors_and_paths_are_recognized() {
     assert_eq!(links(text), ["a.md#b"]);
     assert_eq!(paths(text), ["src/a.rs"]);
     let readme = root().join("README.md");
-    assert!(resolves(&readme, "#limits") && resolves(&readme, "docs/getting-started.md#install"));
+    assert!(resolves(&readme, "#limits") && resolves(&readme, "docs/concepts.md#claims"));
     assert!(!resolves(&readme, "#missing") && !resolves(&readme, "docs/missing.md"));
 }
