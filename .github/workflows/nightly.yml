@@ -183,13 +183,12 @@ jobs:
       - uses: actions/checkout@v4
         with: { fetch-depth: 0 }
       - run: rustup toolchain install 1.95 --profile minimal
-      - run: cargo install --locked cargo-semver-checks@0.51.0
       # Every commit on main is released, so also compare with the last one that passed this workflow.
       - env:
           GH_TOKEN: ${{ github.token }}
         run: |
           passed=$(gh run list --workflow nightly.yml --branch main --status success --limit 1 --json headSha --jq '.[].headSha')
-          scripts/check-api 4a8f3900 "${passed:-aa14d79b}"
+          scripts/check-api eafe6c64 "${passed:-f70f7763}"
   build:
     runs-on: ubuntu-latest
     steps:
