@@ -8,6 +8,7 @@ use postgres_protocol::escape::{escape_identifier, escape_literal};
 
 use crate::availability::Availability;
 use crate::client::{Address, Client, Error, Row, code};
+use crate::error::ServerError;
 use crate::reader::{Baseline, Reader, Table};
 use crate::run::{Run, drop_database};
 use crate::snapshot::TrialServer;
@@ -64,22 +65,12 @@ pub struct Template {
 }
 
 impl Template {
-    pub fn create(run: Run, control: &mut Client) -> Result<Template, String> {
-        let failure = |error: Error| {
-            let fix = match error.code() {
-                Some(code::OBJECT_IN_USE) => {
-                    "; close its other sessions, such as the application or a SQL console, until \
-                    the test has started"
-                }
-                Some(code::INSUFFICIENT_PRIVILEGE) => "; connect as its owner or as a superuser",
-                _ => "",
-            };
-            format!("cannot copy the PostgreSQL database {}: {error}{fix}", run.source)
-        };
+    pub fn create(run: Run, control: &mut Client) -> Result<Template, ServerError> {
+        let failure = |source| ServerError::Copy { database: run.source.clone(), source };
         let settings = Setting::list(control, &run.source).map_err(failure)?;
         run.create(control, &run.template(), &escape_identifier(&run.source)).map_err(failure)?;
         let baseline = run.connect(&run.template()).and_then(Baseline::read);
-        let baseline = baseline.map_err(|error| read_failure(&run, &error))?;
+        let baseline = baseline.map_err(|error| read_failure(&run, error))?;
         // A tool that connects to every database would otherwise prevent copies.
         let sql = format!("ALTER DATABASE {} ALLOW_CONNECTIONS false", run.template());
         control.query(&sql).map_err(failure)?;
@@ -87,18 +78,16 @@ impl Template {
     }
 
     /// Creates a database with the content and the settings of the user's.
-    pub fn copy(&self, name: &str) -> Result<(), String> {
+    pub fn copy(&self, name: &str) -> Result<(), ServerError> {
         let run = &self.run;
-        let failure = |error| format!("cannot create the PostgreSQL database {name}: {error}");
+        let failure = |error| ServerError::Create { name: name.into(), source: error };
         let mut client = run.connect(&run.control()).map_err(failure)?;
         run.create(&mut client, name, &run.template()).map_err(failure)?;
         for setting in &self.settings {
-            client.query(&setting.statement(name)).map_err(|error| {
-                format!(
-                    "cannot copy the setting {} of the PostgreSQL database {}: {error}; connect \
-                    as a superuser, or reset it",
-                    setting.name, run.source
-                )
+            client.query(&setting.statement(name)).map_err(|error| ServerError::Setting {
+                name: setting.name.clone(),
+                database: run.source.clone(),
+                source: error,
             })?;
         }
         Ok(())
@@ -192,9 +181,9 @@ impl Database {
         &self.name
     }
 
-    fn query(&self, sql: &str) -> Result<Vec<Row>, String> {
+    fn query(&self, sql: &str) -> Result<Vec<Row>, ServerError> {
         let mut spare = self.spare.lock().unwrap_or_else(PoisonError::into_inner);
-        let failure = |error| read_failure(&self.run, &error);
+        let failure = |error| read_failure(&self.run, error);
         let client = spare.take().map_or_else(|| self.run.connect(&self.name), Ok);
         let mut client = client.map_err(failure)?;
         let rows = client.query(sql).map_err(failure)?;
@@ -211,28 +200,26 @@ impl Database {
         let start = if keeps_ids_short { self.number % 10 } else { 30_000 + self.number % 20 * 50 };
         let distance = if keeps_ids_short { "10" } else { "10000" };
         let sql = include_str!("sequences.sql").replace("$1", &start.to_string());
-        Ok(self.query(&sql.replace("$2", distance))?.len())
+        Ok(self.query(&sql.replace("$2", distance)).map_err(|error| error.to_string())?.len())
     }
 
     /// Returns the names of the tables that a crash of the server would empty.
     pub fn unlogged_tables(&self) -> Result<Vec<String>, String> {
-        let rows = self.query(
-            "SELECT concat(nullif(nspname, 'public') || '.', relname)
+        let sql = "SELECT concat(nullif(nspname, 'public') || '.', relname)
             FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
-            WHERE relkind = 'r' AND relpersistence = 'u' ORDER BY 1",
-        )?;
+            WHERE relkind = 'r' AND relpersistence = 'u' ORDER BY 1";
+        let rows = self.query(sql).map_err(|error| error.to_string())?;
         Ok(rows.iter().map(|row| row.text(0).to_owned()).collect())
     }
 
     /// Returns the tables with a foreign key to each table.
     pub fn referring_tables(&self) -> Result<BTreeMap<String, Vec<String>>, String> {
-        let rows = self.query(
-            "WITH names AS (
+        let sql = "WITH names AS (
                 SELECT c.oid, concat(nullif(nspname, 'public') || '.', relname) AS name
                 FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace)
             SELECT parent.name, child.name FROM pg_constraint
-            JOIN names parent ON parent.oid = confrelid JOIN names child ON child.oid = conrelid",
-        )?;
+            JOIN names parent ON parent.oid = confrelid JOIN names child ON child.oid = conrelid";
+        let rows = self.query(sql).map_err(|error| error.to_string())?;
         let mut all: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for row in rows {
             all.entry(row.text(0).to_owned()).or_default().push(row.text(1).to_owned());
@@ -245,7 +232,7 @@ impl Database {
     /// Returns `None` if a crash, a lock or a concurrent change of the schema prevents it for now.
     pub fn read(&mut self) -> Result<Option<Vec<Table>>, String> {
         let Some(_permit) = self.availability.permit() else { return Ok(None) };
-        self.read_tables().map_err(|error| read_failure(&self.run, &error))
+        self.read_tables().map_err(|error| read_failure(&self.run, error).to_string())
     }
 
     fn read_tables(&mut self) -> Result<Option<Vec<Table>>, Error> {
@@ -276,12 +263,6 @@ impl Drop for Database {
     }
 }
 
-fn read_failure(run: &Run, error: &Error) -> String {
-    let fix = match error.code() {
-        Some(code::INSUFFICIENT_PRIVILEGE) => {
-            "; use a role with SELECT on all tables and with BYPASSRLS"
-        }
-        _ => "",
-    };
-    format!("cannot read a copy of the PostgreSQL database {}: {error}{fix}", run.source)
+fn read_failure(run: &Run, source: Error) -> ServerError {
+    ServerError::Read { database: run.source.clone(), source }
 }

@@ -23,6 +23,7 @@ mod catalog;
 mod client;
 mod database;
 mod directory;
+mod error;
 mod load;
 mod objects;
 mod original;

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use seedlog_supervisor::Directory;
 
+use crate::error::ServerError;
 use crate::programs::Programs;
 use crate::url::DEFAULT_PORT;
 
@@ -24,11 +25,10 @@ pub fn load(
     sql: &[u8],
     file: &Path,
     is_interrupted: fn() -> bool,
-) -> Result<String, String> {
-    let name = file.display();
+) -> Result<String, ServerError> {
     let status = spawn(programs, directory, sql, file)
         .and_then(|psql| wait(psql, is_interrupted))
-        .map_err(|error| format!("cannot load {name} with psql: {error}"))?;
+        .map_err(|error| ServerError::Psql { file: file.into(), source: error })?;
     match directory.read_file(OUTPUT).lines().next_back() {
         Some(database) if status.success() => Ok(database.to_owned()),
         _ => Err(explain(&directory.read_file(ERRORS), file)),
@@ -62,7 +62,7 @@ fn wait(mut psql: Child, is_interrupted: fn() -> bool) -> io::Result<ExitStatus>
 }
 
 /// Rewrites the last error of `psql` as `file:line: message; fix`.
-pub fn explain(errors: &str, file: &Path) -> String {
+pub fn explain(errors: &str, file: &Path) -> ServerError {
     let error = errors.lines().rev().find_map(|line| {
         let line = line.strip_prefix("psql:")?;
         [": ERROR:  ", ": FATAL:  ", ": error: "].iter().find_map(|level| line.split_once(level))
@@ -99,5 +99,5 @@ pub fn explain(errors: &str, file: &Path) -> String {
         }
         _ => "",
     };
-    format!("{location}: {message}{fix}")
+    ServerError::Statement { location, message: message.into(), hint: fix.into() }
 }

@@ -7,7 +7,10 @@ use std::{env, fs};
 
 use nix::unistd::{User, geteuid};
 
-const VARIABLE: &str = "SEEDLOG_POSTGRES_BIN";
+use crate::client::Error;
+use crate::error::ServerError;
+
+pub const VARIABLE: &str = "SEEDLOG_POSTGRES_BIN";
 /// The directories of the common packages, without the version at the end.
 const PREFIXES: [&str; 7] = [
     "/usr/lib/postgresql/",
@@ -27,25 +30,20 @@ pub struct Programs {
 }
 
 impl Programs {
-    pub fn find() -> Result<Programs, String> {
+    pub fn find() -> Result<Programs, ServerError> {
         let directory = match env::var_os(VARIABLE).and_then(|path| path::absolute(path).ok()) {
             Some(directory) if is_complete(&directory) => directory,
             Some(directory) => {
-                return Err(format!(
-                    "{VARIABLE} is {}, which lacks initdb, pg_ctl, postgres or psql; set it to \
-                    the bin directory of a PostgreSQL server",
-                    directory.display()
-                ));
+                return Err(ServerError::IncompleteInstallation { directory });
             }
-            None => on_path().or_else(from_pg_config).or_else(from_package).ok_or(format!(
-                "cannot find a PostgreSQL server; install one (`apt install postgresql`, `dnf \
-                install postgresql-server` or `brew install postgresql`), set {VARIABLE} to its \
-                bin directory, or pass the URL of a running server"
-            ))?,
+            None => on_path()
+                .or_else(from_pg_config)
+                .or_else(from_package)
+                .ok_or(ServerError::NotInstalled)?,
         };
         let user = geteuid().is_root().then(|| {
             let user = ["postgres", "nobody"].iter().find_map(|name| User::from_name(name).ok()?);
-            user.ok_or("PostgreSQL cannot run as root; create the user postgres or nobody")
+            user.ok_or(ServerError::Root)
         });
         Ok(Programs { directory, user: user.transpose()? })
     }
@@ -78,14 +76,9 @@ impl Programs {
     }
 
     /// Describes a failure to start the server.
-    pub fn failure(&self, reason: &str) -> String {
-        let user = self.user.as_ref().map(|user| format!(" as user {}", user.name));
-        format!(
-            "cannot start PostgreSQL from {}{}: {reason}; to use another installation, set \
-            {VARIABLE}",
-            self.directory.display(),
-            user.unwrap_or_default()
-        )
+    pub fn failure(&self, source: impl Into<Error>) -> ServerError {
+        let user = self.user.as_ref().map(|user| user.name.clone());
+        ServerError::Start { directory: self.directory.clone(), user, source: source.into() }
     }
 }
 

@@ -7,8 +7,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use seedlog_clock::Clock;
 
-use crate::client::{Address, Client, Error, Login, code};
+use crate::client::{Address, Client, Login, code};
 use crate::database::{Database, Template};
+use crate::error::ServerError;
 use crate::load::load;
 use crate::objects::Objects;
 use crate::original::{NewRows, Original};
@@ -18,10 +19,10 @@ use crate::programs::Programs;
 use crate::run::Run;
 use crate::scope::{Policy, Scope};
 use crate::snapshot::Snapshot;
-use crate::url::Url;
+use crate::url::{Url, UrlError};
 use crate::{PREFIX, directory, script};
 
-const MIN_VERSION: usize = 13;
+pub const MIN_VERSION: usize = 13;
 /// The first version in which `CREATE DATABASE` has the `STRATEGY` option.
 const STRATEGY_VERSION: usize = 15;
 /// Returns the major version, and the number of connections that the role can still open.
@@ -75,18 +76,28 @@ impl Server {
         allows_remote: bool,
         is_interrupted: fn() -> bool,
     ) -> Result<Server, String> {
+        Server::start_private(sql, file, allows_remote, is_interrupted)
+            .map_err(|error| error.to_string())
+    }
+
+    fn start_private(
+        sql: &[u8],
+        file: &Path,
+        allows_remote: bool,
+        is_interrupted: fn() -> bool,
+    ) -> Result<Server, ServerError> {
         if !allows_remote {
-            script::check(sql, file).map_err(|error| error.to_string())?;
+            script::check(sql, file)?;
         }
-        let sql = &script::adapt(sql, file).map_err(|error| error.to_string())?;
+        let sql = &script::adapt(sql, file)?;
         interruptible(is_interrupted, || {
             let programs = Programs::find()?;
-            let directory = directory::create(&programs).map_err(|error| error.to_string())?;
+            let directory = directory::create(&programs).map_err(ServerError::Io)?;
             let mut private = Private::start(&programs, directory, is_interrupted)
-                .map_err(|error| programs.failure(&error.to_string()))?;
+                .map_err(|error| programs.failure(error))?;
             let source = load(&programs, &private.directory, sql, file, is_interrupted)?;
             let failure =
-                |error| format!("cannot connect after loading {}: {error}", file.display());
+                |error| ServerError::ConnectAfterLoad { file: file.into(), source: error };
             let password = Password::new(random_id()? + &random_id()?);
             private.require_password(&source, password).map_err(failure)?;
             let client = private.login.connect(&source, is_interrupted).map_err(failure)?;
@@ -100,15 +111,27 @@ impl Server {
         allows_remote: bool,
         is_interrupted: fn() -> bool,
     ) -> Result<Server, String> {
+        Server::open_existing(url, allows_remote, is_interrupted).map_err(|error| error.to_string())
+    }
+
+    fn open_existing(
+        url: &str,
+        allows_remote: bool,
+        is_interrupted: fn() -> bool,
+    ) -> Result<Server, ServerError> {
         let url = Url::parse(url, |name| env::var(name).ok())?;
         let address = match url.local_address() {
-            Err(_) if allows_remote => url.remote_address()?,
+            Err(UrlError::NotLocal { .. }) if allows_remote => url.remote_address()?,
             address => address?,
         };
         let login = Login { address, user: url.user.clone(), password: url.password.clone() };
         interruptible(is_interrupted, || {
             let client = login.connect(&url.database, is_interrupted);
-            let client = client.map_err(|error| connect_failure(&url, &error))?;
+            let client = client.map_err(|source| ServerError::Connect {
+                host: url.host,
+                port: url.port,
+                source,
+            })?;
             Server::prepare(client, login, url.database, None, allows_remote)
         })
     }
@@ -119,12 +142,12 @@ impl Server {
         source: String,
         private: Option<Private>,
         allows_remote: bool,
-    ) -> Result<Server, String> {
-        let failure = |error| format!("cannot query PostgreSQL: {error}");
+    ) -> Result<Server, ServerError> {
+        let failure = |error| ServerError::Query { source: error };
         let status = client.query_one(STATUS).map_err(failure)?;
         let options = match status.number(0) {
             version @ ..MIN_VERSION => {
-                return Err(format!("PostgreSQL {version} is too old; use {MIN_VERSION} or later"));
+                return Err(ServerError::TooOld { version });
             }
             // This strategy forces checkpoints, which are cheap only without fsync.
             STRATEGY_VERSION.. if private.is_some() => "STRATEGY FILE_COPY",
@@ -133,26 +156,25 @@ impl Server {
         let policy =
             Policy { is_private: private.is_some(), allows_remote, accepts_any_login: false };
         let objects = Arc::new(Objects::read(&mut client).map_err(failure)?);
-        policy
-            .check(&objects)
-            .map_err(|refusal| format!("in the PostgreSQL database {source}, {refusal}"))?;
+        policy.check(&objects).map_err(|refusal| ServerError::Refused {
+            database: source.clone(),
+            source: refusal.into(),
+        })?;
         let is_interrupted = client.is_interrupted;
         let run = Run { login, id: random_id()?, source, options, is_interrupted };
         let mut cleanup = Cleanup { run: run.clone(), private };
         let mut control = run.begin(client).map_err(|error| match error.code() {
-            Some(code::INSUFFICIENT_PRIVILEGE) => format!(
-                "the PostgreSQL role {0} cannot create the databases of the trials; run `ALTER \
-                ROLE \"{0}\" CREATEDB` as a superuser",
-                run.login.user
-            ),
-            _ => format!("cannot set up the PostgreSQL database {}: {error}", run.control()),
+            Some(code::INSUFFICIENT_PRIVILEGE) => {
+                ServerError::CannotCreateDatabases { role: run.login.user.clone() }
+            }
+            _ => ServerError::Setup { database: run.control(), source: error },
         })?;
         let template = Arc::new(Template::create(run.clone(), &mut control)?);
         let mut snapshot = None;
         if let Some(private) = &mut cleanup.private {
             template.copy(&run.snapshot())?;
             let taken = Snapshot::take(private, run.snapshot(), &run.source);
-            snapshot = Some(taken.map_err(|error| private.programs.failure(&error.to_string()))?);
+            snapshot = Some(taken.map_err(|error| private.programs.failure(error))?);
             control = run.connect_control().map_err(failure)?;
         }
         Ok(Server {
@@ -239,7 +261,7 @@ impl Server {
     pub fn copy(&self) -> Result<Database, String> {
         let number = self.copies.fetch_add(1, Ordering::Relaxed);
         let name = self.template.run.copy(number);
-        self.template.copy(&name)?;
+        self.template.copy(&name).map_err(|error| error.to_string())?;
         Ok(Database::new(&self.template, name, number, None))
     }
 
@@ -254,15 +276,13 @@ impl Server {
         let Some(snapshot) = &self.snapshot else { return self.copy() };
         let number = self.copies.fetch_add(1, Ordering::Relaxed);
         let server = snapshot.start(private, number, clock).map_err(|error| {
-            if !clock.is_simulated() {
-                return private.programs.failure(&error.to_string());
+            if clock.is_simulated() {
+                ServerError::SimulatedClock { source: error }
+            } else {
+                private.programs.failure(error)
             }
-            let mut message = format!("cannot start PostgreSQL on the simulated clock: {error}");
-            if error.kind() == std::io::ErrorKind::PermissionDenied {
-                message += "; run as a user other than root, or with --cap-add SYS_PTRACE";
-            }
-            message
-        })?;
+        });
+        let server = server.map_err(|error| error.to_string())?;
         Ok(Database::new(&self.template, snapshot.database.clone(), number, Some(server)))
     }
 }
@@ -270,26 +290,11 @@ impl Server {
 /// Replaces an error that follows an interruption, because its advice would mislead.
 fn interruptible(
     is_interrupted: fn() -> bool,
-    open: impl FnOnce() -> Result<Server, String>,
-) -> Result<Server, String> {
-    open().map_err(|error| if is_interrupted() { "interrupted".to_owned() } else { error })
+    open: impl FnOnce() -> Result<Server, ServerError>,
+) -> Result<Server, ServerError> {
+    open().map_err(|error| if is_interrupted() { ServerError::Interrupted } else { error })
 }
 
-fn connect_failure(url: &Url, error: &Error) -> String {
-    let fix = match error.code() {
-        None if !matches!(error, Error::UnsupportedAuthentication) => {
-            "; check that the server is running there"
-        }
-        Some(code::INVALID_PASSWORD) => "; set the password in the URL, PGPASSWORD or ~/.pgpass",
-        None | Some(code::INVALID_AUTHORIZATION) => {
-            "; check the user, and that pg_hba.conf accepts it with a password and without TLS"
-        }
-        Some(code::UNDEFINED_DATABASE) => "; end the URL with the name of the database to copy",
-        _ => "",
-    };
-    format!("cannot connect to PostgreSQL at {}, port {}: {error}{fix}", url.host, url.port)
-}
-
-fn random_id() -> Result<String, String> {
-    seedlog_supervisor::random_id().map_err(|error| error.to_string())
+fn random_id() -> Result<String, ServerError> {
+    seedlog_supervisor::random_id().map_err(ServerError::Io)
 }

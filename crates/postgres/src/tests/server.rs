@@ -274,7 +274,7 @@ fn a_run_drops_only_its_databases_and_abandoned_ones() {
 
 #[test]
 fn a_load_error_names_the_file_and_the_line() {
-    let explain = |errors| explain(errors, Path::new("db/schema.sql"));
+    let explain = |errors| explain(errors, Path::new("db/schema.sql")).to_string();
     let error = explain("psql:<stdin>:3: ERROR:  role \"app\" does not exist\n");
     assert!(error.starts_with("db/schema.sql:3: role") && error.contains("CREATE ROLE \"app\""));
     assert_eq!(explain("psql:b.sql:2: ERROR:  bad\nLINE 1: x\n"), "db/b.sql:2: bad");

@@ -6,7 +6,7 @@ use proptest::test_runner::RngSeed;
 
 use crate::url::{Url, find_password};
 
-fn parse(text: &str) -> Result<Url, String> {
+fn parse(text: &str) -> Result<Url, crate::url::UrlError> {
     Url::parse(text, |name| match name {
         "PGHOST" | "PGUSER" | "PGPASSWORD" => Some(name.to_owned()),
         _ => None,
@@ -40,7 +40,7 @@ fn errors_name_the_problem_without_the_password() {
         ("u:secret", "invalid port"),
         ("u:secret@localhost:1,h:2/d", "several hosts"),
     ] {
-        let error = parse(&format!("postgres://{rest}")).err().unwrap();
+        let error = parse(&format!("postgres://{rest}")).err().unwrap().to_string();
         assert!(error.contains(expected) && !error.contains("secret"), "{error}");
     }
 }
@@ -52,7 +52,7 @@ fn only_sockets_and_loopback_are_local() {
         assert!(address(rest).is_ok(), "{rest}");
     }
     for rest in ["", "localhost.invalid", "localhost?host=h", "localhost?hostaddr=192.0.2.1"] {
-        assert!(address(rest).unwrap_err().ends_with("pass --allow-remote"), "{rest}");
+        assert!(address(rest).unwrap_err().to_string().ends_with("pass --allow-remote"), "{rest}");
     }
 }
 
@@ -81,7 +81,7 @@ proptest! {
     fn an_unencoded_password_is_not_read_as_another_part(password in r"[@/?:=&%,\[\]1éZ]{0,8}") {
         let shown = match parse(&format!("postgres://u:{password}@h/d")) {
             Ok(url) => url.host + &url.user + &url.database,
-            Err(error) => error,
+            Err(error) => error.to_string(),
         };
         prop_assert!(!shown.contains('Z'), "{}", shown);
     }
