@@ -5,7 +5,9 @@ use std::time::Instant;
 use seedlog_stores::{self as stores, Reader, Row, StoreError, StoreErrorKind, Table};
 
 use crate::inputs::{Finder, Inputs};
-use crate::process::{COMMAND_TIMEOUT, Group, Parameters, Script, describe, replace_file};
+use crate::process::{
+    COMMAND_TIMEOUT, Group, Parameters, ProcessError, Script, describe, replace_file,
+};
 
 /// The content of a sink at one moment.
 pub struct Snapshot {
@@ -27,14 +29,14 @@ pub fn write_inputs(
     inputs: &Inputs,
     numbers: impl IntoIterator<Item = usize>,
     parameters: &Parameters,
-) -> Result<(), String> {
+) -> Result<(), ProcessError> {
     let path = &parameters.inputs;
     replace_file(path, &path.with_extension("new"), &inputs.lines(numbers))
 }
 
 impl Sink<'_> {
     /// Begins to read. `written` has the numbers of the inputs so far.
-    pub fn begin_read(&mut self, written: Vec<usize>) -> Result<(), String> {
+    pub fn begin_read(&mut self, written: Vec<usize>) -> Result<(), ProcessError> {
         write_inputs(self.inputs, written, &self.script.parameters)?;
         let group = self.script.start()?;
         self.running = Some((Instant::now(), group));

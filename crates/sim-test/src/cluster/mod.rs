@@ -1,6 +1,7 @@
 //! The cluster that a trial runs against.
 
 mod batches;
+mod error;
 mod feeder;
 mod kafka;
 mod log;
@@ -18,7 +19,8 @@ use seedlog_sim_live::Control;
 use crate::event::Instance;
 use crate::history::{History, Name};
 use crate::inputs::Input;
-pub use kafka::{KafkaCluster, Target as Kafka};
+pub use error::ClusterError;
+pub use kafka::{KafkaCluster, Target as Kafka, TargetError};
 pub use simulated::SimulatedCluster;
 #[cfg(test)]
 pub use status::LookupTimes;
@@ -54,7 +56,7 @@ pub trait Cluster {
 
     /// Returns the bootstrap servers for an instance. A `slot` belongs to one running instance at a
     /// time. `port` is that of the first broker, or 0.
-    fn listen(&mut self, slot: usize, instance: &Name, port: u16) -> Result<String, String>;
+    fn listen(&mut self, slot: usize, instance: &Name, port: u16) -> Result<String, ClusterError>;
 
     /// Begins to write records, each exactly once.
     fn write(&mut self, records: &[Input]);
@@ -87,10 +89,10 @@ pub trait Cluster {
     }
 
     /// Records the new records and the committed offsets. Fails if the cluster cannot be trusted.
-    fn read(&mut self, history: &mut History) -> Result<(), String>;
+    fn read(&mut self, history: &mut History) -> Result<(), ClusterError>;
 
     /// Fails if the whole test must stop.
-    fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), ClusterError> {
         Ok(())
     }
 

@@ -16,6 +16,7 @@ use seedlog_sim_cluster::scenario::script::Role;
 use seedlog_sim_live::server::{Driver, RegistryServer, wall_clock};
 use seedlog_sim_live::{Control, Observed, Output, Stage, checkers};
 
+use super::error::ClusterError;
 use super::feeder::{Feeder, RETRY_DELAY};
 use super::log::{LogBatch, LogReader, LogUpdate};
 use super::producer::CLIENT;
@@ -59,9 +60,10 @@ impl<'a> SimulatedCluster<'a> {
         inputs: &'a Inputs,
         history: &History,
         clock: &Clock,
-    ) -> Result<SimulatedCluster<'a>, String> {
+    ) -> Result<SimulatedCluster<'a>, ClusterError> {
         let mut driver =
-            Driver::observed_on(clock.clone(), &inputs.cluster_setup(test)?, recording)?;
+            Driver::observed_on(clock.clone(), &inputs.cluster_setup(test)?, recording)
+                .map_err(ClusterError::Start)?;
         if let Schedule::Ordered { seed } = history.schedule
             && clock.is_simulated()
         {
@@ -69,7 +71,7 @@ impl<'a> SimulatedCluster<'a> {
         }
         let logins = Arc::new(ClusterLogins::new(&test.tls, test.secrets.passwords(), clock));
         driver.secure_with(logins.clone());
-        let bootstrap = driver.listen(0, Some(CLIENT.into()), 0)?;
+        let bootstrap = driver.listen(0, Some(CLIENT.into()), 0).map_err(ClusterError::Start)?;
         // The first broker to register leads all partitions of the scenario's topics.
         let image = checkers(&driver.session.run).image();
         let mut elections = Vec::new();
@@ -181,8 +183,8 @@ impl Cluster for SimulatedCluster<'_> {
         self.bootstrap.clone()
     }
 
-    fn listen(&mut self, slot: usize, instance: &Name, port: u16) -> Result<String, String> {
-        self.driver.listen(slot + 1, Some(instance.clone()), port)
+    fn listen(&mut self, slot: usize, instance: &Name, port: u16) -> Result<String, ClusterError> {
+        self.driver.listen(slot + 1, Some(instance.clone()), port).map_err(ClusterError::Start)
     }
 
     fn write(&mut self, records: &[Input]) {
@@ -250,15 +252,13 @@ impl Cluster for SimulatedCluster<'_> {
         firings
     }
 
-    fn read(&mut self, history: &mut History) -> Result<(), String> {
+    fn read(&mut self, history: &mut History) -> Result<(), ClusterError> {
         let checkers = checkers(&self.driver.session.run);
         if self.driver.session.has_panicked() || !checkers.violations().is_empty() {
             let detail = checkers.violations().first().map_or("it panicked", |it| &it.detail);
-            return Err(format!(
-                "the simulated cluster failed, which is a bug in seedlog: {detail}"
-            ));
+            return Err(ClusterError::Bug { detail: detail.into() });
         } else if let Some(failure) = &self.failure {
-            return Err(format!("the simulated cluster could not carry out a fault: {failure}"));
+            return Err(ClusterError::FaultFailed { failure: failure.into() });
         }
         let mut updates = Vec::new();
         for (id, state) in checkers.image().partitions() {
@@ -290,9 +290,9 @@ impl Cluster for SimulatedCluster<'_> {
         Ok(())
     }
 
-    fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), ClusterError> {
         if self.logins.needs_restart() {
-            return Err("the application uses TLS, and must start again with the authority".into());
+            return Err(ClusterError::NeedsAuthority);
         }
         Ok(())
     }

@@ -55,14 +55,23 @@ use crate::spec::{Backend, Service, Test};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Why the application cannot be connected to a dependency.
+#[derive(Debug, thiserror::Error)]
+pub enum DependencyError {
+    #[error("{name}: cannot connect to {last}; start that server first")]
+    Unreachable { name: Name, last: SocketAddr },
+    #[error("cannot start a proxy for {name}: {source}")]
+    Proxy { name: String, source: std::io::Error },
+}
+
 /// Fails if a server of `--http` or `--tcp` accepts no connection.
-pub fn check_services(test: &Test) -> Result<(), String> {
+pub fn check_services(test: &Test) -> Result<(), DependencyError> {
     for Service { name, backend } in &test.services {
         if let Backend::Mock { addresses, .. } | Backend::Tcp(addresses) = backend
             && let Some(last) = addresses.last()
             && addresses.iter().all(|it| TcpStream::connect_timeout(it, CONNECT_TIMEOUT).is_err())
         {
-            return Err(format!("{name}: cannot connect to {last}; start that server first"));
+            return Err(DependencyError::Unreachable { name: name.clone(), last: *last });
         }
     }
     Ok(())
@@ -164,7 +173,10 @@ impl Proxies {
 
     /// Starts the proxies of an instance, or of the commands whose calls are not recorded. Returns
     /// the values of their placeholders.
-    pub fn listen(&self, instance: Option<&Instance>) -> Result<BTreeMap<String, String>, String> {
+    pub fn listen(
+        &self,
+        instance: Option<&Instance>,
+    ) -> Result<BTreeMap<String, String>, DependencyError> {
         let mut values = BTreeMap::new();
         for dependency in &self.dependencies {
             let Dependency { classifier, framing, server_clock, scope, .. } = dependency;
@@ -180,8 +192,9 @@ impl Proxies {
                 &self.traffic.clock,
                 *server_clock,
             );
-            let proxy = proxy.map_err(|error| {
-                format!("cannot start a proxy for {}: {error}", classifier.name)
+            let proxy = proxy.map_err(|error| DependencyError::Proxy {
+                name: classifier.name.to_string(),
+                source: error,
             })?;
             values.extend(dependency.values(proxy.address()));
             self.listeners.borrow_mut().push(Listener { endpoint, proxy });

@@ -2,6 +2,7 @@
 
 use seedlog::record::HEADER_BYTES;
 
+use super::error::InputError;
 use super::tokens::is_text_field;
 use super::{Input, Inputs, RecordKind};
 
@@ -36,7 +37,7 @@ impl Defect {
 
 impl Inputs {
     /// Returns a record like the input `good`, with a defect and with a token that no input has.
-    pub fn bad_record(&self, good: &Input, defect: Defect) -> Result<Input, String> {
+    pub fn bad_record(&self, good: &Input, defect: Defect) -> Result<Input, InputError> {
         let number = good.number.unwrap_or(0);
         let stream = self.stream(number);
         let mut record = Input {

@@ -12,12 +12,11 @@ use seedlog_sim_live::server::wall_clock;
 use seedlog_sim_world::value::parse_duration;
 
 use super::codec::Codecs;
+use super::error::InputError;
 use super::pattern::{Builder, Pattern};
 use super::template::{Template, Values, unknown_placeholder};
 use super::tokens::{Finder, MAX_TOKENS};
-use super::{
-    DAY, Input, Inputs, JUMP, MAX_COUNT, MAX_SIZE, Stream, TopicLimits, source, to_i64, too_large,
-};
+use super::{DAY, Input, Inputs, JUMP, MAX_COUNT, MAX_SIZE, Stream, TopicLimits, source, to_i64};
 use crate::claim::Kind;
 use crate::process::Workspace;
 use crate::spec::{Preload, Test, Topic, Transport};
@@ -31,15 +30,15 @@ const TIME_OFFSET: i64 = 7;
 /// The number of HTTP requests at a time. Each has a partition of the keys.
 const CONNECTIONS: u32 = 4;
 
-fn time_step(test: &Test) -> Result<i64, String> {
+fn time_step(test: &Test) -> Result<i64, InputError> {
     let Some(text) = &test.spec.time_step else { return Ok(DEFAULT_TIME_STEP) };
     let allowed = Duration::from_millis(1)..=Duration::from_secs(3_600);
     let step = parse_duration(text).filter(|step| allowed.contains(step)).map(millis);
-    step.ok_or_else(|| format!("time-step: expected a duration from 1ms to 1h, found {text:?}"))
+    step.ok_or_else(|| InputError::TimeStep { text: text.into() })
 }
 
 /// Loads all schemas. Those of the inputs get the first IDs.
-fn codecs(test: &Test, registry: &mut Registry) -> Result<BTreeMap<TopicName, Codecs>, String> {
+fn codecs(test: &Test, registry: &mut Registry) -> Result<BTreeMap<TopicName, Codecs>, InputError> {
     let mut all = BTreeMap::new();
     for topic in test.origins() {
         let subject = if test.transport == Transport::Kafka { &topic } else { "input" };
@@ -55,13 +54,13 @@ fn codecs(test: &Test, registry: &mut Registry) -> Result<BTreeMap<TopicName, Co
     Ok(all)
 }
 
-fn preload(test: &Test, preload: &Preload, codecs: &Codecs) -> Result<Stream, String> {
+fn preload(test: &Test, preload: &Preload, codecs: &Codecs) -> Result<Stream, InputError> {
     let source = source::read_preload(test, &preload.file)?;
     let mut patterns = Vec::new();
     for line in &source.lines {
         let location = format!("{}:{}", source.name, line.number);
         let pattern = Pattern::of_sample(&line.bytes, codecs);
-        let pattern = pattern.map_err(|error| format!("{location}: {error}"))?;
+        let pattern = pattern.map_err(|error| error.at(&location))?;
         patterns.push(Pattern { location, ..pattern });
     }
     Ok(Stream { topic: preload.topic.clone(), patterns, key_positions: Vec::new(), span: 0 })
@@ -82,18 +81,18 @@ fn key_positions(stream: &Stream, count: usize) -> Vec<i32> {
     (0..count).map(position).collect()
 }
 
-fn http_path(test: &Test, topics: &[TopicName]) -> Result<Template, String> {
+fn http_path(test: &Test, topics: &[TopicName]) -> Result<Template, InputError> {
     let Transport::Http { path, .. } = &test.transport else { return Ok(Template::default()) };
-    Template::parse(path, topics).map_err(|error| format!("input-http: {error}"))
+    Template::parse(path, topics).map_err(|error| error.at("input-http"))
 }
 
 /// Builds the inputs of a test. Inputs with the same key share a partition.
-pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, String> {
+pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, InputError> {
     let (spec, topics, mut registry) = (&test.spec, test.origins(), Registry::default());
     let max_count = MAX_COUNT / topics.len();
     let check_count = |count: usize| match (1..=max_count).contains(&count) {
         true => Ok(count),
-        false => Err(format!("expected 1 to {max_count} inputs, found {count}; set --count")),
+        false => Err(InputError::Count { max_count, count }),
     };
     spec.count.map(check_count).transpose()?;
     let codecs = codecs(test, &mut registry)?;
@@ -107,8 +106,9 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, String> {
         let (codecs, has_token_in_path) = (&codecs[name], path.has_token());
         let builder =
             Builder { format, codecs, topics: &topics, has_token_in_path, allows_unique_keys };
-        let in_topic =
-            |error| if topics.len() > 1 { format!("topic {name}: {error}") } else { error };
+        let in_topic = |error: InputError| {
+            if topics.len() > 1 { error.at(format!("topic {name}")) } else { error }
+        };
         let patterns = builder.build(source.as_ref()).map_err(in_topic)?;
         let texts = format.value.iter().chain(&format.key).chain(&format.header);
         warnings
@@ -140,7 +140,7 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, String> {
     let mut inputs = Inputs {
         has_times: patterns
             .any(|it| it.timestamp.is_some() || it.templates().any(Template::has_event_time)),
-        preloads: preloads.collect::<Result<_, String>>()?,
+        preloads: preloads.collect::<Result<_, InputError>>()?,
         streams: streams.into(),
         path,
         codecs,
@@ -171,8 +171,8 @@ fn can_add_partitions(test: &Test) -> bool {
     }
 }
 
-fn topic_limits(test: &Test) -> Result<TopicLimits, String> {
-    let scenario = test.setup.scenario()?;
+fn topic_limits(test: &Test) -> Result<TopicLimits, InputError> {
+    let scenario = test.setup.scenario().map_err(InputError::Cluster)?;
     let mut settings: Vec<(&str, &str)> = Vec::new();
     for (name, value) in &scenario.broker.others {
         settings.extend(topic_setting(name).map(|name| (name, &**value)));
@@ -192,7 +192,7 @@ fn topic_limits(test: &Test) -> Result<TopicLimits, String> {
 }
 
 /// Returns the size of a record, or why it cannot be sent.
-fn check_record(input: &Input, transport: &Transport) -> Result<usize, String> {
+fn check_record(input: &Input, transport: &Transport) -> Result<usize, InputError> {
     let values = input.headers.iter().flat_map(|header| &header.value);
     let size = input.key.iter().chain(&input.value).chain(values).map(Vec::len).sum::<usize>()
         + input.headers.iter().map(|header| header.name.len()).sum::<usize>();
@@ -201,11 +201,10 @@ fn check_record(input: &Input, transport: &Transport) -> Result<usize, String> {
             || header.name.contains(|it: char| !it.is_ascii_graphic() || it == ':')
     });
     match (transport, unprintable) {
-        _ if size > MAX_SIZE => Err(too_large()),
-        (Transport::Http { .. }, Some(header)) => Err(format!(
-            "the header {:?} has a character that HTTP does not allow; remove it",
-            header.name
-        )),
+        _ if size > MAX_SIZE => Err(InputError::TooLarge),
+        (Transport::Http { .. }, Some(header)) => {
+            Err(InputError::HttpHeader { name: header.name.clone() })
+        }
         _ => Ok(size),
     }
 }
@@ -231,19 +230,19 @@ impl Inputs {
     }
 
     /// Encodes each of the user's records once, and sets the capacity and the finder.
-    fn check(&mut self, test: &Test) -> Result<(), String> {
+    fn check(&mut self, test: &Test) -> Result<(), InputError> {
         let mut size = 1;
         for number in 0..self.count {
             let location = &self.stream(number).pattern(&self.values(number)).location;
             size += check_record(&self.get(number)?, &test.transport)
-                .map_err(|error| format!("{location}: {error}"))?;
+                .map_err(|error| error.at(location))?;
         }
         let capacity = (TRIAL_SIZE / size.div_ceil(self.count)).clamp(2 * self.count, MAX_TOKENS);
         let mut finder = Finder::new(capacity);
         let mut scan = |pattern: &Pattern, values: &Values| {
             let mut templates = pattern.templates().chain([&self.path]);
             let scanned = templates.try_for_each(|it| finder.scan(&it.around_tokens(values)));
-            scanned.map_err(|error| format!("{}: {error}", pattern.location))
+            scanned.map_err(|error| InputError::from(error).at(&pattern.location))
         };
         for values in (0..self.count).map(|number| self.values(number)) {
             scan(self.stream(values.number).pattern(&values), &values)?;
@@ -251,7 +250,7 @@ impl Inputs {
         let patterns = self.preloads.iter().flat_map(|stream| &stream.patterns);
         for (pattern, record) in patterns.zip(self.preloaded()?) {
             check_record(&record, &Transport::Kafka)
-                .map_err(|error| format!("{}: {error}", pattern.location))?;
+                .map_err(|error| error.at(&pattern.location))?;
             scan(pattern, &Values::default())?;
         }
         self.capacity = finder.capacity - finder.capacity % self.topics();

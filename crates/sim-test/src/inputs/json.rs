@@ -6,6 +6,8 @@ use seedlog_schemas::IdKind;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Deserializer, Value};
 
+use super::error::InputError;
+
 const WHITESPACE: [char; 4] = [' ', '\t', '\r', '\n'];
 
 /// Where a token goes, and the text around it.
@@ -66,10 +68,10 @@ pub fn id_field(text: &str) -> Option<String> {
 
 /// Finds the value of a field, which is added if it is missing. A number stays a
 /// number. A dotted field is a path, unless the object has a member with that very name.
-pub fn find_field(text: &str, field: &str) -> Result<FieldSpan, String> {
+pub fn find_field(text: &str, field: &str) -> Result<FieldSpan, InputError> {
     let mut object = text.len() - text.trim_start_matches(WHITESPACE).len();
     if !text[object..].starts_with('{') || serde_json::from_str::<IgnoredAny>(text).is_err() {
-        return Err("expected a JSON object, or a value that contains {token}".into());
+        return Err(InputError::NotAnObject);
     }
     let mut path = field;
     loop {
@@ -94,7 +96,7 @@ pub fn find_field(text: &str, field: &str) -> Result<FieldSpan, String> {
             return Ok(add_field(object, &members, path));
         };
         if !text[value.start..].starts_with('{') {
-            return Err(format!("{first:?} is not an object; change --token-field {field}"));
+            return Err(InputError::TokenField { first: first.into(), field: field.into() });
         }
         (object, path) = (value.start, rest);
     }

@@ -8,6 +8,7 @@ mod bad;
 mod build;
 mod codec;
 mod decode;
+mod error;
 mod json;
 mod pattern;
 mod record;
@@ -33,6 +34,7 @@ pub use self::bad::Defect;
 pub use self::build::build;
 use self::codec::{Codec, Codecs};
 pub use self::decode::{Decoder, add_column, column_path};
+pub use self::error::InputError;
 use self::pattern::Pattern;
 pub use self::record::{BatchFormat, Input, MAX_PADDED_BYTES, RecordKind, TopicLimits};
 pub use self::sample::Header;
@@ -100,10 +102,6 @@ fn to_i64(number: usize) -> i64 {
     number.try_into().unwrap_or(i64::MAX)
 }
 
-fn too_large() -> String {
-    format!("the record has more than {MAX_SIZE} bytes; shorten it")
-}
-
 impl Stream {
     fn pattern(&self, values: &Values) -> &Pattern {
         &self.patterns[values.index % self.patterns.len()]
@@ -156,7 +154,7 @@ impl Inputs {
         Values { number: number + MAX_TOKENS, first_number, ..values }
     }
 
-    fn render(&self, stream: &Stream, values: &Values) -> Result<Input, String> {
+    fn render(&self, stream: &Stream, values: &Values) -> Result<Input, InputError> {
         let (pattern, codecs) = (stream.pattern(values), self.codecs(&stream.topic.name));
         let encode = |template: &Option<Template>, codec: &Option<Codec>| match (
             template.as_ref().map(|it| it.render(values)),
@@ -167,9 +165,8 @@ impl Inputs {
         };
         let location = &pattern.location;
         let key = encode(&pattern.key, &codecs.key)
-            .map_err(|error| format!("{location}: key {error}"))?;
-        let value = encode(&pattern.value, &codecs.value)
-            .map_err(|error| format!("{location}: {error}"))?;
+            .map_err(|error| InputError::Key(error.into()).at(location))?;
+        let value = encode(&pattern.value, &codecs.value).map_err(|error| error.at(location))?;
         let partitions = stream.topic.partitions.cast_signed();
         let index = match (stream.key_positions.get(values.index), &key) {
             (Some(position), _) => position % partitions,
@@ -193,7 +190,7 @@ impl Inputs {
     }
 
     /// Returns input `number % count` with the token of `number`, which must be below the capacity.
-    pub fn get(&self, number: usize) -> Result<Input, String> {
+    pub fn get(&self, number: usize) -> Result<Input, InputError> {
         let (stream, values) = (self.stream(number), self.values(number));
         let pattern = stream.pattern(&values);
         let timestamp = if self.is_fixed || pattern.templates().any(Template::has_event_time) {
@@ -256,12 +253,12 @@ impl Inputs {
 
     /// Returns the cluster for these inputs. The outputs get as many partitions as the input,
     /// because an application may write to the partition from which it has read.
-    pub fn cluster_setup(&self, test: &Test) -> Result<Setup, String> {
+    pub fn cluster_setup(&self, test: &Test) -> Result<Setup, InputError> {
         let mut setup = test.setup.clone();
         let count = self.streams[0].topic.partitions;
         let input = test.inputs.first().filter(|given| self.has_topic(&given.name));
         if input.is_some_and(|given| given.partitions != count) {
-            let topics = 0..setup.scenario()?.topics.len();
+            let topics = 0..setup.scenario().map_err(InputError::Cluster)?.topics.len();
             setup
                 .overrides
                 .extend(topics.map(|index| format!("topics.{index}.partitions={count}")));
@@ -292,7 +289,7 @@ impl Inputs {
     }
 
     /// Returns the records of `--preload`. They are older than all inputs.
-    pub fn preloaded(&self) -> Result<Vec<Input>, String> {
+    pub fn preloaded(&self) -> Result<Vec<Input>, InputError> {
         let samples = self.streams.iter().flat_map(|it| &it.patterns).filter_map(|it| it.timestamp);
         let timestamp = Some((samples.fold(self.first_time, i64::min) - 1).max(0));
         let mut records = Vec::new();

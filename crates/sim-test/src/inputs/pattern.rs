@@ -4,6 +4,7 @@ use seedlog::ids::TopicName;
 use seedlog_schemas::IdKind;
 
 use super::codec::{Codec, Codecs};
+use super::error::InputError;
 use super::json;
 use super::sample::{self, Header, Sample};
 use super::source::Source;
@@ -28,7 +29,7 @@ pub struct Pattern {
 
 impl Pattern {
     /// Returns a sample as it is, but with JSON instead of what a schema has encoded.
-    pub fn of_sample(line: &[u8], codecs: &Codecs) -> Result<Pattern, String> {
+    pub fn of_sample(line: &[u8], codecs: &Codecs) -> Result<Pattern, InputError> {
         Ok(Pattern::literal(decoded_sample(line, codecs)?))
     }
 
@@ -64,7 +65,7 @@ impl Pattern {
     }
 }
 
-fn decoded_sample(line: &[u8], codecs: &Codecs) -> Result<Sample, String> {
+fn decoded_sample(line: &[u8], codecs: &Codecs) -> Result<Sample, InputError> {
     let mut sample = sample::parse(line)?;
     // These headers name a schema in the registry that the sample came from.
     sample.headers.retain(|header| match header.name.as_str() {
@@ -105,7 +106,7 @@ pub struct Builder<'a> {
 
 impl Builder<'_> {
     /// Returns one pattern for each line, or the only one.
-    pub fn build(&self, source: Option<&Source>) -> Result<Vec<Pattern>, String> {
+    pub fn build(&self, source: Option<&Source>) -> Result<Vec<Pattern>, InputError> {
         let mut options = self.key_and_headers()?;
         let Some(source) = source else {
             let (text, location) = match (&self.format.value, &self.codecs.value) {
@@ -121,13 +122,14 @@ impl Builder<'_> {
                 (None, Some(codec)) => (
                     codec
                         .schema
-                        .template_with_ids(self.format.token_field.as_deref(), &[IdKind::Record])?,
+                        .template_with_ids(self.format.token_field.as_deref(), &[IdKind::Record])
+                        .map_err(InputError::Schema)?,
                     GENERATED,
                 ),
             };
             let pattern =
                 self.with_value(Pattern { location: location.into(), ..options }, &text, true);
-            return Ok(vec![pattern.map_err(|error| format!("{location}: {error}"))?]);
+            return Ok(vec![pattern.map_err(|error| error.at(location))?]);
         };
         let mut patterns = Vec::new();
         for line in &source.lines {
@@ -135,11 +137,9 @@ impl Builder<'_> {
             let pattern = match str::from_utf8(&line.bytes) {
                 _ if self.format.input_records.is_some() => self.of_sample(&line.bytes, &options),
                 Ok(text) => self.with_value(options.clone(), text, is_template(text)),
-                Err(_) => Err("is not valid UTF-8; write it as UTF-8, or for binary values, use \
-                               --schema or --input-records"
-                    .into()),
+                Err(_) => Err(InputError::NotUtf8),
             };
-            let pattern = pattern.map_err(|error| format!("{location}: {error}"))?;
+            let pattern = pattern.map_err(|error| error.at(&location))?;
             patterns.push(Pattern { location, ..pattern });
         }
         Ok(patterns)
@@ -181,29 +181,30 @@ impl Builder<'_> {
         Template::parse(&key, self.topics).ok().filter(Template::has_token)
     }
 
-    fn key_and_headers(&self) -> Result<Pattern, String> {
+    fn key_and_headers(&self) -> Result<Pattern, InputError> {
         let key = match (&self.format.key, &self.codecs.key) {
             (Some(key), _) => key.clone(),
-            (None, Some(codec)) => codec.schema.template(None)?.replace("{token}", "{key}"),
+            (None, Some(codec)) => {
+                codec.schema.template(None).map_err(InputError::Schema)?.replace("{token}", "{key}")
+            }
             (None, None) => DEFAULT_KEY.into(),
         };
-        let template =
-            Template::parse(&key, self.topics).map_err(|error| format!("key: {error}"))?;
+        let template = Template::parse(&key, self.topics).map_err(|error| error.at("key"))?;
         let mut pattern =
             Pattern { key: (!key.is_empty()).then_some(template), ..Pattern::default() };
         for header in &self.format.header {
             let Some((name, value)) = header.split_once('=').filter(|it| !it.0.is_empty()) else {
-                return Err("header: write it like type=OrderCreated or id={uuid}".into());
+                return Err(InputError::HeaderSyntax);
             };
             let value = Template::parse(value, self.topics);
-            let value = Some(value.map_err(|error| format!("header {name:?}: {error}"))?);
+            let value = Some(value.map_err(|error| error.at(format!("header {name:?}")))?);
             pattern.headers.retain(|earlier| earlier.name != name);
             pattern.headers.push(Header { name: name.into(), value });
         }
         Ok(pattern)
     }
 
-    fn of_sample(&self, line: &[u8], options: &Pattern) -> Result<Pattern, String> {
+    fn of_sample(&self, line: &[u8], options: &Pattern) -> Result<Pattern, InputError> {
         let sample = decoded_sample(line, self.codecs)?;
         let mut pattern = Pattern::literal(sample.clone());
         let parts = sample.key.iter().chain(sample.headers.iter().flat_map(|it| &it.value));
@@ -223,9 +224,7 @@ impl Builder<'_> {
                 self.with_value(pattern, text, is_template(text))
             }
             _ if pattern.templates().any(Template::has_token) => Ok(pattern),
-            _ => Err("the value is not a JSON object, so it has no place for a token; name its \
-                      schema with --schema, or put {token} in the value, --key or a --header"
-                .into()),
+            _ => Err(InputError::NoPlaceForToken),
         }
     }
 
@@ -235,7 +234,7 @@ impl Builder<'_> {
         mut pattern: Pattern,
         text: &str,
         is_template: bool,
-    ) -> Result<Pattern, String> {
+    ) -> Result<Pattern, InputError> {
         let parse = |text: &str| match is_template {
             true => Template::parse(text, self.topics),
             false => Ok(Template::literal(text)),

@@ -6,7 +6,8 @@ use std::path::Path;
 
 use seedlog_sim_cluster::scenario::text::decoded;
 
-use super::{MAX_COUNT, MAX_SIZE, too_large};
+use super::error::InputError;
+use super::{MAX_COUNT, MAX_SIZE};
 use crate::process::{ParsedOutput, Workspace};
 use crate::spec::{Format, Test};
 
@@ -31,19 +32,23 @@ pub struct Source {
 }
 
 impl Source {
-    fn new(name: String, lines: Vec<Line>) -> Result<Source, String> {
+    fn new(name: String, lines: Vec<Line>) -> Result<Source, InputError> {
         if lines.is_empty() {
-            return Err(format!("{name}: there are no values; write one per line"));
+            return Err(InputError::NoValues { name });
         }
         Ok(Source { name, lines })
     }
 }
 
 /// Reads the file or the command of a topic, if it has one.
-pub fn read(test: &Test, format: &Format, workspace: &Workspace) -> Result<Option<Source>, String> {
+pub fn read(
+    test: &Test,
+    format: &Format,
+    workspace: &Workspace,
+) -> Result<Option<Source>, InputError> {
     let count = test.spec.count;
     if format.value_options() > 1 {
-        Err("give only one of value, input-file, input-records and input-command".into())
+        Err(InputError::SeveralSources)
     } else if let Some(file) = format.input_file.as_ref().or(format.input_records.as_ref()) {
         let name = file.display().to_string();
         let lines = read_file(&test.directory.join(file), &name, count)?;
@@ -60,22 +65,18 @@ pub fn read(test: &Test, format: &Format, workspace: &Workspace) -> Result<Optio
     }
 }
 
-pub fn read_preload(test: &Test, file: &Path) -> Result<Source, String> {
+pub fn read_preload(test: &Test, file: &Path) -> Result<Source, InputError> {
     let name = file.display().to_string();
     let lines = read_file(&test.directory.join(file), &name, Some(MAX_COUNT + 1))?;
     if lines.len() > MAX_COUNT || lines.iter().map(|it| it.bytes.len()).sum::<usize>() > MAX_PRELOAD
     {
-        return Err(format!(
-            "{name}: at most {MAX_COUNT} records and 16 MiB can be preloaded; shorten it"
-        ));
+        return Err(InputError::LargePreload { name });
     }
     Source::new(name, lines)
 }
 
-fn read_file(path: &Path, name: &str, count: Option<usize>) -> Result<Vec<Line>, String> {
-    let failed = |error: io::Error| {
-        format!("{}: cannot be read: {error}; name a JSON Lines file", path.display())
-    };
+fn read_file(path: &Path, name: &str, count: Option<usize>) -> Result<Vec<Line>, InputError> {
+    let failed = |error: io::Error| InputError::UnreadableFile { path: path.into(), source: error };
     let mut file = BufReader::new(File::open(path).map_err(failed)?);
     if !matches!(file.fill_buf().map_err(failed)?, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
         return read_lines(file, name, count);
@@ -84,7 +85,7 @@ fn read_file(path: &Path, name: &str, count: Option<usize>) -> Result<Vec<Line>,
     file.take(u64::try_from(MAX_UTF_16).unwrap_or(0)).read_to_end(&mut bytes).map_err(failed)?;
     match decoded(&bytes) {
         Ok(text) if bytes.len() < MAX_UTF_16 => read_lines(text.as_bytes(), name, count),
-        _ => Err(format!("{name}: the UTF-16 text is invalid or too long; save it as UTF-8")),
+        _ => Err(InputError::Utf16 { name: name.into() }),
     }
 }
 
@@ -93,7 +94,7 @@ fn read_lines(
     mut from: impl BufRead,
     name: &str,
     count: Option<usize>,
-) -> Result<Vec<Line>, String> {
+) -> Result<Vec<Line>, InputError> {
     let mut lines = Vec::new();
     let mut bytes = Vec::new();
     let (mut number, mut blank) = (0, 0);
@@ -103,9 +104,9 @@ fn read_lines(
         let mut line = (&mut from).take(u64::try_from(MAX_LINE).unwrap_or(0));
         match line.read_until(b'\n', &mut bytes) {
             Ok(0) => break,
-            Ok(MAX_LINE) => return Err(format!("{name}:{number}: {}", too_large())),
+            Ok(MAX_LINE) => return Err(InputError::TooLarge.at(format!("{name}:{number}"))),
             Ok(_) => {}
-            Err(error) => return Err(format!("{name}: cannot be read: {error}")),
+            Err(error) => return Err(InputError::Read { name: name.into(), source: error }),
         }
         let mut text = bytes.strip_suffix(b"\n").unwrap_or(&bytes);
         text = text.strip_suffix(b"\r").unwrap_or(text);
@@ -115,14 +116,10 @@ fn read_lines(
         if str::from_utf8(text).is_ok_and(|text| text.trim().is_empty()) {
             blank += bytes.len();
             if blank > MAX_BLANK {
-                return Err(format!(
-                    "{name}:{number}: there are too many empty lines; remove them"
-                ));
+                return Err(InputError::EmptyLines { name: name.into(), number });
             }
         } else if lines.len() == MAX_COUNT && count.is_none() {
-            return Err(format!(
-                "{name}: expected 1 to {MAX_COUNT} inputs, found more; set --count"
-            ));
+            return Err(InputError::TooManyLines { name: name.into() });
         } else {
             lines.push(Line { number, bytes: text.into() });
         }

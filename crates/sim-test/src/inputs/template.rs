@@ -7,6 +7,7 @@ use seedlog::config::suggestion;
 use seedlog::ids::TopicName;
 use strum::{EnumString, VariantNames};
 
+use super::error::{InputError, PlaceholderError};
 use super::to_i64;
 use super::tokens::{token_number, uuid};
 
@@ -83,11 +84,13 @@ fn unhex(text: &str) -> Option<Vec<u8>> {
 }
 
 /// Parses the text between two braces. Returns `None` if it is not a placeholder.
-fn parse_part(text: &str, topics: &[TopicName]) -> Result<Option<Part>, String> {
+fn parse_part(text: &str, topics: &[TopicName]) -> Result<Option<Part>, PlaceholderError> {
     let (name, argument) = text.split_once(':').map_or((text, None), |(name, it)| (name, Some(it)));
     let literal = match (name, argument) {
-        ("hex", Some(digits)) => Some(unhex(digits).ok_or("write it like {hex:00ff}")?),
-        ("env", Some(name)) => Some(std::env::var(name).map_err(|_| "set that variable")?.into()),
+        ("hex", Some(digits)) => Some(unhex(digits).ok_or(PlaceholderError::Hex)?),
+        ("env", Some(name)) => {
+            Some(std::env::var(name).map_err(|_| PlaceholderError::UnsetVariable)?.into())
+        }
         _ => None,
     };
     let (topic, name) = name.rsplit_once('.').map_or((None, name), |(it, name)| (Some(it), name));
@@ -98,14 +101,20 @@ fn parse_part(text: &str, topics: &[TopicName]) -> Result<Option<Part>, String> 
             return Ok(None);
         }
         let known: Vec<&str> = topics.iter().map(|it| &**it).collect();
-        return Err(format!("{topic} is not an input; {}", suggestion(topic, &known)));
+        return Err(PlaceholderError::UnknownTopic {
+            topic: topic.into(),
+            hint: suggestion(topic, &known),
+        });
     }
     let notation = match argument {
         None => Notation::Text,
         Some(given) => {
             let known = variable.notations();
             let notation = given.parse().ok().filter(|_| known.contains(&given));
-            notation.ok_or_else(|| format!("the formats of {name} are {}", known.join(", ")))?
+            notation.ok_or_else(|| PlaceholderError::Notation {
+                name: name.into(),
+                known: known.join(", "),
+            })?
         }
     };
     Ok(Some(Part::Variable { variable, notation, topic: index }))
@@ -151,11 +160,12 @@ impl Template {
     }
 
     /// Parses a template. `topics` are the input topics.
-    pub fn parse(text: &str, topics: &[TopicName]) -> Result<Template, String> {
+    pub fn parse(text: &str, topics: &[TopicName]) -> Result<Template, InputError> {
         let (mut parts, mut copied) = (Vec::new(), 0);
         for span in braced(text) {
             let part = parse_part(&text[span.start + 1..span.end - 1], topics);
-            if let Some(part) = part.map_err(|error| format!("{}: {error}", &text[span.clone()]))? {
+            let part = part.map_err(|error| InputError::from(error).at(&text[span.clone()]))?;
+            if let Some(part) = part {
                 parts.extend([Part::Literal(text[copied..span.start].into()), part]);
                 copied = span.end;
             }

@@ -9,7 +9,8 @@ use crate::spec::tests::{spec, test_of};
 use crate::spec::{Framing, Spec};
 
 fn build(spec: Spec) -> Result<Inputs, String> {
-    super::build(&test_of(spec)?, &Workspace::new(|| false)?)
+    super::build(&test_of(spec)?, &Workspace::new(|| false).unwrap())
+        .map_err(|error| error.to_string())
 }
 
 fn command(text: &str) -> Spec {
@@ -28,7 +29,7 @@ fn text(inputs: &Inputs, number: usize) -> String {
 }
 
 fn with_files(files: &[(&str, &[u8])], spec: Spec) -> Result<Inputs, String> {
-    let workspace = Workspace::new(|| false)?;
+    let workspace = Workspace::new(|| false).unwrap();
     for (name, bytes) in files {
         std::fs::write(workspace.directory.join(name), bytes).unwrap();
     }
@@ -95,7 +96,9 @@ fn a_line_changes_only_in_its_token() {
         line.replace_range(replaced, &format!("{before}T{after}"));
         assert_eq!(line, expected);
     }
-    assert!(json::find_field(r#"{"a":1}"#, "a.b").unwrap_err().contains("not an object"));
+    assert!(
+        json::find_field(r#"{"a":1}"#, "a.b").unwrap_err().to_string().contains("not an object")
+    );
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use seedlog_isolation::Network;
 
-use super::{replace_file, shell};
+use super::{ProcessError, replace_file, shell};
 use crate::secrets::VARIABLE_PREFIX;
 use crate::spec::{Test, Transport};
 
@@ -111,7 +111,7 @@ impl Parameters {
     }
 
     /// Writes the files of `--template` to `{dir}`.
-    pub fn render_templates(&self, test: &Test) -> Result<(), String> {
+    pub fn render_templates(&self, test: &Test) -> Result<(), ProcessError> {
         for template in &test.templates {
             let (draft, path) = (self.temporary.join("draft"), self.directory.join(&template.name));
             replace_file(&path, &draft, self.fill(&template.text).as_bytes())?;
@@ -145,7 +145,7 @@ impl Parameters {
     }
 
     /// Sets the environment of a command.
-    pub(super) fn export(&self, command: &mut Command, test: &Test) -> Result<(), String> {
+    pub(super) fn export(&self, command: &mut Command, test: &Test) -> Result<(), ProcessError> {
         for (name, _) in std::env::vars_os() {
             if is_spring_alias(&name.to_string_lossy()) {
                 command.env(name, &self.bootstrap);
@@ -204,12 +204,14 @@ impl Parameters {
 
     /// Returns the options of a JVM, and creates its temporary directory. Each instance has its
     /// own, because the default `state.dir` of Kafka Streams is in it.
-    fn java_options(&self) -> Result<OsString, String> {
+    fn java_options(&self) -> Result<OsString, ProcessError> {
         let mut directory = self.temporary.clone();
         if let Some(number) = self.instance {
             directory.push(format!("instance-{number}"));
-            std::fs::create_dir_all(&directory)
-                .map_err(|error| format!("cannot create {}: {error}", directory.display()))?;
+            std::fs::create_dir_all(&directory).map_err(|error| ProcessError::Directory {
+                path: directory.clone(),
+                source: error,
+            })?;
         }
         let mut path = directory.display().to_string();
         if path.contains(|it: char| it.is_whitespace() || it == '"' || it == '\'') {

@@ -3,6 +3,7 @@
 mod addresses;
 mod descendants;
 mod environment;
+mod error;
 mod group;
 mod log;
 mod overlay;
@@ -30,10 +31,12 @@ use tokio::signal::unix::{SignalKind, signal};
 pub use self::addresses::Endpoint;
 use self::descendants::Tracker;
 pub use self::environment::{Parameters, preset_variables, with_variables};
+use self::error::CommandFailure;
+pub use self::error::ProcessError;
 pub use self::group::Group;
 pub use self::log::Log;
 pub use self::sockets::{Peer, SocketWatcher, client_user};
-pub use self::user_postgres::{UserPostgres, inherited_variables};
+pub use self::user_postgres::{DirectAddress, UserPostgres, inherited_variables};
 use crate::spec::Test;
 
 /// Cleans up when its input ends, which also happens when this process is killed. The last line
@@ -92,7 +95,7 @@ pub struct Script<'a> {
 
 impl<'a> Script<'a> {
     /// Starts the command. [`Group::output`] returns its stdout.
-    pub fn start(&self) -> Result<Group<'a>, String> {
+    pub fn start(&self) -> Result<Group<'a>, ProcessError> {
         let mut group =
             self.workspace.start_shell(self.command, self.test, Some(&self.parameters))?;
         group.capture(MAX_STDOUT);
@@ -108,22 +111,21 @@ pub struct ParsedOutput<T> {
 }
 
 impl Workspace {
-    pub fn new(is_interrupted: fn() -> bool) -> Result<Workspace, String> {
+    pub fn new(is_interrupted: fn() -> bool) -> Result<Workspace, ProcessError> {
         raise_file_limit();
         let nanos = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
         let directory =
             std::env::temp_dir().join(format!("seedlog-{}-{nanos}", std::process::id()));
         let directory = std::path::absolute(&directory).unwrap_or(directory);
         let created = std::fs::DirBuilder::new().mode(0o700).create(&directory);
-        created.map_err(|error| {
-            format!("cannot create {}: {error}; set TMPDIR", directory.display())
-        })?;
+        created
+            .map_err(|error| ProcessError::Workspace { path: directory.clone(), source: error })?;
         let tracker = Tracker::new(nanos);
         let mut command = Command::new("/bin/sh");
         command.args(["-c", CLEANER, "sh"]).arg(&directory).arg(tracker.pattern()).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         let child = descendants::spawn_untagged(&mut command)
-            .map_err(|error| format!("cannot run /bin/sh: {error}"))?;
+            .map_err(|error| ProcessError::Shell { source: error })?;
         let cleaner = Mutex::new(Cleaner { child, groups: BTreeSet::new() });
         Ok(Workspace { directory, cleaner, tracker, is_interrupted })
     }
@@ -145,7 +147,7 @@ impl Workspace {
         words: &[String],
         test: &Test,
         parameters: &Parameters,
-    ) -> Result<Group<'_>, String> {
+    ) -> Result<Group<'_>, ProcessError> {
         let directory = &overlay::working_directory(test, parameters)?;
         let is_script = shell::is_script(words, directory);
         let parameters = Some(parameters);
@@ -157,12 +159,12 @@ impl Workspace {
         command: &str,
         test: &Test,
         parameters: Option<&Parameters>,
-    ) -> Result<Group<'_>, String> {
+    ) -> Result<Group<'_>, ProcessError> {
         let (words, directory) = (&[command.to_owned()], &test.directory);
         self.start(&Launch { words, is_script: true, captures: true, directory, parameters }, test)
     }
 
-    fn start(&self, launch: &Launch<'_>, test: &Test) -> Result<Group<'_>, String> {
+    fn start(&self, launch: &Launch<'_>, test: &Test) -> Result<Group<'_>, ProcessError> {
         let value_of = |name: &str| match launch.parameters {
             Some(parameters) => parameters.value_of(name),
             None => environment::variable(name),
@@ -195,13 +197,10 @@ impl Workspace {
             drop(command);
             Ok(Group::new(self, spawned, reader, test.secrets.clone(), clock))
         };
-        spawn().map_err(|error| {
-            let mut location = String::new();
-            if launch.directory != Path::new(".") {
-                location = format!(" in {}", launch.directory.display());
-            }
-            let program = test.redact(&words[0]);
-            format!("cannot run {program:?}{location}: {error}; check the command")
+        spawn().map_err(|source| ProcessError::Spawn {
+            program: test.redact(&words[0]),
+            directory: launch.directory.into(),
+            source,
         })
     }
 
@@ -212,7 +211,7 @@ impl Workspace {
         command: &str,
         test: &Test,
         read: impl FnOnce(&mut ChildStdout) -> ParsedOutput<T> + Send + 'static,
-    ) -> Result<T, String> {
+    ) -> Result<T, ProcessError> {
         let mut group = self.start_shell(command, test, None)?;
         let mut stdout = group.take_stdout();
         let mut reader = Some(thread::spawn(move || read(&mut stdout)));
@@ -239,20 +238,22 @@ impl Workspace {
         name: &str,
         group: &mut Group<'_>,
         mut poll: impl FnMut(&mut Group<'_>) -> Option<Result<T, ExitStatus>>,
-    ) -> Result<T, String> {
+    ) -> Result<T, ProcessError> {
         let deadline = Instant::now() + COMMAND_TIMEOUT;
         let reason = loop {
             match poll(group) {
                 Some(Ok(value)) => return Ok(value),
-                Some(Err(status)) => break describe(status),
-                None if (self.is_interrupted)() => break "was interrupted".into(),
-                None if Instant::now() > deadline => {
-                    break format!("did not end within {} s", COMMAND_TIMEOUT.as_secs());
-                }
+                Some(Err(status)) => break CommandFailure::Exited(status),
+                None if (self.is_interrupted)() => break CommandFailure::Interrupted,
+                None if Instant::now() > deadline => break CommandFailure::TimedOut,
                 None => thread::sleep(POLL_INTERVAL),
             }
         };
-        Err(format!("{name}: the command {reason}{}", group.log.error_suffix()))
+        Err(ProcessError::Failed {
+            name: name.into(),
+            reason,
+            last_output: group.log.error_suffix(),
+        })
     }
 }
 
@@ -263,9 +264,9 @@ impl Drop for Workspace {
 }
 
 /// Writes a draft and renames it, so that no command reads a part of the file.
-pub fn replace_file(path: &Path, draft: &Path, bytes: &[u8]) -> Result<(), String> {
+pub fn replace_file(path: &Path, draft: &Path, bytes: &[u8]) -> Result<(), ProcessError> {
     let written = std::fs::write(draft, bytes).and_then(|()| std::fs::rename(draft, path));
-    written.map_err(|error| format!("cannot write {}: {error}", path.display()))
+    written.map_err(|error| ProcessError::Write { path: path.into(), source: error })
 }
 
 /// Raises the soft limit of open files, because every trial has its own listeners and connections.

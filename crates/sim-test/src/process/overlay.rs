@@ -7,7 +7,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use super::Parameters;
+use super::{Parameters, ProcessError};
 use crate::spec::Test;
 
 /// The parents that are linked too, for paths such as `../venv/bin/python`.
@@ -16,7 +16,7 @@ const PARENTS: usize = 3;
 const MAX_PARENT_ENTRIES: usize = 500;
 
 /// Returns the working directory of the application, and creates it if the trial needs its own.
-pub fn working_directory(test: &Test, parameters: &Parameters) -> Result<PathBuf, String> {
+pub fn working_directory(test: &Test, parameters: &Parameters) -> Result<PathBuf, ProcessError> {
     let mut files = BTreeMap::new();
     for template in &test.templates {
         if let Some(path) = &template.path {
@@ -27,9 +27,8 @@ pub fn working_directory(test: &Test, parameters: &Parameters) -> Result<PathBuf
     if files.is_empty() {
         return Ok(real.clone());
     }
-    create(real, &parameters.temporary.join("overlay"), &files).map_err(|error| {
-        format!("template: cannot link the files of {}: {error}; check its PATH", real.display())
-    })
+    create(real, &parameters.temporary.join("overlay"), &files)
+        .map_err(|error| ProcessError::Overlay { path: real.clone(), source: error })
 }
 
 /// `files` has the file to which each relative path leads.

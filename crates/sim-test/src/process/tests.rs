@@ -27,7 +27,7 @@ impl Fixture {
         Fixture { workspace, test: test_of(spec()).unwrap(), parameters }
     }
 
-    fn run(&self, command: &str) -> Result<String, String> {
+    fn run(&self, command: &str) -> Result<String, super::ProcessError> {
         let Fixture { test, workspace, parameters } = self;
         let mut group =
             Script { test, workspace, command, parameters: parameters.clone() }.start()?;
@@ -81,7 +81,7 @@ fn a_jvm_gets_the_temporary_directory_of_its_instance() {
 
 #[test]
 fn too_much_output_is_a_clear_failure() {
-    let error = Fixture::new().run("cat /dev/zero; true").unwrap_err();
+    let error = Fixture::new().run("cat /dev/zero; true").unwrap_err().to_string();
     assert!(error.contains("wrote too much output: the limit is 64 MiB"), "{error}");
 }
 

@@ -26,7 +26,7 @@ use crate::diagnosis::{Culprit, Diagnosis, Fact, KnownIssue, outline};
 use crate::discovery::TopicChoice;
 use crate::fault::{Class, Fault, describe_all};
 use crate::history::describe_duration;
-use crate::search::{Finding, Reruns, Results};
+use crate::search::{Finding, Reruns, Results, SearchError};
 use crate::secrets::{Redact, Secrets};
 use crate::spec::Test;
 use crate::trial::{End, Finished, Note};
@@ -274,7 +274,7 @@ impl Outcome {
         results: Results,
         is_replay: bool,
         time: Duration,
-    ) -> Result<Outcome, String> {
+    ) -> Result<Outcome, SearchError> {
         let Results { coverage, findings, undecided, sample, .. } = &results;
         let (mut outcome, trial) = match (findings.first(), undecided.first()) {
             (Some(finding), _) => (Outcome::of_finding(test, finding), Some(&finding.trial)),
@@ -323,7 +323,8 @@ impl Outcome {
             }
         }
         if let Some(path) = trial.and_then(|trial| trial.recording.as_ref()) {
-            outcome.session = Some(recording::replay(path, true)?.session);
+            outcome.session =
+                Some(recording::replay(path, true).map_err(SearchError::Recording)?.session);
         }
         Ok(outcome)
     }

@@ -92,7 +92,7 @@ impl Runner<'_> {
         let mut result = self.run(&test, &inputs);
         let is_supported =
             result.as_ref().is_ok_and(|trial| trial.observations.clock.unsupported.is_none());
-        let is_fatal = matches!(result, Err(SearchError::Fatal(_)));
+        let is_fatal = result.as_ref().is_err_and(SearchError::is_fatal);
         if !is_supported && !is_fatal && self.clock.is_simulated() && self.may_start() {
             self.clock = ClockKind::Real;
             result = self.run(&test, &inputs);
@@ -115,14 +115,14 @@ impl Runner<'_> {
         };
         let trial = |_: usize, is_aborted: &dyn Fn() -> bool| {
             run_for_discovery(&context, is_aborted)
-                .map_err(|fatal| super::normal::search_error(&context, &fatal))
+                .map_err(|fatal| super::normal::search_error(&context, fatal))
         };
         let work = Repetition::new(1, &self.console.is_interrupted, &trial);
         let mut finished = None;
         let tick = || (self.console.progress)("discovering the topics of the application");
         scheduler::run(&work, Jobs::ONE, &mut |trial| finished = Some(trial), &tick)?;
         self.starts += 1;
-        finished.ok_or_else(|| SearchError::Fatal("the test was interrupted".into()))
+        finished.ok_or(SearchError::Interrupted)
     }
 
     /// Tries inputs in another form or order, if the application has read some without a result.

@@ -1,18 +1,64 @@
 //! Why a search ends without a verdict.
 
+use seedlog_stores::StoreError;
+
 use super::fallback::Fallback;
+use super::scope::InvalidSkip;
+use crate::cluster::TargetError;
+use crate::dependency::DependencyError;
+use crate::fault::InvalidFault;
+use crate::inputs::InputError;
+use crate::process::{DirectAddress, ProcessError};
+use crate::spec::SpecError;
+use crate::trial::Fatal;
 
 #[derive(Debug, thiserror::Error)]
 pub enum SearchError {
     /// The results so far are discarded, and the test can begin again with the real clock.
     #[error("--clock simulated: {0}; pass --clock real to test in real time")]
     Clock(#[from] Fallback),
+    #[error(transparent)]
+    Spec(#[from] SpecError),
+    #[error(transparent)]
+    Skip(#[from] InvalidSkip),
+    #[error(transparent)]
+    Fault(#[from] InvalidFault),
+    #[error(transparent)]
+    Input(#[from] InputError),
+    #[error(transparent)]
+    Workspace(#[from] ProcessError),
+    #[error(transparent)]
+    Isolation(#[from] seedlog_isolation::Unavailable),
+    #[error(transparent)]
+    Dependency(#[from] DependencyError),
+    #[error(transparent)]
+    DirectAddress(#[from] DirectAddress),
+    #[error(transparent)]
+    Trial(#[from] Fatal),
+    /// A store cannot be prepared before the first trial.
+    #[error(transparent)]
+    Store(StoreError),
+    #[error("--kafka: {0}")]
+    Kafka(#[from] TargetError),
+    /// The recording of a trial cannot be replayed, for this reason.
     #[error("{0}")]
-    Fatal(String),
+    Recording(String),
+    #[error("--replay: the file has no [[test.fault]]; pass it without --replay to search")]
+    NoFaults,
+    #[error(
+        "--kafka: topics are not discovered on a real cluster; name them with --input and \
+         --output, or run the test without --kafka to see them"
+    )]
+    NoTopics,
+    #[error("the test was interrupted")]
+    Interrupted,
+    #[error("a trial panicked, which is a bug in seedlog")]
+    Panicked,
 }
 
-impl From<String> for SearchError {
-    fn from(message: String) -> SearchError {
-        SearchError::Fatal(message)
+impl SearchError {
+    /// Returns whether the test must end, instead of beginning again with the real clock.
+    pub const fn is_fatal(&self) -> bool {
+        !matches!(self, SearchError::Clock(_))
     }
 }

@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use seedlog_sim_run::delivery::counted;
 
-use super::{Console, Undecided, lock};
+use super::{Console, SearchError, Undecided, lock};
 use crate::cluster::Kafka;
 use crate::fault::Fault;
 use crate::report::{Outcome, number};
@@ -17,11 +17,10 @@ pub const PAUSE_CAVEAT: &str = "the instance may have been paused between two re
 pub fn with_cluster(
     options: &KafkaOptions,
     console: &Console<'_>,
-    test: impl FnOnce(&Kafka, &Console<'_>) -> Result<Outcome, String>,
-) -> Result<Outcome, String> {
+    test: impl FnOnce(&Kafka, &Console<'_>) -> Result<Outcome, SearchError>,
+) -> Result<Outcome, SearchError> {
     (console.progress)("connecting to Kafka");
-    let kafka = Kafka::connect(options, console.is_interrupted)
-        .map_err(|reason| format!("--kafka: {reason}"))?;
+    let kafka = Kafka::connect(options, console.is_interrupted)?;
     let cluster =
         format!("{} ({})", options.bootstrap, counted(number(kafka.brokers.len()), "broker"));
     (console.line)(&format!("using Kafka at {cluster}, one trial at a time"));

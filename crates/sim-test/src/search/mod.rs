@@ -40,7 +40,7 @@ use crate::report::{Outcome, describe_baseline};
 use crate::secrets::Secrets;
 use crate::spec::Test;
 use crate::trial::{Context, Finished};
-use error::SearchError;
+pub use error::SearchError;
 use fallback::Fallback;
 pub use measure::{Measurement, measure};
 use monitor::{Monitor, Times};
@@ -176,9 +176,8 @@ struct Search<'a> {
 }
 
 /// Returns the faults of a replay file.
-fn replayed_faults(test: &Test) -> Result<&[Fault], String> {
-    let missing = "--replay: the file has no [[test.fault]]; pass it without --replay to search";
-    let faults = test.spec.fault.as_ref().ok_or(missing)?;
+fn replayed_faults(test: &Test) -> Result<&[Fault], SearchError> {
+    let faults = test.spec.fault.as_ref().ok_or(SearchError::NoFaults)?;
     let processes: Vec<&str> = test.processes.iter().map(|it| &*it.name).collect();
     faults.iter().try_for_each(|fault| validate(&processes, fault))?;
     Ok(faults)
@@ -187,23 +186,22 @@ fn replayed_faults(test: &Test) -> Result<&[Fault], String> {
 fn start_dependencies(
     test: &Test,
     console: &Console<'_>,
-) -> Result<Vec<PreparedStore>, FirstRunError> {
+) -> Result<Vec<PreparedStore>, SearchError> {
     check_services(test)?;
     for note in advice::replaceable_services(test) {
         (console.line)(&format!("note: {note}"));
     }
-    prepare_stores(test, console.progress, console.is_interrupted)
-        .map_err(|error| FirstRunError::Store(error.to_string()))
+    prepare_stores(test, console.progress, console.is_interrupted).map_err(SearchError::Store)
 }
 
 fn protect_user_postgres(
     test: &Test,
     server: Option<&seedlog_postgres::Server>,
     console: &Console<'_>,
-) -> Result<UserPostgres, String> {
+) -> Result<UserPostgres, SearchError> {
     let Some(server) = server else { return Ok(UserPostgres::default()) };
     let servers = UserPostgres::new(test, server.address(), &inherited_variables());
-    servers.check_options(test).map_err(|error| error.to_string())?;
+    servers.check_options(test)?;
     if !servers.redirected.is_empty() {
         let names = Vec::from_iter(servers.redirected.keys().map(String::as_str)).join(", ");
         (console.line)(&format!(
@@ -252,7 +250,7 @@ pub fn search(
     };
     match run_on_cluster(test, is_replay, keeps_cluster, &console, &secrets) {
         Ok(outcome) => Ok(secrets.borrow().redact(outcome).into_inner()),
-        Err(message) => Err(redact(&message).into_inner()),
+        Err(error) => Err(redact(&error.to_string()).into_inner()),
     }
 }
 
@@ -265,14 +263,14 @@ pub fn first_run(test: &Test, console: &Console<'_>) -> Result<Discovery, FirstR
     let secrets = &RefCell::new(test.secrets.clone());
     let redact = |text: String| secrets.borrow().redact(text).into_inner();
     let console = &Console { line: &|_| {}, ..*console };
-    let result = with_context(test, secrets, console, |context, console| {
-        discover::discover(context, console).map_err(|error| error.to_string())
-    });
+    let result = with_context(test, secrets, console, discover::discover);
     let found = match result {
         _ if (console.is_interrupted)() => return Err(FirstRunError::Interrupted),
         Ok(found) => found,
-        Err(FirstRunError::Store(text)) => return Err(FirstRunError::Store(redact(text))),
-        Err(error) => return Err(redact(error.to_string()).into()),
+        Err(SearchError::Store(error)) => {
+            return Err(FirstRunError::Store(redact(error.to_string())));
+        }
+        Err(error) => return Err(FirstRunError::Other(redact(error.to_string()))),
     };
     let has_failed = !found.choice.is_usable || !found.run.has_outputs();
     let obstacle = has_failed.then(|| found.test.secrets.redact(found.obstacle()).into_inner());
@@ -291,15 +289,13 @@ fn run_on_cluster(
     keeps_cluster: bool,
     console: &Console<'_>,
     secrets: &RefCell<Secrets>,
-) -> Result<Outcome, String> {
-    let skipped = &Skipped::parse(&test.options.skip).map_err(|error| error.to_string())?;
+) -> Result<Outcome, SearchError> {
+    let skipped = &Skipped::parse(&test.options.skip)?;
     let replayed = is_replay.then(|| replayed_faults(test)).transpose()?;
     let mode = Mode { skipped, replayed, kafka: None, records: keeps_cluster, secrets };
     let Some(options) = &test.kafka else { return run(test, mode, console) };
     if lacks_topics(test) {
-        let error = "--kafka: topics are not discovered on a real cluster; name them with --input \
-                     and --output, or run the test without --kafka to see them";
-        return Err(error.into());
+        return Err(SearchError::NoTopics);
     }
     kafka::with_cluster(options, console, |cluster, console| {
         let undecided = kafka::impossible_fault(cluster, replayed.unwrap_or_default());
@@ -321,7 +317,7 @@ struct Mode<'a> {
     secrets: &'a RefCell<Secrets>,
 }
 
-fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, String> {
+fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, SearchError> {
     let Mode { kafka, records, secrets, .. } = mode;
     if test.spec.port.is_none() && test.spec.reset.is_none() && test.is_shared() {
         (console.line)(
@@ -329,7 +325,7 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, St
         );
     }
     let started = Instant::now();
-    let outcome = with_context(test, secrets, console, |context, console| {
+    with_context(test, secrets, console, |context, console| {
         let context = &Context { kafka, records, ..*context };
         // Without isolation, a store or a stub implies that no topic is an output.
         let may_have_outputs = test.options.isolate
@@ -342,8 +338,7 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, St
         } else {
             test_topics(context, mode, console, started, None)
         }
-    });
-    outcome.map_err(|error| error.to_string())
+    })
 }
 
 /// Prepares what all trials share, and removes it after some work.
@@ -351,10 +346,10 @@ fn with_context<T>(
     test: &Test,
     secrets: &RefCell<Secrets>,
     console: &Console<'_>,
-    work: impl FnOnce(&Context<'_>, &Console<'_>) -> Result<T, String>,
-) -> Result<T, FirstRunError> {
+    work: impl FnOnce(&Context<'_>, &Console<'_>) -> Result<T, SearchError>,
+) -> Result<T, SearchError> {
     if test.options.isolate {
-        seedlog_isolation::Network::check().map_err(|error| error.to_string())?;
+        seedlog_isolation::Network::check()?;
     }
     let workspace = Workspace::new(console.is_interrupted)?;
     let inputs = crate::inputs::build(test, &workspace)?;
@@ -382,7 +377,7 @@ fn with_context<T>(
         starting: &AtomicUsize::new(0),
         first_write: &Mutex::new(None),
     };
-    Ok(work(&context, console)?)
+    work(&context, console)
 }
 
 fn discover_and_test(
@@ -390,8 +385,8 @@ fn discover_and_test(
     mode: Mode<'_>,
     console: &Console<'_>,
     started: Instant,
-) -> Result<Outcome, String> {
-    let found = discover::discover(context, console).map_err(|error| error.to_string())?;
+) -> Result<Outcome, SearchError> {
+    let found = discover::discover(context, console)?;
     let test = &found.test;
     mode.secrets.replace(test.secrets.clone());
     let is_interrupted = (console.is_interrupted)();
@@ -417,10 +412,10 @@ fn test_topics(
     console: &Console<'_>,
     started: Instant,
     choice: Option<TopicChoice>,
-) -> Result<Outcome, String> {
+) -> Result<Outcome, SearchError> {
     context.inputs.warnings.iter().for_each(|text| (console.line)(&format!("warning: {text}")));
     let adapt::Attempt { inputs, mut results, .. } =
-        run_with_fallback(context, mode, console, started).map_err(|error| error.to_string())?;
+        run_with_fallback(context, mode, console, started)?;
     if let Some(choice) = choice {
         results.add_topics(choice);
     }

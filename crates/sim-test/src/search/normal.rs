@@ -103,13 +103,13 @@ fn may_be_waiting(run: &Finished) -> bool {
 }
 
 /// Attributes a failure to start to the simulated clock, until the real one fails too.
-pub(super) fn search_error(context: &Context<'_>, fatal: &Fatal) -> SearchError {
+pub(super) fn search_error(context: &Context<'_>, fatal: Fatal) -> SearchError {
     let may_fall_back = context.clock.is_simulated() && context.test.options.clock.is_none();
-    let is_start = matches!(fatal, Fatal::Store(error) if error.kind() == StoreErrorKind::Start);
+    let is_start = matches!(&fatal, Fatal::Store(error) if error.kind() == StoreErrorKind::Start);
     if may_fall_back && (is_start || matches!(fatal, Fatal::Clock(_) | Fatal::Dependency(_))) {
         return Fallback::CannotStart(fatal.to_string()).into();
     }
-    SearchError::Fatal(fatal.to_string())
+    SearchError::Trial(fatal)
 }
 
 impl Search<'_> {
@@ -162,7 +162,7 @@ impl Search<'_> {
             let context = Context { clock: clocks[index], ..*context };
             let run =
                 run_without_faults(&context, is_aborted, &|hint| *lock(&latest_hint) = Some(hint));
-            monitor.accept(run.map_err(|fatal| search_error(&context, &fatal))?)
+            monitor.accept(run.map_err(|fatal| search_error(&context, fatal))?)
         };
         let work = Repetition::new(clocks.len(), &should_stop, &trial);
         let (mut runs, printed, started_at) = (Vec::new(), Mutex::new(Vec::new()), Instant::now());

@@ -137,9 +137,8 @@ struct Ended {
 }
 
 fn run_task<W: Work>(work: &W, task: W::Task) -> Result<Finished, SearchError> {
-    std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| work.run(task))).unwrap_or_else(|_| {
-        Err(SearchError::Fatal("a trial panicked, which is a bug in seedlog".into()))
-    })
+    std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| work.run(task)))
+        .unwrap_or_else(|_| Err(SearchError::Panicked))
 }
 
 /// Runs trials until none is running and none can start. Passes each to `done`, and calls `tick`
@@ -191,7 +190,7 @@ pub fn run<W: Work>(
                     Err(error) => {
                         work.cancel();
                         // A fallback must not hide harm to the user's systems.
-                        if !matches!(result, Err(SearchError::Fatal(_))) {
+                        if !result.as_ref().is_err_and(SearchError::is_fatal) {
                             result = Err(error);
                         }
                     }

@@ -22,6 +22,7 @@ use serde_json::Value;
 pub use self::command::{Found, Scanner, Syntax, variables};
 pub use self::names::names_secret;
 use self::names::{Sensitivity, is_public_value};
+pub use self::passwords::UnreadableFile;
 use self::text::Source;
 
 /// What is shown instead of a secret.

@@ -8,7 +8,7 @@ use super::{Server, Source};
 use crate::cluster::Cluster;
 use crate::history::{History, Submission};
 use crate::inputs::{Input, Inputs};
-use crate::process::{COMMAND_TIMEOUT, Group, Script, describe};
+use crate::process::{COMMAND_TIMEOUT, Group, ProcessError, Script, describe};
 
 struct Running<'a> {
     group: Group<'a>,
@@ -28,10 +28,10 @@ impl<'a> CommandSource<'a> {
         CommandSource { script, inputs, bursts: VecDeque::new(), running: None }
     }
 
-    fn start(&mut self, inputs: Vec<Input>, now: Instant) -> Result<Running<'a>, String> {
+    fn start(&mut self, inputs: Vec<Input>, now: Instant) -> Result<Running<'a>, ProcessError> {
         let path = self.script.parameters.temporary.join("burst");
         std::fs::write(&path, self.inputs.lines_of(&inputs))
-            .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+            .map_err(|source| ProcessError::Write { path: path.clone(), source })?;
         self.script.parameters.stdin = Some(path);
         Ok(Running { group: self.script.start()?, deadline: now + COMMAND_TIMEOUT, inputs })
     }
@@ -47,7 +47,7 @@ impl Source for CommandSource<'_> {
         cluster: &dyn Cluster,
         history: &mut History,
         servers: &[Server],
-    ) -> Result<(), String> {
+    ) -> Result<(), ProcessError> {
         if let Some(Running { group, deadline, inputs }) = &mut self.running {
             let submission = match group.output() {
                 Some((status, _)) if status.success() => {

@@ -19,6 +19,7 @@ use crate::event::Instance;
 use crate::history::{Destination, Fields, History, Submission};
 use crate::inputs::{Header, Input, Inputs};
 use crate::lineage::Side;
+use crate::process::ProcessError;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the body of a response may take, which only IDs and error messages need.
@@ -173,7 +174,16 @@ struct Response {
     body: Vec<u8>,
 }
 
-fn read_head(from: &mut impl Read) -> Result<Response, &'static str> {
+/// Why a request has no response.
+#[derive(Debug, thiserror::Error)]
+enum ResponseError {
+    #[error("lost its connection before a response")]
+    Closed,
+    #[error("got a response that is not plain HTTP/1.1")]
+    NotHttp,
+}
+
+fn read_head(from: &mut impl Read) -> Result<Response, ResponseError> {
     let (mut bytes, mut chunk) = (Vec::new(), [0; 4_096]);
     loop {
         let mut headers = [httparse::EMPTY_HEADER; 200];
@@ -195,10 +205,10 @@ fn read_head(from: &mut impl Read) -> Result<Response, &'static str> {
                 match from.read(&mut chunk).map_err(|error| error.kind()) {
                     Ok(length @ 1..) => bytes.extend(&chunk[..length]),
                     Err(ErrorKind::Interrupted) => {}
-                    Ok(_) | Err(_) => return Err("lost its connection before a response"),
+                    Ok(_) | Err(_) => return Err(ResponseError::Closed),
                 }
             }
-            _ => return Err("got a response that is not plain HTTP/1.1"),
+            _ => return Err(ResponseError::NotHttp),
         }
     }
 }
@@ -249,7 +259,7 @@ fn call(
     let _ = stream.write_all(request);
     let Response { status, headers, mut body } = match read_head(&mut stream) {
         Ok(response) => response,
-        Err(reason) => return Outcome::Failed(reason.into()),
+        Err(reason) => return Outcome::Failed(reason.to_string()),
     };
     let received = clock.now();
     let _hold = clock.hold();
@@ -285,7 +295,7 @@ impl Source for HttpSource<'_> {
         cluster: &dyn Cluster,
         history: &mut History,
         servers: &[Server],
-    ) -> Result<(), String> {
+    ) -> Result<(), ProcessError> {
         let now = cluster.now();
         for (index, queue) in self.queues.values_mut().enumerate() {
             if let Some(request) = &mut queue.request

@@ -13,7 +13,7 @@ use crate::cluster::Cluster;
 use crate::event::Instance;
 use crate::history::History;
 use crate::inputs::Input;
-use crate::process::Group;
+use crate::process::{Group, ProcessError};
 
 /// A running instance that accepts connections.
 #[derive(Clone, Debug)]
@@ -27,7 +27,7 @@ pub trait Source {
     fn send(&mut self, cluster: &mut dyn Cluster, inputs: Vec<Input>);
 
     /// Continues to send, and records the results.
-    fn poll(&mut self, _: &dyn Cluster, _: &mut History, _: &[Server]) -> Result<(), String> {
+    fn poll(&mut self, _: &dyn Cluster, _: &mut History, _: &[Server]) -> Result<(), ProcessError> {
         Ok(())
     }
 

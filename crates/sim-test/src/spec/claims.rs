@@ -3,9 +3,8 @@
 use seedlog_sim_cluster::scenario::claims::{self, ClaimKind, Scope};
 
 use super::Spec;
+use super::error::SpecError;
 use crate::claim::{Claim, Kind};
-
-pub const STUCK_BOUND: &str = "the only bound is 0; to allow it, pass --skip stuck";
 
 /// The values of `--claim`.
 #[derive(Default)]
@@ -16,16 +15,16 @@ pub struct Options {
     pub overrides: Vec<String>,
 }
 
-pub fn options(spec: &Spec) -> Result<Options, String> {
+pub fn options(spec: &Spec) -> Result<Options, SpecError> {
     let mut options = Options::default();
     for claim in &spec.claim {
-        let invalid = || format!("claim {claim:?}: write it like lost=0");
+        let invalid = || SpecError::ClaimSyntax { claim: claim.into() };
         let (name, bound) = claim.split_once('=').ok_or_else(invalid)?;
         if name.trim() == Kind::Changed.key() {
             options.changed = Some(bound.trim().parse().map_err(|_| invalid())?);
         } else if name.trim() == Kind::Stuck.key() {
             if bound.trim() != "0" {
-                return Err(format!("claim {claim:?}: {STUCK_BOUND}"));
+                return Err(SpecError::StuckBound.at(format!("claim {claim:?}")));
             }
         } else {
             options.overrides.push(format!("claims.{claim}"));
@@ -38,7 +37,7 @@ pub fn combine(
     scenario: &[claims::Claim],
     changed: Option<u64>,
     skipped: &[String],
-) -> Result<Vec<Claim>, String> {
+) -> Result<Vec<Claim>, SpecError> {
     const KINDS: [(ClaimKind, Kind); 4] = [
         (ClaimKind::Lost, Kind::Lost),
         (ClaimKind::Doubled, Kind::Duplicated),
@@ -49,10 +48,7 @@ pub fn combine(
     for claim in scenario {
         let found = KINDS.into_iter().find(|(kind, _)| *kind == claim.harm);
         let Some((_, kind)) = found.filter(|_| claim.whose == Scope::Everybodys) else {
-            return Err(format!(
-                "sim test cannot judge the claim {claim}; use lost, duplicated, reordered, \
-                 changed or stuck"
-            ));
+            return Err(SpecError::UnsupportedClaim { claim: claim.to_string() });
         };
         all.push(Claim { kind, max: claim.most });
     }

@@ -7,6 +7,7 @@ use std::path::Path;
 use seedlog_sim_run::run::shell_word;
 use serde::Serialize;
 
+use super::error::SpecError;
 use super::stores::placeholders;
 use super::{Process, SearchOptions, Spec, Test, is_url};
 use crate::claim::Kind;
@@ -71,7 +72,7 @@ pub fn find_secrets(
     spec: &Spec,
     options: &SearchOptions,
     directory: &Path,
-) -> Result<Secrets, String> {
+) -> Result<Secrets, SpecError> {
     let scanner = Scanner::new(placeholders(spec, options));
     let mut values = Vec::new();
     for command in commands(&mut spec.clone(), directory) {
@@ -79,11 +80,7 @@ pub fn find_secrets(
         values.extend(found.into_iter().map(|found| found.secret));
         for name in secrets::variables(command.words) {
             let Ok(value) = std::env::var(name) else {
-                return Err(format!(
-                    "{}: the environment variable {name} is not set; set it to the value of \
-                     {{env:{name}}}",
-                    command.label
-                ));
+                return Err(SpecError::UnsetSecret { option: command.label, name: name.into() });
             };
             // In a record, the name of the field decides.
             if command.syntax != Syntax::Record {
@@ -92,9 +89,8 @@ pub fn find_secrets(
         }
     }
     for name in secrets::variables(options.scram_password.as_slice()) {
-        std::env::var(name).map_err(|_| {
-            format!("scram-password: the environment variable {name} is not set; set it")
-        })?;
+        std::env::var(name)
+            .map_err(|_| SpecError::UnsetVariable { variable: name.into() }.at("scram-password"))?;
     }
     values.extend(options.scram_password.iter().map(|given| with_variables(given).into()));
     Ok(Secrets::new(values))
@@ -141,10 +137,10 @@ impl Test {
     }
 
     /// Adds the passwords with which the application may log in.
-    pub(super) fn add_passwords(&mut self) -> Result<(), String> {
+    pub(super) fn add_passwords(&mut self) -> Result<(), SpecError> {
         for file in &self.options.password_file {
             let path = self.directory.join(file);
-            self.secrets.add_password_file(&path).map_err(|error| error.to_string())?;
+            self.secrets.add_password_file(&path)?;
         }
         for template in &self.templates {
             self.secrets.add_passwords_in(&with_variables(&template.text));

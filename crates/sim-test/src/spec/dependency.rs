@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 use seedlog_stores::POSTGRES;
 use serde::{Deserialize, Serialize};
 
+use super::error::{AddressError, RouteError, SpecError};
 use super::{Spec, Test, is_name};
 use crate::call::TableName;
 use crate::history::Name;
@@ -75,21 +76,21 @@ impl Route {
         is_match.then_some(pattern)
     }
 
-    fn check(&self, services: &[Service]) -> Result<(), &'static str> {
+    fn check(&self, services: &[Service]) -> Result<(), RouteError> {
         let backends = || services.iter().filter(|it| self.is_for(&it.name)).map(|it| &it.backend);
         if self.request.split_once(' ').is_none_or(|(method, path)| {
             !is_name(method) || !path.starts_with('/') || path.contains(['?', ' ', '{'])
         }) {
-            Err("write the request like \"POST /orders/*/charges\", without a query")
+            Err(RouteError::Request)
         } else if backends().all(|backend| matches!(backend, Backend::Tcp(_))) {
-            Err("its service is not in `http`; add it there")
+            Err(RouteError::UnknownService)
         } else if self.has_response() && !backends().any(|backend| matches!(backend, Backend::Stub))
         {
-            Err("the responses of this service come from its URL; set only `effect` or `failure`")
+            Err(RouteError::NotAStub)
         } else if self.status.is_some_and(|status| !(200..600).contains(&status)) {
-            Err("the status must be 200 to 599")
+            Err(RouteError::Status)
         } else if self.headers.iter().any(|it| !is_name(it.0) || it.1.contains(char::is_control)) {
-            Err("a header needs a name such as Content-Type, and a value of one line")
+            Err(RouteError::Header)
         } else {
             Ok(())
         }
@@ -103,31 +104,28 @@ pub fn is_url(postgres: &str) -> bool {
 
 pub fn resolve(
     address: &str,
-    example: &str,
+    example: &'static str,
     allows_remote: bool,
-) -> Result<Vec<SocketAddr>, String> {
+) -> Result<Vec<SocketAddr>, AddressError> {
     let parts = address.rsplit_once(':').filter(|(host, port)| {
         !host.is_empty() && !host.contains(['@', '/']) && port.parse::<u16>().is_ok()
     });
-    let (host, _) =
-        parts.ok_or(format!("expected a host and a port such as {example}, and no user"))?;
+    let (host, _) = parts.ok_or(AddressError::Syntax { example })?;
     let is_local = host.eq_ignore_ascii_case("localhost")
         || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|it| it.is_loopback());
     if !is_local && !allows_remote {
-        return Err(format!(
-            "{host:?} is not a loopback address, and the application would write to it; pass \
-             --allow-remote"
-        ));
+        return Err(AddressError::Remote { host: host.into() });
     }
     let found = address.to_socket_addrs();
-    Ok(found.map_err(|error| format!("cannot resolve {host:?}: {error}"))?.collect())
+    Ok(found
+        .map_err(|error| AddressError::Unresolved { host: host.into(), source: error })?
+        .collect())
 }
 
-fn mock(url: &str, allows_remote: bool) -> Result<Backend, String> {
+fn mock(url: &str, allows_remote: bool) -> Result<Backend, AddressError> {
     let rest = url.strip_prefix("http://");
     let rest = rest.filter(|it| it.bytes().all(|it| it.is_ascii_graphic() && !b"?#".contains(&it)));
-    let rest =
-        rest.ok_or("expected a URL such as http://localhost:8080, without TLS or a query")?;
+    let rest = rest.ok_or(AddressError::Url)?;
     let (host, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
     let port = if host.ends_with(']') || !host.contains(':') { ":80" } else { "" };
     let addresses = resolve(&format!("{host}{port}"), "localhost:8080", allows_remote)?;
@@ -152,7 +150,7 @@ impl Spec {
         self.http.iter().chain(&self.tcp).filter_map(|given| given.split('=').next())
     }
 
-    pub(super) fn services(&self) -> Result<Vec<Service>, String> {
+    pub(super) fn services(&self) -> Result<Vec<Service>, SpecError> {
         let mut services: Vec<Service> = Vec::new();
         for (index, given) in self.http.iter().chain(&self.tcp).enumerate() {
             let is_http = index < self.http.len();
@@ -167,23 +165,24 @@ impl Spec {
                 Some(to) if is_name(name) => {
                     resolve(&to, "localhost:6379", self.allow_remote).map(Backend::Tcp)
                 }
-                Some(_) | None => return Err(format!("{option}: write it like {example}")),
+                Some(_) | None => return Err(SpecError::ServiceSyntax { option, example }),
             };
             let is_reserved =
                 PLACEHOLDERS.contains(&name) || [POSTGRES.name, "http"].contains(&name);
             if is_reserved || services.iter().any(|other| *other.name == *name) {
-                return Err(format!("{option}: the name {name} is in use; choose another"));
+                return Err(SpecError::ServiceName { option, name: name.into() });
             }
-            let backend = backend.map_err(|error| format!("{option} {name}: {error}"))?;
+            let backend =
+                backend.map_err(|error| SpecError::from(error).at(format!("{option} {name}")))?;
             services.push(Service { name: name.into(), backend });
         }
         for route in &self.route {
             route
                 .check(&services)
-                .map_err(|error| format!("route {:?}: {error}", route.request))?;
+                .map_err(|error| SpecError::from(error).at(format!("route {:?}", route.request)))?;
         }
         if self.idempotency_header.as_ref().is_some_and(|name| !is_name(name)) {
-            return Err("idempotency-header: expected a name such as X-Request-Id".into());
+            return Err(SpecError::IdempotencyHeader);
         }
         Ok(services)
     }
@@ -191,7 +190,7 @@ impl Spec {
 
 impl Test {
     /// Combines `--http-failure` with the routes that have the key `failure`.
-    pub(super) fn add_failing_routes(&mut self) -> Result<(), String> {
+    pub(super) fn add_failing_routes(&mut self) -> Result<(), SpecError> {
         for given in &self.options.http_failure {
             let (request, failure) = given.split_once('=').unwrap_or((given, BULK_FAILURE));
             let route = Route {
@@ -201,7 +200,7 @@ impl Test {
             };
             route
                 .check(&self.services)
-                .map_err(|error| format!("http-failure {request:?}: {error}"))?;
+                .map_err(|error| SpecError::from(error).at(format!("http-failure {request:?}")))?;
             self.failing_routes.push(route);
         }
         let routes = self.spec.route.iter().filter(|route| route.failure.is_some());

@@ -8,6 +8,7 @@ use std::path::{Component, Path, PathBuf};
 use seedlog::config::{is_misspelled, suggestion};
 use seedlog_sim_cluster::scenario::text::decoded;
 
+use super::error::SpecError;
 use super::{SearchOptions, Spec, stores};
 use crate::process::shell::{PLACEHOLDERS, placeholder};
 
@@ -40,7 +41,7 @@ impl<'a> TemplateArgument<'a> {
     }
 }
 
-fn relative_path(target: &str) -> Result<PathBuf, String> {
+fn relative_path(target: &str) -> Result<PathBuf, SpecError> {
     let parts = Path::new(target).components().filter(|part| *part != Component::CurDir);
     let path: PathBuf = parts.collect();
     if path.file_name().is_some()
@@ -48,21 +49,18 @@ fn relative_path(target: &str) -> Result<PathBuf, String> {
     {
         return Ok(path);
     }
-    Err(format!(
-        "template: {target:?} is not a path inside the working directory; write it like \
-         config/app.yaml=test.yaml"
-    ))
+    Err(SpecError::TemplateTarget { target: target.into() })
 }
 
 /// Fails if a line has a misspelled placeholder, or refers to a variable that is not set.
-fn check_placeholders(spec: &Spec, options: &SearchOptions, line: &str) -> Result<(), String> {
+fn check_placeholders(spec: &Spec, options: &SearchOptions, line: &str) -> Result<(), SpecError> {
     // Short names are too close to the words that a file may use for other purposes.
     let long = ["bootstrap", "registry", "http-port", "broker-host", "broker-port"];
     let chosen = stores::chosen(spec, options);
     for name in line.match_indices('{').filter_map(|(at, _)| placeholder(line, at)) {
         if let Some(variable) = name.strip_prefix("env:") {
             std::env::var(variable)
-                .map_err(|_| format!("the environment variable {variable} is not set; set it"))?;
+                .map_err(|_| SpecError::UnsetVariable { variable: variable.into() })?;
         } else if PLACEHOLDERS.contains(&name)
             || stores::placeholders(spec, options).contains(&name.into())
         {
@@ -71,23 +69,23 @@ fn check_placeholders(spec: &Spec, options: &SearchOptions, line: &str) -> Resul
             chosen.iter().find(|store| name.starts_with(store.product.option))
         {
             let known = store.product.placeholders.join("}, {");
-            return Err(format!("{{{name}}} is not a placeholder; use one of {{{known}}}"));
+            return Err(SpecError::StorePlaceholder { name: name.into(), known });
         } else if is_misspelled(&name.to_lowercase(), &long) {
             let hint = suggestion(&name.to_lowercase(), &PLACEHOLDERS);
-            return Err(format!("{{{name}}} is not a placeholder; {hint}"));
+            return Err(SpecError::Placeholder { name: name.into(), hint });
         }
     }
     Ok(())
 }
 
-pub fn check_variables(spec: &Spec, options: &SearchOptions) -> Result<(), String> {
+pub fn check_variables(spec: &Spec, options: &SearchOptions) -> Result<(), SpecError> {
     for assignment in spec.env.iter().chain(spec.process.iter().flat_map(|it| &it.env)) {
         match assignment.split_once('=') {
             Some((name, value)) if !name.is_empty() && !assignment.contains('\0') => {
                 check_placeholders(spec, options, value)
-                    .map_err(|error| format!("env {name:?}: {error}"))?;
+                    .map_err(|error| error.at(format!("env {name:?}")))?;
             }
-            Some(_) | None => return Err("env: write it like KAFKA_HOSTS={bootstrap}".into()),
+            Some(_) | None => return Err(SpecError::EnvSyntax),
         }
     }
     Ok(())
@@ -97,7 +95,7 @@ pub fn read_templates(
     spec: &Spec,
     options: &SearchOptions,
     directory: &Path,
-) -> Result<Vec<ConfigTemplate>, String> {
+) -> Result<Vec<ConfigTemplate>, SpecError> {
     let mut all: Vec<ConfigTemplate> = Vec::new();
     for given in &spec.template {
         let TemplateArgument { target, file } = TemplateArgument::parse(given, directory);
@@ -105,21 +103,21 @@ pub fn read_templates(
         let (path, mut bytes) = (directory.join(file), Vec::new());
         let size = File::open(&path)
             .and_then(|it| it.take(MAX_TEMPLATE + 1).read_to_end(&mut bytes))
-            .map_err(|error| format!("{file}: cannot be read: {error}; check --template"))?;
+            .map_err(|error| SpecError::UnreadableTemplate { file: file.into(), source: error })?;
         if size.try_into().is_ok_and(|size: u64| size > MAX_TEMPLATE) {
-            return Err(format!("{file}: a template has at most 1 MiB; shorten it"));
+            return Err(SpecError::LargeTemplate { file: file.into() });
         }
         let text = decoded(&bytes)
             .and_then(|text| if text.contains('\0') { Err(1) } else { Ok(text) })
-            .map_err(|line| format!("{file}:{line}: is not UTF-8 text; save it as UTF-8"))?;
+            .map_err(|line| SpecError::TemplateEncoding { file: file.into(), line })?;
         for (number, line) in (1..).zip(text.lines()) {
             check_placeholders(spec, options, line)
-                .map_err(|error| format!("{file}:{number}: {error}"))?;
+                .map_err(|error| error.at(format!("{file}:{number}")))?;
         }
         let has_extension = EXTENSIONS.iter().any(|it| path.extension() == Some(it.as_ref()));
         for name in path.file_name().into_iter().chain(path.file_stem().filter(|_| has_extension)) {
             if all.iter().any(|other| other.name == name) {
-                return Err(format!("{file}: another template has the same name; rename one"));
+                return Err(SpecError::RepeatedTemplate { file: file.into() });
             }
             all.push(ConfigTemplate {
                 name: name.into(),

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer, Error};
 
-use super::claims::STUCK_BOUND;
+use super::error::SpecError;
 use super::{SearchOptions, Spec};
 use crate::claim::Kind;
 
@@ -47,13 +47,13 @@ pub struct File {
     pub changed: Option<u64>,
 }
 
-fn describe_error(path: &Path, text: &str, error: &Error) -> String {
+fn describe_error(path: &Path, text: &str, error: &Error) -> SpecError {
     let line = line_of(text, error.span().map_or(0, |span| span.start)) + 1;
-    format!("{}:{line}: {}", path.display(), error.message().replace('\n', "; "))
+    SpecError::Toml { path: path.into(), line, source: Box::new(error.clone()) }
 }
 
 /// Removes a claim from a scenario, and returns its bound.
-fn take_claim(path: &Path, scenario: &mut String, kind: Kind) -> Result<Option<u64>, String> {
+fn take_claim(path: &Path, scenario: &mut String, kind: Kind) -> Result<Option<u64>, SpecError> {
     let root = DeTable::parse(scenario).map_err(|error| describe_error(path, scenario, &error))?;
     let claims = root.get_ref().get("claims").and_then(|claims| claims.get_ref().as_table());
     let Some((key, value)) = claims.and_then(|claims| claims.get_key_value(kind.key())) else {
@@ -62,9 +62,9 @@ fn take_claim(path: &Path, scenario: &mut String, kind: Kind) -> Result<Option<u
     let line = line_of(scenario, key.span().start) + 1;
     let place = format!("{}:{line}: claims.{}", path.display(), kind.key());
     let bound = match scenario[value.span()].parse::<u64>() {
-        Ok(1..) if kind == Kind::Stuck => return Err(format!("{place}: {STUCK_BOUND}")),
+        Ok(1..) if kind == Kind::Stuck => return Err(SpecError::StuckBound.at(place)),
         Ok(bound) => bound,
-        Err(_) => return Err(format!("{place}: expected a number such as 0")),
+        Err(_) => return Err(SpecError::BoundSyntax { place }),
     };
     // The key may be dotted, or in an inline table.
     let start = scenario[..key.span().start].rfind(['\n', '{', ',']).map_or(0, |at| at + 1);
@@ -75,7 +75,7 @@ fn take_claim(path: &Path, scenario: &mut String, kind: Kind) -> Result<Option<u
     Ok(Some(bound))
 }
 
-pub fn parse(path: &Path, text: &str) -> Result<File, String> {
+pub fn parse(path: &Path, text: &str) -> Result<File, SpecError> {
     let describe = |error: Error| describe_error(path, text, &error);
     let mut root = DeTable::parse(text).map_err(describe)?;
     let scenario = without_test(text, root.get_ref());

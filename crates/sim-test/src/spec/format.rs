@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use super::environment::TemplateArgument;
+use super::error::SpecError;
 use super::{Spec, one_or_many};
 
 /// Whether an encoded value starts with the ID of its schema.
@@ -170,16 +171,16 @@ impl Transport {
         }
     }
 
-    pub(super) fn of(spec: &Spec) -> Result<Transport, String> {
+    pub(super) fn of(spec: &Spec) -> Result<Transport, SpecError> {
         match (&spec.input_http, &spec.send_command) {
             (None, None) => Ok(Transport::Kafka),
             (None, Some(command)) => Ok(Transport::Command(command.clone())),
             (Some(route), None) if spec.input.is_empty() => Transport::http(route),
-            (Some(_), _) => Err("input-http: remove --input and --send-command".into()),
+            (Some(_), _) => Err(SpecError::SeveralTransports),
         }
     }
 
-    fn http(route: &str) -> Result<Transport, String> {
+    fn http(route: &str) -> Result<Transport, SpecError> {
         let (method, path) = match route.split_whitespace().collect::<Vec<&str>>()[..] {
             [path] => ("POST", path),
             [method, path] => (method, path),
@@ -188,9 +189,7 @@ impl Transport {
         if !path.starts_with('/') || !method.chars().all(|it| it.is_ascii_alphabetic()) {
             // A query may have a secret.
             let route = route.split('?').next().unwrap_or(route);
-            return Err(format!(
-                "input-http: expected a method and a path such as 'POST /orders', found {route:?}"
-            ));
+            return Err(SpecError::InputRoute { route: route.into() });
         }
         Ok(Transport::Http { method: method.to_ascii_uppercase(), path: path.into() })
     }

@@ -5,6 +5,7 @@ mod classes;
 mod commands;
 mod dependency;
 mod environment;
+mod error;
 mod file;
 mod format;
 mod hosts;
@@ -30,6 +31,7 @@ use seedlog_sim_world::value::parse_duration;
 
 pub use self::dependency::{BULK_FAILURE, Backend, Effect, Route, Service, is_url, resolve};
 use self::environment::ConfigTemplate;
+pub use self::error::{AddressError, SpecError};
 use self::format::TopicFile;
 pub use self::format::{Format, Framing, Transport};
 pub use self::hosts::{Host, HostTarget};
@@ -143,17 +145,15 @@ impl Debug for Test {
     }
 }
 
-fn duration(key: &str, text: Option<&String>, default: u64) -> Result<Duration, String> {
+fn duration(key: &str, text: Option<&String>, default: u64) -> Result<Duration, SpecError> {
     let Some(text) = text else { return Ok(Duration::from_secs(default)) };
     let parsed = parse_duration(text).filter(|it| !it.is_zero() && it.as_secs() <= 7 * 86_400);
-    parsed.ok_or_else(|| {
-        format!("{key}: expected a duration of up to 7 days such as 30s, found {text:?}")
-    })
+    parsed.ok_or_else(|| SpecError::Duration { key: key.into(), text: text.into() })
 }
 
 impl Spec {
     /// Overrides the `[test]` table of a scenario with these options.
-    fn over(mut self, path: &Path, mut file: Spec) -> Result<Spec, String> {
+    fn over(mut self, path: &Path, mut file: Spec) -> Result<Spec, SpecError> {
         self.make_paths_absolute();
         if self.common_format().value_options() > 0 {
             (file.value, file.input_command) = (None, None);
@@ -166,21 +166,20 @@ impl Spec {
         self.directory = Some(directory).filter(|it| !it.as_os_str().is_empty());
         self.set.splice(..0, file.set.clone());
         self.env.splice(..0, file.env.clone());
-        let table = |spec| toml::Table::try_from(spec).map_err(|error| error.to_string());
-        let mut merged = table(file)?;
-        merged.extend(table(self)?);
-        merged.try_into().map_err(|error| error.to_string())
+        let mut merged = toml::Table::try_from(file)?;
+        merged.extend(toml::Table::try_from(self)?);
+        Ok(merged.try_into()?)
     }
 
-    fn processes(&self) -> Result<Vec<Process>, String> {
+    fn processes(&self) -> Result<Vec<Process>, SpecError> {
         let Spec { command, instances, .. } = self.clone();
         let mut all = self.process.clone();
         match (command.is_empty(), all.is_empty()) {
             (true, true) => {
-                return Err("name the application after `--`, as in `-- python billing.py`".into());
+                return Err(SpecError::NoCommand);
             }
             (false, false) => {
-                return Err("give either a command or [[test.process]] tables, not both".into());
+                return Err(SpecError::CommandAndProcesses);
             }
             (false, true) => {
                 all.push(Process { name: name_of(&command), command, instances, env: Vec::new() })
@@ -191,15 +190,13 @@ impl Spec {
             let (name, count) =
                 (&process.name, *process.instances.get_or_insert(instances.unwrap_or(1)));
             if !is_name(name) || self.process.iter().filter(|it| it.name == *name).count() > 1 {
-                return Err(format!(
-                    "process {name:?}: use a unique name of letters, digits, '-' and '_'"
-                ));
+                return Err(SpecError::ProcessName { name: name.into() });
             } else if process.command.first().is_none_or(|it| it.trim().is_empty()) {
-                return Err(format!("process {name}: the command is empty"));
+                return Err(SpecError::EmptyCommand { name: name.into() });
             } else if !(1..=MAX_INSTANCES).contains(&count) {
-                return Err(format!("instances: expected 1 to {MAX_INSTANCES}, found {count}"));
+                return Err(SpecError::Instances { count });
             } else if self.port.is_some() && (count > 1 || self.process.len() > 1) {
-                return Err("port: a fixed port allows only one process with one instance".into());
+                return Err(SpecError::SharedPort);
             }
         }
         Ok(all)
@@ -207,21 +204,21 @@ impl Spec {
 }
 
 /// Adds a topic such as `orders:6` to a cluster that lacks it.
-fn add_topic(setup: &mut Setup, given: &str) -> Result<Topic, String> {
+fn add_topic(setup: &mut Setup, given: &str) -> Result<Topic, SpecError> {
     let (name, count) = given.split_once(':').map_or((given, None), |(name, it)| (name, Some(it)));
     let count = count.map(str::parse).transpose();
-    let count = count.map_err(|_| format!("topic {given:?}: write it like orders:6"))?;
-    let topics = setup.scenario()?.topics;
+    let count = count.map_err(|_| SpecError::TopicSyntax { given: given.into() })?;
+    let topics = setup.scenario().map_err(SpecError::Cluster)?.topics;
     // A scenario without topics has a default one, which the first added topic replaces.
     let has_topics = parse(setup, &[])?.root.at(&["topics"]).is_some();
     if has_topics && let Some(topic) = topics.iter().find(|topic| &*topic.name == name) {
         return Ok(Topic { name: name.into(), partitions: topic.partitions });
     }
     let count = count.unwrap_or(DEFAULT_PARTITIONS);
-    setup.add_topic(name, count)?;
+    setup.add_topic(name, count).map_err(SpecError::Cluster)?;
     if parse(setup, &[]).is_err() {
         // TOML does not allow `[[topics]]` after `topics = [...]`.
-        return Err(format!("{}: topics: {name} is missing; add it to the list", setup.file));
+        return Err(SpecError::UnlistedTopic { file: setup.file.clone(), name: name.into() });
     }
     Ok(Topic { name: name.into(), partitions: count })
 }
@@ -245,47 +242,51 @@ fn lacks_outputs(spec: &Spec, options: &SearchOptions) -> bool {
         && stores::chosen(spec, options).is_empty()
 }
 
-fn add_topics(setup: &mut Setup, spec: &Spec, options: &SearchOptions) -> Result<Topics, String> {
+fn add_topics(
+    setup: &mut Setup,
+    spec: &Spec,
+    options: &SearchOptions,
+) -> Result<Topics, SpecError> {
     let mut topics = Topics::default();
     for given in &spec.input {
         let topic = add_topic(setup, given)?;
         if topics.inputs.iter().any(|it| it.name == topic.name) {
-            return Err(format!("input: {} is named twice; remove one", topic.name));
+            return Err(SpecError::RepeatedInput { name: topic.name });
         }
         topics.inputs.push(topic);
     }
     for given in &spec.output {
         let name = add_topic(setup, given)?.name;
         if topics.inputs.iter().any(|it| it.name == name) {
-            return Err(format!("{name} cannot be both the input and an output"));
+            return Err(SpecError::InputIsOutput { name });
         }
         topics.outputs.push(name);
     }
     for given in &spec.preload {
         let TopicFile { topic: Some(topic), file } = TopicFile::parse(given) else {
-            return Err(format!("preload {given:?}: write it like customers=customers.jsonl"));
+            return Err(SpecError::PreloadSyntax { given: given.into() });
         };
         topics.preloads.push(Preload { topic: add_topic(setup, topic)?, file: file.into() });
     }
-    let declared = setup.scenario()?.topics;
+    let declared = setup.scenario().map_err(SpecError::Cluster)?.topics;
     let known: Vec<&str> = declared.iter().map(|topic| &*topic.name).collect();
     let are_all_known = !lacks_inputs(spec) && !lacks_outputs(spec, options);
     if are_all_known && let Some(name) = spec.formatted_topics().find(|name| !known.contains(name))
     {
         let hint = suggestion(name, &known);
-        return Err(format!("{name:?} has a schema or a format, but is not a topic; {hint}"));
+        return Err(SpecError::UnknownTopic { name: name.into(), hint });
     } else if spec.schema.iter().filter(|it| TopicFile::parse(it).topic.is_none()).count() > 1 {
-        return Err("schema: name the topic of each, as in orders=order.avsc".into());
+        return Err(SpecError::SchemaWithoutTopic);
     }
     Ok(topics)
 }
 
-fn parse(setup: &Setup, overrides: &[String]) -> Result<Text, String> {
-    Text::parse_scenario(&setup.file, &setup.text, overrides).map_err(|error| error.to_string())
+fn parse(setup: &Setup, overrides: &[String]) -> Result<Text, SpecError> {
+    Ok(Text::parse_scenario(&setup.file, &setup.text, overrides)?)
 }
 
 /// Adds the default settings of a test that neither the scenario nor `--set` has.
-fn add_defaults(setup: &mut Setup, is_replicated: bool) -> Result<(), String> {
+fn add_defaults(setup: &mut Setup, is_replicated: bool) -> Result<(), SpecError> {
     let given = server_settings(&parse(setup, &setup.overrides)?);
     let defaults =
         QUICK_FAILOVER.into_iter().chain([NO_RETENTION]).chain(is_replicated.then_some(MIN_ISR));
@@ -304,23 +305,28 @@ impl Test {
     /// Returns a one-line message that names the place and the fix.
     pub fn with_options(
         path: Option<&Path>,
+        spec: Spec,
+        options: SearchOptions,
+    ) -> Result<Test, String> {
+        Test::validate(path, spec, options).map_err(|error| error.to_string())
+    }
+
+    fn validate(
+        path: Option<&Path>,
         mut spec: Spec,
         mut options: SearchOptions,
-    ) -> Result<Test, String> {
+    ) -> Result<Test, SpecError> {
         let mut setup =
             Setup { text: "# The application keeps its claims.\n".into(), ..Setup::default() };
         let (mut runs_here, mut changed, mut scenario) = (false, None, setup.text.clone());
         if let Some(path) = path {
-            let text = read_scenario(path).map_err(|error| error.to_string())?;
+            let text = read_scenario(path)?;
             let file = file::parse(path, &text)?;
             if let Some(table) = file.spec {
                 runs_here = table.fault.is_some() && !spec.command.is_empty();
                 spec = spec.over(path, table)?;
             } else if spec.command.is_empty() {
-                return Err(format!(
-                    "{}: has no [test] table; add one, or name the application after `--`",
-                    path.display()
-                ));
+                return Err(SpecError::NoTestTable { path: path.into() });
             }
             options.add(file.options);
             (setup.file, setup.text) = (path.display().to_string(), file.cluster);
@@ -329,7 +335,7 @@ impl Test {
         // In a private network, every port leads to the cluster.
         spec.port.take_if(|_| options.isolate);
         let (processes, claimed) = (spec.processes()?, claims::options(&spec)?);
-        stores::check(&spec, &options).map_err(|error| error.to_string())?;
+        stores::check(&spec, &options)?;
         environment::check_variables(&spec, &options)?;
         // The faults of a replay file also apply to another command.
         if let [only] = &processes[..] {
@@ -339,9 +345,9 @@ impl Test {
         let transport = Transport::of(&spec)?;
         let Topics { inputs, outputs, preloads } = add_topics(&mut setup, &spec, &options)?;
         if spec.jobs.is_some_and(|jobs| !(1..=64).contains(&jobs)) {
-            return Err("jobs: expected 1 to 64".into());
+            return Err(SpecError::Jobs);
         }
-        let cluster = setup.scenario()?;
+        let cluster = setup.scenario().map_err(SpecError::Cluster)?;
         let is_replicated = cluster.cluster.brokers >= 3;
         add_defaults(&mut setup, is_replicated)?;
         let directory = spec.directory.clone().unwrap_or_else(|| ".".into());
@@ -359,7 +365,7 @@ impl Test {
             repeats_loss: false,
             shard: Shard::new(0, 1),
             claims: claims::combine(&cluster.claims, claimed.changed.or(changed), &options.skip)?,
-            classes: classes::parse(&options.faults).map_err(|error| error.to_string())?,
+            classes: classes::parse(&options.faults)?,
             options,
             budget: duration("budget", spec.budget.as_ref(), 120)?,
             idle: duration("idle", spec.idle.as_ref(), 4)?,
@@ -374,7 +380,7 @@ impl Test {
             is_replicated,
         };
         test.add_failing_routes()?;
-        test.hosts = test.parse_hosts().map_err(|error| error.to_string())?;
+        test.hosts = test.parse_hosts()?;
         test.check_waivers()?;
         test.add_template_secrets();
         test.add_passwords()?;
@@ -396,7 +402,7 @@ impl Test {
         &self,
         input: Vec<String>,
         output: Vec<String>,
-    ) -> Result<Test, String> {
+    ) -> Result<Test, SpecError> {
         let mut test = self.clone();
         test.spec.input = input;
         test.spec.output = output;

@@ -15,7 +15,7 @@ pub fn test_of(spec: Spec) -> Result<Test, String> {
 }
 
 fn read(text: &str, spec: Spec) -> Result<Test, String> {
-    let workspace = Workspace::new(|| false)?;
+    let workspace = Workspace::new(|| false).unwrap();
     let path = workspace.directory.join("a.toml");
     std::fs::write(&path, text).unwrap();
     Test::with_options(Some(&path), spec, SearchOptions::default())

@@ -4,13 +4,19 @@ use std::net::SocketAddr;
 
 use seedlog::config::suggestion;
 
+use super::error::SpecError;
 use super::{Backend, Test};
 
-fn check_name(option: &str, kind: &str, name: &str, known: &[&str]) -> Result<(), String> {
+fn check_name(option: &str, kind: &str, name: &str, known: &[&str]) -> Result<(), SpecError> {
     if known.contains(&name) {
         return Ok(());
     }
-    Err(format!("{option}: {name:?} is not a {kind} of this test; {}", suggestion(name, known)))
+    Err(SpecError::UnknownName {
+        option: option.into(),
+        name: name.into(),
+        kind: kind.into(),
+        hint: suggestion(name, known),
+    })
 }
 
 impl Test {
@@ -27,13 +33,11 @@ impl Test {
     }
 
     /// Checks the names, and writes each call with single spaces and its dependency's exact name.
-    pub(super) fn check_waivers(&mut self) -> Result<(), String> {
+    pub(super) fn check_waivers(&mut self) -> Result<(), SpecError> {
         for topic in &self.options.ignore_topic {
             let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
             if topic.is_empty() || !topic.bytes().all(is_legal) {
-                return Err(format!(
-                    "ignore-topic: expected a name such as audit, found {topic:?}"
-                ));
+                return Err(SpecError::IgnoredTopic { topic: topic.into() });
             }
         }
         let processes: Vec<&str> = self.processes.iter().map(|process| &*process.name).collect();
@@ -49,11 +53,7 @@ impl Test {
             }
             let mut words: Vec<&str> = call.split_whitespace().collect();
             let Some(name) = words.first_mut().filter(|_| !known.is_empty()) else {
-                return Err(
-                    "ignore-call: name a dependency of the test, as in 'api POST /metrics' \
-                            or 'Redis INCR hits', or an address such as 127.0.0.1:6379"
-                        .into(),
-                );
+                return Err(SpecError::IgnoredCall);
             };
             let product = products.iter().find(|product| {
                 name.eq_ignore_ascii_case(product.option) || name.eq_ignore_ascii_case(product.name)

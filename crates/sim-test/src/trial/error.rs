@@ -5,10 +5,12 @@ use std::path::PathBuf;
 
 use seedlog_stores::{Product, StoreError};
 
-use crate::dependency::Unsafe;
+use crate::cluster::ClusterError;
+use crate::dependency::{DependencyError, Unsafe};
 use crate::fault::InvalidFault;
 use crate::history::Name;
-use crate::process::Peer;
+use crate::inputs::InputError;
+use crate::process::{Peer, ProcessError};
 
 #[derive(Debug)]
 pub enum Stop {
@@ -47,6 +49,12 @@ pub enum Stall {
     Unreadable(String),
 }
 
+impl From<ClusterError> for Stall {
+    fn from(error: ClusterError) -> Stall {
+        Stall::Unreadable(error.to_string())
+    }
+}
+
 impl From<StoreError> for Stall {
     fn from(error: StoreError) -> Stall {
         Stall::Unreadable(error.to_string())
@@ -73,14 +81,14 @@ pub enum Fatal {
     Unsafe(#[from] Unsafe),
     #[error(transparent)]
     Store(#[from] StoreError),
-    #[error("{0}")]
-    Cluster(String),
-    #[error("{0}")]
-    Dependency(String),
-    #[error("{0}")]
-    Input(String),
-    #[error("{0}")]
-    Command(String),
+    #[error(transparent)]
+    Cluster(#[from] ClusterError),
+    #[error(transparent)]
+    Dependency(#[from] DependencyError),
+    #[error(transparent)]
+    Input(#[from] InputError),
+    #[error(transparent)]
+    Command(#[from] ProcessError),
 }
 
 /// A server of the user that the application may reach only through a proxy.

@@ -26,13 +26,13 @@ pub trait Schedule {
 /// Runs a trial until the schedule has no further case for it, or a claim is violated.
 ///
 /// # Errors
-/// Returns a one-line message if the test cannot go on.
+/// Returns why the test cannot go on.
 pub fn run_with_faults(
     context: &Context<'_>,
     baseline: &Baseline,
     first: Job,
     schedule: &dyn Schedule,
-) -> Result<Finished, String> {
+) -> Result<Finished, Fatal> {
     let caller = Caller {
         is_aborted: &|trial| match trial.job() {
             // The end of the budget must not hide a failure.
@@ -44,7 +44,7 @@ pub fn run_with_faults(
         hint: &|_| {},
     };
     let purpose = Purpose::Faults { baseline, first, is_rerun: schedule.is_rerun() };
-    drive(context, purpose, &caller).map_err(|fatal| fatal.to_string())
+    drive(context, purpose, &caller)
 }
 
 /// Runs the application without faults. If the inputs went to the port of a process that does not

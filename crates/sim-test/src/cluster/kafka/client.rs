@@ -15,6 +15,7 @@ use seedlog_sim_live::requests::COORDINATOR_NOT_READY;
 use seedlog_sim_run::run::refused;
 use seedlog_wire::{self as wire, Versions};
 
+use super::error::KafkaError;
 use crate::history::Name;
 
 const CLIENT_ID: &str = "seedlog-sim-test";
@@ -133,8 +134,10 @@ pub fn error_in(response: &Response) -> Option<ErrorCode> {
 }
 
 /// Fails if a response has an error. `action` is what the request was for.
-pub fn succeeded(response: Response, action: &str) -> Result<Response, String> {
-    error_in(&response).map_or(Ok(response), |error| Err(format!("cannot {action}: {error}")))
+pub fn succeeded(response: Response, action: &str) -> Result<Response, KafkaError> {
+    error_in(&response).map_or(Ok(response), |error| {
+        Err(KafkaError::Rejected { action: action.into(), code: error })
+    })
 }
 
 pub const fn metadata_request(topics: Vec<TopicRef>) -> Request {
@@ -149,7 +152,7 @@ pub struct Backoff {
 
 impl Backoff {
     /// Sleeps until the next attempt, or fails with `reason` if the time is up.
-    pub fn wait(&self, reason: impl FnOnce() -> String) -> Result<(), String> {
+    pub fn wait(&self, reason: impl FnOnce() -> KafkaError) -> Result<(), KafkaError> {
         let limit = if (self.is_interrupted)() { READ_INTERVAL } else { TIMEOUT };
         if self.started_at.elapsed() >= limit {
             return Err(reason());
@@ -163,7 +166,7 @@ pub struct Client {
     brokers: BTreeMap<NodeId, SocketAddr>,
     connections: BTreeMap<NodeId, Connection>,
     /// Why a broker failed. It is not tried again.
-    failures: BTreeMap<NodeId, String>,
+    failures: BTreeMap<NodeId, KafkaError>,
     coordinators: BTreeMap<(CoordinatorKind, Name), NodeId>,
     is_interrupted: fn() -> bool,
 }
@@ -206,21 +209,23 @@ impl Client {
         *node.expect("a cluster has a broker")
     }
 
-    pub fn connect(&self, node: NodeId) -> Result<Connection, String> {
-        let joined = || format!("broker {node} joined the cluster during the test");
-        let address = *self.brokers.get(&node).ok_or_else(joined)?;
-        Connection::open(address, self.is_interrupted)
-            .map_err(|error| format!("cannot connect to broker {node} at {address}: {error}"))
+    pub fn connect(&self, node: NodeId) -> Result<Connection, KafkaError> {
+        let address = *self.brokers.get(&node).ok_or(KafkaError::NewBroker { node })?;
+        Connection::open(address, self.is_interrupted).map_err(|error| KafkaError::Connect {
+            node,
+            address,
+            source: error.into(),
+        })
     }
 
-    pub fn call(&mut self, node: NodeId, request: &Request) -> Result<Response, String> {
+    pub fn call(&mut self, node: NodeId, request: &Request) -> Result<Response, KafkaError> {
         if let Some(failure) = self.failures.get(&node) {
             return Err(failure.clone());
         }
         let cached = self.connections.remove(&node).filter(|it| it.used.elapsed() < MAX_IDLE);
         let result = cached.map_or_else(|| self.connect(node), Ok).and_then(|mut connection| {
             let response = connection.call(request, self.is_interrupted).map_err(|error| {
-                format!("lost the connection to broker {node} at {}: {error}", connection.address)
+                KafkaError::Disconnected { node, address: connection.address, source: error.into() }
             })?;
             self.connections.insert(node, connection);
             Ok(response)
@@ -229,7 +234,7 @@ impl Client {
     }
 
     /// Sends a request that only one broker handles in a cluster with ZooKeeper.
-    pub fn call_controller(&mut self, request: &Request) -> Result<Response, String> {
+    pub fn call_controller(&mut self, request: &Request) -> Result<Response, KafkaError> {
         for node in self.nodes() {
             let response = self.call(node, request)?;
             if error_in(&response) != Some(ErrorCode::NotController) {
@@ -240,7 +245,7 @@ impl Client {
     }
 
     /// Returns a topic as one broker knows it, or `None` if it does not exist.
-    pub fn topic(&mut self, node: NodeId, name: &Name) -> Result<Option<TopicInfo>, String> {
+    pub fn topic(&mut self, node: NodeId, name: &Name) -> Result<Option<TopicInfo>, KafkaError> {
         use ErrorCode::{InvalidTopicException, LeaderNotAvailable, UnknownTopicOrPartition};
         let request = metadata_request(vec![TopicRef::Name(name.clone())]);
         match body!(Metadata, self.call(node, &request)?).topics.pop() {
@@ -248,13 +253,13 @@ impl Client {
                 Ok(None)
             }
             Some(TopicInfo { error, .. }) if !error.is_ok() && error != LeaderNotAvailable => {
-                Err(format!("cannot look up topic {name:?}: {error}"))
+                Err(KafkaError::Lookup { name: name.clone(), code: error })
             }
             topic => Ok(topic),
         }
     }
 
-    pub fn coordinator(&mut self, kind: CoordinatorKind, key: &Name) -> Result<NodeId, String> {
+    pub fn coordinator(&mut self, kind: CoordinatorKind, key: &Name) -> Result<NodeId, KafkaError> {
         if let Some(node) = self.coordinators.get(&(kind, key.clone())) {
             return Ok(*node);
         }
@@ -273,9 +278,7 @@ impl Client {
                 CoordinatorKind::Group => "offsets.topic.replication.factor",
                 CoordinatorKind::Transaction => "transaction.state.log.replication.factor",
             };
-            backoff.wait(|| {
-                format!("no coordinator is available; {setting} may exceed the number of brokers")
-            })?;
+            backoff.wait(|| KafkaError::NoCoordinator { setting })?;
         }
     }
 
@@ -285,7 +288,7 @@ impl Client {
         kind: CoordinatorKind,
         key: &Name,
         request: &Request,
-    ) -> Result<Response, String> {
+    ) -> Result<Response, KafkaError> {
         let backoff = self.backoff();
         loop {
             let node = self.coordinator(kind, key)?;
@@ -293,7 +296,11 @@ impl Client {
             let error = error_in(&response).filter(|it| COORDINATOR_NOT_READY.contains(it));
             let Some(error) = error else { return Ok(response) };
             self.coordinators.remove(&(kind, key.clone()));
-            backoff.wait(|| format!("{} for {key:?} fails with {error}", request.api().name()))?;
+            backoff.wait(|| KafkaError::CoordinatorNotReady {
+                api: request.api().name(),
+                key: key.clone(),
+                code: error,
+            })?;
         }
     }
 }

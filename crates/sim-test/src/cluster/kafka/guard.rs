@@ -8,6 +8,7 @@ use seedlog::metadata::Image;
 use seedlog_sim_live::server::{Backend, Injected};
 use seedlog_sim_live::{ClientEffect, Subject};
 
+use super::error::KafkaError;
 use super::resources::Resources;
 use crate::history::Name;
 
@@ -85,7 +86,7 @@ fn affected(request: &Request, image: &Image) -> Option<Subject> {
 
 impl Resources<'_> {
     /// Creates the topics that a served cluster would. If the broker did, they would have no owner.
-    fn create_on_first_use(&mut self, request: &MetadataRequest) -> Result<(), String> {
+    fn create_on_first_use(&mut self, request: &MetadataRequest) -> Result<(), KafkaError> {
         for topic in request.topics.iter().flatten() {
             if let TopicRef::Name(name) = topic
                 && request.allow_auto_topic_creation
@@ -105,19 +106,15 @@ impl Resources<'_> {
             group.members.insert(member.clone(), instance.clone());
         }
     }
-}
 
-impl Backend for Resources<'_> {
-    fn admit(&mut self, client: &Name, request: &Request, image: &Image) -> Result<(), String> {
+    /// Takes what a request names for the trial. Fails if any of it belongs to someone else.
+    fn claim(&mut self, client: &Name, request: &Request, image: &Image) -> Result<(), KafkaError> {
         if let Request::Metadata(metadata) = request {
             return self.create_on_first_use(metadata);
         }
-        let subject = affected(request, image).ok_or_else(|| {
-            format!(
-                "{client} sent {}, which could change more than the test's topics and groups, and \
-                 was not forwarded; turn that off in the application",
-                request.api().name()
-            )
+        let subject = affected(request, image).ok_or_else(|| KafkaError::UnsafeRequest {
+            client: client.clone(),
+            api: request.api().name(),
         })?;
         for (topic, _) in &subject.partitions {
             self.check_topic(topic)?;
@@ -141,6 +138,12 @@ impl Backend for Resources<'_> {
             self.unconfirmed.extend(subject.partitions.into_iter().map(|(name, _)| name));
         }
         Ok(())
+    }
+}
+
+impl Backend for Resources<'_> {
+    fn admit(&mut self, client: &Name, request: &Request, image: &Image) -> Result<(), String> {
+        self.claim(client, request, image).map_err(|error| error.to_string())
     }
 
     fn on_response(&mut self, client: &Name, request: &Request, response: &Response) {
@@ -173,16 +176,18 @@ impl Backend for Resources<'_> {
         client: &str,
         request: &Request,
     ) -> Result<Injected, String> {
-        match (fault, Subject::groups(request).pop(), Subject::transactional_ids(request).pop()) {
+        let group = Subject::groups(request).pop();
+        let injected = match (fault, group, Subject::transactional_ids(request).pop()) {
             (ClientEffect::FenceProducer, _, Some(id)) => self.fence(&id).map(|()| Injected::Done),
             (ClientEffect::ExpireMember, Some(group), id) => {
                 // As in a served cluster, a commit in a transaction expires every member.
-                let is_removed = self.remove_members(&group, id.is_none().then_some(client))?;
-                Ok(if is_removed { Injected::Done } else { Injected::NoEffect })
+                self.remove_members(&group, id.is_none().then_some(client))
+                    .map(|is_removed| if is_removed { Injected::Done } else { Injected::NoEffect })
             }
             (ClientEffect::Rebalance, Some(group), _) => self.rebalance(&group, request.api()),
             _ => Ok(Injected::NoEffect),
-        }
+        };
+        injected.map_err(|error| error.to_string())
     }
 }
 

@@ -5,6 +5,7 @@
 //! `sessions` tells when a stopped instance has timed out.
 
 mod client;
+mod error;
 mod guard;
 mod reader;
 mod resources;
@@ -25,13 +26,14 @@ use seedlog_sim_live::server::{Proxy, RegistryServer, wall_clock};
 use seedlog_sim_live::{Control, Subject};
 
 use self::client::{body, error_in, metadata_request, succeeded};
+pub use self::error::{KafkaError, TargetError};
 use self::resources::Resources;
 pub use self::target::Target;
 use super::log::{LogReader, LogUpdate};
 use super::producer::{CLIENT, Call, InputProducer, Recipient, TRANSACTIONAL_ID, commit_at_start};
 use super::recorder::{Recorder, add_software};
 use super::status::{Lookups, record_lookup};
-use super::{Cluster, ClusterStatus, Firing, OpenTransaction, session_timeout};
+use super::{Cluster, ClusterError, ClusterStatus, Firing, OpenTransaction, session_timeout};
 use crate::event::{EventKind, Instance};
 use crate::history::{History, Name, Partition, Reader};
 use crate::inputs::{Input, Inputs};
@@ -75,7 +77,7 @@ pub struct KafkaCluster<'a> {
     last_write: Instant,
     next_read: Instant,
     next_poll: Instant,
-    failure: Option<String>,
+    failure: Option<KafkaError>,
 }
 
 impl<'a> KafkaCluster<'a> {
@@ -86,16 +88,16 @@ impl<'a> KafkaCluster<'a> {
         registry: RegistryServer,
         inputs: &'a Inputs,
         history: &History,
-    ) -> Result<KafkaCluster<'a>, String> {
+    ) -> Result<KafkaCluster<'a>, ClusterError> {
         if target.created().is_some() {
-            return Err("--kafka: the test cannot go on without a clean cluster".into());
+            return Err(ClusterError::NotClean);
         }
-        let scenario = inputs.cluster_setup(test)?.scenario()?;
+        let scenario = inputs.cluster_setup(test)?.scenario().map_err(ClusterError::Start)?;
         let preloaded = inputs.preloaded()?;
         let resources = Resources::new(target, &scenario);
         let mut proxy = Proxy::new(target.brokers.clone(), resources.transactional_prefix.clone());
         let mut cluster = KafkaCluster {
-            bootstrap: proxy.listen(0, CLIENT.into(), 0)?,
+            bootstrap: proxy.listen(0, CLIENT.into(), 0).map_err(ClusterError::Start)?,
             proxy,
             resources,
             recorder: Recorder::new(inputs, registry),
@@ -119,7 +121,7 @@ impl<'a> KafkaCluster<'a> {
     }
 
     /// Does something unless the trial has failed, and keeps its error.
-    fn attempt(&mut self, action: impl FnOnce(&mut Self) -> Result<(), String>) {
+    fn attempt(&mut self, action: impl FnOnce(&mut Self) -> Result<(), KafkaError>) {
         if self.failure.is_none() {
             self.failure = action(self).err();
         }
@@ -130,7 +132,7 @@ impl<'a> KafkaCluster<'a> {
         scenario: &Scenario,
         inputs: &Inputs,
         history: &History,
-    ) -> Result<(), String> {
+    ) -> Result<(), KafkaError> {
         let resources = &mut self.resources;
         for topic in &scenario.topics {
             resources.check_topic(&topic.name)?;
@@ -162,7 +164,7 @@ impl<'a> KafkaCluster<'a> {
         Ok(())
     }
 
-    fn refresh_metadata(&mut self) -> Result<(), String> {
+    fn refresh_metadata(&mut self) -> Result<(), KafkaError> {
         let Resources { client, topics, .. } = &mut self.resources;
         let request = metadata_request(topics.keys().cloned().map(TopicRef::Name).collect());
         self.leaders.retain(|partition, _| topics.contains_key(&partition.topic));
@@ -170,7 +172,7 @@ impl<'a> KafkaCluster<'a> {
         for topic in body!(Metadata, client.call(client.any_node(), &request)?).topics {
             let Some(name) = topic.name.filter(|_| topic.error.is_ok()) else { continue };
             if topics.get_mut(&name).is_some_and(|id| *id.get_or_insert(topic.id) != topic.id) {
-                return Err(format!("topic {name:?} was replaced during the test"));
+                return Err(KafkaError::TopicReplaced { name });
             }
             for info in topic.partitions {
                 self.is_in_sync &= info.isr.len() == info.replicas.len();
@@ -182,7 +184,7 @@ impl<'a> KafkaCluster<'a> {
     }
 
     /// Makes the calls for the inputs that are due.
-    fn feed(&mut self) -> Result<(), String> {
+    fn feed(&mut self) -> Result<(), KafkaError> {
         let now = self.now();
         for Call { to, request } in self.recorder.producer.next_calls(true, now, wall_clock()) {
             if let Recipient::Leader(partition) = &to {
@@ -198,17 +200,17 @@ impl<'a> KafkaCluster<'a> {
         Ok(())
     }
 
-    fn control(&mut self, control: &Control) -> Result<(), String> {
+    fn control(&mut self, control: &Control) -> Result<(), KafkaError> {
         if let Control::AddPartitions { topic, count } = control {
             self.resources.add_partitions(topic, *count)
         } else if let Control::ExpireOffsets(group) = control {
             self.resources.expire_offsets(&group.as_str().into())
         } else {
-            self.proxy.control(control)
+            self.proxy.control(control).map_err(KafkaError::Proxy)
         }
     }
 
-    fn produce(&mut self, partition: &Partition, request: &Request) -> Result<(), String> {
+    fn produce(&mut self, partition: &Partition, request: &Request) -> Result<(), KafkaError> {
         self.produced.insert(partition.topic.clone());
         let backoff = self.resources.client.backoff();
         loop {
@@ -217,7 +219,7 @@ impl<'a> KafkaCluster<'a> {
                 None => Some(ErrorCode::LeaderNotAvailable),
             };
             let Some(error) = error else { return Ok(()) };
-            let message = || format!("cannot write an input to {partition}: {error}");
+            let failure = KafkaError::Produce { partition: partition.clone(), code: error };
             let retriable = [
                 ErrorCode::ConcurrentTransactions,
                 ErrorCode::LeaderNotAvailable,
@@ -227,9 +229,9 @@ impl<'a> KafkaCluster<'a> {
                 ErrorCode::UnknownTopicOrPartition,
             ];
             if !retriable.contains(&error) {
-                return Err(message());
+                return Err(failure);
             }
-            backoff.wait(message)?;
+            backoff.wait(|| failure)?;
             self.refresh_metadata()?;
         }
     }
@@ -238,7 +240,7 @@ impl<'a> KafkaCluster<'a> {
         (self.last_write, self.next_read) = (self.now(), Instant::ZERO);
     }
 
-    fn read_offsets(&mut self, history: &mut History) -> Result<(), String> {
+    fn read_offsets(&mut self, history: &mut History) -> Result<(), KafkaError> {
         for (Reader { group, topic, .. }, offsets) in &mut history.offsets {
             for fetched in self.resources.committed_offsets(group)? {
                 if fetched.topic == TopicRef::Name(topic.clone()) && fetched.offset >= Offset::ZERO
@@ -250,7 +252,7 @@ impl<'a> KafkaCluster<'a> {
         Ok(())
     }
 
-    fn read_logs(&mut self, history: &mut History) -> Result<(), String> {
+    fn read_logs(&mut self, history: &mut History) -> Result<(), KafkaError> {
         let mut tails = BTreeMap::new();
         for node in self.resources.client.nodes() {
             let led = self.leaders.iter().filter(|(_, leader)| **leader == node);
@@ -266,10 +268,7 @@ impl<'a> KafkaCluster<'a> {
             let batches = tail.map(|tail| tail.batches);
             let has_records = batches.iter().flatten().any(|batch| !batch.is_control());
             if has_records && !self.produced.contains(&partition.topic) {
-                return Err(format!(
-                    "a client wrote to {partition} without the proxy, so no fault can reach it; it \
-                     must use the address in KAFKA_BOOTSTRAP_SERVERS or {{bootstrap}}"
-                ));
+                return Err(KafkaError::Bypassed { partition: partition.clone() });
             }
             updates.push(LogUpdate { partition: partition.clone(), leader: *leader, batches });
         }
@@ -279,7 +278,11 @@ impl<'a> KafkaCluster<'a> {
     }
 
     /// Names what a timeout still waits for.
-    fn pending(&mut self, history: &History, timeout: &Timeout) -> Result<Option<String>, String> {
+    fn pending(
+        &mut self,
+        history: &History,
+        timeout: &Timeout,
+    ) -> Result<Option<String>, KafkaError> {
         let Timeout { instance, transaction, .. } = timeout;
         if let Some(transaction) = transaction {
             let time = self.resources.open_transaction(&transaction.id)?;
@@ -297,7 +300,7 @@ impl<'a> KafkaCluster<'a> {
     }
 
     /// Records the timeouts that have passed, and shows what the others wait for.
-    fn poll_timeouts(&mut self, history: &mut History) -> Result<(), String> {
+    fn poll_timeouts(&mut self, history: &mut History) -> Result<(), KafkaError> {
         let mut waiting = None;
         for timeout in std::mem::take(&mut self.timeouts) {
             let instance = &timeout.instance;
@@ -305,7 +308,7 @@ impl<'a> KafkaCluster<'a> {
             if let Some(pending) = self.pending(history, &timeout)? {
                 let text = format!("waited {} s for {pending} of {instance}", time.as_secs());
                 if time > MAX_WAIT {
-                    return Err(format!("{text}; shorten it"));
+                    return Err(KafkaError::LongTimeout { wait: text });
                 }
                 waiting = Some(text);
                 self.timeouts.push(timeout);
@@ -322,7 +325,7 @@ impl<'a> KafkaCluster<'a> {
         Ok(())
     }
 
-    fn poll_cluster(&mut self, history: &mut History) -> Result<(), String> {
+    fn poll_cluster(&mut self, history: &mut History) -> Result<(), KafkaError> {
         let now = self.now();
         let is_unknown = |topic| !self.leaders.keys().any(|partition| partition.topic == topic);
         if now >= self.next_poll || self.resources.topics.keys().cloned().any(is_unknown) {
@@ -341,7 +344,7 @@ impl<'a> KafkaCluster<'a> {
     }
 
     /// Waits for the requests in flight, which could create a topic or a group after its deletion.
-    fn drain(&mut self) -> Result<(), String> {
+    fn drain(&mut self) -> Result<(), KafkaError> {
         self.proxy.drain();
         let backoff = self.resources.client.backoff();
         while self.proxy.in_flight().any(|(_, request)| request.api() != Api::Fetch) {
@@ -349,8 +352,8 @@ impl<'a> KafkaCluster<'a> {
             for group in Vec::from_iter(self.resources.groups.keys().cloned()) {
                 self.resources.remove_members(&group, None)?;
             }
-            backoff.wait(|| "a request of the application gets no response".into())?;
-            self.proxy.turn(&mut self.resources, Duration::ZERO)?;
+            backoff.wait(|| KafkaError::NoResponse)?;
+            self.proxy.turn(&mut self.resources, Duration::ZERO).map_err(KafkaError::Proxy)?;
         }
         Ok(())
     }
@@ -380,8 +383,8 @@ impl Cluster for KafkaCluster<'_> {
         self.bootstrap.clone()
     }
 
-    fn listen(&mut self, slot: usize, instance: &Name, port: u16) -> Result<String, String> {
-        self.proxy.listen(slot + 1, instance.clone(), port)
+    fn listen(&mut self, slot: usize, instance: &Name, port: u16) -> Result<String, ClusterError> {
+        self.proxy.listen(slot + 1, instance.clone(), port).map_err(ClusterError::Start)
     }
 
     fn write(&mut self, records: &[Input]) {
@@ -396,7 +399,9 @@ impl Cluster for KafkaCluster<'_> {
 
     fn poll(&mut self, history: &mut History, longest: Duration) -> Vec<Firing> {
         self.attempt(Self::feed);
-        self.attempt(|cluster| cluster.proxy.turn(&mut cluster.resources, longest));
+        self.attempt(|cluster| {
+            cluster.proxy.turn(&mut cluster.resources, longest).map_err(KafkaError::Proxy)
+        });
         let mut firings = Vec::new();
         for (seen, stage) in std::mem::take(&mut self.proxy.observed) {
             if WRITES.contains(&seen.request.api()) {
@@ -412,13 +417,13 @@ impl Cluster for KafkaCluster<'_> {
         firings
     }
 
-    fn read(&mut self, history: &mut History) -> Result<(), String> {
+    fn read(&mut self, history: &mut History) -> Result<(), ClusterError> {
         self.attempt(|cluster| cluster.poll_cluster(history));
         Ok(())
     }
 
-    fn check(&self) -> Result<(), String> {
-        self.failure.as_ref().map_or(Ok(()), |failure| Err(format!("--kafka: {failure}")))
+    fn check(&self) -> Result<(), ClusterError> {
+        self.failure.as_ref().map_or(Ok(()), |failure| Err(failure.clone().into()))
     }
 
     fn apply(&mut self, control: &Control) {

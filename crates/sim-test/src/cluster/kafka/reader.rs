@@ -9,6 +9,7 @@ use seedlog::message::fetch::{FetchPartition, FetchRequest, FetchedPartition, Is
 use seedlog::record;
 
 use super::client::{Client, body};
+use super::error::KafkaError;
 use crate::cluster::log::LogBatch;
 use crate::history::{Logged, Partition};
 
@@ -77,7 +78,7 @@ pub fn read(
     client: &mut Client,
     leader: NodeId,
     offsets: BTreeMap<Partition, Offset>,
-) -> Result<BTreeMap<Partition, Tail>, String> {
+) -> Result<BTreeMap<Partition, Tail>, KafkaError> {
     let mut tails = BTreeMap::new();
     let unstable = read_with(client, leader, Isolation::ReadCommitted, offsets, &mut tails)?;
     let unread = read_with(client, leader, Isolation::ReadUncommitted, unstable, &mut tails)?;
@@ -92,7 +93,7 @@ fn read_with(
     isolation: Isolation,
     mut offsets: BTreeMap<Partition, Offset>,
     tails: &mut BTreeMap<Partition, Tail>,
-) -> Result<BTreeMap<Partition, Offset>, String> {
+) -> Result<BTreeMap<Partition, Offset>, KafkaError> {
     while !offsets.is_empty() {
         let mut has_more = false;
         let response = body!(Fetch, client.call(leader, &fetch_request(&offsets, isolation))?);

@@ -22,6 +22,7 @@ use seedlog_sim_live::requests::{init_producer, leave};
 
 use super::Target;
 use super::client::{Client, TIMEOUT, body, error_in, succeeded};
+use super::error::KafkaError;
 use crate::history::Name;
 use crate::process::lock;
 
@@ -46,13 +47,6 @@ pub struct Resources<'a> {
     pub transactional_prefix: String,
     /// The number of partitions of a topic that is created on first use.
     pub default_partitions: u32,
-}
-
-pub fn already_exists(kind: &str, name: &str) -> String {
-    format!(
-        "{kind} {name:?} already exists, and was not changed; the test needs to create it, so use \
-         another cluster, or delete it if nothing needs it"
-    )
 }
 
 impl<'a> Resources<'a> {
@@ -84,12 +78,16 @@ impl<'a> Resources<'a> {
         self.topics.contains_key(name) || self.unconfirmed.contains(name)
     }
 
-    pub fn is_foreign_topic(&mut self, name: &TopicName) -> Result<bool, String> {
+    pub fn is_foreign_topic(&mut self, name: &TopicName) -> Result<bool, KafkaError> {
         Ok(!self.has_topic(name) && self.client.topic(self.client.any_node(), name)?.is_some())
     }
 
-    pub fn check_topic(&mut self, name: &TopicName) -> Result<(), String> {
-        if self.is_foreign_topic(name)? { Err(already_exists("topic", name)) } else { Ok(()) }
+    pub fn check_topic(&mut self, name: &TopicName) -> Result<(), KafkaError> {
+        if self.is_foreign_topic(name)? {
+            Err(KafkaError::AlreadyExists { kind: "topic", name: name.clone() })
+        } else {
+            Ok(())
+        }
     }
 
     /// Creates a topic with the settings and the spread of leaders that a served cluster has, and
@@ -100,7 +98,7 @@ impl<'a> Resources<'a> {
         partitions: u32,
         replicas: u32,
         settings: &[(Name, Name)],
-    ) -> Result<(), String> {
+    ) -> Result<(), KafkaError> {
         let nodes = self.client.nodes();
         let replicas = nodes.len().min(replicas.try_into().unwrap_or(1));
         let mut assignments = Vec::new();
@@ -125,16 +123,16 @@ impl<'a> Resources<'a> {
         let response = self.client.call_controller(&Request::CreateTopics(request))?;
         self.on_created(&response);
         if error_in(&response) == Some(ErrorCode::TopicAlreadyExists) {
-            return Err(already_exists("topic", name));
+            return Err(KafkaError::AlreadyExists { kind: "topic", name: name.clone() });
         }
         succeeded(response, &format!("create topic {name:?}"))?;
         self.await_topic(name, true)
     }
 
     /// Raises the number of partitions of one of the trial's topics.
-    pub fn add_partitions(&mut self, name: &str, count: u32) -> Result<(), String> {
+    pub fn add_partitions(&mut self, name: &str, count: u32) -> Result<(), KafkaError> {
         if !self.topics.contains_key(name) {
-            return Err(format!("topic {name:?} was deleted during the test"));
+            return Err(KafkaError::TopicDeleted { name: name.into() });
         }
         let topic = CreatePartitionsTopic {
             name: name.into(),
@@ -148,7 +146,7 @@ impl<'a> Resources<'a> {
     }
 
     /// Deletes one of the trial's groups with its offsets, as their expiry does.
-    pub fn expire_offsets(&mut self, group: &Name) -> Result<(), String> {
+    pub fn expire_offsets(&mut self, group: &Name) -> Result<(), KafkaError> {
         self.claim_group(group)?;
         self.delete_group(group)?;
         self.groups.insert(group.clone(), Group::default());
@@ -168,18 +166,18 @@ impl<'a> Resources<'a> {
         self.publish();
     }
 
-    pub fn await_topic(&mut self, name: &TopicName, exists: bool) -> Result<(), String> {
+    pub fn await_topic(&mut self, name: &TopicName, exists: bool) -> Result<(), KafkaError> {
         let backoff = self.client.backoff();
         for node in self.client.nodes() {
             while self.client.topic(node, name)?.is_some() != exists {
-                backoff.wait(|| format!("broker {node} has stale metadata for topic {name:?}"))?;
+                backoff.wait(|| KafkaError::StaleMetadata { node, name: name.clone() })?;
             }
         }
         Ok(())
     }
 
     /// Takes a group for the trial. Fails if it already exists.
-    pub fn claim_group(&mut self, name: &Name) -> Result<(), String> {
+    pub fn claim_group(&mut self, name: &Name) -> Result<(), KafkaError> {
         if self.groups.contains_key(name) {
             return Ok(());
         }
@@ -189,18 +187,18 @@ impl<'a> Resources<'a> {
         let response = self.call_group(name, &Request::ListGroups(request))?;
         let listed = body!(ListGroups, succeeded(response, "list the groups")?).groups;
         if listed.iter().any(|it| it.group == *name) {
-            return Err(already_exists("group", name));
+            return Err(KafkaError::AlreadyExists { kind: "group", name: name.clone() });
         }
         self.groups.insert(name.clone(), Group::default());
         self.publish();
         Ok(())
     }
 
-    pub fn call_group(&mut self, group: &Name, request: &Request) -> Result<Response, String> {
+    pub fn call_group(&mut self, group: &Name, request: &Request) -> Result<Response, KafkaError> {
         self.client.call_coordinator(CoordinatorKind::Group, group, request)
     }
 
-    pub fn committed_offsets(&mut self, group: &Name) -> Result<Vec<FetchedOffset>, String> {
+    pub fn committed_offsets(&mut self, group: &Name) -> Result<Vec<FetchedOffset>, KafkaError> {
         let groups =
             vec![OffsetFetchGroup { group: group.clone(), member: None, partitions: None }];
         let request = Request::OffsetFetch(OffsetFetchRequest { groups, require_stable: false });
@@ -215,7 +213,7 @@ impl<'a> Resources<'a> {
     }
 
     /// Aborts the transaction of a transactional ID, and fences its producer.
-    pub fn fence(&mut self, id: &str) -> Result<(), String> {
+    pub fn fence(&mut self, id: &str) -> Result<(), KafkaError> {
         let id = self.prefixed(id);
         let request = init_producer(Some(id.clone()));
         let response = self.client.call_coordinator(CoordinatorKind::Transaction, &id, &request)?;
@@ -224,7 +222,11 @@ impl<'a> Resources<'a> {
 
     /// Removes the members of one instance from a group, or those of all instances. Returns whether
     /// there was one.
-    pub fn remove_members(&mut self, group: &Name, instance: Option<&str>) -> Result<bool, String> {
+    pub fn remove_members(
+        &mut self,
+        group: &Name,
+        instance: Option<&str>,
+    ) -> Result<bool, KafkaError> {
         let mut members = self.groups.get(group).map(|it| it.members.clone()).unwrap_or_default();
         members.retain(|_, owner| instance.is_none_or(|it| **owner == *it));
         let mut is_removed = false;
@@ -250,13 +252,13 @@ impl<'a> Resources<'a> {
         }
         // The request may never have been forwarded.
         let Resources { unconfirmed, client, .. } = self;
-        unconfirmed.retain(|name| client.topic(client.any_node(), name) != Ok(None));
+        unconfirmed.retain(|name| !matches!(client.topic(client.any_node(), name), Ok(None)));
         self.publish();
         let mut status = lock(&self.target.status);
         (status.waiting, status.cleanup_error) = (None, errors.pop());
     }
 
-    fn delete_group(&mut self, name: &Name) -> Result<(), String> {
+    fn delete_group(&mut self, name: &Name) -> Result<(), KafkaError> {
         self.remove_members(name, None)?;
         let request = Request::DeleteGroups(DeleteGroupsRequest { groups: vec![name.clone()] });
         let backoff = self.client.backoff();
@@ -265,15 +267,20 @@ impl<'a> Resources<'a> {
                 if let TopicRef::Name(topic) = &offset.topic
                     && !self.has_topic(topic)
                 {
-                    return Err(format!("another client has used group {name:?} for {topic:?}"));
+                    return Err(KafkaError::ForeignOffsets {
+                        name: name.clone(),
+                        topic: topic.clone(),
+                    });
                 }
             }
             match error_in(&self.call_group(name, &request)?) {
                 None | Some(ErrorCode::GroupIdNotFound | ErrorCode::InvalidGroupId) => break,
                 Some(ErrorCode::NonEmptyGroup) => {
-                    backoff.wait(|| format!("group {name:?} still has members"))?;
+                    backoff.wait(|| KafkaError::GroupNotEmpty { name: name.clone() })?;
                 }
-                Some(error) => return Err(format!("cannot delete group {name:?}: {error}")),
+                Some(error) => {
+                    return Err(KafkaError::DeleteGroup { name: name.clone(), code: error });
+                }
             }
         }
         self.groups.remove(name);
@@ -281,13 +288,13 @@ impl<'a> Resources<'a> {
     }
 
     /// Deletes a topic by its ID, so that a newer topic with the same name is kept.
-    fn delete_topic(&mut self, name: &TopicName) -> Result<(), String> {
+    fn delete_topic(&mut self, name: &TopicName) -> Result<(), KafkaError> {
         let topics = vec![self.topics[name].map_or(TopicRef::Name(name.clone()), TopicRef::Id)];
         let request = Request::DeleteTopics(DeleteTopicsRequest { timeout: TIMEOUT, topics });
         let error = error_in(&self.client.call_controller(&request)?);
         let not_found = [ErrorCode::UnknownTopicId, ErrorCode::UnknownTopicOrPartition];
         if let Some(error) = error.filter(|error| !not_found.contains(error)) {
-            return Err(format!("cannot delete topic {name:?}: {error}"));
+            return Err(KafkaError::DeleteTopic { name: name.clone(), code: error });
         }
         self.topics.remove(name);
         if error.is_none() { self.await_topic(name, false) } else { Ok(()) }

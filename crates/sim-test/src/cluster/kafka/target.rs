@@ -1,6 +1,7 @@
 //! The cluster that `--kafka` names, and what all its trials share.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Mutex;
 
@@ -9,6 +10,7 @@ use seedlog::message::Request;
 use seedlog::message::admin::{ConfigResource, DescribeConfigsRequest};
 
 use super::client::{Connection, body, metadata_request};
+use super::error::{KafkaError, TargetError};
 use crate::fault::Action;
 use crate::process::lock;
 use crate::spec::{KafkaOptions, resolve};
@@ -21,7 +23,7 @@ pub struct Status {
     pub created: Vec<String>,
     pub has_created: bool,
     /// Why some of them could not be deleted.
-    pub cleanup_error: Option<String>,
+    pub cleanup_error: Option<KafkaError>,
 }
 
 pub struct Target {
@@ -33,15 +35,18 @@ pub struct Target {
 }
 
 /// Connects to the first of some addresses that has a broker.
-fn connect(addresses: &[SocketAddr], is_interrupted: fn() -> bool) -> Result<Connection, String> {
-    let mut failure = String::new();
+fn connect(
+    addresses: &[SocketAddr],
+    is_interrupted: fn() -> bool,
+) -> Result<Connection, TargetError> {
+    let mut failure = io::Error::from(io::ErrorKind::AddrNotAvailable);
     for address in addresses {
         match Connection::open(*address, is_interrupted) {
             Ok(connection) => return Ok(connection),
-            Err(error) => failure = error.to_string(),
+            Err(error) => failure = error,
         }
     }
-    Err(failure)
+    Err(failure.into())
 }
 
 /// Returns how many brokers a transaction coordinator needs, if a broker tells that.
@@ -60,37 +65,42 @@ fn brokers_for_transactions(
 
 impl Target {
     /// Finds the brokers. It contacts none that the options do not allow.
-    pub fn connect(options: &KafkaOptions, is_interrupted: fn() -> bool) -> Result<Target, String> {
+    pub fn connect(
+        options: &KafkaOptions,
+        is_interrupted: fn() -> bool,
+    ) -> Result<Target, TargetError> {
         let KafkaOptions { bootstrap, allows_remote } = options;
         let mut addresses = Vec::new();
         for server in bootstrap.split(',') {
             let server = server.trim().trim_start_matches("PLAINTEXT://");
             addresses.extend(resolve(server, "localhost:9092", *allows_remote)?);
         }
-        let failed = |reason| {
-            format!(
-                "cannot use {bootstrap}: {reason}; name a PLAINTEXT listener of a running broker"
-            )
+        let failed = |reason| TargetError::Bootstrap {
+            bootstrap: bootstrap.into(),
+            source: Box::new(reason),
         };
         let mut connection = connect(&addresses, is_interrupted).map_err(failed)?;
         let response = connection.call(&metadata_request(Vec::new()), is_interrupted);
-        let metadata = body!(Metadata, response.map_err(|error| failed(error.to_string()))?);
+        let metadata = body!(Metadata, response.map_err(|error| failed(error.into()))?);
         let mut brokers = BTreeMap::new();
         let mut needed = None;
         for broker in metadata.brokers {
             let Endpoint { host, port } = &broker.endpoint;
             let server = format!("{}:{port}", host.escape_debug());
-            let failed = |reason| {
-                format!("broker {} has {server} in advertised.listeners: {reason}", broker.node)
+            let failed = |reason| TargetError::Advertised {
+                node: broker.node,
+                server: server.clone(),
+                source: Box::new(reason),
             };
-            let addresses = resolve(&server, "localhost:9092", *allows_remote).map_err(failed)?;
+            let addresses = resolve(&server, "localhost:9092", *allows_remote)
+                .map_err(|error| failed(error.into()))?;
             let mut connection = connect(&addresses, is_interrupted).map_err(failed)?;
             needed =
                 needed.max(brokers_for_transactions(&mut connection, broker.node, is_interrupted));
             brokers.insert(broker.node, connection.address);
         }
         if brokers.is_empty() {
-            return Err(failed("it lists no brokers".into()));
+            return Err(failed(TargetError::NoBrokers));
         }
         Ok(Target {
             bootstrap: addresses,

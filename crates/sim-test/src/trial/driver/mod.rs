@@ -29,7 +29,7 @@ use super::error::{Fatal, Stall, Stop};
 use super::machine::{Action, Event, Evidence, Hint, Purpose, Setup, Status, Trial};
 use super::record::{Finished, Job, Note, State};
 use crate::clock::{ClockKind, ClockUsage, Schedule};
-use crate::cluster::{Cluster, Firing, Kafka, KafkaCluster, SimulatedCluster};
+use crate::cluster::{Cluster, ClusterError, Firing, Kafka, KafkaCluster, SimulatedCluster};
 use crate::dependency::{PreparedStore, Proxies, ProxyAction, TrialStores, postgres_server};
 use crate::history::History;
 use crate::inputs::Inputs;
@@ -76,7 +76,7 @@ impl<'a> Context<'a> {
         recording: Option<PathBuf>,
         history: &History,
         clock: &Clock,
-    ) -> Result<Box<dyn Cluster + 'a>, String> {
+    ) -> Result<Box<dyn Cluster + 'a>, ClusterError> {
         let Context { test, inputs, .. } = *self;
         Ok(match self.kafka {
             Some(kafka) => Box::new(KafkaCluster::start(kafka, test, registry, inputs, history)?),
@@ -158,7 +158,7 @@ impl SocketThread {
     fn start(clock: &Clock) -> Result<SocketThread, Fatal> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime =
-            runtime.map_err(|error| Fatal::Cluster(format!("cannot start a cluster: {error}")))?;
+            runtime.map_err(|error| Fatal::Cluster(ClusterError::Runtime { source: error }))?;
         let (stop, stopped) = tokio::sync::oneshot::channel();
         let thread = SocketThread { runtime: runtime.handle().clone(), _stop: stop };
         std::thread::spawn(clock.track(move || runtime.block_on(stopped)));
@@ -259,7 +259,7 @@ fn create_files(context: &Context<'_>, parameters: &Parameters) -> Result<(), Fa
         std::fs::create_dir_all(path)
             .map_err(|source| Fatal::Directory { path: path.clone(), source })?;
     }
-    write_inputs(context.inputs, 0..context.inputs.count(), parameters).map_err(Fatal::Input)?;
+    write_inputs(context.inputs, 0..context.inputs.count(), parameters).map_err(Fatal::Command)?;
     parameters.render_templates(context.test).map_err(Fatal::Command)
 }
 
@@ -282,7 +282,8 @@ impl<'a> Driver<'a> {
         context.starting.fetch_add(1, Ordering::Relaxed);
         let starting = Some(Starting(context.starting));
         let stores = TrialStores::start(context.stores, test, inputs, &clock)?;
-        let registry = RegistryServer::start(inputs.registry.clone(), 0).map_err(Fatal::Cluster)?;
+        let registry =
+            RegistryServer::start(inputs.registry.clone(), 0).map_err(ClusterError::Start)?;
         clock.add_server(registry.address().port());
         let cluster = context
             .start_cluster(registry.clone(), recording, trial.history(), &clock)
@@ -395,7 +396,7 @@ impl<'a> Driver<'a> {
     /// Adds the new records, rows and responses to the history.
     fn record(&mut self) -> Result<(), Stop> {
         let history = self.trial.history_mut();
-        self.cluster.read(history).map_err(Stall::Unreadable)?;
+        self.cluster.read(history).map_err(Stall::from)?;
         self.cluster.check().map_err(Fatal::Cluster)?;
         self.instances.record_connections(history)?;
         let refused_at = history.refused_at.unwrap_or(self.cluster.now());

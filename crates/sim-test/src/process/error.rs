@@ -1,0 +1,42 @@
+//! Why a command cannot be prepared or run.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+
+use super::{COMMAND_TIMEOUT, describe};
+
+#[derive(Debug, thiserror::Error)]
+pub enum ProcessError {
+    #[error("cannot create {}: {source}; set TMPDIR", path.display())]
+    Workspace { path: PathBuf, source: io::Error },
+    #[error("cannot run /bin/sh: {source}")]
+    Shell { source: io::Error },
+    #[error("cannot write {}: {source}", path.display())]
+    Write { path: PathBuf, source: io::Error },
+    #[error("cannot run {program:?}{}: {source}; check the command", location(directory))]
+    Spawn { program: String, directory: PathBuf, source: io::Error },
+    #[error("{name}: the command {reason}{last_output}")]
+    Failed { name: String, reason: CommandFailure, last_output: String },
+    #[error("cannot create {}: {source}", path.display())]
+    Directory { path: PathBuf, source: io::Error },
+    #[error("template: cannot link the files of {}: {source}; check its PATH", path.display())]
+    Overlay { path: PathBuf, source: io::Error },
+    #[error("no port is free for the application")]
+    NoFreePort,
+}
+
+/// Why a command that has started has no result.
+#[derive(Debug, thiserror::Error)]
+pub enum CommandFailure {
+    #[error("{}", describe(*.0))]
+    Exited(ExitStatus),
+    #[error("was interrupted")]
+    Interrupted,
+    #[error("did not end within {} s", COMMAND_TIMEOUT.as_secs())]
+    TimedOut,
+}
+
+fn location(directory: &Path) -> String {
+    if directory == Path::new(".") { String::new() } else { format!(" in {}", directory.display()) }
+}
