@@ -16,12 +16,17 @@ mod platform;
 use std::fmt::{self, Debug, Formatter};
 use std::io;
 use std::process::Command;
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 pub use child::Child;
 pub use error::{Peer, Unavailable, Unsupported};
 use platform::Simulation;
+
+/// Locks a mutex even if a thread has panicked with it, so that a trial can still clean up.
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 /// Each clone is a command that is starting, on any clock. Until its `exec`, it has a copy of every
 /// socket of this process, so the peer of a closed one is not woken yet.

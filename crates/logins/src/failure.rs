@@ -1,6 +1,8 @@
 //! Why a client could not connect.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
+
+use seedlog_clock::lock;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LoginFailure {
@@ -21,10 +23,6 @@ pub enum LoginFailure {
     /// A SASL message is malformed or out of order.
     #[error("the client sent an invalid SASL message")]
     InvalidLogin,
-}
-
-pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[derive(Default)]

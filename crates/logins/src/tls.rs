@@ -8,7 +8,7 @@ use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use seedlog_clock::Clock;
+use seedlog_clock::{Clock, lock};
 use seedlog_sim_live::server::security::Stream;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::TcpStream;
@@ -19,7 +19,7 @@ use tokio_rustls::rustls::server::{Acceptor, NoServerSessionStorage};
 use tokio_rustls::rustls::{AlertDescription, Error, ServerConfig};
 
 use crate::authority::{Authority, Identity};
-use crate::failure::{Attempts, LoginFailure, lock};
+use crate::failure::{Attempts, LoginFailure};
 
 /// The first byte that a TLS client sends. A Kafka request with it would have over 350 MiB.
 const HANDSHAKE: u8 = 0x16;

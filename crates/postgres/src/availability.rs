@@ -1,7 +1,9 @@
 //! Keeps a crash apart from the requests whose outcome a test has to know, such as commits.
 
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
+
+use seedlog_clock::lock;
 
 /// A request that takes longer waits for a lock or a timer, so a crash rolls it back.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -29,7 +31,7 @@ pub struct Permit {
 
 impl Availability {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// Returns `None` from the start of a crash until the end of its recovery.

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use postgres_protocol::escape::{escape_identifier, escape_literal};
+use seedlog_clock::lock;
 
 use crate::availability::Availability;
-use crate::client::{Address, Client, Error, Row, code};
+use crate::client::{Address, Client, Error, Row};
 use crate::error::ServerError;
 use crate::reader::{Baseline, Reader, Table};
 use crate::run::{Run, drop_database};
@@ -182,7 +183,7 @@ impl Database {
     }
 
     fn query(&self, sql: &str) -> Result<Vec<Row>, ServerError> {
-        let mut spare = self.spare.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut spare = lock(&self.spare);
         let failure = |error| read_failure(&self.run, error);
         let client = spare.take().map_or_else(|| self.run.connect(&self.name), Ok);
         let mut client = client.map_err(failure)?;
@@ -236,7 +237,7 @@ impl Database {
     }
 
     fn read_tables(&mut self) -> Result<Option<Vec<Table>>, Error> {
-        let spare = self.spare.get_mut().unwrap_or_else(PoisonError::into_inner).take();
+        let spare = lock(&self.spare).take();
         let mut reader = match self.reader.take() {
             Some(reader) => reader,
             None => Reader::new(spare.map_or_else(|| self.run.connect(&self.name), Ok)?)?,

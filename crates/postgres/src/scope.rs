@@ -1,10 +1,10 @@
 //! Keeps the statements of a trial within its copy of the database.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use postgres_protocol::escape::{escape_identifier, escape_literal};
-use seedlog_clock::Clock;
+use seedlog_clock::{Clock, lock};
 
 use crate::PREFIX;
 use crate::availability::{Availability, Permit};
@@ -126,7 +126,7 @@ impl Scope {
         if !self.accepts_any_login() || user == self.run.login.user {
             return;
         }
-        let mut users = self.users.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut users = lock(&self.users);
         if !users.contains(user) {
             match self.allow_login(user) {
                 Ok(()) => drop(users.insert(user.into())),
@@ -157,7 +157,7 @@ impl Scope {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// Returns the committed objects. It has its own connection, so it affects no transaction.

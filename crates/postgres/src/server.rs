@@ -3,9 +3,9 @@
 use std::env;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
-use seedlog_clock::Clock;
+use seedlog_clock::{Clock, lock};
 
 use crate::client::{Address, Client, Login, code};
 use crate::database::{Database, Template};
@@ -250,7 +250,7 @@ impl Server {
         if self.policy.is_private {
             return Vec::new();
         }
-        let mut original = self.original.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut original = lock(&self.original);
         original
             .new_rows(&self.template.run)
             .inspect_err(|error| tracing::warn!(%error, "cannot read the original database"))

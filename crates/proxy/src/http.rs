@@ -5,12 +5,13 @@ use std::net::Shutdown;
 
 use flate2::read::{MultiGzDecoder, ZlibDecoder};
 
+use crate::http1::{
+    MAX_HEADERS, ResponseHead, find, length, lists, owned, read_body, read_head, write_header,
+};
 pub use crate::intercept::StubResponse;
 use crate::intercept::{Decision, Header, Request, Response, Session};
 use crate::socket::{Address, Link, MAX_MESSAGE, Peer, TLS_HANDSHAKE, invalid, too_large};
 
-const MAX_HEAD: usize = 64 << 10;
-const MAX_HEADERS: usize = 256;
 /// How long a rejected client may pause before its connection is closed.
 const LINGER_MS: u16 = 500;
 /// The headers that apply to one connection.
@@ -90,72 +91,6 @@ fn reject(link: &Link, session: &mut dyn Session, error: io::Error) -> io::Resul
         while link.client.readable_within(LINGER_MS) && link.client.read(&mut Vec::new()) > 0 {}
     }
     Err(error)
-}
-
-fn find<'a>(headers: &'a [Header], name: &str) -> Option<&'a [u8]> {
-    headers.iter().find(|header| header.name.eq_ignore_ascii_case(name)).map(|h| &h.value[..])
-}
-
-/// Returns whether a header has `item` in its comma-separated list.
-fn lists(headers: &[Header], name: &str, item: &str) -> bool {
-    let named = headers.iter().filter(|header| header.name.eq_ignore_ascii_case(name));
-    named
-        .flat_map(|header| header.value.split(|&byte| byte == b','))
-        .any(|listed| listed.trim_ascii().eq_ignore_ascii_case(item.as_bytes()))
-}
-
-fn owned(headers: &[httparse::Header]) -> Vec<Header> {
-    headers.iter().map(|h| Header { name: h.name.into(), value: h.value.into() }).collect()
-}
-
-fn length(digits: &[u8], radix: u32) -> io::Result<usize> {
-    usize::from_str_radix(String::from_utf8_lossy(digits).trim(), radix)
-        .map_err(|_| invalid("an HTTP body has an invalid length"))
-}
-
-fn read_line(peer: &mut Peer, limit: usize) -> io::Result<&[u8]> {
-    for end in 0..limit {
-        if peer.peek(end + 1)?[end] == b'\n' {
-            return peer.take(end + 1);
-        }
-    }
-    Err(invalid(&format!("the HTTP headers exceed the limit of {} KiB", MAX_HEAD >> 10)))
-}
-
-/// Reads up to and including an empty line.
-fn read_head(peer: &mut Peer) -> io::Result<Vec<u8>> {
-    let mut head = Vec::new();
-    loop {
-        let line = read_line(peer, MAX_HEAD - head.len())?;
-        head.extend_from_slice(line);
-        if line.trim_ascii().is_empty() {
-            return Ok(head);
-        }
-    }
-}
-
-/// Reads a body, or returns `None` if the headers do not say where it ends.
-fn read_body(peer: &mut Peer, headers: &[Header]) -> io::Result<Option<Vec<u8>>> {
-    if !lists(headers, "transfer-encoding", "chunked") {
-        let Some(digits) = find(headers, "content-length") else { return Ok(None) };
-        return Ok(Some(peer.take(length(digits, 10)?)?.to_vec()));
-    }
-    let mut body = Vec::new();
-    loop {
-        let line = read_line(peer, MAX_HEAD)?;
-        let size = length(line.split(|&byte| byte == b';').next().unwrap_or(line), 16)?;
-        if size == 0 {
-            read_head(peer)?;
-            return Ok(Some(body));
-        }
-        if size > MAX_MESSAGE - body.len() {
-            return Err(too_large());
-        }
-        body.extend_from_slice(peer.take(size)?);
-        if peer.take(2)? != b"\r\n" {
-            return Err(invalid("an HTTP chunk is longer than its declared size"));
-        }
-    }
 }
 
 fn read_request(client: &mut Peer) -> io::Result<Incoming> {
@@ -296,15 +231,12 @@ fn forward(
     // The server may respond and close before it has read the body.
     let _ = server.flush();
     loop {
-        let head = read_head(&mut server)?;
-        let mut headers = [httparse::EMPTY_HEADER; MAX_HEADERS];
-        let mut parsed = httparse::Response::new(&mut headers);
-        let complete = parsed.parse(&head).is_ok_and(|status| status.is_complete());
-        let status = parsed.code.filter(|_| complete).ok_or_else(|| invalid("invalid headers"))?;
+        let head = ResponseHead::parse(&read_head(&mut server)?)?;
+        let ResponseHead { status, headers, .. } =
+            head.ok_or_else(|| invalid("invalid headers"))?;
         if status < 200 {
             continue;
         }
-        let headers = owned(parsed.headers);
         let body = if method == "HEAD" || !has_body(status) {
             Vec::new()
         } else if let Some(body) = read_body(&mut server, &headers)? {
@@ -326,7 +258,7 @@ fn encode(start: &str, headers: &[Header], length: Option<usize>, body: &[u8]) -
     let mut bytes = format!("{start}\r\n").into_bytes();
     for Header { name, value } in headers {
         if !NOT_FORWARDED.split(' ').any(|listed| name.eq_ignore_ascii_case(listed)) {
-            bytes.extend([name.as_bytes(), b": ", value, b"\r\n"].concat());
+            write_header(&mut bytes, name, value);
         }
     }
     if let Some(length) = length {

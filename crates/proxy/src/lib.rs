@@ -10,6 +10,7 @@
 
 mod framing;
 mod http;
+pub mod http1;
 mod intercept;
 mod listener;
 mod postgres;

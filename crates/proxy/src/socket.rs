@@ -4,13 +4,14 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout};
 use seedlog_clock::Clock;
+pub use seedlog_clock::lock;
+pub use seedlog_postgres::Address;
 
 /// The size of the largest message or body.
 pub const MAX_MESSAGE: usize = 64 << 20;
@@ -20,17 +21,6 @@ const READ_SIZE: usize = 16 << 10;
 /// A writable socket accepts this many bytes without blocking.
 const WRITE_SIZE: usize = 8 << 10;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-
-#[derive(Clone, Debug)]
-pub enum Address {
-    /// The addresses are tried in order.
-    Tcp(Vec<SocketAddr>),
-    Unix(PathBuf),
-}
-
-pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 pub fn invalid(text: &str) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, text)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use seedlog_clock::Clock;
 use seedlog_postgres::{Database, Scope, Server};
-use seedlog_proxy::{Address, ErrorKind, Framing, ServerClock, Upstream};
+use seedlog_proxy::{ErrorKind, Framing, ServerClock, Upstream};
 
 use crate::error::{StoreError, StoreErrorKind};
 use crate::product::{ErrorCode, Idioms, Product, Site, Variable, Words};
@@ -155,10 +155,7 @@ impl Reader for Trial {
 
 impl TrialStore for Trial {
     fn framing(&self) -> Arc<dyn Framing> {
-        let address = match self.database.address() {
-            seedlog_postgres::Address::Tcp(addresses) => Address::Tcp(addresses),
-            seedlog_postgres::Address::Unix(path) => Address::Unix(path),
-        };
+        let address = self.database.address();
         Upstream::Postgres { address, database: self.database.name().into() }.into_framing()
     }
 

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
+use seedlog_clock::lock;
 use socket2::{Domain, SockAddr, Socket, Type};
 
 use super::call::Response;
@@ -77,7 +78,7 @@ impl Gateway {
     ) -> io::Result<Connected> {
         let is_loopback = original.ip().to_canonical().is_loopback();
         let local = if is_loopback { Ipv4Addr::LOCALHOST } else { own_address };
-        let mut peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut peers = lock(&self.peers);
         let response = redirect(&socket, original, local, PORT);
         if !matches!(response, Response::Succeed | Response::Fail(libc::EINPROGRESS)) {
             return Ok(Connected { response, stream: None });
@@ -96,6 +97,6 @@ impl Gateway {
     pub fn original_peer(&self, socket: &Socket) -> Option<SocketAddr> {
         socket.peer_addr().ok()?.as_socket().filter(|peer| peer.port() == PORT)?;
         let client = canonical(&socket.local_addr().ok()?)?;
-        self.peers.lock().unwrap_or_else(PoisonError::into_inner).get(&client).copied()
+        lock(&self.peers).get(&client).copied()
     }
 }

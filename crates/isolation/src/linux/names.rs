@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
+
+use seedlog_clock::lock;
 
 use crate::Destination;
 
@@ -30,7 +32,7 @@ impl Names {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Ipv4Addr, String>> {
-        self.assigned.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.assigned)
     }
 
     pub fn hosts_file(&self) -> String {

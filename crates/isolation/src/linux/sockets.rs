@@ -8,7 +8,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
+
+use seedlog_clock::lock;
 
 const TCP_LISTEN: &str = "0A";
 const COLUMNS_BEFORE_PATH: usize = 7;
@@ -62,7 +64,7 @@ impl Sockets {
     }
 
     fn lock(&self) -> MutexGuard<'_, Tables> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     pub fn add_port(&self, port: u16) {

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use seedlog::time::Instant;
 use seedlog_clock::{Clock, Hold};
+use seedlog_proxy::http1::{ResponseHead, find, without_chunks, write_header};
 use seedlog_schemas::Format;
 
 use super::{Server, Source};
@@ -157,12 +158,12 @@ fn encode(inputs: &Inputs, method: &str, input: &Input, to: SocketAddr) -> Vec<u
         ("Content-Length", body.len().to_string()),
     ] {
         if !input.headers.iter().any(|header| header.name.eq_ignore_ascii_case(name)) {
-            request.extend(format!("{name}: {value}\r\n").bytes());
+            write_header(&mut request, name, value.as_bytes());
         }
     }
     for Header { name, value } in &input.headers {
         let value = value.as_deref().unwrap_or_default();
-        request.extend([name.as_bytes(), b": ", value, b"\r\n"].concat());
+        write_header(&mut request, name, value);
     }
     [&request[..], b"\r\n", body].concat()
 }
@@ -186,22 +187,14 @@ enum ResponseError {
 fn read_head(from: &mut impl Read) -> Result<Response, ResponseError> {
     let (mut bytes, mut chunk) = (Vec::new(), [0; 4_096]);
     loop {
-        let mut headers = [httparse::EMPTY_HEADER; 200];
-        let mut head = httparse::Response::new(&mut headers);
-        match (head.parse(&bytes), head.code) {
-            (Ok(httparse::Status::Complete(length)), Some(status @ 200..)) => {
-                let headers = head.headers.iter().map(|header| seedlog_proxy::Header {
-                    name: header.name.into(),
-                    value: header.value.into(),
-                });
-                return Ok(Response {
-                    status,
-                    headers: headers.collect(),
-                    body: bytes.split_off(length),
-                });
+        match ResponseHead::parse(&bytes) {
+            Ok(Some(ResponseHead { status: status @ 200.., headers, length, .. })) => {
+                return Ok(Response { status, headers, body: bytes.split_off(length) });
             }
-            (Ok(httparse::Status::Complete(length)), _) => drop(bytes.drain(..length)),
-            (Ok(httparse::Status::Partial), _) if bytes.len() < MAX_RESPONSE => {
+            Ok(Some(interim)) => {
+                bytes.drain(..interim.length);
+            }
+            Ok(None) if bytes.len() < MAX_RESPONSE => {
                 match from.read(&mut chunk).map_err(|error| error.kind()) {
                     Ok(length @ 1..) => bytes.extend(&chunk[..length]),
                     Err(ErrorKind::Interrupted) => {}
@@ -211,19 +204,6 @@ fn read_head(from: &mut impl Read) -> Result<Response, ResponseError> {
             _ => return Err(ResponseError::NotHttp),
         }
     }
-}
-
-/// Returns the data in the whole chunks of a body.
-fn without_chunks(mut rest: &[u8]) -> Vec<u8> {
-    let mut body = Vec::new();
-    while let Ok(httparse::Status::Complete((start, size @ 1..))) = httparse::parse_chunk_size(rest)
-        && let Ok(size) = usize::try_from(size)
-        && let Some((data, after)) = rest[start..].split_at_checked(size)
-    {
-        body.extend(data);
-        rest = after.trim_ascii_start();
-    }
-    body
 }
 
 /// Names the application's own route as the origin of the IDs that it returns.
@@ -266,7 +246,7 @@ fn call(
     let _ = stream.set_read_timeout(Some(BODY_TIMEOUT));
     let _ = stream.take(MAX_RESPONSE.try_into().unwrap_or(0)).read_to_end(&mut body);
     if status < 300 {
-        if headers.iter().any(|header| header.name.eq_ignore_ascii_case("transfer-encoding")) {
+        if find(&headers, "transfer-encoding").is_some() {
             body = without_chunks(&body);
         }
         return Outcome::Accepted { at: received, fields: response_fields(&headers, &body) };
@@ -279,8 +259,7 @@ fn call(
 }
 
 fn is_invalid(status: u16, headers: &[seedlog_proxy::Header]) -> bool {
-    INVALID_STATUSES.contains(&status)
-        && !headers.iter().any(|header| header.name.eq_ignore_ascii_case("retry-after"))
+    INVALID_STATUSES.contains(&status) && find(headers, "retry-after").is_none()
 }
 
 impl Source for HttpSource<'_> {
