@@ -380,6 +380,73 @@ fn only_command_lines_and_drivers_read_the_environment() {
     assert!(!may_be_exempt("crates/sim-world/src/lib.rs") && !may_be_exempt("src/rng.rs"));
 }
 
+/// The crates with I/O that `seedlog-sim-judge` depends on, and what it may import from each. These
+/// items are data and pure functions.
+const PURE_IMPORTS: &[&str] = &[
+    "std::{borrow, cell, cmp, collections, fmt, hash, iter, mem, ops, slice}",
+    "std::{net::{IpAddr, SocketAddr}, path::PathBuf, sync::Arc, time::{Duration, UNIX_EPOCH}}",
+    "clap::ValueEnum",
+    "seedlog_clock::{Peer, Unsupported}",
+    "seedlog_logins::LoginFailure",
+    "seedlog_proxy::{ErrorKind, Replication}",
+    "seedlog_schemas::decode_protobuf",
+    "seedlog_sim_live::{ClientEffect, ClientRule, Control}",
+    "seedlog_sim_run::{cause, delivery::counted, run::shell_word}",
+    "seedlog_stores::{Idioms, PRODUCTS, Product, Site, Words, product_named}",
+];
+
+/// Returns every complete path in `code`. `group` is the path before the enclosing braces.
+fn full_paths(code: TokenStream, group: &[String]) -> Vec<Names> {
+    let mut found: Vec<Names> = Vec::new();
+    let mut colons = 0;
+    for token in code {
+        let text = token.to_string();
+        let parent = if colons == 2 { found.pop() } else { None };
+        colons = if text == ":" { colons + 1 } else { 0 };
+        match token {
+            TokenTree::Group(inner) => {
+                found.extend(full_paths(inner.stream(), &parent.unwrap_or_default()));
+            }
+            TokenTree::Ident(_) | TokenTree::Punct(_) if parent.is_some() => {
+                found.push([parent.unwrap_or_default(), vec![text]].concat());
+            }
+            TokenTree::Ident(_) => found.push([group, &[text]].concat()),
+            TokenTree::Punct(_) | TokenTree::Literal(_) => {}
+        }
+    }
+    found
+}
+
+/// Returns the paths and the macros in a source file through which it could do I/O.
+fn impure_paths(text: &str) -> Vec<String> {
+    let allowed = full_paths(tokens(&PURE_IMPORTS.join(", ")), &[]);
+    let mut found = full_paths(tokens(text), &[]);
+    found.retain(|path| {
+        let is_restricted = allowed.iter().any(|pure| pure[0] == path[0]);
+        let prints = ["print", "println", "eprint", "eprintln"].contains(&path[0].as_str());
+        prints || (is_restricted && !allowed.iter().any(|pure| path.starts_with(pure)))
+    });
+    found.iter().map(|path| path.join("::")).collect()
+}
+
+#[test]
+fn the_judge_imports_nothing_that_does_io() {
+    let mut broken = Vec::new();
+    for file in files("crates/sim-judge/src", "rs") {
+        let found = impure_paths(&without_tests(&file).unwrap_or_default());
+        broken.extend(found.iter().map(|path| format!("{}: {path}", file.display())));
+    }
+    report("do the I/O in sim-test, or add a pure item to PURE_IMPORTS", &broken);
+}
+
+#[test]
+fn an_import_with_io_is_found() {
+    assert_eq!(impure_paths("use std::fmt::{self, Display};"), [""; 0]);
+    assert_eq!(impure_paths("use std::net::{SocketAddr, TcpStream};"), ["std::net::TcpStream"]);
+    assert_eq!(impure_paths("use seedlog_stores::*;"), ["seedlog_stores::*"]);
+    assert_eq!(impure_paths("fn f() { println!(std::fs::read(a)) }"), ["println", "std::fs::read"]);
+}
+
 #[test]
 fn every_scenario_begins_with_its_claim_and_is_run_by_a_test() {
     let tests: String =

@@ -1,56 +1,38 @@
 //! Tests an unmodified application against served clusters: the code behind `sim test`.
 //!
-//! One half runs processes. `spec` reads the options, and `inputs` builds the records. A `trial`
-//! connects the application to a `cluster`, a `source`, a `sink` and each `dependency`, injects
-//! each `fault`, and records a `history` with each `call`. `search` runs the trials.
+//! `spec` reads the options, and `inputs` builds the records. A `trial` connects the application to
+//! a `cluster`, a `source`, a `sink` and each `dependency`, injects faults, and records a history.
+//! `search` runs the trials, and `report` words the results. `discovery` chooses the topics from a
+//! first run, and `obstacle` says why such a run has failed.
 //!
-//! The other half consists of pure functions of histories. Two runs without faults give the
-//! `baseline` and the `roles` of tables, from which the `plan` and the `pace` follow. `verdict`
-//! classifies each input, `content` compares the fields of outputs, `diagnosis` explains
-//! the violation of a `claim`, `coverage` keeps the result of each fault, and `report` words them.
-//! `lineage` follows an input through generated IDs. `inventory` accounts for every write, and
-//! `blind_spots` for every claim. Both keep a test from holding where the verdict cannot see.
-//! `discovery` chooses the topics from a first run, and `obstacle` says why such a run has failed.
+//! The plan, the verdict and the diagnosis are pure functions of histories, in `seedlog-sim-judge`.
 //!
 //! This crate is internal. Use the `sim` command.
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "it runs real processes")]
 
-mod baseline;
 #[doc(hidden)]
 pub mod bench;
-mod blind_spots;
-mod call;
-mod claim;
-mod clock;
 mod cluster;
-mod content;
-mod coverage;
 mod dependency;
-mod diagnosis;
 mod discovery;
-mod event;
-mod expiry;
-mod fault;
-mod history;
 mod inputs;
-mod inventory;
-mod lineage;
 mod network;
 mod obstacle;
-mod pace;
-mod plan;
 mod process;
 mod report;
-mod roles;
 mod search;
 mod secrets;
 mod sink;
 mod source;
 mod spec;
-#[cfg(test)]
-mod tests;
 mod trial;
-mod verdict;
+
+#[cfg(test)]
+use seedlog_sim_judge::fixtures;
+use seedlog_sim_judge::{
+    baseline, blind_spots, call, claim, clock, content, coverage, diagnosis, event, expiry, fault,
+    history, inventory, lineage, pace, plan, roles, verdict,
+};
 
 pub use clock::ClockKind;
 pub use discovery::{

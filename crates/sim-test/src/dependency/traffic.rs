@@ -10,6 +10,7 @@ use super::order::Order;
 use super::request::Identity;
 use super::rules::Rules;
 use super::safety::Unsafe;
+pub use crate::call::Usage;
 use crate::call::{Call, Operation};
 use crate::clock::Schedule;
 use crate::event::{Event, EventKind, Instance};
@@ -51,15 +52,6 @@ struct Subject {
     input: usize,
     instance: Instance,
     operation: Operation,
-}
-
-/// What the connections of the instances to one dependency have shown.
-#[derive(Clone, Debug, Default)]
-pub struct Usage {
-    pub uses_tls: bool,
-    pub has_tokens_in_responses: bool,
-    /// The routes with a failure response that have had a call.
-    pub failing_routes: BTreeSet<String>,
 }
 
 #[derive(Default)]

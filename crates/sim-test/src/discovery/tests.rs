@@ -6,8 +6,8 @@ use std::sync::Arc;
 use seedlog::message::Api;
 
 use super::*;
+use crate::fixtures::{Builder, Sent};
 use crate::history::{EventKind, Field, Fields, Partition, TopicRequests, Turn};
-use crate::tests::builder::{Builder, Sent};
 
 struct Application {
     builder: Builder,

@@ -3,36 +3,12 @@
 use seedlog::record::HEADER_BYTES;
 
 use super::tokens::is_text_field;
-use super::{Input, Inputs, RecordKind};
+use super::{Defect, Input, Inputs, RecordKind};
 
 /// The most bytes that the first record of a batch takes besides its key, value and headers.
 const RECORD_OVERHEAD: usize = 16;
 /// This is neither UTF-8 nor Protobuf, and lacks the magic byte of a schema registry.
 const UNDECODABLE: &[u8] = b"\xff\xfe\xfd\xff";
-
-/// What is wrong with a bad record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Defect {
-    /// The second half of the value is missing.
-    Truncated,
-    Undecodable,
-    /// The value is a JSON object without fields.
-    NoFields,
-    Empty,
-    NullValue,
-    NullKey,
-    /// It has an unknown header whose value is null.
-    NullHeader,
-    /// It is as large as the topic allows, which is more than producers send by default.
-    Large,
-}
-
-impl Defect {
-    /// Returns whether an application may process the record as it does a good one.
-    pub const fn has_valid_value(self) -> bool {
-        matches!(self, Defect::NullKey | Defect::NullHeader | Defect::Large)
-    }
-}
 
 impl Inputs {
     /// Returns a record like the input `good`, with a defect and with a token that no input has.

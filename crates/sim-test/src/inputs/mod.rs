@@ -16,7 +16,6 @@ mod source;
 mod template;
 #[cfg(test)]
 mod tests;
-mod tokens;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,19 +25,21 @@ use seedlog::ids::TopicName;
 use seedlog::time::millis;
 use seedlog_clock::Clock;
 use seedlog_schemas::{Format, Registry};
+pub use seedlog_sim_judge::fields::column_path;
+use seedlog_sim_judge::tokens;
 use seedlog_sim_live::Setup;
 use seedlog_sim_live::server::wall_clock;
 
-pub use self::bad::Defect;
 pub use self::build::build;
 use self::codec::{Codec, Codecs};
-pub use self::decode::{Decoder, add_column, column_path};
+pub use self::decode::{Decoder, add_column};
 use self::pattern::Pattern;
-pub use self::record::{BatchFormat, Input, MAX_PADDED_BYTES, RecordKind, TopicLimits};
+pub use self::record::{BatchFormat, Input, RecordKind, TopicLimits};
 pub use self::sample::Header;
 use self::template::{Template, Values};
 use self::tokens::MAX_TOKENS;
 pub use self::tokens::{COMMON_PREFIX_TOKENS, Finder, token, uuid};
+pub use crate::fault::{Defect, MAX_PADDED_BYTES};
 use crate::history::Partition;
 use crate::secrets::Secret;
 use crate::spec::{Framing, Test, Topic};

@@ -5,9 +5,6 @@ use crate::history::Partition;
 
 /// The headers that the test adds begin with this. They have no token, and are not compared.
 pub const HEADER_PREFIX: &str = "seedlog-";
-/// The most bytes to which the test pads a record by itself. The header may be passed on to an HTTP
-/// server, which usually accepts 8 KB.
-pub const MAX_PADDED_BYTES: usize = 6_000;
 /// The most bytes that the lengths of a header's name and value take.
 const HEADER_OVERHEAD: usize = 6;
 

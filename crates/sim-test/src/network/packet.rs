@@ -47,7 +47,7 @@ impl FirstPacket {
         let is_registry = is_registry_path(path) || text.contains("application/vnd.schemaregistry");
         Some(FirstPacket {
             kind: if is_registry { ServerKind::Registry } else { ServerKind::Http },
-            request: Some(RequestLine { method: method.into(), path: printable_path(path) }),
+            request: Some(RequestLine::new(method.into(), printable_path(path))),
         })
     }
 }

@@ -70,7 +70,9 @@ impl Routes {
             None if *opening == Opening::Closed => ConnectionOutcome::Exempt("a port check"),
             None => ConnectionOutcome::Refused,
         };
-        Some(ConnectionAttempt { process: None, to: to.clone(), kind, request, outcome })
+        let mut attempt = ConnectionAttempt::new(to.clone(), kind, outcome);
+        attempt.request = request;
+        Some(attempt)
     }
 
     pub fn refuse_datagram(&self, to: HostPort) -> ConnectionAttempt {
@@ -100,7 +102,7 @@ impl Routes {
         let waived = self.given(&to).filter(|outcome| *outcome == ConnectionOutcome::Waived);
         let excused = waived.or(purpose.map(ConnectionOutcome::Exempt));
         let outcome = excused.unwrap_or(ConnectionOutcome::Refused);
-        ConnectionAttempt { process: None, to, kind, request: None, outcome }
+        ConnectionAttempt::new(to, kind, outcome)
     }
 
     pub fn is_http(&self, server: &TrialServer) -> bool {
@@ -109,7 +111,7 @@ impl Routes {
             TrialServer::Dependency(name) => {
                 self.services.iter().any(|service| service.name == *name && is_http(service))
             }
-            TrialServer::Kafka | TrialServer::Process(_) => false,
+            TrialServer::Kafka | TrialServer::Process(_) | _ => false,
         }
     }
 
@@ -152,7 +154,9 @@ impl Routes {
                 let is_in_test = self.products.contains(&product);
                 is_in_test.then(|| TrialServer::Dependency(product.name.into()))
             }
-            ServerKind::Http | ServerKind::Tls | ServerKind::Other(_) | ServerKind::Unknown => None,
+            ServerKind::Http | ServerKind::Tls | ServerKind::Other(_) | ServerKind::Unknown | _ => {
+                None
+            }
         };
         by_kind.or_else(|| Routes::process_at(to, listeners))
     }

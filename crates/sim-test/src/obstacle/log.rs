@@ -3,6 +3,7 @@
 use serde_json::{Map, Value};
 
 use super::symptom::Symptom;
+use crate::history::ErrorCounts;
 
 const MAX_LENGTH: usize = 300;
 /// The level of a line is among this many words at its start.
@@ -254,29 +255,12 @@ pub fn application_error(lines: &[&str]) -> Option<String> {
     main_error(&errors(lines)).as_ref().map(LoggedError::quotation)
 }
 
-/// The errors that a running application has printed so far.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct ErrorCounts {
-    pub rejected_inputs: usize,
-    pub unreachable_brokers: usize,
-}
-
-impl ErrorCounts {
-    pub fn add_line(&mut self, line: &str) {
-        let error = LoggedError::parse(line).filter(|error| error.level > Level::Info);
-        let Some(symptom) = error.and_then(|error| error.symptom) else {
-            return;
-        };
-        self.rejected_inputs += usize::from(symptom.is_about_input());
-        self.unreachable_brokers += usize::from(symptom == Symptom::UnreachableBroker);
-    }
-}
-
-impl std::iter::Sum for ErrorCounts {
-    fn sum<I: Iterator<Item = ErrorCounts>>(all: I) -> ErrorCounts {
-        all.fold(ErrorCounts::default(), |sum, counts| ErrorCounts {
-            rejected_inputs: sum.rejected_inputs + counts.rejected_inputs,
-            unreachable_brokers: sum.unreachable_brokers + counts.unreachable_brokers,
-        })
-    }
+/// Counts the error in a line of the application's log, if it has one.
+pub fn count_error(counts: &mut ErrorCounts, line: &str) {
+    let error = LoggedError::parse(line).filter(|error| error.level > Level::Info);
+    let Some(symptom) = error.and_then(|error| error.symptom) else {
+        return;
+    };
+    counts.rejected_inputs += usize::from(symptom.is_about_input());
+    counts.unreachable_brokers += usize::from(symptom == Symptom::UnreachableBroker);
 }

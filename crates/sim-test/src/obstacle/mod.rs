@@ -17,7 +17,7 @@ use std::fmt::{self, Display, Formatter};
 use seedlog::time::Instant;
 
 use self::log::LoggedError;
-pub use self::log::{ErrorCounts, application_error};
+pub use self::log::{application_error, count_error};
 pub use self::project::Project;
 pub use self::servers::{instance_conflict, unused_dependency};
 use self::step::Given;

@@ -136,7 +136,7 @@ impl Facts<'_> {
             ServerKind::Store(product) if self.has_store(product) => vec![host(product.option)],
             ServerKind::Store(product) => vec![Setting::new(product.option, "")],
             ServerKind::Http | ServerKind::Tls => vec![Setting::new("http", &name), host(&name)],
-            ServerKind::Other(_) | ServerKind::Unknown => {
+            ServerKind::Other(_) | ServerKind::Unknown | _ => {
                 vec![Setting::new("tcp", format!("{name}=localhost:PORT")), host(&name)]
             }
         };

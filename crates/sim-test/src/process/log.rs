@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 use seedlog_clock::Clock;
 
 use super::lock;
-use crate::obstacle::ErrorCounts;
+use crate::history::ErrorCounts;
+use crate::obstacle::count_error;
 use crate::secrets::{Redacted, Secrets};
 
 const FIRST_LINES: usize = 200;
@@ -83,7 +84,7 @@ impl Log {
         let line = Line { at: self.clock.now(), text };
         let mut lines = lock(&self.lines);
         if lines.omitted < MAX_EXAMINED {
-            lines.errors.add_line(&line.text);
+            count_error(&mut lines.errors, &line.text);
         }
         if lines.first.len() < FIRST_LINES {
             lines.first.push(line);

@@ -47,7 +47,7 @@ fn entry(attempt: &ConnectionAttempt) -> Value {
         ConnectionOutcome::Forwarded(_) => "forwarded",
         ConnectionOutcome::Exempt(_) => "exempt",
         ConnectionOutcome::Waived => "waived",
-        ConnectionOutcome::Refused => "refused",
+        ConnectionOutcome::Refused | _ => "refused",
     };
     json!({
         "process": attempt.process,

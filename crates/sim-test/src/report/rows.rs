@@ -79,30 +79,6 @@ pub fn describe_baseline(baseline: &Baseline) -> String {
     text
 }
 
-impl Status {
-    /// Returns the result for the grid of the page.
-    pub(super) const fn key(&self) -> &'static str {
-        match self {
-            Status::Passed => "passed",
-            Status::Allowed(_) => "allowed",
-            Status::Violated => "violated",
-            Status::Skipped(_) => "skipped",
-            Status::Waiting | Status::Running | Status::Missed(_) | Status::Stalled(_) => "missed",
-        }
-    }
-
-    pub(super) fn detail(&self) -> String {
-        match self {
-            Status::Passed | Status::Violated => String::new(),
-            Status::Allowed(problems) => problems.clone(),
-            Status::Skipped(cause) => format!("it violated a claim, with the cause {}", cause.id()),
-            Status::Waiting | Status::Running => "the search ended first".into(),
-            Status::Missed(miss) => miss.text(),
-            Status::Stalled(reason) => format!("it stalled: {reason}"),
-        }
-    }
-}
-
 /// Describes each round of a trial in one line.
 pub fn describe_rounds(trial: &Finished, coverage: &Coverage) -> Vec<String> {
     let mut lines = Vec::new();

@@ -8,12 +8,12 @@ use super::{ClassTable, page, undecided_by_coverage};
 use crate::baseline::Baseline;
 use crate::coverage::{Coverage, Status};
 use crate::fault::Class;
+use crate::fixtures::{Builder, Sent, adder, copier, inserter, plan_scope};
 use crate::plan::{Plan, Scope};
 use crate::search::{Results, measure};
 use crate::spec::Test;
 use crate::spec::tests::{spec, test_of};
-use crate::tests::builder::{Builder, Sent, adder, copier, inserter};
-use crate::tests::plan::scope;
+use crate::trial::Miss;
 
 /// Returns a test of three classes. The plans below have only the last two.
 fn test() -> Test {
@@ -24,7 +24,7 @@ fn test() -> Test {
 
 /// Returns the results of a search in which every crash has the same history.
 fn after_crashes(baseline: &Baseline, builder: &Builder) -> Results {
-    let scope = Scope { classes: vec![Class::Crashes, Class::Errors], ..scope() };
+    let scope = Scope { classes: vec![Class::Crashes, Class::Errors], ..plan_scope() };
     let coverage = Coverage::new(Plan::new(baseline, &scope));
     let mut results = Results { coverage, has_plan: true, ..Results::default() };
     let mut trial = builder.finish(results.coverage.take(None).unwrap());
@@ -98,7 +98,7 @@ fn the_grid_marks_only_needed_faults_as_missed() {
 #[test]
 fn a_slow_recovery_is_named_with_its_fault() {
     let baseline = copier();
-    let mut coverage = Coverage::new(Plan::new(&baseline, &scope()));
+    let mut coverage = Coverage::new(Plan::new(&baseline, &plan_scope()));
     let mut builder = Builder::new();
     let mut trial = builder.inputs(4).handle(0..4).finish(coverage.take(None).unwrap());
     for seconds in [45, 600] {
@@ -107,4 +107,35 @@ fn a_slow_recovery_is_named_with_its_fault() {
         let text = super::rows_text(&super::rows::caveats(&coverage));
         assert_eq!(text.contains("to catch up after app"), seconds == 600, "{text}");
     }
+}
+
+/// Runs the essential cases. The first has no effect for some attempts. Returns its attempts.
+fn run_essential(coverage: &mut Coverage, misses: u32) -> u32 {
+    coverage.essential_only = true;
+    let mut attempts = 0;
+    while let Some(job) = coverage.take(None) {
+        attempts += u32::from(job.id == 0);
+        let miss = (job.id == 0 && attempts <= misses).then_some(Miss::SignalNotReceived);
+        let mut builder = Builder::new();
+        let mut trial = builder.inputs(4).handle(0..4).finish(job);
+        trial.rounds[0].miss = miss;
+        coverage.add(&copier(), &[], &trial, &builder.judge(&copier()));
+    }
+    attempts
+}
+
+#[test]
+fn an_essential_fault_without_an_effect_is_tried_again_and_then_named() {
+    let mut coverage = Coverage::new(Plan::new(&copier(), &plan_scope()));
+    assert!(undecided_by_coverage(&coverage).is_some());
+    assert_eq!(run_essential(&mut coverage, 2), 3);
+    assert!(undecided_by_coverage(&coverage).is_none());
+
+    let mut coverage = Coverage::new(Plan::new(&copier(), &plan_scope()));
+    assert_eq!(run_essential(&mut coverage, 3), 3);
+    let reason = undecided_by_coverage(&coverage).unwrap().reason;
+    assert!(
+        reason.contains("1 essential fault") && reason.contains("reached no process"),
+        "{reason}"
+    );
 }

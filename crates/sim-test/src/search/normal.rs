@@ -21,7 +21,6 @@ use crate::clock::ClockKind;
 use crate::coverage::Example;
 use crate::dependency::postgres_server;
 use crate::history::ConnectionAttempt;
-use crate::inventory::Scope;
 use crate::obstacle::{Failure, instance_conflict, unused_dependency};
 use crate::spec::Test;
 use crate::trial::{Context, End, Fatal, Finished, Hint, run_without_faults};
@@ -218,7 +217,7 @@ impl Search<'_> {
         }
         let histories = [&one.history, &other.history];
         !self.have_same_end(one, other)
-            || Baseline::with_scope(histories, inputs.count(), Scope::of(test)).is_err()
+            || Baseline::with_scope(histories, inputs.count(), test.judged_scope()).is_err()
     }
 
     /// Fails if two runs with the real clock agree, and the one with the simulated clock does not.
@@ -281,7 +280,7 @@ impl Search<'_> {
             return Err(Box::new(Undecided::new(reason.into())));
         };
         let histories = [&one.history, &other.history];
-        let failure = match Baseline::with_scope(histories, count, Scope::of(test)) {
+        let failure = match Baseline::with_scope(histories, count, test.judged_scope()) {
             Ok(baseline) if let Some(failure) = untestable_reason(test, &baseline, other) => {
                 failure
             }

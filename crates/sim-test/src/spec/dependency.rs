@@ -137,15 +137,7 @@ fn mock(url: &str, allows_remote: bool) -> Result<Backend, String> {
 impl Spec {
     /// Returns whether `--ignore-table` has the table with a qualified name.
     pub(crate) fn ignores_table(&self, table: &str) -> bool {
-        let TableName { product, local } = TableName::parse(table);
-        self.ignore_table.iter().any(|given| {
-            let name = given.strip_prefix(product.option).and_then(|rest| rest.strip_prefix(':'));
-            let name = name.unwrap_or(given);
-            let name = name.strip_prefix("public.").unwrap_or(name);
-            given == local
-                || name.eq_ignore_ascii_case(local)
-                || local.rsplit('.').next() == Some(name)
-        })
+        TableName::parse(table).is_among(&self.ignore_table)
     }
 
     pub(super) fn service_names(&self) -> impl Iterator<Item = &str> {

@@ -8,6 +8,7 @@ mod environment;
 mod file;
 mod format;
 mod hosts;
+mod judging;
 mod name;
 mod options;
 mod stores;

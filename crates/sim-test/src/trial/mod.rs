@@ -8,15 +8,16 @@ mod error;
 // The real clock measures the user's budget. The machine knows only the application's time.
 #[deny(clippy::disallowed_types, clippy::disallowed_methods)]
 mod machine;
-mod record;
 mod run;
 #[cfg(test)]
 mod tests;
+
+use seedlog_sim_judge::trial as record;
 
 pub use driver::Context;
 pub use error::Fatal;
 pub use machine::{Hint, silent_member};
 #[cfg(test)]
 pub use record::Observations;
-pub use record::{End, Finished, Job, Miss, Note, Round, State};
+pub use record::{End, Finished, Job, Miss, Note, State};
 pub use run::{Schedule, run_for_discovery, run_with_faults, run_without_faults};

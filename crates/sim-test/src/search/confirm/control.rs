@@ -277,7 +277,7 @@ impl Search<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::builder::{Builder, copier};
+    use crate::fixtures::{Builder, copier};
 
     fn keep_failing(is_affected: fn(&usize) -> bool) -> Option<bool> {
         Copies::of(&(0..5_000).filter(is_affected).collect(), 5_000, 200).keep_failing()

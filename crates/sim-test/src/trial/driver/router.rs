@@ -82,8 +82,9 @@ impl TrialRouter {
         self.instance.as_ref().map(Instance::process)
     }
 
-    fn own(&self, attempt: ConnectionAttempt) -> ConnectionAttempt {
-        ConnectionAttempt { process: self.process().map(Into::into), ..attempt }
+    fn own(&self, mut attempt: ConnectionAttempt) -> ConnectionAttempt {
+        attempt.process = self.process().map(Into::into);
+        attempt
     }
 
     fn record(&self, attempt: ConnectionAttempt) {
@@ -107,6 +108,7 @@ impl TrialRouter {
                 return None;
             }
             TrialServer::Process(name) => return self.networks.connect_to_process(name, to.port),
+            _ => return None,
         };
         let uses_tls = matches!(opening, Opening::Sent(packet) if packet.kind == ServerKind::Tls);
         if uses_tls && self.networks.routes.is_http(server) {

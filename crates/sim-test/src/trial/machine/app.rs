@@ -18,7 +18,7 @@ use crate::clock::{ClockKind, Schedule};
 use crate::event::Instance;
 use crate::history::{Check, Destination, EventKind, History, Submission, Trace};
 use crate::inputs::{Input, Inputs};
-use crate::pace::{IdleOption, Limits, Pace};
+use crate::pace::{Limits, Pace};
 use crate::sink::Snapshot;
 use crate::spec::{Test, Transport};
 use crate::trial::error::{Fatal, Stall};
@@ -125,7 +125,7 @@ impl<'a> App<'a> {
             is_rerun,
             baseline,
             wrong_servers: &[],
-            limits: Limits::new(timing, IdleOption::of(setup.test), is_rerun),
+            limits: Limits::new(timing, setup.test.idle_option(), is_rerun),
             history: new_history(setup, baseline),
             status: Status::default(),
             clock: Clock::new(setup.schedule),

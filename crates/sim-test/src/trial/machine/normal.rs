@@ -13,7 +13,7 @@ use super::progress::{awaits_topics, has_output, silent_member};
 use crate::baseline::{Timing, longest_gap, second_pass};
 use crate::call::Call;
 use crate::history::{ConnectionAttempt, Destination, EventKind, Trace};
-use crate::pace::{IdleOption, Limits, Pace};
+use crate::pace::{Limits, Pace};
 use crate::roles;
 use crate::trial::error::{Stall, Stop};
 use crate::verdict::is_dead_letter_name;
@@ -246,7 +246,7 @@ fn is_finished(app: &mut App<'_>, pass: Pass) -> Result<bool, Stall> {
         return Err(Stall::NoProgress);
     }
     let timing = Timing { gap: longest_gap(history), ..Timing::default() };
-    let limits = Limits::new(timing, IdleOption::of(test), false);
+    let limits = Limits::new(timing, test.idle_option(), false);
     if app.is_caught_up(false)
         && let Some(required) = required_idle_time(app, pass, &limits)
         && app.known_idle().is_some_and(|idle| idle >= required)

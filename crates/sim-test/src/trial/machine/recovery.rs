@@ -45,7 +45,7 @@ fn handled_at(baseline: &Baseline, history: &History, input: usize) -> Option<In
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::builder::{Builder, copier};
+    use crate::fixtures::{Builder, copier};
 
     #[test]
     fn the_time_to_find_an_added_partition_counts() {

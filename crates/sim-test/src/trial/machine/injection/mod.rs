@@ -18,7 +18,9 @@ use super::clock::WaitStart;
 use super::io::Action;
 use crate::clock::Schedule;
 use crate::event::Instance;
-use crate::fault::{BrokerStep, Context, Effect, Fault, InvalidFault, ParsedFault, Step, Trigger};
+use crate::fault::{
+    self, BrokerStep, Context, Effect, Fault, InvalidFault, ParsedFault, Step, Trigger,
+};
 use crate::history::{EventKind, History};
 use crate::pace::Limits;
 use crate::plan::has_state;
@@ -245,7 +247,7 @@ impl Injection {
                 app.control(control.clone())
             }
             Step::Apply(control) => apply(app, instance, control),
-            Step::Signal(signal) => self.signal(app, instance, *signal),
+            Step::Signal(signal) => self.signal(app, instance, unix_signal(*signal)),
             Step::RecoverRegistry => app.actions.push(Action::RecoverRegistry),
             Step::Disconnect => {
                 app.actions.extend(self.fault.trigger.call().map(|point| Action::Disconnect {
@@ -501,4 +503,13 @@ fn is_hidden(history: &History, victim: &Victim, error: Instant) -> bool {
             matches!(event.kind, EventKind::Error(Api::Heartbeat, _) | EventKind::Joined);
         is_notice && event.at <= end.at
     })
+}
+
+const fn unix_signal(signal: fault::Signal) -> Signal {
+    match signal {
+        fault::Signal::Kill => Signal::SIGKILL,
+        fault::Signal::Terminate => Signal::SIGTERM,
+        fault::Signal::Stop => Signal::SIGSTOP,
+        fault::Signal::Continue => Signal::SIGCONT,
+    }
 }

@@ -1,0 +1,369 @@
+//! What the application does without faults.
+//!
+//! A run without faults writes the user's inputs, and then some of them again with new tokens. The
+//! later passes show whether the first left outputs in a buffer, and whether inputs can be
+//! repeated.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use seedlog::time::Instant;
+
+use crate::content::Content;
+use crate::history::{CommitIndex, Destination, History, Name, Trace};
+use crate::inventory::{self, Inventory, Scope};
+use crate::lineage;
+use crate::roles::{self, Role, Roles};
+
+/// A commit that comes later than this after its fetch may come from a timer.
+const TIMER_DELAY: Duration = Duration::from_millis(500);
+
+/// An output that appears this soon after a commit was part of its transaction.
+const SAME_TIME: Duration = Duration::from_millis(300);
+
+/// The outputs of one input in one destination.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Outputs {
+    pub count: usize,
+    /// How many of them have different content.
+    pub distinct: usize,
+}
+
+/// Returns the outputs of an input in each destination that has any.
+pub fn outputs_of(trace: &Trace) -> BTreeMap<Destination, Outputs> {
+    let mut contents: BTreeMap<Destination, Vec<u64>> = BTreeMap::new();
+    for record in trace.outputs() {
+        let topic = Destination::Topic(record.partition.topic.clone());
+        contents.entry(topic).or_default().push(record.content);
+    }
+    let mut outputs = BTreeMap::new();
+    for (topic, all) in contents {
+        let distinct = all.iter().collect::<BTreeSet<_>>().len();
+        outputs.insert(topic, Outputs { count: all.len(), distinct });
+    }
+    for (destination, rows) in &trace.rows {
+        if let count @ 1.. = rows.seen.len() {
+            outputs.insert(destination.clone(), Outputs { count, distinct: count });
+        }
+    }
+    outputs
+}
+
+/// The observed speed of the application, from which all waits are derived.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Timing {
+    /// The time until it fetched.
+    pub startup: Duration,
+    /// The longest silence before an output.
+    pub gap: Duration,
+    /// The longest time from the output of an input, or else its fetch, to its commit.
+    pub commit_delay: Duration,
+    /// The time that it needed for each input.
+    pub per_input: Duration,
+}
+
+impl Timing {
+    /// Measures a run without faults, whose first pass has `count` inputs.
+    pub fn of(history: &History, count: usize) -> Timing {
+        let first_pass = &history.inputs[..count.min(history.inputs.len())];
+        let Some(first) = first_pass.first() else { return Timing::default() };
+        let started = history.events.first().map_or(first.written, |event| event.at);
+        let commits = CommitIndex::new(&history.commits);
+        let mut commit_delay = Duration::ZERO;
+        for trace in &history.inputs {
+            for record in &trace.records {
+                let fetch = trace.fetches.iter().find(|it| it.topic == record.partition.topic);
+                if let (Some(fetch), Some(commit)) = (fetch, commits.first_past(record)) {
+                    // The time until its output is spent in a queue, and not in waiting for a
+                    // timer.
+                    let done = output_times(trace).filter(|at| *at <= commit.at + SAME_TIME).max();
+                    let since = done.unwrap_or(fetch.at).max(fetch.at);
+                    commit_delay = commit_delay.max(commit.at.since(since));
+                }
+            }
+        }
+        // If commits come from a timer, the inputs have seen only a part of its interval.
+        if let Some(commit) = history.commits.first().filter(|_| commit_delay > TIMER_DELAY)
+            && let Some(client) = history.clients.get(&commit.by)
+        {
+            commit_delay = commit_delay.max(commit.at.since(client.connected));
+        }
+        // Later outputs were buffered, so they say nothing about the speed.
+        let second_pass = history.inputs.get(count).map_or(Instant::FAR, |trace| trace.written);
+        let outputs = first_pass.iter().flat_map(output_times).filter(|at| *at <= second_pass);
+        let passed = history.checks.iter().find(|it| it.failure.is_none() && it.inputs >= count);
+        let finished = outputs.max().or(passed.map(|check| check.started)).unwrap_or(first.written);
+        Timing {
+            startup: first.written.since(started),
+            gap: longest_gap(history),
+            commit_delay,
+            per_input: finished.since(first.written) / u32::try_from(count).unwrap_or(u32::MAX),
+        }
+    }
+
+    fn max(self, other: Timing) -> Timing {
+        Timing {
+            startup: self.startup.max(other.startup),
+            gap: self.gap.max(other.gap),
+            commit_delay: self.commit_delay.max(other.commit_delay),
+            per_input: self.per_input.max(other.per_input),
+        }
+    }
+}
+
+fn output_times(trace: &Trace) -> impl Iterator<Item = Instant> {
+    trace.outputs().map(|record| record.at).chain(trace.row_times())
+}
+
+/// Returns the longest time between an output and the input or output before it.
+pub fn longest_gap(history: &History) -> Duration {
+    let mut outputs: BTreeSet<Instant> = history.inputs.iter().flat_map(output_times).collect();
+    if history.is_fixed {
+        // A trial waits for the commits anyway, and thereby for the totals that they flush.
+        let last = history.commits.last().map_or(Instant::ZERO, |commit| commit.at + SAME_TIME);
+        outputs.extend(history.updates.iter().map(|update| update.at).filter(|at| *at > last));
+    }
+    let mut all: BTreeSet<Instant> = history.inputs.iter().map(|trace| trace.written).collect();
+    // A row whose statement is unknown has the time of its input.
+    outputs.retain(|at| !all.contains(at));
+    all.extend(&outputs);
+    let gaps = outputs.iter().filter_map(|at| Some(at.since(*all.range(..at).next_back()?)));
+    gaps.max().unwrap_or_default()
+}
+
+#[derive(Clone, Debug)]
+pub struct Baseline {
+    /// One of the runs.
+    pub history: History,
+    /// The destinations that the claims are about.
+    pub judged: BTreeSet<Destination>,
+    /// The topics between the steps of the application, in which only a loss counts.
+    pub steps: BTreeSet<Destination>,
+    pub scope: Scope,
+    pub inventory: Inventory,
+    /// The outputs of each of the user's inputs, in all destinations.
+    expected: Vec<BTreeMap<Destination, Outputs>>,
+    /// Whether an input gives the same outputs when it is repeated with a new token.
+    pub can_repeat: bool,
+    /// Whether the application keeps the last outputs until more inputs arrive.
+    pub buffers: bool,
+    /// Whether an accepted input from outside Kafka had its output only sometimes.
+    pub loses_without_faults: bool,
+    /// Whether it works next to another copy of itself.
+    pub can_coexist: bool,
+    /// A port on which every instance listens.
+    pub fixed_port: Option<u16>,
+    /// The groups that had the same name in both runs.
+    pub stable_groups: BTreeSet<Name>,
+    pub timing: Timing,
+    pub content: Content,
+    pub roles: Roles,
+}
+
+/// Why two runs without faults do not show what is normal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unrepeatable {
+    /// This many inputs had different numbers of outputs.
+    Differs(usize),
+    /// Outputs are buffered, and no repeated input can flush them.
+    CannotFlush,
+}
+
+impl Baseline {
+    /// Compares two runs of a test without further options.
+    #[cfg(any(test, feature = "fixtures"))]
+    pub fn new(
+        runs: [&History; 2],
+        count: usize,
+        named: BTreeSet<Destination>,
+    ) -> Result<Baseline, Unrepeatable> {
+        Baseline::with_scope(runs, count, Scope { named, ..Scope::default() })
+    }
+
+    /// Compares two runs without faults, whose first pass has `count` inputs.
+    pub fn with_scope(
+        runs: [&History; 2],
+        count: usize,
+        scope: Scope,
+    ) -> Result<Baseline, Unrepeatable> {
+        let mut runs = runs.map(History::clone);
+        lineage::learn(&mut runs, count);
+        let mut baseline = Baseline::compare(runs.each_ref(), count, scope)?;
+        baseline.content.ignored.clone_from(&baseline.scope.ignored.fields);
+        baseline.inventory = Inventory::of_baseline(&baseline);
+        Ok(baseline)
+    }
+
+    fn compare(runs: [&History; 2], count: usize, scope: Scope) -> Result<Baseline, Unrepeatable> {
+        let inventory::Outputs { judged, steps } = inventory::find_outputs(runs, count, &scope);
+        let counts = |trace: &Trace| -> Vec<usize> {
+            judged.iter().map(|it| trace.arrivals(it).len()).collect()
+        };
+        // An accepted input that has an output in any run or pass must always have it.
+        let is_dropped =
+            |trace: &Trace| trace.is_accepted() && counts(trace).iter().all(|it| *it == 0);
+        let delivered = |input: usize| {
+            let mut copies = runs.iter().flat_map(|run| run.inputs[input..].iter().step_by(count));
+            copies.find(|trace| trace.is_accepted() && !is_dropped(trace))
+        };
+        let mut loses_without_faults = false;
+        let [one, other]: [Vec<&Trace>; 2] = runs.map(|run| {
+            let traces = run.inputs[..count].iter().enumerate().map(|(input, trace)| {
+                let delivered = if is_dropped(trace) { delivered(input) } else { None };
+                loses_without_faults |= delivered.is_some();
+                delivered.unwrap_or(trace)
+            });
+            traces.collect()
+        });
+        let differing = one.iter().zip(&other).filter(|(a, b)| counts(a) != counts(b)).count();
+        if differing > 0 {
+            return Err(Unrepeatable::Differs(differing));
+        }
+        let is_fixed = runs[1].is_fixed;
+        let repeats = |run: &&History, buffers: bool| {
+            let (first, later) = run.inputs.split_at(count);
+            let is_same = |number: usize| {
+                let (old, new) = (counts(&first[number % count]), counts(&later[number]));
+                let may_be_buffered = buffers && later.len() - number <= count;
+                old == new || (may_be_buffered && old.iter().zip(&new).all(|(old, new)| new <= old))
+            };
+            !later.is_empty() && run.check_failure().is_none() && (0..later.len()).all(is_same)
+        };
+        let buffers = runs.iter().any(|run| match is_fixed {
+            true => !repeats(run, false),
+            false => !late_inputs(run, &judged).is_empty(),
+        });
+        let can_repeat = !is_fixed && runs.iter().all(|run| repeats(run, buffers));
+        if buffers && !can_repeat && !is_fixed {
+            return Err(Unrepeatable::CannotFlush);
+        }
+        let roles = roles::of(runs[1]);
+        let expected = expected_outputs(&other, runs, &roles);
+        let groups: [BTreeSet<Name>; 2] =
+            runs.map(|run| run.offsets.keys().map(|it| it.group.clone()).collect());
+        let registry_requests = runs[0].registry_requests.min(runs[1].registry_requests);
+        Ok(Baseline {
+            content: Content::new(runs, count, &judged),
+            roles,
+            history: History { registry_requests, ..runs[1].clone() },
+            judged,
+            steps,
+            scope,
+            inventory: Inventory::default(),
+            expected,
+            can_repeat,
+            buffers,
+            loses_without_faults,
+            can_coexist: true,
+            fixed_port: None,
+            stable_groups: &groups[0] & &groups[1],
+            timing: Timing::of(runs[0], count).max(Timing::of(runs[1], count)),
+        })
+    }
+
+    /// Returns the number of the user's inputs.
+    pub fn count(&self) -> usize {
+        self.expected.len()
+    }
+
+    /// Returns the outputs that an input has without faults, in all destinations.
+    pub fn expected(&self, input: usize) -> &BTreeMap<Destination, Outputs> {
+        &self.expected[input % self.count()]
+    }
+
+    /// Returns the role of a table. One that was always empty is known only without its schema.
+    pub fn role(&self, table: &str) -> Option<Role> {
+        let emptied =
+            || self.roles.get(table.rsplit('.').next()?).filter(|it| **it == Role::Emptied);
+        self.roles.get(table).or_else(emptied).copied()
+    }
+
+    /// Returns the number of outputs of one pass in a destination.
+    pub fn total(&self, destination: &Destination) -> usize {
+        self.expected.iter().filter_map(|it| it.get(destination)).map(|it| it.count).sum()
+    }
+
+    /// Returns whether a destination gets records, and none of them has a token.
+    pub fn is_opaque(&self, destination: &Destination) -> bool {
+        let Destination::Topic(topic) = destination else { return false };
+        let mut logs = self.history.logs.iter();
+        logs.any(|(it, log)| it.topic == *topic && log.end > 0) && self.total(destination) == 0
+    }
+
+    /// Returns whether an input has an output that the claims are about.
+    pub fn has_output(&self, input: usize) -> bool {
+        self.expected(input).keys().any(|it| self.judged.contains(it))
+    }
+
+    /// Returns whether no output has a token, so that only totals or a check are judged.
+    pub fn is_check_only(&self) -> bool {
+        !(0..self.count()).any(|input| self.has_output(input))
+    }
+
+    /// Returns the input topics of which no token reaches an output.
+    pub fn topics_without_output(&self) -> Vec<&str> {
+        let topic = |input: usize| &*self.history.inputs[input].partition.topic;
+        let mut topics: BTreeSet<&str> = (0..self.count()).map(topic).collect();
+        for input in (0..self.count()).filter(|input| self.has_output(*input)) {
+            topics.remove(topic(input));
+        }
+        topics.into_iter().collect()
+    }
+
+    /// Returns whether outputs wait for later event times.
+    pub const fn has_windows(&self) -> bool {
+        self.buffers && self.history.is_fixed
+    }
+
+    /// Returns whether a process commits offsets.
+    pub fn commits(&self, process: &str) -> bool {
+        self.history.has_committed(process, 0..self.history.inputs.len())
+    }
+}
+
+/// Returns the outputs that each input of the first pass must have.
+fn expected_outputs(
+    first_pass: &[&Trace],
+    runs: [&History; 2],
+    roles: &Roles,
+) -> Vec<BTreeMap<Destination, Outputs>> {
+    let mut expected: Vec<_> = first_pass.iter().copied().map(outputs_of).collect();
+    for (name, _) in roles.iter().filter(|(_, role)| **role == Role::Transient) {
+        let table = Destination::Table(name.clone());
+        expected.iter_mut().for_each(|outputs| _ = outputs.remove(&table));
+    }
+    // Outputs that differ only in a timestamp may be equal in one run and not in another.
+    for (number, trace) in runs.iter().flat_map(|run| run.inputs.iter().enumerate()) {
+        for (destination, found) in outputs_of(trace) {
+            if let Some(outputs) = expected[number % first_pass.len()].get_mut(&destination)
+                && outputs.count == found.count
+            {
+                outputs.distinct = outputs.distinct.min(found.distinct);
+            }
+        }
+    }
+    expected
+}
+
+/// Returns the number of inputs in the second pass. It has no factor in common with that of the
+/// first, so that an application that writes in blocks cannot end both with an empty buffer.
+pub fn second_pass(count: usize) -> usize {
+    [41, 43, 47]
+        .into_iter()
+        .find(|prime| !count.is_multiple_of(*prime))
+        .unwrap_or(53)
+        .min(count + 1)
+}
+
+/// Returns the inputs that got their first output in a destination only when the next pass began.
+pub fn late_inputs(run: &History, judged: &BTreeSet<Destination>) -> BTreeSet<usize> {
+    let mut late = BTreeSet::new();
+    for &next in &run.passes {
+        let Some(started_at) = run.inputs.get(next).map(|trace| trace.written) else { continue };
+        late.extend((0..next).filter(|input| {
+            let trace = &run.inputs[*input];
+            judged.iter().any(|it| trace.arrivals(it).first().is_some_and(|at| *at > started_at))
+        }));
+    }
+    late
+}

@@ -1,0 +1,530 @@
+//! Hands out the cases of a search, and keeps the result of each.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
+
+use seedlog::ids::TopicName;
+use seedlog::message::Api;
+use seedlog::time::Instant;
+
+use crate::baseline::Baseline;
+use crate::call::TableName;
+use crate::claim::{Claim, Kind};
+use crate::diagnosis::Cause;
+use crate::fault::{Action, Class, Fault, Target};
+use crate::history::{EventKind, RequestKind};
+use crate::inventory::Inventory;
+use crate::plan::{Case, Plan, Position, Recovery};
+use crate::trial::{End, Finished, Job, Miss, Round, State};
+use crate::verdict::{Delivery, Judgment, Problem, Reason, Violation, diversions, extra_tables};
+
+/// How often a case is tried until it has its effect.
+const ESSENTIAL_ATTEMPTS: u32 = 3;
+const OTHER_ATTEMPTS: u32 = 2;
+/// The most rounds in one trial, which keeps its history and its log short.
+const MAX_ROUNDS: usize = 30;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Status {
+    Waiting,
+    Running,
+    Passed,
+    /// It had these problems, which no claim forbids.
+    Allowed(String),
+    Violated,
+    /// It violated a claim for a cause that `--skip` names.
+    Skipped(Cause),
+    Missed(Miss),
+    /// The application did not finish, for this reason.
+    Stalled(String),
+}
+
+impl Status {
+    /// Returns the result for the grid of the page.
+    pub const fn key(&self) -> &'static str {
+        match self {
+            Status::Passed => "passed",
+            Status::Allowed(_) => "allowed",
+            Status::Violated => "violated",
+            Status::Skipped(_) => "skipped",
+            Status::Waiting | Status::Running | Status::Missed(_) | Status::Stalled(_) => "missed",
+        }
+    }
+
+    pub fn detail(&self) -> String {
+        match self {
+            Status::Passed | Status::Violated => String::new(),
+            Status::Allowed(problems) => problems.clone(),
+            Status::Skipped(cause) => format!("it violated a claim, with the cause {}", cause.id()),
+            Status::Waiting | Status::Running => "the search ended first".into(),
+            Status::Missed(miss) => miss.text(),
+            Status::Stalled(reason) => format!("it stalled: {reason}"),
+        }
+    }
+
+    /// Returns whether the fault had its effect, and its inputs were judged.
+    pub const fn is_covered(&self) -> bool {
+        matches!(self, Status::Passed | Status::Allowed(_) | Status::Violated | Status::Skipped(_))
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct Entry {
+    pub case: Case,
+    /// Whether it is a random pair, which is not part of the plan.
+    pub is_random: bool,
+    pub status: Status,
+    attempts: u32,
+    /// Whether its last fault is at a request that an earlier recovery has sent.
+    is_at_recovery: bool,
+}
+
+impl Entry {
+    fn new(case: Case, is_random: bool) -> Entry {
+        Entry { case, is_random, status: Status::Waiting, attempts: 0, is_at_recovery: false }
+    }
+
+    const fn has_passed(&self) -> bool {
+        matches!(self.status, Status::Passed | Status::Allowed(_))
+    }
+
+    fn needs_run(&self) -> bool {
+        let max_attempts = match (self.is_random, self.case.is_essential) {
+            (true, _) => 1,
+            (false, true) => ESSENTIAL_ATTEMPTS,
+            (false, false) if self.is_at_recovery => 1,
+            (false, false) => OTHER_ATTEMPTS,
+        };
+        match self.status {
+            Status::Waiting => !self.is_random,
+            Status::Missed(_) => self.attempts < max_attempts,
+            // A stall costs much time.
+            Status::Stalled(_) => self.attempts < max_attempts - 1,
+            Status::Running
+            | Status::Passed
+            | Status::Allowed(_)
+            | Status::Violated
+            | Status::Skipped(_) => false,
+        }
+    }
+
+    /// Returns whether a result shows that no trial can count on the request of its fault.
+    fn is_unreliable(&self, status: &Status) -> bool {
+        let Status::Missed(miss) = status else { return false };
+        let is_absent = matches!(miss, Miss::NoRequest(_));
+        // Some drivers combine writes only by chance, even in a backlog.
+        let awaits_bulk_write = self.case.faults[0].action == Action::Backlog
+            && self.case.main_fault().action == Action::PartialFailure;
+        (is_absent && (awaits_bulk_write || self.case.faults.iter().any(Fault::awaits_lookup)))
+            || (self.is_at_recovery && (is_absent || *miss == Miss::ErrorNotReceived))
+    }
+
+    /// Returns whether it can follow other rounds in a trial. An essential one is retried alone.
+    fn fits(&self, state: State) -> bool {
+        let needs_leaders = self.case.faults.iter().any(|it| it.partition.is_some());
+        let is_alone = self.case.needs_new_trial() || (self.case.is_essential && self.attempts > 0);
+        !is_alone && (!needs_leaders || !state.have_leaders_moved)
+    }
+}
+
+/// How often a kind of problem occurred.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Occurrences {
+    pub trials: u64,
+    pub faults: u64,
+    /// The most inputs that had it after one fault.
+    pub max: usize,
+}
+
+/// A round of a finished trial that the user may want to debug.
+#[derive(Clone, Debug)]
+pub struct Example {
+    pub trial: Finished,
+    pub round: usize,
+}
+
+impl Example {
+    pub fn faults(&self) -> &[Fault] {
+        let Some(round) = self.trial.rounds.get(self.round) else { return &[] };
+        if round.miss.is_some() { &round.job.case.faults } else { &round.fired }
+    }
+
+    pub fn time(&self) -> Range<Instant> {
+        let started_at = |index: usize| self.trial.rounds.get(index).map(|round| round.started_at);
+        started_at(self.round).unwrap_or(Instant::ZERO)
+            ..started_at(self.round + 1).unwrap_or(Instant::FAR)
+    }
+}
+
+/// A topic that the application reads, and in which an input ended without an output.
+pub struct DeadEnd {
+    pub topic: TopicName,
+    pub example: Example,
+}
+
+/// The first unknown write that a trial has shown, with the round by whose end it was known.
+pub struct UnknownWrite {
+    pub reason: String,
+    pub example: Example,
+}
+
+impl UnknownWrite {
+    fn find(baseline: &Baseline, trial: &Finished) -> Option<UnknownWrite> {
+        (0..trial.rounds.len()).find_map(|round| {
+            let end = trial.rounds.get(round + 1).map_or(trial.settled, |next| next.inputs.start);
+            let reason = Inventory::of_trial(baseline, &trial.history, end).unknown().next()?;
+            Some(UnknownWrite { reason, example: Example { trial: trial.clone(), round } })
+        })
+    }
+}
+
+pub struct LongestRecovery {
+    pub time: Duration,
+    pub faults: Vec<Fault>,
+}
+
+#[derive(Default)]
+pub struct Coverage {
+    plan: Option<Plan>,
+    pub entries: Vec<Entry>,
+    /// What the search leaves out, and why.
+    pub omitted: Vec<String>,
+    /// Whether only the essential cases are handed out.
+    pub essential_only: bool,
+    pub trials: u64,
+    pub stalled_trials: u64,
+    pub stalled: Option<Example>,
+    /// The latest round in which an essential fault had no effect.
+    pub missed: Option<Example>,
+    /// The number of rounds in which the application needed a restart, and the first.
+    pub restarts: u64,
+    pub restarted: Option<Example>,
+    pub longest_recovery: Option<LongestRecovery>,
+    pub occurrences: BTreeMap<Kind, Occurrences>,
+    pub diverted: u64,
+    /// The topics and tables that got diverted inputs.
+    pub diverted_to: BTreeSet<String>,
+    /// The writes that only trials with faults have shown.
+    pub inventory: Inventory,
+    pub unknown_write: Option<UnknownWrite>,
+    pub dead_end: Option<DeadEnd>,
+    pub inputs: u64,
+    pub not_judged: BTreeMap<Reason, u64>,
+    /// The processes that have resumed at an offset that they did not look up.
+    resuming: BTreeSet<String>,
+    /// The kinds of request that any trial has sent.
+    requests: BTreeSet<RequestKind>,
+}
+
+/// Returns the index of the round in which something happened.
+pub fn round_at(rounds: &[Round], at: Instant) -> usize {
+    rounds.iter().rposition(|round| round.started_at <= at).unwrap_or(0)
+}
+
+/// Returns the round whose faults most likely caused a violation.
+pub fn round_of(trial: &Finished, judgment: &Judgment, violation: Violation) -> usize {
+    // A crash can also destroy the outputs of the rounds that had passed before it.
+    let mut last_faults = trial.rounds.last().into_iter().flat_map(|round| &round.fired);
+    if last_faults.any(|fault| fault.action == Action::DatabaseCrash) {
+        return trial.rounds.len() - 1;
+    }
+    let at = match violation {
+        Violation::Claim(Kind::Duplicated) if judgment.has_aborted_output => {
+            let all = judgment.of(Kind::Duplicated);
+            let aborted = all.filter(|problem| trial.history.is_aborted(problem.input));
+            aborted.map(|problem| problem.at).min()
+        }
+        Violation::Claim(kind) => judgment.of(kind).map(|problem| problem.at).min(),
+        Violation::Check => None,
+    };
+    round_at(&trial.rounds, at.unwrap_or(Instant::FAR))
+}
+
+/// Returns the recovery in a round, if that had one fault that is quick to repeat.
+fn recovery_in<'a>(
+    baseline: &'a Baseline,
+    trial: &'a Finished,
+    index: usize,
+) -> Option<Recovery<'a>> {
+    let round = &trial.rounds[index];
+    let mut faults = round.fired.iter().filter(|fault| fault.action.class() != Class::Load);
+    let fault = faults.next()?;
+    let is_quick = fault.action == Action::Terminate
+        || (fault.seconds.is_none()
+            && !fault.action.needs_second_instance()
+            && !fault.request.is_none());
+    // A member notices a rebalance only at its next heartbeat, which may come a round later.
+    let mut earlier = trial.rounds[..index].iter().rev().take(2).flat_map(|round| &round.fired);
+    let follows_rebalance = earlier.any(|fault| fault.action == Action::Rebalance);
+    if !is_quick
+        || follows_rebalance
+        || fault.is_optional()
+        || faults.next().is_some()
+        || round.job.case.position != Position::Middle
+    {
+        return None;
+    }
+    let history = &trial.history;
+    let kind = EventKind::Fault(fault.clone());
+    let event =
+        history.events.iter().find(|event| event.at >= round.started_at && event.kind == kind)?;
+    let end = trial.rounds.get(index + 1).map_or(Instant::FAR, |next| next.started_at);
+    Some(Recovery { baseline, history, fault, time: event.at..end })
+}
+
+impl Coverage {
+    pub fn new(mut plan: Plan) -> Coverage {
+        Coverage {
+            entries: plan.cases.drain(..).map(|case| Entry::new(case, false)).collect(),
+            omitted: std::mem::take(&mut plan.omitted),
+            plan: Some(plan),
+            ..Coverage::default()
+        }
+    }
+
+    pub fn planned(&self) -> impl Iterator<Item = &Entry> + Clone {
+        self.entries.iter().filter(|entry| !entry.is_random)
+    }
+
+    /// Returns whether the trials have shown that a process keeps its offsets outside Kafka.
+    pub fn keeps_offsets_elsewhere(&self, process: &str) -> bool {
+        let mut requests = self.requests.iter().filter(|kind| kind.process == process);
+        self.resuming.contains(process)
+            && !requests.any(|kind| matches!(kind.api, Api::OffsetCommit | Api::TxnOffsetCommit))
+    }
+
+    pub fn has_passed(&self, faults: &[Fault]) -> bool {
+        let mut entries = self.entries.iter().filter(|entry| entry.case.faults == faults);
+        entries.any(Entry::has_passed)
+    }
+
+    /// Returns the next case for a trial in this state, or for a new trial.
+    pub fn take(&mut self, state: Option<State>) -> Option<Job> {
+        if state.is_some_and(|state| state.rounds >= MAX_ROUNDS) {
+            return None;
+        }
+        let pending = || self.entries.iter().enumerate().filter(|(_, entry)| entry.needs_run());
+        let has_essential = pending().any(|(_, entry)| entry.case.is_essential);
+        // A short case comes first even if it needs a new trial.
+        let has_short =
+            pending().any(|(_, entry)| entry.case.is_essential && !entry.case.is_long());
+        let candidates = pending().filter(|(_, entry)| {
+            (entry.case.is_essential || !(has_essential || self.essential_only))
+                && !(has_short && entry.case.is_long())
+                && state.is_none_or(|state| entry.fits(state))
+        });
+        // A new trial is the only chance for the cases that need one.
+        let best = candidates.min_by_key(|(id, entry)| match entry.case.is_essential {
+            true => (0, false, *id),
+            false => (entry.attempts, !entry.case.needs_new_trial() && !entry.is_at_recovery, *id),
+        });
+        let id = match best.map(|(id, _)| id) {
+            Some(id) => id,
+            None if self.essential_only || pending().next().is_some() => return None,
+            None => {
+                let pair = self.plan.as_mut()?.pair()?;
+                self.entries.push(Entry::new(pair, true));
+                self.entries.len() - 1
+            }
+        };
+        self.entries[id].status = Status::Running;
+        Some(Job { id, case: self.entries[id].case.clone() })
+    }
+
+    /// Counts a finished trial. The round in which it violated a claim gets the status `Violated`.
+    pub fn add(
+        &mut self,
+        baseline: &Baseline,
+        claims: &[Claim],
+        trial: &Finished,
+        judgment: &Judgment,
+    ) {
+        self.count(trial, judgment);
+        self.inventory.merge(Inventory::of_trial(baseline, &trial.history, trial.settled));
+        if self.unknown_write.is_none() && self.inventory.unknown().next().is_some() {
+            self.unknown_write = UnknownWrite::find(baseline, trial);
+        }
+        for (input, _) in
+            judgment.results.iter().enumerate().filter(|it| *it.1 == Delivery::Diverted)
+        {
+            let topics = diversions(baseline, &trial.history, input)
+                .map(|it| it.partition.topic.to_string());
+            let tables = extra_tables(baseline, &trial.history, input);
+            self.diverted_to
+                .extend(topics.chain(tables.map(|table| TableName::parse(table).to_string())));
+        }
+        let violations = judgment.violations(claims).into_iter();
+        let violating_round = violations.map(|it| round_of(trial, judgment, it)).min();
+        for (index, round) in trial.rounds.iter().enumerate() {
+            let status = match violating_round {
+                Some(violating_round) if index == violating_round => Status::Violated,
+                Some(violating_round) if index > violating_round => Status::Waiting,
+                Some(_) | None => self.status_of(trial, judgment, index),
+            };
+            let example = || Example { trial: trial.clone(), round: index };
+            if let Status::Stalled(_) = status {
+                self.stalled_trials += 1;
+                // Show an essential case if one has stalled, or else the first.
+                if round.job.case.is_essential || self.stalled.is_none() {
+                    self.stalled = Some(example());
+                }
+            } else if matches!(status, Status::Missed(_)) && round.job.case.is_essential {
+                self.missed = Some(example());
+            } else if round.was_restarted
+                && status.is_covered()
+                && (status != Status::Violated || judgment.count(Kind::Stuck) == 0)
+            {
+                self.restarts += 1;
+                self.restarted.get_or_insert_with(example);
+            }
+            if let Some(entry) = self.entries.get_mut(round.job.id) {
+                entry.attempts += u32::from(status != Status::Waiting);
+                if let (Status::Missed(Miss::NoTakeover), Some(plan)) = (&status, &self.plan) {
+                    plan.start_successor_first(&mut entry.case);
+                }
+                if entry.is_unreliable(&status) {
+                    entry.case.is_essential = false;
+                }
+                entry.status = status;
+            }
+        }
+        let consumed =
+            judgment.results.iter().position(|it| *it == Delivery::NotJudged(Reason::Consumed));
+        if let (Some(input), None) = (consumed, &self.dead_end)
+            && let Some(record) = diversions(baseline, &trial.history, input).last()
+        {
+            let round = round_at(&trial.rounds, trial.history.inputs[input].written);
+            let example = Example { trial: trial.clone(), round };
+            self.dead_end = Some(DeadEnd { topic: record.partition.topic.clone(), example });
+        }
+        self.adapt_plan(baseline, trial);
+        self.add_recoveries(baseline, trial);
+    }
+
+    fn add_recoveries(&mut self, baseline: &Baseline, trial: &Finished) {
+        let Some(plan) = &mut self.plan else { return };
+        for (index, round) in trial.rounds.iter().enumerate() {
+            if self.entries.get(round.job.id).is_some_and(Entry::has_passed)
+                && let Some(recovery) = recovery_in(baseline, trial, index)
+            {
+                for mut case in plan.add_recovery(&recovery) {
+                    case.is_essential &= round.job.case.is_essential;
+                    self.entries.push(Entry { is_at_recovery: true, ..Entry::new(case, false) });
+                }
+            }
+        }
+    }
+
+    fn count(&mut self, trial: &Finished, judgment: &Judgment) {
+        for (name, client) in &trial.history.clients {
+            if client.starts.values().any(|start| start.offset > 0 && !start.is_at_end) {
+                self.resuming.insert(name.process().into());
+            }
+        }
+        for round in &trial.rounds {
+            if let Some(time) = round.recovery
+                && self.longest_recovery.as_ref().is_none_or(|longest| longest.time < time)
+            {
+                self.longest_recovery = Some(LongestRecovery { time, faults: round.fired.clone() });
+            }
+        }
+        let has_result = trial.rounds.iter().any(|round| round.is_complete);
+        self.trials += u64::from(has_result || !matches!(trial.end, End::Aborted(_)));
+        for delivery in &judgment.results {
+            self.inputs += 1;
+            if let Delivery::NotJudged(reason) = delivery {
+                *self.not_judged.entry(*reason).or_default() += 1;
+            }
+        }
+        for kind in Kind::ALL.into_iter().filter(|kind| judgment.count(*kind) > 0) {
+            self.occurrences.entry(kind).or_default().trials += 1;
+        }
+    }
+
+    /// Returns the result of a round that violated no claim.
+    fn status_of(&mut self, trial: &Finished, judgment: &Judgment, index: usize) -> Status {
+        let round = &trial.rounds[index];
+        let is_undecided = |delivery: &Delivery| {
+            let Delivery::NotJudged(reason) = *delivery else { return false };
+            reason.is_open() || reason == Reason::Buffered
+        };
+        if !round.is_complete || judgment.results[round.inputs.clone()].iter().any(is_undecided) {
+            return match &trial.end {
+                End::Aborted(_) => Status::Waiting,
+                End::Stalled(reason) => Status::Stalled(reason.clone()),
+                End::Settled => Status::Stalled("some of its inputs could not be judged".into()),
+            };
+        }
+        let mut allowed = Vec::new();
+        for kind in Kind::ALL {
+            let is_its = |problem: &&Problem| round_at(&trial.rounds, problem.at) == index;
+            let inputs: BTreeSet<usize> =
+                judgment.of(kind).filter(is_its).map(|it| it.input).collect();
+            if let count @ 1.. = inputs.len() + judgment.keys(kind) {
+                let seen = self.occurrences.entry(kind).or_default();
+                (seen.faults, seen.max) = (seen.faults + 1, seen.max.max(count));
+                allowed.push(format!("{count} {}", kind.key()));
+            }
+        }
+        let end = trial.rounds.get(index + 1).map_or(judgment.results.len(), |it| it.inputs.start);
+        let results = judgment.results[round.inputs.start..end].iter();
+        if results.clone().any(|delivery| *delivery == Delivery::NotJudged(Reason::Consumed)) {
+            return Status::Missed(Miss::Unjudged);
+        }
+        if let diverted @ 1.. = results.filter(|delivery| **delivery == Delivery::Diverted).count()
+        {
+            self.diverted += 1;
+            allowed.push(format!("{diverted} diverted"));
+        }
+        match round.miss {
+            Some(miss) => Status::Missed(miss),
+            None if allowed.is_empty() => Status::Passed,
+            None => Status::Allowed(allowed.join(", ")),
+        }
+    }
+
+    /// Adds cases for the lookups and the topics that only trials with faults show, and gives up
+    /// those for requests that no trial sends.
+    fn adapt_plan(&mut self, baseline: &Baseline, trial: &Finished) {
+        let history = &trial.history;
+        let lookups = self.plan.iter_mut().flat_map(|plan| plan.add_lookups(baseline, history));
+        self.entries.extend(lookups.map(|case| Entry::new(case, false)));
+        for kind in history.requests.keys() {
+            let is_new =
+                self.requests.insert(kind.clone()) && !baseline.history.requests.contains_key(kind);
+            let first = history.batches.iter().find(|batch| {
+                batch.has_tokens
+                    && batch.by.process() == kind.process
+                    && Some(&batch.to.topic) == kind.topic.as_ref()
+            });
+            if let (true, Api::Produce, Some(batch), Some(plan)) =
+                (is_new, kind.api, first, &self.plan)
+            {
+                let Round { job, fired, .. } = &trial.rounds[round_at(&trial.rounds, batch.at)];
+                for case in plan.follow_ups(fired, kind) {
+                    let Case { position, is_essential, .. } = job.case;
+                    self.entries.push(Entry::new(Case { position, is_essential, ..case }, false));
+                }
+            }
+        }
+        for round in &trial.rounds {
+            let Some(Miss::NoRequest(Target::Kafka(api))) = round.miss else { continue };
+            let Some(fault) = round.job.case.faults.iter().find(|it| it.request == api) else {
+                continue;
+            };
+            if self.requests.iter().any(|kind| kind.api == api && kind.process == fault.process) {
+                continue;
+            }
+            for entry in
+                self.entries.iter_mut().filter(|it| it.needs_run() && !it.case.is_essential)
+            {
+                let first = entry.case.main_fault();
+                if first.request == api && first.process == fault.process {
+                    entry.status = Status::Missed(Miss::NoRequest(first.request));
+                    entry.attempts = u32::MAX;
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! The instances of a trial, and what happens to them.
+
+use std::borrow::Borrow;
+use std::fmt::{self, Display, Formatter};
+use std::ops::Deref;
+use std::time::Duration;
+
+use seedlog::error::ErrorCode;
+use seedlog::message::Api;
+use seedlog::time::Instant;
+
+use crate::fault::{Class, Fault};
+use crate::history::Name;
+
+/// One start of a process, such as `billing#2`. Instances are ordered by their names.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Instance {
+    name: Name,
+    process_length: usize,
+}
+
+impl Instance {
+    /// `start` counts the instances of the process from 1.
+    pub fn new(process: &str, start: usize) -> Instance {
+        Instance { name: format!("{process}#{start}").into(), process_length: process.len() }
+    }
+
+    /// Returns the instance for the label of a listener, which the cluster has only as text.
+    pub fn from_label(name: &Name) -> Instance {
+        Instance { name: name.clone(), process_length: name.find('#').unwrap_or(name.len()) }
+    }
+
+    pub fn process(&self) -> &str {
+        &self.name[..self.process_length]
+    }
+
+    /// Returns the name under which the cluster knows it.
+    pub const fn name(&self) -> &Name {
+        &self.name
+    }
+}
+
+#[cfg(any(test, feature = "fixtures"))]
+impl From<&str> for Instance {
+    fn from(name: &str) -> Instance {
+        Instance::from_label(&name.into())
+    }
+}
+
+impl Deref for Instance {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.name
+    }
+}
+
+impl Borrow<str> for Instance {
+    fn borrow(&self) -> &str {
+        &self.name
+    }
+}
+
+impl Display for Instance {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)
+    }
+}
+
+/// Something that happened to an instance.
+#[derive(Clone, Debug)]
+pub struct Event {
+    pub at: Instant,
+    pub instance: Instance,
+    pub kind: EventKind,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "events are few compared with inputs")]
+pub enum EventKind {
+    Started,
+    Fault(Fault),
+    /// It continued after a pause.
+    Resumed,
+    /// It got SIGTERM after this time without progress.
+    Unresponsive(Duration),
+    /// It got SIGTERM, to show whether a restart delivers missing outputs.
+    Restarted,
+    /// Its processes ended, for this reason. A kill has only its fault.
+    Exited(String),
+    /// It still ran at the end of the grace period after SIGTERM. An `Exited` event follows.
+    ShutdownTimedOut,
+    /// The test removed it from its groups before its session timeout.
+    SessionsExpired,
+    /// The test aborted its transaction with this ID before the timeout.
+    TransactionAborted(Name),
+    /// The test waited for a real cluster to end its sessions.
+    SessionsAwaited(Duration),
+    /// The test waited for a real cluster to end its transaction.
+    TransactionAwaited(Duration),
+    /// The test did not replace it until `--check` had run.
+    RestartHeld,
+    /// The test delayed its next request of a kind, as a step of a fault.
+    RequestDelayed(Api, Duration),
+    /// The test restarted the broker that had crashed at its request.
+    BrokerRestarted,
+    /// It sent a request to join its group.
+    Joined,
+    /// It sent a request to leave its group.
+    Left,
+    /// It opened a connection to this dependency during an outage.
+    Unreachable(Name),
+    /// This dependency closed a connection that was idle.
+    IdleClosed(Name),
+    /// It received an error.
+    Error(Api, ErrorCode),
+}
+
+impl Event {
+    pub const fn fault(&self) -> Option<&Fault> {
+        if let EventKind::Fault(fault) = &self.kind { Some(fault) } else { None }
+    }
+
+    /// Returns its fault, unless that only sets the amount or the format of the inputs.
+    pub fn disruption(&self) -> Option<&Fault> {
+        self.fault().filter(|fault| fault.action.class() != Class::Load)
+    }
+
+    /// Returns whether the instance was killed or exited.
+    pub fn is_stop(&self) -> bool {
+        matches!(&self.kind, EventKind::Fault(fault) if fault.action.kills())
+            || matches!(self.kind, EventKind::Exited(_))
+    }
+}

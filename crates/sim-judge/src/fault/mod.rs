@@ -1,0 +1,279 @@
+//! The faults of a trial.
+//!
+//! [`Fault`] is what files store, and `describe` words it. `parse` turns it into the trigger and
+//! the effect of `model`, from which `steps` derives how it is injected.
+
+mod action;
+mod call;
+mod class;
+mod defect;
+mod deploy;
+mod describe;
+pub mod load;
+mod model;
+mod parse;
+pub mod records;
+mod state;
+mod steps;
+
+use std::time::Duration;
+
+use seedlog::message::Api;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+pub use self::action::Action;
+pub use self::call::CallPoint;
+pub use self::class::Class;
+pub use self::defect::{Defect, MAX_PADDED_BYTES};
+pub use self::deploy::{BrokerStep, DEPLOY_GRACE, DeployStep};
+pub use self::describe::describe_all;
+pub use self::load::Workload;
+pub use self::model::{CallKind, Effect, Extent, Failure, ParsedFault, Trigger};
+pub use self::parse::InvalidFault;
+pub use self::records::RecordFault;
+pub use self::state::{InputState, Written};
+pub use self::steps::{Context, Signal, Step};
+
+/// The requests that move records or offsets, the most promising first.
+pub const DATA_APIS: [Api; 5] =
+    [Api::OffsetCommit, Api::EndTxn, Api::Produce, Api::Fetch, Api::TxnOffsetCommit];
+pub const OTHER_APIS: [Api; 11] = [
+    Api::AddOffsetsToTxn,
+    Api::AddPartitionsToTxn,
+    Api::SyncGroup,
+    Api::JoinGroup,
+    Api::ConsumerGroupHeartbeat,
+    Api::OffsetFetch,
+    Api::InitProducerId,
+    Api::Heartbeat,
+    Api::ListOffsets,
+    Api::FindCoordinator,
+    Api::Metadata,
+];
+/// The requests that clients send when they get partitions, and some applications from a timer.
+pub const LOOKUP_APIS: [Api; 2] = [Api::ListOffsets, Api::OffsetFetch];
+/// Spring's error handlers make ten attempts, and begin again when the type of the error changes.
+pub const ATTEMPTS: u64 = 30;
+/// Longer than the retries of the clients that limit them by default, such as KafkaJS and Sarama.
+const OUTAGE_SECONDS: u64 = 15;
+/// Long enough for a client to refresh its metadata, and to use a new leader.
+const FAILOVER_SECONDS: u64 = 3;
+/// Longer than the usual time between two checkpoints.
+const HOLD_SECONDS: u64 = 6;
+/// Longer than the longest usual timeouts, such as the ten minutes of `connections.max.idle.ms`.
+const LONG_SECONDS: u64 = 660;
+
+/// Replay files store this, so fields and variants can only be added.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct Fault {
+    pub action: Action,
+    pub process: String,
+    #[serde(default)]
+    pub when: When,
+    #[serde(default, skip_serializing_if = "Target::is_none")]
+    pub request: Target,
+    pub topic: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub partition: Option<i32>,
+    /// It waits until its round has this many inputs, and until the fault before it has fired.
+    #[serde(default)]
+    pub after_inputs: usize,
+    /// The number of matching calls, or of requests to the registry, that pass before it fires.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after_requests: Option<u64>,
+    /// Whether no further input arrives until the application has recovered.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub last: bool,
+    /// The number of requests that a repeated error or a partial failure hits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub attempts: Option<u64>,
+    /// How long an outage, a pause or steady input lasts, or the time between SIGTERM and SIGKILL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seconds: Option<u64>,
+    /// Whether it waits until the application has recovered from the faults before it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub new_round: bool,
+    /// The status with which an HTTP service fails.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub status: Option<u16>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub call: Option<CallPoint>,
+    /// The store that crashes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub store: Option<String>,
+    /// The state of an input that made a kill harmful. The kill waits for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<InputState>,
+    /// The number of inputs in a backlog.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inputs: Option<usize>,
+    /// The size to which records are padded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub record_bytes: Option<usize>,
+    /// The number of partitions of each input topic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub partitions: Option<i32>,
+}
+
+/// The kind of request at which a fault fires.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Target {
+    /// The fault needs no request.
+    #[default]
+    None,
+    Kafka(Api),
+    Registry,
+    SqlCommit,
+    SqlStatement,
+    /// A statement of a store without SQL.
+    Command,
+    Http,
+    Tcp,
+}
+
+impl Target {
+    const CALLS: [Target; 5] =
+        [Target::SqlCommit, Target::SqlStatement, Target::Command, Target::Http, Target::Tcp];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Target::None => "none",
+            Target::Kafka(api) => api.name(),
+            Target::Registry => "SchemaRegistry",
+            Target::SqlCommit => "COMMIT",
+            Target::SqlStatement => "SQL",
+            Target::Command => "COMMAND",
+            Target::Http => "HTTP",
+            Target::Tcp => "TCP",
+        }
+    }
+
+    pub const fn is_none(&self) -> bool {
+        matches!(self, Target::None)
+    }
+
+    pub const fn api(self) -> Option<Api> {
+        if let Target::Kafka(api) = self { Some(api) } else { None }
+    }
+}
+
+impl From<Api> for Target {
+    fn from(api: Api) -> Target {
+        Target::Kafka(api)
+    }
+}
+
+impl PartialEq<Api> for Target {
+    fn eq(&self, api: &Api) -> bool {
+        self.api() == Some(*api)
+    }
+}
+
+impl Serialize for Target {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_str(self.name())
+    }
+}
+
+impl<'de> Deserialize<'de> for Target {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Target, D::Error> {
+        let name = String::deserialize(from)?;
+        let apis = DATA_APIS.into_iter().chain(OTHER_APIS).map(Target::Kafka);
+        let found = apis
+            .chain([Api::OffsetForLeaderEpoch.into(), Target::None, Target::Registry])
+            .chain(Target::CALLS)
+            .find(|target| target.name() == name);
+        found.ok_or_else(|| {
+            serde::de::Error::custom(format!("no fault can fire at {name:?} requests"))
+        })
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum When {
+    /// Before the request takes effect.
+    #[default]
+    Before,
+    /// After it has taken effect, and before the application has the response.
+    After,
+    /// After a commit that passes an input whose output is not written.
+    EarlyCommit,
+}
+
+impl Fault {
+    pub fn new(action: Action, process: &str, when: When, request: impl Into<Target>) -> Fault {
+        Fault {
+            action,
+            process: process.into(),
+            when,
+            request: request.into(),
+            topic: None,
+            partition: None,
+            after_inputs: 0,
+            after_requests: None,
+            last: false,
+            attempts: action.properties().attempts,
+            seconds: action.properties().seconds,
+            new_round: false,
+            status: None,
+            call: None,
+            store: None,
+            state: None,
+            inputs: None,
+            record_bytes: None,
+            partitions: None,
+        }
+    }
+
+    /// Returns a fault that fires as soon as its round has `after_inputs`.
+    pub fn without_request(action: Action, process: &str) -> Fault {
+        Fault::new(action, process, When::Before, Target::None)
+    }
+
+    /// Returns how long an outage or a delay lasts.
+    pub fn duration(&self) -> Duration {
+        let seconds = self.seconds.or(self.action.properties().seconds);
+        Duration::from_secs(seconds.unwrap_or(OUTAGE_SECONDS))
+    }
+
+    /// Returns the time between SIGTERM and SIGKILL, unless it is that of the supervisor.
+    pub fn grace(&self) -> Option<Duration> {
+        self.seconds.map(Duration::from_secs).or(self.request.is_none().then_some(DEPLOY_GRACE))
+    }
+
+    /// Returns whether it lasts a minute or more.
+    pub fn is_long(&self) -> bool {
+        self.action.properties().seconds.is_some() && self.duration() >= Duration::from_secs(60)
+    }
+
+    /// Returns whether Kafka or another dependency is unavailable for its duration.
+    pub fn is_outage(&self) -> bool {
+        self.action == Action::RegistryOutage || self.action.is_skipped_by(Action::Outage)
+    }
+
+    /// Returns the short form of a long fault, if it has one.
+    pub fn shortened(&self) -> Option<Fault> {
+        let action = match (self.action, self.request) {
+            (Action::LongOutage, Target::Registry) => Action::RegistryOutage,
+            (Action::LongOutage, _) => Action::Outage,
+            (Action::KafkaOutage, _) => Action::KafkaOutage,
+            (Action::SlowCall, _) => Action::SlowResponse,
+            (Action::Downtime, _) => Action::Kill,
+            _ => return None,
+        };
+        let seconds = action.properties().seconds.and(Some(OUTAGE_SECONDS));
+        self.is_long().then(|| Fault { action, seconds, ..self.clone() })
+    }
+
+    /// Returns whether it fires at a lookup after the start, which no input brings about.
+    pub fn awaits_lookup(&self) -> bool {
+        self.after_inputs > 1 && LOOKUP_APIS.iter().any(|api| self.request == *api)
+    }
+
+    /// Returns whether a correct application never meets it.
+    pub fn is_optional(&self) -> bool {
+        self.when == When::EarlyCommit
+    }
+}

@@ -1,0 +1,77 @@
+//! The faults that change the records of the input, or its topics and offsets.
+
+use std::time::Duration;
+
+use super::{Action, Defect, Fault, InvalidFault, Step};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecordFault {
+    LargeBatches,
+    Compression,
+    EmptyHeader,
+    CommittedTransactions,
+    /// Each input topic gets one record with each of these defects.
+    BadRecords(&'static [Defect]),
+    /// The application has this time to find the new partition.
+    AddPartitions(Duration),
+    ExpireOffsets,
+    CompactedInput,
+    AbortedTransactions,
+    RepeatedInput,
+}
+
+impl RecordFault {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the caller handles the other actions")]
+    pub(super) fn parse(fault: &Fault) -> Result<RecordFault, InvalidFault> {
+        use Defect::*;
+        Ok(match fault.action {
+            Action::LargeBatches => RecordFault::LargeBatches,
+            Action::Compression => RecordFault::Compression,
+            Action::EmptyHeader => RecordFault::EmptyHeader,
+            Action::CommittedTransactions => RecordFault::CommittedTransactions,
+            Action::MalformedRecord => RecordFault::BadRecords(&[Truncated, Undecodable, NoFields]),
+            Action::EmptyRecord => RecordFault::BadRecords(&[Empty]),
+            Action::NullRecord => RecordFault::BadRecords(&[NullValue, NullKey, NullHeader]),
+            Action::LargeRecord => RecordFault::BadRecords(&[Large]),
+            Action::AddPartitions => RecordFault::AddPartitions(fault.duration()),
+            Action::ExpireOffsets => RecordFault::ExpireOffsets,
+            Action::CompactedInput => RecordFault::CompactedInput,
+            Action::AbortedTransactions => RecordFault::AbortedTransactions,
+            Action::RepeatedInput => RecordFault::RepeatedInput,
+            other => unreachable!("{other:?} does not change records"),
+        })
+    }
+
+    pub(super) fn steps(self) -> Vec<Step> {
+        vec![Step::Records(self)]
+    }
+
+    /// Returns whether it is possible only if the inputs are records in a topic.
+    pub fn needs_topic(self) -> bool {
+        if let RecordFault::BadRecords(defects) = self {
+            return defects.contains(&Defect::NullValue);
+        }
+        self != RecordFault::RepeatedInput
+    }
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "the caller handles the other actions")]
+pub(super) fn describe(fault: &Fault, name: &str) -> String {
+    let received = match fault.action {
+        Action::AddPartitions => return format!("a partition was added to the input of {name}"),
+        Action::ExpireOffsets => return format!("the offsets of {name} expired while it was down"),
+        Action::LargeBatches => "inputs in large batches",
+        Action::Compression => "inputs that were compressed with gzip",
+        Action::EmptyHeader => "inputs with an unknown, empty header",
+        Action::CommittedTransactions => "inputs from committed transactions",
+        Action::MalformedRecord => "malformed records (cut off, not UTF-8, and {})",
+        Action::EmptyRecord => "a record with an empty value",
+        Action::NullRecord => "records with a null value, key or header value",
+        Action::LargeRecord => "a record of the largest allowed size",
+        Action::CompactedInput => "inputs with the gaps that compaction leaves",
+        Action::AbortedTransactions => "inputs from committed and aborted transactions",
+        Action::RepeatedInput => "inputs that their producer sent twice",
+        other => other.name(),
+    };
+    format!("{name} got {received}")
+}

@@ -1,0 +1,43 @@
+//! The decisions of `sim test`, as pure functions of recorded trials.
+//!
+//! This crate does no I/O and reads no clock. `seedlog-sim-test` runs the application, and passes
+//! each finished [`trial`] here.
+//!
+//! - **The record.** A [`history`] has each [`event`] and each [`call`] of a trial. [`tokens`]
+//!   identify the inputs in any output, and [`fields`] splits an output into comparable values.
+//! - **The expectation.** Two runs without faults give the [`baseline`], which has the [`roles`] of
+//!   tables. [`lineage`] follows an input through generated IDs.
+//! - **The search.** The baseline determines each [`fault`] of the [`plan`], and the [`pace`] of
+//!   the inputs. [`coverage`] keeps the result of each fault.
+//! - **The result.** [`verdict`] classifies each input, [`content`] compares the fields of outputs,
+//!   and [`diagnosis`] explains the violation of a [`claim`].
+//! - **The limits.** [`inventory`] accounts for every write, and [`blind_spots`] for every claim.
+//!   Both make a test undecided if the verdict could miss a violation.
+//!
+//! This crate is internal. Use the `sim` command.
+
+pub mod baseline;
+pub mod blind_spots;
+pub mod call;
+pub mod claim;
+pub mod clock;
+pub mod content;
+pub mod coverage;
+pub mod diagnosis;
+pub mod event;
+pub mod expiry;
+pub mod fault;
+pub mod fields;
+#[cfg(any(test, feature = "fixtures"))]
+pub mod fixtures;
+pub mod history;
+pub mod inventory;
+pub mod lineage;
+pub mod pace;
+pub mod plan;
+pub mod roles;
+#[cfg(test)]
+mod tests;
+pub mod tokens;
+pub mod trial;
+pub mod verdict;

@@ -1,0 +1,108 @@
+//! Derives the cases of the classes `bad-records` and `operations`.
+
+use super::{Case, Planner, Position};
+use crate::baseline::Baseline;
+use crate::fault::Action::{self, *};
+use crate::fault::{Defect, Effect, Fault, RecordFault};
+
+/// Each has an essential case. The most frequent come first.
+const ACTIONS: [Action; 9] = [
+    MalformedRecord,
+    NullRecord,
+    LargeRecord,
+    EmptyRecord,
+    AbortedTransactions,
+    CompactedInput,
+    RepeatedInput,
+    AddPartitions,
+    ExpireOffsets,
+];
+/// These also meet a restart, after which an instance begins next to a bad record or in a gap.
+const BEFORE_RESTART: [Action; 3] = [MalformedRecord, CompactedInput, AbortedTransactions];
+
+/// Why a fault cannot apply to an application.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Obstacle {
+    #[error("no input is in a topic")]
+    NoTopic,
+    #[error("the right totals would be unknown")]
+    Totals,
+    #[error("the inputs are a fixed sequence")]
+    FixedSequence,
+    #[error("the topics of a join need the same partitions")]
+    Join,
+    #[error("the application has no group with committed offsets")]
+    NoOffsets,
+    #[error("a metadata refresh takes minutes on the real clock")]
+    RealClock,
+}
+
+impl Obstacle {
+    pub fn find(baseline: &Baseline, fault: RecordFault) -> Option<Obstacle> {
+        let Baseline { history, content, .. } = baseline;
+        let first = history.inputs.first()?;
+        if fault.needs_topic() && first.submission.is_some() {
+            return Some(Obstacle::NoTopic);
+        }
+        match fault {
+            RecordFault::BadRecords(defects) => {
+                let has_totals =
+                    content.is_stateful() || content.has_aggregates() || baseline.has_windows();
+                let are_valid = defects.iter().copied().all(Defect::has_valid_value);
+                (has_totals || (are_valid && baseline.is_check_only())).then_some(Obstacle::Totals)
+            }
+            RecordFault::AddPartitions(_) | RecordFault::AbortedTransactions
+                if !baseline.can_repeat =>
+            {
+                Some(Obstacle::FixedSequence)
+            }
+            RecordFault::AddPartitions(_) => {
+                let mut topics = history.inputs.iter().map(|trace| &trace.partition.topic);
+                let has_several = topics.any(|topic| *topic != first.partition.topic);
+                (has_several || !history.preloaded.is_empty()).then_some(Obstacle::Join)
+            }
+            RecordFault::ExpireOffsets => {
+                baseline.stable_groups.is_empty().then_some(Obstacle::NoOffsets)
+            }
+            RecordFault::LargeBatches
+            | RecordFault::Compression
+            | RecordFault::EmptyHeader
+            | RecordFault::CommittedTransactions
+            | RecordFault::CompactedInput
+            | RecordFault::AbortedTransactions
+            | RecordFault::RepeatedInput => None,
+        }
+    }
+}
+
+impl Planner<'_> {
+    pub(super) fn record_cases(&self, omitted: &mut Vec<String>) -> Vec<Case> {
+        let mut essential = Vec::new();
+        let mut further = Vec::new();
+        for action in
+            ACTIONS.into_iter().filter(|action| self.scope.classes.contains(&action.class()))
+        {
+            let Some(fault) = self.at_receiver(action) else { continue };
+            let fault = Fault { after_inputs: self.pace.burst, ..fault };
+            if let Some(obstacle) = self.obstacle(&fault) {
+                omitted.push(format!("{}, because {obstacle}", action.name()));
+                continue;
+            }
+            if BEFORE_RESTART.contains(&action)
+                && let Some(restart) = self.at_receiver(Terminate)
+            {
+                let restart = Fault { after_inputs: self.pace.middle(), ..restart };
+                further.push(Case::new(vec![fault.clone(), restart], Position::Middle, false));
+            }
+            essential.push(Case::new(vec![fault], Position::Middle, true));
+        }
+        [essential, further].concat()
+    }
+
+    fn obstacle(&self, fault: &Fault) -> Option<Obstacle> {
+        let Effect::Records(parsed) = fault.parse().ok()?.effect else { return None };
+        let is_too_slow =
+            fault.action == AddPartitions && !self.baseline.history.clock.is_simulated();
+        Obstacle::find(self.baseline, parsed).or(is_too_slow.then_some(Obstacle::RealClock))
+    }
+}

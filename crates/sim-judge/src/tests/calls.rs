@@ -1,0 +1,296 @@
+//! Histories with calls to PostgreSQL and an API: their verdicts, faults and causes.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use super::diagnosis::{Row, row};
+use super::verdict::letters;
+use crate::baseline::Baseline;
+use crate::blind_spots::blind_spots;
+use crate::call::{Access, Call, CallError, Failure, Operation, Protocol, TableName};
+use crate::claim::{Claim, Kind};
+use crate::diagnosis::Cause::*;
+use crate::fault::Action::{Kill, Pause};
+use crate::fault::{Fault, Target};
+use crate::fixtures::Sent::*;
+use crate::fixtures::*;
+use crate::history::{self, Destination, History, Submission, Table};
+use crate::inventory::Scope;
+use crate::plan::{Plan, validate};
+use crate::roles::Role;
+
+impl Builder {
+    /// Adds a call such as `INSERT seen` for each input, which `change` can keep from succeeding.
+    pub fn call(
+        &mut self,
+        text: &str,
+        inputs: Range<usize>,
+        change: fn(&mut Call),
+    ) -> &mut Builder {
+        let (verb, object) = text.split_once(' ').unwrap();
+        let (protocol, access) = match verb {
+            "SELECT" => (Protocol::Store, Access::Read),
+            "INSERT" => (Protocol::Store, Access::Insert),
+            "UPDATE" => (Protocol::Store, Access::Update),
+            "DELETE" => (Protocol::Store, Access::Delete),
+            _ => (Protocol::Http, Access::Write),
+        };
+        let store = TableName::parse(object).product.name;
+        let dependency = if protocol == Protocol::Store { store } else { "api" }.into();
+        let operation =
+            Operation { protocol, dependency, access, verb: verb.into(), object: object.into() };
+        for input in inputs {
+            let (at, index) = (self.wait(1).history.active, self.history.calls.len());
+            let mut call = Call::new(at, self.by.clone(), operation.clone());
+            (call.inputs, call.executed, call.committed) = (vec![input], Some(at), Some(at));
+            call.transaction = index.try_into().unwrap();
+            change(&mut call);
+            let trace = &mut self.history.inputs[input];
+            trace.calls.extend(call.has_tokens().then_some(index));
+            let table = Destination::Table(operation.object.clone());
+            let route = Destination::Route(operation.clone());
+            match access {
+                _ if !call.has_effect() => {}
+                Access::Write if !call.has_tokens() => {}
+                Access::Insert => trace.rows.entry(table).or_default().seen.push(at),
+                Access::Write => trace.rows.entry(route).or_default().seen.push(at),
+                Access::Delete => drop(trace.rows.remove(&table)),
+                Access::Read | Access::Update => {}
+            }
+            self.history.calls.push(call);
+        }
+        self
+    }
+
+    pub fn ok(&mut self, text: &str, inputs: Range<usize>) -> &mut Builder {
+        self.call(text, inputs, |_| {})
+    }
+
+    pub fn kill(&mut self) -> &mut Builder {
+        self.fault(Kill).start("app#2").fetch(0..4)
+    }
+
+    /// Turns the inputs into HTTP requests that have failed.
+    fn reject(&mut self) -> &mut Builder {
+        for trace in &mut self.accept(None).history.inputs {
+            trace.submission = Some(Submission::Failed("got status 500".into()));
+        }
+        self.restart()
+    }
+}
+
+/// Lets the first call fail, and some later connections.
+fn reconnect(builder: &mut Builder, attempts: usize) -> &mut Builder {
+    builder.fetch(0..4).call("POST /charges", 0..1, failed);
+    for _ in 0..attempts {
+        builder.event(history::EventKind::Unreachable("api".into()));
+    }
+    builder
+}
+
+pub fn ignored(call: &mut Call) {
+    call.rows = Some(0);
+}
+
+fn failed(call: &mut Call) {
+    let error = CallError::Disconnected;
+    (call.committed, call.failure) = (None, Some(Failure { at: call.at, error }));
+}
+
+fn polled(call: &mut Call) {
+    call.returned = std::mem::take(&mut call.inputs);
+}
+
+fn without_token(call: &mut Call) {
+    (call.inputs, call.overwrites) = (Vec::new(), true);
+}
+
+fn with_new_key(call: &mut Call) {
+    call.idempotency_key = Some(call.transaction);
+}
+
+/// Returns the baseline of a consumer that makes some calls for each input.
+pub fn caller(calls: &[&str]) -> Baseline {
+    baseline_of(|it, inputs| {
+        it.fetch(inputs.clone());
+        calls.iter().for_each(|call| _ = it.ok(call, inputs.clone()));
+        it.commit(inputs.end);
+    })
+}
+
+fn inbox() -> Baseline {
+    caller(&["INSERT seen", "INSERT payments"])
+}
+
+fn charger() -> Baseline {
+    caller(&["POST /charges"])
+}
+
+fn publisher() -> Baseline {
+    baseline_of(|it, inputs| _ = it.ok("INSERT orders", inputs.clone()).handle(inputs))
+}
+
+fn enqueue(builder: &mut Builder, inputs: Range<usize>) -> &mut Builder {
+    builder.fetch(inputs.clone()).ok("INSERT outbox", inputs.clone()).commit(inputs.end);
+    builder.call("SELECT outbox", inputs, polled)
+}
+
+fn outbox() -> Baseline {
+    baseline_of(|it, inputs| {
+        enqueue(it, inputs.clone()).send(inputs.clone(), Written);
+        it.call("DELETE outbox", inputs, without_token);
+    })
+}
+
+#[rustfmt::skip]
+pub const LOSSES: &[Row] = &[
+    row(MarkerInSeparateTransaction, inbox, |it| {
+        it.fetch(0..4).ok("INSERT seen", 0..4).kill().call("INSERT seen", 0..4, ignored).commit(4)
+    }),
+    // No later delivery has met the marker.
+    row(CommitBeforeProcessing, inbox, |it| {
+        it.fetch(0..4).commit(4).ok("INSERT seen", 0..4).fault(Kill)
+    }),
+    row(Unknown, inbox, |it| it.fetch(0..4).ok("INSERT seen", 0..4).commit(4)),
+    row(SplitTransaction, inbox, |it| it.reject().ok("INSERT seen", 0..4)),
+    row(DualWrite, publisher, |it| it.reject().ok("INSERT orders", 0..4)),
+    row(DualWrite, publisher, |it| {
+        it.fetch(0..4).ok("INSERT orders", 0..4).kill();
+        it.call("INSERT orders", 0..4, ignored).commit(4)
+    }),
+    row(OutboxRemovedBeforeAck, outbox, |it| {
+        enqueue(it, 0..4).call("DELETE outbox", 0..4, without_token).send(0..4, Dropped).fault(Kill)
+    }),
+    row(SwallowedError, charger, |it| it.fetch(0..4).call("POST /charges", 0..4, failed).commit(4)),
+    row(SwallowedError, charger, |it| reconnect(it, 3).commit(4)),
+    row(RetriesExhausted, charger, |it| reconnect(it, 11).commit(4)),
+    row(CommitBeforeProcessing, charger, |it| {
+        it.fetch(0..4).commit(4).call("POST /charges", 0..4, failed)
+    }),
+    row(IdempotencyKeyReused, charger, |it| {
+        it.fetch(0..4).call("POST /charges", 0..3, with_new_key).kill();
+        it.call("POST /charges", 3..4, |it| (it.idempotency_key, it.rows) = (Some(0), Some(0)));
+        it.commit(4)
+    }),
+];
+
+#[rustfmt::skip]
+pub const DUPLICATES: &[Row] = &[
+    row(RetryWithoutIdempotencyKey, charger, |it| {
+        it.fetch(0..4).ok("POST /charges", 0..4).ok("POST /charges", 3..4)
+    }),
+    row(IdempotencyKeyChanged, charger, |it| {
+        it.call("POST /charges", 0..4, with_new_key).call("POST /charges", 3..4, with_new_key)
+    }),
+    row(
+        MarkerInSeparateTransaction,
+        || caller(&["SELECT seen", "INSERT payments", "INSERT seen"]),
+        |it| it.fetch(0..4).ok("INSERT payments", 0..4).kill().ok("INSERT payments", 0..4),
+    ),
+    row(NonIdempotentWrite, inbox, |it| {
+        it.fetch(0..4).ok("INSERT payments", 0..4).kill().ok("INSERT payments", 0..4)
+    }),
+    row(OutboxResend, outbox, |it| {
+        enqueue(it, 0..4).send(0..4, Written).fault(Kill).start("app#2");
+        it.call("SELECT outbox", 0..4, polled).send(0..4, Written)
+    }),
+];
+
+fn overtaken(builder: &mut Builder) -> &mut Builder {
+    builder.call("SELECT accounts", 0..1, without_token).fault(Pause).start("app#2");
+    builder.call("UPDATE accounts", 0..4, without_token).by("app#1")
+}
+
+#[rustfmt::skip]
+pub const CHECKS: &[Row] = &[
+    row(LostUpdate, adder, |it| overtaken(it).call("UPDATE accounts", 0..1, without_token)),
+    // The update adds to the value, finds a newer version, or is for another row.
+    row(Unknown, adder, |it| overtaken(it).call("UPDATE accounts", 0..1, |it| it.inputs.clear())),
+    row(Unknown, adder, |it| overtaken(it).call("UPDATE accounts", 0..1, ignored)),
+    row(Unknown, adder, |it| {
+        overtaken(it).call("UPDATE accounts", 0..1, |it| (it.keys, it.overwrites) = (vec![1], true))
+    }),
+];
+
+fn results(baseline: &Baseline, act: fn(&mut Builder) -> &mut Builder) -> String {
+    letters(&act(Builder::new().inputs(4)).judge(baseline).results)
+}
+
+#[test]
+fn an_outbox_is_not_an_output_and_an_input_in_it_is_undecided() {
+    let baseline = outbox();
+    assert_eq!((baseline.role("outbox"), &baseline.judged), (Some(Role::Emptied), &destinations()));
+    let found =
+        results(&baseline, |it| enqueue(it, 0..4).send(0..1, Written).ok("DELETE outbox", 0..2));
+    assert_eq!(found, ".Lqq");
+}
+
+#[test]
+fn another_table_diverts_a_failed_input_unless_it_is_polled() {
+    let found = results(&charger(), |it| {
+        it.fetch(0..4).ok("POST /charges", 0..1).call("POST /charges", 1..2, failed);
+        it.ok("INSERT errors", 1..2).ok("INSERT errors", 3..4);
+        it.ok("INSERT retries", 2..3).call("SELECT retries", 2..3, polled).commit(4)
+    });
+    assert_eq!(found, ".VqL");
+}
+
+#[test]
+fn a_failed_request_must_have_all_of_its_outputs_or_none() {
+    let found =
+        results(&publisher(), |it| it.reject().ok("INSERT orders", 0..2).send(1..3, Written));
+    assert_eq!(found, "L.La");
+    let found = results(&caller(&["INSERT orders", "POST /charges"]), |it| {
+        it.reject()
+            .ok("INSERT orders", 0..4)
+            .call("POST /charges", 0..4, failed)
+            .ok("UPDATE orders", 0..2)
+    });
+    assert_eq!(found, "aaLL");
+}
+
+#[test]
+fn a_key_that_all_inputs_share_is_not_a_filter() {
+    let baseline = baseline_of(|it, inputs| {
+        it.ok("POST /charges", inputs.start..1).call("POST /charges", inputs, ignored);
+    });
+    assert!(blind_spots(&baseline, &[])[0].contains("the same idempotency key"));
+}
+
+/// Returns a run whose table `accounts` has these rows at the end.
+fn with_accounts(rows: &[&str]) -> History {
+    let mut run = normal_run(|it, inputs| _ = it.fetch(inputs.clone()).commit(inputs.end));
+    let rows = rows.iter().map(|it| history::Row { fields: fields(it), ..history::Row::default() });
+    let (key, generated) = (["value.id".into()].into(), ["value.id".into()].into());
+    run.tables.insert("accounts".into(), Arc::new(Table { key, generated, rows: rows.collect() }));
+    History { is_fixed: true, ..run }
+}
+
+#[test]
+fn rows_without_tokens_are_compared_except_for_generated_keys() {
+    let normal = with_accounts(&["value.id=1 value.sum=5"]);
+    let claims = [Claim { kind: Kind::Changed, max: 0 }];
+    let scope = Scope { claims: claims.into(), ..Scope::default() };
+    let baseline = |other| Baseline::with_scope([other, &normal], COUNT, scope.clone()).unwrap();
+    let changes = |rows| baseline(&normal).content.of_tables(&normal, &with_accounts(rows));
+    assert_eq!(changes(&["value.id=7 value.sum=5"]), []);
+    assert_eq!(changes(&["value.id=1 value.sum=6"])[0].expected.as_deref(), Some("5"));
+    assert_eq!(changes(&["value.id=1 value.sum=5", "value.id=2 value.sum=5"]).len(), 1);
+    assert_eq!(changes(&[])[0].found, None);
+    assert!(blind_spots(&baseline(&normal), &claims).is_empty());
+    let racing = with_accounts(&["value.id=1 value.sum=4"]);
+    assert!(blind_spots(&baseline(&racing), &claims)[0].contains("sum in table accounts differs"));
+}
+
+#[test]
+fn each_transaction_and_route_gets_faults_that_a_replay_file_can_store() {
+    let plan =
+        Plan::new(&caller(&["INSERT seen", "INSERT payments", "POST /charges"]), &plan_scope());
+    let faults = plan.cases.iter().filter(|it| it.is_essential).map(|case| &case.faults[0]);
+    let kills = |to| faults.clone().filter(|it| (it.action, it.request) == (Kill, to)).count();
+    assert_eq!([Target::SqlCommit, Target::Http].map(kills), [4, 2]);
+    for fault in faults {
+        let stored: Fault = toml::from_str(&toml::to_string(fault).unwrap()).unwrap();
+        assert_eq!((&stored, validate(&["app"], fault)), (fault, Ok(())));
+    }
+}

@@ -1,0 +1,50 @@
+//! What counts as covered, and what is tried again.
+
+use seedlog::message::Api;
+
+use crate::coverage::{Coverage, Status};
+use crate::fixtures::Sent::Written;
+use crate::fixtures::*;
+use crate::plan::Plan;
+use crate::trial::{Job, State};
+
+/// Counts a trial with one round.
+fn add(coverage: &mut Coverage, job: Job, builder: &Builder) {
+    let trial = builder.finish(job);
+    coverage.add(&copier(), &[], &trial, &builder.judge(&copier()));
+}
+
+fn correct() -> Builder {
+    let mut builder = Builder::new();
+    builder.inputs(4).handle(0..4);
+    builder
+}
+
+#[test]
+fn a_fault_whose_inputs_are_not_judged_is_not_covered() {
+    let mut coverage = Coverage::new(Plan::new(&copier(), &plan_scope()));
+    let (job, mut builder) = (coverage.take(None).unwrap(), Builder::new());
+    add(&mut coverage, job, builder.inputs(4).handle(0..2));
+    assert!(matches!(coverage.entries[0].status, Status::Stalled(_)));
+    assert_eq!(coverage.not_judged.values().sum::<u64>(), 2);
+}
+
+#[test]
+fn a_running_trial_gets_no_case_that_needs_a_new_one() {
+    let mut coverage = Coverage::new(Plan::new(&copier(), &plan_scope()));
+    let state = Some(State { rounds: 1, have_leaders_moved: false });
+    let chained: Vec<Job> = std::iter::from_fn(|| coverage.take(state)).collect();
+    assert!(chained.len() > 10 && chained.iter().all(|job| !job.case.needs_new_trial()));
+    assert!(coverage.take(None).unwrap().case.needs_new_trial());
+}
+
+#[test]
+fn a_dead_letter_topic_gets_faults_once_it_is_written() {
+    let mut coverage = Coverage::new(Plan::new(&copier(), &plan_scope()));
+    let (job, planned) = (coverage.take(None).unwrap(), coverage.entries.len());
+    add(&mut coverage, job, correct().send_to("dead", 0..1, Written));
+    let added = &coverage.entries[planned].case;
+    let fault = added.faults.last().unwrap();
+    assert_eq!((fault.request, fault.topic.as_deref()), (Api::Produce.into(), Some("dead")));
+    assert!(added.is_essential);
+}

@@ -1,0 +1,159 @@
+//! The jobs of a trial, and its results.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use seedlog::time::Instant;
+
+use crate::call::Usage;
+use crate::clock::ClockUsage;
+use crate::fault::{Fault, Target};
+use crate::history::{History, Name};
+use crate::plan::Case;
+
+/// A case with its number in the search.
+#[derive(Clone, Debug)]
+pub struct Job {
+    pub id: usize,
+    pub case: Case,
+}
+
+/// What a running trial can still be used for.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct State {
+    pub rounds: usize,
+    /// Whether the leaders are no longer spread over the brokers.
+    pub have_leaders_moved: bool,
+}
+
+/// The record of one round.
+#[derive(Clone, Debug)]
+pub struct Round {
+    pub job: Job,
+    pub started_at: Instant,
+    /// The inputs that were written until the application had recovered.
+    pub inputs: Range<usize>,
+    pub fired: Vec<Fault>,
+    pub miss: Option<Miss>,
+    /// Whether all its inputs were decided.
+    pub is_complete: bool,
+    /// Whether the application hung, and needed a restart.
+    pub was_restarted: bool,
+    /// The time from the end of its last fault until the application had caught up by itself.
+    pub recovery: Option<Duration>,
+}
+
+/// Why a fault tested nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Miss {
+    NoRequest(Target),
+    NoCommit,
+    ErrorNotReceived,
+    SignalNotReceived,
+    NoTakeover,
+    NoChange,
+    /// The transaction that got the error was aborted because of a rebalance.
+    HiddenByRebalance,
+    Unjudged,
+    UnknownInputs,
+}
+
+impl Miss {
+    pub fn text(self) -> String {
+        match self {
+            Miss::NoRequest(api) => {
+                format!("the application sent no matching {} request", api.name())
+            }
+            Miss::NoCommit => "the application did not commit".into(),
+            Miss::ErrorNotReceived => "the error did not reach the application".into(),
+            Miss::SignalNotReceived => "the signal reached no process".into(),
+            Miss::NoTakeover => "no other instance started in time".into(),
+            Miss::Unjudged => "some of its inputs could not be judged".into(),
+            Miss::UnknownInputs => {
+                "an input that was not accepted may have arrived, so the right totals are unknown"
+                    .into()
+            }
+            Miss::NoChange => "the cluster could not carry it out".into(),
+            Miss::HiddenByRebalance => "a rebalance aborted the same transaction".into(),
+        }
+    }
+}
+
+/// What the operating system shows of the application in a run without faults.
+#[derive(Clone, Debug, Default)]
+pub struct Observations {
+    /// The addresses that it connects to, other than the cluster's.
+    pub peers: BTreeSet<SocketAddr>,
+    /// The files that it writes outside the directories of the trial.
+    pub files: BTreeSet<PathBuf>,
+    /// Whether its command exits and leaves a process in the background.
+    pub is_detached: bool,
+    /// The number of instances that exited by themselves with an error.
+    pub exits: u32,
+    /// The ports on which it listens.
+    pub ports: BTreeSet<u16>,
+    /// The path of a request for something that the schema registry did not have.
+    pub missing_schema: Option<String>,
+    /// Why connections to its dependencies could not be used.
+    pub problems: BTreeSet<String>,
+    /// Why a broker first closed a connection after a request that it could not read.
+    pub protocol_error: Option<String>,
+    pub login_failure: Option<seedlog_logins::LoginFailure>,
+    /// How it used each dependency.
+    pub usage: BTreeMap<Name, Usage>,
+    /// The most connections that it had to a server that trials may share.
+    pub connections: usize,
+    /// This is also known in a trial with faults.
+    pub clock: ClockUsage,
+}
+
+/// A line of a timeline.
+#[derive(Clone, Debug)]
+pub struct Note {
+    pub at: Instant,
+    /// The instance that printed the line, or nothing for a line of the timeline itself.
+    pub process: Name,
+    pub message: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum End {
+    /// The application had caught up, and was idle.
+    Settled,
+    /// It made no progress, for this reason.
+    Stalled(String),
+    /// The search stopped the trial. The text says how far it had come.
+    Aborted(String),
+}
+
+/// A finished trial.
+#[derive(Clone, Debug)]
+pub struct Finished {
+    pub history: History,
+    pub rounds: Vec<Round>,
+    /// The number of inputs after which the application was idle for long enough.
+    pub settled: usize,
+    pub end: End,
+    pub log: Vec<Note>,
+    pub observations: Observations,
+    /// How long the application was idle at the end.
+    pub idle: Duration,
+    pub ended: Instant,
+    pub recording: Option<PathBuf>,
+}
+
+impl Finished {
+    /// Returns the faults that fired in some rounds, as a replay file has them.
+    pub fn faults_in(&self, rounds: std::ops::RangeInclusive<usize>) -> Vec<Fault> {
+        let mut faults = Vec::new();
+        for round in self.rounds.get(rounds).unwrap_or_default() {
+            for (index, fault) in round.fired.iter().enumerate() {
+                faults.push(Fault { new_round: index == 0 && !faults.is_empty(), ..fault.clone() });
+            }
+        }
+        faults
+    }
+}

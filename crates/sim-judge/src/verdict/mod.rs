@@ -1,0 +1,680 @@
+//! Decides what happened to each input of a history. Everything here is a pure function.
+
+mod exhaustion;
+mod incremental;
+mod order;
+mod prefix;
+mod rejection;
+mod slot;
+mod waits;
+
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
+
+use seedlog::ids::TopicName;
+use seedlog::message::Api;
+use seedlog::time::Instant;
+
+pub use self::exhaustion::may_be_exhausted;
+pub use self::incremental::IncrementalJudge;
+use self::incremental::Revision;
+pub use self::order::{SplitKey, is_unordered};
+pub use self::prefix::check_omits_last_tokens;
+pub use self::rejection::wrongly_rejected_by;
+pub use self::waits::Waits;
+use crate::baseline::{Baseline, outputs_of};
+use crate::call::{Call, Operation};
+use crate::claim::{Claim, Kind};
+use crate::content::{Change, Deviation, InputIn, Stability};
+use crate::event::Instance;
+use crate::fault::Class;
+use crate::history::{Destination, EventKind, History, Name, Record, Trace};
+use crate::roles::{Role, has_only_expiring_flags};
+use crate::tokens::COMMON_PREFIX_TOKENS;
+
+/// How an input ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Delivery {
+    Delivered,
+    Lost,
+    Duplicated,
+    /// An output is missing, and the input is in another topic, such as a dead-letter topic.
+    Diverted,
+    NotJudged(Reason),
+}
+
+/// Why an input is not judged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
+pub enum Reason {
+    /// It has no output without faults either.
+    Filtered,
+    /// No output has a token.
+    NoToken,
+    /// The application buffers outputs, and too few inputs followed this one.
+    Buffered,
+    /// It only closes the windows of the inputs before it.
+    OpenWindow,
+    /// Its request or its command failed, so it may arrive or not.
+    NotAccepted,
+    /// It went to a topic that the application itself reads, and no output followed.
+    Consumed,
+    /// An output is missing, but the application may fetch the input again.
+    Uncommitted,
+    /// An output is not replicated, or is in an open transaction.
+    Unreadable,
+    /// An output is missing, but the input still waits in a table, such as an outbox.
+    Queued,
+    /// An output is missing, but the application was not idle when the history ended.
+    #[strum(serialize = "stopped")]
+    StillRunning,
+    /// Its transaction was aborted, and it rightly has no output.
+    Aborted,
+}
+
+impl Reason {
+    pub fn key(self) -> &'static str {
+        self.into()
+    }
+
+    /// Completes a sentence such as "12 inputs ...".
+    pub const fn text(self) -> &'static str {
+        match self {
+            Reason::Filtered => "with no output even without faults",
+            Reason::NoToken => {
+                "that only the last values of keys or the exit code of --check cover"
+            }
+            Reason::Buffered => "that may be in the application's buffer at the end of a trial",
+            Reason::OpenWindow => "that were sent to close windows, and whose window may be open",
+            Reason::NotAccepted => "that were not accepted, and have no output",
+            Reason::Consumed => {
+                "that ended in another table, or in a topic that the application reads"
+            }
+            Reason::Uncommitted => "with neither an output nor a commit when their trial ended",
+            Reason::Unreadable => "whose output was in an open transaction or not replicated",
+            Reason::Aborted => "that were in aborted transactions, and rightly have no output",
+            Reason::Queued => "that were still in an outbox or a retry table",
+            Reason::StillRunning => "whose trial was stopped before the application was idle",
+        }
+    }
+
+    /// Returns whether waiting longer could have decided the input.
+    pub const fn is_open(self) -> bool {
+        matches!(
+            self,
+            Reason::Uncommitted | Reason::Unreadable | Reason::Queued | Reason::StillRunning
+        )
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Problem {
+    pub kind: Kind,
+    pub input: usize,
+    pub destination: Destination,
+    /// When the input was written if it is lost, and else when the wrong output appeared.
+    pub at: Instant,
+}
+
+/// What a trial can show to be wrong.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Violation {
+    Check,
+    Claim(Kind),
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Judgment {
+    /// The delivery result of each input, from the first one that was judged.
+    pub results: Vec<Delivery>,
+    pub problems: Vec<Problem>,
+    /// The changed outputs. Those of an input are also among the problems.
+    pub changes: Vec<Change>,
+    /// These are also among the problems.
+    pub split_keys: Vec<SplitKey>,
+    pub has_check_failed: bool,
+    /// Whether an aborted input has an output. That counts as a duplicate, and no claim allows it.
+    pub has_aborted_output: bool,
+    /// Whether the check failed, or totals were not compared, after an input that may have arrived
+    /// or not.
+    pub is_check_unknown: bool,
+    pub is_state_unknown: bool,
+}
+
+impl Judgment {
+    fn add_change(&mut self, change: Change) {
+        let (kind, destination, at) = (Kind::Changed, change.destination.clone(), change.at);
+        self.problems.extend(change.input.map(|input| Problem { kind, input, destination, at }));
+        self.changes.push(change);
+    }
+
+    pub fn of(&self, kind: Kind) -> impl Iterator<Item = &Problem> {
+        self.problems.iter().filter(move |problem| problem.kind == kind)
+    }
+
+    /// Returns the number of inputs and keys that have a kind of problem.
+    pub fn count(&self, kind: Kind) -> u64 {
+        let inputs: BTreeSet<usize> = self.of(kind).map(|problem| problem.input).collect();
+        (inputs.len() + self.keys(kind)).try_into().unwrap_or(u64::MAX)
+    }
+
+    /// Returns the number of keys without tokens that have a kind of problem.
+    pub fn keys(&self, kind: Kind) -> usize {
+        self.changes.iter().filter(|it| kind == Kind::Changed && it.input.is_none()).count()
+    }
+
+    /// Returns whether a claim or the check depends on an input that may have arrived or not.
+    pub fn is_unknown(&self, claims: &[Claim]) -> bool {
+        self.is_check_unknown || (self.is_state_unknown && Kind::Changed.bound(claims).is_some())
+    }
+
+    pub fn violations(&self, claims: &[Claim]) -> Vec<Violation> {
+        // A check that failed may not have printed all tokens.
+        if self.has_check_failed {
+            return vec![Violation::Check];
+        }
+        let is_violated = |kind: &Kind| {
+            kind.bound(claims).is_some_and(|bound| self.count(*kind) > bound)
+                || (*kind == Kind::Duplicated && self.has_aborted_output)
+        };
+        Kind::ALL.into_iter().filter(is_violated).map(Violation::Claim).collect()
+    }
+
+    /// Returns whether it has a violation that a late output would remove.
+    pub fn lacks_output(&self, claims: &[Claim]) -> bool {
+        self.violations(claims).into_iter().any(|violation| match violation {
+            Violation::Check | Violation::Claim(Kind::Lost) => true,
+            Violation::Claim(Kind::Changed) => self.has_wrong_state(),
+            Violation::Claim(Kind::Duplicated | Kind::Reordered | Kind::Stuck) => false,
+        })
+    }
+
+    /// Returns whether a total or a row is wrong, which a further write can still change.
+    pub fn has_wrong_state(&self) -> bool {
+        let mut changes = self.changes.iter();
+        changes.any(|change| change.input.is_none() || change.destination.table().is_some())
+    }
+
+    /// Returns whether an input may still get its output.
+    pub fn is_open(&self) -> bool {
+        self.results
+            .iter()
+            .any(|delivery| matches!(delivery, Delivery::NotJudged(reason) if reason.is_open()))
+    }
+}
+
+/// Judges the inputs of a history from the one with the number `first`. The first `settled` inputs
+/// get no further output, because the application was idle for long enough after them.
+pub fn judge(baseline: &Baseline, history: &History, first: usize, settled: usize) -> Judgment {
+    IncrementalJudge::default().judge(baseline, history, first, settled)
+}
+
+/// Returns the number of inputs that the last successful check covers, but not the last input.
+fn last_pass(history: &History) -> usize {
+    let passed = history.checks.iter().rfind(|check| check.failure.is_none());
+    passed.map_or(0, |check| check.inputs).min(history.inputs.len().saturating_sub(1))
+}
+
+/// Returns the same input in a run without faults.
+fn normal_input(baseline: &Baseline, input: usize) -> InputIn<'_> {
+    InputIn { history: &baseline.history, input: input % baseline.count() }
+}
+
+/// Returns the columns in which the rows of an input have not ended as without faults.
+pub fn deviations(
+    baseline: &Baseline,
+    history: &History,
+    input: usize,
+    table: &Destination,
+) -> Vec<Deviation> {
+    baseline.content.deviations(table, normal_input(baseline, input), InputIn { history, input })
+}
+
+/// Returns a column that shows a missing step, if an input has all its rows in a table.
+pub fn unfinished(
+    baseline: &Baseline,
+    history: &History,
+    input: usize,
+    table: &Destination,
+) -> Option<Change> {
+    let mut all = deviations(baseline, history, input, table);
+    all.sort_by_key(|deviation| !deviation.is_status);
+    all.into_iter().find(|deviation| deviation.is_loss).map(|deviation| deviation.change)
+}
+
+/// Returns the destinations in which an input has too few outputs, or an unfinished row.
+pub fn missing(baseline: &Baseline, history: &History, input: usize) -> Vec<Destination> {
+    if history.is_aborted(input) {
+        return Vec::new();
+    }
+    let found = outputs_of(&history.inputs[input]);
+    let normal = normal_input(baseline, input);
+    let actual = InputIn { history, input };
+    let mut missing = Vec::new();
+    for (destination, expected) in baseline.expected(input) {
+        let found = found.get(destination).copied().unwrap_or_default();
+        // A duplicate of one output must not hide the loss of another.
+        if found.count < expected.count
+            || found.distinct < expected.distinct
+            || baseline.content.has_substitute(destination, normal, actual)
+            || baseline.content.compare_occurrences(destination, normal, actual).is_lt()
+            || unfinished(baseline, history, input, destination).is_some()
+        {
+            missing.push(destination.clone());
+        }
+    }
+    missing
+}
+
+/// Returns the destinations in which an input has too many outputs.
+pub fn excess(baseline: &Baseline, history: &History, input: usize) -> Vec<Destination> {
+    let normal = normal_input(baseline, input);
+    let actual = InputIn { history, input };
+    let mut excess = Vec::new();
+    for (destination, found) in outputs_of(&history.inputs[input]) {
+        if let Some(expected) = baseline.expected(input).get(&destination)
+            && (found.count > expected.count
+                || history.is_aborted(input)
+                || (found.count - found.distinct > expected.count - expected.distinct
+                    && found.distinct < expected.distinct)
+                || baseline.content.has_substitute(&destination, normal, actual)
+                || baseline.content.compare_occurrences(&destination, normal, actual).is_gt())
+        {
+            excess.push(destination);
+        }
+    }
+    excess
+}
+
+/// Returns whether a topic that no option names also gets inputs that it does not get without
+/// faults, as a report on every tenth input does. Its records cannot be counted.
+pub fn is_sampled(baseline: &Baseline, history: &History, destination: &Destination) -> bool {
+    let Some(topic) = destination.topic() else { return false };
+    let is_additional = |(input, trace): (usize, &Trace)| {
+        !baseline.expected(input).contains_key(destination)
+            && trace.outputs_in(topic).next().is_some()
+            && missing(baseline, history, input).is_empty()
+    };
+    baseline.judged.contains(destination)
+        && !baseline.scope.named.contains(destination)
+        && !is_dead_letter_name(topic)
+        && history.inputs.iter().enumerate().any(is_additional)
+}
+
+struct Judge<'a> {
+    /// The destinations in which outputs are counted in this history.
+    judged: BTreeSet<Destination>,
+    baseline: &'a Baseline,
+    history: &'a History,
+    settled: usize,
+    relays: BTreeSet<TopicName>,
+    waits: Waits<'a>,
+    /// The statements that find inputs without knowing them.
+    polls: OnceCell<BTreeSet<&'a Operation>>,
+    /// The state is known only if the application has got the same inputs as without faults.
+    has_same_inputs: bool,
+    check_omits_last_tokens: bool,
+}
+
+impl<'a> Judge<'a> {
+    fn new(
+        baseline: &'a Baseline,
+        history: &'a History,
+        first: usize,
+        settled: usize,
+    ) -> Judge<'a> {
+        let mut judged = baseline.judged.clone();
+        judged.retain(|destination| !is_sampled(baseline, history, destination));
+        let mut pairs = history.inputs.iter().zip(&baseline.history.inputs);
+        let has_same_inputs =
+            pairs.all(|(one, other)| one.failure().is_some() == other.failure().is_some());
+        Judge {
+            judged,
+            baseline,
+            history,
+            settled,
+            relays: relays(baseline, history, first),
+            waits: Waits::new(baseline, history),
+            polls: OnceCell::new(),
+            has_same_inputs,
+            check_omits_last_tokens: check_omits_last_tokens(baseline, history),
+        }
+    }
+
+    fn run(&self, first: usize, verified: &mut [Option<Revision>]) -> Judgment {
+        let Judge { baseline, history, .. } = *self;
+        let mut judgment = Judgment::default();
+        for (input, verified) in verified.iter_mut().enumerate().skip(first) {
+            let revision = Some(Revision::of(history, input));
+            if *verified == revision {
+                judgment.results.push(Delivery::Delivered);
+                continue;
+            }
+            let delivery = self.delivery(input, &mut judgment.problems);
+            judgment.results.push(delivery);
+            if let Some(change) = self.change(input) {
+                judgment.add_change(change);
+            } else if delivery == Delivery::Delivered && self.judged.len() == baseline.judged.len()
+            {
+                *verified = revision;
+            }
+        }
+        for topic in baseline.scope.named.iter().filter_map(Destination::topic) {
+            judgment.split_keys.extend(order::split_keys(history, topic, first));
+        }
+        judgment.problems.extend(judgment.split_keys.iter().map(|split| split.problem.clone()));
+        judgment.problems.extend(order::reordered(baseline, history, first));
+        self.compare_state(&mut judgment);
+        if history.check_failure().is_some() {
+            self.add_check_failure(first, &mut judgment);
+        }
+        let has_aborted_output =
+            judgment.of(Kind::Duplicated).any(|problem| history.is_aborted(problem.input));
+        judgment.has_aborted_output = has_aborted_output;
+        if let Some(hang) = &history.hang {
+            let inputs = hang.inputs.iter().filter(|input| self.waits.has_waited(**input, hang.at));
+            judgment.problems.extend(inputs.map(|input| Problem {
+                kind: Kind::Stuck,
+                input: *input,
+                destination: Destination::Topic(hang.partition.topic.clone()),
+                at: hang.at,
+            }));
+        }
+        judgment
+    }
+
+    fn add_check_failure(&self, first: usize, judgment: &mut Judgment) {
+        let Judge { history, settled, .. } = *self;
+        let is_committed = (first..history.inputs.len()).all(|input| history.is_passed(input));
+        if settled != history.inputs.len() || !is_committed {
+            let reason = if is_committed { Reason::StillRunning } else { Reason::Uncommitted };
+            let open = settled.min(last_pass(history));
+            let results = judgment.results.iter_mut().skip(open.saturating_sub(first));
+            results.for_each(|delivery| *delivery = Delivery::NotJudged(reason));
+            judgment.problems.retain(|problem| problem.input < open);
+        } else if history.bad_records().next().is_some()
+            || self.check_omits_last_tokens
+            || (history.inputs.iter().any(|trace| trace.failure().is_some())
+                && !history.has_tokens_in_tables())
+        {
+            judgment.is_check_unknown = true;
+            judgment.problems.retain(|problem| problem.destination != Destination::Sink);
+        } else {
+            judgment.has_check_failed = true;
+        }
+    }
+
+    fn change(&self, input: usize) -> Option<Change> {
+        let Judge { baseline, history, .. } = *self;
+        let normal = &baseline.history.inputs;
+        let has_same_state = input < normal.len() && self.has_same_inputs;
+        let base = if has_same_state { input } else { input % baseline.count() };
+        let limit = if has_same_state { Stability::Stateful } else { Stability::Constant };
+        baseline.content.of_input(base, &normal[base], input, &history.inputs[input], limit)
+    }
+
+    fn compare_state(&self, judgment: &mut Judgment) {
+        let Judge { baseline, history, has_same_inputs, .. } = *self;
+        let content = &baseline.content;
+        judgment.is_state_unknown = !has_same_inputs && content.is_stateful();
+        let mut changes = content.of_aggregates(&baseline.history, history);
+        changes.extend(content.of_tables(&baseline.history, history));
+        changes.retain(|change| match change.input.and_then(|input| history.inputs.get(input)) {
+            Some(trace) => trace.failure().is_none() && !judgment.is_state_unknown,
+            None => has_same_inputs && change.input.is_none(),
+        });
+        if changes.is_empty() {
+            return;
+        }
+        let reason = if history.has_unreadable_records {
+            Reason::Unreadable
+        } else if !(0..history.inputs.len()).all(|input| history.is_passed(input)) {
+            Reason::Uncommitted
+        } else if self.settled < baseline.history.inputs.len() {
+            Reason::StillRunning
+        } else {
+            return changes.into_iter().for_each(|change| judgment.add_change(change));
+        };
+        if let Some(delivery) = judgment.results.last_mut() {
+            *delivery = Delivery::NotJudged(reason);
+        }
+    }
+
+    /// Returns whether the application has left an input behind. Without commits, it must have
+    /// delivered a later input of the same partition.
+    fn is_passed(&self, input: usize) -> bool {
+        let history = self.history;
+        let trace = &history.inputs[input];
+        history.is_passed(input)
+            && !slot::waits_in_slot(self.baseline, history, input)
+            && (trace.is_accepted()
+                || trace.failure().is_some()
+                || history.has_reader(input)
+                || self.waits.has_later_output(input))
+    }
+
+    fn delivery(&self, input: usize, problems: &mut Vec<Problem>) -> Delivery {
+        let Judge { baseline, history, .. } = self;
+        let trace = &history.inputs[input];
+        if !baseline.has_output(input) {
+            let reason = if baseline.is_check_only() { Reason::NoToken } else { Reason::Filtered };
+            return Delivery::NotJudged(reason);
+        } else if baseline.has_windows() && input >= baseline.count() {
+            return Delivery::NotJudged(Reason::OpenWindow);
+        } else if self.check_omits_last_tokens && input >= COMMON_PREFIX_TOKENS {
+            return Delivery::NotJudged(Reason::NoToken);
+        }
+        let mut delivery = Delivery::Delivered;
+        for destination in excess(baseline, history, input) {
+            if self.judged.contains(&destination) {
+                let at = trace.arrivals(&destination).into_iter().max().unwrap_or(trace.written);
+                problems.push(Problem { kind: Kind::Duplicated, input, destination, at });
+                delivery = Delivery::Duplicated;
+            }
+        }
+        if delivery == Delivery::Delivered && history.is_aborted(input) {
+            return Delivery::NotJudged(Reason::Aborted);
+        }
+        let mut missing = missing(baseline, history, input);
+        // A step counts only if no output shows the loss.
+        let lacks_output = missing.iter().any(|destination| self.judged.contains(destination));
+        let counted = if lacks_output { &self.judged } else { &baseline.steps };
+        missing.retain(|destination| counted.contains(destination));
+        if missing.is_empty() {
+            return delivery;
+        }
+        let delivery = self.classify_missing(input);
+        if delivery == Delivery::Lost {
+            let (kind, at) = (Kind::Lost, trace.written);
+            let lost = |destination| Problem { kind, input, destination, at };
+            problems.extend(missing.into_iter().map(lost));
+        }
+        delivery
+    }
+
+    /// Returns whether the application takes work from a table.
+    fn is_queue(&self, table: &Name) -> bool {
+        let mut polls = self.polls.get_or_init(|| self.history.polls()).iter();
+        self.baseline.role(table) == Some(Role::Emptied)
+            || (!is_dead_letter_name(table) && polls.any(|poll| poll.is_on_table(table)))
+    }
+
+    /// Returns whether too few inputs have followed one to flush it. An application may have a
+    /// buffer for each partition, and a trial may have more partitions than the baseline.
+    fn may_be_buffered(&self, input: usize) -> bool {
+        let Judge { baseline, history, .. } = *self;
+        let following = history.inputs.len() - input;
+        if following <= baseline.count() {
+            return true;
+        }
+        let topic = &history.inputs[input].partition.topic;
+        let growth =
+            history.partition_count(topic).div_ceil(baseline.history.partition_count(topic).max(1));
+        following <= baseline.count() * growth && !self.is_passed(input)
+    }
+
+    /// Returns whether an input that goes to a table has some of its outputs. Even a failed request
+    /// must then have all, unless the application has recorded the failure.
+    fn has_partial_output(&self, input: usize) -> bool {
+        let Judge { baseline, history, .. } = self;
+        let mut expected =
+            baseline.expected(input).keys().filter(|it| baseline.judged.contains(it));
+        let calls = history.calls_of(input).filter_map(|call| Some(call.failure.as_ref()?.at));
+        let failed =
+            calls.chain(history.batches_of(input).filter_map(|it| Some(it.failure()?.at))).max();
+        let is_recorded =
+            |at| history.calls_of(input).any(|call| call.has_effect() && call.at > at);
+        // A row with its token may have been there from the start.
+        let has_written = history.calls_of(input).any(Call::has_effect)
+            || history.inputs[input].outputs().next().is_some();
+        has_written
+            && !failed.is_some_and(is_recorded)
+            && expected.clone().any(|destination| destination.table().is_some())
+            && expected.any(|destination| !history.inputs[input].arrivals(destination).is_empty())
+    }
+
+    /// Returns whether a record only says that a redelivered input was skipped. Unlike a dead
+    /// letter, it comes from an instance that met no failure.
+    fn logs_skip(&self, input: usize, record: &Record) -> bool {
+        let Judge { baseline, history, .. } = self;
+        let topic = &record.partition.topic;
+        let mut batches = history.batches_of(input).filter(|batch| batch.to.topic == *topic);
+        history.is_redelivered(input)
+            && !history.is_read(topic)
+            && !is_dead_letter_name(topic)
+            && !baseline.scope.named.contains(&Destination::Topic(topic.clone()))
+            && !batches.any(|batch| has_met_failure(history, input, &batch.by, batch.at))
+    }
+
+    fn classify_missing(&self, input: usize) -> Delivery {
+        let Judge { baseline, history, .. } = self;
+        let diversions =
+            || diversions(baseline, history, input).filter(|record| !self.logs_skip(input, record));
+        let is_read = |record: &Record| history.is_read(&record.partition.topic);
+        let is_final = |record: &&Record| !self.relays.contains(&record.partition.topic);
+        let is_dead_letter = |record: &Record| {
+            let topic = &record.partition.topic;
+            !is_read(record)
+                || is_dead_letter_name(topic)
+                || baseline.scope.named.contains(&Destination::Topic(topic.clone()))
+        };
+        let tables = || extra_tables(baseline, history, input);
+        let trace = &history.inputs[input];
+        let is_moved =
+            tables().next().is_some() && baseline.judged.iter().any(|it| trace.has_deleted_row(it));
+        if diversions().filter(is_final).any(is_dead_letter)
+            || tables()
+                .any(|it| !self.is_queue(it) && !is_moved && is_dead_lettered(history, input, it))
+        {
+            Delivery::Diverted
+        } else if is_moved {
+            Delivery::NotJudged(Reason::Consumed)
+        } else if tables().any(|table| self.is_queue(table)) {
+            Delivery::NotJudged(Reason::Queued)
+        } else if history.inputs[input].failure().is_some()
+            && !self.has_partial_output(input)
+            && wrongly_rejected_by(baseline, history, input).is_none()
+        {
+            Delivery::NotJudged(Reason::NotAccepted)
+        } else if baseline.has_windows() && self.settled < 2 * baseline.count() {
+            Delivery::NotJudged(Reason::StillRunning)
+        } else if baseline.buffers && self.may_be_buffered(input) {
+            Delivery::NotJudged(Reason::Buffered)
+        } else if history.unreadable.contains(&input) {
+            Delivery::NotJudged(Reason::Unreadable)
+        } else if !self.is_passed(input) || diversions().any(|it| !history.is_record_passed(it)) {
+            Delivery::NotJudged(Reason::Uncommitted)
+        } else if input >= self.settled {
+            Delivery::NotJudged(Reason::StillRunning)
+        } else if diversions().any(|record| is_final(&record)) {
+            Delivery::NotJudged(Reason::Consumed)
+        } else {
+            Delivery::Lost
+        }
+    }
+}
+
+/// Returns whether an input is in a table because its processing failed. A log of skipped
+/// duplicates has it too, but from an instance that met no failure.
+fn is_dead_lettered(history: &History, input: usize, table: &Name) -> bool {
+    let destination = Destination::Table(table.clone());
+    let write = history.calls_of(input).find(|call| destination.is_written_by(call));
+    let Some(write) = write.or(history.calls_of(input).next_back()) else { return false };
+    is_dead_letter_name(table) || has_met_failure(history, input, &write.by, write.at)
+}
+
+/// Returns whether an instance had a reason to give up on an input by some time.
+fn has_met_failure(history: &History, input: usize, instance: &Instance, at: Instant) -> bool {
+    let mut events = history.events_of(instance, Instant::ZERO).filter(|event| event.at <= at);
+    let mut batches = history.batches_of(input).filter(|batch| batch.by == *instance);
+    let calls = history.calls_of(input).filter(|call| call.by == *instance);
+    events.any(|event| {
+        event.disruption().is_some_and(|fault| fault.action.class() != Class::Operations)
+            || matches!(event.kind, EventKind::Error(Api::Produce, _))
+    }) || batches.any(|batch| batch.failure().is_some())
+        || calls.flat_map(|call| &call.failure).any(|failure| !failure.error.is_unique_violation())
+}
+
+/// Returns the tables that have an input, and do not keep it without faults.
+pub fn extra_tables<'a>(
+    baseline: &'a Baseline,
+    history: &'a History,
+    input: usize,
+) -> impl Iterator<Item = &'a Name> {
+    let found = history.inputs[input].rows.iter().filter(|(_, rows)| !rows.seen.is_empty());
+    found.filter_map(move |(destination, _)| {
+        destination.table().filter(|table| match baseline.role(table) {
+            Some(Role::State | Role::Transient | Role::Lock) => false,
+            Some(Role::Sink) => !baseline.expected(input).contains_key(destination),
+            Some(Role::Emptied) => true,
+            None => {
+                is_dead_letter_name(table)
+                    || !history.table(table).is_some_and(has_only_expiring_flags)
+            }
+        })
+    })
+}
+
+/// Returns the records of an input in the topics where it does not go without faults.
+pub fn diversions<'a>(
+    baseline: &'a Baseline,
+    history: &'a History,
+    input: usize,
+) -> impl Iterator<Item = &'a Record> {
+    let expected = baseline.expected(input);
+    let is_unexpected = |record: &&Record| {
+        let topic = Destination::Topic(record.partition.topic.clone());
+        !expected.contains_key(&topic)
+            && (baseline.judged.contains(&topic) || !baseline.scope.waives_output(&topic))
+    };
+    // Whether the changelog of a window has a token depends on when it was flushed.
+    let is_changelog =
+        |it: &Record| baseline.has_windows() && it.partition.topic.contains("changelog");
+    history.inputs[input].outputs().filter(is_unexpected).filter(move |it| !is_changelog(it))
+}
+
+/// Returns whether a name is one that frameworks give to a dead-letter topic. The traffic cannot
+/// tell a listener that logs dead letters from one that drops retries.
+pub fn is_dead_letter_name(topic: &str) -> bool {
+    let name = topic.to_ascii_lowercase();
+    name.split(['-', '_', '.', ':', '/'])
+        .any(|word| ["dlt", "dlq", "dead", "deadletter"].contains(&word))
+}
+
+/// Returns the topics from which the application has passed a record on, such as retry topics.
+fn relays(baseline: &Baseline, history: &History, first: usize) -> BTreeSet<TopicName> {
+    let mut relays = BTreeSet::new();
+    for trace in baseline.history.inputs.iter().chain(&history.inputs[first..]) {
+        // After another fetch of the input, a later output need not come from the other topic.
+        if trace.fetches.iter().filter(|it| it.topic == trace.partition.topic).count() > 1 {
+            continue;
+        }
+        for fetch in trace.fetches.iter().filter(|it| it.topic != trace.partition.topic) {
+            let mut others = trace.outputs().filter(|it| it.partition.topic != fetch.topic);
+            if others.any(|it| it.at > fetch.at) || trace.row_times().any(|at| at > fetch.at) {
+                relays.insert(fetch.topic.clone());
+            }
+        }
+    }
+    relays
+}
